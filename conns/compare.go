@@ -2,16 +2,16 @@ package conns
 
 import "encoding/binary"
 
-// staleAfter is the number of rounds running in which the active director must lack an entry before a
+// staleAfter is the number of consecutive rounds in which the active director must lack an entry before a
 // standby ends it.
 const staleAfter = 3
 
 // A comparison finds out which entries of the active director a standby's kernel lacks.
 type comparison struct {
 	told, own *snapshot
-	age       uint32 // seconds since told was begun, rounded up
+	age       uint32 // seconds since the start of the snapshot told, rounded up
 	interval  uint32 // seconds until the next round
-	// unknown says in how many rounds running the active director did not have an entry, although
+	// unknown says in how many consecutive rounds the active director did not have an entry, although
 	// this kernel did.
 	unknown map[key]int
 }
@@ -26,9 +26,9 @@ type finding struct {
 // run calls teach with each record that the standby's kernel must get, and stops at its first error.
 // The record is valid only during the call.
 //
-// The kernel does not take over the server of a template, and that of a connection that is not
-// established, if it has the entry with another server (ip_vs_proc_conn). Such an entry gets a
-// timeout of one second. After it has ended, the next round brings the right one.
+// The kernel does not change the server of an existing template, or of an existing connection that is
+// not established (ip_vs_proc_conn). If such an entry has the wrong server, it gets a timeout of one
+// second. After it has ended, the next round brings the right one.
 func (c comparison) run(teach func(record) error) (f finding, err error) {
 	f.unknown = map[key]int{}
 	offsets, err := c.own.index()
@@ -73,9 +73,9 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 	if err != nil {
 		return f, err
 	}
-	// The rest is only in this kernel. Some entries are newer than the table that was told, and a list
-	// in /proc leaves out some while others end, so they get two more rounds. Those that end soon are
-	// left to end.
+	// The remaining entries exist only in this kernel. They get two more rounds: some are newer than the
+	// active director's snapshot, and the list in /proc skips entries while others expire. Entries that
+	// expire soon are left alone.
 	for k, offset := range offsets {
 		own := c.own.at(offset)
 		switch {

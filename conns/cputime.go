@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timed calls f and returns how much CPU time of its thread f has used. On a busy host, unlike the time that
-// passes, it says what f costs.
+// timed calls f and returns the CPU time that f used on its thread. Unlike elapsed time, CPU time
+// measures the cost of f even on a busy host.
 func timed(f func() error) (time.Duration, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

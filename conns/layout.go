@@ -21,7 +21,7 @@ type layout struct {
 	in, out                             int // shifts of TCP sequence numbers
 	data, dataLen                       int // of the persistence engine
 
-	proxy, net, ipvs int // from a thread to its network namespace, and to what IPVS knows of that
+	proxy, net, ipvs int // from a thread to its network namespace, and to the IPVS state of that namespace
 }
 
 // readLayout reads the layout from the kernel's description of its types (BTF).

@@ -31,7 +31,7 @@ type cursor struct {
 func (l *layout) stride() int { return (l.size + maxData + 7) &^ 7 }
 
 // instructions returns the program. It copies the entries of the calling thread's network namespace into
-// the slots, from the bucket on that the cursor names.
+// the slots, starting at the cursor's bucket.
 //
 // All variables but the number of the step are in the map. The verifier follows each step, and would see a
 // new state in each combination of values that registers have.

@@ -25,8 +25,8 @@ import (
 // bytes.
 //
 // The timeout is the time that is left, so that an entry which nobody uses ends on all directors at
-// once. The kernel keeps the timeout of a template as its period. A template therefore has its whole
-// timeout, and what is left in an option that kernels skip.
+// once. The kernel keeps the timeout of a template as its period. A template therefore carries its full
+// timeout. Its remaining time goes into an option that kernels skip.
 type record []byte
 
 const (

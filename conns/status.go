@@ -6,7 +6,7 @@ import "time"
 type Status struct {
 	Active  string        // id of the active director; "" = this director follows none
 	Began   time.Duration // boot time at which the last complete round began; 0 = none yet
-	Proven  time.Duration // boot time at which the last round began after which this kernel knew every connection; 0 = none yet
+	Proven  time.Duration // like Began, for the last round that left this kernel with every connection; 0 = none yet
 	Told    int           // connections of the active director in the last complete round
 	Own     int           // connections of this kernel in the last complete round
 	Took    time.Duration // duration of the last round

@@ -32,7 +32,7 @@ const (
 // connections. It takes longer to load the BPF program.
 const quickly = 100 * time.Millisecond
 
-// patience is for how long a kernel before Linux 6.14 may be busy with its list. That is enough for some
+// patience is how long a kernel before Linux 6.14 may spend listing its table. That is enough for some
 // 20,000 connections.
 const patience = 500 * time.Millisecond
 
@@ -44,7 +44,7 @@ type Table struct {
 	source   Source
 	services func() ipvs.Table
 	quick    bool         // the kernel lists any number of connections quickly
-	large    atomic.Bool  // the kernel needed longer than quickly
+	large    atomic.Bool  // the kernel exceeded the limit "quickly"
 	cost     atomic.Int64 // CPU time of the last complete reading, in nanoseconds
 
 	mu       sync.Mutex
@@ -104,8 +104,8 @@ func (t *Table) each(ctx context.Context, each func(*Connection) error) error {
 	return err
 }
 
-// list reads the kernel's list. If the kernel needs more CPU time than limit, list returns ErrTooLarge, and has
-// called each for no entry. The caller is locked to its thread.
+// list reads the kernel's list. If the kernel needs more CPU time than limit, list returns ErrTooLarge
+// without calling each. The caller is locked to its thread.
 func (t *Table) list(ctx context.Context, limit time.Duration, each func(*Connection) error) error {
 	f, err := os.Open(listFile)
 	if err != nil {
@@ -189,8 +189,8 @@ func (t *Table) choose(ctx context.Context) (*walk, error) {
 	return t.walk, nil
 }
 
-// load loads the BPF program. That takes a while, in which the lease needs the CPU more: the thread has the lowest
-// priority, and ends with the goroutine.
+// load loads the BPF program. Loading takes a while and must not delay the lease, so the thread has the
+// lowest priority, and ends with the goroutine.
 func (t *Table) load(module os.FileInfo) {
 	runtime.LockOSThread()
 	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, 19) // of this thread
@@ -216,12 +216,12 @@ func listsQuickly() bool {
 	return major > 6 || major == 6 && minor >= 14
 }
 
-// patient is a reader that ends with its context, and after a part of the CPU time of its thread. The caller is
-// locked to the thread.
+// patient is a reader that fails when its context ends or its reads have used up a budget of thread CPU
+// time. The caller is locked to the thread.
 type patient struct {
 	ctx context.Context
 	io.Reader
-	patience time.Duration // what is left of it
+	patience time.Duration // remaining budget
 }
 
 func (p *patient) Read(b []byte) (int, error) {

@@ -19,7 +19,7 @@ import (
 )
 
 // A walk goes through the kernel's hash table of connections. A BPF program copies the entries to a map.
-// It is attached to nothing: only the walk runs it. It writes to nothing but the map.
+// The program is attached to nothing: only the walk runs it. The program writes to nothing but the map.
 type walk struct {
 	layout *layout
 
@@ -103,7 +103,7 @@ func (w *walk) each(ctx context.Context, each func(*Connection) error) error {
 
 // verify compares the walk with the first page of listFile, because it depends on structs that differ
 // between kernels. It returns false if there are no entries to compare, and an error if most of them differ.
-// Some may, because connections change meanwhile.
+// A few may differ, because connections change during the comparison.
 func (w *walk) verify(ctx context.Context) (bool, error) {
 	f, err := os.Open(listFile)
 	if err != nil {

@@ -74,5 +74,5 @@ func (c *counter) flapping(t thresholds, now time.Duration) bool {
 	return c.decided && !c.passing && c.successes(t, now) > t.rise
 }
 
-// suspicious reports whether failures are counted that have not decided yet.
+// suspicious reports whether the counter has failures, but too few for a decision.
 func (c *counter) suspicious() bool { return (c.passing || !c.decided) && c.run > 0 }

@@ -48,7 +48,7 @@ type loop struct {
 	connector   *connector
 	load        load
 	behind      bool          // more probes are due than a turn starts
-	lag         time.Duration // by which timers of this process are late at the moment
+	lag         time.Duration // how late the timers of this process are at the moment
 	ended       uint64
 
 	connections, questions, commands gate
@@ -276,7 +276,7 @@ func (l *loop) setMissing(p *probe, reason string) {
 	}
 }
 
-// count publishes the outcome of an attempt as far as it changes the result of its target.
+// count publishes the outcome of an attempt if it changes the result of its target.
 func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
 	rules := l.thresholds(p)
 	changed := p.counter.next(err == nil, rules, now)

@@ -32,7 +32,7 @@ type Certificate struct{ Certificate, Key string }
 
 // Runner runs the commands of exec checks.
 type Runner interface {
-	// Run runs the command with that name of the administrator's configuration, and kills it when
+	// Run runs the named command from the administrator's configuration, and kills it when
 	// ctx is done. It returns the percentage of its weight that the server gets, 0 to 100. An error
 	// is a failure of the server, unless it matches ErrNoResult.
 	Run(ctx context.Context, name string, args []string, server netip.AddrPort) (share uint8, err error)
@@ -77,7 +77,7 @@ func (w Work) is(o Work) bool {
 }
 
 // Set replaces the work. It never blocks, and the newest work wins. A target that was there before
-// keeps its result. When its check has changed in more than timing, its outcomes are counted anew.
+// keeps its result. When its check has changed in more than timing, its outcomes are counted from zero.
 // Another call with the same slice of targets costs nothing.
 func (p *Prober) Set(w Work) {
 	p.setting.Lock()

@@ -94,7 +94,7 @@ func (l *loop) stretched(interval ipvs.Duration) time.Duration {
 }
 
 // period returns the time between two probes. Targets that fail are probed at the full pace: a standby
-// that becomes active must not believe that a server is down that has come back.
+// that becomes active must not treat a recovered server as down.
 func (l *loop) period(p *probe) time.Duration {
 	pace := l.work.Pace
 	if p.counter.decided && !p.counter.passing {

@@ -111,7 +111,7 @@ func (c agents) noteHooks() {
 	c.noteChecker(h.lines[0])
 }
 
-// yaml returns the hooks for the agent's configuration. ok is false if that does not take them.
+// yaml returns the hooks for the agent's configuration. ok is false if the configuration cannot hold them.
 func (h hooks) yaml() (text string, ok bool) {
 	if len(h.notify) == 1 && len(h.active) == 1 && len(h.standby) == 1 {
 		command, ok := commandOf(h.notify[0].args)

@@ -74,7 +74,7 @@ func (c agents) instances(root *statement) {
 	c.notifications(root)
 }
 
-// flagsWithValue are the words in virtual_ipaddress that a value follows.
+// flagsWithValue are the words in virtual_ipaddress that take a value.
 var flagsWithValue = []string{"dev", "brd", "broadcast", "scope", "label", "peer", "preferred_lft", "track_group"}
 
 // virtualAddress reads an entry of virtual_ipaddress.

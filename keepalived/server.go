@@ -201,7 +201,7 @@ func (c *converter) destination(v *virtual, r *server, k ipvs.ServiceKey) (ipvs.
 	return d, true
 }
 
-// shareChecks gives the checks that most destinations have to the service.
+// shareChecks moves the most common checks from the destinations to the service.
 func shareChecks(s *ipvs.Service) {
 	count := map[ipvs.CheckNames]int{}
 	best := ipvs.CheckNames("")

@@ -18,7 +18,7 @@ const (
 	defaultTimeout  = 5 * time.Second
 )
 
-// over returns t with the values that it lacks from outer.
+// over returns t with its missing values taken from outer.
 func (t timings) over(outer timings) timings {
 	if t.interval == nil {
 		t.interval = outer.interval

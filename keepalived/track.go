@@ -187,8 +187,8 @@ func (c agents) noteWeight(s *statement) {
 	c.notes.add(Differs, s.line, "weight", "a failure does not change a priority. It makes this director ineligible, so that another director takes over if one is eligible")
 }
 
-// commandOf returns a command as a list in the agent's configuration. ok is false if that does not take
-// it.
+// commandOf returns a command as a list in the agent's configuration. ok is false if the command exceeds
+// the limits of the configuration.
 func commandOf(args []string) (yaml string, ok bool) {
 	if !path.IsAbs(args[0]) { // keepalived searches for the program
 		args = append([]string{"/usr/bin/env"}, args...)

@@ -250,8 +250,8 @@ func nearest(name string, known block) string {
 	return best
 }
 
-// edits returns the number of letters to add, remove, replace or swap with the next one to make b of
-// a, or 3 if the lengths differ by more than two.
+// edits returns the number of letters to add, remove, replace or swap with the next one to turn a into
+// b, or 3 if the lengths differ by more than two.
 func edits(a, b string) int {
 	if len(a) > 64 || max(len(a)-len(b), len(b)-len(a)) > 2 {
 		return 3

@@ -62,7 +62,7 @@ func (r *Recorder) ofDirector() []prometheus.Collector {
 	return []prometheus.Collector{r.roles, r.takeover}
 }
 
-// Active records that this director has become active, which took some time.
+// Active records that this director has become active, and how long that took.
 func (r *Recorder) Active(took time.Duration) {
 	if r != nil {
 		r.roles.WithLabelValues("active").Inc()

@@ -36,8 +36,8 @@ func (Host) Index(name string) (int, error) {
 	return int(request.Uint32()), nil
 }
 
-// Addresses returns the addresses of an interface, which is never nil. A master daemon sends from one of
-// them.
+// Addresses returns the addresses of an interface. A master daemon sends from one of them. On success,
+// the slice is never nil.
 func (h Host) Addresses(name string) ([]netip.Addr, error) {
 	index, err := h.Index(name)
 	if err != nil {

@@ -90,10 +90,10 @@ func New(kernel Kernel, interfaces Interfaces, starts Starts, save func(Starts) 
 
 // Reconcile makes the kernel run the daemons in want, as Want returns them, and no others. It starts
 // a new daemon before it stops the old one. After a change of roles, a backup starts after
-// BackupDelay, and the daemon of the previous role stops after FlushTime. A backup next to a master
-// does not run, and a former backup stops at once, if the kernel would not forward packets while it
-// runs. If the start fails, the other daemon is still stopped. Reconcile can be called at any time
-// with any values.
+// BackupDelay, and the daemon of the previous role stops after FlushTime. If the kernel forwards no
+// packets while a backup runs, no backup runs next to a master, and a former backup stops at once. If
+// the start fails, the other daemon is still stopped. Reconcile can be called at any time with any
+// values.
 func (s *Syncer) Reconcile(ctx context.Context, want []ipvs.Daemon) Status {
 	var status Status
 	if status.Err = s.list(ctx, &status); status.Err != nil {

@@ -84,7 +84,7 @@ func subscribeInterfaces(ctx context.Context, changed notify.Ping) error {
 	}
 }
 
-// problem says what is wrong with the interface of a name, "" for nothing.
+// problem describes the fault of the named interface, or returns "" if there is none.
 func problem(interfaces []net.Interface, name string) string {
 	i := slices.IndexFunc(interfaces, func(i net.Interface) bool { return i.Name == name })
 	switch {

@@ -39,7 +39,7 @@ const (
 func (o Object) probed() bool { return o.Check.Kind() != "" }
 
 // withDefaults returns o with a value for each timing and count that is 0. Processes, units and files
-// have no failures by chance, so one counts.
+// do not fail spuriously, so the first failure counts.
 func (o Object) withDefaults() Object {
 	c := &o.Check
 	switch {
@@ -71,7 +71,7 @@ func (o Object) code() fault.Code {
 	return fault.TrackedCheck
 }
 
-// lag returns the time by which another director may notice the same fault later. The end of a process
+// lag returns how much later another director may notice the same fault. The end of a process
 // or unit is noticed at once.
 func (o Object) lag() time.Duration {
 	if (o.Process != "" || o.Unit != "") && o.Check.Fall == 1 {
@@ -80,7 +80,7 @@ func (o Object) lag() time.Duration {
 	return time.Duration(o.Check.Interval)
 }
 
-// String returns what o is, for people.
+// String returns a readable description of o.
 func (o Object) String() string {
 	c := o.Check
 	switch {

@@ -75,8 +75,8 @@ func (p *process) oldest() (pid int, err error) {
 	return pid, nil
 }
 
-// matches reports whether a process has the name. The kernel cuts names, so that of the program decides
-// about a long one.
+// matches reports whether a process has the name. The kernel truncates process names, so a long name is
+// compared with the name of the program.
 func (p *process) matches(pid int) bool {
 	name, _, alive := stat(pid)
 	if !alive || name != p.name[:min(len(p.name), maxComm)] {

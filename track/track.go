@@ -105,7 +105,8 @@ func (t *Tracker) Run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// set sets the fault of an object. An empty message ends the fault; another message keeps its start.
+// set sets the fault of an object. An empty message ends the fault; a changed message keeps the fault's
+// start time.
 func (t *Tracker) set(k key, f fault.Fault) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

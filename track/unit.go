@@ -9,7 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-// unit is a looker for a unit of systemd. systemd tells of changes.
+// unit is a looker for a systemd unit. systemd signals changes of the unit.
 type unit struct {
 	name string
 	wake notify.Ping

@@ -111,8 +111,8 @@ func (o *options) completeWith(placeholder string, cmd *cobra.Command, args []st
 	return slices.DeleteFunc(words, func(w string) bool { return !strings.HasPrefix(w, typed) }), cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeServices returns each service once: by its name or, if it has none or typed begins its key, by its
-// key.
+// completeServices returns each service once: by its name or, if it has none or typed is a prefix of its
+// key, by its key.
 func completeServices(ctx context.Context, client *api.Client, cmd *cobra.Command, _ []string, typed string) (words []string, err error) {
 	if cmd.Name() == "add" && cmd.Parent().Name() == "service" {
 		return nil, nil

@@ -94,7 +94,8 @@ func editText(cmd *cobra.Command, text []byte) (file string, after []byte, err e
 	return f.Name(), after, err
 }
 
-// merge returns the table with the services and checks of doc in the place of one service and all checks.
+// merge returns t as a document. The services of doc replace the service with that key, and the checks
+// of doc replace all checks.
 func merge(t ipvs.Table, key ipvs.ServiceKey, doc ipvs.Document) ipvs.Document {
 	whole := t.Document()
 	rest := slices.DeleteFunc(whole.Services, func(s ipvs.Service) bool { return s.Key == key })

@@ -74,8 +74,8 @@ func (o *options) print(cmd *cobra.Command, out io.Writer, format string, v any,
 	return err
 }
 
-// watch calls once every watchInterval, and clears the screen of a terminal before each output. Only the
-// first error ends it: the agent may restart in the meantime.
+// watch calls the function "once" every watchInterval, and clears the screen of a terminal before each
+// output. An error ends the loop only on the first call: the agent may restart in the meantime.
 func watch(cmd *cobra.Command, once func(io.Writer) error) error {
 	for first := true; ; first = false {
 		var screen bytes.Buffer

@@ -198,7 +198,7 @@ func (s *setup) first(q *questions, hosts interfaces) (node, error) {
 	return n, checkDifferent(n.join)
 }
 
-// next returns the configuration of another node than the first, from the command line that the first
+// next returns the configuration of a node other than the first, from the command line that the first
 // node has printed. A node whose address is not in --join only joins an existing cluster.
 func (s *setup) next(hosts interfaces) (node, error) {
 	join, err := parseAddresses(s.join)

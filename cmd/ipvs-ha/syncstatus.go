@@ -154,8 +154,8 @@ func unprovenStandbys(s api.Status) []api.Fault {
 	return list
 }
 
-// crowded is the number of connections for each bucket of the kernel's hash table from which on the kernel
-// needs noticeably longer to find a connection.
+// crowded is the number of connections per bucket of the kernel's hash table above which lookups become
+// noticeably slower.
 const crowded = 16
 
 // syncFaults returns the other faults of connection sync and of the connection tables.

@@ -82,7 +82,8 @@ The default timeout is 5 s longer for each MiB of the file.`,
 
 const replaceOnly = "replace only these services, prefixes and services with commas, and keep all else (default: all that you may change)"
 
-// scope returns the part of the table that a command replaces: only, or else all that the user may change.
+// scope returns the part of the table that a command replaces: the value of --only, or else everything
+// that the user may change.
 func (o *options) scope(cmd *cobra.Command, only ipvs.Scope) (ipvs.Scope, error) {
 	if len(only) > 0 {
 		return only, nil
@@ -205,7 +206,7 @@ each service.`,
 	return cmd
 }
 
-// documentOf returns the services of the table that the names name, without its settings.
+// documentOf returns the named services, without the settings of the table.
 func documentOf(t ipvs.Table, names []string) (doc ipvs.Document, err error) {
 	for _, name := range names {
 		s, err := findService(t, name)

@@ -114,7 +114,7 @@ func (t *turn) take(ctx context.Context) error {
 		!slices.ContainsFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name != t.node && n.Role == api.RoleDirector }):
 		return nil
 	}
-	t.drains = true // also if the answer is lost
+	t.drains = true // even if the answer is lost
 	drained := true
 	configured, err := t.client.Configure(ctx, t.node, api.MemberSettings{Drained: &drained, By: caller()})
 	if err != nil {

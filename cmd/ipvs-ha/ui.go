@@ -87,7 +87,7 @@ type ownPrograms struct{ net.Listener }
 func (l ownPrograms) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
-		if err != nil || os.Getuid() == 0 { // a link of root is for the browser of another user
+		if err != nil || os.Getuid() == 0 { // root's link is opened in another user's browser
 			return conn, err
 		}
 		peer, err := netlink.SocketGet(conn.RemoteAddr(), conn.LocalAddr())

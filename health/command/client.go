@@ -31,7 +31,7 @@ func NewClient(path string, noResult error) *Client {
 	return &Client{noResult: noResult, http: http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
-// Run runs the command with that name of the administrator's configuration, and kills it when ctx is
+// Run runs the named command from the administrator's configuration, and kills it when ctx is
 // done; the error then matches that of ctx. args follow the arguments of the configuration. The
 // command finds the server in its environment, in IPVS_HA_ADDRESS and IPVS_HA_PORT. Run returns the
 // percentage of its weight that the server gets, 1 to 100. An error is a failure of the server, unless

@@ -38,7 +38,8 @@ type outcome struct {
 	Output string `json:"output,omitzero"` // at most maxOutput bytes
 }
 
-// hostError is an error whose cause is on this host and not on the server. It matches is.
+// hostError is an error whose cause is on this host and not on the server. It matches the error in the
+// field "is".
 type hostError struct {
 	text string
 	is   error

@@ -105,8 +105,8 @@ func (j *Judge) redefine(before, after ipvs.Checks, now time.Time) bool {
 // Adopt replaces the verdicts by those of the log. The caller calls it when this director becomes
 // active. A destination without a share in v stays without one until it passes its checks. The
 // other destinations keep their share until they have new results, except those that already fail
-// their checks on this director. If the log gives these connections, this director may be cut off:
-// Question then has targets.
+// their checks on this director. If the log gives the failing destinations a share, this director may be
+// cut off: Question then has targets.
 //
 // Later calls of Update must report every target again, as soon as a probe that started after
 // Adopt confirms its state: an older success says nothing about a server that has died since.

@@ -18,7 +18,7 @@ const (
 // losses detects failures whose cause may be this director instead of the servers.
 type losses struct {
 	probed map[netip.Addr]int       // number of targets of each host
-	fallen map[netip.Addr]time.Time // hosts that have just stopped to answer, and until when that is recent
+	fallen map[netip.Addr]time.Time // hosts that have just stopped answering, and until when the failure counts as recent
 	wanted bool                     // there is a reason to ask other directors
 	asked  time.Time                // the newest question
 }
@@ -95,8 +95,8 @@ func (j *Judge) Question(now time.Time) []health.Target {
 }
 
 // oneOfEachHost returns a target of each host, in the order of the table, and one that fails if
-// there is any. Only targets with a result that counts are suitable, and no commands, which only the
-// active director runs.
+// there is any. Only targets with a result that counts are suitable. Commands are not, because only the
+// active director runs them.
 func (j *Judge) oneOfEachHost() []*target {
 	list := make([]*target, 0, len(j.probed))
 	index := make(map[netip.Addr]int, len(j.probed))

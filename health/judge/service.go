@@ -127,8 +127,8 @@ func (v *server) checked() int8 {
 	return share
 }
 
-// adopt replaces the state by a verdict of the log. It reports whether a destination fails its checks here
-// that has a share in the log.
+// adopt replaces the state by a verdict of the log. It reports whether a destination with a share in the
+// log fails its checks here.
 func (s *service) adopt(v ipvs.Verdict) (lost bool) {
 	s.failed, s.reopened = false, time.Time{}
 	s.down = v.Down
