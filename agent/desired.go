@@ -44,7 +44,9 @@ func (d *director) follow(ctx context.Context) error {
 	}
 	for {
 		changed, rounds, owning, verdicts := d.replica.changed.Next(), d.loop.Changed(), d.owner.changed(), d.checker.changed.Next()
-		if s := f.update(); s.leads == s.mayOwn() {
+		s := f.update()
+		awaitsBackup := f.standby != nil && !s.leads && f.source == conns.Target{}
+		if s.leads == s.mayOwn() && !awaitsBackup { // nothing waits for the sync daemons
 			rounds = nil
 		}
 		select {

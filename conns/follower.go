@@ -61,6 +61,7 @@ type Follower struct {
 
 	status  atomic.Pointer[Status]
 	unknown map[key]int // see comparison; only Run uses it
+	filled  bool        // the kernel has got a whole table once; only Run uses it
 }
 
 // Set gives the Follower its newest target. After Set has returned, the kernel gets no more connections
@@ -135,11 +136,13 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	}
 	s.Active = target.Active
 	began := boottime.Now()
-	told, err := f.fetch(ctx, target.Active)
+	to := f.newFeed(ctx, target.Daemon)
+	told, err := f.fetch(ctx, target.Active, to)
 	proven := false
 	if err == nil {
-		proven, err = f.teach(ctx, target.Daemon, &s, comparison{told: told, unknown: f.unknown}, began)
+		proven, err = f.repair(ctx, to, &s, comparison{told: told, unknown: f.unknown}, began)
 	}
+	err = errors.Join(err, to.close())
 	s.Failure = err
 	switch {
 	case err != nil:
@@ -153,41 +156,28 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	return s
 }
 
-// fetch reads the table of the active director.
-func (f *Follower) fetch(ctx context.Context, active string) (*snapshot, error) {
+// fetch reads the table of the active director. The kernel of a director that has just started lacks
+// most connections, so it gets the first table while that arrives, without a comparison.
+func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapshot, error) {
 	stream, err := f.Fetch(ctx, active)
 	if err != nil {
 		return nil, fmt.Errorf("read the connections of the active director: %w", err)
 	}
-	told, err := receive(stream)
-	if err = errors.Join(err, stream.Close()); err != nil {
-		return nil, fmt.Errorf("read the connections of the active director: %w", err)
+	arrived := to.add
+	if f.filled {
+		arrived = func(record) error { return nil }
 	}
-	return told, nil
+	told, err := receive(stream, arrived)
+	if err = errors.Join(err, stream.Close()); err != nil {
+		return nil, fmt.Errorf("copy the connections of the active director: %w", err)
+	}
+	f.filled = true
+	return told, to.finish(ctx)
 }
 
-// teach gives the daemon what c finds missing, and compares again until nothing is. It returns whether
-// the kernel then knew all connections, and sets the pause and the counts of s.
-func (f *Follower) teach(ctx context.Context, d ipvs.Daemon, s *Status, c comparison, began time.Duration) (proven bool, err error) {
-	var daemon Daemon // nil while the kernel lacks nothing
-	defer func() {
-		if daemon != nil {
-			err = errors.Join(err, daemon.Close())
-		}
-	}()
-	m := newMessages(d, func(message []byte) error {
-		if daemon == nil {
-			opened, err := f.Open(d)
-			if err != nil {
-				return err
-			}
-			daemon = opened
-		}
-		if err := daemon.Ready(ctx, len(message)); err != nil {
-			return err
-		}
-		return f.send(ctx, daemon, message)
-	})
+// repair gives the daemon the entries that c finds missing, and compares again until none is. It returns
+// whether the kernel then knew all connections, and sets the pause and the counts of s.
+func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison, began time.Duration) (proven bool, err error) {
 	for n := range comparisons {
 		cost, err := timed(func() error {
 			c.own, err = take(ctx, f.Table)
@@ -199,12 +189,9 @@ func (f *Follower) teach(ctx context.Context, d ipvs.Daemon, s *Status, c compar
 		s.Pause = min(max(minPause, idleShare*cost), maxPause)
 		c.interval = uint32((s.Pause + time.Second - 1) / time.Second)
 		c.age = uint32((boottime.Now() - began + time.Second - 1) / time.Second)
-		found, err := c.run(m.add)
+		found, err := c.run(to.add)
 		if err == nil {
-			err = m.flush()
-		}
-		if err == nil && daemon != nil {
-			err = daemon.Ready(ctx, 0)
+			err = to.finish(ctx)
 		}
 		s.Counts.add(found.Counts)
 		if err != nil {
@@ -220,35 +207,12 @@ func (f *Follower) teach(ctx context.Context, d ipvs.Daemon, s *Status, c compar
 	return false, nil
 }
 
-// send sends a message unless the target has changed.
-func (f *Follower) send(ctx context.Context, daemon Daemon, message []byte) error {
-	f.mu.Lock() // see Set
-	defer f.mu.Unlock()
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	return daemon.Send(message)
-}
-
 // Take gives the records of [Newest] to the backup daemon d, and returns when the daemon has read them.
-func (f *Follower) Take(ctx context.Context, d ipvs.Daemon, records []byte) (err error) {
-	daemon, err := f.Open(d)
-	if err != nil {
-		return err
+func (f *Follower) Take(ctx context.Context, d ipvs.Daemon, records []byte) error {
+	to, s := f.newFeed(ctx, d), snapshot{records: records}
+	err := s.each(func(_ int, r record) error { return to.add(r) })
+	if err == nil {
+		err = to.finish(ctx)
 	}
-	defer func() { err = errors.Join(err, daemon.Close()) }()
-	m := newMessages(d, func(message []byte) error {
-		if err := daemon.Ready(ctx, len(message)); err != nil {
-			return err
-		}
-		return daemon.Send(message)
-	})
-	s := snapshot{records: records}
-	if err := s.each(func(_ int, r record) error { return m.add(r) }); err != nil {
-		return err
-	}
-	if err := m.flush(); err != nil {
-		return err
-	}
-	return daemon.Ready(ctx, 0)
+	return errors.Join(err, to.close())
 }

@@ -1,6 +1,7 @@
 package conns
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -102,8 +104,8 @@ func TestFollowerLosesMessages(t *testing.T) {
 		if s.Proven == 0 || len(own.servers()) != len(entries) {
 			t.Errorf("%d of %d entries, %+v", len(own.servers()), len(entries), s)
 		}
-		if s.Counts.Missing <= uint64(len(entries)) {
-			t.Errorf("%d entries were missing, not more than there are", s.Counts.Missing)
+		if s.Counts.Missing < uint64(len(entries))/50 {
+			t.Errorf("only %d entries were counted as missing", s.Counts.Missing)
 		}
 	})
 }
@@ -168,7 +170,33 @@ func TestReceive(t *testing.T) {
 		_, _ = w.Write(appendRecord(nil, &c))
 		_ = w.CloseWithError(broken)
 	}()
-	if _, err := receive(r); !errors.Is(err, broken) {
+	if _, err := receive(r, func(record) error { return nil }); !errors.Is(err, broken) {
 		t.Errorf("error %v", err)
+	}
+}
+
+// TestReceiveInPieces: records that arrive in pieces are passed on whole, and before the table ends.
+func TestReceiveInPieces(t *testing.T) {
+	var sent, passed []byte
+	for n := range 100 {
+		c := tcp(n, serverA)
+		sent = appendRecord(sent, &c)
+	}
+	from := bytes.NewReader(sent)
+	s, err := receive(iotest.OneByteReader(from), func(r record) error {
+		if len(passed) == 0 && from.Len() == 0 {
+			t.Error("the first record has waited for the last one")
+		}
+		passed = append(passed, r...)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.count != 100 || !bytes.Equal(s.records, sent) || !bytes.Equal(passed, sent) {
+		t.Errorf("of %d bytes, %d are passed on and %d are kept, in %d records", len(sent), len(passed), len(s.records), s.count)
+	}
+	if _, err := receive(bytes.NewReader(sent[:len(sent)-1]), func(record) error { return nil }); !errors.Is(err, errRecord) {
+		t.Errorf("a table that ends inside a record: %v", err)
 	}
 }

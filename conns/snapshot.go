@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io"
+	"slices"
 )
 
 // maxSnapshot is the largest table that a director reads or receives, in bytes: some seven million
@@ -112,27 +113,34 @@ func (c *Connection) opening() bool {
 		(c.State == none || c.State == synSent || c.State == synReceived || c.State == synAck)
 }
 
-// receive reads a table that Write has sent.
-func receive(r io.Reader) (*snapshot, error) {
-	var b []byte
-	for {
-		if len(b) == cap(b) {
-			b = append(b, 0)[:len(b)] // grow as append does: the size is not known
-		}
-		n, err := r.Read(b[len(b):cap(b)])
-		b = b[:len(b)+n]
-		if err == nil {
-			err = checkSize(len(b))
-		}
-		if errors.Is(err, io.EOF) {
-			break
+// receive reads a table that Write has sent. It passes each record to arrived without waiting for the
+// end of the table, and stops at the first error.
+func receive(from io.Reader, arrived func(record) error) (*snapshot, error) {
+	s := &snapshot{}
+	for parsed, ended := 0, false; !ended; {
+		b := slices.Grow(s.records, maxRecord)
+		n, err := from.Read(b[len(b):cap(b)])
+		s.records, ended = b[:len(b)+n], errors.Is(err, io.EOF)
+		if err == nil || ended {
+			err = checkSize(len(s.records))
 		}
 		if err != nil {
 			return nil, err
 		}
+		// Fewer than maxRecord bytes may be an incomplete record.
+		for rest := s.records[parsed:]; len(rest) >= maxRecord || ended && len(rest) > 0; {
+			var r record
+			if r, rest, err = nextRecord(rest); err != nil {
+				return nil, err
+			}
+			if err := arrived(r); err != nil {
+				return nil, err
+			}
+			parsed = len(s.records) - len(rest)
+			s.count++
+		}
 	}
-	s := &snapshot{records: b}
-	return s, s.each(func(int, record) error { s.count++; return nil })
+	return s, nil
 }
 
 var seed = maphash.MakeSeed()
