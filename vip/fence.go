@@ -111,7 +111,7 @@ func (g *guard) permit(until time.Duration) bool {
 	now := g.now()
 	left := until - now
 	lasts := (left - left/timing.Slew).Truncate(time.Millisecond)
-	g.permitLease, g.renewAt, g.early = until, now+min(left/3, permitInterval), min(earlyRelease, left/2)
+	g.permitLease, g.renewAt, g.early = until, now+min(left/4, permitInterval), min(earlyRelease, left/2)
 	if lasts < fence.MinPermit {
 		// The rest of the lease is too short for a permit. The previous permit may stay unless it
 		// outlives the lease.

@@ -62,14 +62,14 @@ func TestOrder(t *testing.T) {
 		if s := k.Status(); !s.Owner || s.Fence != FenceOpen || s.HeldCount != 2 || s.ErrorCount != 0 {
 			t.Errorf("owner: %+v", s)
 		}
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(permitInterval / 2)
 		k.Set(all, h.now()+300*time.Millisecond)
 		h.expect(t) // the permit lasts long enough
-		time.Sleep(50 * time.Millisecond)
-		h.expect(t, "permit 225ms") // for the newest lease
+		time.Sleep(130 * time.Millisecond)
+		h.expect(t, "permit 174ms") // for the newest lease, although no further renewal came
+		time.Sleep(permitInterval)
 		k.Set(all, h.now()+300*time.Millisecond)
-		time.Sleep(50 * time.Millisecond)
-		h.expect(t)
+		h.expect(t, "permit 270ms")
 		k.Set(all, 0)
 		h.expect(t, "shut", "remove "+vip4, "remove "+vip6)
 		if s := k.Status(); s.Owner || s.Fence != FenceShut || s.HeldCount != 0 {

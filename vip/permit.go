@@ -14,10 +14,10 @@ const (
 	earlyRelease = 40 * time.Millisecond
 	// earlyCheckInterval is the time between two checks of the fence before a lease ends.
 	earlyCheckInterval = earlyRelease / 2
-	// permitInterval is the time between two renewals of the permit, unless a third of the lease is
-	// shorter. The leader renews its lease more often, but a transaction of nftables costs as much as
-	// all messages of a renewal.
-	permitInterval = 100 * time.Millisecond
+	// permitInterval is the shortest time between two renewals of the permit, unless a quarter of the
+	// lease is shorter. The leader may renew its lease more often, but a transaction of nftables costs
+	// as much as all messages of a renewal.
+	permitInterval = 40 * time.Millisecond
 )
 
 // openFence lets packets pass until a time since boot and reports whether it succeeded.
@@ -56,13 +56,14 @@ func (g *guard) nextCheck(until time.Duration) time.Duration {
 	return max(until-g.early, g.checked+earlyCheckInterval)
 }
 
-// permitDue returns when the permit is to be renewed for a lease that ends at until. The time is 0 if
-// the lease was not renewed since the last permit: then Set wakes the Keeper.
+// permitDue returns the latest time to renew the permit for a lease that ends at until. The first Set
+// after renewAt usually wakes the Keeper earlier, so that a timer does not have to wake the process. The
+// time is 0 if the lease was not renewed since the last permit.
 func (g *guard) permitDue(until time.Duration) time.Duration {
-	if until == g.permitLease && g.renewAt <= g.now() {
+	if g.renewAt == 0 || until == g.permitLease && g.renewAt <= g.now() {
 		return 0
 	}
-	return g.renewAt
+	return g.renewAt + (g.permitLease-g.renewAt)/3
 }
 
 // renewPermit extends the permit if that is due, and reports whether a permit is valid. If the kernel

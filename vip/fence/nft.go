@@ -252,7 +252,11 @@ func (f *NFT) closeAfter(err *error) {
 // Check returns nil if the fence is complete. It reads the rules only if another program has
 // changed the ruleset since the last call.
 func (f *NFT) Check() (err error) {
-	defer f.closeAfter(&err)
+	defer func() {
+		if !isGone(err) { // an owner without a fence has no time to close sockets, and no reply is late
+			f.closeAfter(&err)
+		}
+	}()
 	gen, err := f.generation()
 	if err != nil {
 		return fmt.Errorf("read the ruleset's generation: %w", err)
