@@ -70,16 +70,19 @@ func (s *successor) maySucceed(former string) bool {
 }
 
 // turn returns how long this node leaves the succession to the directors that precede it. Their
-// order depends on the fitness that the former leader has last reported. Without a report a
-// director counts as eligible.
+// order depends on the fitness that the former leader has last reported. A director that is missing
+// in the report did not answer the leader, so nobody waits for it. If this node is missing too, the
+// leader was new, and such a director counts as eligible.
 func (s *successor) turn(former string) time.Duration {
 	own := s.told()
+	_, complete := s.others[s.cfg.ID]
 	wait, fitter := time.Duration(0), false
 	for _, v := range s.cfg.Raft.Voters() {
-		if v.ID == former || v.ID == s.cfg.ID || v.Witness {
+		f, reported := s.others[v.ID]
+		if v.ID == former || v.ID == s.cfg.ID || v.Witness || complete && !reported {
 			continue
 		}
-		f := s.others[v.ID].Bounded()
+		f = f.Bounded()
 		if comesFirst(f, v.ID, own, s.cfg.ID) {
 			wait += s.cfg.Timing.Stagger
 		}

@@ -218,3 +218,23 @@ func TestDoesNotWaitForAnOlderLog(t *testing.T) {
 		t.Errorf("polls: %q", f.polls)
 	}
 }
+
+// TestNobodyWaitsForASilentDirector: d2 comes before d3, unless d2 did not answer the lost leader.
+func TestNobodyWaitsForASilentDirector(t *testing.T) {
+	for name, tt := range map[string]struct {
+		reported map[string]Fitness
+		waits    bool
+	}{
+		"both answered":  {map[string]Fitness{"d2": {}, "d3": {}}, true},
+		"d2 was silent":  {map[string]Fitness{"d3": {}}, false},
+		"leader was new": {nil, true},
+	} {
+		f := newFollower("d3")
+		f.machine.HandleRequest("d1", Request{Term: 3, Sent: f.now, Length: length, Fitness: tt.reported}, f.now+length, func(Report, error) {})
+		f.now += length
+		f.machine.Advance()
+		if waits := len(f.polls) == 0; waits != tt.waits {
+			t.Errorf("%s: d3 waits: %t, want %t", name, waits, tt.waits)
+		}
+	}
+}
