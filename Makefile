@@ -129,11 +129,13 @@ bench-order: guest ## what a planned move loses, by the order of the sync daemon
 	$(on-lab) -run '^$$' -bench BenchmarkOrderOfDaemons -benchtime 4x -timeout 15m -exec '$(GUEST) --timeout 900 $(lab-files) --' ./e2e
 
 # A million of them: make bench-join CONNECTIONS=1000000
+# The kernel's table has 2^BITS hash buckets. The default of Debian 12: make bench-join BITS=12
 bench-join: CONNECTIONS = 100000
+bench-join: BITS = 20
 bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and what that costs the active director; prints a table
-	IPVS_HA_BENCH_COMMAND='make bench-join CONNECTIONS=$(CONNECTIONS)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_CONNECTIONS=$(CONNECTIONS) \
+	IPVS_HA_BENCH_COMMAND='make bench-join CONNECTIONS=$(CONNECTIONS) BITS=$(BITS)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_CONNECTIONS=$(CONNECTIONS) \
 	$(on-lab) -run '^$$' -bench BenchmarkJoin -benchtime 1x -timeout 20m \
-		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=20 --mem 4096 --timeout 1200 $(lab-files) --' ./e2e
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=$(BITS) --mem 4096 --timeout 1200 $(lab-files) --' ./e2e
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all of three agents on this machine
@@ -168,9 +170,11 @@ campaign: build ## every fault RUNS times, in nearly an hour; prints a table
 		-exec "$(GUEST) --guest --timeout 7200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
 
 # One profile, 50 times: make campaign-native PROFILE=fast RUNS=50
+# One test: make campaign-native RUN=TestUnnoticedMoves RUNS=100
+NATIVE := TestOneOwnerInEachProfile|TestNoNeedlessMoveWithVIPs|TestUnnoticedMoves
 campaign-native: build ## faults that do not affect the whole host, RUNS times in each profile, in namespaces of this host; prints a table
 	IPVS_HA_BENCH_COMMAND='make campaign-native RUNS=$(RUNS)$(if $(PROFILE), PROFILE=$(PROFILE))' IPVS_HA_BENCH_HOST="$(host)" \
-	IPVS_HA_RUNS=$(RUNS) $(on-lab) -v -parallel 4 -timeout 5h -run '(TestOneOwnerInEachProfile|TestNoNeedlessMoveWithVIPs)$$/^($(or $(PROFILE),.*))$$' \
+	IPVS_HA_RUNS=$(RUNS) $(on-lab) -v -parallel 4 -timeout 5h -run '^($(or $(RUN),$(NATIVE)))$$/^($(or $(PROFILE),.*))$$' \
 		-exec "$(GUEST) --native --timeout 18000 --" ./e2e
 
 simulation: SCHEDULES = 10000000

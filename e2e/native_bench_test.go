@@ -146,7 +146,7 @@ func sufferNatively(s system, what event) (o outcome) {
 	served := come.awaitServed(l, time.Now())
 	o.gap, o.inVain = come.gap(struck, served)
 	come.close() // waits for the answers to all
-	o.unserved = come.unserved(struck, served)
+	o.unserved = len(come.unserved(struck, served))
 	if what == hostLoss {
 		o.marks = marksOf(s, former, p.last(former.name))
 	}

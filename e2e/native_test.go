@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// native means that the lab runs on this machine's own kernel, without emulation.
+var native = os.Getenv("IPVS_HA_NATIVE") != ""
+
 // profiles are the timings for one network.
 var profiles = []string{"rack", "fast", "lan"}
 
@@ -48,7 +51,6 @@ func newWatchedVIPs(t *testing.T, profile string) *lab {
 // the whole machine.
 func TestOneOwnerInEachProfile(t *testing.T) {
 	onlyInCampaign(t)
-	native := os.Getenv("IPVS_HA_NATIVE") != ""
 	chosen := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return native && f.shared })
 	for _, profile := range profiles {
 		t.Run(profile, func(t *testing.T) {
@@ -58,11 +60,13 @@ func TestOneOwnerInEachProfile(t *testing.T) {
 }
 
 // TestNoNeedlessMoveWithVIPs watches directors without services on a busy machine, for ten minutes
-// in a campaign of 50 runs.
+// in a campaign of 50 runs. It logs which profiles fit that machine.
 func TestNoNeedlessMoveWithVIPs(t *testing.T) {
 	onlyInCampaign(t)
 	n, _ := runs(t)
 	t.Run("lan", func(t *testing.T) {
-		newWatchedVIPs(t, "lan").staysIn(busy, time.Duration(n)*12*time.Second)
+		l := newWatchedVIPs(t, "lan")
+		l.staysIn(busy, time.Duration(n)*12*time.Second)
+		t.Logf("ipvs-ha timing check:\n%s", l.nodes[0].mustHA("timing", "check"))
 	})
 }

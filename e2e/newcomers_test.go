@@ -18,6 +18,17 @@ type newcomers struct {
 	mu     sync.Mutex
 	served map[netip.AddrPort][]time.Time // start times of served connections
 	all    map[netip.AddrPort][]time.Time // start times of all connections
+	failed []unserved
+}
+
+// unserved is a connection that got no echo.
+type unserved struct {
+	came time.Time
+	err  error
+}
+
+func (u unserved) String() string {
+	return fmt.Sprintf("%s: %v", u.came.Format(time.StampMicro), u.err)
 }
 
 func (l *lab) newcomers(ns string, every time.Duration, to ...netip.AddrPort) *newcomers {
@@ -29,14 +40,18 @@ func (l *lab) newcomersWithin(limit time.Duration, ns string, every time.Duratio
 	n := &newcomers{limit: limit, stop: make(chan struct{}), served: map[netip.AddrPort][]time.Time{}, all: map[netip.AddrPort][]time.Time{}}
 	n.done.Go(func() {
 		err := inNamespace(ns, func() error {
-			tick := time.NewTicker(every)
+			batch := max(1, 2*time.Millisecond/every) // Go's timers have a resolution of a millisecond
+			tick := time.NewTicker(batch * every)
 			defer tick.Stop()
-			for i := 0; ; i++ {
+			for i := 0; ; {
 				select {
 				case <-n.stop:
 					return nil
 				case <-tick.C:
-					n.come(to[i%len(to)])
+					for range batch {
+						n.come(to[i%len(to)])
+						i++
+					}
 				}
 			}
 		})
@@ -66,16 +81,24 @@ func (n *newcomers) come(to netip.AddrPort) {
 		defer n.mu.Unlock()
 		list[to] = append(list[to], came)
 	}
+	fail := func(err error) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.failed = append(n.failed, unserved{came, err})
+	}
 	note(n.all)
 	conn, err := dial(to)
 	if err != nil {
+		fail(err)
 		return
 	}
 	n.done.Go(func() {
 		defer conn.Close()
-		if ping(conn, 0, n.limit) == nil {
-			note(n.served)
+		if err := ping(conn, 0, n.limit); err != nil {
+			fail(err)
+			return
 		}
+		note(n.served)
 	})
 }
 
@@ -101,19 +124,10 @@ func (n *newcomers) gap(from, to time.Time) (longest, inVain time.Duration) {
 	return longest, inVain
 }
 
-// unserved returns how many connections that were started between from and to got no answer. The
+// unserved returns the connections that were started between from and to and got no echo. The
 // newcomers must be closed.
-func (n *newcomers) unserved(from, to time.Time) (count int) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for service, all := range n.all {
-		for _, came := range all {
-			if came.After(from) && came.Before(to) && !slices.Contains(n.served[service], came) {
-				count++
-			}
-		}
-	}
-	return count
+func (n *newcomers) unserved(from, to time.Time) []unserved {
+	return slices.DeleteFunc(slices.Clone(n.failed), func(u unserved) bool { return u.came.Before(from) || u.came.After(to) })
 }
 
 // awaitServed waits until the latest connections to every service were served, and returns the time

@@ -161,12 +161,26 @@ func (n *node) fill(count int) time.Duration {
 	})
 }
 
-// filled returns how many connections of 10.9.0.100:80 the node's kernel has.
+// filled returns how many connections of 10.9.0.100:80 the node's kernel has. It starts no program,
+// which would take a processor away from the kernel that is being filled.
 func (n *node) filled() (sum int) {
 	n.lab.t.Helper()
-	for to, connections := range n.assigned() {
-		if strings.HasPrefix(to, "10.9.0.100:80 ") {
-			sum += connections
+	var list []byte
+	err := inNamespace(n.ns, func() (err error) {
+		list, err = os.ReadFile("/proc/thread-self/net/ip_vs")
+		return err
+	})
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	service := ""
+	for line := range strings.Lines(string(list)) {
+		if f := strings.Fields(line); f[0] != "->" {
+			service = f[0] + " " + f[1]
+		} else if service == "TCP 0A090064:0050" {
+			active, _ := strconv.Atoi(f[4])
+			inactive, _ := strconv.Atoi(f[5])
+			sum += active + inactive
 		}
 	}
 	return sum

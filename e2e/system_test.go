@@ -47,6 +47,9 @@ const (
 	drain    event = "drain"     // the operator keeps the VIP away from the director
 	diskHang event = "disk hang" // writes to the director's data directory block
 
+	// The steps of a package upgrade: ipvs-ha turn drains the director, and systemd restarts its agent.
+	upgrade event = "upgrade"
+
 	// All directors are restarted in turn. strike returns when all are back, and heal does nothing.
 	rollingRestart event = "rolling restart"
 )
@@ -110,6 +113,10 @@ func (c cluster) strike(what event, n *node) {
 		n.mustHA("transfer")
 	case drain:
 		n.mustHA("drain", n.name)
+	case upgrade:
+		c.strike(drain, n)
+		c.strike(sigterm, n)
+		c.run("ip", "netns", "exec", n.ns, os.Getenv("IPVS_HA_BIN"), "release", "--config", n.dir+".yaml")
 	case rollingRestart:
 		for _, n := range c.nodes {
 			n.kill(syscall.SIGTERM)
@@ -141,6 +148,9 @@ func (c cluster) heal(what event, n *node) {
 		_ = n.cmd.Process.Signal(syscall.SIGCONT)
 	case drain:
 		n.mustHA("undrain", n.name)
+	case upgrade:
+		n.start()
+		c.awaitLeader().mustHA("undrain", n.name)
 	case diskHang:
 		n.disk("--unfreeze")
 		c.await(n.name+" with its disk", func() error {

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -9,72 +8,80 @@ import (
 	"time"
 )
 
-// TestUnnoticedMoves moves the VIPs of directors that answer connections themselves. Clients connect
-// all the time, and none repeats a packet of its handshake. An accepted connection does not survive
-// the move, because its server stays on the former director.
+// TestUnnoticedMoves moves a VIP while clients connect all the time: at least 2,000 a second without
+// emulation. It needs no ip_vs. In its place, an nftables rule in the same hook forwards packets to one
+// real server.
 func TestUnnoticedMoves(t *testing.T) {
+	every := 10 * time.Millisecond
+	if native {
+		every = 450 * time.Microsecond // a late client leaves out some connections
+	}
 	c := newVIPCluster(t, "lan", "10.9.0.100")
+	c.realServer("r1", "10.9.0.21", "10.9.0.100")
 	for _, n := range c.nodes {
-		c.serve(n.ns)
+		c.run("ip", "netns", "exec", n.ns, "nft",
+			"table ip balance { chain in { type filter hook input priority 98; ip daddr 10.9.0.100 dup to 10.9.0.21 device eth0 drop; }; }")
 	}
 	c.host(c.prefix+"c2", "10.9.0.51")
 	c.start()
-	c.moveUnnoticed(t, func() { c.awaitReady(c) }, 2*time.Millisecond, netip.MustParseAddrPort("10.9.0.100:80"))
+	c.moveUnnoticed(t, func() { c.awaitReady(c) }, every, netip.MustParseAddrPort("10.9.0.100:80"))
 }
 
-// TestUnnoticedMovesOfServices moves services of each forwarding method. No connection is refused or
-// reset either, however young it is.
+// TestUnnoticedMovesOfServices does the same with IPVS and services of each forwarding method.
 func TestUnnoticedMovesOfServices(t *testing.T) {
 	w := newWarmLab(t)
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
+	every := 50 * time.Millisecond
+	if _, campaign := runs(t); campaign {
+		every = 10 * time.Millisecond
+	}
 	w.moveUnnoticed(t, func() {
 		standby := w.d1
 		if w.awaitLeader() == w.d1 {
 			standby = w.d2
 		}
 		w.awaitWarm(standby)
-	}, 50*time.Millisecond, heldServices...)
+	}, every, heldServices...)
 }
 
-// moveUnnoticed moves the active role in all planned ways while clients on the host c2 connect.
+// moveUnnoticed moves the active role in all planned ways while clients on the host c2 connect. Every
+// client must be served without repeating its SYN, until the former director is a standby again.
 // awaitReady waits until another director can take over.
 func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
 	t.Helper()
+	ways, client := []event{transfer, drain, sigterm, upgrade}, c.prefix+"c2"
 	n, _ := runs(t)
-	for move := range max(n, 3) {
-		what := []event{transfer, drain, sigterm}[move%3]
-		awaitReady()
-		limit := patience
-		if c.vipOnly { // a connection may have lost its server, and gets no answer
-			limit = 3 * time.Second
-		}
-		clients := c.newcomersWithin(limit, c.prefix+"c2", every, to...)
-		clients.awaitServed(c.lab, time.Now())
-		former, repeated, began := c.owner(), c.repeatedHandshakes(c.prefix+"c2"), time.Now()
+	moves, served := max(n, len(ways)), 0
+	var lasted time.Duration
+	awaitReady()
+	for move := range moves {
+		what, began := ways[move%len(ways)], time.Now()
+		clients := c.newcomersWithin(patience, client, every, to...)
+		clients.awaitServed(c.lab, began)
+		former, repeated := c.owner(), c.repeatedHandshakes(client)
 		c.strike(what, former)
-		c.await("owner that is not "+former.name, func() error {
-			if next := c.owner(); next == nil || next == former {
-				return errors.New("none")
-			}
-			return nil
-		})
+		c.awaitOther(former)
+		c.heal(what, former)
+		awaitReady()
 		end := clients.awaitServed(c.lab, time.Now())
 		clients.close()
-		gap, _ := clients.gap(began, end)
-		t.Logf("%s of %s: a gap of %v", what, former.name, gap)
-		if n := c.repeatedHandshakes(c.prefix+"c2") - repeated; n > 0 {
-			t.Errorf("%s of %s: clients repeated %d packets of their handshakes", what, former.name, n)
+		if n := c.repeatedHandshakes(client) - repeated; n > 0 {
+			t.Errorf("move %d, %s of %s: clients repeated %d packets of their handshakes", move+1, what, former.name, n)
 		}
-		if n := clients.unserved(began, end); n > 0 && !c.vipOnly {
-			t.Errorf("%s of %s: %d clients were not served", what, former.name, n)
+		if failures := clients.unserved(began, end); len(failures) > 0 {
+			t.Errorf("move %d, %s of %s: %d clients were not served, the first one at %v", move+1, what, former.name, len(failures), failures[0])
 		}
 		if t.Failed() {
 			c.logs()
 			t.FailNow()
 		}
-		c.heal(what, former)
+		lasted += end.Sub(began)
+		for _, times := range clients.served {
+			served += len(times)
+		}
 	}
+	t.Logf("%d moves; all %d clients were served, %.0f a second, and none repeated a SYN", moves, served, float64(served)/lasted.Seconds())
 }
 
 // repeatedHandshakes returns how many packets with SYN a host has repeated.

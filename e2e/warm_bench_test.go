@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -37,11 +36,12 @@ func BenchmarkJoin(b *testing.B) {
 	f.add(b, "a standby joins and knows them", connections, "%s; %.1f times as long (at most 1.5)", percentiles(joined),
 		percentile(joined, 0.5).Seconds()/percentile(told, 0.5).Seconds())
 
+	w.awaitWarm(w.d2)
 	idle := w.load()
-	w.d2.kill(syscall.SIGTERM)
+	w.d1.mustApply(warmTable+"sync: {enabled: false}\n", "apply", "-f", "-")
 	alone := w.load()
-	f.add(b, "CPU of the active director's agent, without and with a standby", connections, "%.1f %%, %.1f %% (at most 2 %% more)", 100*alone.cpu, 100*idle.cpu)
-	f.add(b, "round trip through the active director, without and with a standby", connections, "%s; %s; p99 is %.2f times as long",
+	f.add(b, "CPU of the active director's agent, without and with connection sync", connections, "%.1f %%, %.1f %% (at most 2 %% more)", 100*alone.cpu, 100*idle.cpu)
+	f.add(b, "round trip through the active director, without and with connection sync", connections, "%s; %s; p99 is %.2f times as long",
 		percentiles(alone.trips), percentiles(idle.trips), percentile(idle.trips, 0.99).Seconds()/percentile(alone.trips, 0.99).Seconds())
 	b.ReportMetric(0, "ns/op")
 	f.print(b, "table")
@@ -87,7 +87,7 @@ func (w *warmLab) timeJoin(count int) time.Duration {
 	return time.Since(began)
 }
 
-// A load is what the active director does in half a minute.
+// A load is what the active director does in a minute.
 type load struct {
 	cpu   float64         // share of one processor that its agent uses
 	trips []time.Duration // round trips through its kernel
@@ -96,34 +96,15 @@ type load struct {
 func (w *warmLab) load() (l load) {
 	w.t.Helper()
 	conn := w.open(w.client, "10.9.0.100:80")
-	began, before := time.Now(), w.d1.processor()
-	for time.Since(began) < 30*time.Second {
+	began, before := time.Now(), w.d1.processorTime()
+	for time.Since(began) < time.Minute {
 		sent := time.Now()
 		if err := ping(conn, 1, patience); err != nil {
 			w.t.Fatal(err)
 		}
 		l.trips = append(l.trips, time.Since(sent))
-		time.Sleep(time.Millisecond)
+		time.Sleep(5 * time.Millisecond)
 	}
-	l.cpu = (w.d1.processor() - before).Seconds() / time.Since(began).Seconds()
+	l.cpu = (w.d1.processorTime() - before).Seconds() / time.Since(began).Seconds()
 	return l
-}
-
-// processor returns the processor time that the agent has used.
-func (n *node) processor() time.Duration {
-	n.lab.t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.cmd.Process.Pid))
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(text), ") ")
-	ticks := 0
-	for _, field := range strings.Fields(rest)[11:13] { // in user and in kernel mode
-		more, err := strconv.Atoi(field)
-		if err != nil {
-			n.lab.t.Fatal(err)
-		}
-		ticks += more
-	}
-	return time.Duration(ticks) * time.Second / 100
 }
