@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"os"
 	"runtime"
@@ -46,9 +47,14 @@ func enter(t testing.TB, services ...ipvs.Service) ipvs.Daemon {
 	runtime.LockOSThread() // never unlocked, so that the thread ends with the test
 	_, err := netns.New()
 	must(err)
-	lo, err := netlink.LinkByName("lo")
-	must(err)
-	must(netlink.LinkSetUp(lo))
+	eth0 := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "peer"}
+	must(netlink.LinkAdd(eth0))
+	must(netlink.AddrAdd(eth0, &netlink.Addr{IPNet: netlink.NewIPNet(net.IPv4(10, 9, 0, 11))}))
+	for _, name := range []string{"lo", "peer", "eth0"} {
+		l, err := netlink.LinkByName(name)
+		must(err)
+		must(netlink.LinkSetUp(l))
+	}
 	c, err := kernel.Dial()
 	must(err)
 	defer c.Close()
@@ -58,7 +64,7 @@ func enter(t testing.TB, services ...ipvs.Service) ipvs.Daemon {
 			must(c.AddDestination(t.Context(), s.Key, d))
 		}
 	}
-	must(c.StartDaemon(t.Context(), ipvs.Daemon{State: ipvs.Backup, Interface: "lo", SyncID: 7, MaxLen: conns.MaxMessage}))
+	must(c.StartDaemon(t.Context(), ipvs.Daemon{State: ipvs.Backup, Interface: "eth0", SyncID: 7, MaxLen: conns.MaxMessage}))
 	daemons, err := c.Daemons(t.Context())
 	must(err)
 	return daemons[0]
@@ -222,25 +228,42 @@ func count(t testing.TB, table conns.Reader) (n int, err error) {
 	return n, err
 }
 
-// TestKernelUnprivileged reads tables without the rights that a BPF program needs.
+// TestKernelUnprivileged reads tables without the rights and the facts about the kernel that a BPF program needs.
 func TestKernelUnprivileged(t *testing.T) {
 	const small, large = 1000, 60_000
 	d := enter(t)
 	teach(t, d, many(small))
+	readWithout := func(name string) {
+		table := conns.NewTable(conns.Auto, func() ipvs.Table { return ipvs.Table{} })
+		source, why := table.Source()
+		if why == nil && source == "proc" {
+			t.Skip(quick)
+		}
+		if source != "proc" || !strings.Contains(fmt.Sprint(why), name) {
+			t.Errorf("without %s: %s, %v", name, source, why)
+		}
+		if n, err := count(t, table); n != small || err != nil {
+			t.Errorf("without %s: %d connections, %v", name, n, err)
+		}
+	}
 	for name, capability := range map[string]int{"CAP_BPF": unix.CAP_BPF, "CAP_PERFMON": unix.CAP_PERFMON, "CAP_SYSLOG": unix.CAP_SYSLOG} {
-		drop(t, func() {
-			table := conns.NewTable(conns.Auto, func() ipvs.Table { return ipvs.Table{} })
-			source, why := table.Source()
-			if why == nil && source == "proc" {
-				t.Skip(quick)
-			}
-			if source != "proc" || !strings.Contains(fmt.Sprint(why), name) {
-				t.Errorf("without %s: %s, %v", name, source, why)
-			}
-			if n, err := count(t, table); n != small || err != nil {
-				t.Errorf("without %s: %d connections, %v", name, n, err)
-			}
-		}, capability, unix.CAP_SYS_ADMIN)
+		drop(t, func() { readWithout(name) }, capability, unix.CAP_SYS_ADMIN)
+	}
+	const restrict, types = "/proc/sys/kernel/kptr_restrict", "/sys/kernel/btf"
+	before, err := os.ReadFile(restrict)
+	if err == nil {
+		err = os.WriteFile(restrict, []byte("2"), 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	readWithout("kptr_restrict")
+	if err := errors.Join(os.WriteFile(restrict, before, 0), unix.Mount("empty", types, "tmpfs", 0, "")); err != nil {
+		t.Fatal(err)
+	}
+	readWithout("the types")
+	if err := unix.Unmount(types, 0); err != nil {
+		t.Fatal(err)
 	}
 	teach(t, d, many(large))
 	n, err := count(t, conns.NewTable(conns.Proc, func() ipvs.Table { return ipvs.Table{} }))

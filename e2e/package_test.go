@@ -84,6 +84,22 @@ func TestPackage(t *testing.T) {
 		})
 	})
 
+	step("a connection table that needs the BPF program", func() { // the unit restricts system calls
+		const connections = 30_000
+		active := l.awaitLeader()
+		active.mustHA("destination", "add", "tcp://10.9.0.100:80", "10.9.0.22:80", "--weight", "0")
+		active.fill(connections)
+		for _, n := range l.others(active) {
+			l.awaitWithin(comparing, "connections on "+n.name, func() error {
+				if has := n.filled(); has < connections {
+					return fmt.Errorf("%d of %d", has, connections)
+				}
+				return nil
+			})
+		}
+		l.onEach(func(n *node) { n.mustSay("0", "systemctl show -P NRestarts ipvs-ha") })
+	})
+
 	removed := l.awaitLeader()
 	table := removed.ipvsadm("-Sn")
 	step("removal of the active director", func() {

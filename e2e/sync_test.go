@@ -57,7 +57,13 @@ func TestConnectionSync(t *testing.T) {
 
 	c.sendAsMaster(client, 141) // master of another cluster; detected while the next part runs
 
-	t.Run("standbys know slow connections", func(t *testing.T) { c.checkSlow(t, client, owner) })
+	t.Run("standbys know slow connections", func(t *testing.T) {
+		alone := c.others(owner)[0] // without its agent, this kernel depends on the sysctls alone
+		c.strike(kill9, alone)
+		c.checkSlow(t, client, owner)
+		c.heal(kill9, alone)
+		c.awaitWarm(alone)
+	})
 
 	t.Run("another cluster has the same sync id", func(t *testing.T) {
 		c.await("word of the other master", func() error {

@@ -12,11 +12,11 @@ import (
 // emulation. It needs no ip_vs. In its place, an nftables rule in the same hook forwards packets to one
 // real server.
 func TestUnnoticedMoves(t *testing.T) {
-	every := 10 * time.Millisecond
+	profile, every := "wan", 10*time.Millisecond // a move must end within one lease
 	if native {
-		every = 450 * time.Microsecond // a late client leaves out some connections
+		profile, every = "lan", 450*time.Microsecond // a late client leaves out some connections
 	}
-	c := newVIPCluster(t, "lan", "10.9.0.100")
+	c := newVIPCluster(t, profile, "10.9.0.100")
 	c.realServer("r1", "10.9.0.21", "10.9.0.100")
 	for _, n := range c.nodes {
 		c.run("ip", "netns", "exec", n.ns, "nft",

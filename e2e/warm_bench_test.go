@@ -37,6 +37,7 @@ func BenchmarkJoin(b *testing.B) {
 		percentile(joined, 0.5).Seconds()/percentile(told, 0.5).Seconds())
 
 	w.awaitWarm(w.d2)
+	w.checkFilled(count)
 	idle := w.load()
 	w.d1.mustApply(warmTable+"sync: {enabled: false}\n", "apply", "-f", "-")
 	alone := w.load()

@@ -9,7 +9,6 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -129,48 +128,6 @@ func TestWarmStandby(t *testing.T) {
 	w.movePlanned(t, 4, 25)
 }
 
-// TestWarmJoin is the first part of TestWarmStandby with 100,000 connections.
-func TestWarmJoin(t *testing.T) {
-	onlyInCampaign(t)
-	for round := range 3 {
-		t.Run(fmt.Sprint(round), func(t *testing.T) {
-			w := newWarmLab(t)
-			w.openIdle(20)
-			w.join(t, 100_000)
-		})
-	}
-}
-
-// join starts d2, whose kernel knows no connection, and kills the active director as soon as d2 is
-// eligible. The idle sessions must survive among many other connections.
-func (w *warmLab) join(t *testing.T, others int) {
-	t.Helper()
-	// A client of a persistent service keeps its server, although new clients get the other one.
-	w.open(w.client, persistentService)
-	kept, other := persistentService+" 10.1.0.21:80", persistentService+" 10.1.0.22:80"
-	if w.d1.assigned()[kept] == 0 {
-		kept, other = other, kept
-	}
-	_, server, _ := strings.Cut(other, " ")
-	w.d1.mustHA("destination", "set", "tcp://"+persistentService, server, "--weight", "1000")
-
-	took := w.d1.fill(others)
-	began := time.Now()
-	w.d2.start()
-	w.awaitVoters(w.d1, "d1", "d2", "w1")
-	w.awaitWarm(w.d2)
-	t.Logf("d1 learned %d connections in %v; d2 knows them %v after its start", others, took.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
-	w.d1.kill(syscall.SIGKILL)
-	w.awaitVIP(w.d2)
-	if lost, why := dead(w.idle); len(lost) > 0 {
-		t.Errorf("%d of %d idle sessions did not survive:\n%v", len(lost), len(w.idle), why)
-	}
-	w.open(w.client, persistentService)
-	if now := w.d2.assigned(); now[kept] != 2 || now[other] != 0 {
-		t.Errorf("the client of the persistent service lost its server: %d connections to %s, %d to %s", now[kept], kept, now[other], other)
-	}
-}
-
 // comeBack starts the former active director, d1, whose kernel has entries that are wrong now. It
 // then has the same connections as the active director, d2.
 func (w *warmLab) comeBack(t *testing.T) {
@@ -235,7 +192,7 @@ func differences(own, active map[string]string) error {
 	return fmt.Errorf("%d differ:\n%s", len(lines), strings.Join(lines[:min(len(lines), 10)], "\n"))
 }
 
-// TestWarmPlannedMoves moves 1,000 connections of all ages 20 times.
+// TestWarmPlannedMoves moves 1,000 idle connections at least 20 times, and opens 1,000 more meanwhile.
 func TestWarmPlannedMoves(t *testing.T) {
 	onlyInCampaign(t)
 	t.Parallel()
@@ -245,7 +202,9 @@ func TestWarmPlannedMoves(t *testing.T) {
 	w.sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
-	w.movePlanned(t, max(n, 20), 50)
+	w.openIdle(1 + 1000/len(heldServices))
+	moves := max(n, 20)
+	w.movePlanned(t, moves, max(1000/moves, 4))
 }
 
 // movePlanned moves the active role between the directors in a row of transfers and drains, while a

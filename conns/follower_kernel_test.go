@@ -1,0 +1,68 @@
+package conns_test
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
+)
+
+// lossy loses every tenth message to a daemon.
+type lossy struct {
+	conns.Daemon
+	sent *int
+}
+
+func (l lossy) Send(message []byte) error {
+	if *l.sent++; *l.sent%10 == 0 {
+		return nil
+	}
+	return l.Daemon.Send(message)
+}
+
+// TestKernelFollower fills a kernel although a tenth of the messages is lost. The losses are counted,
+// and no message leaves the host.
+func TestKernelFollower(t *testing.T) {
+	const connections = 5000
+	_, services := kinds()
+	d := enter(t, services...)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	table := conns.NewTable(conns.Auto, func() ipvs.Table { return ipvs.TableOf(services...) })
+	defer table.Close()
+	f, rounds, sent := &conns.Follower{Table: table}, 0, 0
+	f.Fetch = func(context.Context, string) (io.ReadCloser, error) {
+		if rounds++; rounds > 3 || f.Status().Proven != 0 {
+			cancel()
+		}
+		var records bytes.Buffer
+		return io.NopCloser(&records), conns.Write(ctx, &records, many(connections))
+	}
+	f.Open = func(d ipvs.Daemon) (conns.Daemon, error) {
+		daemon, err := syncd.OpenInjector(d)
+		return lossy{daemon, &sent}, err
+	}
+	f.Set(conns.Target{Active: "d1", Daemon: d})
+	if err := f.Run(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if s := f.Status(); s.Proven == 0 || s.Counts.Missing < connections/20 {
+		t.Errorf("want a proof after three rounds, and the lost entries counted: %+v", s)
+	}
+	if n, err := count(t, table); n != connections || err != nil {
+		t.Errorf("%d connections, %v", n, err)
+	}
+	link, err := netlink.LinkByName(d.Interface)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := link.Attrs().Statistics.TxBytes; n >= conns.MaxMessage { // IGMP and neighbour discovery need less
+		t.Errorf("%s has sent %d bytes", d.Interface, n)
+	}
+}

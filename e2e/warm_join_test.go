@@ -1,0 +1,91 @@
+package e2e_test
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// TestWarmJoin: 120 idle sessions among 100,000 connections survive a failover to a director that has
+// just joined. A campaign tries that three times.
+func TestWarmJoin(t *testing.T) {
+	const others = 100_000
+	n, _ := runs(t)
+	for round := range min(n, 3) {
+		t.Run(fmt.Sprint(round), func(t *testing.T) {
+			w := newWarmLab(t)
+			w.openIdle(20)
+			w.join(t, others)
+			w.checkFilled(others)
+		})
+	}
+}
+
+// join starts d2, whose kernel knows no connection, and kills the active director as soon as d2 is
+// eligible. The idle sessions must survive among many other connections.
+func (w *warmLab) join(t *testing.T, others int) {
+	t.Helper()
+	// A client of a persistent service keeps its server, although new clients get the other one.
+	w.open(w.client, persistentService)
+	kept, other := persistentService+" 10.1.0.21:80", persistentService+" 10.1.0.22:80"
+	if w.d1.assigned()[kept] == 0 {
+		kept, other = other, kept
+	}
+	_, server, _ := strings.Cut(other, " ")
+	w.d1.mustHA("destination", "set", "tcp://"+persistentService, server, "--weight", "1000")
+
+	took := w.d1.fill(others)
+	meanwhile := w.keepOpening(t.Context())
+	began := time.Now()
+	w.d2.start()
+	w.awaitVoters(w.d1, "d1", "d2", "w1")
+	w.awaitWarm(w.d2)
+	t.Logf("d1 learned %d connections in %v; d2 knows them %v after its start", others, took.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+	opened := slices.DeleteFunc(slices.Clone(meanwhile.stop(1)), func(s session) bool { return time.Since(s.opened) < mature })
+	w.d1.kill(syscall.SIGKILL)
+	w.awaitVIP(w.d2)
+	if lost, why := dead(opened); len(lost) > 0 {
+		t.Errorf("%d of %d sessions that began while d2 joined did not survive:\n%v", len(lost), len(opened), why)
+	}
+	if lost, why := dead(w.idle); len(lost) > 0 {
+		t.Errorf("%d of %d idle sessions did not survive:\n%v", len(lost), len(w.idle), why)
+	}
+	w.open(w.client, persistentService)
+	if now := w.d2.assigned(); now[kept] != 2 || now[other] != 0 {
+		t.Errorf("the client of the persistent service lost its server: %d connections to %s, %d to %s", now[kept], kept, now[other], other)
+	}
+}
+
+// checkFilled fails the test unless both directors have all connections of fill, with the same servers.
+func (w *warmLab) checkFilled(count int) {
+	w.t.Helper()
+	table := conns.NewTable(conns.BPF, func() ipvs.Table { return ipvs.Table{} }) // ipvsadm would need minutes
+	defer table.Close()
+	clients := netip.MustParsePrefix("10.8.0.0/16")
+	read := func(n *node) map[netip.AddrPort]netip.AddrPort {
+		servers := make(map[netip.AddrPort]netip.AddrPort, count)
+		err := inNamespace(n.ns, func() error {
+			return table.Each(w.t.Context(), func(c *conns.Connection) error {
+				if clients.Contains(c.Client.Addr()) {
+					servers[c.Client] = c.Server
+				}
+				return nil
+			})
+		})
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		return servers
+	}
+	if first, second := read(w.d1), read(w.d2); len(second) != count || !maps.Equal(first, second) {
+		w.t.Errorf("the directors differ: d1 has %d of %d connections, d2 has %d", len(first), count, len(second))
+	}
+}
