@@ -25,8 +25,8 @@ type pace struct {
 		timers, grants time.Duration
 	}
 	write   time.Duration // average of the last writes
-	steady  time.Duration // since when the lease has been renewed without a pause
-	renewed time.Duration // when it was renewed last
+	steady  time.Duration // start of the current series of lease renewals
+	renewed time.Duration // time of the last renewal
 }
 
 // run measures timers until ctx ends.

@@ -127,9 +127,9 @@ func (m *membership) replaceEmptied(ctx context.Context, old raft.Server, e entr
 // move updates a member's address. An error matches ErrCopied when the member still answers
 // at the old address: two processes then run with copies of one data directory.
 func (m *membership) move(ctx context.Context, s raft.Server, e entry) (reason string, err error) {
-	first, cancel := context.WithTimeout(ctx, m.requests.timeout)
+	helloCtx, cancel := context.WithTimeout(ctx, m.requests.timeout)
 	defer cancel()
-	if _, err := m.requests.hello(first, e.ID, string(s.Address)); err == nil {
+	if _, err := m.requests.hello(helloCtx, e.ID, string(s.Address)); err == nil {
 		m.log.Error("two nodes run with copies of one data directory; the second node must stop", "node", e.Name, "id", e.ID, "first", s.Address, "second", e.Address)
 		return "", fmt.Errorf("%w: node %s already runs at %s, so the node at %s must stop; delete its data directory", ErrCopied, e.ID, s.Address, e.Address)
 	}

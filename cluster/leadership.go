@@ -62,9 +62,8 @@ func (l *leadership) transferToFitter() {
 	l.failures = 0
 }
 
-// fitter returns the director that should lead instead of this node, whose fitness is own. It
-// must answer, have caught up, and be in a better class. Preference only decides between such
-// directors.
+// fitter returns the director that should lead instead of this node. That director must answer, have
+// caught up, and be in a better class than own. Preference only decides between such directors.
 func (l *leadership) fitter(own Fitness) (best entry, ok bool) {
 	var found Fitness
 	others, _ := l.raft.otherVoters()

@@ -68,7 +68,7 @@ func (c *converter) realServer(v *virtual, s *statement) {
 			v.family = family
 		}
 		if v.family != 0 && v.family != family {
-			c.notes.add(Ignored, s.line, "real_server", "keepalived leaves %s out, because the virtual server is %s; only TUN can have both", addr.Addr(), v.family)
+			c.notes.add(Ignored, s.line, "real_server", "keepalived leaves %s out, because the virtual server is %s; only TUN can mix IPv4 and IPv6", addr.Addr(), v.family)
 			markAll(s)
 			return
 		}
@@ -160,7 +160,7 @@ func (c *converter) addBackup(v *virtual, s *ipvs.Service) {
 		return
 	}
 	if slices.ContainsFunc(s.Destinations, func(o ipvs.Destination) bool { return o.Addr == d.Addr }) {
-		c.notes.add(Differs, v.sorry.line, "sorry_server", "%s is also a real server, and cannot be a backup too; when no server is healthy, the checks are ignored, so that it gets connections with the others", d.Addr)
+		c.notes.add(Differs, v.sorry.line, "sorry_server", "%s is also a real server, and cannot be a backup too; when no server is healthy, the checks are ignored, so all servers get connections", d.Addr)
 		return
 	}
 	d.Backup = true
@@ -174,7 +174,7 @@ func (c *converter) addBackup(v *virtual, s *ipvs.Service) {
 func (c *converter) destination(v *virtual, r *server, k ipvs.ServiceKey) (ipvs.Destination, bool) {
 	f := r.method(v)
 	if ipvs.FamilyOf(r.addr.Addr()) != k.Family && f.method != ipvs.Tunnel {
-		c.notes.add(Ignored, r.line, r.keyword(), "%s cannot serve %s, which is %s; only TUN can have both", r.addr.Addr(), k, k.Family)
+		c.notes.add(Ignored, r.line, r.keyword(), "%s cannot serve %s, which is %s; only TUN can mix IPv4 and IPv6", r.addr.Addr(), k, k.Family)
 		return ipvs.Destination{}, false
 	}
 	port := r.addr.Port()

@@ -8,7 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// buckets are the upper limits of all histograms, in seconds. A lease lasts 0.1 to 2 s, and a write to the
+// buckets are the upper limits of all histograms, in seconds. A lease lasts 0.03 to 2 s, and a write to the
 // disk may take 2 s.
 var buckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 

@@ -25,8 +25,7 @@ type Object struct {
 	Address netip.AddrPort // that Check probes; the port is 0 for ping
 }
 
-// Default timings of objects. Those of a gateway are fixed: pings cross the network, which may lose
-// some.
+// Default timings of objects. A gateway has its own, because the network may lose pings.
 const (
 	interval     = ipvs.Duration(time.Second)
 	fileInterval = ipvs.Duration(250 * time.Millisecond)
