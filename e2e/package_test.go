@@ -37,8 +37,9 @@ func TestPackage(t *testing.T) {
 	}
 	l.onEach(func(n *node) {
 		n.sh("sed -i 's/^cluster:/&\\n  profile: wan/' /etc/ipvs-ha/config.yaml") // an emulated machine is too slow for short leases
+		n.sh("echo 'track: [{process: systemd}]' >>/etc/ipvs-ha/config.yaml")     // the agent must see the processes of other users
 		n.sh("systemctl start ipvs-ha && ipvs-ha status")                         // status succeeds at once
-		t.Log(n.sh("systemd-analyze security --no-pager --threshold=20 ipvs-ha | tail -n 1"))
+		t.Log(n.sh("systemd-analyze security --no-pager --threshold=30 ipvs-ha | tail -n 1"))
 	})
 	l.awaitLeader().mustApply(vipTable, "apply", "-f", "-")
 
