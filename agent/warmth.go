@@ -35,6 +35,7 @@ func (d *director) openConnections() {
 			return d.replica.node.Stream(ctx, active, streamConnections)
 		},
 		Table: d.table,
+		Empty: func() bool { return d.knowledge(d.role.get()).entries == 0 },
 		Open:  func(b ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(b) },
 	}
 	d.owner.handOver = d.handOver

@@ -51,6 +51,8 @@ type Follower struct {
 	Fetch func(ctx context.Context, active string) (io.ReadCloser, error)
 	// Table is the table of this host's kernel.
 	Table Reader
+	// Empty reports whether that table was empty a moment ago. It must be faster than a reading.
+	Empty func() bool
 	// Open returns a connection to the backup daemon.
 	Open func(ipvs.Daemon) (Daemon, error)
 
@@ -61,7 +63,7 @@ type Follower struct {
 
 	status  atomic.Pointer[Status]
 	unknown map[key]int // see comparison; only Run uses it
-	filled  bool        // the kernel has got a whole table once; only Run uses it
+	fetched bool        // a round has begun to read a table; only Run uses it
 }
 
 // Set gives the Follower its newest target. After Set has returned, the kernel gets no more connections
@@ -156,22 +158,22 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	return s
 }
 
-// fetch reads the table of the active director. The kernel of a director that has just started lacks
-// most connections, so it gets the first table while that arrives, without a comparison.
+// fetch reads the table of the active director. In the first round, an empty kernel gets the connections
+// while they arrive. Any other kernel waits for the comparison, because some of its entries may be newer.
 func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapshot, error) {
 	stream, err := f.Fetch(ctx, active)
 	if err != nil {
 		return nil, fmt.Errorf("read the connections of the active director: %w", err)
 	}
 	arrived := to.add
-	if f.filled {
+	if f.fetched || !f.Empty() {
 		arrived = func(record) error { return nil }
 	}
+	f.fetched = true
 	told, err := receive(stream, arrived)
 	if err = errors.Join(err, stream.Close()); err != nil {
 		return nil, fmt.Errorf("copy the connections of the active director: %w", err)
 	}
-	f.filled = true
 	return told, to.finish(ctx)
 }
 

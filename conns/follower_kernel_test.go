@@ -36,7 +36,7 @@ func TestKernelFollower(t *testing.T) {
 	defer cancel()
 	table := conns.NewTable(conns.Auto, func() ipvs.Table { return ipvs.TableOf(services...) })
 	defer table.Close()
-	f, rounds, sent := &conns.Follower{Table: table}, 0, 0
+	f, rounds, sent := &conns.Follower{Table: table, Empty: func() bool { return true }}, 0, 0
 	f.Fetch = func(context.Context, string) (io.ReadCloser, error) {
 		if rounds++; rounds > 3 || f.Status().Proven != 0 {
 			cancel()

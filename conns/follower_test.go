@@ -30,6 +30,7 @@ func follow(t *testing.T, active, own *fakeKernel) *Follower {
 			return stream(ctx, active), nil
 		},
 		Table: own,
+		Empty: func() bool { return len(own.servers()) == 0 },
 		Open:  func(ipvs.Daemon) (Daemon, error) { return own, nil },
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -83,6 +84,19 @@ func TestFollower(t *testing.T) {
 		synctest.Wait()
 		if own.sent != sent {
 			t.Errorf("%d messages although nothing changes", own.sent-sent)
+		}
+	})
+}
+
+// TestFollowerAfterRestart: a kernel that knows all connections gets none of them again.
+func TestFollowerAfterRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own := newKernel(t, tcp(1, serverA))
+		f := follow(t, newKernel(t, tcp(1, serverA)), own)
+		f.Set(Target{"d1", backup})
+		synctest.Wait()
+		if s := f.Status(); s.Proven == 0 || own.sent > 0 {
+			t.Errorf("%d messages; %+v", own.sent, s)
 		}
 	})
 }

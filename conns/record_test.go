@@ -1,9 +1,13 @@
 package conns
 
 import (
+	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 
@@ -112,5 +116,46 @@ func TestMessages(t *testing.T) {
 	}
 	if len(k.entries) != count || k.sent != 3 {
 		t.Errorf("%d entries in %d messages, want %d in 3", len(k.entries), k.sent, count)
+	}
+}
+
+// TestCapturedMessages reads messages that the master daemon of Linux 6.1 has sent, and writes them again
+// byte for byte.
+func TestCapturedMessages(t *testing.T) {
+	text, err := os.ReadFile("testdata/master-6.1.hex")
+	if err != nil {
+		t.Fatal(err)
+	}
+	entries := map[string]bool{}
+	for line := range strings.FieldsSeq(string(text)) {
+		captured, err := hex.DecodeString(line)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var written []byte
+		m := newMessages(backup, func(message []byte) error { written = append(written, message...); return nil })
+		s := snapshot{records: captured[messageHeader:]}
+		err = s.each(func(_ int, r record) error {
+			c := decode(r)
+			entries[fmt.Sprintf("%s %s template=%t", c.Virtual, c.Server, r.template())] = true
+			again := appendRecord(nil, &c)[:len(r)] // without optionLeft, which the kernel does not send
+			binary.BigEndian.PutUint16(again[2:], uint16(len(again)))
+			return m.add(again)
+		})
+		if err := errors.Join(err, m.flush()); err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Equal(written, captured) {
+			t.Errorf("written  %x\ncaptured %x", written, captured)
+		}
+	}
+	want := map[string]bool{
+		"10.9.0.100:53 10.9.0.21:53 template=false":     true,
+		"10.9.0.100:53 10.9.0.21:53 template=true":      true,
+		"[fd09::100]:53 [fd09::21]:5353 template=false": true,
+		"10.9.0.100:80 10.9.0.11:8080 template=false":   true,
+	}
+	if diff := cmp.Diff(want, entries); diff != "" {
+		t.Errorf("-want +have\n%s", diff)
 	}
 }

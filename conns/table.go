@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -189,11 +188,9 @@ func (t *Table) choose(ctx context.Context) (*walk, error) {
 	return t.walk, nil
 }
 
-// load loads the BPF program. Loading takes a while and must not delay the lease, so the thread has the
-// lowest priority, and ends with the goroutine.
+// load loads the BPF program. That takes a while, but its thread keeps the priority of the others. The
+// garbage collector stops all threads and waits for the slowest, which on a busy host would cost the lease.
 func (t *Table) load(module os.FileInfo) {
-	runtime.LockOSThread()
-	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, 19) // of this thread
 	walk, why := newWalk()
 	t.mu.Lock()
 	defer t.mu.Unlock()

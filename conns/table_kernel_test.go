@@ -257,6 +257,7 @@ func TestKernelUnprivileged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer os.WriteFile(restrict, before, 0) // the sysctl belongs to the whole host
 	readWithout("kptr_restrict")
 	if err := errors.Join(os.WriteFile(restrict, before, 0), unix.Mount("empty", types, "tmpfs", 0, "")); err != nil {
 		t.Fatal(err)

@@ -60,9 +60,9 @@ func TestConnectionSync(t *testing.T) {
 	t.Run("standbys know slow connections", func(t *testing.T) {
 		alone := c.others(owner)[0] // without its agent, this kernel depends on the sysctls alone
 		c.strike(kill9, alone)
+		defer c.awaitWarm(alone)
+		defer c.heal(kill9, alone)
 		c.checkSlow(t, client, owner)
-		c.heal(kill9, alone)
-		c.awaitWarm(alone)
 	})
 
 	t.Run("another cluster has the same sync id", func(t *testing.T) {

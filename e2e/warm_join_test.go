@@ -14,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// TestWarmJoin: 120 idle sessions among 100,000 connections survive a failover to a director that has
+// TestWarmJoin: 140 idle sessions among 100,000 connections survive a failover to a director that has
 // just joined. A campaign tries that three times.
 func TestWarmJoin(t *testing.T) {
 	const others = 100_000
@@ -34,7 +34,10 @@ func TestWarmJoin(t *testing.T) {
 func (w *warmLab) join(t *testing.T, others int) {
 	t.Helper()
 	// A client of a persistent service keeps its server, although new clients get the other one.
-	w.open(w.client, persistentService)
+	const persistent = 20
+	for range persistent {
+		w.idle = append(w.idle, session{netip.MustParseAddrPort(persistentService), time.Now(), w.open(w.client, persistentService)})
+	}
 	kept, other := persistentService+" 10.1.0.21:80", persistentService+" 10.1.0.22:80"
 	if w.d1.assigned()[kept] == 0 {
 		kept, other = other, kept
@@ -59,7 +62,7 @@ func (w *warmLab) join(t *testing.T, others int) {
 		t.Errorf("%d of %d idle sessions did not survive:\n%v", len(lost), len(w.idle), why)
 	}
 	w.open(w.client, persistentService)
-	if now := w.d2.assigned(); now[kept] != 2 || now[other] != 0 {
+	if now := w.d2.assigned(); now[kept] != persistent+1 || now[other] != 0 {
 		t.Errorf("the client of the persistent service lost its server: %d connections to %s, %d to %s", now[kept], kept, now[other], other)
 	}
 }

@@ -149,7 +149,9 @@ func (w *warmLab) comeBack(t *testing.T) {
 		return netip.MustParseAddrPort(strings.Replace(is, ".22:", ".21:", 1))
 	}
 	at := netip.MustParseAddrPort
+	established := localAddress(w.idle[0].conn)
 	wrong := []record{
+		{at(established), at(service), swapped(established, service), toldRoute, 900},
 		{at("10.9.0.21:0"), at(persistentService), swapped("10.9.0.21:0", persistentService), toldTemplate | toldMasq, 300},
 		{at("10.8.255.1:1"), at(service), at("10.9.0.21:80"), toldRoute, 900}, // d2 does not have it
 		{at(localAddress(unassigned)), at(added), at("10.1.0.21:80"), toldMasq, 900},
@@ -268,6 +270,7 @@ type opener struct {
 func (w *warmLab) keepOpening(ctx context.Context) *opener {
 	o := &opener{lab: w.lab}
 	ctx, o.cancel = context.WithCancel(ctx)
+	w.t.Cleanup(o.done.Wait)
 	o.done.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			time.Sleep(openEvery)
@@ -276,7 +279,8 @@ func (w *warmLab) keepOpening(ctx context.Context) *opener {
 			if s.conn, err = connect(w.client, s.to); err != nil {
 				continue
 			}
-			if ping(s.conn, 0, deadAfter) != nil { // the fence has shut before it was established
+			if err := ping(s.conn, 0, patience); err != nil {
+				w.t.Errorf("new connection to %s: %v", s.to, err)
 				_ = s.conn.Close()
 				continue
 			}
