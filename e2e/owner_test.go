@@ -181,6 +181,7 @@ func (l *lab) suffer(t *testing.T, f fault, n int) tally {
 
 func (l *lab) sufferOnce(f fault) {
 	l.t.Helper()
+	l.probe.awaitOwner(l, "nobody") // a role that comes back too soon looks like a second owner
 	owner := l.settle()
 	heal := sync.OnceFunc(f.strike(l, owner))
 	defer heal()
