@@ -33,7 +33,7 @@ func (m *Machine) lead(now time.Duration, term uint64) {
 		switch {
 		case m.cfg.Raft.Sole():
 		case m.muteUntil < m.until && !m.cfg.Hold:
-			m.muteUntil = m.until + length
+			m.muteUntil = max(m.until+length, now+m.interval()) // a process that was stopped first hears of its successor
 		case now > m.until+length && m.muteUntil < now-4*length:
 			m.muteUntil = now + 4*length
 		}

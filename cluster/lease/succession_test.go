@@ -238,3 +238,18 @@ func TestNobodyWaitsForASilentDirector(t *testing.T) {
 		}
 	}
 }
+
+// TestPromiseCountsFromArrival: a request that waits for another promise to end binds the voter no
+// longer than its lease lasts. Its sender may be lost by then.
+func TestPromiseCountsFromArrival(t *testing.T) {
+	f := newFollower("d3")
+	free := f.granted(t)
+	f.now += length / 3
+	want := f.now + length
+	f.machine.HandleRequest("d2", Request{Term: 4, Sent: f.now, Length: length}, want, func(Report, error) {})
+	f.now = free
+	f.machine.Advance()
+	if s := f.machine.Status(); s.PromisedTo != "d2" || s.PromisedUntil != want {
+		t.Errorf("promised to %s until %v, want d2 and %v", s.PromisedTo, s.PromisedUntil, want)
+	}
+}

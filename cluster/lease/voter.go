@@ -17,6 +17,7 @@ const (
 type waiting struct {
 	from string
 	Request
+	arrived    time.Duration
 	deadline   time.Duration
 	answer     func(Report, error)
 	releases   bool // this node releases its own lease for this request
@@ -32,7 +33,7 @@ func (m *Machine) HandleRequest(from string, r Request, deadline time.Duration, 
 		answer(Report{}, fmt.Errorf("%w: %d requests wait already", ErrRefused, len(m.asks)))
 		return
 	}
-	w := waiting{from: from, Request: r, deadline: deadline, answer: answer}
+	w := waiting{from: from, Request: r, arrived: now, deadline: deadline, answer: answer}
 	w.releases = m.handOver(now, &w)
 	if !m.grant(now, &w) {
 		m.asks = append(m.asks, w)
@@ -47,7 +48,11 @@ func (m *Machine) grant(now time.Duration, w *waiting) (done bool) {
 	}
 	before := m.promise.target
 	term, _ := m.cfg.Raft.Leads()
-	wait, ok := m.promise.grant(now, w.from, w.Request, term)
+	// The leader counts its lease from before the request arrived. A longer promise would only delay
+	// the successor.
+	rest := w.Request
+	rest.Length -= now - w.arrived
+	wait, ok := m.promise.grant(now, w.from, rest, term)
 	switch {
 	case ok:
 		if m.promise.target != before {
