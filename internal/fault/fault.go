@@ -53,18 +53,22 @@ func (f Fault) Compare(o Fault) int {
 	return cmp.Or(cmp.Compare(f.Object, o.Object), cmp.Compare(f.Message, o.Message))
 }
 
-// Date sets Since of each fault in list. A fault whose object and message are in before
-// keeps its time. The other faults get now, and are returned.
+// Date sets Since of each fault in list. A fault whose code and object are in before keeps its time, so
+// that a changing message does not restart its grace period. The other faults get now. Date returns the
+// faults that are new or have a new message.
 func Date(list, before []Fault, now time.Time) (fresh []Fault) {
-	type text struct{ object, message string }
-	since := make(map[text]time.Time, len(before))
+	type key struct {
+		code            Code
+		object, message string
+	}
+	same, similar := make(map[key]time.Time, len(before)), make(map[key]time.Time, len(before))
 	for _, f := range before {
-		since[text{f.Object, f.Message}] = f.Since
+		same[key{f.Code, f.Object, f.Message}], similar[key{f.Code, f.Object, ""}] = f.Since, f.Since
 	}
 	for i, f := range list {
-		list[i].Since = since[text{f.Object, f.Message}]
+		list[i].Since = same[key{f.Code, f.Object, f.Message}]
 		if list[i].Since.IsZero() {
-			list[i].Since = now
+			list[i].Since = cmp.Or(similar[key{f.Code, f.Object, ""}], now)
 			fresh = append(fresh, list[i])
 		}
 	}

@@ -9,15 +9,16 @@ import (
 func TestDate(t *testing.T) {
 	early, late := time.Unix(1000, 0), time.Unix(2000, 0)
 	before := []Fault{{Object: "a", Message: "no module", Since: early}, {Object: "b", Message: "busy", Since: early}}
-	list := []Fault{{Object: "a", Message: "no module"}, {Object: "b", Message: "refused"}, {Object: "c", Message: "busy"}}
+	list := []Fault{{Object: "a", Message: "no module"}, {Object: "b", Message: "refused"}, {Object: "c", Message: "busy"}, {Code: Sync, Object: "a"}}
 	fresh := Date(list, before, late)
 	want := []Fault{
 		{Object: "a", Message: "no module", Since: early},
-		{Object: "b", Message: "refused", Since: late},
+		{Object: "b", Message: "refused", Since: early},
 		{Object: "c", Message: "busy", Since: late},
+		{Code: Sync, Object: "a", Since: late},
 	}
 	if !slices.Equal(list, want) || !slices.Equal(fresh, want[1:]) {
-		t.Errorf("dated %v, fresh %v; want %v, and the last two", list, fresh, want)
+		t.Errorf("dated %v, fresh %v; want %v, and the last three", list, fresh, want)
 	}
 }
 
