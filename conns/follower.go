@@ -51,7 +51,7 @@ type Follower struct {
 	Fetch func(ctx context.Context, active string) (io.ReadCloser, error)
 	// Table is the table of this host's kernel.
 	Table Reader
-	// Empty reports whether that table was empty a moment ago. It must be faster than a reading.
+	// Empty reports whether that table was empty at the last count, some seconds ago. It must be fast.
 	Empty func() bool
 	// Open returns a connection to the backup daemon.
 	Open func(ipvs.Daemon) (Daemon, error)

@@ -181,7 +181,6 @@ func (l *lab) suffer(t *testing.T, f fault, n int) tally {
 
 func (l *lab) sufferOnce(f fault) {
 	l.t.Helper()
-	l.probe.awaitOwner(l, "nobody") // a role that comes back too soon looks like a second owner
 	owner := l.settle()
 	heal := sync.OnceFunc(f.strike(l, owner))
 	defer heal()
@@ -219,6 +218,9 @@ func (l *lab) settle() (owner *node) {
 		}
 		if o := l.probe.owner(); o != owner.name {
 			return fmt.Errorf("%q owns the VIP, %s leads", o, owner.name)
+		}
+		if l.probe.stayed() < stay { // a role that comes back too soon looks like a second owner
+			return fmt.Errorf("%s has only just got the VIP", owner.name)
 		}
 		return nil
 	})

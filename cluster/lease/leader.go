@@ -31,8 +31,8 @@ func (m *Machine) lead(now time.Duration, term uint64) {
 		// The voters may receive this node's requests and be bound by them, while their answers
 		// are lost. Send none for a while, so that another node can be elected.
 		switch {
-		case m.cfg.Raft.Sole():
-		case m.muteUntil < m.until && !m.cfg.Hold:
+		case m.cfg.Raft.Sole() || m.mayExtend(): // no other node can be elected
+		case m.muteUntil < m.until:
 			m.muteUntil = max(m.until+length, now+m.interval()) // a process that was stopped first hears of its successor
 		case now > m.until+length && m.muteUntil < now-4*length:
 			m.muteUntil = now + 4*length

@@ -175,7 +175,7 @@ func TestSimulation(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			var worst time.Duration
-			for seed := first; seed < first+uint64(schedules/len(scenarios)); seed++ {
+			for seed := first; seed < first+uint64((schedules+len(scenarios)-1)/len(scenarios)); seed++ {
 				w := s.play(seed, "", nil)
 				began := w.now
 				for len(w.bad) == 0 && w.owner() == nil && w.now < began+calm {

@@ -15,6 +15,7 @@ type follower struct {
 	log      uint64 // index of the newest entry
 	polls    []string
 	stood    int
+	pair     bool
 	requests []string
 	limit    time.Duration // of Prepare
 }
@@ -33,7 +34,7 @@ func (f *follower) LastTerm() uint64                        { return 3 }
 func (f *follower) LastIndex() uint64                       { return f.log }
 func (f *follower) Voters() []Voter                         { return []Voter{{ID: "d1"}, {ID: "d2"}, {ID: "d3"}} }
 func (f *follower) Sole() bool                              { return false }
-func (f *follower) Pair() bool                              { return false }
+func (f *follower) Pair() bool                              { return f.pair }
 func (f *follower) Request(id string, _ Request)            { f.requests = append(f.requests, id) }
 func (f *follower) Poll(id string, _ uint64, _ PollRequest) { f.polls = append(f.polls, id) }
 func (f *follower) Hold(time.Duration)                      {}
@@ -251,5 +252,26 @@ func TestPromiseCountsFromArrival(t *testing.T) {
 	f.machine.Advance()
 	if s := f.machine.Status(); s.PromisedTo != "d2" || s.PromisedUntil != want {
 		t.Errorf("promised to %s until %v, want d2 and %v", s.PromisedTo, s.PromisedUntil, want)
+	}
+}
+
+// TestResumedLeaderWaits: after a long stop, a leader probably has a successor. A new request would bind
+// its own vote for another lease. The leader of a pair that holds has no successor, and asks at once.
+func TestResumedLeaderWaits(t *testing.T) {
+	for _, pair := range []bool{false, true} {
+		f := newFollower("d1")
+		f.pair, f.machine.cfg.Hold, f.machine.cfg.Raft = pair, true, &leader{follower: f}
+		f.machine.Advance()
+		f.machine.Granted("d2", Request{Term: 3, Sent: f.now}, Report{}, nil)
+		f.requests, f.now = nil, f.now+3*length
+		f.machine.Advance()
+		if asks := len(f.requests) > 0; asks != pair {
+			t.Errorf("pair: %t; requests right after the stop: %q", pair, f.requests)
+		}
+		f.now += f.machine.interval()
+		f.machine.Advance()
+		if len(f.requests) == 0 {
+			t.Errorf("pair: %t; no requests an interval later", pair)
+		}
 	}
 }

@@ -287,7 +287,7 @@ func (h *host) Request(voter string, r Request) {
 		if peer.w.seeded == ignorePromise {
 			peer.machine.promise.until = 0
 		}
-		peer.machine.HandleRequest(h.id, r, peer.clock()+h.profile.Lease, func(report Report, err error) {
+		peer.machine.HandleRequest(h.id, r, peer.clock()+r.Length, func(report Report, err error) {
 			reply(func(*host) { answer(report, err) })
 		})
 	})
