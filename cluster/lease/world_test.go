@@ -127,9 +127,10 @@ type host struct {
 	armed time.Duration // when Advance is called, by its clock
 
 	// Of the kernel. It outlives the process.
-	open     time.Duration // true time until which the fence lets packets pass
-	receives time.Duration // true time until which it admits packets that the owner from relays
-	from     *host
+	open        time.Duration // true time until which the fence lets packets pass
+	receives    time.Duration // true time until which it admits packets that the owner from relays
+	from        *host
+	receivesFor time.Duration // the length of its lease when it began to admit them
 }
 
 // clock returns the time since boot.
@@ -325,7 +326,11 @@ func (h *host) Hold(until time.Duration) {
 			w.bad = append(w.bad, fmt.Sprintf("%s serves %v before %s ends", h.id, other.open-w.now, other.id))
 			w.log("TWO OWNERS: %s", w.bad[len(w.bad)-1])
 		}
-		if other != h && other.receives > w.now+deposed && other.from != h {
+		limit := deposed
+		if !other.up || other.term < h.term { // it cannot know of the election; see "Limits" in docs/failover.md
+			limit = other.receivesFor
+		}
+		if other != h && other.receives > w.now+limit && other.from != h {
 			w.bad = append(w.bad, fmt.Sprintf("%s serves while %s takes relayed packets for another %v", h.id, other.id, other.receives-w.now))
 			w.log("TWO OWNERS: %s", w.bad[len(w.bad)-1])
 		}
@@ -360,12 +365,13 @@ func (h *host) Prepare(term uint64, limit time.Duration) {
 }
 
 // Leave implements Node. The target takes the packets that this node relays, before it has the lease.
-// No third node may serve at that time.
+// Hold checks that this ends soon if a third node serves.
 func (h *host) Leave(term uint64, until time.Duration) {
 	h.w.tempt()
 	h.send(h.machine.leaves.Target, func(peer *host) {
 		if _, leads := peer.Leads(); leads && peer.open <= h.w.now {
 			length := peer.profile.Lease
+			peer.receivesFor = length
 			if h.w.seeded == receiveLong {
 				length *= 3
 			}
