@@ -33,6 +33,7 @@ func fitnessLab(t *testing.T, config, obstacle string) (*lab, *probe) {
 	for _, n := range l.nodes {
 		l.awaitEligible(n, obstacle)
 	}
+	p.stays(l, p.awaitOwner(l, "nobody"), 3*time.Second) // a director tells the others that it is eligible only after this time
 	return l, p
 }
 
