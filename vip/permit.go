@@ -10,10 +10,13 @@ const (
 	// earlyRelease is how long before the end of its lease an owner without a reliable fence stops
 	// serving. Removing addresses takes this process longer than it takes the kernel to end a
 	// permit, and the successor may wait for no more than a message or two after the lease. With a
-	// lease shorter than 80 ms, the time is half of the lease.
-	earlyRelease = 40 * time.Millisecond
+	// lease shorter than 200 ms, the time is half of the lease.
+	earlyRelease = 100 * time.Millisecond
 	// earlyCheckInterval is the time between two checks of the fence before a lease ends.
-	earlyCheckInterval = earlyRelease / 2
+	earlyCheckInterval = 20 * time.Millisecond
+	// lastPermit is how long before the end of a lease the owner renews the permit once more. A permit
+	// leaves out a share of the remaining time (timing.Slew), so a late one ends closer to the lease.
+	lastPermit = 40 * time.Millisecond
 	// permitInterval is the shortest time between two renewals of the permit, unless a quarter of the
 	// lease is shorter. The leader may renew its lease more often, but a transaction of nftables costs
 	// as much as all messages of a renewal.
@@ -38,7 +41,7 @@ func (k *Keeper) keepServing() bool {
 			k.guard.distrust()
 			return false
 		}
-		if until-k.guard.permitEnd > earlyRelease/timing.Slew {
+		if until-now <= lastPermit && until-k.guard.permitEnd > lastPermit/timing.Slew {
 			k.guard.permitLease, k.guard.renewAt = 0, 0 // forces a new permit, which lasts for the rest of the lease
 		}
 	}
@@ -53,7 +56,11 @@ func (k *Keeper) restorePermit() bool {
 // nextCheck returns when the owner checks the fence if the lease that ends at until is not
 // renewed.
 func (g *guard) nextCheck(until time.Duration) time.Duration {
-	return max(until-g.early, g.checked+earlyCheckInterval)
+	next := max(until-g.early, g.checked+earlyCheckInterval)
+	if last := until - min(lastPermit, g.early); g.checked < last {
+		return min(next, last)
+	}
+	return next
 }
 
 // permitDue returns the latest time to renew the permit for a lease that ends at until. The first Set
