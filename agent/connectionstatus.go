@@ -61,7 +61,7 @@ func (f knowledge) problem() (message, remedy string) {
 	case f.table.LeavesVIPs():
 		return "the table lists no VIPs, so another load balancer may have the connections", ""
 	case !f.daemon:
-		return "the sync daemon does not run", "see: ipvs-ha status"
+		return "the sync daemon is not running", "see: ipvs-ha status"
 	case c.Failure != nil:
 		return strings.ReplaceAll(c.Failure.Error(), "\n", "; "), "" // the error has the remedy
 	case c.Began == 0:

@@ -36,7 +36,7 @@ func TestKnowledge(t *testing.T) {
 		{"no proof for long", func(f *knowledge) { f.compared.Proven = hour - unprovenAfter }, false, "its kernel has not taken all", true},
 		{"no proof for a minute", func(f *knowledge) { f.compared.Proven = hour - time.Minute }, false, "its kernel has not taken all", false},
 		{"no sync", func(f *knowledge) { f.table, f.compared = table(ipvs.Sync{Disabled: true}, service), conns.Status{} }, false, "the table switches connection sync off", false},
-		{"no daemon", func(f *knowledge) { f.daemon, f.compared.Proven = false, 0 }, false, "the sync daemon does not run", false},
+		{"no daemon", func(f *knowledge) { f.daemon, f.compared.Proven = false, 0 }, false, "the sync daemon is not running", false},
 		{"no active director", func(f *knowledge) { f.compared = conns.Status{} }, false, "the connections are not compared", false},
 		{"refused", func(f *knowledge) { f.compared.Proven, f.compared.Failure = 0, errors.New("d1 needs CAP_BPF") }, false, "d1 needs CAP_BPF", true},
 		{"just started", func(f *knowledge) { f.since, f.compared = hour, conns.Status{Active: "id"} }, false, "the connections are not compared", false},

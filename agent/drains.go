@@ -38,7 +38,7 @@ func (i inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResu
 	d.Since = time.Now().UTC().Truncate(time.Second)
 	result, err := i.changeDrains(ctx, d.By, d.Target(), fsm.DrainServers{Add: []ipvs.Drain{d}})
 	if err == nil {
-		result.Pending = i.awaitNoneReceiving(ctx, d.Target())
+		result.Pending = i.awaitDrainApplied(ctx, d.Target())
 	}
 	return result, err
 }
@@ -57,10 +57,10 @@ func (i inspector) changeDrains(ctx context.Context, by string, t ipvs.Target, r
 	return api.DrainResult{Changed: before != (len(request.Add) > 0), Services: i.machine.State().Table().Covered(t)}, nil
 }
 
-// awaitNoneReceiving waits until the active director sends no new connections to t. If ctx ends
+// awaitDrainApplied waits until the active director sends no new connections to t. If ctx ends
 // first, it returns the reason. It asks the kernel, because a drain changes no revision of the
 // table.
-func (i inspector) awaitNoneReceiving(ctx context.Context, t ipvs.Target) (reason string) {
+func (i inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target) (reason string) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(answerMargin, time.Until(deadline)/4)))

@@ -25,8 +25,8 @@ type condition struct {
 	unproven  *fault.Fault  // of a standby that may lack connections; nil: none
 }
 
-// faults lists the faults of a director for status. The first fault that blocks is the reason
-// when the director serves nothing.
+// faults lists the faults of a director for status. If the director is not serving, the first blocking
+// fault says why.
 func (c condition) faults() []api.Fault {
 	list := []api.Fault{}
 	add := func(f fault.Fault, blocks bool) { list = append(list, c.listed(f, blocks)) }

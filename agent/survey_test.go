@@ -138,14 +138,14 @@ func TestBrokenCheckInStatus(t *testing.T) {
 // TestFaultsOfChecks: a reason on this host needs attention when it lasts. Until then the last results
 // are good enough.
 func TestFaultsOfChecks(t *testing.T) {
-	faults := checkFaults(nil, health.Status{Stretch: 1.5, Missing: []health.Missing{{Reason: "the checker does not run; start it", Targets: 3}}})
+	faults := checkFaults(nil, health.Status{Stretch: 1.5, Missing: []health.Missing{{Reason: "the checker is not running; start it", Targets: 3}}})
 	s := &survey{faults: faults}
 	for _, lasted := range []time.Duration{time.Second, time.Hour} {
 		for i := range s.faults {
 			s.faults[i].Since = time.Unix(1_000_000, 0).Add(-lasted)
 		}
 		severity := map[time.Duration]string{time.Second: "note", time.Hour: "attention"}[lasted]
-		want := "no-check-result " + severity + ": health checks have no result: the checker does not run; start it; see: ipvs-ha health\n" +
+		want := "no-check-result " + severity + ": health checks have no result: the checker is not running; start it; see: ipvs-ha health\n" +
 			"checks-late note: this host is overloaded, and health checks run less often than configured; give this host more processor time, or the checks longer intervals"
 		if diff := cmp.Diff(want, serverFaults(s)); diff != "" {
 			t.Errorf("after %v (-want +got)\n%s", lasted, diff)

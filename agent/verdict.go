@@ -176,7 +176,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		}
 		f.Blocks = n.Role == api.RoleDirector
 		if voters, missing := v.quorum(); voters > 2 && m.Voter && serving != nil && voters-len(missing) == voters/2+1 {
-			f.Message += fmt.Sprintf("; with %d of %d voters left, the loss of one more ends service and changes", voters-len(missing), voters)
+			f.Message += fmt.Sprintf("; with %d of %d voters left, losing one more stops traffic and blocks changes", voters-len(missing), voters)
 		}
 		return []api.Fault{f}
 	}

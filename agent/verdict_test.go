@@ -127,7 +127,7 @@ note: not highly available: with two voters the loss of either ends changes and 
 		{"one director", cast("d1"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
 note: not highly available: there is one director; add a second one, and a witness`},
 		{"one of three lost", cast("d1", "d2", "d3").lose("d3"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
-attention: d3: cannot be reached; with 2 of 3 voters left, the loss of one more ends service and changes; start the agent there, or repair the network`},
+attention: d3: cannot be reached; with 2 of 3 voters left, losing one more stops traffic and blocks changes; start the agent there, or repair the network`},
 		{"a dead server is no fault of the director", func() view {
 			v := cast("d1", "d2", "d3")
 			v.nodes[0].Faults = append(v.nodes[0].Faults, deadServer)
@@ -162,7 +162,7 @@ note: not highly available: with two voters the loss of either ends changes and 
 		{"not in a cluster", view{node: "d1", state: cluster.State{Waiting: "1 of 3 nodes are reachable"}, nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateStandby}}}, 0, "lb: NOBODY SERVES as far as this node can see: d1: not in a cluster yet: 1 of 3 nodes are reachable"},
 		{"recovered elsewhere", cast("d2", "d3", "d1").lose("d3").meet("10.9.0.13"), 1, `lb: d2 has been serving for 4 min: succeeded d9, whose lease ended
 attention: another cluster of the same name runs at 10.9.0.13, and both may serve the VIPs; stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories
-attention: d3: is in another cluster; with 2 of 3 voters left, the loss of one more ends service and changes`},
+attention: d3: is in another cluster; with 2 of 3 voters left, losing one more stops traffic and blocks changes`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if diff := cmp.Diff(tt.want, told(tt.view, tt.services)); diff != "" {

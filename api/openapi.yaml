@@ -710,7 +710,7 @@ components:
       properties:
         quorum: {type: integer, minimum: 1, maximum: 2147483647, default: 1, description: "The sum of the weights of healthy destinations from which the service is up. Below it, healthy backups serve."}
         hysteresis: {type: integer, minimum: 0, maximum: 2147483646, default: 0, description: "The service goes down below quorum minus this number, and comes up at quorum plus this number."}
-        fail_open: {type: string, default: "0%", description: "A percentage, or never. When no more than this part of the weight is healthy, and no backup is, all destinations get their weight."}
+        fail_open: {type: string, default: "0%", description: "A percentage, or never. If at most this share of the weight is healthy and there is no healthy backup, all destinations get their weight."}
         slow_start: {$ref: "#/components/schemas/Seconds", description: "How long a destination that comes back gets less than its weight, at most 1h."}
         when_down: {type: string, enum: [auto, drain, remove], default: auto, description: "How the kernel stops using a destination that fails its checks."}
     Tunnel:

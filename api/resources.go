@@ -11,7 +11,7 @@ const maxLarge = 2
 //go:embed openapi.yaml
 var openAPI []byte
 
-// resources answers the requests for the resources of an agent. The context of a request has its caller.
+// resources answers the requests for the resources of an agent. The request's context carries the caller.
 type resources struct {
 	agent Agent
 	large chan struct{} // one element for each large request being read

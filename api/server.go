@@ -81,7 +81,7 @@ func (s *Server) identified(routes map[string]route, identify Identify) http.Han
 	})
 }
 
-// mux returns a handler for routes by method and path. The context of a request has its caller.
+// mux returns a handler for routes by method and path. The request's context carries the caller.
 func (s *Server) mux(routes map[string]route) http.Handler {
 	mux := http.NewServeMux()
 	for pattern, route := range routes {

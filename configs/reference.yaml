@@ -113,7 +113,7 @@ vip:
   # to be active if the table lists them in vips.
   interface: eth0
 
-  # The interface of each network that virtual addresses name. This director cannot
+  # The interface for each network name that a virtual address uses. This director cannot
   # take an address whose network is missing here. The default is none.
   networks: {inside: eth1}
 

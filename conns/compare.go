@@ -8,9 +8,9 @@ const staleAfter = 3
 
 // A comparison finds out which entries of the active director a standby's kernel lacks.
 type comparison struct {
-	told, own *snapshot
-	age       uint32 // seconds since the start of the snapshot told, rounded up
-	interval  uint32 // seconds until the next round
+	active, own *snapshot
+	age         uint32 // seconds since the active director began its snapshot, rounded up
+	interval    uint32 // seconds until the next round
 	// unknown says in how many consecutive rounds the active director did not have an entry, although
 	// this kernel did.
 	unknown map[key]int
@@ -41,7 +41,7 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 		binary.BigEndian.PutUint32(buffer[20:], 1)
 		return teach(buffer)
 	}
-	err = c.told.each(func(_ int, r record) error {
+	err = c.active.each(func(_ int, r record) error {
 		k := r.key()
 		offset, found := offsets[k]
 		if !found {

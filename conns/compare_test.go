@@ -27,32 +27,32 @@ func TestComparison(t *testing.T) {
 	inactive := func(c *Connection) { c.Flags |= Inactive }
 	unassigned := func(c *Connection) { c.Unbound = true }
 	for _, tt := range []struct {
-		name      string
-		told, own []Connection
-		want      Counts
-		timeout   uint32 // of the record; 0 = none
-		wrong     int
+		name        string
+		active, own []Connection
+		want        Counts
+		timeout     uint32 // of the record; 0 = none
+		wrong       int
 	}{
-		{name: "equal", told: []Connection{tcp(1, serverA)}, own: []Connection{tcp(1, serverA)}},
-		{name: "missing", told: []Connection{tcp(1, serverA)}, want: Counts{Missing: 1}, timeout: 800, wrong: 1},
-		{name: "ended meanwhile", told: []Connection{with(tcp(1, serverA), left(3))}},
-		{name: "missing template", told: []Connection{template(1, serverA)}, want: Counts{Missing: 1}, timeout: 300, wrong: 1},
-		{name: "another server", told: []Connection{tcp(1, serverA)}, own: []Connection{tcp(1, serverB)}, want: Counts{Elsewhere: 1}, timeout: 800, wrong: 1},
+		{name: "equal", active: []Connection{tcp(1, serverA)}, own: []Connection{tcp(1, serverA)}},
+		{name: "missing", active: []Connection{tcp(1, serverA)}, want: Counts{Missing: 1}, timeout: 800, wrong: 1},
+		{name: "ended meanwhile", active: []Connection{with(tcp(1, serverA), left(3))}},
+		{name: "missing template", active: []Connection{template(1, serverA)}, want: Counts{Missing: 1}, timeout: 300, wrong: 1},
+		{name: "another server", active: []Connection{tcp(1, serverA)}, own: []Connection{tcp(1, serverB)}, want: Counts{Elsewhere: 1}, timeout: 800, wrong: 1},
 		{
-			name: "another server, closing", told: []Connection{with(tcp(1, serverA), inactive)}, own: []Connection{tcp(1, serverB)},
+			name: "another server, closing", active: []Connection{with(tcp(1, serverA), inactive)}, own: []Connection{tcp(1, serverB)},
 			want: Counts{Elsewhere: 1}, timeout: 1, wrong: 1,
 		},
-		{name: "template of another server", told: []Connection{template(1, serverA)}, own: []Connection{template(1, serverB)}, want: Counts{Elsewhere: 1}, timeout: 1, wrong: 1},
-		{name: "without a destination", told: []Connection{tcp(1, serverA)}, own: []Connection{with(tcp(1, serverA), unassigned)}, timeout: 800},
-		{name: "about to expire", told: []Connection{tcp(1, serverA)}, own: []Connection{with(tcp(1, serverA), left(29))}, want: Counts{Expiring: 1}, timeout: 800},
-		{name: "about to expire on both", told: []Connection{with(tcp(1, serverA), left(20))}, own: []Connection{with(tcp(1, serverA), left(12))}},
+		{name: "template of another server", active: []Connection{template(1, serverA)}, own: []Connection{template(1, serverB)}, want: Counts{Elsewhere: 1}, timeout: 1, wrong: 1},
+		{name: "without a destination", active: []Connection{tcp(1, serverA)}, own: []Connection{with(tcp(1, serverA), unassigned)}, timeout: 800},
+		{name: "about to expire", active: []Connection{tcp(1, serverA)}, own: []Connection{with(tcp(1, serverA), left(29))}, want: Counts{Expiring: 1}, timeout: 800},
+		{name: "about to expire on both", active: []Connection{with(tcp(1, serverA), left(20))}, own: []Connection{with(tcp(1, serverA), left(12))}},
 		{name: "newer than the table", own: []Connection{tcp(1, serverA)}},
 		{name: "stale", own: []Connection{tcp(2, serverA)}, want: Counts{Stale: 1}, timeout: 1},
 		{name: "stale, ends soon", own: []Connection{with(tcp(2, serverA), left(29))}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			gone := snapshotOf(t, tcp(2, serverA)).at(0).key()
-			c := comparison{told: snapshotOf(t, tt.told...), own: snapshotOf(t, tt.own...), age: 3, interval: 10, unknown: map[key]int{gone: staleAfter - 1}}
+			c := comparison{active: snapshotOf(t, tt.active...), own: snapshotOf(t, tt.own...), age: 3, interval: 10, unknown: map[key]int{gone: staleAfter - 1}}
 			var timeouts []uint32
 			found, err := c.run(func(r record) error { timeouts = append(timeouts, r.timeout()); return nil })
 			if err != nil {

@@ -142,7 +142,7 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	told, err := f.fetch(ctx, target.Active, to)
 	proven := false
 	if err == nil {
-		proven, err = f.repair(ctx, to, &s, comparison{told: told, unknown: f.unknown}, began)
+		proven, err = f.repair(ctx, to, &s, comparison{active: told, unknown: f.unknown}, began)
 	}
 	err = errors.Join(err, to.close())
 	s.Failure = err
@@ -202,7 +202,7 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 		if n == 0 {
 			f.unknown, c.unknown = found.unknown, nil // the next comparisons end no entry
 		}
-		if s.Told, s.Own = c.told.count, c.own.count; found.wrong == 0 {
+		if s.Told, s.Own = c.active.count, c.own.count; found.wrong == 0 {
 			return true, nil
 		}
 	}

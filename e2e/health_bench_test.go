@@ -201,7 +201,7 @@ func measureBlocked(c checkedLab, b *testing.B, f *figureTable, system string) {
 	time.Sleep(blockage)
 	lost, all := c.come.lost(struck, time.Now().Add(-comeLimit))
 	mend()
-	f.add(b, fmt.Sprintf("all checks are blocked for %v, the servers are well: failed connections (none)", blockage), system, "%d of %d", lost, all)
+	f.add(b, fmt.Sprintf("all checks are blocked for %v, the servers are healthy: failed connections (none)", blockage), system, "%d of %d", lost, all)
 }
 
 // measureCutOff cuts the active director off from the servers. The others reach them.

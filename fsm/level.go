@@ -24,7 +24,7 @@ const (
 	levelTokens = 3
 )
 
-// Raise is a Request that makes it the level of the cluster. A cluster never returns to a lower
+// Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower
 // level. Propose it only when each member supports the level.
 type Raise int
 

@@ -102,9 +102,9 @@ func notStarted(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.Is(err, syscall.ENOENT), errors.Is(err, syscall.ECONNREFUSED):
-		return hostErrorf("the checker does not run; start it here: systemctl enable --now ipvs-ha-checker")
+		return hostErrorf("the checker is not running; start it here: systemctl enable --now ipvs-ha-checker")
 	}
-	return hostErrorf("ask the checker: %v", err)
+	return hostErrorf("request to the checker: %v", err)
 }
 
 // printable returns the first line of a text from the checker without control characters.

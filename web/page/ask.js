@@ -8,7 +8,7 @@ const changes = {
     const active = status.serving?.node === node;
     return {
       title: `Drain ${node}?`,
-      text: (active ? "Another director takes over now. Open connections continue, and new ones wait for a moment. " : "Connections are not affected. ") +
+      text: (active ? "Another director takes over now. Open connections continue, and new ones may wait for a moment. " : "Connections are not affected. ") +
         `Until you undrain ${node}, it serves only if no other director can.`,
       verb: "Drain",
       async run() {
@@ -26,7 +26,7 @@ const changes = {
   }),
   transfer: ({ node }, { status }, request) => ({
     title: `Make ${node} active?`, verb: "Make active",
-    text: `${node} takes over${status.serving ? ` from ${status.serving.node}` : ""} now. Open connections continue, and new ones wait for a moment.`,
+    text: `${node} takes over${status.serving ? ` from ${status.serving.node}` : ""} now. Open connections continue, and new ones may wait for a moment.`,
     async run() {
       await request("POST", "transfer?" + new URLSearchParams({ to: node }));
       return `${node} is active.`;
