@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
 // A record is an IPv4 connection, or a persistence template, in a message of the kernels' sync
@@ -165,23 +168,20 @@ func (n *node) fill(count int) time.Duration {
 // which would take a processor away from the kernel that is being filled.
 func (n *node) filled() (sum int) {
 	n.lab.t.Helper()
-	var list []byte
-	err := inNamespace(n.ns, func() (err error) {
-		list, err = os.ReadFile("/proc/thread-self/net/ip_vs")
+	err := inNamespace(n.ns, func() error {
+		c, err := kernel.Dial()
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		destinations, err := c.Destinations(n.lab.t.Context(), ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")))
+		for _, d := range destinations {
+			sum += int(d.ActiveConnections + d.InactiveConnections)
+		}
 		return err
 	})
 	if err != nil {
 		n.lab.t.Fatal(err)
-	}
-	service := ""
-	for line := range strings.Lines(string(list)) {
-		if f := strings.Fields(line); f[0] != "->" {
-			service = f[0] + " " + f[1]
-		} else if service == "TCP 0A090064:0050" {
-			active, _ := strconv.Atoi(f[4])
-			inactive, _ := strconv.Atoi(f[5])
-			sum += active + inactive
-		}
 	}
 	return sum
 }
