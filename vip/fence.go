@@ -51,7 +51,6 @@ type guard struct {
 	permitEnd       time.Duration       // when the permit ends; 0 = no permit
 	permitLease     time.Duration       // end of the lease that the permit was granted for
 	renewAt         time.Duration       // the permit is not renewed before this time; see permitInterval
-	early           time.Duration       // see earlyRelease
 	checked         time.Duration       // when the owner last checked the fence before the end of a lease
 	distrustedUntil time.Duration       // the fence is unreliable until then: see distrustTime
 	rebuilt         uint64              // how often another program removed the fence, or a part of it
@@ -86,8 +85,11 @@ func (g *guard) reliable() bool {
 	if isGone(err) {
 		g.lost(err)
 	}
-	return err == nil && g.now() >= g.distrustedUntil
+	return err == nil && !g.distrusted()
 }
+
+// distrusted reports whether another program has removed the fence lately.
+func (g *guard) distrusted() bool { return g.now() < g.distrustedUntil }
 
 // lost records that another program removed the fence.
 func (g *guard) lost(err error) {
@@ -111,7 +113,7 @@ func (g *guard) permit(until time.Duration) bool {
 	now := g.now()
 	left := until - now
 	lasts := (left - left/timing.Slew).Truncate(time.Millisecond)
-	g.permitLease, g.renewAt, g.early = until, now+min(left/4, permitInterval), min(earlyRelease, left/2)
+	g.permitLease, g.renewAt = until, now+min(left/4, permitInterval)
 	if lasts < fence.MinPermit {
 		// The rest of the lease is too short for a permit. The previous permit may stay unless it
 		// outlives the lease.

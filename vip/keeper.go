@@ -77,6 +77,7 @@ type request struct {
 	all          []Address
 	version      uint64 // of all; 0 = Set has not been called
 	leaseEnd     time.Duration
+	early        time.Duration // see earlyRelease
 	prepareUntil time.Duration // see Prepare
 	server       *RealServer   // nil = SetRealServer has not been called
 }
@@ -182,7 +183,9 @@ func (k *Keeper) Set(all []Address, until time.Duration) {
 		k.request.prepareUntil = 0 // the lease that Prepare expected has come and gone
 	}
 	renewed := !tableChanged && until > k.request.leaseEnd && k.now() < k.quietUntil
-	k.request.leaseEnd = until
+	if until != k.request.leaseEnd {
+		k.request.leaseEnd, k.request.early = until, min(earlyRelease, (until-k.now())/2)
+	}
 	k.mu.Unlock()
 	if changed && !renewed { // a standby calls Set many times a second with the same values
 		k.wake.Send()

@@ -495,6 +495,15 @@ func TestEndsEarlyWithoutAFence(t *testing.T) {
 			gone(t, h, k)
 		})
 	})
+	t.Run("the lease is withdrawn", func(t *testing.T) {
+		bubble(t, nil, func(h *fakeHost, k *Keeper) {
+			rebuilt(t, h, k, 1)
+			h.take()
+			k.Set(addresses(vip4), 0)
+			gone(t, h, k)
+			addressFirst(t, h.take("announce"))
+		})
+	})
 	t.Run("long ago", func(t *testing.T) {
 		bubble(t, nil, func(h *fakeHost, k *Keeper) {
 			rebuilt(t, h, k, 110)

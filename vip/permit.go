@@ -32,10 +32,11 @@ func (k *Keeper) openFence(until time.Duration) bool {
 // before a lease ends that has not been renewed, it checks that the fence is in place. Without a
 // fence the kernel would not stop packets, so keepServing releases the lease early.
 func (k *Keeper) keepServing() bool {
-	until := k.newestRequest().leaseEnd
-	if now := k.now(); now < until && now >= k.guard.nextCheck(until) {
+	r := k.newestRequest()
+	until := r.leaseEnd
+	if now := k.now(); now < until && now >= k.guard.nextCheck(r) {
 		k.guard.checked = now
-		if !k.guard.reliable() && k.newestRequest().leaseEnd == until {
+		if (k.guard.distrusted() || !k.guard.reliable()) && k.newestRequest().leaseEnd == until {
 			k.log.Warn("releasing the lease early: the nftables fence cannot be relied on", "before", until-now)
 			k.releasedLease = until
 			k.guard.distrust()
@@ -53,11 +54,10 @@ func (k *Keeper) restorePermit() bool {
 	return !k.owner || k.guard.permit(k.newestRequest().leaseEnd)
 }
 
-// nextCheck returns when the owner checks the fence if the lease that ends at until is not
-// renewed.
-func (g *guard) nextCheck(until time.Duration) time.Duration {
-	next := max(until-g.early, g.checked+earlyCheckInterval)
-	if last := until - min(lastPermit, g.early); g.checked < last {
+// nextCheck returns when the owner checks the fence if the lease of r is not renewed.
+func (g *guard) nextCheck(r request) time.Duration {
+	next := max(r.leaseEnd-r.early, g.checked+earlyCheckInterval)
+	if last := r.leaseEnd - min(lastPermit, r.early); g.checked < last {
 		return min(next, last)
 	}
 	return next

@@ -116,7 +116,12 @@ func (k *Keeper) promote() {
 	k.mu.Lock()
 	k.status.Opening = true
 	k.mu.Unlock()
-	if !k.openFence(k.newestRequest().leaseEnd) {
+	r := k.newestRequest()
+	if k.guard.distrusted() && began >= r.leaseEnd-r.early || !k.openFence(r.leaseEnd) {
+		if k.guard.distrusted() { // keepServing runs only for an owner, so nothing else would remove the addresses early
+			k.releasedLease = r.leaseEnd
+			k.wake.Send()
+		}
 		return
 	}
 	k.owner, k.relay.receives = true, false
@@ -162,7 +167,11 @@ func (k *Keeper) demote() {
 	wasOwner := k.owner
 	k.owner, k.schedule = false, nil
 	k.relay.relayAll() // before the fence is shut, so that no packet is lost
-	if k.guard.built && k.guard.state != FenceShut {
+	switch {
+	case !k.guard.built || k.guard.state == FenceShut:
+	case k.guard.distrusted(): // the fence may be gone again, and the kernel is slow to refuse a transaction
+		k.guard.distrust()
+	default:
 		k.guard.shut()
 	}
 	if wasOwner {
@@ -249,9 +258,9 @@ func (k *Keeper) untilNextRound() time.Duration {
 // nextOwnerTask returns when the owner has to renew, check or announce something.
 func (k *Keeper) nextOwnerTask() time.Duration {
 	at := k.guard.permitEnd
-	if until := k.newestRequest().leaseEnd; until > k.now() {
-		at = min(at, k.guard.nextCheck(until))
-		if due := k.guard.permitDue(until); due != 0 {
+	if r := k.newestRequest(); r.leaseEnd > k.now() {
+		at = min(at, k.guard.nextCheck(r))
+		if due := k.guard.permitDue(r.leaseEnd); due != 0 {
 			at = min(at, due)
 		}
 	}

@@ -74,7 +74,7 @@ func (f *NFT) commit(fill func(*nftables.Conn) error) error {
 		err = conn.Flush()
 	}
 	if err != nil {
-		f.Close() // discards queued requests and late replies
+		f.closeAfter(&err)
 		f.gen = 0
 		return err // ENOENT matches os.ErrNotExist
 	}
@@ -242,9 +242,10 @@ func (f *NFT) tables() (_ []*nftables.Table, err error) {
 	return there, nil
 }
 
-// closeAfter closes the sockets if *err is not nil.
+// closeAfter closes the sockets after an error, to discard queued requests and late replies. If the
+// kernel has answered that the fence is missing, there are none, and the owner has no time to lose.
 func (f *NFT) closeAfter(err *error) {
-	if *err != nil {
+	if *err != nil && (!isGone(*err) || errors.Is(*err, os.ErrDeadlineExceeded)) {
 		f.Close()
 	}
 }
@@ -252,11 +253,7 @@ func (f *NFT) closeAfter(err *error) {
 // Check returns nil if the fence is complete. It reads the rules only if another program has
 // changed the ruleset since the last call.
 func (f *NFT) Check() (err error) {
-	defer func() {
-		if !isGone(err) { // an owner without a fence has no time to close sockets, and no reply is late
-			f.closeAfter(&err)
-		}
-	}()
+	defer f.closeAfter(&err)
 	gen, err := f.generation()
 	if err != nil {
 		return fmt.Errorf("read the ruleset's generation: %w", err)
