@@ -36,7 +36,6 @@ func BenchmarkJoin(b *testing.B) {
 	f.add(b, "a standby joins and knows them", connections, "%s; %.1f times as long (at most 1.5)", percentiles(joined),
 		percentile(joined, 0.5).Seconds()/percentile(told, 0.5).Seconds())
 
-	w.awaitWarm(w.d2)
 	w.checkFilled(count)
 	idle := w.load()
 	w.d1.mustApply(warmTable+"sync: {enabled: false}\n", "apply", "-f", "-")
