@@ -81,8 +81,9 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.links[a.Interface].Index, lifetime: addressLifetime}
 	}
 	var results []error
-	k.hostCurrent = false
+	k.hostCurrent, k.adding = false, kind == addAddress
 	k.runBlocking(func() { results = k.network.Apply(changes) })
+	k.adding = false
 	var errs []error
 	for i, a := range batch {
 		var err error

@@ -91,6 +91,9 @@ func (g *guard) reliable() bool {
 // distrusted reports whether another program has removed the fence lately.
 func (g *guard) distrusted() bool { return g.now() < g.distrustedUntil }
 
+// trusted reports whether the fence is complete as far as the guard knows, and likely to stay so.
+func (g *guard) trusted() bool { return g.built && !g.distrusted() }
+
 // lost records that another program removed the fence.
 func (g *guard) lost(err error) {
 	g.countLoss(err)
@@ -123,6 +126,9 @@ func (g *guard) permit(until time.Duration) bool {
 		return false
 	}
 	if err := g.fence.Permit(wall.Add(lasts), lasts); err != nil {
+		if isGone(err) { // the next check counts the loss
+			g.distrustedUntil = g.now() + distrustTime
+		}
 		g.renewAt = 0
 		g.fail(err)
 		return false
@@ -131,6 +137,17 @@ func (g *guard) permit(until time.Duration) bool {
 	g.setState(FenceOpen)
 	g.failures.set(fault.VIPFence, nil)
 	return g.now() < g.permitEnd // the kernel may have taken until after the end
+}
+
+// withdraw shuts a trusted fence. Any other fence is rebuilt after the removal of the addresses, because
+// the kernel is slow to refuse a transaction on a missing table.
+func (g *guard) withdraw() {
+	switch {
+	case g.trusted():
+		g.shut()
+	case g.built:
+		g.distrust()
+	}
 }
 
 // shut ends the permit.

@@ -32,6 +32,7 @@ type ownerState struct {
 	scannedActive bool // the last scan was for an owner or a prepared host
 	ready         bool // after that scan the fence may be opened
 	owner         bool // the fence was opened and the lease has not ended
+	adding        bool // the kernel is adding addresses that held still lacks
 	held          map[netip.Addr]Address
 	schedule      schedule
 	nextBurst     time.Duration // no announcement is sent before
@@ -143,7 +144,7 @@ func (k *Keeper) standby(r request) {
 	k.demote()
 	if k.relay.receives {
 		k.relay.receives = false
-		k.guard.shut()
+		k.guard.withdraw()
 	}
 	current := k.scannedActive && !k.scanRequested()
 	if current || !k.guard.built {
@@ -166,13 +167,11 @@ func (k *Keeper) standby(r request) {
 func (k *Keeper) demote() {
 	wasOwner := k.owner
 	k.owner, k.schedule = false, nil
-	k.relay.relayAll() // before the fence is shut, so that no packet is lost
-	switch {
-	case !k.guard.built || k.guard.state == FenceShut:
-	case k.guard.distrusted(): // the fence may be gone again, and the kernel is slow to refuse a transaction
-		k.guard.distrust()
-	default:
-		k.guard.shut()
+	if k.guard.trusted() {
+		k.relay.relayAll() // before the fence is shut, so that no packet is lost
+	}
+	if k.guard.state != FenceShut {
+		k.guard.withdraw()
 	}
 	if wasOwner {
 		k.publish()

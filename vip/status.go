@@ -41,7 +41,7 @@ const (
 // that it refers to.
 type Status struct {
 	Owner                bool         // the fence was opened, and the lease has not ended since
-	Opening              bool         // the fence is about to be opened
+	Opening              bool         // the fence is about to be opened, or addresses are being added without a shut fence
 	Prepared             bool         // the host has the addresses, behind the shut fence, before it has a lease: see Keeper.Prepare
 	Held                 []netip.Addr // VIPs on the host; at most MaxListed
 	HeldCount            int          // all VIPs on the host
@@ -135,7 +135,7 @@ func (k *Keeper) publish() {
 	k.logged.update(k.log, listed, len(errs), now)
 	s := Status{
 		Owner: k.owner, Prepared: prepared, Held: held[:min(len(held), MaxListed)], HeldCount: len(held), Down: k.plan.down, Missing: k.plan.missing, Fence: k.guard.state, Served: k.guard.admitted.VIPs, Addresses: k.plan.own, MACs: k.plan.macs,
-		FenceRebuilt: k.guard.rebuilt, AddressesRepaired: k.repaired, Repaired: k.lastRepaired,
+		Opening: k.adding && k.guard.state != FenceShut, FenceRebuilt: k.guard.rebuilt, AddressesRepaired: k.repaired, Repaired: k.lastRepaired,
 		ForeignAnnouncements: k.foreignCount, Foreign: k.lastForeign,
 		Errors: listed, ErrorCount: len(errs), Warnings: k.warnings,
 	}
