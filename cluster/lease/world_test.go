@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"container/heap"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -18,8 +17,7 @@ const ms = time.Millisecond
 type world struct {
 	rng    *rand.Rand
 	now    time.Duration // true time
-	events events
-	count  uint64
+	events []event // the next one is last
 	nodes  []*host
 	cut    map[[2]string]time.Duration // by sender and receiver: until when nothing arrives
 	lost   map[[2]string]time.Duration // the same for lease requests alone
@@ -45,37 +43,26 @@ const (
 	extendAlways    fault = "half of a pair extends its lease while the other half leads"
 )
 
+// An event is something that happens at a true time.
 type event struct {
-	at    time.Duration
-	order uint64
-	do    func()
+	at time.Duration
+	do func()
 }
 
-type events []event
-
-func (e events) Len() int { return len(e) }
-func (e events) Less(i, j int) bool {
-	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].order < e[j].order
-}
-func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
-func (e *events) Push(x any)   { *e = append(*e, x.(event)) }
-func (e *events) Pop() any {
-	old := *e
-	last := old[len(old)-1]
-	old[len(old)-1] = event{}
-	*e = old[:len(old)-1]
-	return last
-}
-
+// after schedules do. Events of the same time keep their order. Most events are due soon, so a sorted
+// list is faster than a heap.
 func (w *world) after(d time.Duration, do func()) {
-	w.count++
-	heap.Push(&w.events, event{w.now + d, w.count, do})
+	i := len(w.events)
+	for i > 0 && w.events[i-1].at <= w.now+d {
+		i--
+	}
+	w.events = slices.Insert(w.events, i, event{w.now + d, do})
 }
 
 func (w *world) run(until time.Duration) {
-	for len(w.events) > 0 && w.events[0].at <= until {
-		e := heap.Pop(&w.events).(event)
-		w.now = e.at
+	for n := len(w.events); n > 0 && w.events[n-1].at <= until; n = len(w.events) {
+		e := w.events[n-1]
+		w.events, w.now = w.events[:n-1], e.at
 		e.do()
 	}
 	w.now = until
@@ -144,23 +131,18 @@ func (h *host) trueTime(c time.Duration) time.Duration {
 // do runs f in the present process, when that is not stopped, and then what the machine asks
 // for.
 func (h *host) do(f func()) {
-	run := h.run
-	var work func()
-	work = func() {
-		if !h.up || h.run != run {
-			return
-		}
-		if h.stopped > h.w.now {
-			h.w.after(h.stopped-h.w.now, work)
-			return
-		}
-		if h.w.seeded == extendAlways && h.machine.phase == Held {
-			h.machine.promise.leader, h.machine.promise.floor = h.id, 0
-		}
-		f()
-		h.arm()
+	if !h.up {
+		return
 	}
-	work()
+	if h.stopped > h.w.now {
+		h.after(h.stopped-h.w.now, f)
+		return
+	}
+	if h.w.seeded == extendAlways && h.machine.phase == Held {
+		h.machine.promise.leader, h.machine.promise.floor = h.id, 0
+	}
+	f()
+	h.arm()
 }
 
 func (h *host) after(d time.Duration, f func()) {
