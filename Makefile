@@ -1,12 +1,12 @@
-# Targets install what they lack; Go itself must be there.
+# Targets install any missing tools; Go itself must already be installed.
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 GUEST   := $(CURDIR)/e2e/guest/run
 
-# A pipe fails when any of its parts does.
+# A pipeline fails when any of its parts does.
 SHELL       := /bin/bash
 .SHELLFLAGS := -o pipefail -c
 
-# Tests of one target: make kernel RUN=TestConformance
+# To select tests within a target: make kernel RUN=TestConformance
 RUN     ?=
 SELECT  := $(if $(RUN),-run '$(RUN)' -v)
 
@@ -20,15 +20,15 @@ GOTESTSUM   := go tool -modfile=tools/gotestsum/go.mod gotestsum --format $(if $
 # The tests on a real kernel fail, rather than skip, when there is none.
 on-kernel = CGO_ENABLED=0 IPVS_HA_REAL_KERNEL=required go test -count=1 -p 1 $(SELECT)
 
-# As on-kernel, with GOTESTSUM: $(call kernel-tests,PACKAGES) FLAG...
+# Like on-kernel, with GOTESTSUM: $(call kernel-tests,PACKAGES) FLAG...
 kernel-tests = CGO_ENABLED=0 IPVS_HA_REAL_KERNEL=required $(GOTESTSUM) --packages '$(1)' -- -count=1 -p 1 $(SELECT)
 
 on-lab    = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(on-kernel)
-# What is compared with keepalived needs its binary, in the guest too.
+# Comparisons with keepalived need its binary, in the guest too.
 with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=$$(PATH=$$PATH:/usr/sbin command -v keepalived) && export IPVS_HA_KEEPALIVED
 lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo
 
-# What the machine is, beside figures.
+# Describes the machine, to accompany the figures.
 host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/^ *//; s/ / x /')
 
 .NOTPARALLEL:
@@ -65,7 +65,7 @@ package-test: build guest ## the files in the packages, the container image, and
 	packaging/test
 	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus go test -count=1 -timeout 2m -run TestPrometheus ./agent
 
-# Has a Debian root, which stays until make clean, and two versions of the package.
+# Contains a Debian root, which stays until make clean, and two versions of the package.
 install := $(CURDIR)/bin/install-test
 install-test: build guest ## the deb on three Debian hosts with systemd: installation, upgrade and removal under traffic
 	e2e/guest/install mmdebstrap:mmdebstrap
@@ -85,9 +85,9 @@ e2e: build guest ## whole clusters on a real kernel
 		-exec "$(GUEST) --guest --timeout 2730 $(lab-files) --file $$IPVS_HA_KEEPALIVED --"
 	IPVS_HA_WITHOUT=mh $(on-lab) -timeout 5m -run TestMissingScheduler -exec '$(GUEST) --timeout 300 $(lab-files) --without ip_vs_mh --' ./e2e
 
-# Compared is what means the same on any machine. On the machine of the stored figures the times do too:
+# Only machine-independent figures are compared. To compare times too, on the machine that produced the stored figures:
 # go tool -modfile=tools/benchstat/go.mod benchstat -table pkg -ignore .config,/gomaxprocs bench/stored.txt bench/new.txt
-# One round after the other, so that what else the machine does for a while strikes one run of each.
+# Run in rounds, so that a burst of other load affects only one run of each benchmark.
 COUNT ?= 6
 bench: guest ## package kernel against a bare netlink loop, other libraries and ipvsadm, and all that against stored figures
 	@printf 'date: %s\ncommit: %s\nhost: %s\n' "$$(LC_ALL=C date -u '+%-d %B %Y')" '$(VERSION)' "$(host)" >bench/new.txt
@@ -97,11 +97,11 @@ bench: guest ## package kernel against a bare netlink loop, other libraries and 
 	done | tee -a bench/new.txt
 	@$(BENCHSTAT) -table pkg -ignore .config,/gomaxprocs -filter '.unit:(x-raw OR B/op OR allocs/op)' stored=bench/stored.txt new=bench/new.txt
 
-# The machine should have nothing else to do. Runs of each event: make bench-failover RUNS=3
+# The machine should be otherwise idle. Runs of each event: make bench-failover RUNS=3
 # One event, with _ for a space: make bench-failover EVENT=lan/rolling_restart
 RUNS  ?= 10
 EVENT ?=
-bench-failover: build ## ipvs-ha beside keepalived, in half an hour at most; prints a table
+bench-failover: build ## ipvs-ha compared with keepalived, in half an hour at most; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-failover RUNS=$(RUNS)$(if $(EVENT), EVENT=$(EVENT))' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 30m \
@@ -112,14 +112,14 @@ bench-failover: build ## ipvs-ha beside keepalived, in half an hour at most; pri
 # make bench-native PROFILE=lan EVENT=host_loss RUNS=50
 # CPU profiles of idle directors: IPVS_HA_PERF=DIRECTORY make bench-native PROFILE=lan EVENT=idle
 PROFILE ?=
-bench-native: build ## failovers and idle directors in namespaces of this host, beside keepalived; needs no ip_vs; prints a table
+bench-native: build ## failovers and idle directors in namespaces of this host, compared with keepalived; needs no ip_vs; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-native RUNS=$(RUNS)$(if $(PROFILE), PROFILE=$(PROFILE))$(if $(EVENT), EVENT=$(EVENT))' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
 		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
 
 bench-vips: RUNS = 5
-bench-vips: build ## 300 addresses that move, with ipvs-ha and with keepalived; prints a table
+bench-vips: build ## moving 300 addresses, with ipvs-ha and with keepalived; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-vips RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench BenchmarkManyVIPs -benchtime $(RUNS)x -timeout 20m \
@@ -129,7 +129,7 @@ bench-order: guest ## what a planned move loses, by the order of the sync daemon
 	$(on-lab) -run '^$$' -bench BenchmarkOrderOfDaemons -benchtime 4x -timeout 15m -exec '$(GUEST) --timeout 900 $(lab-files) --' ./e2e
 
 # A million of them: make bench-join CONNECTIONS=1000000
-# The kernel's table has 2^BITS hash buckets. The default of Debian 12: make bench-join BITS=12
+# The kernel's table has 2^BITS hash buckets. The Debian 12 default: make bench-join BITS=12
 bench-join: CONNECTIONS = 100000
 bench-join: BITS = 20
 bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and what that costs the active director; prints a table
@@ -138,7 +138,7 @@ bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and wh
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=$(BITS) --mem 4096 --timeout 1200 $(lab-files) --' ./e2e
 
 steady: MINUTES = 5
-steady: ## 200 changes a second for MINUTES, through all of three agents on this machine
+steady: ## 200 changes a second for MINUTES, through all three agents on this machine
 	IPVS_HA_STEADY=$(MINUTES)m go test -count=1 -v -run TestSteadyWrites ./agent | grep -v level=
 
 # One of its parts, changes, large or writes: make bench-agent PART=writes
@@ -150,9 +150,9 @@ bench-agent: build guest ## whole agents: changes, a large table, memory, steady
 	IPVS_HA_MINUTES=$(MINUTES) $(on-lab) -v -run '^$$' -bench 'BenchmarkAgent$(if $(PART),/$(PART))' -benchtime 1x -timeout 20m \
 		-exec "$(GUEST) --mem 3072 --timeout 1200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
 
-# Parts: exit, blocked, cut_off, return, schedulers, failover. The rest runs on this host, which should have
-# nothing else to do: 10,000 checks a second for MINUTES, in four parts. Rows of the table come last.
-bench-health: build guest ## health checks beside keepalived, and 10,000 a second on this host; prints a table
+# Parts: exit, blocked, cut_off, return, schedulers, failover. The rest runs on this host, which should be
+# otherwise idle: 10,000 checks a second for MINUTES, in four parts. Rows of the table come last.
+bench-health: build guest ## health checks compared with keepalived, and 10,000 a second on this host; prints a table
 	$(with-keepalived) && { \
 	IPVS_HA_BENCH_COMMAND='make bench-health$(if $(PART), PART=$(PART)) MINUTES=$(MINUTES)' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench 'BenchmarkHealth$(if $(PART),/$(PART))' -benchtime 1x -timeout 20m \
@@ -178,7 +178,7 @@ campaign-native: build ## faults that do not affect the whole host, RUNS times i
 		-exec "$(GUEST) --native --timeout 18000 --" ./e2e
 
 simulation: SCHEDULES = 10000000
-simulation: ## SCHEDULES of faults against the lease protocol, in simulated time; 10,000 of them are in unit
+simulation: ## SCHEDULES fault schedules against the lease protocol, in simulated time; 10,000 of them are in unit
 	LEASE_SCHEDULES=$(SCHEDULES) go test -count=1 -v -run 'TestSimulation$$' -timeout 5h ./cluster/lease
 
 guest: ## what the tests need from the distribution
@@ -190,5 +190,5 @@ fmt: ## format the Go files
 licenses: ## THIRD_PARTY_LICENSES, from the modules that are linked
 	tools/licenses >THIRD_PARTY_LICENSES
 
-clean: ## remove what was built, the guest's image too
+clean: ## remove build output, including the guest image
 	rm -rf bin .guest

@@ -17,7 +17,7 @@ type Role string
 const (
 	Read     Role = "read"     // sees everything
 	Operator Role = "operator" // also makes changes that can be undone: the table, drains, the active director
-	Admin    Role = "admin"    // also makes changes that cannot be undone, and gives rights to others: members, tokens
+	Admin    Role = "admin"    // also makes changes that cannot be undone, and grants rights to others: members, tokens
 )
 
 var ranks = map[Role]int{Read: 1, Operator: 2, Admin: 3}
@@ -45,15 +45,15 @@ func (g Grant) Validate() error {
 	case ranks[g.Role] == 0:
 		return fmt.Errorf("role %q: must be read, operator or admin", g.Role)
 	case g.Role != Operator && len(g.Only) > 0:
-		return fmt.Errorf("only: the role %s has no limits, operator has", g.Role)
+		return fmt.Errorf("only: the role %s cannot be limited; use operator", g.Role)
 	}
 	return g.Only.Validate()
 }
 
-// Token is the right of a program or person to use the API. The cluster knows the token by the SHA-256 of
-// its secret.
+// Token authorizes a program or person to use the API. The cluster identifies the token by the SHA-256 of its
+// secret.
 type Token struct {
-	Name    string     `json:"name"` // 1 to 63 of a-z, 0-9, '.' and '-'
+	Name    string     `json:"name"` // 1 to 63 characters from a-z, 0-9, '.' and '-'
 	Role    Role       `json:"role"`
 	Only    ipvs.Scope `json:"only,omitempty"`   // see Grant
 	Expires time.Time  `json:"expires,omitzero"` // zero: never
@@ -66,7 +66,7 @@ const maxName = 63 // bytes
 // Grant returns what the holder of t may do.
 func (t Token) Grant() Grant { return Grant{Role: t.Role, Only: t.Only} }
 
-// Expired reports whether t is not valid any more at the time now.
+// Expired reports whether t has expired as of now.
 func (t Token) Expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
 
 // Validate returns an error if the name or the rights are invalid.

@@ -13,11 +13,11 @@ import (
 	"strings"
 )
 
-// Credential is all that a client needs to use the API from another machine.
+// Credential holds everything a client needs to use the API from another machine.
 type Credential struct {
 	Secret Secret
-	// Authority identifies the certificate authority of the cluster's API: the SHA-256 of its public key.
-	// The zero value stands for the authorities that the client's host trusts.
+	// Authority identifies the certificate authority of the cluster's API: the SHA-256 of its public key. The zero
+	// value means the authorities that the client's host trusts.
 	Authority [sha256.Size]byte
 	Addresses []string // HOST:PORT of the nodes' API, in the order in which a client tries them
 }
@@ -25,7 +25,7 @@ type Credential struct {
 // Secret is the random part of a token.
 type Secret [32]byte
 
-// Sum returns the SHA-256 of s, by which the cluster knows the token.
+// Sum returns the SHA-256 of s, by which the cluster identifies the token.
 func (s Secret) Sum() [sha256.Size]byte { return sha256.Sum256(s[:]) }
 
 // NewSecret returns a random secret.

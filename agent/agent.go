@@ -23,15 +23,15 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// stalledTimeout is how long an agent with a stalled disk waits for its parts to end. In
-// that time the keeper shuts the fence and removes the VIPs, which needs no disk.
+// stalledTimeout is how long an agent with a stalled disk waits for its parts to stop. In that time the keeper
+// shuts the fence and removes the VIPs, which needs no disk.
 const stalledTimeout = 3 * time.Second
 
 // Options are settings from the command line, in addition to the configuration.
 type Options struct {
 	Logger  *slog.Logger // nil discards
-	Version string       // logged at the start
-	Dev     bool         // without ip_vs, use a kernel in memory
+	Version string       // logged at startup
+	Dev     bool         // without ip_vs, use an in-memory kernel
 
 	// Kernel and VIPs replace this host's kernel and keeper in tests.
 	Kernel reconcile.Kernel
@@ -52,7 +52,7 @@ type Keeper interface {
 	Resigned() <-chan struct{}
 }
 
-// Agent is one node. It builds the parts, connects them, and serves the requests of its peers.
+// Agent is one node. It builds the parts, connects them, and serves requests from its peers.
 type Agent struct {
 	recorder *metrics.Recorder
 	replica  *replica
@@ -117,7 +117,7 @@ func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 	if err != nil {
 		return err
 	}
-	if err := checkCertificate(cfg); err != nil { // a director must not stay away because of it
+	if err := checkCertificate(cfg); err != nil { // this must not keep a director out of the cluster
 		log.Warn("other machines cannot use the API", "error", err)
 	}
 	a, owner := newAgent(cfg, log)

@@ -37,7 +37,7 @@ const patience = 30 * time.Second
 type node struct {
 	name   string
 	kernel *memkernel.Kernel
-	open   *atomic.Uint32 // connections of each destination in the kernel
+	open   *atomic.Uint32 // connections to each destination in the kernel
 	client *api.Client
 	socket string // of its API
 	stop   func()
@@ -50,7 +50,7 @@ func start(t testing.TB, kernels ...*memkernel.Kernel) []*node {
 	return startConfigured(t, func(*configs.Config) {}, kernels...)
 }
 
-// startConfigured is start with a change of each node's configuration.
+// startConfigured is start with a change to each node's configuration.
 func startConfigured(t testing.TB, change func(*configs.Config), kernels ...*memkernel.Kernel) []*node {
 	t.Helper()
 	var join []string

@@ -17,8 +17,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// standbyPace is how many times slower a standby probes than the active director. Its probes show
-// before a failover that it does not reach a server.
+// standbyPace is how many times slower a standby probes than the active director. Its probes reveal an unreachable
+// server before a failover.
 const standbyPace = 10
 
 // A checker checks the real servers of the table from this director.
@@ -37,13 +37,13 @@ type checker struct {
 	changed   notify.Change                 // of verdicts
 	questions chan []health.Target          // size 1: for other directors; see secondOpinion
 	queries   chan func(*judge.Judge)       // run calls them
-	adopted   *ipvs.Verdicts                // with which the newest active role began; nil = none; only run and its queries use it
+	adopted   *ipvs.Verdicts                // at the start of the latest active role; nil = none; only run and its queries use it
 	newest    atomic.Pointer[survey]        // for status; nil = none yet; observe writes it
-	blind     atomic.Bool                   // other directors reach servers that this one does not; secondOpinion writes it
-	cutOff    atomic.Pointer[fault.Fault]   // this director alone does not reach some servers; nil = not known; secondOpinion writes it
+	blind     atomic.Bool                   // other directors reach servers that this one cannot; secondOpinion writes it
+	cutOff    atomic.Pointer[fault.Fault]   // only this director cannot reach some servers; nil = unknown; secondOpinion writes it
 }
 
-// proberConfig returns what cfg says about health checks.
+// proberConfig returns the health check settings in cfg.
 func proberConfig(cfg configs.Config, r *replica) health.Config {
 	certificates := make(map[string]health.Certificate, len(cfg.Checks.Certificates))
 	for name, c := range cfg.Checks.Certificates {
@@ -83,7 +83,7 @@ func (c *checker) run(ctx context.Context) error {
 			var news []health.Result
 			news, last = c.prober.Results(last)
 			j.Update(news, now)
-			if r.active && !active { // after Update: results of a standby are too old to replace those of the log
+			if r.active && !active { // after Update: a standby's results are too old to replace those in the log
 				former := state.Effective().Verdicts()
 				j.Adopt(former, now)
 				c.adopted = &former
@@ -100,7 +100,7 @@ func (c *checker) run(ctx context.Context) error {
 			if question := j.Question(now); active && question != nil {
 				select {
 				case c.questions <- question:
-				default: // the last one is not answered yet
+				default: // the last one has not been answered yet
 				}
 			}
 			if next := j.Next(); !next.IsZero() {
@@ -135,16 +135,16 @@ func (c *checker) publish(active bool, v ipvs.Verdicts) {
 	c.changed.Tell()
 }
 
-// Intervals between the reports of verdicts. Servers often fail together, so a report waits a
-// moment for more. Reports never delay an operator's write for long.
+// Intervals between verdict reports. Servers often fail together, so a report waits a moment for more. Reports
+// never delay an operator's write for long.
 const (
 	reportDelay    = 10 * time.Millisecond
 	reportInterval = time.Second
 )
 
-// reported returns the verdicts that the cluster's log must have, nil if this node is not active. The
-// log is for successors. Those of a director that is cut off would take healthy servers away from
-// them, and they know from their own probes which servers are dead.
+// reported returns the verdicts that the cluster's log must contain, or nil if this node is not active. The log is
+// for successors. Verdicts from a director that is cut off would deprive them of healthy servers, and they know
+// from their own probes which servers are dead.
 func (c *checker) reported() *ipvs.Verdicts {
 	own := c.verdicts.Load()
 	if own != nil && c.blind.Load() {
@@ -153,8 +153,8 @@ func (c *checker) reported() *ipvs.Verdicts {
 	return own
 }
 
-// report writes the verdicts of the active director to the cluster's log until ctx ends, whenever
-// they differ from those of the log.
+// report writes the verdicts of the active director to the cluster's log until ctx ends, whenever they differ from
+// those in the log.
 func (c *checker) report(ctx context.Context) error {
 	for {
 		changed, verdicts := c.replica.changed.Next(), c.changed.Next()
@@ -164,7 +164,7 @@ func (c *checker) report(ctx context.Context) error {
 				return nil
 			}
 			if err := c.propose(ctx); err != nil {
-				c.log.Debug("the verdicts of health checks are not in the cluster's log yet", "error", err)
+				c.log.Debug("health check verdicts are not in the cluster's log yet", "error", err)
 			}
 			if !pause(ctx, reportInterval) {
 				return nil
@@ -204,9 +204,9 @@ func (c *checker) propose(ctx context.Context) error {
 	return nil
 }
 
-// nextReports returns the first of the reports that turn the verdicts known into own. If a report has
-// room for a part of one service only, those with the other parts follow: the next call would otherwise
-// begin with the same part.
+// nextReports returns the first of the reports that turn the verdicts in known into those in own. If a report has
+// room for only part of a service, the reports with the remaining parts follow: the next call would otherwise begin
+// with the same part.
 func nextReports(term uint64, known, own ipvs.Verdicts) []fsm.Report {
 	reports := fsm.Reports(term, known.Difference(own))
 	n := min(len(reports), 1)

@@ -27,7 +27,7 @@ func commitAll(t *testing.T, m *fsm.Machine, requests ...fsm.Request) {
 	}
 }
 
-// TestNextReports checks that the log gets the verdicts for services of all sizes, in few reports.
+// TestNextReports checks that the log gets the verdicts for services of all sizes, in only a few reports.
 func TestNextReports(t *testing.T) {
 	m := fsm.New(nil)
 	table := fsm.Replace{}

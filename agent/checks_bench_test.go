@@ -18,8 +18,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
-// farm is a cluster in this process that makes 10,000 health checks a second. Ten real servers are the
-// destinations of 1,000 services, and each service has a check of its own.
+// farm is a cluster in this process that runs 10,000 health checks a second. Ten real servers are the destinations
+// of 1,000 services, and each service has a check of its own.
 type farm struct {
 	nodes   []*node
 	servers []*farmServer
@@ -138,7 +138,7 @@ func (f *farm) out(b *testing.B, n *node) (count int) {
 	return count
 }
 
-// write is an operator's change of the table.
+// write is an operator's change to the table.
 type write struct {
 	at, answered time.Time
 	revision     uint64
@@ -179,8 +179,7 @@ func change(key ipvs.ServiceKey, d ipvs.Destination) api.Write {
 	return api.Write{Wait: api.WaitNone, Changes: []ipvs.Change{{Op: ipvs.SetDestination, Key: key, Destination: &d}}}
 }
 
-// reports returns the times of the log entries that are no writes. A revision is the number of an
-// entry.
+// reports returns the times of the log entries that are not writes. A revision is the number of an entry.
 func reports(writes []write) (times []time.Time) {
 	for i := 1; i < len(writes); i++ {
 		for range writes[i].revision - writes[i-1].revision - 1 {
@@ -229,9 +228,8 @@ func row(what, format string, args ...any) {
 	fmt.Printf("\n| %s | ipvs-ha, not in the guest | %s |\n", what, fmt.Sprintf(format, args...))
 }
 
-// BenchmarkChecks measures whole agents with 10,000 health checks a second, in the default profile. Each
-// operation takes one second, so -benchtime 1m checks steadily for a minute, and then lets the servers flap
-// for a minute.
+// BenchmarkChecks measures whole agents with 10,000 health checks a second, in the default profile. Each operation
+// takes one second, so -benchtime 1m checks steadily for a minute, and then makes the servers flap for a minute.
 func BenchmarkChecks(b *testing.B) {
 	f := newFarm(b)
 	rose := rises(b, f.nodes[0])

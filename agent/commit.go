@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	maxRestages = 3                      // how often lost parts of one write are proposed again
-	stageRetry  = 100 * time.Millisecond // until an entry without an answer is proposed again
+	maxRestages = 3                      // how many times lost parts of one write are proposed again
+	stageRetry  = 100 * time.Millisecond // delay before an unanswered entry is proposed again
 )
 
 // commit proposes c, which has been checked, and returns its log index and result. A
@@ -39,8 +39,8 @@ func (r *replica) commit(ctx context.Context, c fsm.Command) (index uint64, resu
 	return commitParts(ctx, entries, r.machine.State().Answered(c.ID), r.proposeEntry)
 }
 
-// commitParts proposes the entries of one command in order. done means that the last entry
-// was applied before: commitParts then only proposes this entry again, to get its answer.
+// commitParts proposes the entries of one command in order. done means that the last entry has already been
+// applied: commitParts then only proposes this entry again, to get its answer.
 func commitParts(ctx context.Context, entries [][]byte, done bool, propose func(context.Context, []byte) (uint64, fsm.Result, error)) (index uint64, result fsm.Result, err error) {
 	last, next := len(entries)-1, 0
 	if done {

@@ -12,15 +12,14 @@ import (
 )
 
 const (
-	// proofGrace is how long a proof is good enough, in addition to three comparisons and the pauses
-	// between them.
+	// proofGrace is how long a proof remains valid, in addition to three comparisons and the pauses between them.
 	proofGrace = 15 * time.Second
 	// unprovenAfter is how long a standby may lack a proof before status lists a fault.
 	unprovenAfter = 10 * time.Minute
 )
 
-// A knowledge is the input for what status says about the connections that a director's kernel knows.
-// Its times are since boot.
+// A knowledge is the input for the status of the connections that a director's kernel knows. Its times are since
+// boot.
 type knowledge struct {
 	now       time.Duration
 	since     time.Duration // start of the role or of the agent
@@ -32,7 +31,7 @@ type knowledge struct {
 	reception reception
 }
 
-// knowledge gathers the input for what status says about connections. d.standby must not be nil.
+// knowledge gathers the input for the connection status. d.standby must not be nil.
 func (d *director) knowledge(r role) knowledge {
 	loop := d.loop.Status()
 	f := knowledge{
@@ -63,25 +62,25 @@ func (f knowledge) problem() (message, remedy string) {
 	case !f.daemon:
 		return "the sync daemon is not running", "see: ipvs-ha status"
 	case c.Failure != nil:
-		return strings.ReplaceAll(c.Failure.Error(), "\n", "; "), "" // the error has the remedy
+		return strings.ReplaceAll(c.Failure.Error(), "\n", "; "), "" // the error includes the remedy
 	case c.Began == 0:
-		return "the connections are not compared with those of the active director yet", "look again in a moment"
+		return "the connections have not been compared with those of the active director yet", "look again in a moment"
 	}
-	return "its kernel has not taken all connections that it was given", "look again in a moment, then at the kernel's log of that host"
+	return "its kernel has not accepted all connections that it was given", "look again in a moment, then at the kernel's log of that host"
 }
 
-// fault returns the fault of a standby that has not been proven to know the connections for long, and nil
-// if there is none. A missing sync daemon or active director is a fault of its own.
+// fault returns the fault of a standby that has gone too long without proof that it knows the connections, or nil
+// if there is none. A missing sync daemon or active director is a separate fault.
 func (f knowledge) fault() *fault.Fault {
 	lasted := f.now - max(f.since, f.compared.Proven)
 	if f.known() || f.table.Sync().Disabled || !f.daemon || f.compared.Active == "" || lasted < unprovenAfter {
 		return nil
 	}
 	message, remedy := f.problem()
-	return &fault.Fault{Code: fault.Unproven, Message: "may lack connections of the active director: " + message, Remedy: remedy}
+	return &fault.Fault{Code: fault.Unproven, Message: "may lack connections that the active director has: " + message, Remedy: remedy}
 }
 
-// status returns what status says about connections.
+// status returns the connection status.
 func (f knowledge) status() *api.ConnectionStatus {
 	c := f.compared
 	s := &api.ConnectionStatus{

@@ -26,20 +26,20 @@ func TestKnowledge(t *testing.T) {
 		name    string
 		spoil   func(*knowledge)
 		known   bool
-		problem string // the beginning
+		problem string // prefix
 		fault   bool   // after unprovenAfter
 	}{
 		{name: "well", known: true},
 		{"active", func(f *knowledge) { f.active, f.compared = true, conns.Status{} }, true, "", false},
 		{"no services", func(f *knowledge) { f.table, f.daemon, f.compared = ipvs.Table{}, false, conns.Status{} }, true, "", false},
 		{"no proof for a while, with long pauses", func(f *knowledge) { f.compared.Proven, f.compared.Pause = hour-3*time.Minute, time.Minute }, true, "", false},
-		{"no proof for long", func(f *knowledge) { f.compared.Proven = hour - unprovenAfter }, false, "its kernel has not taken all", true},
-		{"no proof for a minute", func(f *knowledge) { f.compared.Proven = hour - time.Minute }, false, "its kernel has not taken all", false},
+		{"no proof for long", func(f *knowledge) { f.compared.Proven = hour - unprovenAfter }, false, "its kernel has not accepted all", true},
+		{"no proof for a minute", func(f *knowledge) { f.compared.Proven = hour - time.Minute }, false, "its kernel has not accepted all", false},
 		{"no sync", func(f *knowledge) { f.table, f.compared = table(ipvs.Sync{Disabled: true}, service), conns.Status{} }, false, "the table switches connection sync off", false},
 		{"no daemon", func(f *knowledge) { f.daemon, f.compared.Proven = false, 0 }, false, "the sync daemon is not running", false},
-		{"no active director", func(f *knowledge) { f.compared = conns.Status{} }, false, "the connections are not compared", false},
+		{"no active director", func(f *knowledge) { f.compared = conns.Status{} }, false, "the connections have not been compared", false},
 		{"refused", func(f *knowledge) { f.compared.Proven, f.compared.Failure = 0, errors.New("d1 needs CAP_BPF") }, false, "d1 needs CAP_BPF", true},
-		{"just started", func(f *knowledge) { f.since, f.compared = hour, conns.Status{Active: "id"} }, false, "the connections are not compared", false},
+		{"just started", func(f *knowledge) { f.since, f.compared = hour, conns.Status{Active: "id"} }, false, "the connections have not been compared", false},
 	} {
 		f := knowledge{
 			now: hour, since: time.Minute, table: table(ipvs.Sync{}, service), daemon: true, entries: 7,

@@ -69,10 +69,10 @@ type follower struct {
 	next  role              // the newest role, which follow publishes
 	sync  connectionSync    // whether the kernel knows the connections
 	given reconcile.Desired // the last value given to the converge loop
-	real  realServer        // for which VIPs this director is a real server too
+	real  realServer        // the VIPs for which this director is also a real server
 	holds bool              // this node keeps the lease without a quorum
 
-	source conns.Target // from where this director copies connections
+	source conns.Target // where this director copies connections from
 
 	judged struct { // the last result of table with this director's own verdicts
 		index uint64
@@ -136,9 +136,9 @@ func (f *follower) noteHold() {
 	}
 }
 
-// differ reports whether the loop must be told that d replaces given. The table can change
-// without its revision (see fsm.State.Effective), and the loop reports which revision it has
-// applied even if the table is the same. It costs little: no service is compared.
+// differ reports whether the loop must be told that d replaces given. The table can change without its revision
+// (see fsm.State.Effective), and the loop reports which revision it has applied even if the table is the same. The
+// check is cheap: no service is compared.
 func differ(d, given reconcile.Desired) bool {
 	return !d.Table.Same(given.Table) || d.Revision != given.Revision || d.Role != given.Role
 }
@@ -168,8 +168,8 @@ func (f *follower) desired(role syncd.Role) reconcile.Desired {
 	}
 }
 
-// table returns the table for the kernel: the operator's, changed by drains and by the verdicts of
-// health checks. The active director uses its own verdicts, and the others use those of the log.
+// table returns the table for the kernel: the operator's, changed by drains and by health check verdicts. The
+// active director uses its own verdicts, and the others use those in the log.
 func (f *follower) table(state fsm.State) ipvs.Table {
 	e, own := state.Effective(), f.checker.verdicts.Load()
 	if own == nil {

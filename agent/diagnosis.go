@@ -13,7 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// A diagnosis has what the active director knows about a client and a service. Its methods do no I/O.
+// A diagnosis holds what the active director knows about a client and a service. Its methods do no I/O.
 type diagnosis struct {
 	now     time.Time
 	node    string // the active director
@@ -23,7 +23,7 @@ type diagnosis struct {
 	drains  ipvs.Drains
 	history []*fsm.Revision
 
-	blocked string // why the director does not serve; empty: it serves
+	blocked string // why the director is not serving; empty: it is serving
 	address address
 	rival   *vip.Rival // nil: no other host answers ARP for the address, or the director could not ask
 
@@ -31,9 +31,9 @@ type diagnosis struct {
 	missing error                   // why servers is empty; nil: the kernel has the service
 	health  []api.ServerHealth      // of all destinations in the table
 
-	flows   []flow            // of the client with this service
-	partial bool              // flows may lack some
-	others  []ipvs.ServiceKey // with which the client has connections too
+	flows   []flow            // between the client and this service
+	partial bool              // flows may be incomplete
+	others  []ipvs.ServiceKey // other services that the client has connections to
 
 	sysctls sysctls
 }
@@ -46,9 +46,9 @@ type address struct {
 	fault   string    // why the director does not have the address; empty: it has the address
 }
 
-// sysctls are the settings of the active director that decide about connections.
+// sysctls are the settings of the active director that affect connections.
 type sysctls struct {
-	endsDeleted bool // net.ipv4.vs.expire_nodest_conn: connections with deleted destinations end
+	endsDeleted bool // net.ipv4.vs.expire_nodest_conn: connections to deleted destinations end
 	leavesZero  bool // net.ipv4.vs.expire_quiescent_template: persistence ignores destinations of weight 0
 	forwards    bool // the director routes packets of the client's address family
 }
@@ -69,7 +69,7 @@ func (f *findings) cause(code api.CauseCode, message, remedy string) {
 	}
 }
 
-// judge says why connections of the client fail.
+// judge explains why the client's connections fail.
 func (d diagnosis) judge() api.WhyService {
 	f := &findings{WhyService: api.WhyService{Service: d.key}, alike: map[api.CauseCode]int{}}
 	if s := d.table.Service(d.key); s == nil {
@@ -108,7 +108,7 @@ func (d diagnosis) judgeAbsence(f *findings) {
 		}
 	}
 	if len(near) > 0 {
-		remedy = "add the service, or let the client use another one at this address: " + someOf(near)
+		remedy = "add the service, or have the client use another one at this address: " + someOf(near)
 	}
 	f.cause(api.CauseNoService, message, remedy)
 }
@@ -133,13 +133,13 @@ func (d diagnosis) judgeAddress(f *findings) {
 		if len(d.rival.Addresses) > 0 {
 			name = fmt.Sprintf("%s (%s)", d.rival.Addresses[0], name)
 		}
-		f.cause(api.CauseAddress, fmt.Sprintf("another host answers ARP for %s: %s; packets of clients go there and bypass %s", d.key.Addr, name, d.node),
+		f.cause(api.CauseAddress, fmt.Sprintf("another host answers ARP for %s: %s; client packets go there and bypass %s", d.key.Addr, name, d.node),
 			"if that host is a real server, run there: sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2; otherwise remove the address there")
 	}
 }
 
-// judgeFlows looks at the connections that the kernel has. It reports whether persistence has
-// assigned the client's next connection to a server.
+// judgeFlows examines the connections in the kernel. It reports whether persistence has assigned the client's next
+// connection to a server.
 func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 	var working []string
 	for _, one := range d.flows {
@@ -159,17 +159,17 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 				"run on each director: sysctl -w net.ipv4.vs.expire_quiescent_template=1")
 		case one.Template():
 			assigned = true
-			f.fact("persistence keeps the client with %s for %s more", one.Server, api.Age(int64(one.Expires)))
+			f.fact("persistence keeps the client on %s for %s more", one.Server, api.Age(int64(one.Expires)))
 		case i < 0:
 			d.judgeDeleted(f, one)
 		case health.State == api.ServerDown:
 			f.cause(api.CauseDown, d.down(health)+", and the client has connections with it", "repair the server; new connections go to others")
 		case one.all("SYN_RECV"):
-			f.cause(api.CauseNoAnswer, fmt.Sprintf("the client does not get the answers of %s: its connections stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"]),
+			f.cause(api.CauseNoAnswer, fmt.Sprintf("the client gets no replies from %s: its connections stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"]),
 				d.wayBack(destination, health))
 		case one.all("CLOSE"):
 			f.cause(api.CauseReset, fmt.Sprintf("%s or the client resets their connections (%d CLOSE)", one.Server, one.states["CLOSE"]),
-				fmt.Sprintf("see whether the server works: ipvs-ha check tcp %s", one.Server))
+				fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s", one.Server))
 		default:
 			working = append(working, one.String())
 		}
@@ -180,9 +180,9 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 	return assigned
 }
 
-// judgeDeleted explains connections with a destination that the table lacks.
+// judgeDeleted explains connections to a destination that the table lacks.
 func (d diagnosis) judgeDeleted(f *findings, one flow) {
-	message, remedy := fmt.Sprintf("the client has connections with %s, which is not in the table", one), "let the client connect again"
+	message, remedy := fmt.Sprintf("the client has connections with %s, which is not in the table", one), "have the client reconnect"
 	if r := d.since(func(t ipvs.Table) bool {
 		s := t.Service(d.key)
 		return s == nil || !slices.ContainsFunc(s.Destinations, one.with)
@@ -196,7 +196,7 @@ func (d diagnosis) judgeDeleted(f *findings, one flow) {
 	f.cause(api.CauseDeleted, message, remedy)
 }
 
-// wayBack says how the answers of a real server reach the client.
+// wayBack describes how a real server's replies reach the client.
 func (d diagnosis) wayBack(server ipvs.Destination, health api.ServerHealth) string {
 	host, virtual := server.Addr.Addr(), "the virtual address"
 	if d.key.FWMark == 0 {
@@ -216,12 +216,12 @@ func (d diagnosis) wayBack(server ipvs.Destination, health api.ServerHealth) str
 		remedy = fmt.Sprintf("on %s, add %s to lo, and check the route to %s", host, virtual, d.client)
 	}
 	if health.State != api.ServerUp && d.key.Protocol == ipvs.TCP {
-		remedy = fmt.Sprintf("see whether the server works: ipvs-ha check tcp %s; if so, %s", server.Addr, remedy)
+		remedy = fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s; if so, %s", server.Addr, remedy)
 	}
 	return remedy
 }
 
-// judgeServers explains why no destination takes new connections, if that is so.
+// judgeServers explains why no destination accepts new connections, if that is the case.
 func (d diagnosis) judgeServers(f *findings, s *ipvs.Service) {
 	for _, e := range d.servers {
 		if e.Weight > 0 && !d.full(e) {
@@ -264,14 +264,14 @@ func (d diagnosis) judgeServers(f *findings, s *ipvs.Service) {
 	}
 }
 
-// full reports whether the kernel sends no new connections to a destination, because it has too many.
-// A destination that was full stays so for a while, which the kernel does not show. The client's
-// connections tell that it is not.
+// full reports whether the kernel sends no new connections to a destination, because it has too many. A destination
+// that was full stays so for a while, which the kernel does not show. The client's connections can show that it is
+// no longer full.
 func (d diagnosis) full(e ipvs.DestinationEntry) bool {
 	return e.Upper > 0 && (total(e) >= int64(e.Upper) || len(d.flows) == 0 && total(e) >= relief(e))
 }
 
-// total returns the connections that count for the limits of a destination.
+// total returns the connections that count toward a destination's limits.
 func total(e ipvs.DestinationEntry) int64 {
 	return int64(e.ActiveConnections) + int64(e.InactiveConnections)
 }
@@ -284,13 +284,13 @@ func relief(e ipvs.DestinationEntry) int64 {
 	return (3*int64(e.Upper) + 3) / 4
 }
 
-// judgeSilence explains that the kernel has no connection of the client, unless there is another cause.
+// judgeSilence explains that the kernel has no connection from the client, unless there is another cause.
 func (d diagnosis) judgeSilence(f *findings, s *ipvs.Service) {
 	switch {
 	case len(d.flows) > 0 || len(f.Causes) > 0:
 		return
 	case s.Flags&ipvs.OnePacket != 0:
-		f.fact("the kernel keeps no connections of this service (one-packet), so it does not show whether packets of the client arrive")
+		f.fact("the kernel keeps no connections of this service (one-packet), so it does not show whether the client's packets arrive")
 		return
 	case d.partial:
 		f.fact("no connection of the client with this service was found")
@@ -322,7 +322,7 @@ func (d diagnosis) healthOf(server netip.AddrPort) api.ServerHealth {
 	return d.health[i]
 }
 
-// down describes a server that does not pass its checks.
+// down describes a server that is failing its checks.
 func (d diagnosis) down(h api.ServerHealth) string {
 	text := fmt.Sprintf("%s is %s", h.Address, h.State)
 	if !h.Since.IsZero() {
@@ -334,8 +334,8 @@ func (d diagnosis) down(h api.ServerHealth) string {
 	return text
 }
 
-// since returns the revision that has made holds true. It returns nil if holds is false for the
-// table, or if the history does not go back far enough.
+// since returns the revision that made holds true. It returns nil if holds is false for the table, or if the
+// history does not go back far enough.
 func (d diagnosis) since(holds func(ipvs.Table) bool) *fsm.Revision {
 	var last *fsm.Revision
 	for _, r := range slices.Backward(d.history) {
@@ -361,7 +361,7 @@ func (d diagnosis) by(r *fsm.Revision) string {
 
 func (d diagnosis) age(t time.Time) string { return api.Age(int64(max(d.now.Sub(t), 0) / time.Second)) }
 
-// someOf lists the first few of list.
+// someOf lists the first few elements of list.
 func someOf[T any](list []T) string {
 	var names []string
 	for _, one := range list[:min(len(list), maxNamed)] {

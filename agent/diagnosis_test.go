@@ -27,7 +27,7 @@ func shop(change func(*ipvs.Service)) ipvs.Table {
 	return ipvs.TableOf(s)
 }
 
-// inState returns connections of the client with a real server of shop.
+// inState returns the client's connections to a real server of shop.
 func inState(server, state string, count int) flow {
 	client := netip.MustParseAddrPort("198.51.100.7:40000")
 	if state == "NONE" {
@@ -55,9 +55,9 @@ func TestDiagnosis(t *testing.T) {
 	const open = "d2 has 10.9.0.100, and its fence is open"
 	for _, tt := range []struct {
 		name    string
-		table   ipvs.Table // now; the table before was shop(nil)
+		table   ipvs.Table // current; the previous table was shop(nil)
 		flows   []flow
-		change  func(*diagnosis) // of what is usual
+		change  func(*diagnosis) // to the default case
 		facts   []string
 		causes  []api.CauseCode
 		message string // part of the first cause
@@ -65,7 +65,7 @@ func TestDiagnosis(t *testing.T) {
 	}{
 		{
 			name: "it works", table: table, flows: []flow{inState("10.1.0.21:443", "NONE", 1), inState("10.1.0.21:443", "ESTABLISHED", 3)},
-			facts: []string{open, "persistence keeps the client with 10.1.0.21:443 for 4 min more", "the client has connections with 10.1.0.21:443 (3 ESTABLISHED)"},
+			facts: []string{open, "persistence keeps the client on 10.1.0.21:443 for 4 min more", "the client has connections with 10.1.0.21:443 (3 ESTABLISHED)"},
 		},
 		{
 			name: "deleted server", table: shop(without22), flows: []flow{inState("10.1.0.22:443", "NONE", 1), inState("10.1.0.22:443", "ESTABLISHED", 2)},
@@ -76,7 +76,7 @@ func TestDiagnosis(t *testing.T) {
 		{
 			name: "deleted server, with expire_nodest_conn", table: shop(without22), flows: []flow{inState("10.1.0.22:443", "ESTABLISHED", 2)},
 			change: func(d *diagnosis) { d.sysctls.endsDeleted = true },
-			facts:  []string{open}, causes: []api.CauseCode{api.CauseDeleted}, message: "by anna", remedy: "let the client connect again",
+			facts:  []string{open}, causes: []api.CauseCode{api.CauseDeleted}, message: "by anna", remedy: "have the client reconnect",
 		},
 		{
 			name: "weight 0", table: shop(idle), facts: []string{open, "no real server takes new connections"},
@@ -129,7 +129,7 @@ func TestDiagnosis(t *testing.T) {
 		},
 		{
 			name: "no way back", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 2)},
-			facts: []string{open}, causes: []api.CauseCode{api.CauseNoAnswer}, message: "does not get the answers of 10.1.0.21:443", remedy: "on 10.1.0.21, route packets to 198.51.100.7 through",
+			facts: []string{open}, causes: []api.CauseCode{api.CauseNoAnswer}, message: "gets no replies from 10.1.0.21:443", remedy: "on 10.1.0.21, route packets to 198.51.100.7 through",
 		},
 		{
 			name: "director that does not route", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 2)},

@@ -26,7 +26,7 @@ type director struct {
 	replica *replica
 	events  *events
 	owner   *owner
-	started time.Duration // boot time of the agent's start
+	started time.Duration // when the agent started, as time since boot
 
 	role        currentRole                 // follow writes it
 	otherMaster atomic.Pointer[otherMaster] // the last sync master of another cluster; nil = none; findMasters writes it
@@ -37,13 +37,13 @@ type director struct {
 	keeper   Keeper            // nil when this node takes no VIPs
 	counter  connectionCounter // this host's kernel; nil = it cannot count
 	sampler  *sampler
-	listing  chan struct{} // size 1: full while the kernel lists its connections; nil = it lists none
+	listing  chan struct{} // size 1: full while the kernel is listing its connections; nil = it lists none
 	tracker  *track.Tracker
 	checker  *checker
 	hooks    *hooks
 	standby  *conns.Follower // copies the active director's connections; nil = this host's kernel is a fake
 	table    *conns.Table    // the connections of this host's kernel; nil = the kernel is a fake
-	inMemory bool            // the kernel is a fake in memory, for --dev without ip_vs
+	inMemory bool            // the kernel is an in-memory fake, for --dev without ip_vs
 }
 
 func newDirector(cfg configs.Config, r *replica, e *events, o *owner) *director {
@@ -57,8 +57,8 @@ func newDirector(cfg configs.Config, r *replica, e *events, o *owner) *director 
 	return d
 }
 
-// open opens this host's kernel and reads what a former run has recorded. The caller calls close
-// after the last part has ended.
+// open opens this host's kernel and reads what a previous run recorded. The caller calls close after the last part
+// has stopped.
 func (d *director) open(ctx context.Context, opts Options) (close func() error, err error) {
 	k, close, err := d.openKernel(ctx, opts)
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// maxLookups is the number of addresses that one status looks for on the host.
+// maxLookups is the number of addresses that one status request looks for on the host.
 const maxLookups = 10
 
-// report adds to status the role, the eligibility and the faults of this director. It returns
-// whether the director serves.
+// report adds to status the role, the eligibility and the faults of this director. It reports whether the director
+// is serving.
 func (d *director) report(status *api.NodeStatus, state cluster.State) (serves bool) {
 	role := d.role.get()
 	status.State = api.StateStandby

@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 )
 
-// drainPoll is the time between two status checks of a director that is to hand over.
+// drainPoll is the time between status checks of a director that is to hand over.
 const drainPoll = 50 * time.Millisecond
 
 // Configure implements api.Agent. It commits an operator's settings for a director. If they

@@ -16,8 +16,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
-// connectionCounter is the part of a kernel that counts the connections of destinations, and tells the
-// size of the connection table.
+// connectionCounter is the part of a kernel that counts the connections of destinations, and reports the size of
+// the connection table.
 type connectionCounter interface {
 	Destinations(ctx context.Context, key ipvs.ServiceKey) ([]ipvs.DestinationEntry, error)
 	Info(ctx context.Context) (ipvs.Info, error)
@@ -57,9 +57,8 @@ func (i inspector) changeDrains(ctx context.Context, by string, t ipvs.Target, r
 	return api.DrainResult{Changed: before != (len(request.Add) > 0), Services: i.machine.State().Table().Covered(t)}, nil
 }
 
-// awaitDrainApplied waits until the active director sends no new connections to t. If ctx ends
-// first, it returns the reason. It asks the kernel, because a drain changes no revision of the
-// table.
+// awaitDrainApplied waits until the active director sends no new connections to t. If ctx ends first, it returns
+// the reason. It asks the kernel, because a drain does not change the table's revision.
 func (i inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target) (reason string) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -132,9 +131,9 @@ func (i inspector) countConnections(ctx context.Context, t ipvs.Target) (api.Con
 	return c, nil
 }
 
-// openConnections returns the number of connections that a client may still use. The inactive
-// ones of TCP and SCTP are closed, and only wait for late packets. UDP has only inactive ones. The
-// services for firewall marks may have both, so all of theirs count.
+// openConnections returns the number of connections that a client may still use. Inactive TCP and SCTP connections
+// are closed, and only wait for late packets. UDP has only inactive ones. Firewall-mark services may have both, so
+// all of theirs count.
 func openConnections(key ipvs.ServiceKey, active, inactive uint32) uint64 {
 	open := uint64(active)
 	if key.Protocol != ipvs.TCP && key.Protocol != ipvs.SCTP {
@@ -143,8 +142,7 @@ func openConnections(key ipvs.ServiceKey, active, inactive uint32) uint64 {
 	return open
 }
 
-// drainedServers returns a fault for each reason for which real servers are drained, in the order
-// of the first servers.
+// drainedServers returns one fault per drain reason, ordered by the first server with that reason.
 func drainedServers(drains ipvs.Drains) []api.Fault {
 	servers, reasons := map[string][]string{}, []string{}
 	for _, d := range drains.List() {

@@ -112,7 +112,7 @@ func TestDrainServer(t *testing.T) {
 			t.Errorf("undrain twice: %v", err)
 		}
 	}
-	// The result tells when the kernel has not applied the drain.
+	// The result shows when the kernel has not applied the drain.
 	for _, n := range nodes {
 		n.kernel.Refuse(func(op, _ string) error {
 			if op == kernel.OpSetDestination {

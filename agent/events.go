@@ -27,7 +27,7 @@ const (
 	eventStopping = "stopping"
 	eventActive   = "active"
 	eventStandby  = "standby"
-	eventLeader   = "leader" // only of a witness, which is neither active nor standby
+	eventLeader   = "leader" // only on a witness, which is neither active nor standby
 	eventFollower = "follower"
 	eventHolding  = "holding" // without a quorum
 	eventQuorum   = "quorum"  // the end of holding
@@ -35,28 +35,28 @@ const (
 	eventAddress  = "address-restored"
 	eventForeign  = "foreign-announcement"
 
-	eventServersDown = "servers-down" // only of the active director
+	eventServersDown = "servers-down" // only on the active director
 	eventServersUp   = "servers-up"
 
-	eventRolledBack = "rolled-back" // a change of the table was not confirmed in time
+	eventRolledBack = "rolled-back" // a change to the table was not confirmed in time
 )
 
-// events holds the newest events of this node, also those of former runs of its agent. A
-// history keeps them on disk, and each event is a line of the log.
+// events holds the newest events of this node, including those from previous runs of its agent. A history keeps
+// them on disk, and each event is also logged.
 //
-// Any number of readers can follow the events: since returns the events after a position, and
-// added tells of the next one. A reader that falls behind by more than maxEvents misses the
-// oldest. Nothing is queued for a reader, and add never waits for one.
+// Any number of readers can follow the events: since returns the events after a position, and added signals the
+// next one. A reader that falls behind by more than maxEvents misses the oldest. Nothing is queued for a reader,
+// and add never waits for one.
 type events struct {
 	node     string
 	log      *slog.Logger
-	recorder *metrics.Recorder // of changes of the role
+	recorder *metrics.Recorder // of role changes
 	added    notify.Change
 
 	mu     sync.Mutex
 	list   []event // oldest first, at most maxEvents and maxEventBytes
 	size   int     // bytes of their lines
-	newest int     // position of the last event in list, counted from 1 since the agent's start
+	newest int     // position of the last event in list, counted from 1 since the agent started
 	number int64   // in the id of the last event in list
 }
 
@@ -78,7 +78,7 @@ func (e *events) add(event api.Event) {
 		event.Cause = strings.ToValidUTF8(event.Cause[:maxCause], "")
 	}
 	e.mu.Lock()
-	// The number also increases when the clock was set back, or the history was lost.
+	// The number increases even if the clock was set back, or the history was lost.
 	e.number = max(e.number+1, time.Now().UnixMicro())
 	event.ID = fmt.Sprintf("%s-%d", e.node, e.number)
 	e.remember(event)
@@ -105,7 +105,7 @@ func (e *events) add(event api.Event) {
 func (e *events) remember(added api.Event) {
 	line, err := json.Marshal(added)
 	if err != nil { // JSON has no times after the year 9999
-		e.log.Error("an event is lost", "event", added.Kind, "error", err)
+		e.log.Error("an event was lost", "event", added.Kind, "error", err)
 		return
 	}
 	e.list = append(e.list, event{added, append(line, '\n')})
@@ -117,7 +117,7 @@ func (e *events) remember(added api.Event) {
 	}
 }
 
-// restore adds the events of former runs, oldest first. The list must be empty.
+// restore adds the events from previous runs, oldest first. The list must be empty.
 func (e *events) restore(list []api.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -127,8 +127,8 @@ func (e *events) restore(list []api.Event) {
 	}
 }
 
-// startCause returns the cause of the event eventStarted. It says how the previous run ended if that run
-// has left no event of its shutdown.
+// startCause returns the cause of the event eventStarted. It says how the previous run ended if that run recorded
+// no shutdown event.
 func (e *events) startCause() string {
 	const started = "the agent was started"
 	e.mu.Lock()
@@ -139,9 +139,9 @@ func (e *events) startCause() string {
 			return started
 		case eventStarted:
 			if booted := time.Now().Add(-boottime.Now()); e.list[len(e.list)-1].Time.Before(booted) {
-				return started + "; its former run ended without a clean stop: its host went down, or it was killed"
+				return started + "; its previous run ended without a clean stop: its host went down, or it was killed"
 			}
-			return started + "; its former run ended without a clean stop: it was killed, or crashed"
+			return started + "; its previous run ended without a clean stop: it was killed, or crashed"
 		}
 	}
 	return started

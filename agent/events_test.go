@@ -10,8 +10,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// TestFollowEvents checks that a reader that waits gets every event once, in order, and that a
-// reader that falls behind gets the events that are still remembered.
+// TestFollowEvents checks that a waiting reader gets every event once, in order, and that a reader that falls
+// behind gets the events that are still remembered.
 func TestFollowEvents(t *testing.T) {
 	e := &events{node: "d1", log: slog.New(slog.DiscardHandler)}
 	const count = maxEvents / 2

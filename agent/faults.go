@@ -18,10 +18,10 @@ type condition struct {
 	services  int           // in the table
 	wanted    int           // virtual addresses in the table
 	keeps     bool          // this node takes VIPs
-	elsewhere bool          // this host has a VIP that is not from ipvs-ha
+	elsewhere bool          // this host has a VIP that ipvs-ha did not add
 	servers   []fault.Fault // of real servers and their health checks
 	master    *otherMaster  // of another cluster with the same sync id; nil: none is known
-	hook      *fault.Fault  // of the last command for a change of the role; nil: none
+	hook      *fault.Fault  // of the last command for a role change; nil: none
 	unproven  *fault.Fault  // of a standby that may lack connections; nil: none
 }
 
@@ -40,7 +40,7 @@ func (c condition) faults() []api.Fault {
 	list = append(list, c.vipFaults(all)...)
 	for _, f := range c.tracked {
 		if has(list, fault.VIPLink) && slices.Contains(c.vips.Down, f.Object) {
-			continue // listed already, with what it means for the VIPs
+			continue // already listed, with what it means for the VIPs
 		}
 		f.Object = "" // the message names it
 		add(f, false)
@@ -51,12 +51,12 @@ func (c condition) faults() []api.Fault {
 	for _, f := range only(all, fault.Drained) {
 		add(f, false)
 	}
-	if c.fitness().Class == int(fault.ClassNotSynced) { // else the director has other reasons not to take over
+	if c.fitness().Class == int(fault.ClassNotSynced) { // otherwise the director has other reasons not to take over
 		add(only(all, fault.NotSynced)[0], false)
 	} else if c.unproven != nil {
 		add(*c.unproven, false)
 	}
-	if foreign := c.kernel.Foreign; len(foreign) > 0 && (c.services > 0 || c.wanted == 0) { // else the cluster does not use IPVS
+	if foreign := c.kernel.Foreign; len(foreign) > 0 && (c.services > 0 || c.wanted == 0) { // otherwise the cluster does not use IPVS
 		add(fault.Fault{Code: fault.Foreign, Object: andMore(foreign[0].String(), c.kernel.ForeignCount), Message: "in the kernel, but not in the table"}, false)
 	}
 	if c.master != nil {
@@ -71,7 +71,7 @@ func (c condition) faults() []api.Fault {
 	return list
 }
 
-// listed returns f as status lists it. A fault that blocks keeps the director from serving.
+// listed returns f as status lists it. A blocking fault keeps the director from serving.
 func (c condition) listed(f fault.Fault, blocks bool) api.Fault {
 	one := listed(f.Code, f.Message)
 	one.Severity, one.Blocks, one.Object = api.Severity(f.Severity(c.now, c.active)), blocks, f.Object
@@ -85,12 +85,12 @@ func listed(code fault.Code, message string) api.Fault {
 	return api.Fault{Code: string(rule.Group), Severity: api.Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy}
 }
 
-// only returns the faults of one code.
+// only returns the faults with the given code.
 func only(list []fault.Fault, code fault.Code) []fault.Fault {
 	return slices.DeleteFunc(slices.Clone(list), func(f fault.Fault) bool { return f.Code != code })
 }
 
-// has reports whether status lists a fault of a code.
+// has reports whether status lists a fault with the given code.
 func has(list []api.Fault, code fault.Code) bool {
 	return slices.ContainsFunc(list, func(f api.Fault) bool { return f.Code == string(code) })
 }
@@ -145,7 +145,7 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 	})
 	slices.SortStableFunc(groups, func(a, b group) int { return cmp.Compare(b.Code.Rule().Class, a.Code.Rule().Class) })
 	unread := only(all, fault.NotProgrammed)
-	absent := c.services > 0 && c.kernel.Absent >= c.services // the kernel has no service of the table
+	absent := c.services > 0 && c.kernel.Absent >= c.services // the kernel has none of the table's services
 	for _, g := range groups {
 		f, blocks := g.Fault, false
 		switch f.Code {
@@ -164,7 +164,7 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 	return list
 }
 
-// vipFaults lists the faults that keep the director from having virtual addresses.
+// vipFaults lists the faults that keep the director from holding virtual addresses.
 func (c condition) vipFaults(all []fault.Fault) (list []api.Fault) {
 	if c.wanted == 0 || c.inMemory || !c.keeps && c.elsewhere {
 		return nil
@@ -175,7 +175,7 @@ func (c condition) vipFaults(all []fault.Fault) (list []api.Fault) {
 	faults := c.eligibility.vipFaults()
 	cutOff := len(only(faults, fault.VIPWithoutLink))
 	lost := cutOff + len(only(faults, fault.VIP))
-	wanted := min(c.wanted, vip.MaxListed) // the lists of faults are not longer
+	wanted := min(c.wanted, vip.MaxListed) // limits the length of the fault lists
 	idle := c.leads && c.active && !c.elsewhere && (!c.vips.MayServe() || c.vips.HeldCount == 0)
 	for _, f := range only(all, fault.VIPLink) {
 		list = append(list, c.listed(f, idle || cutOff >= wanted))
@@ -183,7 +183,7 @@ func (c condition) vipFaults(all []fault.Fault) (list []api.Fault) {
 	faults = slices.DeleteFunc(faults, func(f fault.Fault) bool { return f.Code == fault.VIPWithoutLink })
 	for _, g := range grouped(faults, func(f fault.Fault) string { return f.Message }) {
 		g.Object = andMore(g.Object, g.count)
-		blocks := !slices.Contains([]fault.Code{fault.VIPAnnouncements, fault.VIPAnswers, fault.VIPServer}, g.Code) // the host may have the VIPs all the same
+		blocks := !slices.Contains([]fault.Code{fault.VIPAnnouncements, fault.VIPAnswers, fault.VIPServer}, g.Code) // the host may have the VIPs anyway
 		list = append(list, c.listed(g.Fault, blocks && (idle || !c.active && lost >= wanted)))
 	}
 	if idle && len(list) == 0 {

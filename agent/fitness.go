@@ -17,10 +17,10 @@ import (
 // eligibility is the input for the eligibility of a director.
 type eligibility struct {
 	now      time.Time
-	running  time.Duration // since the agent's start
+	running  time.Duration // since the agent started
 	active   bool          // this node has the lease
 	set      fsm.Director
-	caughtUp bool // with the leader, since the agent's start
+	caughtUp bool // with the leader, since the agent started
 	synced   bool // the kernel knows the connections
 	kernel   reconcile.Status
 	vips     vip.Status    // zero when this node takes no VIPs
@@ -93,7 +93,7 @@ func (h eligibility) faults() []fault.Fault {
 	return list
 }
 
-// vipFaults returns the faults of VIPs, without those of their interfaces.
+// vipFaults returns the VIP faults, excluding those of their interfaces.
 func (h eligibility) vipFaults() []fault.Fault {
 	list := slices.Clone(h.unmapped)
 	for _, f := range h.vips.Errors {
@@ -103,7 +103,7 @@ func (h eligibility) vipFaults() []fault.Fault {
 	return list
 }
 
-// fitness sums up the classes of all faults, and gives the reasons of the most serious first.
+// fitness combines the classes of all faults, and gives the reasons of the most serious first.
 func (h eligibility) fitness() cluster.Fitness {
 	f, faults := cluster.Fitness{Preference: h.set.Preference}, h.faults()
 	if len(faults) == 0 {
@@ -149,7 +149,7 @@ func sentence(f fault.Fault) string {
 	return f.Object + ": " + f.Message
 }
 
-// andMore adds to the first of count items how many others there are.
+// andMore appends the number of remaining items to the first of count items.
 func andMore(first string, count int) string {
 	if count == 1 {
 		return first

@@ -93,8 +93,8 @@ func TestFitness(t *testing.T) {
 	}
 }
 
-// TestSettle checks that a standby reports the end of a fault later if the active director may notice the
-// same end later.
+// TestSettle checks that a standby reports recovery from a fault later if the active director may be slower to
+// notice the same recovery.
 func TestSettle(t *testing.T) {
 	h := eligibility{now: time.Now(), caughtUp: true, kernel: reconcile.Status{LastFull: time.Now()}}
 	h.tracked = []fault.Fault{{Code: fault.TrackedGateway, Lag: time.Second}}

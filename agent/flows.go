@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A flow has the connections of a client with one real server of a service, or a persistence template.
+// A flow represents a client's connections to one real server of a service, or a persistence template.
 type flow struct {
 	ipvs.Connection                // one of them, with the longest time until one expires
 	states          map[string]int // number of connections by State
@@ -66,8 +66,8 @@ func (f *flows) add(c ipvs.Connection) {
 	f.found[key] = one
 }
 
-// byService returns the flows of each service, templates first. Connections that belong to no service
-// of the table belong to the one that the table must have had.
+// byService returns the flows of each service, templates first. Connections that belong to no service in the table
+// are assigned to the service that the table presumably once contained.
 func (f *flows) byService() map[ipvs.ServiceKey][]flow {
 	var marked []*ipvs.Service
 	for s := range f.table.Services() {

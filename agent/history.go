@@ -18,22 +18,22 @@ import (
 
 const (
 	historyName = "events"
-	// calmTime is the time without events after which the file is synced to the disk, or replaced, so
-	// that raft's writes during a failover do not wait for that.
+	// calmTime is the time without events after which the file is synced to disk, or replaced, so that raft's
+	// writes during a failover do not wait for that.
 	calmTime = 2 * time.Second
-	// lastWrite is how long an agent that shuts down waits for the last write to its history.
+	// lastWrite is how long a stopping agent waits for the last write to its history.
 	lastWrite = time.Second
 )
 
-// A history keeps the newest events of a node in a file of its data directory, one JSON object per
-// line. A goroutine of its own writes the file, because a disk can hang. If the file cannot be written,
-// only the history is lost.
+// A history keeps the newest events of a node in a file in its data directory, one JSON object per line. A
+// dedicated goroutine writes the file, because a disk can hang. If the file cannot be written, only the history is
+// lost.
 type history struct {
 	path string
 	log  *slog.Logger
 	list *events // the events to write
 
-	seen   int      // position in list of the newest event that was written, or tried
+	seen   int      // position in list of the newest event that was written, or attempted
 	file   *os.File // nil: the next write replaces the whole file
 	size   int      // of the file, in bytes
 	count  int      // of its lines
@@ -77,24 +77,24 @@ func readHistory(path string) (list []api.Event, damaged int, err error) {
 	return list, damaged, nil
 }
 
-// openHistory reads the events of former runs from dir into e, and returns the history that keeps the
-// events of e there.
+// openHistory reads the events from previous runs from dir into e, and returns the history that keeps the events of
+// e there.
 func (e *events) openHistory(dir string) *history {
 	h := &history{path: filepath.Join(dir, historyName), log: e.log, list: e}
 	list, damaged, err := readHistory(h.path)
 	switch {
 	case err != nil:
-		h.log.Warn("cannot read the events of former runs", "file", h.path, "error", err)
+		h.log.Warn("cannot read the events from previous runs", "file", h.path, "error", err)
 	case damaged > 0:
-		h.log.Warn("ignored damaged events of former runs", "file", h.path, "lines", damaged)
+		h.log.Warn("ignored damaged events from previous runs", "file", h.path, "lines", damaged)
 	}
 	e.restore(list)
 	_, h.seen = e.since(0)
 	return h
 }
 
-// run writes each event when it is added. After ctx ends, it writes the last events and returns. It does
-// not wait for a disk that hangs.
+// run writes each event when it is added. After ctx ends, it writes the last events and returns. It does not wait
+// for a hung disk.
 func (h *history) run(ctx context.Context) error {
 	done := make(chan struct{})
 	go func() {
@@ -105,7 +105,7 @@ func (h *history) run(ctx context.Context) error {
 	select {
 	case <-done:
 	case <-time.After(lastWrite):
-		h.log.Warn("the newest events are not on disk: a write takes too long", "file", h.path)
+		h.log.Warn("the newest events are not on disk: a write is taking too long", "file", h.path)
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (h *history) take(position int) (lines []byte, count int) {
 	return lines, len(list)
 }
 
-// settle syncs the file to the disk, or replaces a file that has become too large.
+// settle syncs the file to disk, or replaces a file that has become too large.
 func (h *history) settle() error {
 	switch {
 	case h.file == nil && !h.failed:

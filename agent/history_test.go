@@ -14,8 +14,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// newRun is what an agent does that starts in dir. end has it write all and stop; an
-// agent that is killed does not call it.
+// newRun simulates an agent starting in dir. end makes it write everything and stop; an agent that is killed does
+// not call it.
 func newRun(t *testing.T, dir string) (e *events, end func()) {
 	t.Helper()
 	e = &events{node: "d1", log: slog.New(slog.DiscardHandler)}
@@ -43,7 +43,7 @@ func kindsOf(list []api.Event) string {
 	return strings.Join(all, " ")
 }
 
-// awaitLine waits until the file of events has a line with these words.
+// awaitLine waits until the event file contains a line with these words.
 func awaitLine(t *testing.T, dir, words string) []byte {
 	t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) { // between polls
@@ -72,7 +72,7 @@ func TestEventsOutliveTheAgent(t *testing.T) {
 	if kindsOf(list) != "started active started" || list[1].StepsText() != "a -> b 3 ms" || list[1].Term != 7 {
 		t.Fatalf("%+v", list)
 	}
-	if !strings.Contains(list[2].Cause, "its former run ended without a clean stop") {
+	if !strings.Contains(list[2].Cause, "its previous run ended without a clean stop") {
 		t.Errorf("after a kill: %s", list[2].Cause)
 	}
 	again.add(api.Event{Kind: eventStopping, Cause: "y"})
@@ -92,7 +92,7 @@ func TestEventsOutliveTheAgent(t *testing.T) {
 	}
 }
 
-// TestDamagedHistory: what can be read is kept, and the agent starts whatever is there.
+// TestDamagedHistory: readable events are kept, and the agent starts regardless of the file's contents.
 func TestDamagedHistory(t *testing.T) {
 	const whole = `{"id":"d1-17","time":"2026-11-25T16:09:05.32Z","node":"d1","kind":"active","cause":"x"}` + "\n"
 	for name, c := range map[string]struct{ file, want string }{
@@ -132,11 +132,11 @@ func TestDamagedHistory(t *testing.T) {
 	})
 }
 
-// TestNobodyWaitsForTheHistory: a write that hangs holds up neither events nor the end.
+// TestNobodyWaitsForTheHistory: a write that hangs holds up neither events nor shutdown.
 func TestNobodyWaitsForTheHistory(t *testing.T) {
 	dir := t.TempDir()
 	pipe := filepath.Join(dir, historyName+".new")
-	if err := unix.Mkfifo(pipe, 0o600); err != nil { // to open it takes until somebody reads
+	if err := unix.Mkfifo(pipe, 0o600); err != nil { // opening it blocks until there is a reader
 		t.Fatal(err)
 	}
 	e, end := newRun(t, dir)
@@ -161,7 +161,7 @@ func TestNobodyWaitsForTheHistory(t *testing.T) {
 	reader.Close()
 }
 
-// TestHistoryIsBounded on disk and in memory, and keeps the newest.
+// TestHistoryIsBounded checks that the history is bounded on disk and in memory, and keeps the newest events.
 func TestHistoryIsBounded(t *testing.T) {
 	dir := t.TempDir()
 	e := &events{node: "d1", log: slog.New(slog.DiscardHandler)}

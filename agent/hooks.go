@@ -21,17 +21,16 @@ import (
 
 const (
 	toldName = "hooks"
-	// lastHook is how long an agent that shuts down waits for its last command. Its host has no VIPs
-	// then. The next run of the agent repeats a command that has not ended.
+	// lastHook is how long a stopping agent waits for its last command. Its host has no VIPs at that point. The
+	// next run of the agent repeats a command that has not finished.
 	lastHook = 5 * time.Second
 )
 
 // hooks runs the operator's commands when this director has become active or standby. It follows the
 // events, so nothing waits for a command.
 //
-// One command runs at a time. When several changes of the role wait, only the newest counts. A file in
-// the data directory names the last change whose command has ended, so that the next run of the agent
-// continues there.
+// One command runs at a time. When several role changes are pending, only the newest counts. A file in the data
+// directory names the last change whose command has finished, so that the next run of the agent resumes from there.
 type hooks struct {
 	cfg      configs.Config
 	events   *events
@@ -42,14 +41,14 @@ type hooks struct {
 	boot     string // differs after each boot
 
 	told  handled
-	fault atomic.Pointer[fault.Fault] // of the last command; nil = it has succeeded
+	fault atomic.Pointer[fault.Fault] // of the last command; nil = it succeeded
 }
 
-// handled is the last change of the role whose command has ended.
+// handled is the last role change whose command has finished.
 type handled struct {
 	Event string `json:"event"` // id
 	State string `json:"state"`
-	Boot  string `json:"boot"` // what a command did to the host may be gone after a boot
+	Boot  string `json:"boot"` // a command's effects on the host may not survive a reboot
 }
 
 // roleAfter returns the role that a director has after an event, or "" if the event does not change it.
@@ -63,8 +62,8 @@ func roleAfter(e api.Event) string {
 	return ""
 }
 
-// run runs the commands until ctx ends, which is after the last event. start is the position of the last
-// event of former runs.
+// run runs the commands until ctx ends, which is after the last event. start is the position of the last event of
+// previous runs.
 func (h *hooks) run(ctx context.Context, start int) error {
 	if len(h.cfg.Hooks.Active)+len(h.cfg.Hooks.Standby) == 0 {
 		return nil
@@ -114,7 +113,7 @@ func outliving(ctx context.Context, by time.Duration) (life context.Context, end
 // backoff returns the delay after a number of failures: 1 s, doubled each time, at most 1 min.
 func backoff(failures int) time.Duration { return min(time.Second<<min(failures, 6), time.Minute) }
 
-// isTold reports whether no command is needed for e. A standby that starts again is still a standby.
+// isTold reports whether no command is needed for e. A standby that restarts is still a standby.
 func (h *hooks) isTold(e api.Event) bool {
 	role := roleAfter(e)
 	return role == "" || h.told.Boot == h.boot && (h.told.Event == e.ID || role == api.StateStandby && h.told.State == role)
@@ -137,7 +136,7 @@ func (h *hooks) change(ctx context.Context, e api.Event) bool {
 		case errors.Is(err, health.ErrNoResult), errors.Is(err, context.Canceled):
 			return false
 		case err == nil:
-			h.log.Info("ran the command for a change of the role", "state", role, "event", e.ID, "took", time.Since(began).Round(time.Millisecond))
+			h.log.Info("ran the role change command", "state", role, "event", e.ID, "took", time.Since(began).Round(time.Millisecond))
 		}
 	}
 	h.told = handled{Event: e.ID, State: role, Boot: h.boot}
@@ -145,7 +144,7 @@ func (h *hooks) change(ctx context.Context, e api.Event) bool {
 	return true
 }
 
-// note makes the outcome of a command known.
+// note reports the outcome of a command.
 func (h *hooks) note(role string, err error) {
 	if err == nil {
 		h.fault.Store(nil)
@@ -156,12 +155,12 @@ func (h *hooks) note(role string, err error) {
 	if before := h.fault.Load(); before != nil && before.Message == message {
 		f.Since = before.Since
 	} else {
-		h.log.Warn("the command for a change of the role has failed", "error", message)
+		h.log.Warn("the role change command failed", "error", message)
 	}
 	h.fault.Store(f)
 }
 
-// arguments returns the additional arguments of a command, as keepalived gives them.
+// arguments returns the additional arguments of a command, as keepalived passes them.
 func (h *hooks) arguments(role string) []string {
 	if len(h.cfg.Hooks.KeepalivedArguments) == 0 {
 		return nil
@@ -187,7 +186,7 @@ func (h *hooks) environment(e api.Event, role string) []string {
 	}
 }
 
-// load reads what a former run of the agent has told. Without it, the command runs again.
+// load reads the last change that a previous run of the agent handled. Without that record, the command runs again.
 func (h *hooks) load() {
 	h.path = filepath.Join(h.cfg.DataDir, toldName)
 	if id, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
@@ -202,7 +201,7 @@ func (h *hooks) load() {
 	}
 }
 
-// save does not wait for the disk: the file has no meaning after a crash of the host.
+// save does not wait for the disk: the file is meaningless after a host crash.
 func (h *hooks) save() {
 	data, err := json.Marshal(h.told)
 	if err == nil {
@@ -213,7 +212,7 @@ func (h *hooks) save() {
 	}
 }
 
-// replace replaces the content of a file. Unlike durable.Replace, it does not survive a crash of the host.
+// replace replaces the content of a file. Unlike durable.Replace, it does not survive a host crash.
 func replace(path string, data []byte) error {
 	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
 		return err

@@ -151,7 +151,7 @@ func TestHooks(t *testing.T) {
 		h.start()
 		h.expect("a command that the end of the agent has killed", "standby start")
 
-		// A file of another boot.
+		// A file from a different boot.
 		if err := os.WriteFile(filepath.Join(dir, toldName), []byte(`{"event":"x","state":"standby","boot":"other"}`), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -162,8 +162,8 @@ func TestHooks(t *testing.T) {
 	})
 }
 
-// TestHookWithoutChecker checks that a command which could not run runs later, unless the role changes
-// before, and that a command which has failed does not run again.
+// TestHookWithoutChecker checks that a command which could not run runs later, unless the role changes first, and
+// that a command which has failed does not run again.
 func TestHookWithoutChecker(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

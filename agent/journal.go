@@ -16,7 +16,7 @@ import (
 // eventsTimeout is how long the members may take to return their events.
 const eventsTimeout = time.Second
 
-// A journal answers the API's requests for the events of all members.
+// A journal answers API requests for the events of all members.
 type journal struct {
 	replica *replica
 	events  *events // of this node

@@ -11,10 +11,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
 
-// openKernel opens this host's IPVS, and returns it with a function that closes it. If the
-// kernel has no ip_vs, openKernel succeeds and every later operation fails: the module may
-// be loaded later, and a director without it still votes. With opts.Dev, openKernel then
-// returns a kernel in memory instead.
+// openKernel opens this host's IPVS, and returns it with a function that closes it. If the kernel has no ip_vs,
+// openKernel succeeds and every later operation fails: the module may be loaded later, and a director without it
+// still votes. With opts.Dev, openKernel returns an in-memory kernel instead.
 func (d *director) openKernel(ctx context.Context, opts Options) (reconcile.Kernel, func() error, error) {
 	if opts.Kernel != nil {
 		return opts.Kernel, func() error { return nil }, nil

@@ -17,7 +17,7 @@ func (r *replica) raiseLevel(ctx context.Context, c fsm.Command) error {
 	if r.machine.State().Level() >= level {
 		return nil
 	}
-	// The state and the list of members may be old.
+	// The state and the list of members may be stale.
 	if err := r.tryCatchUp(ctx); err != nil {
 		return problem(err)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
-// withMember starts a member of the cluster of nodes with another level, like one of another
-// release. The returned function stops it.
+// withMember starts a member of the cluster of nodes at a different level, as if it ran a different release. The
+// returned function stops it.
 func withMember(t *testing.T, dir string, nodes []*node, level int) (stop func()) {
 	t.Helper()
 	machine := fsm.New(nil)

@@ -11,14 +11,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A load is the traffic of the services, and which of their destinations get it.
+// A load is the traffic of the services, and which of their destinations receive it.
 type load struct {
 	effective ipvs.Effective         // as this director follows it
 	traffic   ipvs.Traffic           // in this kernel
 	refused   map[string]fault.Fault // why the kernel refuses a service or one of its destinations, by the service's key
 }
 
-// refuse notes the faults of the converge loop.
+// refuse records the faults of the converge loop.
 func (l *load) refuse(faults []fault.Fault) {
 	l.refused = make(map[string]fault.Fault, len(faults))
 	for _, f := range faults {
@@ -52,7 +52,7 @@ func (l load) list(t ipvs.Table, query api.ServicesQuery, report *api.ServicesRe
 	}
 }
 
-// orders has the orders of services that are not the one of the table.
+// orders holds the sort orders for services, other than table order.
 var orders = map[api.ServicesOrder]func(a, b *api.ServiceState) int{
 	api.OrderTrouble: func(a, b *api.ServiceState) int {
 		switch {
@@ -103,8 +103,8 @@ func (l load) state(s *ipvs.Service) api.ServiceState {
 	return one
 }
 
-// troubleOf returns what is wrong with a service, of which up destinations get new connections and do
-// not fail their checks. The words are those of status.
+// troubleOf returns what is wrong with a service. up is the number of destinations that get new connections and are
+// not failing their checks. The wording matches status.
 func troubleOf(s *ipvs.Service, standing ipvs.Standing, up int) string {
 	var weak weakServices
 	down := standing.Servers - standing.Healthy

@@ -13,7 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
-// members answers the API's requests for the members of the cluster.
+// members answers API requests for the members of the cluster.
 type members struct {
 	replica  *replica
 	reporter *reporter
@@ -42,8 +42,8 @@ func (ms *members) ReplaceMember(ctx context.Context, node string) error {
 	return problem(ms.replica.node.ReplaceMember(ctx, node))
 }
 
-// Transfer implements api.Agent. If the director is not eligible only because its kernel
-// does not know the connections yet, Transfer waits for it.
+// Transfer implements api.Agent. If the director is ineligible only because its kernel does not know the
+// connections yet, Transfer waits for it.
 func (ms *members) Transfer(ctx context.Context, node string) error {
 	for {
 		syncing := ms.isSyncing(ctx, node) // checked first: the sync may end during the transfer
@@ -59,8 +59,8 @@ func (ms *members) Transfer(ctx context.Context, node string) error {
 	}
 }
 
-// isSyncing reports whether a director is not eligible only because its kernel does not know
-// the connections yet. node is its name or id, or "" for any director.
+// isSyncing reports whether a director is ineligible only because its kernel does not know the connections yet.
+// node is its name or id, or "" for any director.
 func (ms *members) isSyncing(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

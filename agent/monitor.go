@@ -11,7 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
 
-// A monitor answers monitoring systems and other machines about this node.
+// A monitor reports on this node to monitoring systems and other machines.
 type monitor struct {
 	reporter *reporter
 	exporter *metrics.Exporter
@@ -55,8 +55,8 @@ func (r *reporter) sample() metrics.Sample {
 	return s
 }
 
-// effective returns the table with the verdicts that this director follows: its own if it is active,
-// otherwise those of the log.
+// effective returns the table with the verdicts that this director follows: its own if it is active, otherwise
+// those in the log.
 func (d *director) effective(state fsm.State) ipvs.Effective {
 	e := state.Effective()
 	if own := d.checker.verdicts.Load(); own != nil {

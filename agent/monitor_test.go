@@ -14,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
-// get returns the answer of a node to a request of a machine, uncompressed.
+// get returns a node's response to a monitoring request, uncompressed.
 func get(t testing.TB, n *node, path string) (status int, body string) {
 	t.Helper()
 	var dialer net.Dialer
@@ -76,7 +76,7 @@ func calls(k *memkernel.Kernel) *atomic.Int64 {
 	return &n
 }
 
-// TestMetricsDoNotReadTheKernel asks several times, because the agent scans its kernel at times.
+// TestMetricsDoNotReadTheKernel asks several times, because the agent occasionally scans its kernel.
 func TestMetricsDoNotReadTheKernel(t *testing.T) {
 	k := memkernel.New()
 	n, count := start(t, k)[0], calls(k)

@@ -17,7 +17,7 @@ import (
 const (
 	// surveyDelay is the time between a change and its survey. Servers often fail together.
 	surveyDelay = time.Second
-	// surveyInterval is the time between surveys when no result changes. Reasons may have.
+	// surveyInterval is the time between surveys when no result changes. The reasons may still have changed.
 	surveyInterval = 10 * time.Second
 	// maxSuspects is the number of servers that a standby compares with the active director.
 	maxSuspects = 20
@@ -100,12 +100,11 @@ func (c *checker) survey(ctx context.Context) *survey {
 	return &s
 }
 
-// missed returns a fault if this standby does not reach servers that the active director reaches. A
-// failover would then take them from the clients. The slow probes of a standby are late, so both
-// directors probe again.
+// missed returns a fault if this standby cannot reach servers that the active director reaches. A failover would
+// then make them unavailable to clients. A standby's slower probes lag behind, so both directors probe again.
 func (c *checker) missed(ctx context.Context, s *survey) []fault.Fault {
 	suspects, question := s.suspects(c.replica.machine.State().Effective().Verdicts())
-	if len(suspects) == 0 || c.cutOff.Load() != nil { // status has the fault already
+	if len(suspects) == 0 || c.cutOff.Load() != nil { // status already lists the fault
 		return nil
 	}
 	active := c.replica.node.State().LeaderName

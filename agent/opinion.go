@@ -17,16 +17,16 @@ const (
 	// opinionTimeout bounds the probes for a second opinion, including the message to the other
 	// director. Checks with a longer timeout count as failures on both sides.
 	opinionTimeout = 2 * time.Second
-	// opinionRetry is the time between two questions while this director is cut off.
+	// opinionRetry is the time between queries while this director is cut off.
 	opinionRetry = 5 * time.Second
 	// withdrawTimeout limits how long a director that is cut off keeps its role for withdraw.
 	withdrawTimeout = 500 * time.Millisecond
 )
 
-// secondOpinion asks the other directors about servers that this director has just lost, until ctx
-// ends. A director that alone does not reach them is cut off, and hands its role over as after the
-// loss of a tracked interface. It asks again until it reaches as many servers as the others. A fault
-// outlasts the time in which no other director answers.
+// secondOpinion asks the other directors about servers that this director has just lost, until ctx ends. If only
+// this director cannot reach them, it is cut off and hands over its role, as it does after losing a tracked
+// interface. It asks again until it reaches as many servers as the others. A fault persists while no other director
+// answers.
 func (c *checker) secondOpinion(ctx context.Context) error {
 	var question []health.Target
 	retry := time.NewTimer(0)
@@ -82,9 +82,9 @@ func servers(n int) string {
 	return fmt.Sprintf("%d real servers", n)
 }
 
-// compare returns the director that reaches most targets in addition to those that this one reaches,
-// and their number. known is false if this director lacks some and no other one has answered: it may be
-// cut off, and hands over as soon as another one is back.
+// compare returns the director that reaches the most targets that this one cannot, and their number. known is false
+// if this director cannot reach some and no other one has answered: it may be cut off, and hands over as soon as
+// another one is back.
 func compare(mine []bool, others map[string][]bool) (node string, missed int, known bool) {
 	for name, theirs := range others {
 		if n := judge.CutOff(mine, theirs); n > missed || n == missed && n > 0 && name < node {
@@ -94,8 +94,8 @@ func compare(mine []bool, others map[string][]bool) (node string, missed int, kn
 	return node, missed, len(others) > 0 || !slices.Contains(mine, false)
 }
 
-// reachFromAll probes the targets from this director and from the others at the same time. others
-// has the results of those that answer, by their names.
+// reachFromAll probes the targets from this director and from the others at the same time. others holds the results
+// of those that answer, by name.
 func (c *checker) reachFromAll(ctx context.Context, question []health.Target) (mine []bool, others map[string][]bool) {
 	ctx, cancel := context.WithTimeout(ctx, opinionTimeout)
 	defer cancel()
@@ -126,7 +126,7 @@ func (c *checker) reachFromAll(ctx context.Context, question []health.Target) (m
 	return mine, others
 }
 
-// maxReach is the largest number of targets in one question.
+// maxReach is the maximum number of targets in one query.
 const maxReach = 200
 
 // reach probes the targets now, and reports for each whether it passes.
@@ -145,7 +145,7 @@ func (c *checker) reach(ctx context.Context, targets []health.Target) []bool {
 	return passes
 }
 
-// answerReach answers the question of another director.
+// answerReach answers a query from another director.
 func (c *checker) answerReach(ctx context.Context, body []byte) ([]byte, error) {
 	var question []health.Target
 	if err := json.Unmarshal(body, &question); err != nil {

@@ -58,8 +58,8 @@ func (d *director) findMasters(ctx context.Context) error {
 	}
 }
 
-// onlyMaster returns the master daemon of this director. It returns a zero Daemon if the
-// director is not active, or if a backup daemon runs too.
+// onlyMaster returns the master daemon of this director. It returns a zero Daemon if the director is not active, or
+// if a backup daemon is also running.
 func (d *director) onlyMaster() ipvs.Daemon {
 	daemons := d.loop.Status().Daemons
 	if !d.role.get().active || len(daemons) != 1 || daemons[0].State != ipvs.Master {
@@ -83,5 +83,5 @@ func (o *otherMaster) message() string {
 }
 
 func (o *otherMaster) remedy() string {
-	return fmt.Sprintf("set another sync.id in the table of one cluster; if %s is a director of this cluster, run ipvs-ha release there", o.from)
+	return fmt.Sprintf("set a different sync.id in the table of one cluster; if %s is a director of this cluster, run ipvs-ha release there", o.from)
 }

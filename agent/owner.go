@@ -31,16 +31,14 @@ type owner struct {
 	// relay makes this host relay new connections to the node with that id, and all packets to the
 	// VIPs once this host has left them. It reports whether that succeeded.
 	relay  func(ctx context.Context, next string) bool
-	leased func() // called when this node has got a lease; must not block
+	leased func() // called when this node has acquired a lease; must not block
 
-	// until is the end of this node's lease, since boot; 0 = no lease. Only Hold writes it. It is
-	// no part of the role, because a new end must reach the keeper at once, even while the follow
-	// loop is busy.
+	// until is the end of this node's lease, since boot; 0 = no lease. Only Hold writes it. It is not part of the
+	// role, because a new expiry time must reach the keeper at once, even while the follow loop is busy.
 	until atomic.Int64
-	// handedOver means that the last Leave has called handOver. If Leave is late, Release does not wait
-	// for it.
+	// handedOver means that the last Leave called handOver. If Leave is late, Release does not wait for it.
 	handedOver atomic.Bool
-	// receives means that this host takes packets that the owner of the VIPs relays.
+	// receives means that this host accepts packets that the owner of the VIPs relays.
 	receives atomic.Bool
 	// pushing serializes push, so that the keeper gets the newest values last.
 	pushing sync.Mutex
@@ -111,8 +109,8 @@ func (o *owner) Leave(ctx context.Context, next string) {
 	}
 }
 
-// Release implements cluster.Owner. It waits until this host accepts no more packets for the VIPs.
-// Then it gives the newest connections to the next owner, unless Leave has done so.
+// Release implements cluster.Owner. It waits until this host stops accepting packets for the VIPs. Then it gives
+// the newest connections to the next owner, unless Leave has done so.
 func (o *owner) Release(ctx context.Context, next string) error {
 	if o.keeper == nil {
 		return nil
@@ -127,7 +125,7 @@ func (o *owner) Release(ctx context.Context, next string) error {
 	return nil
 }
 
-// resign waits until this host accepts no more packets for the VIPs.
+// resign waits until this host stops accepting packets for the VIPs.
 func (o *owner) resign(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()

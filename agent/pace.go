@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	paceInterval = time.Second // between two timers that are measured
-	paceMinutes  = 10          // for which the worst values are remembered
+	paceInterval = time.Second // between timer measurements
+	paceMinutes  = 10          // how long the worst values are remembered
 )
 
-// A pace measures how punctual this node is. The measurements show whether it can keep the leases of
-// its profile, or shorter ones. Its methods are safe for concurrent use. Only run blocks.
+// A pace measures how punctual this node is. The measurements show whether it can sustain the leases of its
+// profile, or shorter ones. Its methods are safe for concurrent use. Only run blocks.
 type pace struct {
 	mu      sync.Mutex
 	minutes [paceMinutes]struct { // the worst values, by minute since boot
 		minute         int64
 		timers, grants time.Duration
 	}
-	write   time.Duration // average of the last writes
+	write   time.Duration // average of the last few writes
 	steady  time.Duration // start of the current series of lease renewals
 	renewed time.Duration // time of the last renewal
 }
@@ -46,8 +46,8 @@ func (p *pace) run(ctx context.Context) error {
 	}
 }
 
-// granted notes that a majority has renewed the lease. The first renewals after an election do not
-// count, because they wait for the end of promises.
+// granted records that a majority has renewed the lease. The first renewals after an election do not count, because
+// they wait for promises to expire.
 func (p *pace) granted(took time.Duration) {
 	now := boottime.Now()
 	p.mu.Lock()
@@ -62,7 +62,7 @@ func (p *pace) granted(took time.Duration) {
 	}
 }
 
-// wrote notes a write to the data directory.
+// wrote records a write to the data directory.
 func (p *pace) wrote(took time.Duration) {
 	const share = 16 // of the newest write in the average
 	p.mu.Lock()
@@ -84,7 +84,7 @@ func (p *pace) note(now, late, took time.Duration) {
 	m.timers, m.grants = max(m.timers, late), max(m.grants, took)
 }
 
-// last returns the worst values of the last minutes.
+// last returns the worst values of the last few minutes.
 func (p *pace) last() timing.Pace {
 	since := int64(boottime.Now()/time.Minute) - paceMinutes
 	p.mu.Lock()

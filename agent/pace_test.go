@@ -11,7 +11,7 @@ import (
 
 func TestPace(t *testing.T) {
 	var p pace
-	now := boottime.Now() + time.Hour // the clock of the test may have begun a minute ago
+	now := boottime.Now() + time.Hour // the test's clock may have started a minute ago
 	p.note(now, 40*time.Millisecond, 0)
 	p.granted(time.Second) // follows an election
 	if got := p.last(); got.Grants != 0 || got.Timers != 40*time.Millisecond {

@@ -24,7 +24,7 @@ const (
 	methodSyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 )
 
-// handle serves a request of another agent.
+// handle serves a request from another agent.
 func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]byte, error) {
 	switch method {
 	case methodApplied:

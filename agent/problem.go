@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// kinds maps errors to kinds of API problems. The first match counts.
+// kinds maps errors to kinds of API problems. The first match wins.
 var kinds = []struct {
 	is   error
 	kind api.Kind

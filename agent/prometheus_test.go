@@ -21,9 +21,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
-// TestPrometheus lets a real Prometheus read the metrics of three directors. Every query of the dashboard
-// must have data, and every alert rule must work. IPVS_HA_PROMETHEUS is the path of the program, which has
-// promtool beside it.
+// TestPrometheus has a real Prometheus scrape the metrics of three directors. Every dashboard query must have data,
+// and every alert rule must work. IPVS_HA_PROMETHEUS is the path of the program; promtool must be in the same
+// directory.
 func TestPrometheus(t *testing.T) {
 	program := os.Getenv("IPVS_HA_PROMETHEUS")
 	if program == "" {
@@ -100,7 +100,7 @@ type prometheus struct {
 	client  http.Client
 }
 
-// startPrometheus starts a Prometheus that reads targets and the alert rules.
+// startPrometheus starts a Prometheus that scrapes targets and loads the alert rules.
 func startPrometheus(t *testing.T, program string, targets []string) *prometheus {
 	t.Helper()
 	rules, err := filepath.Abs("../packaging/monitoring/alerts.yaml")
@@ -130,7 +130,7 @@ scrape_configs: [{job_name: ipvs-ha, static_configs: [{targets: ["%s"]}]}]
 	return p
 }
 
-// ask decodes the answer of Prometheus' API into data.
+// ask decodes a Prometheus API response into data.
 func (p *prometheus) ask(ctx context.Context, path string, data any) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.address+"/api/v1/"+path, nil)
 	if err != nil {
@@ -148,7 +148,7 @@ func (p *prometheus) ask(ctx context.Context, path string, data any) error {
 	return errors.Join(err, json.Unmarshal(body, &struct{ Data any }{data}))
 }
 
-// hasData returns an error unless the result of query has a number.
+// hasData returns an error unless the result of query contains a number.
 func (p *prometheus) hasData(ctx context.Context, query string) error {
 	var data struct {
 		Result []struct{ Value [2]any }

@@ -13,8 +13,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
-// A realServer knows for which VIPs this director is a real server too, and gets packets to the VIP
-// from the active director. The follow loop owns it.
+// A realServer tracks the VIPs for which this director is also a real server and so receives packets from the
+// active director. The follow loop owns it.
 type realServer struct {
 	table ipvs.Table   // the operator's
 	own   []netip.Addr // addresses of this host
@@ -25,10 +25,10 @@ type realServer struct {
 	vips    []netip.Addr // sorted
 	servers []netip.Addr // an address of this host for each family that has one in destinations
 
-	with struct{ given, result ipvs.Table } // the last call of withService
+	with struct{ given, result ipvs.Table } // the last call to withService
 }
 
-// serveLocally tells the keeper for which VIPs this director is a real server too.
+// serveLocally tells the keeper for which VIPs this director is also a real server.
 func (f *follower) serveLocally(state cluster.State) {
 	if f.keeper == nil {
 		return

@@ -20,18 +20,18 @@ const (
 	deafMissing = 20
 )
 
-// A reception is what this host has found out about its kernel's connection table and connection sync. It
-// is immutable.
+// A reception is what this host has learned about its kernel's connection table and connection sync. It is
+// immutable.
 type reception struct {
 	buckets int           // size of the connection table; 0 = not known
 	backup  ipvs.Daemon   // the daemon of a standby; zero = none
-	dropped uint64        // messages for which the socket of backup had no room
+	dropped uint64        // messages dropped because backup's socket was full
 	heard   time.Duration // boot time of the last message, or of the first search after a proof; 0 = no proof yet
 	missing uint64        // entries that this kernel had missed by then
 }
 
-// deaf reports whether no sync messages reach this host. missing is the number of entries that its kernel
-// has missed by now.
+// deaf reports whether no sync messages reach this host. missing is the number of entries that its kernel has
+// missed so far.
 func (r reception) deaf(now time.Duration, missing uint64) bool {
 	return r.heard != 0 && now-r.heard >= deafAfter && missing >= r.missing+deafMissing
 }
@@ -59,7 +59,7 @@ func (d *director) received() reception {
 	return reception{}
 }
 
-// receive returns the reception after r. A standby listens for messages of the active director's kernel.
+// receive returns the reception after r. A standby listens for messages from the active director's kernel.
 func (d *director) receive(ctx context.Context, r reception) reception {
 	if info, err := d.counter.Info(ctx); err == nil { // status reports errors
 		r.buckets = int(info.ConnTableSize)
@@ -88,8 +88,8 @@ func (d *director) receive(ctx context.Context, r reception) reception {
 	return r.after(from.IsValid(), boottime.Now(), d.standby.Status())
 }
 
-// after returns r after a search for messages, which has heard one or not. What a standby lacks until the
-// first proof says nothing about messages: those connections may all be idle.
+// after returns r after a search for messages, successful or not. Connections that a standby lacks before the first
+// proof say nothing about messages: they may all be idle.
 func (r reception) after(heard bool, now time.Duration, s conns.Status) reception {
 	if s.Proven == 0 {
 		r.heard = 0

@@ -17,7 +17,7 @@ import (
 func (d *director) relay(ctx context.Context, next string) bool {
 	err := d.relayTo(ctx, next)
 	if err != nil {
-		d.replica.log.Debug("packets to the VIPs are lost for some milliseconds, because this host does not relay them", "error", err)
+		d.replica.log.Debug("packets to the VIPs are lost for a few milliseconds, because this host does not relay them", "error", err)
 	}
 	return err == nil
 }
@@ -51,7 +51,7 @@ func (d *director) receiveRelayed(ctx context.Context, body []byte) ([]byte, err
 		return nil, errors.New("the sync daemons are not ready")
 	}
 	d.owner.receives.Store(true)
-	d.keeper.Prepare(boottime.Now() + d.owner.length) // it may take most of a lease until this node has its own
+	d.keeper.Prepare(boottime.Now() + d.owner.length) // it may take most of a lease before this node gets its own
 	own, err := d.keeper.Receive(ctx, from)
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (d *director) receiveRelayed(ctx context.Context, body []byte) ([]byte, err
 		if d.owner.lease() == 0 {
 			d.keeper.Prepare(0)
 		}
-		return nil, errors.New("this node has the lease already, or no longer leads")
+		return nil, errors.New("this node already has the lease, or no longer leads")
 	}
 	return json.Marshal(own)
 }

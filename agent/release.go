@@ -16,12 +16,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
-// Release removes the parts of the active role from this host, without an agent: first the
-// VIPs, then the fence, and after syncd.FlushTime the master sync daemon, which has sent its
-// buffered messages by then. The relay of packets to the next owner goes when its time is over.
-// The guard of the backup sync daemon goes too, because nothing would tell it about new members.
-// The table stays. An agent that runs with the same configuration would restore all of them.
-// Release succeeds if there is nothing to remove.
+// Release removes the parts of the active role from this host, without an agent: first the VIPs, then the fence,
+// and after syncd.FlushTime the master sync daemon, which has sent its buffered messages by then. The relay of
+// packets to the next owner is removed when it expires. The guard of the backup sync daemon is also removed,
+// because nothing would tell it about new members. The table stays. An agent running with the same configuration
+// would restore all of them. Release succeeds if there is nothing to remove.
 func Release(ctx context.Context, cfg configs.Config) error {
 	released := vip.Release(cfg.DataDir)
 	var guard fence.SyncGuard
@@ -29,8 +28,8 @@ func Release(ctx context.Context, cfg configs.Config) error {
 	return errors.Join(released, unlessWitness(cfg.Role, guard.Remove()), unlessWitness(cfg.Role, stopMaster(ctx)), vip.EndRelay(ctx))
 }
 
-// unlessWitness returns err, but nil for a permission error on a witness. A witness runs
-// without privileges, and has then started no daemon.
+// unlessWitness returns err, but nil for a permission error on a witness. A witness runs without privileges, so it
+// cannot have started a daemon.
 func unlessWitness(role configs.Role, err error) error {
 	if role == configs.Witness && errors.Is(err, os.ErrPermission) {
 		return nil

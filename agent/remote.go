@@ -35,7 +35,7 @@ func checkCertificate(cfg configs.Config) error {
 	return err
 }
 
-// certificateFile is a certificate that is read again when its file has changed.
+// certificateFile is a certificate that is reloaded when its file changes.
 type certificateFile struct {
 	certificate, key string // paths
 
@@ -44,7 +44,7 @@ type certificateFile struct {
 	at     time.Time // the modification time of the file that was read last
 }
 
-// get returns the newest certificate. While the files do not fit together, it is the one before.
+// get returns the newest certificate. While the files do not match, it returns the previous one.
 func (f *certificateFile) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

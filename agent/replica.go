@@ -16,8 +16,8 @@ const (
 	catchUpRetry   = 200 * time.Millisecond // between attempts
 )
 
-// A replica is this node's copy of the replicated state, with the means to read and change the
-// state of the cluster. It answers the API's requests for the table.
+// A replica is this node's copy of the replicated state, with the means to read and change the state of the
+// cluster. It answers API requests for the table.
 type replica struct {
 	name     string // of this node
 	log      *slog.Logger
@@ -25,7 +25,7 @@ type replica struct {
 	machine  *fsm.Machine
 	node     *cluster.Node // set before any part runs
 	changed  notify.Change // the replicated state, or what this node knows of the cluster
-	staging  chan struct{} // size 1: full while a large write is proposed
+	staging  chan struct{} // size 1: full while a large write is being proposed
 }
 
 func newReplica(name string, log *slog.Logger) *replica {

@@ -49,12 +49,12 @@ func (r *replica) Confirm(ctx context.Context, revision uint64) error {
 	return err
 }
 
-// withOrigin adds to a change what the history shows about it. While a member may not support the
-// history, the cluster keeps none, and a change that does not need it stays as it is.
+// withOrigin annotates a change with the details that the history shows. As long as any member might not support
+// the history, the cluster keeps none, and a change that does not need it stays as it is.
 func (r *replica) withOrigin(c fsm.Command, message string) fsm.Command {
 	origin := c
 	origin.Time, origin.Node, origin.Message = time.Now().UTC().Truncate(time.Millisecond), r.name, message
-	level, members := origin.Level(), r.node.State().Members // none right after the start
+	level, members := origin.Level(), r.node.State().Members // none right after startup
 	if c.Level() < level && r.machine.State().Level() < level && (len(members) == 0 || len(tooOld(members, level)) > 0) {
 		return c
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 )
 
-// TestOriginBeforeTheMembersAreKnown checks that an ordinary change needs no new level while this node
-// does not know whether all members support it. A change that needs the level anyway has its time.
+// TestOriginBeforeTheMembersAreKnown checks that an ordinary change needs no new level while this node does not
+// know whether all members support it. A change that needs the level anyway gets a timestamp.
 func TestOriginBeforeTheMembersAreKnown(t *testing.T) {
 	r := newReplica("d1", slog.New(slog.DiscardHandler))
 	var err error

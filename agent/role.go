@@ -36,7 +36,7 @@ func patience(backupOnly bool) time.Duration {
 type roleState struct {
 	leads   bool // this node is the leader, as far as it knows
 	stands  bool // this node is a candidate and gets the lease as soon as it is elected
-	daemons bool // the sync daemons of the active role run, or have failed to start
+	daemons bool // the sync daemons of the active role are running, or have failed to start
 	overdue bool // the sync daemons have not started in time
 	owner   bool // this host may accept packets for the VIPs
 }
@@ -49,15 +49,15 @@ func (s roleState) role() syncd.Role {
 	return syncd.Standby
 }
 
-// mayOwn reports whether this host may own the VIPs while its lease runs.
+// mayOwn reports whether this host may own the VIPs while its lease is valid.
 func (s roleState) mayOwn() bool { return s.leads && (s.daemons || s.overdue) }
 
-// A role is the part that a director has in the cluster. It is immutable: the follow loop is the
-// only goroutine that decides it, and publishes a new value after each change.
+// A role is the part that a director plays in the cluster. It is immutable: the follow loop is the only goroutine
+// that decides it, and publishes a new value after each change.
 type role struct {
-	caughtUp bool          // with the leader, since the agent's start: the converge loop has a table
+	caughtUp bool          // with the leader, since the agent started: the converge loop has a table
 	synced   bool          // this host's kernel knows the connections
-	active   bool          // this host may own the VIPs while its lease runs
+	active   bool          // this host may own the VIPs while its lease is valid
 	prepared bool          // this node leads, and its sync daemons match the active role
 	term     uint64        // raft's
 	since    time.Duration // since boot: when active or term last changed; 0 = before caughtUp
@@ -75,7 +75,7 @@ func (r role) in(active bool, term uint64, now time.Duration) role {
 // currentRole holds the newest role. The zero value holds the zero role. Any goroutine may read it.
 type currentRole struct {
 	value   atomic.Pointer[role]
-	changed notify.Change // get returns another value
+	changed notify.Change // get returns a different value
 }
 
 func (c *currentRole) get() role {

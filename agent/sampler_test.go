@@ -36,7 +36,7 @@ func TestSampler(t *testing.T) {
 		if traffic, read := s.all(t.Context(), maxSampled+1, scan); traffic != nil || !read.Equal(scan.LastFull) || k.reads != 0 {
 			t.Errorf("a large table: %v of %s after %d reads", traffic, read, k.reads)
 		}
-		for range 10 { // at the same time
+		for range 10 { // concurrently
 			go func() {
 				if traffic, read := s.all(t.Context(), 1, scan); len(traffic) != 1 || time.Since(read) > sampleInterval {
 					t.Errorf("%v of %s", traffic, read)

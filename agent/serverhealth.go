@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// An inspector answers the API's requests about real servers: their health, and their drains.
+// An inspector answers API requests about real servers: their health, and their drains.
 type inspector struct {
 	*replica
 	director *director // nil on a witness
@@ -46,7 +46,7 @@ func (i inspector) askActive(ctx context.Context, method string, request, answer
 	return json.Unmarshal(body, answer)
 }
 
-// answerHealth answers another node's question for the results of this director.
+// answerHealth answers another node's request for this director's results.
 func (c *checker) answerHealth(ctx context.Context, node string, body []byte) ([]byte, error) {
 	var query api.HealthQuery
 	if err := json.Unmarshal(body, &query); err != nil {
@@ -66,7 +66,7 @@ func (c *checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 	effective = effective.WithVerdicts(effective.Verdicts().Difference(j.Verdicts())...)
 	add := func(s *ipvs.Service) {
 		now := effective.Table().Service(s.Key)
-		if query.Service == nil && !s.Checked() && now == s { // nothing to say
+		if query.Service == nil && !s.Checked() && now == s { // nothing to report
 			return
 		}
 		h.Count.Services++

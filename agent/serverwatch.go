@@ -11,18 +11,18 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// Limits of the events about real servers. Events of servers that come and go for hours would
-// replace those of role changes, because a node remembers a limited number.
+// Limits on events about real servers. Servers that flap for hours would otherwise push out role change events,
+// because a node remembers a limited number.
 const (
 	serverEvents       = 10 // in serverEventsPeriod
 	serverEventsPeriod = time.Minute
 )
 
-// A serverWatch turns changes of real servers into events. It compares the newest survey with what
-// the events have told so far, so it queues nothing: a server that has failed and returned since the
-// last event is in none.
+// A serverWatch turns changes in real servers into events. It compares the newest survey with what the events have
+// reported so far, so it queues nothing: a server that has failed and recovered since the last event is not
+// reported.
 type serverWatch struct {
-	told   map[netip.AddrPort]downServer // down, as the events say
+	told   map[netip.AddrPort]downServer // down, according to the events
 	began  time.Time                     // of the current period
 	events int                           // in the current period
 }
@@ -33,8 +33,8 @@ type serverChange struct {
 	reason string
 }
 
-// look returns the event about the largest group of servers that have changed. more says that
-// another event is due.
+// look returns the event about the largest group of servers that have changed. more reports whether another event
+// is due.
 func (w *serverWatch) look(s *survey, now time.Time) (event *api.Event, more bool) {
 	groups := map[serverChange][]netip.AddrPort{}
 	for addr, one := range s.down {
@@ -44,7 +44,7 @@ func (w *serverWatch) look(s *survey, now time.Time) (event *api.Event, more boo
 	}
 	for addr, one := range w.told {
 		if current, down := s.down[addr]; down {
-			if one.server.Since.IsZero() { // told by the former active director
+			if one.server.Since.IsZero() { // reported by the former active director
 				w.told[addr] = current
 			}
 		} else if s.wanted(one.service, addr) {
@@ -66,7 +66,7 @@ func (w *serverWatch) look(s *survey, now time.Time) (event *api.Event, more boo
 	return w.tell(s, change, groups[change], now), len(groups) > 1
 }
 
-// tell returns the event about one change of servers.
+// tell returns the event for one serverChange.
 func (w *serverWatch) tell(s *survey, change serverChange, servers []netip.AddrPort, now time.Time) *api.Event {
 	first := slices.MinFunc(servers, netip.AddrPort.Compare)
 	event := &api.Event{Kind: eventServersDown, Cause: fmt.Sprintf("%s is down: %s", first, change.reason)}
@@ -91,8 +91,8 @@ func (w *serverWatch) tell(s *survey, change serverChange, servers []netip.AddrP
 	return event
 }
 
-// begin forgets the servers of a former active role. The former active director has told of those
-// that were down in the log.
+// begin forgets the servers of a former active role. The former active director has already reported those that
+// were down in the log.
 func (w *serverWatch) begin(s *survey) {
 	w.told = map[netip.AddrPort]downServer{}
 	for v := range s.adopted.All() {

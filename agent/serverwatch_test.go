@@ -33,7 +33,7 @@ func TestServerEvents(t *testing.T) {
 	for _, step := range []struct{ sick, want string }{
 		{"", ""},
 		{"21=timeout 22=refused 23=timeout", "servers-down 2 servers down: timeout; first 10.9.0.21:80\nservers-down 10.9.0.22:80 is down: refused"},
-		{"21=refused 22=refused 23=timeout", ""}, // a new reason is no event
+		{"21=refused 22=refused 23=timeout", ""}, // a new reason is not an event
 		{"21=timeout 23=timeout", "servers-up 10.9.0.22:80 is up after 2 s"},
 		{"", "servers-up 2 servers up; first 10.9.0.21:80"},
 		{"", ""},
@@ -50,7 +50,7 @@ func TestServerEvents(t *testing.T) {
 	}
 }
 
-// TestServerEventsOfASuccessor: the new active director does not repeat what the former one has told.
+// TestServerEventsOfASuccessor: the new active director does not repeat what the former one reported.
 func TestServerEventsOfASuccessor(t *testing.T) {
 	w := newWard(t, fmt.Sprintf(fourServers, destinations(21, 22, 23, 24)))
 	s := w.probe("21=timeout")
@@ -65,7 +65,7 @@ func TestServerEventsOfASuccessor(t *testing.T) {
 	}
 }
 
-// TestRestlessServers: a server that comes and goes every second leaves room for other events.
+// TestRestlessServers: a server that flaps every second leaves room for other events.
 func TestRestlessServers(t *testing.T) {
 	w := newWard(t, fmt.Sprintf(fourServers, destinations(21, 22, 23, 24)))
 	var watch serverWatch

@@ -26,7 +26,7 @@ func (i inspector) Services(ctx context.Context, query api.ServicesQuery) (repor
 	return report, err
 }
 
-// findService returns the key of the service that text names by its key or its name.
+// findService returns the key of the service that text identifies by key or name.
 func findService(t ipvs.Table, text string) (ipvs.ServiceKey, error) {
 	if key, err := ipvs.ParseServiceKey(text); err == nil {
 		if t.Service(key) == nil {

@@ -28,8 +28,7 @@ func (k busyKernel) Table(ctx context.Context, opts ...kernel.TableOption) (ipvs
 	return table, err
 }
 
-// TestServices asks every node, of which one is a witness, for the services as the active director sees
-// them.
+// TestServices asks every node, one of which is a witness, for the services as the active director sees them.
 func TestServices(t *testing.T) {
 	nodes := start(t, memkernel.New(), nil, memkernel.New())
 	other := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:443"))

@@ -15,11 +15,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// statusTimeout is how long a peer may take to report its status. Then status lists it as
-// unreachable.
+// statusTimeout is how long a peer may take to report its status. After that, status lists it as unreachable.
 const statusTimeout = time.Second
 
-// A reporter answers the API's requests for the status of the cluster, and judges it.
+// A reporter answers API requests for the status of the cluster, and judges it.
 type reporter struct {
 	cfg      configs.Config
 	replica  *replica
@@ -61,7 +60,7 @@ func (r *reporter) Status(ctx context.Context) (api.Status, error) {
 	return status, nil
 }
 
-// memberStatus asks m for its status. A node that waits to join does not answer yet.
+// memberStatus asks m for its status. A node that is waiting to join does not answer yet.
 func (r *reporter) memberStatus(ctx context.Context, m cluster.Member) api.NodeStatus {
 	if m.Waiting != "" && !m.Local {
 		return r.silent(m, "cluster", "waits to join: "+m.Waiting)
@@ -95,7 +94,7 @@ func (r *reporter) silent(m cluster.Member, object, message string) api.NodeStat
 	}
 }
 
-// nodeStatus returns the status of this node, without what only the cluster knows.
+// nodeStatus returns the status of this node, excluding details that only the cluster knows.
 func (r *reporter) nodeStatus() api.NodeStatus {
 	state := r.replica.node.State()
 	status := api.NodeStatus{
@@ -121,7 +120,7 @@ func (r *reporter) nodeStatus() api.NodeStatus {
 	return status
 }
 
-// serving says how long this node has been the active director, and why.
+// serving reports how long this node has been the active director, and why.
 func (r *reporter) serving() *api.Serving {
 	s := &api.Serving{Node: r.cfg.Node}
 	if t := r.watcher.tenure.Load(); t != nil && t.Ended == 0 {

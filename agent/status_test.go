@@ -10,8 +10,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
-// TestStatusWithoutIPVS: directors that vote, lead and balance nothing are no healthy
-// cluster, until their kernels have the module. An empty table does not need it.
+// TestStatusWithoutIPVS: directors that vote and lead but balance nothing are not a healthy cluster until their
+// kernels have the module. An empty table does not need it.
 func TestStatusWithoutIPVS(t *testing.T) {
 	kernels := []*memkernel.Kernel{memkernel.New(), memkernel.New(), memkernel.New()}
 	for _, k := range kernels {

@@ -87,7 +87,7 @@ func TestSteadyWrites(t *testing.T) {
 	}
 }
 
-// rises returns how often any director has become active.
+// rises returns how many times any director has become active.
 func rises(t testing.TB, n *node) (count int) {
 	t.Helper()
 	events, err := n.client.Events(t.Context(), api.EventQuery{Limit: api.MaxEvents})

@@ -13,11 +13,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
-// TestFailureIsAnEvent checks that a failure at the start is recorded as the cause of the end, so
-// that the next start does not report a crash.
+// TestFailureIsAnEvent checks that a failure at startup is recorded as the cause of the shutdown, so that the next
+// start does not report a crash.
 func TestFailureIsAnEvent(t *testing.T) {
 	cfg := configs.Dev(t.TempDir())
-	cfg.Cluster.Address = netip.MustParseAddr("192.0.2.1") // of no host, RFC 5737
+	cfg.Cluster.Address = netip.MustParseAddr("192.0.2.1") // assigned to no host, RFC 5737
 	for range 2 {
 		if err := agent.Run(context.Background(), cfg, agent.Options{Kernel: memkernel.New()}); err == nil {
 			t.Fatal("the agent runs with the address of another host")

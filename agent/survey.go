@@ -18,7 +18,7 @@ import (
 // immutable once it is published.
 type survey struct {
 	active   bool           // this director's results decide who gets connections
-	adopted  *ipvs.Verdicts // those with which the current active role began
+	adopted  *ipvs.Verdicts // the verdicts at the start of the current active role
 	table    ipvs.Table
 	drains   ipvs.Drains
 	verdicts ipvs.Verdicts
@@ -65,7 +65,7 @@ func (s *survey) look(servers func([]ipvs.ServiceKey) [][]judge.Server) {
 	}
 }
 
-// add adds the servers of a service that are down. listed says that a fault includes them.
+// add adds the servers of a service that are down. listed means that a fault includes them.
 func (s *survey) add(k ipvs.ServiceKey, servers []judge.Server, listed bool) {
 	verdict := s.verdicts.Of(k)
 	for _, server := range servers {
@@ -132,8 +132,7 @@ func firstFew(list []netip.AddrPort) string {
 	return text
 }
 
-// weakServices are the services that lack healthy servers. Services with the same consequence
-// form one fault.
+// weakServices are the services that lack healthy servers. Services with the same consequence form a single fault.
 type weakServices map[weakness]*weakGroup
 
 type weakness struct {

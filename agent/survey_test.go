@@ -16,7 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A ward is a table whose servers answer as a test says.
+// A ward is a table whose servers answer as the test dictates.
 type ward struct {
 	t     *testing.T
 	judge judge.Judge
@@ -42,7 +42,7 @@ func (w *ward) apply(text string) {
 	w.judge.SetTable(w.table, ipvs.Drains{}, w.now)
 }
 
-// probe gives the judge a result of each server. Each word of sick is a server and its reason.
+// probe gives the judge a result for each server. Each word of sick is a server and its reason.
 func (w *ward) probe(sick string) *survey {
 	var results []health.Result
 	for _, target := range w.judge.Targets() {
@@ -121,7 +121,7 @@ func serverFaults(s *survey) string {
 	return strings.Join(lines, "\n")
 }
 
-// TestBrokenCheckInStatus: after an edit no server passes the check, and none leaves.
+// TestBrokenCheckInStatus: after an edit no server passes the check, and none is taken out of service.
 func TestBrokenCheckInStatus(t *testing.T) {
 	const table = "checks: {web: {http: {path: %s}}}\nservices: [{service: \"tcp://10.9.0.100:80\", checks: [web], %s}]"
 	w := newWard(t, fmt.Sprintf(table, "/", destinations(21, 22)))
@@ -135,8 +135,8 @@ func TestBrokenCheckInStatus(t *testing.T) {
 	}
 }
 
-// TestFaultsOfChecks: a reason on this host needs attention when it lasts. Until then the last results
-// are good enough.
+// TestFaultsOfChecks: a cause on this host needs attention if it persists. Until then the last results are good
+// enough.
 func TestFaultsOfChecks(t *testing.T) {
 	faults := checkFaults(nil, health.Status{Stretch: 1.5, Missing: []health.Missing{{Reason: "the checker is not running; start it", Targets: 3}}})
 	s := &survey{faults: faults}

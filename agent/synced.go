@@ -10,17 +10,16 @@ import (
 )
 
 const (
-	// warmUp is how long a backup daemon must receive before its kernel knows the
-	// connections. The master's kernel repeats the connections in use after SyncRefresh,
-	// and buffers messages for up to 3 s.
+	// warmUp is how long a backup daemon must receive before its kernel knows the connections. The master's kernel
+	// resends the connections in use after SyncRefresh, and buffers messages for up to 3 s.
 	warmUp = reconcile.SyncRefresh + 3*time.Second
-	// proofTime is how long a director waits for the proof that its kernel knows all connections.
-	// A large table takes seconds. After that time it counts on the sync daemons alone.
+	// proofTime is how long a director waits for the proof that its kernel knows all connections. A large table
+	// takes seconds. After that time it relies on the sync daemons alone.
 	proofTime = 30 * time.Second
-	// maxGap is how long a synchronised director may receive nothing. Connections that are
-	// younger than this may be lost in any failover.
+	// maxGap is how long a synchronised director may go without receiving anything. Connections that are younger
+	// than this may be lost in any failover.
 	maxGap = 3 * time.Second
-	// syncPoll is the time between two checks of whether connections can be received.
+	// syncPoll is the time between checks of whether connections can be received.
 	syncPoll = 500 * time.Millisecond
 )
 
@@ -32,9 +31,9 @@ type connectionSync struct {
 	synced bool          // the kernel knows the connections
 }
 
-// update records whether the kernel can receive connections at the time now. The kernel of
-// the active director knows all connections. update returns whether this kernel does: since proven,
-// or, without a proof, after it has received for the time wait.
+// update records whether the kernel can receive connections at the time now. The kernel of the active director
+// knows all connections. update reports whether this kernel does: from the time proven or, without a proof, once it
+// has been receiving for the duration wait.
 func (s *connectionSync) update(now time.Duration, receives, active bool, proven, wait time.Duration) bool {
 	if s.last == 0 || now-s.last > maxGap {
 		s.synced, s.since = false, now
@@ -49,9 +48,8 @@ func (s *connectionSync) update(now time.Duration, receives, active bool, proven
 // synchronises reports whether the directors' kernels exchange the connections of a table.
 func synchronises(t ipvs.Table) bool { return t.Len() > 0 && !t.Sync().Disabled }
 
-// hears reports whether the kernel can receive connections: a sync daemon runs, its
-// interface is up, and the cluster has a leader, whose kernel sends them. Without services there
-// are no connections to miss.
+// hears reports whether the kernel can receive connections: a sync daemon is running, its interface is up, and the
+// cluster has a leader, whose kernel sends them. Without services there are no connections to miss.
 func (d *director) hears() bool {
 	if d.replica.machine.State().Table().Len() == 0 {
 		return true

@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	syncGuardCheck = time.Second      // between two looks at the members, the table and the daemons
-	syncGuardRound = 10 * time.Second // between two requests for the members' addresses
+	syncGuardCheck = time.Second      // between checks of the members, the table and the daemons
+	syncGuardRound = 10 * time.Second // between requests for the members' addresses
 	syncGuardAsk   = 2 * time.Second  // for a member's answer
 )
 
-// A syncGuard makes the kernel drop messages to this host's backup sync daemon that no member has sent.
-// It lets all pass while it does not know the addresses of a member, which may be of an older release,
-// and while another load balancer may send connections, because the table has no services or lists no VIPs.
+// A syncGuard makes the kernel drop messages to this host's backup sync daemon that no member has sent. It allows
+// all messages while it does not know the addresses of a member, which may be running an older release, and while
+// another load balancer may send connections, because the table has no services or lists no VIPs.
 type syncGuard struct {
 	fence   syncFence
 	log     *slog.Logger
@@ -75,21 +75,21 @@ func (d *director) newSyncGuard() *syncGuard {
 	}
 }
 
-// guardSync keeps the guard of this host's sync daemon until ctx ends. The guard then stays, like the
-// fence, until the next start or Release.
+// guardSync maintains the guard on this host's sync daemon until ctx ends. The guard then stays, like the fence,
+// until the next start or Release.
 func (d *director) guardSync(ctx context.Context) error {
 	g := d.newSyncGuard()
 	defer g.fence.Close()
 	if d.cfg.VIP.Fence != configs.NFT {
-		if err := g.fence.Remove(); err != nil { // of an earlier run
-			g.log.Warn("messages of the other directors may be dropped", "error", err)
+		if err := g.fence.Remove(); err != nil { // from an earlier run
+			g.log.Warn("messages from the other directors may be dropped", "error", err)
 		}
 		return nil
 	}
 	tick := time.NewTicker(syncGuardCheck)
 	defer tick.Stop()
 	for {
-		if d.loop.Status().Seen > 0 { // before that, a guard of an earlier run stays
+		if d.loop.Status().Seen > 0 { // before that, a guard from an earlier run stays
 			g.update(ctx)
 		}
 		select {
@@ -122,14 +122,14 @@ func (g *syncGuard) update(ctx context.Context) {
 	g.last, g.failure = want, err
 }
 
-// isLost reports whether the kernel does not have what the last attempt should have given to it.
+// isLost reports whether the kernel lacks the guard that the last attempt should have installed.
 func (g *syncGuard) isLost() bool {
 	there, err := g.fence.Exists()
 	return g.failure != nil || err != nil || there != g.last.group.IsValid()
 }
 
-// learn asks the other directors for their addresses, if it is time or if there are others than before.
-// It reports whether it did.
+// learn asks the other directors for their addresses, if it is time or if the set of directors has changed. It
+// reports whether it did.
 func (g *syncGuard) learn(ctx context.Context) bool {
 	var others []string
 	same := true

@@ -36,7 +36,7 @@ func (f *fakeSyncFence) Remove() error {
 func (f *fakeSyncFence) Exists() (bool, error) { return f.there, nil }
 func (f *fakeSyncFence) Close()                {}
 
-// TestSyncGuard follows a standby through the changes of its cluster, one look a second.
+// TestSyncGuard follows a standby through changes in its cluster, one check a second.
 func TestSyncGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tableWith := func(vips ipvs.VIPs) ipvs.Table {
@@ -50,7 +50,7 @@ func TestSyncGuard(t *testing.T) {
 			auto, none = tableWith(ipvs.VIPs{}), tableWith(ipvs.VIPs{Listed: true})
 			backup     = ipvs.Daemon{State: ipvs.Backup, Group: netip.MustParseAddr("224.0.0.81"), Port: 8848}
 
-			kernel    = &fakeSyncFence{there: true} // of an earlier run
+			kernel    = &fakeSyncFence{there: true} // from an earlier run
 			table     = auto
 			daemon    = backup
 			members   = []cluster.Member{{ID: "me", Local: true}, {ID: "d2"}, {ID: "w", Witness: true}, {ID: "new", Waiting: "it has just started"}}
@@ -66,7 +66,7 @@ func TestSyncGuard(t *testing.T) {
 				return []netip.Addr{netip.MustParseAddr(addresses[id])}, nil
 			},
 		}
-		// expect looks every second until d has passed, and compares the writes in that time.
+		// expect checks every second until d has passed, and compares the writes in that time.
 		expect := func(what string, d time.Duration, want ...string) {
 			t.Helper()
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(syncGuardCheck) {

@@ -8,10 +8,10 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// notifySystemd tells systemd that the agent has started, once listening is closed. If the unit has a
-// watchdog, notifySystemd then calls probe three times in the watchdog's interval, and reports each
-// return until ctx ends. An agent whose probe blocks is killed, and started again. Without a service
-// manager, notifySystemd returns at once. See sd_notify(3).
+// notifySystemd tells systemd that the agent has started, once listening is closed. If the unit has a watchdog,
+// notifySystemd then calls probe three times per watchdog interval, and reports each return until ctx ends. An
+// agent whose probe blocks is killed and restarted. Without a service manager, notifySystemd returns at once. See
+// sd_notify(3).
 func notifySystemd(ctx context.Context, listening <-chan struct{}, probe func(), log *slog.Logger) {
 	select {
 	case <-listening:

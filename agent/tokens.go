@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 )
 
-// tokens answers the API's requests for its tokens.
+// tokens answers API requests for its tokens.
 type tokens struct {
 	replica   *replica
 	reporter  *reporter

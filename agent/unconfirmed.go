@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	undoTimeout = 5 * time.Second        // for one attempt to take back a change
+	undoTimeout = 5 * time.Second        // for one attempt to undo a change
 	undoRetry   = 100 * time.Millisecond // between attempts
 )
 
-// undoUnconfirmed takes back each change that is not confirmed in time. Every node counts the time, so
-// that a new leader continues.
+// undoUnconfirmed undoes each change that is not confirmed in time. Every node runs the timer, so that a new leader
+// can continue it.
 //
-// A node that is up to date counts from the moment when it learns of the change. The clocks of the nodes
-// then do not matter. Only a node that has started since the change uses the time of the change.
+// A node that is up to date counts from the moment it learns of the change. The nodes' clocks therefore do not
+// matter. Only a node that has started since the change uses the time of the change.
 func (r *replica) undoUnconfirmed(ctx context.Context, events *events) error {
 	if !r.catchUp(ctx) {
 		return nil
@@ -62,7 +62,7 @@ func (r *replica) undoUnconfirmed(ctx context.Context, events *events) error {
 	}
 }
 
-// undo restores the table before the newest change of s, unless the change was confirmed meanwhile.
+// undo restores the table as it was before the newest change in s, unless the change was confirmed meanwhile.
 func (r *replica) undo(ctx context.Context, s fsm.State, events *events) {
 	ctx, cancel := context.WithTimeout(ctx, undoTimeout)
 	defer cancel()
@@ -70,22 +70,22 @@ func (r *replica) undo(ctx context.Context, s fsm.State, events *events) {
 	newest, former := history[len(history)-1], history[len(history)-2].Number
 	reason := fmt.Sprintf("revision %d was not confirmed within %s", newest.Number, newest.Confirm)
 	_, _, err := r.commit(ctx, r.withOrigin(fsm.Command{
-		ID:         fmt.Sprintf("undo-%d", newest.Number), // an attempt whose answer was lost counts
+		ID:         fmt.Sprintf("undo-%d", newest.Number), // an attempt whose answer was lost still counts
 		IfRevision: &newest.Number,
 		Request:    fsm.Rollback{To: former, Unconfirmed: true},
 	}, rollbackMessage(former, reason)))
-	if errors.Is(err, fsm.ErrConflict) { // the operator was faster
+	if errors.Is(err, fsm.ErrConflict) { // the operator acted first
 		return
 	}
 	if err != nil {
-		r.log.Warn("cannot take back a change that was not confirmed", "revision", newest.Number, "error", err)
+		r.log.Warn("cannot undo a change that was not confirmed", "revision", newest.Number, "error", err)
 		return
 	}
 	events.add(api.Event{Kind: eventRolledBack, Cause: fmt.Sprintf("%s; the table is that of revision %d again", reason, former)})
 }
 
-// rollbackMessage returns the message that the history shows for a rollback. reason may be empty. Its
-// end is left out if the message would be too long.
+// rollbackMessage returns the message that the history shows for a rollback. reason may be empty. It is truncated
+// if the message would be too long.
 func rollbackMessage(to uint64, reason string) string {
 	message := fmt.Sprintf("rollback to revision %d", to)
 	if reason != "" {
@@ -97,12 +97,12 @@ func rollbackMessage(to uint64, reason string) string {
 	return message
 }
 
-// unconfirmed returns a fault if the newest change waits for its confirmation.
+// unconfirmed returns a fault if the newest change is awaiting confirmation.
 func unconfirmed(s fsm.State) []api.Fault {
 	newest := s.Unconfirmed()
 	if newest == nil {
 		return nil
 	}
 	until := newest.Time.Add(newest.Confirm.Duration()).UTC().Format(time.DateTime)
-	return []api.Fault{listed(fault.Unconfirmed, fmt.Sprintf("revision %d waits for its confirmation; without it, the cluster takes the change back at %s UTC", newest.Number, until))}
+	return []api.Fault{listed(fault.Unconfirmed, fmt.Sprintf("revision %d waits for its confirmation; without it, the cluster will undo the change at %s UTC", newest.Number, until))}
 }

@@ -18,9 +18,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
-// TestUnconfirmedChangeIsTakenBack stops the leader while a change waits for its confirmation. The next
-// leader must take the change back within a second of its deadline. IPVS_HA_ROUNDS sets the number of
-// rounds.
+// TestUnconfirmedChangeIsTakenBack stops the leader while a change is awaiting confirmation. The next leader must
+// undo the change within a second of its deadline. IPVS_HA_ROUNDS sets the number of rounds.
 func TestUnconfirmedChangeIsTakenBack(t *testing.T) {
 	rounds := 2
 	if text := os.Getenv("IPVS_HA_ROUNDS"); text != "" {
@@ -34,7 +33,7 @@ func TestUnconfirmedChangeIsTakenBack(t *testing.T) {
 	}
 }
 
-// stalls returns a function that tells for how long this process had no processor since the call.
+// stalls returns a function that reports how long this process has been starved of CPU since the call.
 func stalls(t *testing.T) func() time.Duration {
 	const interval = 10 * time.Millisecond
 	var sum atomic.Int64

@@ -21,8 +21,8 @@ type view struct {
 	nodes []api.NodeStatus // of state.Members, in the same order
 }
 
-// judge returns the director that serves, or nil, and all faults, most serious first. Nodes with
-// the same fault share one entry. Without a director that serves, the first fault is the reason.
+// judge returns the serving director, or nil, and all faults, most serious first. Nodes with the same fault share
+// one entry. If no director is serving, the first fault is the reason.
 func (v view) judge() (*api.Serving, []api.Fault) {
 	serving := v.serving()
 	var list []api.Fault
@@ -37,7 +37,7 @@ func (v view) judge() (*api.Serving, []api.Fault) {
 				f.Nodes = nil
 			}
 			if f.Code == string(fault.Unreachable) && len(list) > 0 && list[0].Severity == api.Outage && slices.Contains(list[0].Nodes, n.Name) {
-				continue // the outage names it already
+				continue // the outage already names it
 			}
 			list = join(list, f)
 		}
@@ -59,8 +59,7 @@ func (v view) judge() (*api.Serving, []api.Fault) {
 	return serving, list
 }
 
-// join adds f to list. If list has the same fault of another node, join adds the node to that
-// entry.
+// join adds f to list. If list contains the same fault for another node, join adds the node to that entry.
 func join(list []api.Fault, f api.Fault) []api.Fault {
 	for i, o := range list {
 		if o.Code == f.Code && o.Severity == f.Severity && o.Object == f.Object && o.Message == f.Message && o.Remedy == f.Remedy {
@@ -72,7 +71,7 @@ func join(list []api.Fault, f api.Fault) []api.Fault {
 	return append(list, f)
 }
 
-// serving returns the director that serves, nil for none.
+// serving returns the serving director, or nil if there is none.
 func (v view) serving() *api.Serving {
 	var found *api.Serving
 	for i, n := range v.nodes {
@@ -108,9 +107,9 @@ func (v view) leaderless() api.Fault {
 	switch {
 	case v.state.Waiting != "" || voters == 0:
 		f = listed(fault.CutOff, "not in a cluster yet: "+cmp.Or(v.state.Waiting, "starting"))
-		f.Nodes, f.Remedy = []string{v.node}, "" // Waiting has the remedy
+		f.Nodes, f.Remedy = []string{v.node}, "" // Waiting includes the remedy
 	case 2*len(missing) > voters || 2*len(missing) == voters && v.hold && voters == 2:
-		f = listed(fault.CutOff, fmt.Sprintf("cannot be reached from %s; if they run, they may serve without it", v.node))
+		f = listed(fault.CutOff, fmt.Sprintf("cannot be reached from %s; if they are running, they may be serving without it", v.node))
 		f.Nodes = missing
 	case 2*len(missing) == voters:
 		f = listed(fault.NoMajority, fmt.Sprintf("cannot be reached; without a majority of the %d voters no director may serve, and changes are refused", voters))
@@ -122,8 +121,7 @@ func (v view) leaderless() api.Fault {
 	return f
 }
 
-// blame turns one fault into an outage: the reason why no director serves, although the cluster
-// has a leader.
+// blame turns one fault into an outage: the reason why no director is serving, although the cluster has a leader.
 func (v view) blame(list []api.Fault) []api.Fault {
 	best, leader := -1, v.state.LeaderName
 	if v.state.Holds {
@@ -226,10 +224,10 @@ func (v view) clusterFaults() (list []api.Fault) {
 			witnesses++
 		}
 		if m.Reachable && m.Level < v.level {
-			add(fault.OldRelease, "%s runs an older release, which ignores a part of the changes: its table may be wrong", m.Name)
+			add(fault.OldRelease, "%s runs an older release, which ignores some of the changes: its table may be wrong", m.Name)
 		}
 		if m.NoDatagrams {
-			add(fault.NoDatagrams, "%s does not answer the UDP datagrams of %s: TCP carries the lease messages, which is slower", m.Name, v.node)
+			add(fault.NoDatagrams, "%s does not answer UDP datagrams from %s: TCP carries the lease messages, which is slower", m.Name, v.node)
 		}
 		if m.OtherTimings != "" {
 			add(fault.Timings, "the timing settings of %s differ from those of %s: %s", m.Name, v.node, m.OtherTimings)
@@ -253,7 +251,7 @@ func (v view) clusterFaults() (list []api.Fault) {
 	if others := v.state.OtherClusters; len(others) > 0 {
 		add(fault.OtherCluster, "another cluster of the same name runs at %s, and both may serve the VIPs", strings.Join(others, ", "))
 	}
-	if v.state.Waiting == "" { // else Waiting names the rejected peers
+	if v.state.Waiting == "" { // otherwise Waiting names the rejected peers
 		for _, peer := range v.state.Rejected {
 			add(fault.RejectedPeer, "rejected peer %s", peer)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
-// told is what status says first: who serves, and each cause with its remedy.
+// told is what status says first: which director is serving, and each cause with its remedy.
 func told(v view, services int) string {
 	s := api.Status{Cluster: "lb", Services: services}
 	s.Serving, s.Faults = v.judge()
@@ -25,8 +25,8 @@ func told(v view, services int) string {
 	return text
 }
 
-// cast makes a view of nodes that are all well, as d1 has it. The first leads and serves;
-// names that begin with w are witnesses.
+// cast makes a view of healthy nodes, as d1 sees it. The first leads and serves; names that begin with w are
+// witnesses.
 func cast(names ...string) view {
 	v := view{node: "d1", state: cluster.State{Leader: names[0], LeaderName: names[0]}}
 	for i, name := range names {
@@ -72,7 +72,7 @@ func (v view) suffer(f api.Fault, names ...string) view {
 	return v
 }
 
-// meet makes the last lost node one of another cluster, at that address.
+// meet makes the last lost node a member of another cluster, at that address.
 func (v view) meet(ip string) view {
 	v.state.OtherClusters = []string{ip}
 	for i, m := range v.state.Members {
@@ -120,7 +120,7 @@ func TestVerdict(t *testing.T) {
 	}{
 		{"all well", cast("d1", "d2", "d3"), 1, "lb: d1 has been serving for 4 min: succeeded d9, whose lease ended"},
 		{"a member went back to an older release", cast("d1", "d2", "d3").raised("d2"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
-attention: d2 runs an older release, which ignores a part of the changes: its table may be wrong; upgrade it: stop its agent, delete its data directory, and start the new release`},
+attention: d2 runs an older release, which ignores some of the changes: its table may be wrong; upgrade it: stop its agent, delete its data directory, and start the new release`},
 		{"an empty table is no fault", cast("d1", "d2", "d3"), 0, "lb: nothing to serve: the table is empty; d1 is ready"},
 		{"a pair", cast("d1", "d2"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
 note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness`},
@@ -148,7 +148,7 @@ attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 		{"the leader's own fault is the reason", cast("d1", "d2", "d3").suffer(noIPVS, "d2", "d3").suffer(noInterface, "d1"), 1, `lb: NOBODY SERVES: d1: it has no vip.interface; set it
 attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 		{"two of three lost", cast("d1", "d2", "d3").lose("d2", "d3").headless(), 1, "lb: NOBODY SERVES as far as this node can see: " +
-			"d2, d3: cannot be reached from d1; if they run, they may serve without it; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help"},
+			"d2, d3: cannot be reached from d1; if they are running, they may be serving without it; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help"},
 		{"one of two lost", cast("d1", "d2").lose("d2").headless(), 1, "lb: NOBODY SERVES: " +
 			"d2: cannot be reached; without a majority of the 2 voters no director may serve, and changes are refused; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help\n" +
 			"note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness"},
@@ -172,8 +172,8 @@ attention: d3: is in another cluster; with 2 of 3 voters left, losing one more s
 	}
 }
 
-// TestPlannedWorkAlarmsNobody: a drained director that is down, and nodes whose addresses
-// something else moves.
+// TestPlannedWorkAlarmsNobody: a drained director that is down, and nodes whose addresses are moved by another
+// program.
 func TestPlannedWorkAlarmsNobody(t *testing.T) {
 	down := cast("d1", "d2", "d3").lose("d3")
 	down.nodes[2].Drained = true
@@ -198,7 +198,7 @@ func TestPlannedWorkAlarmsNobody(t *testing.T) {
 	}
 }
 
-// TestABusyLeaderIsNoOutage: one that answers its peers, but not in time with its status.
+// TestABusyLeaderIsNoOutage: the leader answers its peers but does not report its status in time.
 func TestABusyLeaderIsNoOutage(t *testing.T) {
 	v := cast("d2", "d1", "d3").lose("d2")
 	v.state.Members[0].Reachable = true

@@ -10,8 +10,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// mapped are the table's virtual addresses on this host: those with an interface, and
-// those without one, with the reason. It is never written to again.
+// mapped holds the table's virtual addresses on this host: those with an interface, and those without one, with the
+// reason. It is immutable.
 type mapped struct {
 	addresses []vip.Address
 	refused   []fault.Fault

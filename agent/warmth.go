@@ -15,7 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// streamConnections is the stream between agents with all connections of the active director. See
+// streamConnections is the stream between agents that carries all connections of the active director. See
 // conns.Write.
 const streamConnections = "connections"
 
@@ -41,9 +41,9 @@ func (d *director) openConnections() {
 	d.owner.handOver = d.handOver
 }
 
-// copies returns from where this director copies connections in the state s. An active director, or
-// one that may soon be active, must not copy any: its own connections are newer. While the table lists
-// no VIPs, another load balancer may have them, and its connections may reach any of the directors.
+// copies returns the source from which this director copies connections in state s. An active director, or one that
+// may soon be active, must not copy any: its own connections are newer. While the table lists no VIPs, another load
+// balancer may have them, and its connections may reach any of the directors.
 func (d *director) copies(leader string, s roleState) conns.Target {
 	daemon, table := d.backup(), d.replica.machine.State().Table()
 	if leader == "" || s.role() != syncd.Standby || daemon == (ipvs.Daemon{}) || !synchronises(table) || table.LeavesVIPs() {
@@ -52,7 +52,7 @@ func (d *director) copies(leader string, s roleState) conns.Target {
 	return conns.Target{Active: leader, Daemon: daemon}
 }
 
-// backup returns the backup daemon of this host, or a zero Daemon if none runs.
+// backup returns the backup daemon of this host, or a zero Daemon if none is running.
 func (d *director) backup() ipvs.Daemon {
 	for _, daemon := range d.loop.Status().Daemons {
 		if daemon.State == ipvs.Backup {
@@ -75,7 +75,7 @@ func (f *follower) proof() (proven, wait time.Duration) {
 	return s.Proven, proofTime
 }
 
-// stream answers a request of another agent for a stream.
+// stream answers another agent's request for a stream.
 func (a *Agent) stream(ctx context.Context, _, method string, w io.Writer) error {
 	if method != streamConnections {
 		return fmt.Errorf("unknown stream %q; is the peer a newer version?", method)
@@ -89,10 +89,9 @@ func (a *Agent) stream(ctx context.Context, _, method string, w io.Writer) error
 	return conns.Write(ctx, w, a.director.table)
 }
 
-// handOver gives the newest connections to the node with the id next, which becomes active soon after
-// handOver returns. The standbys learn of all others in time. handOver lasts until the deadline of
-// ctx at most. Without a deadline, no director serves in the meantime, and the limit is a third of a
-// lease.
+// handOver gives the newest connections to the node with the id next, which becomes active soon after handOver
+// returns. The standbys learn of all others in time. handOver returns by the deadline of ctx. Without a deadline,
+// no director serves in the meantime, and the limit is a third of a lease.
 func (d *director) handOver(ctx context.Context, next string) {
 	limit := d.owner.length / 3
 	if end, ok := ctx.Deadline(); ok {
@@ -112,15 +111,15 @@ func (d *director) handOver(ctx context.Context, next string) {
 	}
 }
 
-// takeOver gives its kernel the connections that the former active director hands over. The backup
-// daemon still runs at that time; see syncd.FlushTime.
+// takeOver gives this host's kernel the connections that the former active director hands over. The backup daemon
+// is still running at that time; see syncd.FlushTime.
 func (d *director) takeOver(ctx context.Context, records []byte) error {
 	daemon := d.backup()
 	if d.standby == nil || daemon == (ipvs.Daemon{}) {
-		return errors.New("no backup daemon runs")
+		return errors.New("no backup daemon is running")
 	}
 	if d.owner.lease() > boottime.Now() {
-		return errors.New("this director is active already")
+		return errors.New("this director is already active")
 	}
 	return d.standby.Take(ctx, daemon, records)
 }

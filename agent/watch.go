@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// changeLimit is the time after which an event reports a change of role that is not complete.
+	// changeLimit is the time after which an event reports an incomplete role change.
 	changeLimit = 10 * time.Second
 	// repeatLimit is the shortest time between two events of a kind that other hosts or programs can
 	// cause at any rate.
 	repeatLimit = time.Minute
 )
 
-// A watcher adds an event for each change of this node's role and VIPs.
+// A watcher adds an event for each change in this node's role and VIPs.
 type watcher struct {
 	events  *events
 	witness bool
@@ -33,12 +33,12 @@ type watcher struct {
 	role    *currentRole // nil on a witness
 
 	tenures chan cluster.Tenure // from the cluster
-	// tenure is the newest tenure; nil = none. Only run writes it. It is no part of the role,
-	// because a witness has tenures too, and because each tenure must become an event.
+	// tenure is the newest tenure; nil = none. Only run writes it. It is not part of the role, because a witness
+	// has tenures too, and because each tenure must become an event.
 	tenure atomic.Pointer[cluster.Tenure]
 }
 
-// record takes from the cluster how this node became the leader, and how its leadership ended. It does
+// record receives the cluster's report of how this node became the leader, and how its leadership ended. It does
 // not block.
 func (w *watcher) record(t cluster.Tenure) {
 	select {
@@ -47,7 +47,7 @@ func (w *watcher) record(t cluster.Tenure) {
 	}
 }
 
-// run adds events until ended is closed, which is after the handover of a node that shuts down.
+// run adds events until ended is closed, which is after the handover of a node that is shutting down.
 func (w *watcher) run(ctx context.Context, ended <-chan struct{}) error {
 	w.events.add(api.Event{Kind: eventStarted, Cause: w.events.startCause()})
 	roles := roleWatch{witness: w.witness, keeps: w.keeper != nil}
@@ -100,8 +100,8 @@ func (w *watcher) run(ctx context.Context, ended <-chan struct{}) error {
 	}
 }
 
-// stopCause returns why the agent shuts down. It waits for the end of ctx, which ends immediately
-// after the cluster node.
+// stopCause returns why the agent is shutting down. It waits for ctx to end, which happens immediately after the
+// cluster node stops.
 func stopCause(ctx context.Context) string {
 	select {
 	case <-ctx.Done():
@@ -140,12 +140,12 @@ type roleWatch struct {
 type phase int
 
 const (
-	resting phase = iota // all events are returned
+	resting phase = iota // all events have been returned
 	rising
 	falling
 )
 
-// tell takes the newest state of a tenure. It first returns the incomplete event of the former phase.
+// tell accepts the newest state of a tenure. It first returns the incomplete event of the previous phase.
 func (w *roleWatch) tell(t cluster.Tenure, now time.Duration) (told []api.Event) {
 	began := w.tenure.Term != t.Term || w.tenure.Leased != t.Leased
 	if began || w.phase == rising {
@@ -190,7 +190,7 @@ func (w *roleWatch) look(s observation) []api.Event {
 	return nil
 }
 
-// wait returns the time until look must be called again, if nothing changes before.
+// wait returns the time until look must be called again, if nothing changes in the meantime.
 func (w *roleWatch) wait(now time.Duration) time.Duration {
 	if w.phase == resting {
 		return time.Hour
@@ -319,7 +319,7 @@ func fallCause(t cluster.Tenure) string {
 	return "a later term began"
 }
 
-// A vipWatch turns the keeper's counters into events: at most one of each kind in repeatLimit.
+// A vipWatch turns the keeper's counters into events: at most one of each kind per repeatLimit.
 type vipWatch struct {
 	fence, address, foreign counterWatch
 }

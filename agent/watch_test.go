@@ -73,7 +73,7 @@ func TestRoleWatch(t *testing.T) {
 				observation: observation{now: 9009 * ms, role: known},
 				want:        "standby: released the lease for a transfer to d2: an operator asked for it: lease ended -> fence shut 4 ms -> VIPs gone 5 ms",
 			},
-			// The transfer came to nothing.
+			// The transfer did not go through.
 			{tell: resumed, observation: observation{now: 9100 * ms, role: known}},
 			{
 				observation: observation{now: 9105 * ms, role: known, owner: true, held: 1},

@@ -21,8 +21,7 @@ import (
 
 const (
 	postTimeout = 10 * time.Second
-	// lastPost is how long an agent that shuts down waits for the last events. The next run posts the
-	// others.
+	// lastPost is how long a stopping agent waits for the last events. The next run posts the rest.
 	lastPost = 2 * time.Second
 )
 
@@ -31,7 +30,7 @@ const (
 type webhook struct {
 	url    string
 	events *events
-	log    *slog.Logger // does not show the URL, which may have a password
+	log    *slog.Logger // does not show the URL, which may contain a password
 	path   string
 	client http.Client
 }
@@ -48,8 +47,8 @@ func newWebhook(target, dir string, e *events) *webhook {
 	}
 }
 
-// run posts events until ctx ends, which is after the last event. start is the position of the last
-// event of former runs.
+// run posts events until ctx ends, which is after the last event. start is the position of the last event of
+// previous runs.
 func (w *webhook) run(ctx context.Context, start int) error {
 	defer w.client.CloseIdleConnections()
 	life, end := outliving(ctx, lastPost)
@@ -74,7 +73,7 @@ func (w *webhook) run(ctx context.Context, start int) error {
 			}
 			retry.Reset(backoff(failures))
 			failures++
-			added = nil // events wait for the one that has failed
+			added = nil // events wait for the one that failed
 		}
 		if ctx.Err() != nil {
 			return nil
@@ -107,7 +106,7 @@ func (w *webhook) resume(start int) int {
 	return newest
 }
 
-// post posts one event. An event that the server refuses is lost, because it would refuse it again.
+// post posts one event. An event that the server refuses is lost, because the server would refuse it again.
 func (w *webhook) post(ctx context.Context, e event) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, w.url, bytes.NewReader(e.line))
 	if err != nil {
@@ -120,13 +119,13 @@ func (w *webhook) post(ctx context.Context, e event) error {
 		return withoutURL(err)
 	}
 	defer response.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, 64<<10)) // the connection can be used again
+	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, 64<<10)) // allows the connection to be reused
 	result := metrics.Delivered
 	switch code := response.StatusCode; {
 	case code >= 500, code == http.StatusRequestTimeout, code == http.StatusTooManyRequests:
-		return fmt.Errorf("the server answers %s", response.Status)
+		return fmt.Errorf("the server responded with %s", response.Status)
 	case code >= 300:
-		w.log.Warn("the server refuses an event", "event", e.ID, "status", response.Status)
+		w.log.Warn("the server refused an event", "event", e.ID, "status", response.Status)
 		result = metrics.Refused
 	}
 	w.events.recorder.Post(result)

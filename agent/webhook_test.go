@@ -12,8 +12,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// TestWebhook checks that a URL gets each event in order, also those that it could not take at first
-// and those of the former run, and none twice.
+// TestWebhook checks that a URL gets each event in order, including those that it could not accept at first and
+// those from the previous run, and none twice.
 func TestWebhook(t *testing.T) {
 	got, refuse := make(chan string), make(chan int, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -57,7 +57,7 @@ func TestWebhook(t *testing.T) {
 		}
 	}
 	add(1)
-	stop := start(1) // 1 is of a run before the URL was configured
+	stop := start(1) // 1 is from a run before the URL was configured
 	add(2, 3)
 	expect(2, 3)
 	refuse <- http.StatusServiceUnavailable

@@ -22,7 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// listTime bounds the time for which the kernel lists its connections.
+// listTime bounds the time that the kernel spends listing its connections.
 const listTime = 3 * time.Second
 
 // Why implements api.Agent. It asks the active director.
@@ -132,13 +132,12 @@ func (d *director) examineAddress(ctx context.Context, to *diagnosis) {
 	}
 }
 
-// flowsOf returns the connections of a client in this host's kernel, by service. With an error, some
-// may be missing.
+// flowsOf returns the connections of a client in this host's kernel, by service. On error, some may be missing.
 func (d *director) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr) (map[ipvs.ServiceKey][]flow, error) {
 	if d.listing == nil {
 		return nil, errors.New("the kernel lists no connections")
 	}
-	select { // a list keeps a processor busy, so the next one waits
+	select { // a listing keeps a CPU busy, so the next one waits
 	case d.listing <- struct{}{}:
 		defer func() { <-d.listing }()
 	case <-ctx.Done():
@@ -157,7 +156,7 @@ func (d *director) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr)
 	return f.byService(), err
 }
 
-// readSysctls reads the settings of this host that decide about the connections of a client.
+// readSysctls reads the settings of this host that affect a client's connections.
 func readSysctls(client netip.Addr) sysctls {
 	forwarding := "/proc/sys/net/ipv4/ip_forward"
 	if client.Is6() {

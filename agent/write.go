@@ -87,8 +87,8 @@ func touched(changes []ipvs.Change) []ipvs.ServiceKey {
 	return slices.Compact(keys)
 }
 
-// check returns an error if the state machine would reject c at its level. The state of this
-// node may be old, so check catches up with the leader before it reports a rejection.
+// check returns an error if the state machine would reject c at its level. The state of this node may be stale, so
+// check catches up with the leader before it reports a rejection.
 func (r *replica) check(ctx context.Context, c fsm.Command) error {
 	err := r.machine.State().Check(c)
 	if err == nil || errors.Is(err, fsm.ErrLevel) {

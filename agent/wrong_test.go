@@ -46,12 +46,12 @@ func (l *logged) ofAPI() string {
 	return own.String()
 }
 
-// wrong has one field with a wrong value, at the place of %s.
+// wrong has one field with a wrong value, in place of %s.
 type wrong struct {
 	request string // method and path
 	body    string
 	values  func(*rand.Rand) string // returns a wrong value, as JSON in a body
-	names   string                  // the answer must have this word
+	names   string                  // the response must contain this word
 }
 
 // Kinds of wrong values.
@@ -125,8 +125,8 @@ var wrongs = []wrong{
 	{"DELETE /v1/tokens/%s", "", noWord, "token"},
 }
 
-// TestWrongRequests makes 10,000 requests with a wrong field. Each must be refused with its name, and none may
-// leave a trace in the log.
+// TestWrongRequests makes 10,000 requests with an invalid field. Each must be refused with the field's name, and
+// none may leave a trace in the log.
 func TestWrongRequests(t *testing.T) {
 	cfg := configs.Dev(t.TempDir())
 	log := &logged{}

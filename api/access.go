@@ -13,7 +13,7 @@ import (
 // A right is what the caller of a route needs.
 type right struct {
 	role access.Role
-	part bool // also an operator who may change only some services has the right; the route checks which
+	part bool // an operator who may change only some services also has the right; the route checks which
 }
 
 // The rights. Without one, nobody may use a route.
@@ -50,10 +50,10 @@ func forbidden(r *http.Request, detail string) error {
 	return NewProblem(Forbidden, fmt.Sprintf("%s (%s) %s", caller.Author(""), caller.Grant(), detail))
 }
 
-const only = "only" // a query parameter with a ipvs.Scope
+const only = "only" // a query parameter with an ipvs.Scope
 
-// readScope returns the part of the table that r may change: that in the query, or else all that its
-// caller may change.
+// readScope returns the part of the table that r may change: the scope in the query, or else everything its caller
+// may change.
 func readScope(r *http.Request) (ipvs.Scope, error) {
 	granted := callerOf(r).Grant().Only
 	text := r.URL.Query().Get(only)
@@ -70,8 +70,7 @@ func readScope(r *http.Request) (ipvs.Scope, error) {
 	return scope, nil
 }
 
-// refusal returns the Problem of a write that is limited to scope, and would change something else. err
-// says what.
+// refusal returns the Problem for a write that is limited to scope but would change something else. err says what.
 func refusal(r *http.Request, scope ipvs.Scope, err error) error {
 	if scope.String() == callerOf(r).Grant().Only.String() {
 		return forbidden(r, err.Error())
@@ -100,7 +99,7 @@ func (rs *resources) checkServer(r *http.Request, t ipvs.Target) error {
 	return nil
 }
 
-// checkRevision returns an error unless the caller of r may change all that the revision has changed.
+// checkRevision returns an error unless the caller of r may change everything that the revision changed.
 func (rs *resources) checkRevision(r *http.Request, revision uint64) error {
 	scope := callerOf(r).Grant().Only
 	if len(scope) == 0 {
@@ -124,8 +123,8 @@ func (rs *resources) checkRevision(r *http.Request, revision uint64) error {
 	return nil
 }
 
-// visible returns d as the caller of r may see it. Health checks may have passwords, for example in a header or in
-// the arguments of a command. Users without any rights see only the kinds of the checks.
+// visible returns d as the caller of r may see it. Health checks may contain passwords, for example in a header or
+// in the arguments of a command. Users without any rights see only the kinds of the checks.
 func visible(r *http.Request, d ipvs.Document) ipvs.Document {
 	if _, ok := callerOf(r).(reader); !ok {
 		return d
@@ -147,7 +146,7 @@ func visible(r *http.Request, d ipvs.Document) ipvs.Document {
 	return d
 }
 
-// Whoami is what the API knows of a caller.
+// Whoami is what the API knows about a caller.
 type Whoami struct {
 	Caller string      `json:"caller"`
 	Role   access.Role `json:"role"`
@@ -176,7 +175,7 @@ func (rs *resources) getWhoami(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, answer)
 }
 
-// Whoami returns what the agent knows of this client.
+// Whoami returns what the agent knows about this client.
 func (c *Client) Whoami(ctx context.Context) (answer Whoami, err error) {
 	_, err = c.do(ctx, http.MethodGet, "/v1/whoami", nil, nil, &answer)
 	return answer, err

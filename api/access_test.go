@@ -98,8 +98,8 @@ func awaitPort(t *testing.T, address netip.AddrPort) {
 	}
 }
 
-// TestEveryRouteNeedsItsRole makes every request with every role, over every listener. A route that is not in
-// this list must only read.
+// TestEveryRouteNeedsItsRole makes every request with every role, over every listener. A route that is not in this
+// list must be read-only.
 func TestEveryRouteNeedsItsRole(t *testing.T) {
 	needs := map[string]string{
 		"PUT /v1/table":                        "shop",
@@ -147,7 +147,7 @@ func TestEveryRouteNeedsItsRole(t *testing.T) {
 		method, path, _ := strings.Cut(pattern, " ")
 		path = strings.NewReplacer("{revision}", "x", "{node}", "x", "{name}", "x").Replace(path)
 		if pattern == getStream {
-			path += "?sort=x" // is refused, so that the answer ends
+			path += "?sort=x" // is refused, so that the response ends
 		}
 		need := needs[pattern]
 		if need == "" {
@@ -246,7 +246,7 @@ func TestRefusalsNameTheCaller(t *testing.T) {
 	}
 }
 
-// TestEveryoneSeesNoPasswords reads a table whose health checks have some.
+// TestEveryoneSeesNoPasswords reads a table whose health checks contain passwords.
 func TestEveryoneSeesNoPasswords(t *testing.T) {
 	agent := newFake(t)
 	const text = `{"services":[{"service":"tcp://10.9.0.1:80","scheduler":"rr","vip":false,"checks":["a","b","c","d"]}],"checks":{
@@ -342,7 +342,7 @@ func TestStrangersDoNotKeepOthersOut(t *testing.T) {
 	}
 }
 
-// TestClientTriesTheNextNode has a node that does not listen, and one of another cluster.
+// TestClientTriesTheNextNode uses a node that is not listening and one from a different cluster.
 func TestClientTriesTheNextNode(t *testing.T) {
 	agent := newFake(t)
 	credentials := remote(t, NewServer(agent, nil), agent)

@@ -9,18 +9,18 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Agent is a node as the API shows it. Errors that are not a *Problem are internal errors.
+// Agent is a node as the API exposes it. Errors that are not a *Problem are internal errors.
 type Agent interface {
 	// Table returns the table with all writes that were committed before the call. If stale is
 	// set, it returns this node's own copy at once.
 	Table(ctx context.Context, stale bool) (TableView, error)
-	// Write commits a change of the table and waits for the kernels that w.Wait names.
+	// Write commits a change to the table and waits for the kernels that w.Wait names.
 	Write(ctx context.Context, w Write) (WriteResult, error)
 	// History returns the newest revisions of the table, oldest first.
 	History(ctx context.Context) ([]Revision, error)
-	// RevisionChange returns the change that made a revision.
+	// RevisionChange returns the change that produced a revision.
 	RevisionChange(ctx context.Context, revision uint64) (TableChange, error)
-	// Confirm keeps the change with that revision, which waits for its confirmation.
+	// Confirm keeps the change with that revision, which is awaiting confirmation.
 	Confirm(ctx context.Context, revision uint64) error
 	// Status returns the state of the cluster and of each node.
 	Status(ctx context.Context) (Status, error)
@@ -32,7 +32,7 @@ type Agent interface {
 	Services(ctx context.Context, query ServicesQuery) (ServicesReport, error)
 	// Probe probes a real server once, from this node.
 	Probe(ctx context.Context, probe Probe) (ProbeResult, error)
-	// Members returns the members that this node knows, and the nodes that wait to join.
+	// Members returns the members that this node knows, and the nodes waiting to join.
 	Members(ctx context.Context) ([]Member, error)
 	// RemoveMember removes a member, by name or id, permanently.
 	RemoveMember(ctx context.Context, node string) error
@@ -46,22 +46,22 @@ type Agent interface {
 	// DrainServer stops new connections to a real server, in every table. It waits until the active
 	// director's kernel sends none.
 	DrainServer(ctx context.Context, d ipvs.Drain) (DrainResult, error)
-	// UndrainServer ends a drain: the server gets its weight in the table again.
+	// UndrainServer ends a drain: the server returns to its weight in the table.
 	UndrainServer(ctx context.Context, t ipvs.Target) (DrainResult, error)
 	// Connections counts the open connections of a real server on the active director.
 	Connections(ctx context.Context, t ipvs.Target) (Connections, error)
-	// Why says why the connections of a client work or fail.
+	// Why explains why a client's connections work or fail.
 	Why(ctx context.Context, query WhyQuery) (Why, error)
-	// Transfer makes node the leader, by name or id. An empty node is the best other director.
+	// Transfer makes node the leader, by name or id. An empty node selects the best other director.
 	Transfer(ctx context.Context, node string) error
 	// Reconcile compares the kernel of each reachable director with the table, and repairs it.
 	Reconcile(ctx context.Context) error
-	// Tokens returns the tokens of the API in the order of their names, with those that have expired.
+	// Tokens returns the API tokens sorted by name, including expired ones.
 	Tokens(ctx context.Context) ([]access.Token, error)
-	// CreateToken creates a token and returns all that a client needs to use it, which nobody can read
+	// CreateToken creates a token and returns everything a client needs to use it. The result cannot be retrieved
 	// again.
 	CreateToken(ctx context.Context, t NewToken) (access.Credential, error)
-	// RevokeToken makes the token with that name invalid.
+	// RevokeToken invalidates the named token.
 	RevokeToken(ctx context.Context, name string) error
 }
 
@@ -83,7 +83,7 @@ type TableView struct {
 	Age      time.Duration // of a stale view: time since the node last heard from a leader; negative: never
 }
 
-// Wait says which kernels must hold a write before it returns.
+// Wait specifies which kernels must hold a write before it returns.
 type Wait string
 
 // The values of Wait.
@@ -93,23 +93,23 @@ const (
 	WaitNone   Wait = "none"   // none: the write returns when it is committed
 )
 
-// Write is an atomic change of the table. Changes, Replace or Rollback is set.
+// Write is an atomic change to the table. Changes, Replace or Rollback is set.
 type Write struct {
 	ID         string         `json:"id"`           // chosen by the client; a repeated write with the same id returns the first result
-	By         string         `json:"by,omitempty"` // the author's name, for people
+	By         string         `json:"by,omitempty"` // the author's name, for display
 	IfRevision *uint64        `json:"if_revision,omitempty"`
 	Changes    []ipvs.Change  `json:"changes,omitempty"`
 	Replace    *ipvs.Document `json:"replace,omitempty"`
 	Rollback   *uint64        `json:"-"` // the revision in the history whose table is restored
 	Wait       Wait           `json:"-"` // query parameter
 	Message    string         `json:"-"` // the reason, shown in the history, at most 256 bytes; query parameter
-	// Confirm is the time in which the change must be confirmed, at most 24 hours. Otherwise the
-	// cluster takes it back. 0: it needs no confirmation.
+	// Confirm is the time within which the change must be confirmed, at most 24 hours. Otherwise the cluster undoes
+	// it. 0: it needs no confirmation.
 	Confirm ipvs.Seconds `json:"-"` // query parameter
 	Only    ipvs.Scope   `json:"-"` // the part of the table that the write may change; Replace and Rollback keep the rest; query parameter
-	// AllowDeletes is the largest number of services that Replace may take away from clients, see
-	// ipvs.Losses. It is 0 or more. nil means 3 services or 20 % of them, whichever is more, and 0
-	// if no service of the new table has a destination.
+	// AllowDeletes is the maximum number of services that Replace may take away from clients; see ipvs.Losses. It
+	// is 0 or more. nil means 3 services or 20 % of them, whichever is more, and 0 if no service of the new table
+	// has a destination.
 	AllowDeletes *int `json:"-"` // query parameter
 }
 
@@ -147,7 +147,7 @@ type Status struct {
 	Revision uint64       `json:"revision"`
 	Services int          `json:"services"`          // in the table
 	VIPCount int          `json:"vip_count"`         // virtual addresses in the table
-	Serving  *Serving     `json:"serving,omitempty"` // nil: no director serves
+	Serving  *Serving     `json:"serving,omitempty"` // nil: no director is serving
 	Faults   []Fault      `json:"faults"`            // each cause once, most serious first
 	Nodes    []NodeStatus `json:"nodes"`
 	Warnings []string     `json:"warnings"` // the faults of the cluster as a whole, as text
@@ -173,24 +173,24 @@ type NodeStatus struct {
 	API             string            `json:"api,omitempty"` // ADDRESS:PORT where other machines reach its API; empty: nowhere
 	Foreign         int               `json:"foreign"`       // number of foreign services in its kernel
 	ForeignServices []ipvs.ServiceKey `json:"foreign_services"`
-	DriftRepaired   uint64            `json:"drift_repaired"` // objects repaired since the agent's start
+	DriftRepaired   uint64            `json:"drift_repaired"` // objects repaired since the agent started
 	Errors          []ObjectError     `json:"errors"`
-	Serving         *Serving          `json:"serving,omitempty"` // nil: the node does not serve
+	Serving         *Serving          `json:"serving,omitempty"` // nil: the node is not serving
 	Pace            *Pace             `json:"pace,omitempty"`    // nil: an older release
 	Faults          []Fault           `json:"faults"`            // of this node; their Nodes is empty
 }
 
-// Pace says how punctual a node is, in microseconds. Timers and Grants are the worst values of the
-// last ten minutes.
+// Pace describes how punctual a node is, in microseconds. Timers and Grants are the worst values of the last ten
+// minutes.
 type Pace struct {
 	Lease  int64 `json:"lease_us"`  // the length of a lease in the node's configuration; 0: no leases
 	Tick   int64 `json:"tick_us"`   // of the kernel
-	Timers int64 `json:"timers_us"` // by how much a timer was late
+	Timers int64 `json:"timers_us"` // how late a timer fired
 	Grants int64 `json:"grants_us"` // how long the voters took to renew the node's lease; 0: it had none
-	Write  int64 `json:"write_us"`  // how long it takes to write one entry of the log to disk, on average
+	Write  int64 `json:"write_us"`  // how long it takes to write one log entry to disk, on average
 }
 
-// ObjectError is an error of one object on a node.
+// ObjectError is an error for one object on a node.
 type ObjectError struct {
 	Object  string `json:"object,omitempty"`
 	Message string `json:"message"`
@@ -200,7 +200,7 @@ type ObjectError struct {
 type MemberSettings struct {
 	Drained    *bool  `json:"drained,omitempty"`    // active only while no other director can be
 	Preference *int   `json:"preference,omitempty"` // 0 to 100; 50 by default
-	By         string `json:"by,omitempty"`         // the author's name, for people
+	By         string `json:"by,omitempty"`         // the author's name, for display
 }
 
 // MemberConfigured is the result of committed settings.
@@ -209,7 +209,7 @@ type MemberConfigured struct {
 	StillActive string `json:"still_active,omitempty"` // why no other director has taken over from the drained one; empty: it is not active
 }
 
-// Member is a node of the cluster, or a node that waits to join.
+// Member is a node of the cluster, or a node that is waiting to join.
 type Member struct {
 	ID        string `json:"id"`
 	Name      string `json:"name"`

@@ -189,8 +189,8 @@ func (f *fake) FindToken(secret access.Secret) (access.Token, bool) {
 	return t, found
 }
 
-// serve runs a server for agent on a socket and returns a client. It ends with the
-// test, which fails when the server did.
+// serve runs a server for agent on a socket and returns a client. It ends with the test, which fails if the server
+// failed.
 func serve(t *testing.T, agent Node) (*Client, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "run", "api.sock")
@@ -544,7 +544,7 @@ func TestServerRefuses(t *testing.T) {
 	}
 }
 
-// TestTableCanBePutBack: the answer of GET is a request of PUT.
+// TestTableCanBePutBack: a GET response is a valid PUT request.
 func TestTableCanBePutBack(t *testing.T) {
 	agent := newFake(t)
 	handler := NewServer(agent, nil).handler(anyone)
@@ -584,7 +584,7 @@ func TestSocketAccess(t *testing.T) {
 	}
 }
 
-// TestLongSocketPath: the longest path that the kernel takes works.
+// TestLongSocketPath: the longest path that the kernel accepts works.
 func TestLongSocketPath(t *testing.T) {
 	dir := "/tmp/" + strings.Repeat("x", 107-len("/tmp/")-len("/api.sock"))
 	t.Cleanup(func() { os.RemoveAll(dir) })
@@ -608,7 +608,7 @@ func TestSocketIsNotTakenFromOthers(t *testing.T) {
 	agent := newFake(t)
 	client, path := serve(t, agent)
 	err := NewServer(agent, nil).Run(t.Context(), path)
-	if err == nil || !strings.Contains(err.Error(), "another agent listens there") {
+	if err == nil || !strings.Contains(err.Error(), "another agent is listening there") {
 		t.Errorf("a second server gets %v", err)
 	}
 	if _, err := client.Table(t.Context(), false); err != nil {
@@ -659,8 +659,7 @@ func TestClientWithoutAgent(t *testing.T) {
 	}
 }
 
-// breaking accepts connections, reads a request and hangs up, n times; afterwards
-// it answers as handler.
+// breaking accepts connections, reads a request and hangs up, n times; afterwards handler responds.
 func breaking(t *testing.T, n int, handler http.Handler) (*Client, func() []string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "api.sock")
@@ -698,7 +697,7 @@ func TestClientTriesAgainWithTheSameID(t *testing.T) {
 	}
 }
 
-// TestAnswerAfterSilence: the attempt without an answer may have been carried out.
+// TestAnswerAfterSilence: the unanswered attempt may have been carried out.
 func TestAnswerAfterSilence(t *testing.T) {
 	for kind, want := range map[Kind]Kind{NoLeader: Unknown, Timeout: Unknown, Internal: Unknown, Invalid: Invalid, Exists: Exists} {
 		agent := newFake(t)
@@ -734,7 +733,7 @@ func TestClientWithoutAnyAnswer(t *testing.T) {
 	}
 }
 
-// TestWriteThatTakesTooLong: the agent is told the deadline and answers itself.
+// TestWriteThatTakesTooLong: the agent is told the deadline and reports the timeout itself.
 func TestWriteThatTakesTooLong(t *testing.T) {
 	agent := newFake(t)
 	agent.hold = make(chan struct{})
@@ -780,7 +779,7 @@ func TestCancelStopsTheClientAtOnce(t *testing.T) {
 	close(agent.hold)
 }
 
-// TestRequestInFlightFinishes: a server that stops lets a write end.
+// TestRequestInFlightFinishes: a server that is stopping lets a write finish.
 func TestRequestInFlightFinishes(t *testing.T) {
 	agent := newFake(t)
 	agent.hold = make(chan struct{})

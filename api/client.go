@@ -20,8 +20,8 @@ import (
 const (
 	clientMargin = 2 * time.Second        // added to the agent's timeout, for the response to arrive
 	attempts     = 3                      // when the connection breaks
-	retryPause   = 100 * time.Millisecond // between two attempts
-	maxAnswer    = 128 << 20              // bytes of a response
+	retryPause   = 100 * time.Millisecond // between attempts
+	maxAnswer    = 128 << 20              // response size, in bytes
 )
 
 // Client calls the API of one agent. It is safe for concurrent use.
@@ -34,9 +34,9 @@ type Client struct {
 
 var _ Agent = (*Client)(nil)
 
-// newClient returns a client for the agent at the other end of the connections that dial makes. An error of
-// dial means that the agent has not received the request. If keep is set, the client uses a connection for
-// several calls, until Close.
+// newClient returns a client for the agent at the other end of the connections that dial makes. An error from dial
+// means that the agent has not received the request. If keep is set, the client uses a connection for several
+// calls, until Close.
 func newClient(address string, keep bool, dial func(context.Context) (net.Conn, error)) *Client {
 	return &Client{address: address, http: http.Client{Transport: &http.Transport{
 		DisableKeepAlives: !keep,
@@ -50,7 +50,7 @@ func newClient(address string, keep bool, dial func(context.Context) (net.Conn, 
 	}}}
 }
 
-// Close closes the connections that no call uses. The client stays usable.
+// Close closes idle connections. The client stays usable.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // notReached is a failure to connect. The agent has not received the request.
@@ -66,9 +66,9 @@ func NewID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// do sends a request and decodes the response into out, which may be nil. When the connection
-// breaks, it sends reads again, and writes, whose id makes that harmless. It returns a Problem of
-// kind Unknown when the agent may have received a change but has not answered.
+// do sends a request and decodes the response into out, which may be nil. When the connection breaks, it retries
+// both reads and writes, whose id makes that harmless. It returns a Problem of kind Unknown when the agent may have
+// received a change but has not answered.
 func (c *Client) do(ctx context.Context, method, path string, header http.Header, in, out any) (http.Header, error) {
 	if c.invalid != nil {
 		return nil, c.invalid
@@ -92,7 +92,7 @@ func (c *Client) do(ctx context.Context, method, path string, header http.Header
 		separator = "&"
 	}
 	target := path + separator + "timeout=" + timeout.String()
-	// The agent may use the whole timeout, and its response needs some more time.
+	// The agent may use the whole timeout, and its response needs a little more time.
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout+clientMargin)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
@@ -161,8 +161,8 @@ func (c *Client) once(ctx context.Context, method, target string, header http.He
 	return response.Header, nil
 }
 
-// RoundTrip implements http.RoundTripper. It sends r to the agent once, as it is, whatever the host in its
-// URL. Use it for requests that the other methods do not know.
+// RoundTrip implements http.RoundTripper. It sends r to the agent once, unchanged, regardless of the host in its
+// URL. Use it for requests that the other methods do not cover.
 func (c *Client) RoundTrip(r *http.Request) (*http.Response, error) {
 	if c.invalid != nil {
 		return nil, c.invalid
@@ -175,7 +175,7 @@ func (c *Client) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.http.Transport.RoundTrip(r)
 }
 
-// noAnswer returns the error of a request without a response.
+// noAnswer returns the error for a request that got no response.
 func (c *Client) noAnswer(err error, unknown bool) error {
 	var outer *url.Error
 	if errors.As(err, &outer) {

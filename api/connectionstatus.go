@@ -1,8 +1,8 @@
 package api
 
-// ConnectionStatus says what a director's kernel knows of the clients' connections. After a failover, only
-// the connections that the new active director knows go on. Witnesses, older releases and directors
-// without ip_vs have no ConnectionStatus.
+// ConnectionStatus describes what a director's kernel knows about the clients' connections. After a failover, only
+// the connections that the new active director knows survive. Witnesses, older releases and directors without ip_vs
+// have no ConnectionStatus.
 type ConnectionStatus struct {
 	Entries  int      `json:"entries"`            // in the kernel's connection table: connections and persistence templates
 	Buckets  int      `json:"buckets,omitempty"`  // size of the kernel's hash table; 0: not known yet
@@ -11,15 +11,15 @@ type ConnectionStatus struct {
 	Compared int      `json:"compared,omitempty"` // entries of the active director in the last complete comparison; 0: none yet
 	Problem  string   `json:"problem,omitempty"`  // why Known is false
 	Remedy   string   `json:"remedy,omitempty"`   // what an operator can do about Problem
-	Repaired Repaired `json:"repaired"`           // since the start of the agent
-	Dropped  uint64   `json:"dropped"`            // sync messages for which the backup daemon's socket had no room, since the daemon's start
-	Deaf     bool     `json:"deaf"`               // a standby: no messages of the active director's sync daemon arrive
+	Repaired Repaired `json:"repaired"`           // since the agent started
+	Dropped  uint64   `json:"dropped"`            // sync messages dropped because the backup daemon's socket was full, since the daemon started
+	Deaf     bool     `json:"deaf"`               // a standby: no messages from the active director's sync daemon arrive
 }
 
 // Repaired counts the entries that an agent has corrected in a standby's connection table, by reason.
 type Repaired struct {
 	Missing   uint64 `json:"missing"`   // the kernel did not have them
-	Elsewhere uint64 `json:"elsewhere"` // they led to another destination
+	Elsewhere uint64 `json:"elsewhere"` // they pointed to a different destination
 	Expiring  uint64 `json:"expiring"`  // they were about to expire, but not on the active director
 	Stale     uint64 `json:"stale"`     // the active director no longer had them
 }

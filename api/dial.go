@@ -18,9 +18,9 @@ import (
 // dialTimeout is how long a client waits for one node before it tries the next.
 const dialTimeout = 3 * time.Second
 
-// NewClient returns a client for an address of the form "unix:///path/of/the/socket", or
-// "ssh://USER@HOST", which runs ssh. Several ssh addresses, separated by commas, are tried in order. Calls
-// return an error when the address has another form.
+// NewClient returns a client for an address of the form "unix:///path/of/the/socket", or "ssh://USER@HOST", which
+// runs ssh. Several ssh addresses, separated by commas, are tried in order. Calls return an error when the address
+// has any other form.
 func NewClient(address string) *Client {
 	if socket, ok := strings.CutPrefix(address, "unix://"); ok && strings.HasPrefix(socket, "/") {
 		return newClient(address, false, func(ctx context.Context) (net.Conn, error) { return DialSocket(ctx, socket) })
@@ -55,8 +55,7 @@ func NewTokenClient(c access.Credential) *Client {
 	return client
 }
 
-// DialSocket connects to the API socket at path. Users who may not open it get the socket for reading beside
-// it.
+// DialSocket connects to the API socket at path. Users who may not open it get the read-only socket next to it.
 func DialSocket(ctx context.Context, path string) (net.Conn, error) {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "unix", path)
@@ -90,7 +89,7 @@ type sshHost struct {
 	socket           string // of the API on the host; empty: the default
 }
 
-// parseSSH reads ssh://[USER@]HOST[:PORT][/SOCKET], and several with commas in between.
+// parseSSH parses ssh://[USER@]HOST[:PORT][/SOCKET], or a comma-separated list of them.
 func parseSSH(address string) ([]sshHost, error) {
 	var hosts []sshHost
 	for text := range strings.SplitSeq(address, ",") {
@@ -110,7 +109,7 @@ func parseSSH(address string) ([]sshHost, error) {
 	return hosts, nil
 }
 
-// unsafe reports whether the shell on the other host could give r a meaning.
+// unsafe reports whether r could have a special meaning to the remote shell.
 func unsafe(r rune) bool {
 	return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-", r)
 }

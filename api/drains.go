@@ -13,13 +13,13 @@ import (
 // DrainedServer is a drained real server.
 type DrainedServer struct {
 	Drain    ipvs.Drain        `json:"drain"`
-	Services []ipvs.ServiceKey `json:"services"` // of the table, with a destination that the drain covers
+	Services []ipvs.ServiceKey `json:"services"` // in the table, with a destination that the drain covers
 }
 
-// DrainResult is the result of a committed drain, or of its end.
+// DrainResult is the result of a committed drain or undrain.
 type DrainResult struct {
 	Changed  bool              `json:"changed"`           // false: the server was already drained
-	Services []ipvs.ServiceKey `json:"services"`          // of the table, with a destination that the drain covers
+	Services []ipvs.ServiceKey `json:"services"`          // in the table, with a destination that the drain covers
 	Pending  string            `json:"pending,omitempty"` // why the active director may still send new connections; empty: it sends none
 }
 

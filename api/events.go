@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Limits of EventQuery.Limit.
+// Limits for EventQuery.Limit.
 const (
 	DefaultEvents = 100
 	MaxEvents     = 2000
@@ -19,14 +19,14 @@ const (
 // EventQuery selects events.
 type EventQuery struct {
 	Node  string // name or id of a member; empty: all members
-	Limit int    // the largest number of events, 1 to MaxEvents; 0 means DefaultEvents
+	Limit int    // the maximum number of events, 1 to MaxEvents; 0 means DefaultEvents
 	// Since selects the events after a position, as long as the nodes remember them. Limit then has no
 	// effect. Empty: the newest events.
 	Since Position
 }
 
-// Events lists the newest events of the members, oldest first. Each node keeps its newest 1,000
-// events, also when its agent restarts.
+// Events lists the newest events of the members, oldest first. Each node keeps its newest 1,000 events, even across
+// agent restarts.
 type Events struct {
 	Events []Event      `json:"events"`
 	Silent []SilentNode `json:"silent"` // members whose events are missing
@@ -40,13 +40,13 @@ type SilentNode struct {
 
 // Event is a change on a node, usually of its role.
 type Event struct {
-	// ID is unique in the cluster, also after a restart. It ends with a number that increases with
-	// each event of a node.
+	// ID is unique in the cluster, even after a restart. It ends with a number that increases with each event of a
+	// node.
 	ID      string    `json:"id"`
 	Time    time.Time `json:"time"` // by the node's clock, to the millisecond
 	Node    string    `json:"node"`
 	Kind    string    `json:"kind"`           // one word, such as active or standby; later versions may add kinds
-	Term    uint64    `json:"term,omitempty"` // raft's term, for a change of role
+	Term    uint64    `json:"term,omitempty"` // raft's term, for a role change
 	Cause   string    `json:"cause"`          // as text
 	From    string    `json:"from,omitempty"` // the moment from which the first step is counted
 	Steps   []Step    `json:"steps,omitempty"`

@@ -12,12 +12,12 @@ import (
 	"strings"
 )
 
-// maxMessage bounds a message of a stream, in bytes.
+// maxMessage bounds the size of a stream message, in bytes.
 const maxMessage = 4 << 20
 
-// FollowEvents calls each for every event after query.Since, and then for new events as they happen,
-// until ctx ends, each returns an error or the connection breaks. It moves query.Since behind each
-// event, so a caller that calls it again with the same query misses none.
+// FollowEvents calls each for every event after query.Since, and then for new events as they happen, until ctx
+// ends, each returns an error or the connection breaks. It advances query.Since past each event, so a caller that
+// calls it again with the same query misses none.
 func (c *Client) FollowEvents(ctx context.Context, query *EventQuery, each func(Event) error) error {
 	parameters := url.Values{"only": {"event"}}
 	if query.Node != "" {
@@ -41,11 +41,11 @@ func (c *Client) FollowEvents(ctx context.Context, query *EventQuery, each func(
 	}
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(nil, maxMessage)
-	var position Position // behind the event of the next data
+	var position Position // just past the event in the next data field
 	for lines.Scan() {
 		if id, ok := strings.CutPrefix(lines.Text(), "id: "); ok {
 			if position, err = ParsePosition(id); err != nil {
-				return fmt.Errorf("decode the id of an event: %w", err)
+				return fmt.Errorf("decode an event id: %w", err)
 			}
 		}
 		data, ok := strings.CutPrefix(lines.Text(), "data: ")

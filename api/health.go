@@ -16,11 +16,11 @@ type HealthQuery struct {
 	Service *ipvs.ServiceKey // only this service, with all its servers; nil: the servers that are not up, of all services
 }
 
-// MaxUnhealthy is the largest number of servers in a HealthReport without a service in the query.
+// MaxUnhealthy is the maximum number of servers in a HealthReport without a service in the query.
 const MaxUnhealthy = 500
 
-// HealthReport has the results of the health checks. They are those of the active director, which decide
-// who gets new connections.
+// HealthReport holds the results of the health checks. They come from the active director and determine who gets
+// new connections.
 type HealthReport struct {
 	Node     string         `json:"node"`     // the active director
 	Servers  []ServerHealth `json:"servers"`  // in the order of services and addresses
@@ -39,8 +39,8 @@ type HealthCount struct {
 // The states of a server.
 const (
 	ServerUp        = "up"
-	ServerDown      = "down"     // a check fails
-	ServerStarting  = "starting" // back, and gets less than its weight for a while; see slow_start
+	ServerDown      = "down"     // a check is failing
+	ServerStarting  = "starting" // recovered, and gets less than its weight for a while; see slow_start
 	ServerNew       = "new"      // no result yet
 	ServerDrained   = "drained"  // by an operator
 	ServerUnchecked = "unchecked"
@@ -54,14 +54,14 @@ type ServerHealth struct {
 	State    string          `json:"state"`
 	Since    time.Time       `json:"since,omitzero"` // start of the state, by the active director's clock
 	Check    string          `json:"check,omitempty"`
-	Reason   string          `json:"reason,omitempty"`   // of the newest failure of the check
+	Reason   string          `json:"reason,omitempty"`   // for the check's latest failure
 	Flapping bool            `json:"flapping,omitempty"` // has failed often, and has to pass for longer
 	Backup   bool            `json:"backup,omitempty"`
 	Weight   int32           `json:"weight"`  // in the table
 	Serving  int32           `json:"serving"` // weight in the kernel; 0: no new connections
 }
 
-// Cause says why the server is not up, as text; empty if it is up, or if there is no reason.
+// Cause explains why the server is not up, as text; empty if it is up, or if there is no reason.
 func (h ServerHealth) Cause() string {
 	if h.State == ServerUp || h.Reason == "" {
 		return ""
@@ -73,7 +73,7 @@ func (h ServerHealth) Cause() string {
 	return text
 }
 
-// Probe asks for one probe of a real server, from the node that is asked.
+// Probe asks for one probe of a real server, from the node that receives the request.
 type Probe struct {
 	Check      string          `json:"check"`                // the name of a check in the table
 	Definition *ipvs.Check     `json:"definition,omitempty"` // used instead of the one in the table
@@ -83,16 +83,16 @@ type Probe struct {
 
 // ProbeResult is the result of a Probe.
 type ProbeResult struct {
-	Node    string      `json:"node"` // from which the probe went
+	Node    string      `json:"node"` // that sent the probe
 	Passing bool        `json:"passing"`
 	Share   int         `json:"share,omitempty"`   // percentage of its weight that the server gets, 1 to 100
-	Reason  string      `json:"reason,omitempty"`  // of a failure
+	Reason  string      `json:"reason,omitempty"`  // for a failure
 	Missing bool        `json:"missing,omitempty"` // Reason is a cause on the node, and says nothing about the server
 	TookMS  float64     `json:"took_ms"`
 	Steps   []ProbeStep `json:"steps"`
 }
 
-// ProbeStep is a part of a probe that has succeeded.
+// ProbeStep is a successful step of a probe.
 type ProbeStep struct {
 	AfterMS float64 `json:"after_ms"` // since the start of the probe
 	Text    string  `json:"text"`
@@ -147,7 +147,7 @@ func (rs *resources) postProbe(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, result)
 }
 
-// Probe probes a real server once, from the node that is asked. The result changes nothing.
+// Probe probes a real server once, from the node that receives the request. The result changes nothing.
 func (c *Client) Probe(ctx context.Context, probe Probe) (result ProbeResult, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/probe", nil, probe, &result)
 	return result, err

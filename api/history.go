@@ -18,12 +18,11 @@ type Revision struct {
 	By         string           `json:"by,omitempty"`
 	Node       string           `json:"node,omitempty"` // that received the change
 	Message    string           `json:"message,omitempty"`
-	Difference *ipvs.Difference `json:"difference,omitempty"` // to the revision before; nil if that was not kept
-	Confirm    ipvs.Seconds     `json:"confirm,omitempty"`    // the time in which the change must be confirmed, counted from Time; 0: it needs no confirmation any more
+	Difference *ipvs.Difference `json:"difference,omitempty"` // from the previous revision; nil if that was not kept
+	Confirm    ipvs.Seconds     `json:"confirm,omitempty"`    // the time within which the change must be confirmed, counted from Time; 0: it no longer needs confirmation
 }
 
-// TableChange is the difference between two tables: their settings, and the services that are not the
-// same in both.
+// TableChange is the difference between two tables: their settings, and the services that differ.
 type TableChange struct {
 	Before ipvs.Document `json:"before"`
 	After  ipvs.Document `json:"after"`
@@ -75,7 +74,7 @@ func (rs *resources) getRevision(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, change)
 }
 
-// RevisionChange returns the change that made a revision.
+// RevisionChange returns the change that produced a revision.
 func (c *Client) RevisionChange(ctx context.Context, revision uint64) (change TableChange, err error) {
 	_, err = c.do(ctx, http.MethodGet, revisionPath(revision), nil, nil, &change)
 	return change, err
@@ -108,7 +107,7 @@ func (rs *resources) postConfirm(w http.ResponseWriter, r *http.Request) error {
 	return done(w, rs.agent.Confirm(r.Context(), revision))
 }
 
-// Confirm keeps the change with that revision, which waits for its confirmation. It may be repeated.
+// Confirm keeps the change with that revision, which is awaiting confirmation. It is safe to call again.
 func (c *Client) Confirm(ctx context.Context, revision uint64) error {
 	_, err := c.do(ctx, http.MethodPost, revisionPath(revision)+"/confirm", nil, struct{}{}, nil)
 	return err

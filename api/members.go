@@ -15,7 +15,7 @@ func (rs *resources) getMembers(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, orEmpty(members))
 }
 
-// Members returns the members of the cluster, and the nodes that wait to join.
+// Members returns the members of the cluster, and the nodes waiting to join.
 func (c *Client) Members(ctx context.Context) (members []Member, err error) {
 	_, err = c.do(ctx, http.MethodGet, "/v1/members", nil, nil, &members)
 	return members, err
@@ -66,7 +66,7 @@ func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error 
 	return done(w, rs.agent.Transfer(r.Context(), r.URL.Query().Get("to")))
 }
 
-// Transfer makes node the leader, by name or id. An empty node is the best other director.
+// Transfer makes node the leader, by name or id. An empty node selects the best other director.
 func (c *Client) Transfer(ctx context.Context, node string) error {
 	return c.act(ctx, http.MethodPost, "/v1/transfer?to="+url.QueryEscape(node))
 }
@@ -88,7 +88,7 @@ func (rs *resources) getStatus(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, status)
 }
 
-// completeStatus returns the status that agent knows without nil lists, which JSON would show as null.
+// completeStatus returns the agent's status with no nil lists, which JSON would show as null.
 func completeStatus(ctx context.Context, agent Agent) (Status, error) {
 	status, err := agent.Status(ctx)
 	if err != nil {

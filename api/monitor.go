@@ -20,14 +20,15 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Monitor answers monitoring systems, load balancers and other machines about one node. Its methods
-// return at once, without asking other nodes.
+// Monitor reports on one node to monitoring systems, load balancers and other machines. Its methods return at once,
+// without asking other nodes.
 type Monitor interface {
 	// Metrics writes metrics in Prometheus' text format.
 	Metrics(w io.Writer, q MetricsQuery) error
 	// Ready returns the conditions under which this node does its part in the cluster.
 	Ready() []Condition
-	// Active reports whether this node serves: it is the active director, and no fault stops it. At most one node does.
+	// Active reports whether this node is serving: it is the active director, and no fault stops it. At most one node
+	// is.
 	Active() bool
 }
 
@@ -43,8 +44,8 @@ const (
 
 // MetricsQuery selects metrics.
 type MetricsQuery struct {
-	// Scopes are the parts to write. Without any, all are written, except for those of services or
-	// destinations if there are very many.
+	// Scopes are the parts to write. If empty, all are written, except for those of services or destinations if
+	// there are too many.
 	Scopes []Scope
 	// Services limits the series of services and destinations to those of some services.
 	Services ServiceFilter
@@ -82,19 +83,19 @@ type Condition struct {
 }
 
 const (
-	// maxRendered is how many answers with metrics are rendered at once. Others wait.
+	// maxRendered is how many metrics responses are rendered at once. Others wait.
 	maxRendered = 2
-	// maxUnread limits the answers with metrics that clients have not read yet, in compressed bytes.
-	// An answer has 1.6 MB for 20,000 services.
+	// maxUnread limits the metrics responses that clients have not read yet, in compressed bytes. A response is 1.6
+	// MB for 20,000 services.
 	maxUnread = 64 << 20
-	// monitorTimeout is the longest time to write an answer to a machine that need not identify itself.
+	// monitorTimeout is the longest time to write a response to a machine that need not identify itself.
 	monitorTimeout = 30 * time.Second
-	// listenRetry is the time between two attempts to listen at the address for metrics.
+	// listenRetry is the time between attempts to listen on the metrics address.
 	listenRetry = time.Second
 )
 
-// RunMonitor serves the requests of Monitor, and no others, in plain HTTP at address until ctx ends. It
-// keeps trying while it cannot listen there, because a director must not stop for its monitoring.
+// RunMonitor serves the requests of Monitor, and no others, over plain HTTP at address until ctx ends. It keeps
+// trying while it cannot listen there: a director must not stop because of a monitoring problem.
 func (s *Server) RunMonitor(ctx context.Context, address netip.AddrPort) error {
 	return s.keepServing(ctx, "metrics are", "api.metrics", address, func(l net.Listener) error {
 		return s.serve(ctx, l, s.identified(s.monitoring.routes(), identifyNobody), maxConnections, monitorTimeout)
@@ -112,8 +113,8 @@ func identifyNobody(net.Conn, *http.Request) (Caller, error) { return nobody{}, 
 // monitoring answers the requests that need no identified caller.
 type monitoring struct {
 	agent    Monitor
-	rendered chan struct{}       // one element for each answer with metrics being rendered
-	unread   *semaphore.Weighted // bytes of such answers being written
+	rendered chan struct{}       // one element for each metrics response being rendered
+	unread   *semaphore.Weighted // bytes of such responses being written
 }
 
 func newMonitoring(agent Monitor) *monitoring {
@@ -156,7 +157,7 @@ func (m *monitoring) getMetrics(w http.ResponseWriter, r *http.Request) error {
 
 // renderMetrics returns compressed metrics. The caller must call read when the client has read them.
 //
-// The metrics are complete before the client gets the first byte, so that a slow client delays no other.
+// The metrics are complete before the client gets the first byte, so that a slow client does not delay others.
 func (m *monitoring) renderMetrics(ctx context.Context, q MetricsQuery) (answer []byte, read func(), err error) {
 	select {
 	case m.rendered <- struct{}{}:
@@ -184,7 +185,7 @@ func readMetricsQuery(r *http.Request) (q MetricsQuery, err error) {
 	if text := values.Get("scope"); text != "" {
 		for name := range strings.SplitSeq(text, ",") {
 			if !slices.Contains([]Scope{ScopeNode, ScopeService, ScopeDestination}, Scope(name)) {
-				return q, NewProblem(Malformed, fmt.Sprintf("scope %q: want some of %s,%s,%s", name, ScopeNode, ScopeService, ScopeDestination))
+				return q, NewProblem(Malformed, fmt.Sprintf("scope %q: want one or more of %s,%s,%s", name, ScopeNode, ScopeService, ScopeDestination))
 			}
 			q.Scopes = append(q.Scopes, Scope(name))
 		}
@@ -231,7 +232,7 @@ func (m *monitoring) getActive(w http.ResponseWriter, _ *http.Request) error {
 	return nil
 }
 
-// writeText answers with status 200 or 503.
+// writeText responds with status 200 or 503.
 func writeText(w http.ResponseWriter, ok bool, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")

@@ -82,7 +82,7 @@ func TestServiceFilter(t *testing.T) {
 	}
 }
 
-// largeMetrics is an agent with metrics that exceed the kernel's buffers of a connection.
+// largeMetrics is an agent with metrics that exceed the kernel's buffers for a connection.
 type largeMetrics struct {
 	*fake
 	text []byte
@@ -93,8 +93,8 @@ func (l largeMetrics) Metrics(w io.Writer, _ MetricsQuery) error {
 	return err
 }
 
-// TestSlowReaders checks that clients that do not read their metrics delay no other client, and that the
-// memory for them has a limit.
+// TestSlowReaders checks that clients that do not read their metrics delay no other client, and that the memory for
+// them is bounded.
 func TestSlowReaders(t *testing.T) {
 	agent := largeMetrics{newFake(t), make([]byte, 1<<20)}
 	rand.Read(agent.text) // cannot be compressed
@@ -118,7 +118,7 @@ func TestSlowReaders(t *testing.T) {
 			t.Fatal(err)
 		}
 		fmt.Fprint(conn, "GET /metrics HTTP/1.1\r\nHost: agent\r\n\r\n")
-		if _, err := conn.Read(make([]byte, 1)); err != nil { // now the answer is being written
+		if _, err := conn.Read(make([]byte, 1)); err != nil { // now the response is being written
 			t.Fatal(err)
 		}
 	}
@@ -149,7 +149,7 @@ func (l logged) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// TestRunMonitor serves at an address that another program uses at first.
+// TestRunMonitor serves at an address that another program is initially using.
 func TestRunMonitor(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -48,8 +48,8 @@ func TestOpenAPIHasEveryRoute(t *testing.T) {
 	}
 }
 
-// TestOpenAPISchemas compares the properties of each schema, their types, and which
-// of them are always there, with the Go types.
+// TestOpenAPISchemas compares the properties of each schema, their types, and which of them are always present,
+// with the Go types.
 func TestOpenAPISchemas(t *testing.T) {
 	doc := loadOpenAPI(t)
 	types := map[string]reflect.Type{
@@ -115,7 +115,7 @@ func TestOpenAPISchemas(t *testing.T) {
 		"Problem":          reflect.TypeFor[Problem](),
 		"FieldError":       reflect.TypeFor[FieldError](),
 	}
-	// Answers; in what clients send, defaults may be left out.
+	// Responses; requests may omit defaults.
 	answers := []string{"WriteResult", "Revision", "TableChange", "Difference", "PendingNode", "Status", "NodeStatus", "ConnectionStatus", "Repaired", "ObjectError", "Events", "Event", "Step", "SilentNode", "HealthReport", "HealthCount", "ServerHealth", "ServicesReport", "ServiceState", "DestinationState", "ProbeResult", "ProbeStep", "Member", "DrainedServer", "DrainResult", "Connections", "Why", "WhyService", "Cause", "Whoami", "Token", "CreatedToken", "Problem", "FieldError", "Daemon"}
 	for name, typ := range types {
 		schema := doc.Components.Schemas[name]
@@ -166,7 +166,7 @@ func TestOpenAPISchemas(t *testing.T) {
 	}
 }
 
-// TestOpenAPIAnswers holds real answers to the schemas.
+// TestOpenAPIAnswers validates real responses against the schemas.
 func TestOpenAPIAnswers(t *testing.T) {
 	doc := loadOpenAPI(t)
 	agent := newFake(t)

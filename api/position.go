@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// A Position is a place in the events of all nodes: it has the number of the last event that a reader
-// got from each node. The numbers of different nodes are comparable, because they are times. Position
-// makes a reader independent of the order in which the events of different nodes arrive.
+// A Position is a place in the events of all nodes: it holds the number of the last event that a reader got from
+// each node. The numbers of different nodes are comparable, because they are timestamps. Position makes a reader
+// independent of the order in which the events of different nodes arrive.
 //
 // Its text form is a list of event ids, separated by commas. One id is enough to begin with.
 type Position map[string]int64
@@ -18,11 +18,11 @@ type Position map[string]int64
 // maxPositions is the number of nodes that the text form of a Position may name.
 const maxPositions = 100
 
-// maxEventNumber is the limit of JSON's numbers. Events reach it in the year 2255.
+// maxEventNumber is the limit for JSON numbers. Events reach it in the year 2255.
 const maxEventNumber = 1 << 53
 
-// EventNumber returns the number at the end of the id of an event, which increases with each event of a
-// node. It returns 0 for an invalid id.
+// EventNumber returns the number at the end of an event id, which increases with each event of a node. It returns 0
+// for an invalid id.
 func EventNumber(id string) int64 {
 	n, err := strconv.ParseInt(id[strings.LastIndexByte(id, '-')+1:], 10, 64)
 	if err != nil || n > maxEventNumber {
@@ -31,7 +31,7 @@ func EventNumber(id string) int64 {
 	return n
 }
 
-// ParsePosition reads the text form. The position of an empty text is empty.
+// ParsePosition parses the text form. An empty string yields an empty position.
 func ParsePosition(text string) (Position, error) {
 	p := Position{}
 	if text == "" {
@@ -39,11 +39,11 @@ func ParsePosition(text string) (Position, error) {
 	}
 	for id := range strings.SplitSeq(text, ",") {
 		if len(p) == maxPositions {
-			return nil, fmt.Errorf("more than %d ids of events", maxPositions)
+			return nil, fmt.Errorf("more than %d event ids", maxPositions)
 		}
 		n := EventNumber(id)
 		if n <= 0 || strings.LastIndexByte(id, '-') < 1 {
-			return nil, fmt.Errorf("%q: want the id of an event, such as d1-1766511353000000", id)
+			return nil, fmt.Errorf("%q: want an event id, such as d1-1766511353000000", id)
 		}
 		p[id[:strings.LastIndexByte(id, '-')]] = n
 	}
@@ -68,5 +68,5 @@ func (p Position) Of(node string) int64 {
 	return slices.Min(slices.Collect(maps.Values(p)))
 }
 
-// Add moves p behind e.
+// Add advances p past e.
 func (p Position) Add(e Event) { p[e.Node] = max(p[e.Node], EventNumber(e.ID)) }

@@ -8,7 +8,7 @@ import (
 	"net/http"
 )
 
-// Kind is the kind of a Problem, for programs.
+// Kind is the machine-readable kind of a Problem.
 type Kind string
 
 // The kinds, with their HTTP status.
@@ -19,7 +19,7 @@ const (
 	NotFound        Kind = "not-found"       // 404
 	Exists          Kind = "exists"          // 409
 	IDReused        Kind = "id-reused"       // 409: the write id belongs to another write
-	Conflict        Kind = "conflict"        // 412: the table has another revision than the request requires
+	Conflict        Kind = "conflict"        // 412: the table is not at the revision that the request requires
 	TooLarge        Kind = "too-large"       // 413
 	Invalid         Kind = "invalid"         // 422: the request breaks a rule
 	Refused         Kind = "refused"         // 422: the cluster cannot do this in its current state
@@ -46,7 +46,7 @@ var httpStatus = map[Kind]int{
 	Timeout:         http.StatusGatewayTimeout,
 }
 
-// Problem is an error of the API (RFC 9457). The client returns the Problem that the server sent.
+// Problem is an API error (RFC 9457). The client returns the Problem that the server sent.
 type Problem struct {
 	Kind   Kind         `json:"type"` // a relative URI reference
 	Title  string       `json:"title"`
@@ -61,7 +61,7 @@ type FieldError struct {
 	Reason string `json:"reason"`
 }
 
-// NewProblem returns a Problem. detail is for people.
+// NewProblem returns a Problem. detail is human-readable.
 func NewProblem(kind Kind, detail string) *Problem {
 	status := httpStatus[kind]
 	return &Problem{Kind: kind, Title: http.StatusText(status), Status: status, Detail: detail}

@@ -14,12 +14,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/access"
 )
 
-// maxWaiting is how many connections may be open that have not sent a valid token.
+// maxWaiting is how many connections may be open without having sent a valid token.
 const maxWaiting = 128
 
-// RunRemote serves the API to callers with a token, by TLS at address, until ctx ends. It keeps trying while
-// it cannot listen there. Clients without a valid token cannot keep others out: when there are many, the
-// oldest connection makes room for the next.
+// RunRemote serves the API to callers with a token, over TLS at address, until ctx ends. It keeps trying while it
+// cannot listen there. Clients without a valid token cannot keep others out: when there are many, the oldest
+// connection is closed to make room for the next.
 func (s *Server) RunRemote(ctx context.Context, address netip.AddrPort, config *tls.Config) error {
 	config = config.Clone()
 	config.NextProtos = []string{"h2", "http/1.1"}
@@ -28,9 +28,9 @@ func (s *Server) RunRemote(ctx context.Context, address netip.AddrPort, config *
 	})
 }
 
-// keepServing listens at address and calls serve with the listener, until ctx ends. It tries again while it
-// cannot listen there, because a director must not stop for that. what and key are for
-// the log: "metrics are" and the key in the configuration.
+// keepServing listens at address and calls serve with the listener, until ctx ends. It retries while it cannot
+// listen there, because a director must not stop for that. what and key are for the log: "metrics are" and the
+// configuration key.
 func (s *Server) keepServing(ctx context.Context, what, key string, address netip.AddrPort, serve func(net.Listener) error) error {
 	retry := time.NewTicker(listenRetry)
 	defer retry.Stop()
@@ -56,7 +56,7 @@ func (s *Server) keepServing(ctx context.Context, what, key string, address neti
 // token is a caller with a valid token.
 type token access.Token
 
-// Author returns the name of the token. Nothing shows that another name is true.
+// Author returns the name of the token. No other name can be verified.
 func (t token) Author(string) string { return "token " + t.Name }
 
 // Grant returns the rights of the token.
@@ -87,7 +87,7 @@ func (s *Server) identifyToken(conn net.Conn, r *http.Request) (Caller, error) {
 	return token(t), nil
 }
 
-// lobby is a listener that knows which of its connections have not shown a valid token yet.
+// lobby is a listener that tracks which of its connections have not presented a valid token yet.
 type lobby struct {
 	net.Listener
 	mu      sync.Mutex
@@ -125,7 +125,7 @@ func (v *visitor) Close() error {
 	return v.Conn.Close()
 }
 
-// leave removes v from those who wait.
+// leave removes v from the waiting list.
 func (l *lobby) leave(v *visitor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

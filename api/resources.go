@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// maxLarge is how many requests above MaxRequest are read at once. Each needs some hundred MB of memory.
+// maxLarge is how many requests above MaxRequest are read at once. Each needs a few hundred MB of memory.
 const maxLarge = 2
 
 //go:embed openapi.yaml

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxConnections = 256 // of one listener
+	maxConnections = 256 // per listener
 	headerTimeout  = 5 * time.Second
 	readTimeout    = 30 * time.Second
 	writeTimeout   = MaxTimeout + time.Minute
@@ -29,9 +29,9 @@ type Caller interface {
 	Grant() access.Grant
 }
 
-// Identify returns the caller of a request that came on conn. The server calls it before it does
-// anything else with the request, and from many goroutines at once. An error refuses the request;
-// the client gets the error as a Problem.
+// Identify returns the caller of a request that arrived on conn. The server calls it before it does anything else
+// with the request, and from many goroutines at once. An error refuses the request; the client gets the error as a
+// Problem.
 type Identify func(conn net.Conn, r *http.Request) (Caller, error)
 
 type (
@@ -54,8 +54,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, identify Identify) e
 	return s.serve(ctx, l, s.handler(identify), maxConnections, writeTimeout)
 }
 
-// serve is Serve for any handler, with a limit of connections. timeout limits how long a client may take to
-// read an answer.
+// serve is Serve for any handler, with a connection limit. timeout limits how long a client may take to read a
+// response.
 func (s *Server) serve(ctx context.Context, l net.Listener, handler http.Handler, connections int, timeout time.Duration) error {
 	limited := &limitedListener{Listener: l, slots: make(chan struct{}, connections), closed: make(chan struct{})}
 	server := &http.Server{
@@ -85,7 +85,7 @@ func (s *Server) serve(ctx context.Context, l net.Listener, handler http.Handler
 	return nil
 }
 
-// errorLog writes the errors of an HTTP server. Those that any client can cause are only for debugging.
+// errorLog logs the errors of an HTTP server. Those that any client can cause are logged at debug level.
 type errorLog struct{ log *slog.Logger }
 
 func (e errorLog) Write(line []byte) (int, error) {

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// MaxTimeout is the longest time that a request may ask for.
+	// MaxTimeout is the longest timeout that a request may ask for.
 	MaxTimeout = 10 * time.Minute
-	// DefaultTimeout applies to a request that does not ask for a time.
+	// DefaultTimeout applies to a request that does not specify a timeout.
 	DefaultTimeout = 10 * time.Second
 
 	// MaxRequest bounds the body of a request, in bytes. Only a whole table may be larger, up
@@ -27,7 +27,7 @@ const (
 	MaxRequest = 1 << 20
 )
 
-// Server serves the API of one agent. It has the listeners and their connections, and identifies the callers.
+// Server serves the API of one agent. It owns the listeners and their connections, and identifies the callers.
 type Server struct {
 	agent     Node // finds the tokens of callers
 	log       *slog.Logger
@@ -52,7 +52,7 @@ func NewServer(agent Node, log *slog.Logger) *Server {
 // Listening returns a channel that Run closes when clients can connect to its socket.
 func (s *Server) Listening() <-chan struct{} { return s.listening }
 
-// A route is an operation of the API.
+// A route is an API operation.
 type route struct {
 	needs  right
 	handle func(http.ResponseWriter, *http.Request) error // answers a request, or returns an error instead
@@ -70,7 +70,7 @@ func (s *Server) identified(routes map[string]route, identify Identify) http.Han
 		if err != nil {
 			if KindOf(err) == Unauthenticated {
 				w.Header().Set("WWW-Authenticate", "Bearer")
-				w.Header().Set("Connection", "close") // free the place of a client that is not welcome
+				w.Header().Set("Connection", "close") // free the slot of a rejected client
 			}
 			s.fail(w, r.Method+" "+r.URL.Path, err)
 			return

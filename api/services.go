@@ -13,7 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// The default and the largest number of services in a ServicesReport.
+// The default and maximum number of services in a ServicesReport.
 const (
 	DefaultServices = 200
 	MaxServices     = 2000
@@ -22,10 +22,10 @@ const (
 // ServicesOrder is the order of the services in a ServicesReport.
 type ServicesOrder string
 
-// The orders. Services that are equal in one of them are in the order of the table.
+// The sort orders. Ties are listed in table order.
 const (
 	OrderTable       ServicesOrder = "table"       // by protocol, address and port
-	OrderTrouble     ServicesOrder = "trouble"     // the services with faults first, and of these the ones with the smallest part of their servers up
+	OrderTrouble     ServicesOrder = "trouble"     // the services with faults first, and of these the ones with the smallest fraction of their servers up
 	OrderConnections ServicesOrder = "connections" // most new connections per second first
 	OrderBytes       ServicesOrder = "bytes"       // most bytes per second first, in both directions
 )
@@ -37,35 +37,35 @@ func ServicesOrders() []ServicesOrder {
 
 // ServicesQuery selects virtual services. The zero value selects the first DefaultServices of the table.
 type ServicesQuery struct {
-	Service string        `json:"service,omitempty"` // the key or the name of one service, whose report has its destinations; the other fields have no effect
-	Match   string        `json:"match,omitempty"`   // only services with this text in their key or name, in upper or lower case
+	Service string        `json:"service,omitempty"` // the key or the name of one service, whose report includes its destinations; the other fields have no effect
+	Match   string        `json:"match,omitempty"`   // only services with this text in their key or name, ignoring case
 	Trouble bool          `json:"trouble,omitempty"` // only services with a fault
 	Sort    ServicesOrder `json:"sort,omitempty"`    // empty: OrderTable
 	Limit   int           `json:"limit,omitempty"`   // 1 to MaxServices; 0: DefaultServices
 }
 
-// ServicesReport has virtual services with their health and traffic, as the active director sees them.
+// ServicesReport lists virtual services with their health and traffic, as the active director sees them.
 type ServicesReport struct {
 	Node     string         `json:"node"`          // the active director
 	Revision uint64         `json:"revision"`      // of the table
-	Time     time.Time      `json:"time,omitzero"` // when the active director read the counters of traffic; zero: not yet
-	Total    int            `json:"total"`         // services that match the query, with or without a fault, also above its limit
+	Time     time.Time      `json:"time,omitzero"` // when the active director read the traffic counters; zero: not yet
+	Total    int            `json:"total"`         // services that match the query, with or without a fault, including those beyond its limit
 	Trouble  int            `json:"trouble"`       // those of Total with a fault
 	Services []ServiceState `json:"services"`
 }
 
-// ServiceState is the state of a virtual service. Rates are averages of the last seconds.
+// ServiceState is the state of a virtual service. Rates are averages over the last few seconds.
 type ServiceState struct {
 	Service   ipvs.ServiceKey `json:"service"`
 	Name      string          `json:"name"` // may be empty
 	Scheduler string          `json:"scheduler"`
 	Servers   int             `json:"servers"` // destinations in the table
-	Up        int             `json:"up"`      // those that get new connections and do not fail their checks
+	Up        int             `json:"up"`      // those that get new connections and are not failing their checks
 	Open      uint64          `json:"open"`    // connections; for UDP, flows that have not timed out
 
 	ConnectionsPerSecond   uint64 `json:"connections_per_second"`
 	IncomingBytesPerSecond uint64 `json:"incoming_bytes_per_second"` // from clients
-	OutgoingBytesPerSecond uint64 `json:"outgoing_bytes_per_second"` // to clients; 0 with droute and tunnel, because the answers do not pass the director
+	OutgoingBytesPerSecond uint64 `json:"outgoing_bytes_per_second"` // to clients; 0 with droute and tunnel, because replies bypass the director
 
 	Fault        string             `json:"fault,omitempty"`        // why clients may fail, or what is wrong with servers; empty: nothing
 	Destinations []DestinationState `json:"destinations,omitempty"` // only if the query names the service
@@ -76,7 +76,7 @@ type DestinationState struct {
 	Address  netip.AddrPort `json:"address"`
 	Name     string         `json:"name"`            // may be empty
 	State    string         `json:"state"`           // ServerUp and so on
-	Reason   string         `json:"reason"`          // of a state other than ServerUp; may be empty
+	Reason   string         `json:"reason"`          // for a state other than ServerUp; may be empty
 	Since    time.Time      `json:"since,omitzero"`  // start of the state, by the active director's clock; zero: not known
 	Backup   bool           `json:"backup,omitzero"` // gets connections only if too few others are healthy
 	Weight   int32          `json:"weight"`          // in the table

@@ -25,14 +25,14 @@ const (
 	socketMode = 0o660
 	readMode   = 0o666
 
-	// maxReaders is how many connections the socket for reading has. Each may cost the memory of a whole table,
+	// maxReaders is how many connections the read-only socket allows. Each may cost the memory of a whole table,
 	// and any user of the host can open them.
 	maxReaders = 32
 )
 
-// Run serves the API on a unix socket at path until ctx ends. The socket belongs to the process's
-// user and to Group, and has mode 0660. Callers are identified by SO_PEERCRED, see unix(7). Run
-// fails when another process listens at path. See Serve for the end and the limits. Call Run only once.
+// Run serves the API on a unix socket at path until ctx ends. The socket belongs to the process's user and to
+// Group, and has mode 0660. Callers are identified by SO_PEERCRED; see unix(7). Run fails when another process is
+// listening at path. See Serve for shutdown behavior and limits. Call Run only once.
 func (s *Server) Run(ctx context.Context, path string) error {
 	l, err := listen(path, socketMode, s.log)
 	if err == nil {
@@ -45,8 +45,8 @@ func (s *Server) Run(ctx context.Context, path string) error {
 	return nil
 }
 
-// ReadSocket returns the path of the socket for reading, which is beside the socket at path: read.sock for
-// api.sock, and otherwise the same name with the suffix .read.
+// ReadSocket returns the path of the read-only socket, which is next to the socket at path: read.sock for api.sock,
+// and otherwise the same name with the suffix .read.
 func ReadSocket(path string) string {
 	if filepath.Base(path) == "api.sock" {
 		return filepath.Join(filepath.Dir(path), "read.sock")
@@ -62,7 +62,7 @@ func (s *Server) RunRead(ctx context.Context, path string) error {
 		err = s.serve(ctx, l, s.handler(identifyReader), maxReaders, monitorTimeout)
 	}
 	if err != nil {
-		s.log.Warn("only root and the group "+Group+" can read the status: the API socket for reading is not served", "path", path, "error", err)
+		s.log.Warn("only root and the group "+Group+" can read the status: the read-only API socket is not served", "path", path, "error", err)
 	}
 	return nil
 }
@@ -78,9 +78,8 @@ func (s *socket) Close() error {
 	return errors.Join(os.Remove(s.path), s.UnixListener.Close())
 }
 
-// listen creates the socket at path, and replaces the socket that a killed agent has left. It
-// creates the socket in a private directory and moves it to path with its final group and mode, so
-// that other users can never open it.
+// listen creates the socket at path, and replaces any socket left behind by a killed agent. It creates the socket
+// in a private directory and moves it to path with its final group and mode, so that other users can never open it.
 func listen(path string, mode fs.FileMode, log *slog.Logger) (net.Listener, error) {
 	parent := filepath.Dir(path)
 	if err := os.MkdirAll(parent, 0o755); err != nil {
@@ -99,7 +98,7 @@ func listen(path string, mode fs.FileMode, log *slog.Logger) (net.Listener, erro
 		return nil, fmt.Errorf("open the private directory: %w", err)
 	}
 	defer dir.Close()
-	// The kernel accepts 107 bytes, which path alone may need.
+	// The kernel accepts 107 bytes, all of which path alone may need.
 	short := fmt.Sprintf("/proc/self/fd/%d/s", dir.Fd())
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
 	if err != nil {
@@ -117,7 +116,7 @@ func listen(path string, mode fs.FileMode, log *slog.Logger) (net.Listener, erro
 	return &socket{UnixListener: l, path: path}, nil
 }
 
-// checkFree returns an error when path is not a socket, or when a process listens on it.
+// checkFree returns an error when path is not a socket, or when a process is listening on it.
 func checkFree(path string) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -131,7 +130,7 @@ func checkFree(path string) error {
 	conn, err := net.Dial("unix", path)
 	if err == nil {
 		conn.Close()
-		return fmt.Errorf("another agent listens there: %w", unix.EADDRINUSE)
+		return fmt.Errorf("another agent is listening there: %w", unix.EADDRINUSE)
 	}
 	return nil
 }
@@ -152,7 +151,7 @@ func setAccess(path string, mode fs.FileMode, log *slog.Logger) error {
 // A process is the caller at the other end of a unix socket. Its value is the user id.
 type process uint32
 
-// A reader is a caller at the other end of the socket for reading.
+// A reader is a caller at the other end of the read-only socket.
 type reader struct{ process }
 
 // Grant returns the role of everyone who can open the socket of RunRead.
@@ -188,7 +187,7 @@ func identifyProcess(conn net.Conn, _ *http.Request) (Caller, error) {
 // Grant returns the role of everyone who can open the socket of Run.
 func (process) Grant() access.Grant { return access.Grant{Role: access.Admin} }
 
-// Author returns the user's name. Root may act for another user, and both are named then.
+// Author returns the user's name. Root may act for another user, in which case both are named.
 func (p process) Author(claimed string) string {
 	id := strconv.FormatUint(uint64(p), 10)
 	name := "uid " + id

@@ -17,19 +17,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Connected is the line that "ipvs-ha relay" prints before the answers of the API. Everything before it comes
-// from the login on the other host.
+// Connected is the line that "ipvs-ha relay" prints before the API responses. Everything before it comes from the
+// login on the other host.
 const Connected = "ipvs-ha is connected"
 
 const (
 	maxGreeting  = 64 << 10 // bytes before Connected
-	maxComplaint = 1 << 10  // bytes of an error message of ssh
+	maxComplaint = 1 << 10  // bytes of an ssh error message
 
-	complaintTime = time.Second // for ssh to end after the connection has failed
+	complaintTime = time.Second // for ssh to exit after the connection has failed
 )
 
-// dialSSH runs ssh, and on the other host "ipvs-ha relay", which connects its standard input and output to the
-// socket of the API. The agent there sees the user of the login as the caller.
+// dialSSH runs ssh, and on the other host "ipvs-ha relay", which connects its standard input and output to the API
+// socket. The agent there sees the login user as the caller.
 func dialSSH(ctx context.Context, host sshHost) (net.Conn, error) {
 	args := []string{"-T", "-o", fmt.Sprintf("ConnectTimeout=%d", int(dialTimeout.Seconds()))}
 	if host.port != "" {
@@ -46,7 +46,7 @@ func dialSSH(ctx context.Context, host sshHost) (net.Conn, error) {
 }
 
 // dialCommand starts command and returns a connection to its standard input and output, after the command has
-// printed Connected. name is that of the host.
+// printed Connected. name is the host's name.
 func dialCommand(ctx context.Context, name string, command *exec.Cmd) (net.Conn, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -61,7 +61,7 @@ func dialCommand(ctx context.Context, name string, command *exec.Cmd) (net.Conn,
 	}
 	complaint := &complaint{}
 	command.Stdin, command.Stdout, command.Stderr = theirs, theirs, complaint
-	command.WaitDelay = complaintTime // a process that ssh has started may keep its standard error
+	command.WaitDelay = complaintTime // a process that ssh has started may keep its standard error open
 	err = command.Start()
 	theirs.Close()
 	if err != nil {

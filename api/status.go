@@ -11,18 +11,18 @@ type Severity string
 
 // The severities, most serious first.
 const (
-	Outage    Severity = "outage"    // no director serves
+	Outage    Severity = "outage"    // no director is serving
 	Attention Severity = "attention" // an operator must act: service, failover or writes are impaired, or the next failure is an outage
-	Note      Severity = "note"      // planned, temporary, or for information
+	Note      Severity = "note"      // planned, temporary, or informational
 )
 
-// FaultCutOff is the code of an outage that may exist only from this node's point of view: a
-// director that the node cannot reach may serve.
+// FaultCutOff is the code of an outage that may exist only from this node's point of view: a director that the node
+// cannot reach may be serving.
 const FaultCutOff = "cut-off"
 
 // Fault is one problem, listed once for all nodes that have it.
 type Fault struct {
-	Code     string   `json:"code"` // for programs, such as no-ipvs; later versions may add codes
+	Code     string   `json:"code"` // machine-readable, such as no-ipvs; later versions may add codes
 	Severity Severity `json:"severity"`
 	Blocks   bool     `json:"blocks"` // a director with this fault cannot serve
 	Nodes    []string `json:"nodes"`  // empty: the cluster as a whole
@@ -51,16 +51,16 @@ func (f Fault) String() string {
 	return f.Cause() + "; " + f.Remedy
 }
 
-// Serving describes the director that serves: it has the lease and the virtual addresses, and its kernel
-// balances the traffic of the table's services.
+// Serving describes the serving director: it has the lease and the virtual addresses, and its kernel balances the
+// traffic of the table's services.
 type Serving struct {
 	Node    string `json:"node"`
 	Seconds int64  `json:"seconds"` // since it began to serve
 	Cause   string `json:"cause"`   // why this director, as text; empty: not known yet
 }
 
-// Headline returns one line that names the director that serves, since when and why. When none
-// serves, the line has the cause and the remedy.
+// Headline returns one line that names the serving director and says how long it has been serving and why. If none
+// is serving, the line gives the cause and the remedy.
 func (s Status) Headline() string {
 	outage := s.Outage()
 	switch {
@@ -83,7 +83,7 @@ func (s Status) Headline() string {
 	return line
 }
 
-// Outage returns the fault that keeps all directors from serving, and nil when a director serves.
+// Outage returns the fault that keeps all directors from serving, or nil if a director is serving.
 func (s Status) Outage() *Fault {
 	if len(s.Faults) > 0 && s.Faults[0].Severity == Outage {
 		return &s.Faults[0]
@@ -102,7 +102,7 @@ func (s Status) NeedsAttention() []Fault {
 	return faults
 }
 
-// Age formats a time in its largest unit.
+// Age formats a duration in its largest unit.
 func Age(seconds int64) string {
 	switch d := time.Duration(seconds) * time.Second; {
 	case d < time.Minute:

@@ -13,11 +13,11 @@ import (
 
 const (
 	getStream = "GET /v1/stream"
-	// maxStreams is the number of open streams of an agent. Each asks the other nodes every second.
+	// maxStreams is the maximum number of open streams per agent. Each polls the other nodes every second.
 	maxStreams = 64
-	// silenceLimit is the longest time without a message. Then a comment tells that the stream is alive.
+	// silenceLimit is the longest time without a message. After that, a comment signals that the stream is alive.
 	silenceLimit = 15 * time.Second
-	// readerTimeout is how long a client may take to read a message. The stream of a slower client ends.
+	// readerTimeout is how long a client may take to read a message. A slower client's stream is closed.
 	readerTimeout = 10 * time.Second
 	// identityInterval is the time after which a stream checks that its caller still has access.
 	identityInterval = 500 * time.Millisecond
@@ -45,8 +45,8 @@ func untilShutdown(r *http.Request) (context.Context, context.CancelFunc, error)
 	return ctx, func() { stop(); cancel() }, nil
 }
 
-// getStream sends messages until the client leaves or the server stops. Nothing is queued for a client:
-// the sources wait while it reads.
+// getStream sends messages until the client disconnects or the server stops. Nothing is queued for a client: the
+// sources wait while it reads.
 func (s *streams) getStream(w http.ResponseWriter, r *http.Request) error {
 	sources, err := s.sources(r)
 	if err != nil {
@@ -89,7 +89,7 @@ func (s *streams) getStream(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		silence.Reset(silenceLimit)
-		// This replaces the server's limit for a whole answer.
+		// This replaces the server's limit for a whole response.
 		_ = control.SetWriteDeadline(time.Now().Add(readerTimeout))
 		if _, err := w.Write(text); err != nil || control.Flush() != nil {
 			return nil // the client is gone, or too slow
@@ -153,7 +153,7 @@ func (s source) run(ctx context.Context, to chan<- message) {
 // sources returns the sources that a request asks for.
 func (s *streams) sources(r *http.Request) (list []source, err error) {
 	events, err := readEventQuery(r)
-	if last := r.Header.Get("Last-Event-ID"); err == nil && last != "" { // a browser that connects again
+	if last := r.Header.Get("Last-Event-ID"); err == nil && last != "" { // a reconnecting browser
 		events.Since, err = ParsePosition(last)
 	}
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *streams) sources(r *http.Request) (list []source, err error) {
 	for kind := range strings.SplitSeq(only, ",") {
 		one, ok := all[kind]
 		if !ok {
-			return nil, NewProblem(Malformed, fmt.Sprintf("only %q: want some of event,status,services", kind))
+			return nil, NewProblem(Malformed, fmt.Sprintf("only %q: want one or more of event,status,services", kind))
 		}
 		list = append(list, one)
 		delete(all, kind) // a source has one reader

@@ -155,7 +155,7 @@ func TestStream(t *testing.T) {
 		s := NewServer(agent, nil)
 		r, _, end := open(t, s, "/v1/stream?only=event", "")
 		expect(t, r, "id: d1-5 event: event")
-		// The events of a node that could not be reached arrive after later ones of others.
+		// The events of a node that could not be reached arrive after later ones from other nodes.
 		agent.add("d2", 9)
 		time.Sleep(time.Second)
 		expect(t, r, "id: d1-5,d2-9 event: event")
@@ -290,7 +290,7 @@ func TestStreamOverSocket(t *testing.T) {
 	}
 }
 
-// TestStreamEndsWithServer checks that an open stream does not delay the end of the agent.
+// TestStreamEndsWithServer checks that an open stream does not delay the agent's shutdown.
 func TestStreamEndsWithServer(t *testing.T) {
 	agent := &live{}
 	agent.add("d1", 5)

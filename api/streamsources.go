@@ -7,15 +7,15 @@ import (
 	"slices"
 )
 
-// eventSource returns the events that query selects, and then all later ones. The id of a message is the
-// position behind its event.
+// eventSource returns the events that query selects, and then all later ones. The id of a message is the position
+// just past its event.
 func (s *streams) eventSource(query EventQuery) func(context.Context) []message {
 	return func(ctx context.Context) (list []message) {
 		events, err := s.agent.Events(ctx, query)
 		if err != nil {
-			return nil // the next look finds what this one has missed
+			return nil // the next poll finds what this one missed
 		}
-		// By their times, the events of one node can be in another order. A position cannot express that.
+		// Sorting by time can reorder the events of one node. A position cannot express that.
 		slices.SortStableFunc(events.Events, func(x, y Event) int { return cmp.Compare(EventNumber(x.ID), EventNumber(y.ID)) })
 		if len(events.Events) > 0 { // silent nodes may have events that are as new as these
 			begin := EventNumber(events.Events[0].ID)
@@ -38,8 +38,8 @@ func (s *streams) eventSource(query EventQuery) func(context.Context) []message 
 	}
 }
 
-// statusSource returns the status when it has changed. Its ages and the numbers of connections always
-// do, and do not count.
+// statusSource returns the status when it has changed. Its ages and connection counts change all the time and are
+// ignored.
 func (s *streams) statusSource() func(context.Context) []message {
 	var last []byte
 	return func(ctx context.Context) []message {

@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Headers of requests and responses. ETag and If-Match hold a revision in quotes.
+// Request and response headers. ETag and If-Match hold a revision in quotes.
 const (
 	headerNode = "Ipvs-Ha-Node" // the node that answered
 	headerAge  = "Ipvs-Ha-Age"  // of a stale table: seconds since the node heard from a leader, or "never"
@@ -93,7 +93,7 @@ func (c *Client) Service(ctx context.Context, key ipvs.ServiceKey) (service ipvs
 	return service, revision, err
 }
 
-// maxPartConfirm is how long a change may wait for its confirmation if its author may change only some services.
+// maxPartConfirm is how long a change may await confirmation if its author may change only some services.
 const maxPartConfirm ipvs.Seconds = 600
 
 const (
@@ -101,8 +101,8 @@ const (
 	allowDeletes = "allow_deletes" // its query parameter
 )
 
-// putTable replaces the whole table. The header Idempotency-Key has the id of the write, and
-// If-Match the revision that the table must have.
+// putTable replaces the whole table. The Idempotency-Key header holds the id of the write, and If-Match the
+// revision that the table must have.
 func (rs *resources) putTable(w http.ResponseWriter, r *http.Request) error {
 	write := Write{By: r.Header.Get("From"), Replace: &ipvs.Document{}}
 	if err := rs.readTable(r, write.Replace); err != nil {
@@ -214,9 +214,8 @@ func (rs *resources) write(w http.ResponseWriter, r *http.Request, write Write) 
 	return writeJSON(w, result)
 }
 
-// Write commits w, and gives it an id when it has none. If the connection breaks, it repeats the
-// request with the same id. The error is a Problem of kind Unknown when the write may have been
-// committed.
+// Write commits w, and gives it an id when it has none. If the connection breaks, it retries the request with the
+// same id. The error is a Problem of kind Unknown when the write may have been committed.
 func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	if w.ID == "" {
 		w.ID = NewID()

@@ -16,11 +16,11 @@ type NewToken struct {
 	Role      access.Role `json:"role"`
 	Only      ipvs.Scope  `json:"only,omitempty"`      // see access.Grant
 	Expires   time.Time   `json:"expires,omitzero"`    // zero: never
-	By        string      `json:"by,omitempty"`        // the author's name, for people
+	By        string      `json:"by,omitempty"`        // the author's name, for display
 	Addresses []string    `json:"addresses,omitempty"` // HOST:PORT of the API, for the clients; none: those that the nodes report
 }
 
-// CreatedToken is a new token, which nobody can read again.
+// CreatedToken is a new token, which cannot be retrieved again.
 type CreatedToken struct {
 	Token string `json:"token"` // see access.Credential
 }
@@ -33,7 +33,7 @@ func (rs *resources) getTokens(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, orEmpty(tokens))
 }
 
-// Tokens returns the tokens of the API in the order of their names, with those that have expired.
+// Tokens returns the API tokens sorted by name, including expired ones.
 func (c *Client) Tokens(ctx context.Context) (tokens []access.Token, err error) {
 	_, err = c.do(ctx, http.MethodGet, "/v1/tokens", nil, nil, &tokens)
 	return tokens, err
@@ -70,7 +70,7 @@ func (rs *resources) deleteToken(w http.ResponseWriter, r *http.Request) error {
 	return done(w, rs.agent.RevokeToken(r.Context(), r.PathValue("name")))
 }
 
-// RevokeToken makes the token with that name invalid.
+// RevokeToken invalidates the named token.
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
 	return c.act(ctx, http.MethodDelete, "/v1/tokens/"+url.PathEscape(name))
 }

@@ -9,55 +9,55 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// WhyQuery asks why the connections of a client work or fail.
+// WhyQuery asks why a client's connections work or fail.
 type WhyQuery struct {
 	Client  netip.Addr       `json:"client"`
-	Service *ipvs.ServiceKey `json:"service,omitempty"` // nil: the services that the client has connections with
+	Service *ipvs.ServiceKey `json:"service,omitempty"` // nil: the services that the client has connections to
 }
 
-// MaxWhyServices is the largest number of services in a Why.
+// MaxWhyServices is the maximum number of services in a Why.
 const MaxWhyServices = 10
 
-// Why says what the active director knows about the connections of a client.
+// Why describes what the active director knows about a client's connections.
 type Why struct {
 	Node     string       `json:"node"` // the active director
 	Client   netip.Addr   `json:"client"`
 	Services []WhyService `json:"services"`          // in the order of their keys
-	Missing  string       `json:"missing,omitempty"` // why connections of the client may be missing; empty: all are known
+	Missing  string       `json:"missing,omitempty"` // why some of the client's connections may be missing; empty: all are known
 }
 
-// WhyService says whether a service works for a client.
+// WhyService reports whether a service works for a client.
 type WhyService struct {
 	Service ipvs.ServiceKey `json:"service"`
 	Name    string          `json:"name,omitempty"`
-	Facts   []string        `json:"facts"`  // in the order in which a packet meets them
+	Facts   []string        `json:"facts"`  // in the order in which a packet encounters them
 	Causes  []Cause         `json:"causes"` // why connections fail; empty: nothing is wrong on the director
 }
 
-// Cause is a reason for which connections of a client fail.
+// Cause is a reason why a client's connections fail.
 type Cause struct {
 	Code    CauseCode `json:"code"`
 	Message string    `json:"message"`
 	Remedy  string    `json:"remedy,omitempty"`
 }
 
-// CauseCode identifies a Cause, for programs.
+// CauseCode is the machine-readable identifier of a Cause.
 type CauseCode string
 
-// The codes. Later versions may add some.
+// The codes. Later versions may add more.
 const (
 	CauseNoService CauseCode = "no-service"     // the table lacks the service
 	CauseNotServed CauseCode = "not-served"     // the director drops packets to the service, or does not have its address or the service
 	CauseAddress   CauseCode = "address-taken"  // another host answers ARP for the address of the service
-	CauseDeleted   CauseCode = "server-deleted" // the client has connections with a deleted destination
-	CauseDown      CauseCode = "server-down"    // a real server fails its health checks
+	CauseDeleted   CauseCode = "server-deleted" // the client has connections to a deleted destination
+	CauseDown      CauseCode = "server-down"    // a real server is failing its health checks
 	CauseDrained   CauseCode = "server-drained" // by an operator
 	CauseWeight    CauseCode = "weight-0"       // a destination has weight 0 in the table
 	CauseFull      CauseCode = "server-full"    // a destination has as many connections as its limit allows
 	CauseNoServer  CauseCode = "no-server"      // the service has no destinations
-	CauseNoAnswer  CauseCode = "no-answer"      // the client does not get the answers of a real server
+	CauseNoAnswer  CauseCode = "no-answer"      // the client gets no replies from a real server
 	CauseReset     CauseCode = "reset"          // a real server or the client resets the connections
-	CauseNoPacket  CauseCode = "no-packet"      // no packet of the client reaches the director
+	CauseNoPacket  CauseCode = "no-packet"      // no packet from the client reaches the director
 )
 
 func (rs *resources) getWhy(w http.ResponseWriter, r *http.Request) error {
@@ -88,8 +88,8 @@ func (rs *resources) getWhy(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, why)
 }
 
-// Why says why the connections of a client work or fail. It takes up to a few seconds if the active
-// director has many connections.
+// Why explains why a client's connections work or fail. It takes up to a few seconds if the active director has
+// many connections.
 func (c *Client) Why(ctx context.Context, query WhyQuery) (why Why, err error) {
 	values := url.Values{"client": {query.Client.String()}}
 	if query.Service != nil {

@@ -93,7 +93,7 @@ func (b *addressBook) lastAnswers() map[string]hello {
 	return nil
 }
 
-// learn stores the entry that a node has sent about itself.
+// learn stores the entry that a node sent about itself.
 func (b *addressBook) learn(e entry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -162,7 +162,7 @@ func (b *addressBook) retain(members map[string]bool) {
 }
 
 // ServerAddr implements raft.ServerAddressProvider. The address includes the id, so that a
-// connection to another node that has taken over the address is refused.
+// connection to a different node that has taken over the address is refused.
 func (b *addressBook) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	address := b.get(string(id)).Address
 	if address == "" {

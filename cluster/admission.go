@@ -51,7 +51,7 @@ func (m *membership) answerJoin(ctx context.Context, body []byte) ([]byte, error
 	})
 }
 
-// admit adds the node as a non-voter, or returns the reason why the node has to wait. Errors
+// admit adds the node as a non-voter, or returns why the node must wait. Errors
 // match ErrRemoved or ErrCopied when the node must not run again.
 func (m *membership) admit(ctx context.Context, request joinRequest) (reason string, err error) {
 	if s, ok := m.raft.server(request.ID); ok {
@@ -59,14 +59,14 @@ func (m *membership) admit(ctx context.Context, request joinRequest) (reason str
 			if request.Member {
 				return "", nil
 			}
-			// The node records its membership for good: first make sure that it is committed.
+			// The node records its membership permanently, so first make sure that it is committed.
 			return "", m.proposer.commitAll(ctx)
 		}
 		return m.move(ctx, s, request.entry)
 	}
 	// A node that was removed soon after it joined may not have recorded its membership.
 	if request.Member || slices.Contains(m.removed, request.ID) {
-		// The node records its removal for good, so the removal must be committed.
+		// The node records its removal permanently, so the removal must be committed.
 		if err := m.proposer.commitAll(ctx); err != nil {
 			return "", err
 		}
@@ -125,13 +125,13 @@ func (m *membership) replaceEmptied(ctx context.Context, old raft.Server, e entr
 }
 
 // move updates a member's address. An error matches ErrCopied when the member still answers
-// at the old address: two processes then run with copies of one data directory.
+// at the old address: two processes are then running with copies of one data directory.
 func (m *membership) move(ctx context.Context, s raft.Server, e entry) (reason string, err error) {
 	helloCtx, cancel := context.WithTimeout(ctx, m.requests.timeout)
 	defer cancel()
 	if _, err := m.requests.hello(helloCtx, e.ID, string(s.Address)); err == nil {
-		m.log.Error("two nodes run with copies of one data directory; the second node must stop", "node", e.Name, "id", e.ID, "first", s.Address, "second", e.Address)
-		return "", fmt.Errorf("%w: node %s already runs at %s, so the node at %s must stop; delete its data directory", ErrCopied, e.ID, s.Address, e.Address)
+		m.log.Error("two nodes are running with copies of one data directory; the second node must stop", "node", e.Name, "id", e.ID, "first", s.Address, "second", e.Address)
+		return "", fmt.Errorf("%w: node %s is already running at %s, so the node at %s must stop; delete its data directory", ErrCopied, e.ID, s.Address, e.Address)
 	}
 	if !m.requests.answers(ctx, e) {
 		return fmt.Sprintf("the leader cannot reach this node at its new address %s", e.Address), nil
@@ -165,13 +165,13 @@ func (m *membership) confirm(ctx context.Context, e entry) (reason string) {
 	return ""
 }
 
-// setPending adds or updates a pending node. When there are maxPending, a new one is ignored.
+// setPending adds or updates a pending node. Once maxPending nodes are pending, new ones are ignored.
 func (m *membership) setPending(p pendingNode) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.pending, func(_ string, p pendingNode) bool { return time.Since(p.asked) > pendingExpiry })
 	if _, known := m.pending[p.ID]; !known {
-		m.log.Warn("a node waits to join", "node", p.Name, "id", p.ID, "address", p.Address, "reason", p.Reason)
+		m.log.Warn("a node is waiting to join", "node", p.Name, "id", p.ID, "address", p.Address, "reason", p.Reason)
 		if len(m.pending) >= maxPending {
 			return
 		}

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// Raft never answers a leadership transfer that is under way when raft shuts down.
 		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*deferError).Error"),
-		// Memberlist does not wait for the end of a probe.
+		// Memberlist does not wait for a probe to finish.
 		goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).sendPingAndWaitForAck"), // the same probe over TCP
 	)
@@ -365,7 +365,7 @@ func leaderOf(nodes ...*running) (leader *running, followers []*running) {
 	return leader, followers
 }
 
-// propose returns the index of the command. Like insist, it repeats a proposal that has no answer.
+// propose returns the index of the command. Like insist, it retries a proposal that gets no answer.
 func propose(t *testing.T, r *running, cmd string) uint64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -416,7 +416,7 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// insist repeats a proposal until it is answered: on a busy machine the leader may lose its
+// insist retries a proposal until it is answered: on a busy machine the leader may lose its
 // role, and a command its answer.
 func insist(t *testing.T, n *running, command string) {
 	t.Helper()

@@ -16,7 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A tableMachine is the real state machine. It records from which snapshot it was restored.
+// A tableMachine is the real state machine. It records which snapshot it was restored from.
 type tableMachine struct {
 	*fsm.Machine
 	restored atomic.Uint64 // log index of the last snapshot

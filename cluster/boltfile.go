@@ -9,9 +9,9 @@ import (
 	"os"
 )
 
-// checkBolt checks the pages of a bbolt file whose damage bbolt itself does not detect. If one of
+// checkBolt checks a bbolt file for damage that bbolt itself does not detect. If one of
 // the two meta pages is damaged, bbolt uses the other, which may lack the last transaction. If the
-// list of free pages is damaged, bbolt overwrites pages in use. The format is version 2 of
+// freelist is damaged, bbolt overwrites pages in use. The format is version 2 of
 // go.etcd.io/bbolt/internal/common.
 func checkBolt(path string) error {
 	file, err := os.Open(path)
@@ -19,9 +19,9 @@ func checkBolt(path string) error {
 		return err
 	}
 	defer file.Close()
-	const head = 16 // size of a page's header: id, flags, count, overflow
+	const head = 16 // size of a page header: id, flags, count, overflow
 	var newest []byte
-	var size int64 // of a page, from the first meta page
+	var size int64 // page size, from the first meta page
 	for page := range int64(2) {
 		meta := make([]byte, 64)
 		if _, err := file.ReadAt(meta, page*size+head); err != nil {

@@ -22,26 +22,25 @@ const (
 	seenSome                 // a reachable peer has a cluster
 )
 
-// A bootstrap forms a new cluster out of nodes that have none. See bootstrapVote for the
-// argument that this happens only once.
+// A bootstrap forms a new cluster out of nodes that have none. See bootstrapVote for why this happens only once.
 type bootstrap struct {
 	*base
 	seen atomic.Int32 // whether a peer has a cluster; written by the peer loop
 }
 
-// step takes one step towards a new cluster and returns the reason why this node still
-// waits. peers are the hellos of all reachable peers, none of which has a cluster. before is
-// this node's vote at the time when the peers were asked.
+// step takes one step towards a new cluster and returns why this node is still
+// waiting. peers are the hellos of all reachable peers, none of which has a cluster. before is
+// this node's vote at the time the peers were asked.
 //
 // The node with the lowest id becomes the coordinator, unless another node already is. Of two
 // coordinators, the one with the higher id withdraws. Each step starts from the record on disk
-// and new hellos, so a crash between two steps only costs time.
+// and fresh hellos, so a crash between two steps only costs time.
 func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hello) (waiting string, err error) {
 	rec := b.identity.get()
 	if rec.BootstrapVote != nil && rec.BootstrapVote.Coordinator != b.id {
 		if before == nil || *before != *rec.BootstrapVote {
-			// The coordinator may have sent its hello before this node voted. A hello without
-			// the proposal does not prove a withdrawal then.
+			// The coordinator may have sent its hello before this node voted. In that case, a
+			// hello without the proposal does not prove a withdrawal.
 			return "waiting to bootstrap: this node has voted for node " + rec.BootstrapVote.Coordinator, nil
 		}
 		if waiting := b.awaitCoordinator(*rec.BootstrapVote, peers); waiting != "" {
@@ -50,7 +49,7 @@ func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hel
 		rec = b.identity.get()
 	}
 	if b.cfg.Expect == 0 {
-		if rec.BootstrapVote != nil { // this node coordinated, with an earlier configuration
+		if rec.BootstrapVote != nil { // this node was a coordinator under an earlier configuration
 			if err := b.withdrawVote(*rec.BootstrapVote); err != nil {
 				return "", err
 			}
@@ -63,7 +62,7 @@ func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hel
 	}
 	coordinator := slices.IndexFunc(others, hello.coordinates)
 	switch {
-	case rec.BootstrapVote != nil: // this node coordinates
+	case rec.BootstrapVote != nil: // this node is the coordinator
 		if coordinator >= 0 && others[coordinator].ID < b.id {
 			return waitingFor(others[coordinator]), b.withdrawVote(*rec.BootstrapVote)
 		}
@@ -93,7 +92,7 @@ func waitingFor(coordinator hello) string {
 }
 
 // awaitCoordinator returns the reason to wait for v's coordinator. If the coordinator has
-// withdrawn its proposal, it takes the vote back and returns "".
+// withdrawn its proposal, awaitCoordinator withdraws the vote and returns "".
 func (b *bootstrap) awaitCoordinator(v bootstrapVote, peers []hello) string {
 	i := slices.IndexFunc(peers, func(h hello) bool { return h.ID == v.Coordinator })
 	if i < 0 {
@@ -109,7 +108,7 @@ func (b *bootstrap) awaitCoordinator(v bootstrapVote, peers []hello) string {
 	return ""
 }
 
-// withdrawVote deletes the vote v from the record, unless the record has a cluster by now.
+// withdrawVote deletes the vote v from the record, unless the record already names a cluster.
 func (b *bootstrap) withdrawVote(v bootstrapVote) error {
 	_, err := b.identity.update(func(r *record) error {
 		if r.ClusterID == "" && r.BootstrapVote != nil && r.BootstrapVote.ClusterID == v.ClusterID {
@@ -121,7 +120,7 @@ func (b *bootstrap) withdrawVote(v bootstrapVote) error {
 }
 
 // bootstrapPeers returns the peers that take part in bootstrap, sorted by id. If a peer
-// expects another number of voters, it returns this conflict instead.
+// expects a different number of voters, it returns this conflict instead.
 func (b *bootstrap) bootstrapPeers(peers []hello) (others []hello, conflict string) {
 	for _, h := range peers {
 		switch {
@@ -136,7 +135,7 @@ func (b *bootstrap) bootstrapPeers(peers []hello) (others []hello, conflict stri
 	return others, ""
 }
 
-// coordinate makes this node a coordinator, unless it has voted for another node by now.
+// coordinate makes this node a coordinator, unless it has already voted for another node.
 func (b *bootstrap) coordinate() (record, error) {
 	rec, err := b.identity.update(func(r *record) error {
 		if r.BootstrapVote == nil {
@@ -150,7 +149,7 @@ func (b *bootstrap) coordinate() (record, error) {
 	return rec, b.crash("coordinating")
 }
 
-// collectVotes asks all others for their votes for v, and creates the cluster if Expect nodes
+// collectVotes asks all other nodes to vote for v, and creates the cluster if Expect nodes
 // vote for v in this round.
 func (b *bootstrap) collectVotes(ctx context.Context, v bootstrapVote, others []hello) (waiting string, err error) {
 	body, err := json.Marshal(bootstrapVoteRequest{bootstrapVote: v, Expect: b.cfg.Expect})
@@ -183,7 +182,7 @@ func (b *bootstrap) collectVotes(ctx context.Context, v bootstrapVote, others []
 	if err != nil {
 		return "cannot bootstrap: " + err.Error(), nil
 	}
-	// This write creates the cluster, unless this node has withdrawn its proposal by now.
+	// This write creates the cluster, unless this node has since withdrawn its proposal.
 	rec, err := b.identity.update(func(r *record) error {
 		if r.ClusterID != "" || r.BootstrapVote == nil || *r.BootstrapVote != v {
 			return errAgain
@@ -224,7 +223,7 @@ func (b *bootstrap) initRaft() error {
 	return b.crash("bootstrapped")
 }
 
-// accept makes this node a member of the cluster for which it has voted. Its coordinator has
+// accept makes this node a member of the cluster that it voted for. Its coordinator has
 // created that cluster: raft connects from there. It returns the reason for a refusal, or "".
 func (b *bootstrap) accept(clusterID string) string {
 	_, err := b.identity.update(func(r *record) error {
@@ -234,7 +233,7 @@ func (b *bootstrap) accept(clusterID string) string {
 		case r.ClusterID != "" || r.BootstrapVote == nil || r.BootstrapVote.ClusterID != clusterID:
 			return fmt.Errorf("this node is not part of cluster %q yet", clusterID)
 		}
-		// Raft connects only to servers of its configuration, so this node is one of the
+		// Raft connects only to servers in its configuration, so this node is one of the
 		// first voters.
 		r.ClusterID, r.Member = clusterID, true
 		return nil

@@ -129,7 +129,7 @@ func TestChooseVoters(t *testing.T) {
 	}
 }
 
-// clusters returns the different cluster ids of the nodes.
+// clusters returns the distinct cluster ids of the nodes.
 func clusters(nodes []*running) map[string]bool {
 	ids := map[string]bool{}
 	for _, r := range nodes {
@@ -301,7 +301,7 @@ func TestVoterWaitsForItsCoordinator(t *testing.T) {
 		}
 		return false
 	})
-	fourth := b.run(b.config(4, 3)) // three of the four nodes run again
+	fourth := b.run(b.config(4, 3)) // three of the four nodes are running again
 	for _, r := range rest {
 		eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, "does not answer") }, r)
 	}

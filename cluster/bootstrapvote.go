@@ -16,9 +16,9 @@ import (
 // two such sets of votes. With fewer than 2 x Expect nodes the sets share a node, and a node
 // has one vote. A vote is on disk before it is sent.
 //
-// A node may take its vote back only when the proposed cluster can never exist. The
+// A node may withdraw its vote only when the proposed cluster can never exist. The
 // coordinator itself must say so, from disk, in answer to a question asked after the vote was
-// given: it has no cluster and no longer proposes this one. Cluster ids are random and never
+// cast: it has no cluster and no longer proposes this one. Cluster ids are random and never
 // reused, so a withdrawn proposal stays withdrawn.
 type bootstrapVote struct {
 	Coordinator string `json:"founder"` // id
@@ -32,14 +32,14 @@ type bootstrapVoteRequest struct {
 	Expect int `json:"expect"`
 }
 
-// voteFor sets the vote in r, or returns the reason why r cannot vote for v.
+// voteFor sets the vote in r, or returns why r cannot vote for v.
 func (r *record) voteFor(v bootstrapVote) error {
 	switch {
 	case r.ClusterID != "":
 		return fmt.Errorf("%w: this node has a cluster", ErrRefused)
 	case r.BootstrapVote == nil, r.BootstrapVote.ClusterID == v.ClusterID:
 	case r.BootstrapVote.Coordinator == r.ID && v.Coordinator < r.ID:
-		// This node withdraws its own proposal for that of a lower id. The nodes that have
+		// This node withdraws its own proposal in favor of a coordinator with a lower id. The nodes that have
 		// voted for this node see the withdrawal in its next hello.
 	default:
 		return fmt.Errorf("%w: this node has voted for node %s at %s", ErrRefused, r.BootstrapVote.Coordinator, r.BootstrapVote.Address)
@@ -54,7 +54,7 @@ func (v bootstrapVote) withdrawn(h hello) bool {
 	return h.ID == v.Coordinator && h.ClusterID != v.ClusterID && (h.Vote == nil || h.Vote.ClusterID != v.ClusterID)
 }
 
-// coordinates reports whether the node that sent h collects bootstrap votes.
+// coordinates reports whether the node that sent h is collecting bootstrap votes.
 func (h hello) coordinates() bool {
 	return h.ClusterID == "" && h.Vote != nil && h.Vote.Coordinator == h.ID
 }
@@ -69,7 +69,7 @@ func (b *bootstrap) answerVote(body []byte) error {
 		return fmt.Errorf("%w: this node expects %d voters, the coordinator %d", ErrRefused, b.cfg.Expect, request.Expect)
 	}
 	if b.seen.Load() != seenNone {
-		return fmt.Errorf("%w: a peer may have a cluster already", ErrRefused)
+		return fmt.Errorf("%w: a peer may already have a cluster", ErrRefused)
 	}
 	_, err := b.identity.update(func(r *record) error { return r.voteFor(request.bootstrapVote) })
 	if err != nil {
@@ -78,7 +78,7 @@ func (b *bootstrap) answerVote(body []byte) error {
 	return b.crash("voted")
 }
 
-// chooseVoters returns the first configuration: want of the nodes. The coordinator comes
+// chooseVoters returns the first configuration, which has want voters. The coordinator comes
 // first, then directors, then witnesses, each sorted by id. It fails when all chosen nodes are
 // witnesses, or when two have the same name or address.
 func chooseVoters(nodes []entry, coordinator string, want int) ([]entry, error) {

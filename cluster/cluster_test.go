@@ -318,7 +318,7 @@ func TestGossipFindsPeers(t *testing.T) {
 	bootstrapped(t, nodes)
 }
 
-// TestAcknowledgedWritesSurvive kills the leader again and again during a stream of writes. In
+// TestAcknowledgedWritesSurvive repeatedly kills the leader during a stream of writes. In
 // the end each acknowledged write is there exactly once.
 func TestAcknowledgedWritesSurvive(t *testing.T) {
 	t.Parallel()

@@ -7,16 +7,16 @@ import (
 )
 
 // A commitNotifier sends the leader's new commit index to the followers at once. Raft itself
-// sends it with the next entry, or after the profile's Commit to twice that time. Until then
+// sends it with the next entry, or after one to two times Profile.Commit. Until then
 // only the leader would have applied a change to its kernel.
 //
-// Each notification repeats the last request that the follower has acknowledged, without the
+// Each notification resends the last request that the follower has acknowledged, without the
 // entries and with the new commit index. Raft's own goroutine sends the same message a moment
 // later. See raft.md: commit-index.
 type commitNotifier struct {
 	send func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 	// indexes returns the index of the newest committed entry, the index of the newest entry,
-	// and raft's term, read in this order.
+	// and raft's term, read in that order.
 	indexes func() (committed, last, term uint64)
 
 	mu        sync.Mutex
@@ -25,7 +25,7 @@ type commitNotifier struct {
 	sending   sync.WaitGroup // no goroutine is added after close
 }
 
-// A follower is the part of a follower's log that the leader knows of.
+// A follower is the leader's view of a follower's log.
 type follower struct {
 	target raft.ServerAddress
 	// request is the last acknowledged request, without its entries. LeaderCommitIndex is the
@@ -35,7 +35,7 @@ type follower struct {
 }
 
 // appended records that a follower has acknowledged the entries of a request. If these
-// entries are committed already, it notifies the follower.
+// entries are already committed, it notifies the follower.
 func (c *commitNotifier) appended(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest) {
 	if len(args.Entries) == 0 {
 		return
@@ -72,7 +72,7 @@ func (c *commitNotifier) committed() {
 
 // notify sends the commit index to a follower that has the whole log. If more entries are to
 // come, raft sends the index with them. notify does not wait for the answer, and leaves a
-// failure to raft. A request of an earlier term is not reused, because the entry at its index
+// failure to raft. A request from an earlier term is not reused, because the entry at its index
 // may have been replaced.
 func (c *commitNotifier) notify(id raft.ServerID) {
 	committed, last, term := c.indexes()
@@ -90,11 +90,11 @@ func (c *commitNotifier) notify(id raft.ServerID) {
 		c.mu.Lock()
 		f.busy = false
 		c.mu.Unlock()
-		c.notify(id) // of entries committed since
+		c.notify(id) // more entries may have been committed since
 	})
 }
 
-// close waits for the notifications that are being sent. The caller closes the connections
+// close waits for in-flight notifications. The caller closes the connections
 // first, so that this wait is short.
 func (c *commitNotifier) close() {
 	c.mu.Lock()

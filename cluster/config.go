@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	maxExpect = 7  // voters of a new cluster; more voters only slow down each write
+	maxExpect = 7  // voters in a new cluster; more voters only slow down each write
 	maxJoin   = 64 // addresses
-	maxName   = 63 // bytes of a cluster's or node's name
+	maxName   = 63 // bytes in a cluster or node name
 )
 
 // A Profile is a set of timings that fit together.
@@ -46,7 +46,7 @@ type Config struct {
 	Expect  int
 	Profile Profile // the zero value is "lan"; must pass its Check
 	// Secret authenticates and encrypts the cluster port and gossip. It is the same on all nodes.
-	// Nil: the node accepts every peer that can reach its ports.
+	// If nil, the node accepts every peer that can reach its ports.
 	Secret *secret.Secret
 	// Hold lets the leader of a cluster of exactly two voters, both directors, keep its lease after
 	// it has lost the other voter. With more voters it has no effect.
@@ -58,16 +58,16 @@ type Config struct {
 	// FSM is the state machine. Its Apply must return a []byte, which Propose returns as the
 	// response.
 	FSM raft.FSM
-	// MaxCommand bounds a command, in bytes. Keep it small: a batch of commands must pass within
-	// Profile.Transport. At most peer.MaxRequest, which 0 means too.
+	// MaxCommand bounds a command, in bytes. Keep it small: a batch of commands must be delivered within
+	// Profile.Transport. The maximum is peer.MaxRequest; 0 selects the maximum.
 	MaxCommand int
-	// Applied returns the log index of the last command that FSM has applied, also after a
+	// Applied returns the log index of the last command that FSM has applied, even after a
 	// restore. ReadIndex returns this index.
 	Applied func() uint64
 	// Level says which commands this node's FSM understands. A higher level understands more. The
 	// other members see it as Member.Level.
 	Level int
-	// MinLevel returns the lowest Level with which a node may join, because the log has commands
+	// MinLevel returns the lowest Level with which a node may join, because the log contains commands
 	// of that level. Nil: any level.
 	MinLevel func() int
 	// MACs returns the hardware addresses of this host, separated by spaces. The other members see
@@ -78,18 +78,18 @@ type Config struct {
 	// fail.
 	Handler func(ctx context.Context, from, method string, body []byte) ([]byte, error)
 	// Stream serves the streams that members open with Node.Stream. It writes the answer to w. An error
-	// reaches the caller of Node.Stream, or of Read if bytes were sent before. Stream is called
-	// concurrently, but once at a time for each member and method. It must return when ctx ends, which
+	// reaches the caller of Node.Stream, or of Read if bytes were already sent. Stream is called
+	// concurrently, but only one call runs at a time per member and method. It must return when ctx ends, which
 	// is soon after the caller has closed its stream. Nil: all streams fail.
 	Stream func(ctx context.Context, from, method string, w io.Writer) error
 	// OnChange is called when State may have changed, from any goroutine. It
 	// must not block. May be nil.
 	OnChange func()
 	// OnGrant is called when a majority of the voters has granted or renewed this node's lease, with
-	// the time since the request. OnWrite is called after each write to DataDir, with the time that
-	// it took. Both are called from any goroutine and must not block. They may be nil.
+	// the time since the request. OnWrite is called after each write to DataDir, with its
+	// duration. Both are called from any goroutine and must not block. They may be nil.
 	OnGrant, OnWrite func(took time.Duration)
-	// Owner takes and releases what the lease of this node allows. Nil: this node owns nothing,
+	// Owner acquires and releases the resources that this node's lease protects. Nil: this node owns nothing,
 	// and is always fit to lead.
 	Owner Owner
 	// Now returns the time since boot; nil: boottime.Now.

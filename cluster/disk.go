@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	writeLimit = 2 * time.Second // for one write to the data directory, unless Config has another
+	writeLimit = 2 * time.Second // for one write to the data directory, unless Config overrides it
 	writeTicks = 10              // ticks per writeLimit
 	leaveTime  = time.Second     // for the other goroutines to end when the disk stalls
 
@@ -25,7 +25,7 @@ const (
 	probeRetry    = 200 * time.Millisecond
 	maxProbeRetry = 10 * time.Second
 	// electionProbes is the number of probes that take as long as an election. An election makes
-	// six commits one after the other, on two nodes, and each commit waits twice for the disk.
+	// six commits in sequence, on two nodes, and each commit waits twice for the disk.
 	electionProbes = 6
 )
 
@@ -50,7 +50,7 @@ type disk struct {
 }
 
 // A write is one write in progress. Its time is counted in ticks: if the whole process was
-// suspended, that counts as one tick and not as a fault of the disk.
+// suspended, that counts as one tick and not as a disk fault.
 type write struct {
 	what string // for the error message
 	left int    // ticks until the write is late
@@ -78,7 +78,7 @@ func (d *disk) failure() error {
 	}
 }
 
-// watch calls do, which writes about size bytes, and has run monitor its time.
+// watch calls do, which writes about size bytes, while run monitors how long it takes.
 func (d *disk) watch(what string, size int, do func() error) error {
 	w := &write{what: what, left: writeTicks + writeTicks*size/int(peer.MinRate*d.limit.Seconds()+1)}
 	d.mu.Lock()
@@ -99,7 +99,7 @@ func (d *disk) replace(path string, data []byte) error {
 	return d.watch("write "+filepath.Base(path), 0, func() error { return durable.Replace(path, data) })
 }
 
-// run checks the writes in progress until ctx ends. Without any, it waits for the next one.
+// run checks the writes in progress until ctx ends. If there are none, it waits for the next one.
 func (d *disk) run(ctx context.Context) {
 	tick := time.NewTicker(d.limit / writeTicks)
 	defer tick.Stop()
@@ -123,7 +123,7 @@ func (d *disk) run(ctx context.Context) {
 }
 
 // age counts one tick for each write in progress, and fails the disk if a write is late. It returns
-// false if there is none.
+// false if no write is in progress.
 func (d *disk) age() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -136,7 +136,7 @@ func (d *disk) age() bool {
 }
 
 // test returns once the disk has completed a few writes in a row, each within the limit. It
-// estimates the time that an election takes on this disk from the median write. After each
+// estimates how long an election takes on this disk from the median write. After each
 // failure it calls waiting with the reason and tries again. If ctx ends first, it returns ctx's
 // error.
 func (d *disk) test(ctx context.Context, waiting func(error)) (election time.Duration, err error) {
@@ -150,7 +150,7 @@ func (d *disk) test(ctx context.Context, waiting func(error)) (election time.Dur
 		late := time.NewTimer(d.limit)
 		select {
 		case <-ctx.Done():
-			select { // let the write end, so that no goroutine is left
+			select { // let the write finish, so that no goroutine leaks
 			case <-result:
 			case <-late.C:
 			}
@@ -185,7 +185,7 @@ func (d *disk) test(ctx context.Context, waiting func(error)) (election time.Dur
 	return electionProbes * d.commit, nil
 }
 
-// probe makes the same disk writes as one commit of raft's log: two, each followed by a sync.
+// probe makes the same disk writes as one commit to raft's log: two, each followed by a sync.
 func probe(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {

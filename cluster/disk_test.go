@@ -15,7 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
-// ended waits until Run of a node with a faulty disk has returned, and checks its error.
+// ended waits until Run on a node with a faulty disk has returned, and checks its error.
 func (r *running) ended() {
 	r.t.Helper()
 	select {
@@ -165,7 +165,7 @@ func TestNodeWithoutADiskStops(t *testing.T) {
 	r.stop()
 }
 
-// TestAgeOfWrites: the time of a write is counted in ticks, so that time in which the process is
+// TestAgeOfWrites: the duration of a write is counted in ticks, so that time in which the process is
 // suspended does not count.
 func TestAgeOfWrites(t *testing.T) {
 	d := newDisk("/somewhere", time.Second)

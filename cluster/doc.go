@@ -1,4 +1,4 @@
-// Package cluster makes nodes into one cluster: it finds out which nodes are members, elects a
+// Package cluster forms a cluster from a set of nodes: it determines which nodes are members, elects a
 // leader, replicates commands through raft, and grants the leader the lease to serve.
 //
 // Package cluster does not interpret commands (the raft.FSM does) and does not touch the kernel.
@@ -23,9 +23,9 @@
 //
 // Raft and the requests between nodes share one TCP port. Package peer describes the protocol;
 // requests.go lists the requests and decides which connections are refused. Lease messages are UDP
-// datagrams to the same port number (leasedatagram.go). If one gets no answer, it is repeated over
-// TCP. Gossip has an optional port of its own (UDP and TCP). It only finds addresses and has no
-// influence on membership.
+// datagrams to the same port number (leasedatagram.go). If one gets no reply, it is retransmitted over
+// TCP. Gossip has an optional port of its own (UDP and TCP). It only discovers addresses and does
+// not affect membership.
 //
 // # Data directory
 //
@@ -35,6 +35,6 @@
 //
 // A node must not run when votes or acknowledged entries are missing from its directory. Each log
 // entry has a checksum. raft.db and node.json each record the other's revision. node.json records
-// how far the log has come, and so do the other members while they run. A node that finds a file
+// how far the log has advanced, and so do the other members while they run. A node that finds a file
 // missing, damaged or older than the others stops with [ErrDamaged], and can join as a new node.
 package cluster

@@ -8,9 +8,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
-// errors.Is recognizes the errors made by peer.NewError also when another node returns them.
+// errors.Is recognizes the errors made by peer.NewError even when another node returns them.
 var (
-	// ErrNoLeader means that no leader could be reached in time. The request was certainly not
+	// ErrNoLeader means that no leader could be reached in time. The request was definitely not
 	// carried out.
 	ErrNoLeader = peer.NewError("no-leader", "the cluster has no leader")
 	// ErrUnknown means that the outcome is unknown. The request may have been carried out, or may
@@ -20,33 +20,33 @@ var (
 	ErrTooLarge = peer.ErrTooLarge
 	// ErrRemoved means that this node was removed from its cluster.
 	ErrRemoved = peer.NewError("removed", "this node was removed from the cluster")
-	// ErrCopied means that two nodes run with copies of one data directory. The node that gets
-	// this error must stop for good.
+	// ErrCopied means that two nodes are running with copies of one data directory. The node that gets
+	// this error must stop permanently.
 	ErrCopied = peer.NewError("copied", "a data directory was copied")
-	// ErrDamaged means that a file of the data directory is missing, damaged, or older than the
+	// ErrDamaged means that a file in the data directory is missing, damaged, or older than the
 	// others. Votes or acknowledged changes may be lost, so no node may run with the directory.
 	ErrDamaged = errors.New("damaged data directory")
 	// ErrDiskStalled means that a write to the data directory failed or did not finish in time.
 	// Writes may still hang, so the process must exit.
-	ErrDiskStalled = errors.New("the disk stalls or fails")
+	ErrDiskStalled = errors.New("the disk is stalled or failing")
 	// ErrNotFound means that no member has that name or id.
 	ErrNotFound = peer.NewError("not-found", "no member has the name or id")
-	// ErrRefused means that a node refused the request. The message has the reason.
+	// ErrRefused means that a node refused the request. The message gives the reason.
 	ErrRefused = peer.ErrRefused
 
-	// errAgain means that the node does not lead, or cannot carry out the request now. Nothing
+	// errAgain means that the node is not the leader, or cannot carry out the request now. Nothing
 	// was done, and the request may be sent to the leader again.
 	errAgain = peer.NewError("again", "not the leader")
 )
 
-// NotFound returns an error that matches ErrNotFound, for people who asked for that name or id.
+// NotFound returns a user-facing error for an unknown name or id. It matches ErrNotFound.
 func NotFound(nameOrID string) error {
 	return fmt.Errorf("%w %q; list the members with: ipvs-ha members", ErrNotFound, nameOrID)
 }
 
 // inUse returns the error for a data directory that another process has locked.
 func inUse(dir string) error {
-	return fmt.Errorf("an agent runs with the data directory %s; stop it first (systemctl stop ipvs-ha)", dir)
+	return fmt.Errorf("an agent is using the data directory %s; stop it first (systemctl stop ipvs-ha)", dir)
 }
 
 // damaged returns an error that matches ErrDamaged and contains the remedy. problem is a phrase

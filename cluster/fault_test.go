@@ -57,7 +57,7 @@ func (c *slowConn) Write(p []byte) (n int, err error) {
 }
 
 // TestLargeCommandsOverASlowLink: a batch of these commands takes longer than raft's timers.
-// Raft must not send the batch again and again and delay everything else.
+// Raft must not keep retransmitting the batch and delay everything else.
 func TestLargeCommandsOverASlowLink(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, 3)
@@ -131,7 +131,7 @@ func TestAnOldLeaderDoesNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the first write everywhere", func() bool { return followers[0].fsm.has("old") && followers[1].fsm.has("old") })
-	// From now on, only answers that are already under way reach the old leader.
+	// From now on, only answers that are already in flight reach the old leader.
 	id, held := old.ID(), gates[old.ID()]
 	next.silent.Store(&id)
 	held.shut.Store(true)
@@ -255,7 +255,7 @@ func TestLoneNodeMoves(t *testing.T) {
 	formed(t, moved, b.run(next))
 }
 
-// TestOneOfTwoCopiesStops: a copy was accepted as a moved member while the original was off.
+// TestOneOfTwoCopiesStops: a copy was accepted as a moved member while the original was down.
 // When the original returns, one of the two must stop.
 func TestOneOfTwoCopiesStops(t *testing.T) {
 	t.Parallel()
@@ -283,7 +283,7 @@ func TestOneOfTwoCopiesStops(t *testing.T) {
 		t.Errorf("Run: %v, want an error about a copy", back.err)
 	}
 	formed(t, leader, followers[1], copied)
-	// The leader also stops a copy that could not reach any member at its start.
+	// The leader also stops a copy that could not reach any member at startup.
 	_, err := onLeader(t.Context(), leader.base, func(ctx context.Context) (string, error) {
 		return leader.members.admit(ctx, joinRequest{entry: back.self, Member: true})
 	})
@@ -315,8 +315,8 @@ func TestExpectZeroWithdraws(t *testing.T) {
 	}
 }
 
-// TestComesBackQuickly: raft pauses longer between its attempts to reach a node, the longer the
-// node is away. The node must not have to wait for that pause.
+// TestComesBackQuickly: the longer a node is down, the longer raft pauses between attempts to
+// reach it. The node must not have to wait for that pause.
 func TestComesBackQuickly(t *testing.T) {
 	t.Parallel()
 	b, nodes := three(t, nil)

@@ -99,7 +99,7 @@ func TestTheFittestSucceeds(t *testing.T) {
 	}
 }
 
-// TestAnUnfitLeaderTransfersLeadership once, and the cluster then keeps the new leader.
+// TestAnUnfitLeaderTransfersLeadership: it does so once, and the cluster then keeps the new leader.
 func TestAnUnfitLeaderTransfersLeadership(t *testing.T) {
 	t.Parallel()
 	c, w, nodes := examined(t, nil)
@@ -129,7 +129,7 @@ func TestAnUnfitLeaderTransfersLeadership(t *testing.T) {
 	awaitHolder(t, w, next, nodes)
 }
 
-// TestAnUnfitSuccessorTransfersLeadership before it has the lease.
+// TestAnUnfitSuccessorTransfersLeadership: it does so before it has the lease.
 func TestAnUnfitSuccessorTransfersLeadership(t *testing.T) {
 	t.Parallel()
 	c, w, nodes := examined(t, nil)
@@ -197,7 +197,7 @@ func (n *Node) isPassing() bool {
 	return n.lease.transfer != nil
 }
 
-// TestFlappingDirectorsDoNotLoop: two directors are unfit in turns.
+// TestFlappingDirectorsDoNotLoop: two directors take turns being unfit.
 func TestFlappingDirectorsDoNotLoop(t *testing.T) {
 	t.Parallel()
 	c, w, nodes := examined(t, nil)

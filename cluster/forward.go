@@ -9,7 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
-// lateAnswer is the time that a former leader has for answering a request.
+// lateAnswer is how long a former leader has to answer a request.
 const lateAnswer = 500 * time.Millisecond
 
 // A forwarder sends requests to the leader, whichever node that is.
@@ -19,15 +19,15 @@ type forwarder struct {
 	stopped <-chan struct{}                                                       // closed when Run returns
 }
 
-// do has the leader serve a request. For a few election timeouts it repeats a request that
-// was certainly not carried out. If repeatable is true, it also repeats a request that may have
+// do sends a request to the leader. For a few election timeouts it retries a request that
+// was definitely not carried out. If repeatable is true, it also retries a request that may have
 // been. Errors match ErrNoLeader, or ErrUnknown when the request may have been carried out.
 func (f *forwarder) do(ctx context.Context, method string, body []byte, repeatable bool) ([]byte, error) {
 	deadline, asked := time.Now().Add(f.leaderTimeout()), ""
 	for {
 		leader := f.raft.leader()
 		answer, err := f.try(ctx, leader, method, body)
-		if leader.ID != asked { // wait as long for the next leader
+		if leader.ID != asked { // wait just as long for the next leader
 			deadline, asked = time.Now().Add(f.leaderTimeout()), leader.ID
 		}
 		certain := errors.Is(err, errAgain) || errors.Is(err, peer.ErrNotSent) || errors.Is(err, ErrNoLeader)
@@ -72,7 +72,7 @@ func (f *forwarder) try(ctx context.Context, leader entry, method string, body [
 }
 
 // whileLeads returns a context that ends soon after the node with that id has stopped
-// leading, so that a request to a dead host need not reach its own deadline.
+// leading, so that a request to a dead host does not have to time out.
 func (f *forwarder) whileLeads(ctx context.Context, id string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	gossipJoinInterval = 10 * time.Second // between two attempts to contact the peers
+	gossipJoinInterval = 10 * time.Second // between attempts to contact the peers
 	gossipLoneInterval = time.Second      // the same, while no peer has been found
 	gossipTCPTimeout   = time.Second
 	maxGossip          = 4 * maxJoin // nodes whose metadata is kept
@@ -28,7 +28,7 @@ type gossipMeta struct {
 	Name    string `json:"n"`
 }
 
-// A gossip finds the addresses of nodes that are not in the join list. It has no influence on
+// A gossip discovers the addresses of nodes that are not in the join list. It does not affect
 // membership.
 type gossip struct {
 	cfg   Config
@@ -79,7 +79,7 @@ func (g *gossip) run(ctx context.Context) error {
 		}
 		for _, address := range g.peers() {
 			if peer := gossipAddress(address, g.cfg.GossipPort); ctx.Err() == nil && !known[peer] {
-				_, _ = list.Join([]string{peer}) // a peer that is down is tried again later
+				_, _ = list.Join([]string{peer}) // a peer that is down is retried later
 			}
 		}
 		interval := gossipJoinInterval
@@ -88,7 +88,7 @@ func (g *gossip) run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			_ = list.Leave(gossipLeaveTimeout) // peers also detect the departure by themselves
+			_ = list.Leave(gossipLeaveTimeout) // peers also detect the departure on their own
 			if err := list.Shutdown(); err != nil {
 				return fmt.Errorf("gossip: %w", err)
 			}

@@ -19,7 +19,7 @@ type hello struct {
 	Fitness   Fitness        `json:"fitness"`
 	LastIndex uint64         `json:"last_index"` // of the node's log
 	Committed uint64         `json:"committed"`  // the node's commit index
-	Term      uint64         `json:"term"`       // raft's
+	Term      uint64         `json:"term"`       // the raft term
 	Timing    Profile        `json:"timing"`
 	Vote      *bootstrapVote `json:"pledge,omitempty"`
 	Leader    *entry         `json:"leader,omitempty"` // nil: unknown

@@ -35,7 +35,7 @@ type record struct {
 	// that it was removed.
 	Member  bool `json:"member,omitempty"`
 	Removed bool `json:"removed,omitempty"`
-	Copied  bool `json:"copied,omitempty"` // another node runs with a copy of this directory
+	Copied  bool `json:"copied,omitempty"` // another node is running with a copy of this directory
 	// Promised is the longest lease that this run of the node may grant as a voter.
 	Promised time.Duration `json:"promised,omitempty"`
 	// FormerPromised is the longest lease that an earlier run may have granted. It is 0 once
@@ -46,7 +46,7 @@ type record struct {
 	// Servers is the cluster's first configuration. Only the bootstrap coordinator has it. The
 	// write that sets it together with ClusterID creates the cluster.
 	Servers []entry `json:"servers,omitempty"`
-	// Revision counts the writes of this record since raft.db was created. See stamp.
+	// Revision counts the writes to this record since raft.db was created. See stamp.
 	Revision uint64 `json:"revision,omitempty"`
 	// Reached is an earlier position of raft's log. A log that ends before it has lost votes or
 	// acknowledged entries.
@@ -60,7 +60,7 @@ type position struct {
 }
 
 // A stamp identifies a version of node.json. raft.db holds a copy, which shows when either
-// file was replaced by an older one or by that of another node. An update writes node.json
+// file was replaced by an older one or by another node's. An update writes node.json
 // first, so after a crash its revision may be one higher than the stamp's, but never lower.
 type stamp struct {
 	ID       string `json:"id"`
@@ -81,9 +81,9 @@ type identity struct {
 	rec     record
 }
 
-// openIdentity locks the directory of disk and reads its record. For an empty directory it
-// creates a record with a new id. It fails when another process uses the directory, when the
-// directory belongs to another cluster, with ErrDamaged when the record is missing or damaged,
+// openIdentity locks the disk's directory and reads its record. For an empty directory it
+// creates a record with a new id. It fails when another process is using the directory, when the
+// directory belongs to a different cluster, with ErrDamaged when the record is missing or damaged,
 // and with ErrRemoved or ErrCopied when the node must not run again.
 func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 	dir := disk.dir
@@ -131,7 +131,7 @@ func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 		return nil, fmt.Errorf("data directory %s belongs to cluster %q, not %q", dir, i.rec.Cluster, cluster)
 	}
 	if i.rec.Copied {
-		return nil, fmt.Errorf("data directory %s: %w, and another node runs with the copy; to join as a new node, delete this directory", dir, ErrCopied)
+		return nil, fmt.Errorf("data directory %s: %w, and another node is running with the copy; to join as a new node, delete this directory", dir, ErrCopied)
 	}
 	if i.rec.Removed {
 		return nil, fmt.Errorf("data directory %s: %w; to join as a new node, run ipvsadm -C and delete the directory", dir, ErrRemoved)
@@ -157,8 +157,8 @@ func hasLog(dir string) bool {
 	return len(snapshots) > 0
 }
 
-// update changes the record with f and returns the new record once it is on disk. If f or the
-// write of node.json fails, the record stays as it was. If only the write of the stamp fails,
+// update changes the record with f and returns the new record once it is on disk. If f or writing
+// node.json fails, the record is unchanged. If only writing the stamp fails,
 // the node stops: the disk has failed.
 func (i *identity) update(f func(*record) error) (record, error) {
 	i.writing.Lock()

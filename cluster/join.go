@@ -25,7 +25,7 @@ type joinAnswer struct {
 	Waiting string `json:"waiting,omitempty"` // why the node is not a member yet; "" when it is
 }
 
-// A joiner makes this node a member of a cluster, and finds out when it has been removed.
+// A joiner makes this node a member of a cluster, and detects when it has been removed.
 type joiner struct {
 	*base
 	bootstrap *bootstrap
@@ -36,10 +36,10 @@ type joiner struct {
 	forced atomic.Bool            // ask the leader in the next round, even if this node is settled
 }
 
-// startOthers ends a reason for waiting that more nodes would cure.
+// startOthers is appended to a reason for waiting when starting more nodes would help.
 const startOthers = "; start the other nodes; cluster.join and cluster.expect must match on all nodes"
 
-// waiting returns the reason why this node is not a member, or "" when it is.
+// waiting returns why this node is not a member, or "" when it is.
 func (j *joiner) waiting() string { return *j.reason.Load() }
 
 func (j *joiner) setWaiting(reason string) { j.reason.Store(&reason) }
@@ -50,9 +50,9 @@ func (j *joiner) settled() bool {
 	return ok && string(s.Address) == j.cfg.advertised() && j.raft.leader().ID != ""
 }
 
-// step takes one step towards membership and returns the reason why this node still waits.
-// peers are the hellos of all reachable peers, and refused is the reason for which a member
-// refuses this node. before is this node's bootstrap vote at the time when the peers were
+// step takes one step towards membership and returns why this node is still waiting.
+// peers are the hellos of all reachable peers, and refused is why a member
+// refuses this node. before is this node's bootstrap vote at the time the peers were
 // asked.
 func (j *joiner) step(ctx context.Context, before *bootstrapVote, peers []hello, refused string) (waiting string, err error) {
 	rec := j.identity.get()

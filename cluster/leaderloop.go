@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	leaderInterval = 250 * time.Millisecond // between two checks of the leader loop, while this node leads
+	leaderInterval = 250 * time.Millisecond // between checks in the leader loop, while this node leads
 	followInterval = 5 * time.Second        // the same, while it does not
-	changeTimeout  = 5 * time.Second        // for one change of raft's configuration
+	changeTimeout  = 5 * time.Second        // for one raft configuration change
 	stuckTimeout   = 5 * time.Second        // for a leadership transfer that blocks writes
 )
 
@@ -19,7 +19,7 @@ type task func(ctx context.Context)
 
 // runLeader is the leader loop. While this node leads, it promotes non-voters, transfers
 // leadership to a fitter director, and runs tasks one at a time. It acts on the current state,
-// not on events. A change of leadership wakes it. If a wake-up is lost, it acts when the interval has
+// not on events. A leadership change wakes it. If a wake-up is lost, it acts when the interval has
 // passed.
 func (n *Node) runLeader(ctx context.Context) error {
 	timer := time.NewTimer(0)
@@ -90,7 +90,7 @@ func onLeader[T any](ctx context.Context, b *base, f func(context.Context) (T, e
 }
 
 // await runs f, which may ignore ctx, and returns its result. If ctx ends first, await
-// returns an error that matches ErrUnknown, and f keeps running. Calls of raft return when
+// returns an error that matches ErrUnknown, and f keeps running. Calls into raft return when
 // this node's leadership ends, at the latest.
 func await[T any](ctx context.Context, f func() (T, error)) (T, error) {
 	type result struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-// byOperator is the reason of a transfer that an operator has requested.
+// byOperator is the reason for a transfer that an operator has requested.
 const byOperator = "an operator asked for it"
 
 // A leadership decides which node should lead, and transfers leadership to that node. Only
@@ -22,12 +22,12 @@ const byOperator = "an operator asked for it"
 type leadership struct {
 	*base
 	lease      *leaseRunner
-	retryAfter time.Time // no automatic transfer is attempted before
+	retryAfter time.Time // no automatic transfer is attempted before this time
 	failures   int       // automatic transfers that have failed in a row
 }
 
-// shortReason returns the most serious reason, and how many others there are. All of them could
-// exceed the limit for the cause of a transfer.
+// shortReason returns the most serious reason, and how many others there are. The full list could
+// exceed the length limit for a transfer's reason.
 func shortReason(reasons []string) string {
 	switch len(reasons) {
 	case 0:
@@ -39,7 +39,7 @@ func shortReason(reasons []string) string {
 }
 
 // transferToFitter transfers leadership to a fitter director, if there is one. After a failure
-// this node stays leader, serves, and waits longer before each further attempt.
+// this node stays leader, keeps serving, and waits longer before each further attempt.
 func (l *leadership) transferToFitter() {
 	own := l.fitness()
 	if own.Class == 0 {
@@ -79,8 +79,8 @@ func (l *leadership) fitter(own Fitness) (best entry, ok bool) {
 	return best, ok
 }
 
-// report returns the newest report of a voter to this leader. ok is false when the voter does
-// not answer.
+// report returns a voter's latest report to this leader. ok is false when the voter is
+// not answering.
 func (l *leadership) report(id string) (r lease.Report, ok bool) {
 	if l.cfg.Profile.Lease == 0 {
 		h, ok := l.book.lastAnswers()[id]
@@ -93,7 +93,7 @@ func (l *leadership) report(id string) (r lease.Report, ok bool) {
 
 // bestVoter returns the voter that should lead after this node: of those that answer and have
 // caught up, the fittest, then the one with the longest log. A witness is returned only if
-// witness is true and no director qualifies. A voter that has not caught up is no candidate:
+// witness is true and no director qualifies. A voter that has not caught up is not a candidate:
 // raft would refuse writes while it waits for that voter, and then give up.
 func (l *leadership) bestVoter(ctx context.Context, witness bool) (best hello, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -176,7 +176,7 @@ func checkFitness(h hello, leader Fitness) error {
 // transferTimeout, and when this node stops. If the error matches ErrUnknown, the transfer may
 // still happen.
 func (l *leadership) transferTo(e entry, reason string) error {
-	// A transfer does not end with the request that has started it.
+	// A transfer outlives the request that started it.
 	ctx, cancel := context.WithTimeout(l.work, l.transferTimeout())
 	defer cancel()
 	r := l.raft.Load()
@@ -211,7 +211,7 @@ func (l *leadership) transferTimeout() time.Duration {
 }
 
 // awaitLog returns when the member e has all entries that are in this leader's log now.
-// Raft would wait for the same, but refuse writes in the meantime. If e is slow or does not
+// Raft would also wait for that, but would refuse writes in the meantime. If e is slow or does not
 // answer, awaitLog leaves the wait to raft. See raft.md: transfer-blocks-writes.
 func (l *leadership) awaitLog(ctx context.Context, e entry) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -242,7 +242,7 @@ func (l *leadership) leave() {
 		return struct{}{}, l.transferTo(best.entry, l.cfg.Node+" stops")
 	})
 	if err != nil && l.raft.isLeader() {
-		l.log.Warn("leadership transfer failed; this node stops as the leader", "error", err)
+		l.log.Warn("leadership transfer failed; this node is stopping while still the leader", "error", err)
 	}
 	l.lease.mu.Lock()
 	t := l.lease.transfer

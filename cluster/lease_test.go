@@ -141,7 +141,7 @@ func awaitSuccessor(t *testing.T, w *watch, nodes []*running) time.Duration {
 	return took
 }
 
-// tries is how often a test repeats what a busy machine may delay.
+// tries is how many times a test tries a step that a busy machine may delay.
 const tries = 5
 
 // TestLeaseMovesAtItsEnd: the successor does not wait for raft's timers.
@@ -404,8 +404,8 @@ func TestVotersPassTheReasonOn(t *testing.T) {
 	}
 }
 
-// TestOtherTimingsAreReported on both sides. The leader keeps serving, because a majority still
-// grants its lease.
+// TestOtherTimingsAreReported: different timings are reported on both sides. The leader keeps serving, because a
+// majority still grants its lease.
 func TestOtherTimingsAreReported(t *testing.T) {
 	t.Parallel()
 	var log lockedBuffer
@@ -448,7 +448,7 @@ func TestLeaseOfOne(t *testing.T) {
 	eventually(t, "the end of the lease", func() bool { node, _ := w.held(); return node == "" })
 }
 
-// TestLeasesDoNotOverlap disconnects and restarts the node with the lease, again and again.
+// TestLeasesDoNotOverlap repeatedly disconnects and restarts the lease holder.
 func TestLeasesDoNotOverlap(t *testing.T) {
 	t.Parallel()
 	b, w, nodes := leased(t, nil)

@@ -11,14 +11,14 @@ import (
 )
 
 // An ask is a lease request or a poll that a voter has not answered yet. It is sent as a datagram
-// first. If there is no answer when the next request is due, it is also sent by TCP: a firewall may
-// drop datagrams, and older releases do not know them. The first answer counts.
+// first. If there is no answer when the next request is due, it is also sent over TCP: a firewall may
+// drop datagrams, and older releases do not support them. The first answer counts.
 type ask struct {
 	leaseMessage
 	voter  string
 	round  uint64        // of a poll
-	repeat time.Duration // when it is sent by TCP, since boot; 0: it has been
-	until  time.Duration // when an answer becomes worthless, since boot
+	repeat time.Duration // when to send it over TCP, since boot; 0: already sent
+	until  time.Duration // when an answer becomes useless, since boot
 }
 
 // Request implements lease.Node.
@@ -31,7 +31,7 @@ func (l *leaseRunner) Poll(voter string, round uint64, r lease.PollRequest) {
 	l.ask(ask{voter: voter, round: round, leaseMessage: leaseMessage{kind: leasePoll, poll: r}}, l.cfg.Profile.Lease/2)
 }
 
-// ask sends a to its voter. The caller has locked mu. The machine bounds the number of asks.
+// ask sends a to its voter. The caller must hold mu. The machine bounds the number of asks.
 func (l *leaseRunner) ask(a ask, timeout time.Duration) {
 	if l.closed {
 		return
@@ -47,8 +47,8 @@ func (l *leaseRunner) ask(a ask, timeout time.Duration) {
 	l.asks = append(l.asks, a)
 }
 
-// repeatAsks sends by TCP what voters have not answered in time. It returns when it must be called
-// again, or next if that is earlier. The caller has locked mu.
+// repeatAsks retransmits over TCP the asks that voters have not answered in time. It returns when it must be called
+// again, or next if that is earlier. The caller must hold mu.
 func (l *leaseRunner) repeatAsks(next time.Duration) time.Duration {
 	now := l.cfg.Now()
 	for i := range l.asks {
@@ -64,8 +64,8 @@ func (l *leaseRunner) repeatAsks(next time.Duration) time.Duration {
 	return next
 }
 
-// askByTCP sends a by TCP. If that fails, no answer by datagram is expected either. The caller has
-// locked mu.
+// askByTCP sends a over TCP. If that fails, no answer by datagram is expected either. The caller must
+// hold mu.
 func (l *leaseRunner) askByTCP(a ask) {
 	timeout := a.until - l.cfg.Now()
 	l.sending.Go(func() {
@@ -86,7 +86,7 @@ func (l *leaseRunner) askByTCP(a ask) {
 	})
 }
 
-// call sends a request to a voter by TCP and reads the answer.
+// call sends a request to a voter over TCP and reads the answer.
 func (l *leaseRunner) call(ctx context.Context, voter, method string, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
@@ -98,8 +98,8 @@ func (l *leaseRunner) call(ctx context.Context, voter, method string, request, a
 	return json.Unmarshal(body, answer)
 }
 
-// answered passes a voter's answer to the machine, if it is the first to an ask. The caller has
-// locked mu.
+// answered passes a voter's answer to the machine, if it is the first answer to an ask. The caller must
+// hold mu.
 func (l *leaseRunner) answered(m *lease.Machine, voter string, answer *leaseMessage) {
 	for i := range l.asks {
 		a := &l.asks[i]

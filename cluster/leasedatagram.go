@@ -3,19 +3,19 @@ package cluster
 import "github.com/ipvs-ha/ipvs-ha/cluster/lease"
 
 // tell sends a message to a node as a datagram. It returns false if a datagram cannot reach the
-// node. The caller has locked mu.
+// node. The caller must hold mu.
 func (l *leaseRunner) tell(to string, m *leaseMessage) bool {
 	b, ok := m.append(l.encoded[:0])
 	l.encoded = b
 	return ok && l.datagram(to, b)
 }
 
-// hear handles a datagram of a peer. It must not wait, because the goroutine that calls it also
+// hear handles a datagram from a peer. It must not block, because the goroutine that calls it also
 // receives the answers that renew this node's lease.
 func (l *leaseRunner) hear(from string, datagram []byte) {
 	message, err := parseLeaseMessage(datagram)
 	if err != nil {
-		return // of a newer release; the sender repeats it by TCP
+		return // from a newer release; the sender retransmits it over TCP
 	}
 	if _, ok := l.raft.server(from); !ok { // removed a moment ago
 		return
@@ -24,7 +24,7 @@ func (l *leaseRunner) hear(from string, datagram []byte) {
 	if len(after) == 0 {
 		return
 	}
-	// These calls may wait, for example until this node has stopped serving.
+	// These calls may block, for example until this node has stopped serving.
 	carryOut := func() {
 		for _, f := range after {
 			f()
@@ -41,12 +41,12 @@ func (l *leaseRunner) hear(from string, datagram []byte) {
 	}
 }
 
-// handle passes a message of another node to the machine. The caller has locked mu.
+// handle passes a message from another node to the machine. The caller must hold mu.
 func (l *leaseRunner) handle(m *lease.Machine, from string, message *leaseMessage) {
 	switch message.kind {
 	case leaseRequest:
 		r := message.request
-		if r.Length > l.identity.get().Promised { // TCP brings it again, and answerRequest writes to the disk first
+		if r.Length > l.identity.get().Promised { // it is resent over TCP, and answerRequest writes to disk first
 			return
 		}
 		number := message.number // the answer may have to wait
@@ -67,7 +67,7 @@ func (l *leaseRunner) handle(m *lease.Machine, from string, message *leaseMessag
 	}
 }
 
-// tellRelease tells the other voters, by datagrams, that this node has released its lease.
+// tellRelease tells the other voters, by datagram, that this node has released its lease.
 func (l *leaseRunner) tellRelease(r lease.Release) {
 	others, _ := l.raft.otherVoters()
 	l.mu.Lock()

@@ -21,7 +21,7 @@ func countDatagrams(kind leaseKind, count *atomic.Int64) func(*Node) {
 	}
 }
 
-// TestLeaseByDatagrams: the voters get the leader's requests as datagrams, with a secret and without.
+// TestLeaseByDatagrams: the voters get the leader's requests as datagrams, with and without a secret.
 func TestLeaseByDatagrams(t *testing.T) {
 	t.Parallel()
 	for name, tweak := range map[string]func(*Config){
@@ -49,7 +49,7 @@ func TestLeaseByDatagrams(t *testing.T) {
 	}
 }
 
-// TestLeaseWithoutDatagrams: a firewall drops all datagrams from some moment on. The leader keeps its
+// TestLeaseWithoutDatagrams: a firewall starts dropping all datagrams. The leader keeps its
 // lease.
 func TestLeaseWithoutDatagrams(t *testing.T) {
 	t.Parallel()

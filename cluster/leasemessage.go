@@ -11,17 +11,17 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-// A leaseMessage is a message of the lease protocol that a datagram carries. Its kind says which of
-// the fields after number it has.
+// A leaseMessage is a lease protocol message carried in a datagram. Its kind says which of
+// the fields after number are present.
 //
 // A message begins with its kind (1 byte) and number (8 bytes). The fields follow in the order in
 // which package lease declares them, without padding. Numbers are big endian, and times are in
 // nanoseconds. A fitness is class and preference, 1 byte each. An id is the number that its 16
-// hexadecimal digits stand for, and 0 for none. A text is its length (1 byte) and that many bytes.
-// The fitness of others is their number (1 byte), then id and fitness of each, sorted by id.
+// hexadecimal digits stand for, and 0 for none. A string is its length (1 byte) and that many bytes.
+// The fitness of others is a count (1 byte), then the id and fitness of each, sorted by id.
 type leaseMessage struct {
 	kind   leaseKind
-	number uint64 // of a request or poll, chosen by its sender; its answer repeats it
+	number uint64 // of a request or poll, chosen by its sender; the answer echoes it
 
 	request lease.Request
 	report  lease.Report
@@ -30,7 +30,7 @@ type leaseMessage struct {
 	release lease.Release
 }
 
-// A leaseKind is the kind of a leaseMessage. Nodes of different releases exchange it, so the values
+// A leaseKind is the kind of a leaseMessage. Nodes running different releases exchange it, so the values
 // never change. Messages of unknown kinds are ignored.
 type leaseKind byte
 
@@ -43,7 +43,7 @@ const (
 	leaseRelease // has no answer
 )
 
-// Limits of a message. A longer text is cut; a request with the fitness of more nodes goes by TCP.
+// Message limits. Longer strings are truncated; a request with the fitness of more nodes goes over TCP.
 const (
 	maxLeaseText    = math.MaxUint8
 	maxLeaseFitness = 32
@@ -161,10 +161,10 @@ func (e *leaseEncoder) others(fitness map[string]lease.Fitness) {
 	}
 }
 
-// A leaseDecoder takes fields from b.
+// A leaseDecoder reads fields from b.
 type leaseDecoder struct {
 	b      []byte
-	failed bool // b was too short, or had a value that no leaseEncoder produces
+	failed bool // b was too short, or contained a value that no leaseEncoder produces
 }
 
 func (d *leaseDecoder) take(n int) []byte {

@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
-// leaseMessages are one message of each kind and its bytes. Nodes of different releases exchange them,
+// leaseMessages are one message of each kind and its bytes. Nodes running different releases exchange them,
 // so the bytes must not change.
 var leaseMessages = []struct {
 	m    leaseMessage
@@ -65,7 +65,7 @@ func TestLeaseMessageLimits(t *testing.T) {
 	}
 }
 
-// FuzzLeaseMessage: whatever is accepted has exactly one form.
+// FuzzLeaseMessage: every accepted message has exactly one encoding.
 func FuzzLeaseMessage(f *testing.F) {
 	for _, tt := range leaseMessages {
 		b, _ := tt.m.append(nil)

@@ -23,11 +23,11 @@ type leaseRunner struct {
 
 	mu       sync.Mutex
 	machine  *lease.Machine
-	planned  time.Duration  // the next call of Advance, since boot
+	planned  time.Duration  // the next call to Advance, since boot
 	after    []func()       // calls that do makes after it has unlocked mu
-	transfer *transfer      // under way; nil: none
-	asks     []ask          // under way
-	asked    uint64         // the number of the newest ask; it begins at random
+	transfer *transfer      // in progress; nil: none
+	asks     []ask          // in flight
+	asked    uint64         // the number of the newest ask; it starts at a random value
 	encoded  []byte         // the datagram that tell sends
 	sending  sync.WaitGroup // no goroutine is added once closed is true
 	closed   bool
@@ -42,7 +42,7 @@ func newLeaseRunner(b *base, t *transport, datagram func(to string, message []by
 	return l
 }
 
-// do calls f with the machine locked, and then carries out what the machine has requested.
+// do calls f with the machine locked, and then carries out the actions that the machine requested.
 func (l *leaseRunner) do(f func(*lease.Machine)) {
 	fitness := l.fitness() // before mu is locked: the agent takes its own locks
 	for _, f := range l.locked(fitness, f) {
@@ -117,7 +117,7 @@ func (l *leaseRunner) clearFormerPromised(ctx context.Context) {
 	case <-time.After(timing.Outlast(former)):
 	}
 	if _, err := l.identity.update(func(r *record) error { r.FormerPromised = 0; return nil }); err != nil {
-		l.log.Warn("the next start of this node may be delayed by leases that have ended already", "error", err)
+		l.log.Warn("the next start of this node may be delayed by leases that have already ended", "error", err)
 	}
 }
 
@@ -184,7 +184,7 @@ func (l *leaseRunner) beginChange(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the last change of the voters is still taking effect; try again in a few seconds", ErrRefused)
+			return fmt.Errorf("%w: the last voter change is still taking effect; try again in a few seconds", ErrRefused)
 		case <-time.After(pollInterval):
 		}
 	}

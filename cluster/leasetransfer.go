@@ -20,7 +20,7 @@ type transfer struct {
 
 const (
 	leaveMargin      = 10                     // Owner.Leave must return a tenth of a lease before the lease ends
-	transferInterval = 5 * time.Millisecond   // between two checks whether the voters know the target
+	transferInterval = 5 * time.Millisecond   // between checks of whether the voters know the target
 	releaseTimeout   = 100 * time.Millisecond // for telling the voters that the lease is released
 )
 
@@ -131,7 +131,7 @@ func (l *leaseRunner) Release(r lease.Release) {
 // sendRelease tells the other voters that this node has released its lease. A voter that
 // misses the message waits until its promise ends.
 func (l *leaseRunner) sendRelease(r lease.Release) {
-	l.tellRelease(r) // the same message by TCP is slower, but reaches the voters that miss the datagram
+	l.tellRelease(r) // the same message over TCP is slower, but reaches the voters that miss the datagram
 	body, err := json.Marshal(r)
 	if err != nil {
 		return

@@ -11,7 +11,7 @@ import (
 )
 
 // TestDeadMemberIsRemembered checks that a node remembers the level and the hardware addresses of a
-// member that is down, also after a restart.
+// member that is down, even after a restart.
 func TestDeadMemberIsRemembered(t *testing.T) {
 	t.Parallel()
 	b, nodes := three(t, func(c *Config) {

@@ -17,7 +17,7 @@ const (
 	maxKinds       = 256
 )
 
-// A limitedLog logs the messages of a library, each kind of message at most once a minute. The
+// A limitedLog logs a library's messages, each kind of message at most once a minute. The
 // libraries repeat a warning with every attempt to reach a dead peer.
 type limitedLog struct {
 	log  *slog.Logger

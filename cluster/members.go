@@ -29,7 +29,7 @@ type membership struct {
 	pending map[string]pendingNode // by id
 }
 
-// promote makes one non-voter that has caught up a voter.
+// promote promotes one caught-up non-voter to voter.
 func (m *membership) promote(ctx context.Context) {
 	for _, s := range m.raft.servers() {
 		if s.Suffrage != raft.Nonvoter {
@@ -39,7 +39,7 @@ func (m *membership) promote(ctx context.Context) {
 		hctx, cancel := context.WithTimeout(ctx, askTimeout)
 		h, err := m.requests.hello(hctx, e.ID, e.Address)
 		cancel()
-		// A node below the level has joined just before the level was raised.
+		// A node below the level must have joined just before the level was raised.
 		if err != nil || !m.raft.caughtUp(h.LastIndex) || h.Level < m.cfg.MinLevel() {
 			continue
 		}
@@ -87,7 +87,7 @@ func (m *membership) remove(ctx context.Context, nameOrID string) error {
 }
 
 // replace serves methodReplace. It removes the old member; the pending node of the same name
-// repeats its request within a second and is then admitted.
+// retries its request within a second and is then admitted.
 func (m *membership) replace(ctx context.Context, nameOrID string) error {
 	s, e, err := m.raft.find(nameOrID)
 	if err != nil {
@@ -101,7 +101,7 @@ func (m *membership) replace(ctx context.Context, nameOrID string) error {
 	}
 	switch {
 	case next == nil:
-		return fmt.Errorf("%w: no new node named %s waits to join; start it first, or run ipvs-ha members remove %s", ErrRefused, e.Name, e.Name)
+		return fmt.Errorf("%w: no new node named %s is waiting to join; start it first, or run ipvs-ha members remove %s", ErrRefused, e.Name, e.Name)
 	case m.requests.answers(ctx, e):
 		return fmt.Errorf("%w: %s at %s is alive; stop it first", ErrRefused, e.Name, e.Address)
 	}
@@ -128,7 +128,7 @@ func (m *membership) updateOwnAddress(ctx context.Context) (waiting string) {
 	return ""
 }
 
-// change makes one change of raft's configuration. It does not name the index of the
+// change makes one change to raft's configuration. It does not name the index of the
 // configuration that it replaces, because raft does not report that index. This is safe:
 // only the leader loop makes changes, one at a time, and raft refuses them on a node that no
 // longer leads. See raft.md: configuration-index.
@@ -146,7 +146,7 @@ func (m *membership) changeVoters(ctx context.Context, f func(*raft.Raft) raft.I
 	return m.change(ctx, func(r *raft.Raft) raft.IndexFuture { return voterChange{f(r), m.lease} })
 }
 
-// A voterChange is a change of the voters. It calls endChange when raft has finished the change,
+// A voterChange is a change to the voter set. It calls endChange when raft has finished the change,
 // which may be after changeVoters has returned.
 type voterChange struct {
 	raft.IndexFuture

@@ -247,7 +247,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), "an agent runs with the data directory") {
+	if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), "an agent is using the data directory") {
 		t.Errorf("got %v, want an error about the other process", err)
 	}
 	if err := first.Close(); err != nil {

@@ -31,7 +31,7 @@ func (n *Node) Transfer(ctx context.Context, nameOrID string) error {
 	return nil
 }
 
-// RemoveMember removes the member with that name or id for good. The member can join again
+// RemoveMember permanently removes the member with that name or id. The member can join again
 // only as a new node, with an empty data directory. Any member may call it. Errors match
 // ErrNotFound, ErrRefused, ErrNoLeader or ErrUnknown.
 func (n *Node) RemoveMember(ctx context.Context, nameOrID string) error {
@@ -41,9 +41,9 @@ func (n *Node) RemoveMember(ctx context.Context, nameOrID string) error {
 	return nil
 }
 
-// ReplaceMember replaces the member with that name or id by the new node that waits to join
+// ReplaceMember replaces the member with that name or id with the new node that is waiting to join
 // under the same name. The operator confirms that the old member is gone for good. Any member
-// may call it. Errors match ErrNotFound, ErrRefused (also when no such node waits, or when the
+// may call it. Errors match ErrNotFound, ErrRefused (also when no such node is waiting, or when the
 // old member answers), ErrNoLeader or ErrUnknown.
 func (n *Node) ReplaceMember(ctx context.Context, nameOrID string) error {
 	if _, err := n.forwarder.do(ctx, methodReplace, []byte(nameOrID), false); err != nil {
@@ -53,7 +53,7 @@ func (n *Node) ReplaceMember(ctx context.Context, nameOrID string) error {
 }
 
 // Call sends a request to the Config.Handler of the member with that id, which may be this
-// node. An error of the Handler arrives as text. The error does not name the
+// node. An error from the Handler arrives as text. The error does not name the
 // member if it did not answer.
 func (n *Node) Call(ctx context.Context, id, method string, body []byte) ([]byte, error) {
 	if id == n.id {

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	testedLease = 65 * time.Millisecond // shorter leases need a punctual host
-	timerTests  = 20                    // number of timers to measure at the start
+	testedLease = 65 * time.Millisecond // shorter leases need a host with accurate timers
+	timerTests  = 20                    // number of timers to measure at startup
 	timerTest   = time.Millisecond      // length of each
 )
 
 // checkPace returns an error if the leases are shorter than testedLease, and this host or its disk is
-// too slow for them. If the node is a member already, checkPace only logs the reason, because a slow
+// too slow for them. If the node is already a member, checkPace only logs the reason, because a slow
 // member is better than a lost one.
 func (n *Node) checkPace() error {
 	profile := n.cfg.Profile

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	settledInterval   = time.Second            // between two rounds of hellos
+	settledInterval   = time.Second            // between rounds of hellos
 	unsettledInterval = 200 * time.Millisecond // the same, while this node is not settled
-	reachedInterval   = time.Minute            // between two writes of record.Reached
+	reachedInterval   = time.Minute            // between writes of record.Reached
 	electionPause     = 50 * time.Millisecond  // between a change in raft and the next round of hellos
-	awaitInterval     = 100 * time.Millisecond // between two hellos to a node that raft could not reach
+	awaitInterval     = 100 * time.Millisecond // between hellos to a node that raft could not reach
 )
 
 // runPeers is the peer loop. It asks all peers for a hello, about once a second. The answers
@@ -113,7 +113,7 @@ func (n *Node) saveReached() error {
 	return err
 }
 
-// A peerMonitor finds out which nodes answer. It updates the address book and keeps
+// A peerMonitor determines which nodes answer. It updates the address book and keeps
 // connections to the voters open. Only the peer loop calls it, except for awaitAnswer.
 type peerMonitor struct {
 	*base
@@ -122,7 +122,7 @@ type peerMonitor struct {
 	gossip    *gossip
 	streams   *peer.Streams
 	datagrams *peer.Datagrams
-	refused   string // why a member refused this node in the last round; "" none did
+	refused   string // why a member refused this node in the last round; "" if none did
 }
 
 // targets returns the members. While this node is not settled, it adds all other nodes that
@@ -152,7 +152,7 @@ func (p *peerMonitor) targets() []peer.Target {
 	return slices.Collect(maps.Keys(set))
 }
 
-// sayHello asks all targets for a hello at the same time and returns the answers by id.
+// sayHello asks all targets for a hello concurrently and returns the answers by id.
 func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[string]hello {
 	ctx, cancel := context.WithTimeout(ctx, p.requests.timeout)
 	defer cancel()

@@ -18,8 +18,8 @@ const (
 
 // Propose replicates cmd. Once cmd is committed and applied on the leader, it returns the log
 // index and the state machine's response. Any member may call it. Propose waits for a leader
-// for a few election timeouts, and never repeats a command that may have entered a log. Errors
-// match ErrNoLeader (cmd is certainly not applied), ErrUnknown (cmd may be applied now or
+// for a few election timeouts, and never retries a command that may have entered a log. Errors
+// match ErrNoLeader (cmd is definitely not applied), ErrUnknown (cmd may be applied now or
 // later; also when ctx ends) or ErrTooLarge (cmd exceeds Config.MaxCommand).
 func (n *Node) Propose(ctx context.Context, cmd []byte) (index uint64, response []byte, err error) {
 	if len(cmd) > n.cfg.MaxCommand {
@@ -44,11 +44,11 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	return index, err
 }
 
-// A proposer writes to this leader's log and finds out which entries are committed.
+// A proposer writes to this leader's log and determines which entries are committed.
 type proposer struct {
 	*base
 	notifier     *commitNotifier
-	blockedSince atomic.Pointer[time.Time] // raft has refused writes since, because of a leadership transfer; nil: it does not
+	blockedSince atomic.Pointer[time.Time] // when a leadership transfer began blocking writes; nil: not blocked
 	barrierTerm  atomic.Uint64             // the last term in which readIndex has waited for a barrier
 }
 
@@ -87,7 +87,7 @@ func (p *proposer) noteBlocked(err error) {
 	}
 }
 
-// blocked reports whether raft still refuses writes because of a leadership transfer.
+// blocked reports whether raft is still refusing writes because of a leadership transfer.
 // See raft.md: stuck-transfer.
 func (p *proposer) blocked(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -133,8 +133,8 @@ func (p *proposer) commitAll(ctx context.Context) error {
 	return nil
 }
 
-// confirmTerm returns nil if no later term than term had a leader at the time of the call. As
-// proof, a majority of the voters must answer a question asked since then with no later term.
+// confirmTerm returns nil if no term after term had a leader at the time of the call. As
+// proof, a majority of the voters must answer a question asked since then without reporting a later term.
 // Raft's VerifyLeader proves less, since it counts late answers to earlier questions. Errors
 // match errAgain. See raft.md: verify-leader.
 func (p *proposer) confirmTerm(ctx context.Context, term uint64) error {
@@ -171,7 +171,7 @@ func (p *proposer) confirmTerm(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// classify wraps an error of raft in errAgain if nothing has entered the log, or else in
+// classify wraps a raft error in errAgain if nothing has entered the log, or else in
 // ErrUnknown. See raft.md: nothing-proposed.
 func classify(err error) error {
 	switch {
@@ -180,7 +180,7 @@ func classify(err error) error {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w: %w", errAgain, err)
 	case errors.Is(err, raft.ErrLeadershipLost):
-		return fmt.Errorf("%w: the leader was lost while it wrote the change", ErrUnknown)
+		return fmt.Errorf("%w: the leader was lost while writing the change", ErrUnknown)
 	}
 	return fmt.Errorf("%w: %w", ErrUnknown, err)
 }

@@ -13,7 +13,7 @@ func TestClassify(t *testing.T) {
 		says    string
 	}{
 		{raft.ErrNotLeader, errAgain, "not the leader: node is not the leader"},
-		{raft.ErrLeadershipLost, ErrUnknown, "outcome unknown: the leader was lost while it wrote the change"},
+		{raft.ErrLeadershipLost, ErrUnknown, "outcome unknown: the leader was lost while writing the change"},
 		{raft.ErrRaftShutdown, ErrUnknown, "outcome unknown: raft is already shutdown"},
 	} {
 		if err := classify(tt.err); !errors.Is(err, tt.is) || err.Error() != tt.says {

@@ -69,7 +69,7 @@ func cutPair(t *testing.T, nodes []*running, before func(leader, other *running)
 	return holder, other
 }
 
-// isGrantedByAll reports whether every voter has granted the lease of this leader lately.
+// isGrantedByAll reports whether every voter has recently granted this leader's lease.
 func (r *running) isGrantedByAll(voters []*running) bool {
 	s := r.leaseStatus()
 	for _, v := range voters {
@@ -125,7 +125,7 @@ func TestRestartedHolderHoldsNoMore(t *testing.T) {
 }
 
 // TestThreeDoNotHold: the other two of three nodes can elect a leader, so no node may keep its
-// lease alone. The third node joins while the pair works.
+// lease alone. The third node joins while the pair is running.
 func TestThreeDoNotHold(t *testing.T) {
 	t.Parallel()
 	b, w, nodes := pair(t)
@@ -158,7 +158,7 @@ func TestPairMoves(t *testing.T) {
 }
 
 // TestAnUnfitHolderReleases: the leader of a pair leads again, but is less fit than the other
-// node. It transfers leadership before it has a lease of the new term. The lease that it has
+// node. It transfers leadership before it has a lease for the new term. The lease that it has
 // kept must be released first.
 func TestAnUnfitHolderReleases(t *testing.T) {
 	t.Parallel()
@@ -171,8 +171,8 @@ func TestAnUnfitHolderReleases(t *testing.T) {
 	awaitHolder(t, w, holder.cfg.Node, nodes)
 }
 
-// TestATransferEndsWithThePair: a leader has chosen a transfer target. After the two lose each
-// other, the leader votes for the target only until the transfer ends.
+// TestATransferEndsWithThePair: a leader has chosen a transfer target. After the two lose
+// contact, the leader votes for the target only until the transfer ends.
 func TestATransferEndsWithThePair(t *testing.T) {
 	t.Parallel()
 	_, _, nodes := pair(t)

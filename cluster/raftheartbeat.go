@@ -10,8 +10,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-// Raft's heartbeats keep a leader and its followers from timing out. The requests for the lease
-// prove the same, and more often: a leader of that term lives, and the voter that grants the
+// Raft's heartbeats keep a leader and its followers from timing out. Lease requests
+// prove the same, and more often: a leader of that term is alive, and the voter that grants the
 // request follows it. So they replace most heartbeats. See raft.md: heartbeats.
 
 // heartbeats decides which of raft's heartbeats a leader has to send. Its methods are safe for
@@ -20,7 +20,7 @@ type heartbeats struct {
 	lease *leaseRunner
 
 	mu   sync.Mutex
-	sent map[raft.ServerID]contact // the last message of raft that each follower has answered
+	sent map[raft.ServerID]contact // the last raft message that each follower has answered
 }
 
 // A contact is a message from the leader of a term to a follower.
@@ -29,7 +29,7 @@ type contact struct {
 	at   time.Duration // since boot, when it was sent
 }
 
-// answered records that a follower has answered a message of raft that was sent at that time.
+// answered records that a follower has answered a raft message that was sent at that time.
 func (h *heartbeats) answered(id raft.ServerID, term uint64, sent time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -40,8 +40,8 @@ func (h *heartbeats) answered(id raft.ServerID, term uint64, sent time.Duration)
 }
 
 // needless reports whether a heartbeat of this term would tell neither the leader nor the follower
-// anything. The follower has granted a request for the lease in the last half of a lease. It has also
-// answered a message of raft itself lately. An idle leader repeats the commit index, so this needs no
+// anything. The follower has granted a lease request within the last half lease period. It has also
+// recently answered one of raft's own messages. An idle leader resends the commit index, so this needs no
 // heartbeat. Raft waits for the answer to each heartbeat. If TCP loses a segment, raft has no contact
 // with the follower for 200 ms, which can depose a leader without other followers.
 func (h *heartbeats) needless(id raft.ServerID, term uint64) bool {
@@ -70,15 +70,15 @@ func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(handle)
 }
 
-// leaderContact is the state of leaseRunner.Heard, which passes granted requests for the lease to this
+// leaderContact is the state of leaseRunner.Heard, which passes granted lease requests to this
 // node's raft as heartbeats.
 type leaderContact struct {
-	handle atomic.Pointer[func(raft.RPC)] // of raft; nil until raft runs
-	next   time.Duration                  // no heartbeat is passed on before; guarded by leaseRunner.mu
+	handle atomic.Pointer[func(raft.RPC)] // raft's handler; nil until raft runs
+	next   time.Duration                  // no heartbeat is passed on before this time; guarded by leaseRunner.mu
 }
 
-// Heard implements lease.Node. It gives raft a heartbeat of the leader that this node follows, at most
-// ten times in the period after which raft would stand for election. All other changes of raft's
+// Heard implements lease.Node. It gives raft a heartbeat from the leader that this node follows, at most
+// ten times in the period after which raft would stand for election. All other changes to raft's
 // state are left to raft's own messages.
 func (l *leaseRunner) Heard(leader string, term uint64) {
 	h, now := &l.transport.heard, l.cfg.Now()

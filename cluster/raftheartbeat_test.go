@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestLeaseReplacesHeartbeats: raft's messages no longer reach a follower, but the requests for the
-// lease do. The follower must not stand for election. The leader must send its heartbeats to that
+// TestLeaseReplacesHeartbeats: raft's messages no longer reach a follower, but the lease
+// requests do. The follower must not stand for election. The leader must send its heartbeats to that
 // follower, because raft has to notice the failure, and none to the other one most of the time.
 func TestLeaseReplacesHeartbeats(t *testing.T) {
 	t.Parallel()

@@ -16,7 +16,7 @@ import (
 const caughtUpGap = 64
 
 // A raftState reads raft's state and its newest configuration, and adds the names and
-// addresses of the address book. It changes neither.
+// addresses from the address book. It changes neither.
 type raftState struct {
 	atomic.Pointer[raft.Raft] // nil until Run has started raft
 
@@ -43,7 +43,7 @@ func (s *raftState) isLeader() bool {
 	return ok
 }
 
-// leader returns the leader that this node knows. The id is "" when it knows none.
+// leader returns the leader known to this node. The id is "" if none is known.
 func (s *raftState) leader() entry {
 	r := s.Load()
 	if r == nil {

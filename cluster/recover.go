@@ -16,7 +16,7 @@ import (
 const maxFormer = 16 // ids in record.Former
 
 // A Recovery makes a stopped node the only member of a new cluster, after the old cluster has
-// lost a majority of its voters for good. It keeps the node's data directory locked until Close.
+// permanently lost a majority of its voters. It keeps the node's data directory locked until Close.
 //
 // The new cluster has a new id. Each connection names the cluster's id, so members of the old
 // cluster cannot take part in the new one.
@@ -33,7 +33,7 @@ type Recovery struct {
 }
 
 // OpenRecovery reads the data directory of a stopped node and changes nothing. dead lists the
-// names or ids of all members that are lost for good. Errors match ErrNotFound when dead contains
+// names or ids of all members that are permanently lost. Errors match ErrNotFound when dead contains
 // an unknown member. They match ErrRefused when dead contains this node, when the members that are
 // not dead still have a majority, or when this node is not a member of a cluster.
 func OpenRecovery(cfg Config, dead []string) (*Recovery, error) {

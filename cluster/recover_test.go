@@ -115,7 +115,7 @@ func TestRecoverRefuses(t *testing.T) {
 		t.Errorf("an empty directory: %v, want ErrRefused", err)
 	}
 	running := b.run(survivor.cfg)
-	if _, err := openRecovery(t, running.cfg, "d2", "d3"); err == nil || !strings.Contains(err.Error(), "an agent runs with the data directory") {
+	if _, err := openRecovery(t, running.cfg, "d2", "d3"); err == nil || !strings.Contains(err.Error(), "an agent is using the data directory") {
 		t.Errorf("of a node that runs: %v", err)
 	}
 }

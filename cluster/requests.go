@@ -32,7 +32,7 @@ const (
 	methodCall      = "call"       // to the Config.Handler of the node
 )
 
-// unknownStream begins the refusal of a type of stream that this release does not know. Callers of newer
+// unknownStream begins the refusal of a stream type that this release does not know. Callers running newer
 // releases compare it, so it must never change.
 const unknownStream = "unknown stream"
 

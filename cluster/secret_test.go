@@ -90,7 +90,7 @@ func TestDifferentSecrets(t *testing.T) {
 	}
 }
 
-// TestSecretIsReplaced on one node at a time, in three rounds.
+// TestSecretIsReplaced: the secret is rotated on one node at a time, in three rounds.
 func TestSecretIsReplaced(t *testing.T) {
 	t.Parallel()
 	_, nodes := three(t, func(c *Config) { c.Secret = share(t, ourSecret) })

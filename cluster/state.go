@@ -19,14 +19,14 @@ type State struct {
 	IsLeader   bool          // this node leads in Term, as far as it knows
 	Holds      bool          // this node does not lead, but keeps the lease without a quorum; see Config.Hold
 	Passes     bool          // this node does not lead, but serves until the new leader, its transfer target, asks for the lease
-	Stands     bool          // this node stands for election, and no other node has a lease, as far as a majority of the voters knows
-	Term       uint64        // raft's
+	Stands     bool          // this node is standing for election, and no other node has a lease, as far as a majority of the voters knows
+	Term       uint64        // the raft term
 	Raft       string        // "leader", "follower", "candidate", "non-voter", or "stopped"
-	LeaderAge  time.Duration // since the leader's last message; 0 on the leader, negative if there was none since the start
+	LeaderAge  time.Duration // since the leader's last message; 0 on the leader, negative if there has been none since startup
 	Joined     bool          // this node is in the newest configuration that it has
 	Members    []Member      // sorted by name
 	Waiting    string        // why this node is not a member, or why the members refuse it; "" when all is well
-	// Rejected lists the peers that failed authentication, or had another cluster name, in the last
+	// Rejected lists the peers that failed authentication, or had a different cluster name, in the last
 	// minute, each as "IP: reason".
 	Rejected []string
 	// OtherClusters lists the IP addresses of nodes that were in another cluster of the same name in
@@ -34,7 +34,7 @@ type State struct {
 	OtherClusters []string
 }
 
-// A Member is a member of the cluster, or a node that waits to join.
+// A Member is a member of the cluster, or a node that is waiting to join.
 type Member struct {
 	ID      string
 	Name    string // the id if the member has never answered

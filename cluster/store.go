@@ -42,7 +42,7 @@ var (
 	_ raft.MonotonicLogStore = (*store)(nil)
 )
 
-// safely calls do and returns a panic as an error. bbolt panics on a damaged page. Access to its
+// safely calls do and converts a panic to an error. bbolt panics on a damaged page. Access to its
 // memory map faults where the file was truncated or the disk fails to read.
 func safely(do func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -165,7 +165,7 @@ func (s *store) SetUint64(key []byte, value uint64) error {
 	return s.persist("store raft's term", 0, func() error { return s.BoltStore.SetUint64(key, value) })
 }
 
-// openStore opens raft.db in the directory of disk, and creates the file if isNew is true. Errors
+// openStore opens raft.db in the disk's directory, and creates the file if isNew is true. Errors
 // match ErrDamaged when the file is missing or damaged.
 func openStore(disk *disk, isNew bool) (*store, error) {
 	path := filepath.Join(disk.dir, logName)

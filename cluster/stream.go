@@ -14,15 +14,15 @@ import (
 
 const (
 	maxAnswering = 8               // streams that a node sends at once
-	formerStream = 3 * time.Second // until the former stream of the same caller must have ended
+	formerStream = 3 * time.Second // for the same caller's previous stream to end
 )
 
-// Stream asks the Config.Stream of the member with that id for a stream of bytes, which has no limit in
-// length, and waits until the first bytes or the end arrive. Read returns io.EOF only if the member has
-// sent everything. It fails if nothing arrives for 10 seconds. An error of the member arrives as text.
+// Stream asks the Config.Stream of the member with that id for a byte stream of unlimited
+// length and waits until the first bytes or the end arrive. Read returns io.EOF only if the member has
+// sent everything. It fails if nothing arrives for 10 seconds. An error from the member arrives as text.
 //
-// The caller must close the stream. The end of ctx closes it too. Read at once what arrives: the member
-// gives up a stream of which the caller takes nothing for 10 seconds.
+// The caller must close the stream. It is also closed when ctx ends. Read promptly: the member
+// abandons the stream if the caller reads nothing for 10 seconds.
 func (n *Node) Stream(ctx context.Context, id, method string) (io.ReadCloser, error) {
 	e := n.entryOf(id)
 	conn, err := n.dial(ctx, peer.StreamBytes, id, e.Address)
@@ -55,15 +55,15 @@ func (n *Node) answerStream(ctx context.Context, from peer.Preface, method strin
 // An answer identifies a stream that this node sends.
 type answer struct{ to, method string }
 
-// An answering limits the streams that a node sends: one of each method to each member, and maxAnswering
+// An answering limits the streams that a node sends: one per method and member, and maxAnswering
 // in total.
 type answering struct {
 	mu    sync.Mutex
-	ended map[answer]chan struct{} // of each stream that is being sent; closed at its end
+	ended map[answer]chan struct{} // one per active stream; closed when the stream ends
 }
 
 // begin returns when a may be sent. The caller must call end. A member that has closed a stream may ask
-// again at once, so begin waits for the former stream.
+// again at once, so begin waits for the previous stream.
 func (s *answering) begin(ctx context.Context, a answer) (end func(), _ error) {
 	ctx, cancel := context.WithTimeout(ctx, formerStream)
 	defer cancel()
@@ -77,12 +77,12 @@ func (s *answering) begin(ctx context.Context, a answer) (end func(), _ error) {
 		select {
 		case <-former:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: this node still answers an earlier request of the caller", ErrRefused)
+			return nil, fmt.Errorf("%w: this node is still answering an earlier request from the caller", ErrRefused)
 		}
 	}
 	defer s.mu.Unlock()
 	if len(s.ended) >= maxAnswering {
-		return nil, fmt.Errorf("%w: this node already sends %d streams; try again later", ErrRefused, maxAnswering)
+		return nil, fmt.Errorf("%w: this node is already sending %d streams; try again later", ErrRefused, maxAnswering)
 	}
 	if s.ended == nil {
 		s.ended = map[answer]chan struct{}{}

@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-// A tenureLog records the calls of Record, by node.
+// A tenureLog records the calls to Record, by node.
 type tenureLog struct {
 	mu   sync.Mutex
 	told map[string][]Tenure
@@ -90,7 +90,7 @@ func TestTenuresSayHow(t *testing.T) {
 	formed(t, nodes...)
 
 	var former, target string
-	eventually(t, "a transfer", func() bool { // on a busy machine the lease may end before, or raft may elect a leader by its own timers
+	eventually(t, "a transfer", func() bool { // on a busy machine the lease may end first, or raft may elect a leader by its own timers
 		leader, others := leaderOf(nodes...)
 		former, target = leader.cfg.Node, others[0].cfg.Node
 		term := leader.State().Term

@@ -11,7 +11,7 @@ import (
 
 // A transport carries raft's messages. It embeds *raft.NetworkTransport because raft uses type
 // assertions to find the methods for pre-votes and Close: without these methods raft would
-// silently do without both. See raft.md: optional-methods.
+// silently skip both. See raft.md: optional-methods.
 type transport struct {
 	*raft.NetworkTransport // nil until Run has started raft
 
@@ -32,7 +32,7 @@ var (
 )
 
 // AppendEntries implements raft.Transport. After a failure it waits until the peer answers again,
-// and repeats the message once. Raft 1.8.0 would instead pause between attempts, for up to ten
+// and resends the message once. Raft 1.8.0 would instead pause between attempts, for up to ten
 // seconds (maxFailureScale in replication.go), and a node that comes back would get no changes
 // until then. Heartbeats fail at once. See raft.md: backoff.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -80,7 +80,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	return retryStale(func() error { return t.NetworkTransport.InstallSnapshot(id, target, args, resp, data) })
 }
 
-// retryStale repeats call, which sends one message, as long as it fails because the peer had
+// retryStale retries call, which sends one message, as long as it fails because the peer had
 // already closed the connection. Raft drops such a connection and takes another.
 func retryStale(call func() error) error {
 	for {

@@ -72,7 +72,7 @@ func holders(t *testing.T) (*watch, []*running, map[string]*requestFault) {
 	return w, append([]*running{leader}, followers...), links
 }
 
-// TestNoHoldBeforeTheRemovalIsCommitted: a leader is cut off while it removes the third voter.
+// TestNoHoldBeforeTheRemovalIsCommitted: a leader is cut off while it is removing the third voter.
 // It is not part of a pair, because the other two do not know of the removal.
 func TestNoHoldBeforeTheRemovalIsCommitted(t *testing.T) {
 	t.Parallel()
@@ -108,7 +108,7 @@ func TestNoHoldAfterASuccessor(t *testing.T) {
 	}
 	former.isCut.Store(false)
 	eventually(t, "a pair", func() bool {
-		for i, next := range nodes[1:] { // each removal adds an entry to the log, also of a voter that is gone
+		for i, next := range nodes[1:] { // each removal adds an entry to the log, even for a voter that is gone
 			if next.raft.isLeader() && len(leaseRaft{next.raft}.Voters()) == 3 && former.raft.leader().ID == next.ID() {
 				next.raft.Load().RemoveServer(raft.ServerID(nodes[2-i].ID()), 0, patience)
 			}
@@ -132,7 +132,7 @@ func TestNoHoldAfterASuccessor(t *testing.T) {
 }
 
 // TestOneChangeOfVotersALease: the leader and the voter that was just removed have granted the
-// lease. The next change waits for grants of the remaining voters, or for the end of the lease.
+// lease. The next change waits for grants from the remaining voters, or for the end of the lease.
 func TestOneChangeOfVotersALease(t *testing.T) {
 	t.Parallel()
 	link := &requestFault{}
@@ -169,7 +169,7 @@ func TestOneChangeOfVotersALease(t *testing.T) {
 }
 
 // TestALeaderWithALongerLease: the voters have shorter timings than the leader, as during a
-// change of profile node by node. The leader still gets its lease, and a voter records the
+// rolling profile change. The leader still gets its lease, and a voter records the
 // length that it grants.
 func TestALeaderWithALongerLease(t *testing.T) {
 	t.Parallel()

@@ -9,7 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-// maxDelayedVotes bounds the vote requests that wait for a promise to end. Further requests
+// maxDelayedVotes bounds the vote requests waiting for a promise to end. Further requests
 // are refused.
 const maxDelayedVotes = 16
 

@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// checks reads the definitions of health checks, a mapping with their names as keys.
+// checks reads the health check definitions, a mapping with their names as keys.
 func checks(to *ipvs.Checks) reader {
 	return func(f *file, path string, n *yaml.Node) {
 		entries(func(name string) reader {

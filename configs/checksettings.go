@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Limits of a command for health checks.
+// Limits on a health check command.
 const (
 	maxArguments = 64
 	maxArgument  = 1024 // bytes

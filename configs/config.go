@@ -30,7 +30,7 @@ const (
 	Witness  Role = "witness"  // votes, and does not change its host's kernel
 )
 
-// Profile is the name of a set of timings for elections.
+// Profile is the name of a set of election timings.
 type Profile string
 
 // The profiles.
@@ -96,7 +96,7 @@ type Config struct {
 	API       API
 }
 
-// Cluster has the settings of the cluster, and how a node finds it.
+// Cluster holds the cluster settings, including how a node finds the cluster.
 type Cluster struct {
 	Name       string     // 1..63 of a-z, 0-9, '.' and '-'
 	Address    netip.Addr // unicast; the other nodes reach this node there
@@ -120,7 +120,7 @@ func (c Cluster) Timings() timing.Profile {
 	return p.With(c.Timing)
 }
 
-// Sync has the settings of this host's connection sync.
+// Sync holds this host's connection sync settings.
 type Sync struct {
 	Interface string // at most 15 bytes; empty: the host runs no sync daemon
 	Reader    Reader
@@ -138,7 +138,7 @@ type VIP struct {
 // or a kind of Check.
 type Tracked struct {
 	Interface string // at most 15 bytes; must exist, be up and have a carrier
-	Process   string // name of a process, of which at least one must run; at most 255 bytes
+	Process   string // name of a process, of which at least one must be running; at most 255 bytes
 	Unit      string // systemd unit, which must be active; at most 255 bytes
 	File      string // absolute path, which must exist
 	Absent    bool   // File must not exist instead
@@ -155,8 +155,8 @@ type Reconcile struct {
 	Sysctls  bool          // set the sysctls of net.ipv4.vs that connection sync, draining and health checks need
 }
 
-// Checks has the parts of health checks that only this host knows. The table refers to them by their
-// names, so that it holds neither programs nor keys.
+// Checks holds the parts of health checks that only this host knows. The table refers to them by
+// name, so that it holds neither programs nor keys.
 type Checks struct {
 	Commands     map[string][]string    // by ipvs.ExecCheck.Run: an absolute path and arguments; at most 64
 	CA           map[string]string      // PEM files by ipvs.TLSCheck.CA, absolute paths; at most 64
@@ -173,16 +173,16 @@ type Hooks struct {
 	Standby []string      // the same
 	Timeout time.Duration // of one command, 1 s to 10 min
 
-	// KeepalivedArguments has the type and the name, such as INSTANCE and VI_1, that commands get in
-	// the way of keepalived's notify scripts, with the state and the priority; empty: they do not.
+	// KeepalivedArguments holds the type and the name, such as INSTANCE and VI_1, that commands get in
+	// the style of keepalived's notify scripts, with the state and the priority; empty: they do not.
 	KeepalivedArguments []string
 }
 
 // API says where the agent serves its API.
 type API struct {
 	Socket  string         // absolute path of a unix socket, at most 107 bytes
-	Listen  netip.AddrPort // where other machines reach the API by TLS; invalid: nowhere
-	Metrics netip.AddrPort // where machines may read metrics and the state of this node in plain HTTP; invalid: nowhere
+	Listen  netip.AddrPort // where other machines reach the API over TLS; invalid: nowhere
+	Metrics netip.AddrPort // where machines may read metrics and the state of this node over plain HTTP; invalid: nowhere
 
 	Certificate string // PEM files with the certificate of Listen and its key, absolute paths; empty: derived from the cluster's secret
 	Key         string
@@ -233,7 +233,7 @@ func Load(path string) (Config, error) {
 	return parseConfig(data, path, os.Hostname)
 }
 
-// Parse parses a configuration. Errors are those of Load, and say that the file is name.
+// Parse parses a configuration. Errors are those of Load, and use name as the file name.
 func Parse(data []byte, name string) (Config, error) { return parseConfig(data, name, os.Hostname) }
 
 func read(path string) ([]byte, error) {
@@ -301,7 +301,7 @@ func (c *Config) check(f *file) {
 		f.failf("api.metrics", "needs a port other than 0, cluster.port and cluster.gossip_port")
 	}
 	if port := int(c.API.Listen.Port()); f.has("api.listen") && (port == 0 || port == c.Cluster.Port || port == c.Cluster.GossipPort || c.API.Listen == c.API.Metrics) {
-		f.failf("api.listen", "needs a port other than 0, cluster.port and cluster.gossip_port, and another address than api.metrics")
+		f.failf("api.listen", "needs a port other than 0, cluster.port and cluster.gossip_port, and an address other than api.metrics")
 	}
 	if (c.API.Certificate == "") != (c.API.Key == "") {
 		f.failf("api.certificate", "needs api.key, and api.key needs api.certificate")
@@ -311,7 +311,7 @@ func (c *Config) check(f *file) {
 	}
 	switch {
 	case c.Cluster.Expect == 0 && len(c.Cluster.Join) == 0:
-		f.failf("cluster.join", "is empty and cluster.expect is 0: this node would wait for ever")
+		f.failf("cluster.join", "is empty and cluster.expect is 0: this node would wait forever")
 	case c.Cluster.Expect == 1 && c.Role == Witness:
 		f.failf("cluster.expect", "is 1, but a cluster needs a director, and this node is a witness")
 	}
@@ -353,7 +353,7 @@ func (c *Config) check(f *file) {
 	}
 }
 
-// broken returns the broken rules in an error of timing.Profile.Check.
+// broken returns the broken rules in an error from timing.Profile.Check.
 func broken(err error) (all []*timing.Error) {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, e := range joined.Unwrap() {

@@ -269,7 +269,7 @@ func TestDevIsOneDirectorAlone(t *testing.T) {
 	}
 }
 
-// TestReferenceHasEveryKey holds reference.yaml to the code: it loads, has every
+// TestReferenceHasEveryKey checks reference.yaml against the code: it loads, has every
 // key, and shows the defaults.
 func TestReferenceHasEveryKey(t *testing.T) {
 	data, err := os.ReadFile("reference.yaml")
@@ -292,7 +292,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 		}
 	}
 	want := Default()
-	// What has no default, or none that an example could show.
+	// Keys that have no default, or none that an example could show.
 	want.Node, want.Cluster.Name, want.Cluster.Address = got.Node, got.Cluster.Name, got.Cluster.Address
 	want.Cluster.Join, want.Cluster.Expect, want.Sync.Interface = got.Cluster.Join, got.Cluster.Expect, got.Sync.Interface
 	if diff := cmp.Diff(want.Cluster.Timings(), got.Cluster.Timing); diff != "" {

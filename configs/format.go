@@ -56,7 +56,7 @@ func useBlocks(n *yaml.Node) {
 }
 
 // escapeControls escapes the characters in the strings of a JSON text that JSON allows and YAML does
-// not. Texts that checks send and expect may have them.
+// not. Strings that checks send and expect may contain them.
 func escapeControls(data []byte) []byte {
 	unprintable := func(r rune) bool { return r >= 0x7f && r < 0xa0 || r == 0xfffe || r == 0xffff }
 	if !bytes.ContainsFunc(data, unprintable) {

@@ -132,8 +132,8 @@ func quotedList(texts []string) string {
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
 
-// plainOrQuoted returns a name that CheckCheckName accepts, in quotes if YAML could take it for something
-// else than a text.
+// plainOrQuoted returns a name that CheckCheckName accepts, in quotes if YAML could read it as something
+// other than a string.
 func plainOrQuoted(name string) string {
 	if plainName.MatchString(name) && name != "null" {
 		return name

@@ -16,7 +16,7 @@ var required = map[string]string{
 	"cluster.address":                   "want the address of this host at which the other nodes reach it",
 }
 
-// examples has example values of keys whose value is a mapping, or a list of mappings.
+// examples holds example values for keys whose value is a mapping, or a list of mappings.
 var examples = map[string]string{
 	"cluster":                          "{name: lb, address: 10.9.0.11}",
 	"vip":                              "{interface: eth0}",

@@ -33,7 +33,7 @@ func (c *Config) notified(i int) reader {
 		case i >= maxNotified:
 			return fmt.Errorf("more than %d URLs", maxNotified)
 		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.Fragment != "":
-			return errors.New("want a URL such as https://alerts.example.org/ipvs-ha") // without the text: it may have a password
+			return errors.New("want a URL such as https://alerts.example.org/ipvs-ha") // without the text: it may contain a password
 		}
 		c.Notify = append(c.Notify, s)
 		return nil

@@ -3,7 +3,7 @@
 # examples, not defaults.
 # Keys marked "required" have no default. The agent refuses a file with other keys.
 
-# This node's name, unique in the cluster: 1 to 63 of a-z, 0-9, '.' and '-'.
+# This node's name, unique in the cluster: 1 to 63 characters from a-z, 0-9, '.' and '-'.
 # The default is the host name.
 node: d1
 
@@ -24,14 +24,14 @@ cluster:
   # other nodes connect to it.
   address: 10.9.0.11
 
-  # TCP and UDP port of consensus, lease messages and forwarded requests.
+  # TCP and UDP port for consensus, lease messages and forwarded requests.
   port: 7400
 
   # TCP and UDP port on which nodes discover each other.
   gossip_port: 7401
 
   # Addresses of other nodes, or ADDRESS:PORT with the node's cluster.port. The
-  # list may have all nodes, so that it can be the same everywhere. The default is
+  # list may contain all nodes, so that it can be the same everywhere. The default is
   # none.
   join: [10.9.0.11, 10.9.0.12, 10.9.0.13]
 
@@ -40,7 +40,7 @@ cluster:
   # cluster.
   expect: 3
 
-  # Timings of elections, the same on all nodes: rack or fast (one rack), lan or
+  # Election timings, the same on all nodes: rack or fast (one rack), lan or
   # wan.
   profile: lan
 
@@ -53,7 +53,7 @@ cluster:
   on_quorum_loss: release
 
   # true: expect may be 2. A cluster of two voters does not survive the loss of
-  # either; a witness as third node is better.
+  # either; a witness as a third node is better.
   allow_two_voters: false
 
   # true:  when the active director is lost, the next one calls an election as soon
@@ -62,18 +62,18 @@ cluster:
   succession: true
 
   # A file with the secret that all nodes share. The secret authenticates and
-  # encrypts the cluster port and gossip. Without it, the default, the node accepts
+  # encrypts the cluster port and gossip. Without it (the default), the node accepts
   # every host that can reach these ports. Only the file's owner and group may have
   # access to it. To create a secret:
   # (umask 077; head -c 32 /dev/urandom | base64 > /etc/ipvs-ha/secret)
   secret_file: /etc/ipvs-ha/secret
 
-  # Overrides of single timings of the profile, the same on all nodes. These are
-  # the values of lan. The agent refuses timings that do not fit together, and
+  # Overrides for individual timings of the profile, the same on all nodes. These are
+  # the lan values. The agent refuses timings that do not fit together, and
   # names the broken rule.
   timing:
     # The length of a lease, which the leader renews three to six times in this time.
-    # 20ms to 10s, and at least 6 ticks of the kernel.
+    # 20ms to 10s, and at least 6 kernel ticks.
     lease: 300ms
     # How long a follower waits for a heartbeat before raft itself calls an
     # election. At least 2.3 times lease.
@@ -81,20 +81,20 @@ cluster:
     # How long an election may take before the next one begins. At least heartbeat.
     election: 700ms
     # How long a leader stays leader without answers from a majority. At least 2/5 of
-    # heartbeat, and at most 1.5 times lease or 100ms, whichever is longer.
+    # heartbeat, and at most 1.5 times lease or 350ms, whichever is longer.
     leader_lease: 350ms
     # After the loss of the leader, how long the second candidate waits for the
     # first. At most lease.
     stagger: 50ms
     # The timeout of one raft message. Longer than lease.
     transport: 700ms
-    # How long the leader waits before it repeats to its followers which entries are
+    # How long the leader waits before it tells its followers again which entries are
     # committed, in case the first message was lost. 1ms to 10s.
     commit: 500ms
 
 sync:
   # The interface on which the kernel's sync daemons exchange connections. Without
-  # it, the default, this director runs no sync daemon. While the table has services
+  # it (the default), this director runs no sync daemon. While the table has services
   # and enables sync, as it does by default, the director then reports a fault and is
   # not eligible. To run without connection sync, set sync: {enabled: false} in the
   # table.
@@ -102,13 +102,13 @@ sync:
 
   # How this director reads its connection table, which standbys copy.
   # auto: from /proc, and before Linux 6.14 with a BPF program if there are more than
-  #       some 10,000 connections.
-  # proc: only from /proc, which before Linux 6.14 works for some 20,000 connections
+  #       about 10,000 connections.
+  # proc: only from /proc, which before Linux 6.14 works for about 20,000 connections
   #       at most.
   reader: auto
 
 vip:
-  # The interface for virtual addresses. Without it, the default, this director
+  # The interface for virtual addresses. Without it (the default), this director
   # takes none, reports that in its status if the table has any, and is not eligible
   # to be active if the table lists them in vips.
   interface: eth0
@@ -134,12 +134,12 @@ vip:
 track:
   - {interface: eth1}                 # exists, is up and has a carrier
   - {gateway: 10.9.0.1}               # answers pings; fails after three lost in a row
-  - {process: haproxy}                # a process of this name runs
+  - {process: haproxy}                # a process with this name is running
   - {unit: haproxy.service}           # the systemd unit is active
   - {tcp: "127.0.0.1:80"}             # accepts connections
   - {http: "http://127.0.0.1/health", status: 200-299} # answers with this status
   - {file: /run/maintenance, absent: true} # does not exist; without absent: exists
-  # The command ends with status 0. "ipvs-ha checker" runs it; restart it after a
+  # The command exits with status 0. "ipvs-ha checker" runs it; restart it after a
   # change. All forms except interfaces may have these keys:
   # interval: time between two checks, 200ms to 1h. 1s; for files 250ms.
   # timeout:  of one probe, 10ms to 1m.
@@ -165,7 +165,7 @@ reconcile:
   # false: it does not change them.
   sysctls: true
 
-# What health checks in the table need on this host. The table only has the names, at
+# What health checks in the table need on this host. The table contains only the names, at
 # most 64 of each kind.
 checks:
   # The commands of exec checks: an absolute path and arguments. The table may add
@@ -185,7 +185,7 @@ checks:
   # and the checker's own user may use.
   socket: /run/ipvs-ha-checker/checker.sock
 
-# Commands for a change of this director's role. "ipvs-ha checker" runs them; restart it
+# Commands to run when this director's role changes. "ipvs-ha checker" runs them; restart it
 # after a change.
 hooks:
   # This director has become active, and has the virtual addresses. The default is
@@ -195,7 +195,7 @@ hooks:
   standby: [/usr/local/bin/announce, down]
   # A command that runs longer is killed. 1s to 10m.
   timeout: 30s
-  # For notify scripts of keepalived: the type and the name of an instance. The commands
+  # For keepalived notify scripts: the type and the name of an instance. The commands
   # then get four more arguments: these two, MASTER, BACKUP or FAULT, and the priority.
   # The default is none.
   keepalived_arguments: [INSTANCE, VI_1]
@@ -210,16 +210,16 @@ api:
   # nobody can change anything.
   socket: /run/ipvs-ha/api.sock
 
-  # The ADDRESS:PORT at which other machines reach the API by TLS 1.3 and with a token.
+  # The ADDRESS:PORT at which other machines reach the API over TLS 1.3 and with a token.
   # Needs cluster.secret_file or a certificate. The default is none.
   listen: "10.9.0.11:7402"
 
-  # The PEM files with a certificate for listen and its key, for clients that trust the
-  # authority of your company. The agent notices new files. By default, the certificate
+  # The PEM files with a certificate for listen and its key, for clients that trust your
+  # company's CA. The agent notices new files. By default, the certificate
   # is derived from the cluster's secret.
   certificate: /etc/ipvs-ha/api.pem
   key: /etc/ipvs-ha/api.key
 
-  # The ADDRESS:PORT at which this node serves metrics in plain HTTP. Anyone who can
+  # The ADDRESS:PORT at which this node serves metrics over plain HTTP. Anyone who can
   # reach it can read them, and nobody can change anything there. The default is none.
   metrics: "10.9.0.11:7403"

@@ -4,10 +4,10 @@
 # to 255 is derived from the cluster's name.
 sync: {enabled: true, id: 7}
 
-# Connection timeouts of the kernel. What is left out stays as it is.
+# Kernel connection timeouts. Omitted ones stay unchanged.
 timeouts: {tcp: 15m, tcp_fin: 2m, udp: 5m}
 
-# Virtual addresses, which the active director has. The default, auto, takes them
+# Virtual addresses, which the active director holds. The default, auto, takes them
 # from the services; a list may hold others, such as the gateway of real servers
 # behind NAT. A network's name is mapped to an interface in each agent's
 # configuration.
@@ -45,7 +45,7 @@ services:
     destinations:
       - {address: "10.9.0.21:53"}
 
-  # An address that is routed here: with "vips: auto" too, it is no virtual address.
+  # An address that is routed here: not a virtual address, even with "vips: auto".
   - service: tcp://10.9.0.50:25
     vip: false
     scheduler: lc

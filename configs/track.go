@@ -111,7 +111,7 @@ func (t *Tracked) tcp() reader {
 	}
 }
 
-// http reads a URL. Its host is an address, because a name could mean another host, and DNS could fail.
+// http reads a URL. Its host is an address, because a name could resolve to a different host, and DNS could fail.
 func (t *Tracked) http(text string) error {
 	u, err := url.Parse(text)
 	ports := map[string]string{"http": "80", "https": "443"}
@@ -152,8 +152,8 @@ func commandAt(f *file, path string, n *yaml.Node) (command []string) {
 }
 
 // CommandName returns the name by which the agent asks the checker for a command that is not in
-// checks.commands. It is the command itself, so that the agent never runs another one after a change of
-// the configuration. No name in checks.commands has a bracket, so the table cannot use it.
+// checks.commands. It is the command itself, so that the agent never runs a different one after a
+// configuration change. No name in checks.commands contains a bracket, so the table cannot use it.
 func CommandName(command []string) string {
 	name, _ := json.Marshal(command) // strings always have a JSON form
 	return string(name)
@@ -197,7 +197,7 @@ func statusRanges(to *[]ipvs.StatusRange) reader {
 	}
 }
 
-// maxUnixName is the limit of the names of processes and units, in bytes.
+// maxUnixName is the maximum length of process and unit names, in bytes.
 const maxUnixName = 255
 
 func checkProcess(s string) error {

@@ -137,7 +137,7 @@ func negated(to *ipvs.Negated) reader {
 	}
 }
 
-// scalar reads a single value as text, also when YAML has another type for it.
+// scalar reads a single value as text, even if YAML gives it a different type.
 func scalar(set func(string) error) reader {
 	return func(f *file, path string, n *yaml.Node) {
 		if !plain(n, yaml.ScalarNode) {

@@ -19,7 +19,7 @@ import (
 )
 
 // file is a parsed YAML file; JSON is a subset of YAML. Its values are read by hand and not by
-// reflection, for two reasons: operators need all mistakes at once, each with its place and its key;
+// reflection, for two reasons: operators need all mistakes at once, each with its position and its key;
 // and reflection reads 1.5 as 1, and 010 as 8.
 type file struct {
 	name  string
@@ -64,7 +64,7 @@ func parse(name string, data []byte) (*file, error) {
 	}
 }
 
-// failSyntax reports a syntax error. Version 4 of the parser gives its place. Version 3 reads valid
+// failSyntax reports a syntax error. Version 4 of the parser gives its position. Version 3 reads valid
 // files, because version 4 keeps every token of a JSON file in memory.
 func (f *file) failSyntax(data []byte, err error) {
 	var docs []precise.Node
@@ -132,7 +132,7 @@ func (f *file) has(path string) bool {
 	return ok
 }
 
-// find returns the place of path, or of its nearest parent in the file when ok is false. The place is
+// find returns the position of path, or of its nearest parent in the file when ok is false. The position is
 // the value if that is a scalar or an element of a list, and otherwise the key. It is nil for the
 // whole file.
 func (f *file) find(path string) (at *yaml.Node, ok bool) {
@@ -163,7 +163,7 @@ func (f *file) find(path string) (at *yaml.Node, ok bool) {
 }
 
 // first returns the key of the mapping n with which path begins, its value, and the rest of path. The
-// longest key counts, because operators choose the names of checks, and these may have dots. key is nil
+// longest key wins, because operators choose the names of checks, and these may contain dots. key is nil
 // when n has no such key.
 func first(n *yaml.Node, path string) (key, value *yaml.Node, rest string) {
 	if n.Kind != yaml.MappingNode {
@@ -317,7 +317,7 @@ func mappings[T any](to *[]T, fresh T, required string, keys func(*T) []key) rea
 	return list(func(int) reader { return read })
 }
 
-// addFieldErrors reports the broken rules in err, each at its place in the file.
+// addFieldErrors reports the broken rules in err, each at its position in the file.
 func (f *file) addFieldErrors(prefix string, err error) {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, e := range joined.Unwrap() {

@@ -3,15 +3,15 @@ package conns
 import "encoding/binary"
 
 // staleAfter is the number of consecutive rounds in which the active director must lack an entry before a
-// standby ends it.
+// standby expires it.
 const staleAfter = 3
 
-// A comparison finds out which entries of the active director a standby's kernel lacks.
+// A comparison determines which of the active director's entries a standby's kernel lacks.
 type comparison struct {
 	active, own *snapshot
 	age         uint32 // seconds since the active director began its snapshot, rounded up
 	interval    uint32 // seconds until the next round
-	// unknown says in how many consecutive rounds the active director did not have an entry, although
+	// unknown counts the consecutive rounds in which the active director did not have an entry, although
 	// this kernel did.
 	unknown map[key]int
 }
@@ -19,7 +19,7 @@ type comparison struct {
 // A finding is the result of a comparison.
 type finding struct {
 	Counts
-	wrong   int         // entries that this kernel lacks, or has with another server
+	wrong   int         // entries that this kernel lacks, or has with a different server
 	unknown map[key]int // for the next comparison
 }
 
@@ -28,7 +28,7 @@ type finding struct {
 //
 // The kernel does not change the server of an existing template, or of an existing connection that is
 // not established (ip_vs_proc_conn). If such an entry has the wrong server, it gets a timeout of one
-// second. After it has ended, the next round brings the right one.
+// second. After it has expired, the next round copies the right one.
 func (c comparison) run(teach func(record) error) (f finding, err error) {
 	f.unknown = map[key]int{}
 	offsets, err := c.own.index()
@@ -45,7 +45,7 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 		k := r.key()
 		offset, found := offsets[k]
 		if !found {
-			if r.left() <= c.age { // it has ended meanwhile
+			if r.left() <= c.age { // it has expired in the meantime
 				return nil
 			}
 			f.Missing++

@@ -1,8 +1,8 @@
 // Package conns copies the IPVS connection table of the active director to the standbys.
 //
-// The kernels' own sync daemons tell a standby only of connections with new packets. A standby
-// therefore reads the whole table of the active director again and again, in rounds. In each round
-// it compares that table with the one of its own kernel, and gives its kernel the connections that
+// The kernels' own sync daemons tell a standby only about connections with new packets. A standby
+// therefore reads the active director's whole table repeatedly, in rounds. In each round
+// it compares that table with its own kernel's, and gives its kernel the connections that
 // are missing. After such a round the standby is proven to know all connections.
 package conns
 
@@ -15,16 +15,16 @@ import (
 // of the sync protocol.
 type Flag uint32
 
-// Flags of a connection that the sync protocol transmits.
+// Connection flags that the sync protocol transmits.
 const (
 	Masq         Flag = 0 // forwarding methods, the lowest three bits
 	Local        Flag = 1
 	Tunnel       Flag = 2
 	Route        Flag = 3
-	NoOutput     Flag = 0x80   // replies do not pass the director; set with every method but Masq
+	NoOutput     Flag = 0x80   // replies do not pass through the director; set with every method but Masq
 	Inactive     Flag = 0x100  // not established
-	OutSeq       Flag = 0x200  // Out has values
-	InSeq        Flag = 0x400  // In has values
+	OutSeq       Flag = 0x200  // Out is valid
+	InSeq        Flag = 0x400  // In is valid
 	NoClientPort Flag = 0x800  // the client's port is not known yet
 	Template     Flag = 0x1000 // a persistence template
 	OnePacket    Flag = 0x2000 // such connections are not synchronised
@@ -36,7 +36,7 @@ const (
 // A Connection is an entry of a kernel's connection table: a connection or a persistence template.
 type Connection struct {
 	Protocol uint8          // IP protocol; 0 for a template of a firewall-mark service
-	State    uint16         // in the kernel's numbers, which depend on the protocol
+	State    uint16         // in the kernel's numbering, which depends on the protocol
 	Flags    Flag           //
 	Mark     uint32         // of the packets' firewall-mark service; 0 = none
 	Client   netip.AddrPort // port 0 for a template
@@ -60,9 +60,9 @@ type Sequence struct {
 
 // A Reader reads the connection table of a kernel.
 type Reader interface {
-	// Each calls each for every entry in the network namespace of this process, in no order. An
-	// entry that comes or goes meanwhile may be left out. The Connection, its Data included, is
-	// valid only during the call. Each stops at the first error of each and returns it. The error
-	// matches ErrTooLarge if the kernel would need too long.
+	// Each calls each for every entry in the network namespace of this process, in no particular order. An
+	// entry that is added or removed meanwhile may be left out. The Connection, its Data included, is
+	// valid only during the call. Each stops at the first error from each and returns it. The error
+	// matches ErrTooLarge if the kernel would take too long.
 	Each(ctx context.Context, each func(*Connection) error) error
 }

@@ -20,12 +20,12 @@ const (
 	maxRound    = time.Minute
 	comparisons = 3 // in a round, until the kernel has everything
 
-	// A pause is idleShare times longer than the CPU time that this host needs to read its table. That of
-	// the active director is as large, so each standby costs it 2 % of a CPU at most.
+	// A pause is idleShare times longer than the CPU time that this host needs to read its table. The active
+	// director's table is the same size, so each standby costs it at most 2 % of a CPU.
 	idleShare = 50
 )
 
-// A Target says from where a [Follower] copies connections, and how it reaches its kernel.
+// A Target says where a [Follower] copies connections from, and how it reaches its kernel.
 type Target struct {
 	Active string      // id of the active director; "" = none
 	Daemon ipvs.Daemon // the backup daemon of this host, as the kernel lists it
@@ -41,8 +41,8 @@ type Daemon interface {
 	Close() error
 }
 
-// A Follower makes the kernel of a standby know all connections of the active director. It repeats
-// the comparison of both tables in rounds, because the kernels' sync forgets some connections and
+// A Follower copies all of the active director's connections into a standby's kernel. It compares
+// the two tables in rounds, because the kernels' sync forgets some connections and
 // loses messages.
 //
 // Set the exported fields before Run, and do not change them later. All are required.
@@ -51,7 +51,7 @@ type Follower struct {
 	Fetch func(ctx context.Context, active string) (io.ReadCloser, error)
 	// Table is the table of this host's kernel.
 	Table Reader
-	// Empty reports whether that table was empty at the last count, some seconds ago. It must be fast.
+	// Empty reports whether that table was empty at the last count, a few seconds ago. It must be fast.
 	Empty func() bool
 	// Open returns a connection to the backup daemon.
 	Open func(ipvs.Daemon) (Daemon, error)
@@ -81,7 +81,7 @@ func (f *Follower) Set(t Target) {
 	f.changed.Tell()
 }
 
-// Status returns the result of the newest round.
+// Status returns the result of the latest round.
 func (f *Follower) Status() Status {
 	if s := f.status.Load(); s != nil {
 		return *s
@@ -151,7 +151,7 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 		s.Pause = retry
 	case proven:
 		s.Began, s.Proven = began, began
-	default: // such as a template that had another server
+	default: // such as a template that had a different server
 		s.Began, s.Pause = began, max(minPause, s.Pause/10)
 	}
 	s.Took = boottime.Now() - began
@@ -159,7 +159,7 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 }
 
 // fetch reads the table of the active director. In the first round, an empty kernel gets the connections
-// while they arrive. Any other kernel waits for the comparison, because some of its entries may be newer.
+// as they arrive. Any other kernel waits for the comparison, because some of its entries may be newer.
 func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapshot, error) {
 	stream, err := f.Fetch(ctx, active)
 	if err != nil {
@@ -177,7 +177,7 @@ func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapsho
 	return told, to.finish(ctx)
 }
 
-// repair gives the daemon the entries that c finds missing, and compares again until none is. It returns
+// repair gives the daemon the entries that c finds missing, and compares again until none are. It reports
 // whether the kernel then knew all connections, and sets the pause and the counts of s.
 func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison, began time.Duration) (proven bool, err error) {
 	for n := range comparisons {
@@ -200,7 +200,7 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 			return false, err
 		}
 		if n == 0 {
-			f.unknown, c.unknown = found.unknown, nil // the next comparisons end no entry
+			f.unknown, c.unknown = found.unknown, nil // later comparisons do not expire entries
 		}
 		if s.Told, s.Own = c.active.count, c.own.count; found.wrong == 0 {
 			return true, nil

@@ -13,7 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// lossy loses every tenth message to a daemon.
+// lossy drops every tenth message to a daemon.
 type lossy struct {
 	conns.Daemon
 	sent *int
@@ -26,7 +26,7 @@ func (l lossy) Send(message []byte) error {
 	return l.Daemon.Send(message)
 }
 
-// TestKernelFollower fills a kernel although a tenth of the messages is lost. The losses are counted,
+// TestKernelFollower fills a kernel although a tenth of the messages are lost. The losses are counted,
 // and no message leaves the host.
 func TestKernelFollower(t *testing.T) {
 	const connections = 5000

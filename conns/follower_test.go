@@ -20,7 +20,7 @@ import (
 
 var backup = ipvs.Daemon{State: ipvs.Backup, Interface: "eth0", SyncID: 7, MaxLen: 1472, Group: netip.MustParseAddr("224.0.0.81"), Port: 8848}
 
-// follow starts a Follower of the kernel active for the kernel own.
+// follow starts a Follower that copies from the kernel "active" to the kernel "own".
 func follow(t *testing.T, active, own *fakeKernel) *Follower {
 	f := &Follower{
 		Fetch: func(ctx context.Context, id string) (io.ReadCloser, error) {
@@ -57,7 +57,7 @@ func (k *fakeKernel) servers() map[string]string {
 	return servers
 }
 
-// TestFollower: a kernel with entries from an earlier time gets those of the active director.
+// TestFollower: a kernel with stale entries gets those of the active director.
 func TestFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opening := tcp(5, serverA)
@@ -101,7 +101,7 @@ func TestFollowerAfterRestart(t *testing.T) {
 	})
 }
 
-// TestFollowerLosesMessages: lost messages delay the proof, and the next rounds repeat them.
+// TestFollowerLosesMessages: lost messages delay the proof, and the next rounds resend them.
 func TestFollowerLosesMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var entries []Connection
@@ -175,7 +175,7 @@ func TestFollowerFails(t *testing.T) {
 	})
 }
 
-// TestReceive: a stream that breaks is no table.
+// TestReceive: a truncated stream is not accepted as a table.
 func TestReceive(t *testing.T) {
 	broken := errors.New("broken")
 	r, w := io.Pipe()

@@ -7,8 +7,8 @@ import (
 	"github.com/cilium/ebpf/btf"
 )
 
-// A layout says where this kernel has the fields of an entry of its connection table (struct ip_vs_conn),
-// and of the structs that lead to them. All numbers are bytes.
+// A layout says where this kernel stores the fields of a connection table entry (struct ip_vs_conn),
+// and of the structs that lead to them. All numbers are in bytes.
 type layout struct {
 	size int // of an entry
 
@@ -18,18 +18,18 @@ type layout struct {
 	clientPort, virtualPort, serverPort int
 	flags, state, mark, destination     int
 	timeout, expires                    int
-	in, out                             int // shifts of TCP sequence numbers
+	in, out                             int // TCP sequence number offsets
 	data, dataLen                       int // of the persistence engine
 
 	proxy, net, ipvs int // from a thread to its network namespace, and to the IPVS state of that namespace
 }
 
-// readLayout reads the layout from the kernel's description of its types (BTF).
+// readLayout reads the layout from the kernel's type information (BTF).
 func readLayout() (*layout, error) {
 	types := btf.NewCache()
 	module, err := types.Module("ip_vs")
 	if err != nil {
-		return nil, fmt.Errorf("read the types of the module ip_vs: %w", err)
+		return nil, fmt.Errorf("read the types of the ip_vs module: %w", err)
 	}
 	kernel, err := types.Kernel()
 	if err != nil {
@@ -97,7 +97,7 @@ func layoutOf(module, kernel *btf.Spec) (*layout, error) {
 }
 
 // findMember returns the type of a member of t, a struct or union, and its offset in bytes. The member may
-// be in a struct or union without a name.
+// be in an anonymous struct or union.
 func findMember(t btf.Type, name string) (btf.Type, int, bool) {
 	var members []btf.Member
 	switch t := btf.UnderlyingType(t).(type) {

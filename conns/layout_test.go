@@ -8,7 +8,7 @@ import (
 	"github.com/cilium/ebpf/btf"
 )
 
-// describe returns the description of types as the kernel has it.
+// describe returns type information in the kernel's format.
 func describe(t *testing.T, types ...btf.Type) *btf.Spec {
 	t.Helper()
 	b, err := btf.NewBuilder(types, nil)
@@ -26,7 +26,7 @@ func describe(t *testing.T, types ...btf.Type) *btf.Spec {
 	return spec
 }
 
-// TestLayout has structs whose fields are at other places than in any kernel, and in unions without names.
+// TestLayout uses structs whose fields are at offsets that no kernel uses, and in anonymous unions.
 func TestLayout(t *testing.T) {
 	word := &btf.Int{Name: "unsigned int", Size: 4}
 	at := func(offset int, name string, of btf.Type) btf.Member {

@@ -8,7 +8,7 @@ import (
 
 const (
 	messageHeader = 8
-	maxRecords    = 255 // in one message, which has a byte for their number
+	maxRecords    = 255 // in one message, whose record count is a single byte
 
 	// MaxMessage is the size of the largest sync message, in bytes.
 	MaxMessage = messageHeader + maxRecords*fixed4
@@ -19,7 +19,7 @@ type messages struct {
 	id     uint8 // sync id
 	limit  int   // bytes in a message
 	send   func(message []byte) error
-	buffer []byte // the message that is not sent yet
+	buffer []byte // the message that has not been sent yet
 }
 
 // newMessages returns messages for the backup daemon d.

@@ -13,13 +13,13 @@ import (
 // listFile lists the entries in the network namespace of the calling thread.
 const listFile = "/proc/thread-self/net/ip_vs_conn"
 
-// A lister completes the lines of listFile with facts of the virtual service table. It cannot find out how
+// A lister supplements the lines of listFile with data from the virtual service table. It cannot determine how
 // the kernel shifts TCP sequence numbers, nor whether it has assigned an entry to a destination. An entry
 // whose destination is new may be older than the destination, and counts as not assigned.
 type lister struct {
 	table ipvs.Table
-	known ipvs.Table                       // the services at the last reading
-	marks map[netip.AddrPort]*ipvs.Service // firewall-mark services by destination; the lowest mark counts
+	known ipvs.Table                       // the services as of the last read
+	marks map[netip.AddrPort]*ipvs.Service // firewall-mark services by destination; the lowest mark wins
 }
 
 func newLister(table, known ipvs.Table) *lister {
@@ -37,7 +37,7 @@ func newLister(table, known ipvs.Table) *lister {
 	return l
 }
 
-// each calls each for the entries of a list in the form of listFile, its title included.
+// each calls each for the entries of a list in the format of listFile, including its header.
 func (l *lister) each(list io.Reader, each func(*Connection) error) error {
 	var c Connection
 	lines := bufio.NewScanner(list)
@@ -107,7 +107,7 @@ func (l *lister) owner(p ipvs.Connection) (*ipvs.Service, ipvs.Destination) {
 	return service, destination
 }
 
-// knew reports whether the service had the destination at the last reading.
+// knew reports whether the service had the destination at the last read.
 func (l *lister) knew(s *ipvs.Service, d ipvs.Destination) bool {
 	former := l.known.Service(s.Key)
 	if former == nil {
@@ -117,7 +117,7 @@ func (l *lister) knew(s *ipvs.Service, d ipvs.Destination) bool {
 	return ok
 }
 
-// timeout returns for how many seconds a connection in state s lives without a packet.
+// timeout returns how many seconds a connection in state s lives without a packet.
 func (l *lister) timeout(p ipvs.Protocol, s state) uint32 {
 	set := l.table.Timeouts()
 	var changed ipvs.Seconds

@@ -16,7 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// list has lines of Linux 6.1.
+// list contains lines from Linux 6.1.
 const list = `Pro FromIP   FPrt ToIP     TPrt DestIP   DPrt State       Expires PEName PEData
 TCP 0A090033 A0C4 0A090064 0050 0A090015 0050 ESTABLISHED     899
 TCP 0A090033 A0C5 0A090064 0050 0A090015 0050 FIN_WAIT         12

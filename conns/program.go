@@ -27,16 +27,16 @@ type cursor struct {
 	Own    uint64 // address of the IPVS part of the calling thread's network namespace
 }
 
-// stride returns the size of a slot in bytes. A slot has an entry and the data of its persistence engine.
+// stride returns the size of a slot in bytes. A slot holds an entry and the data of its persistence engine.
 func (l *layout) stride() int { return (l.size + maxData + 7) &^ 7 }
 
 // instructions returns the program. It copies the entries of the calling thread's network namespace into
 // the slots, starting at the cursor's bucket.
 //
-// All variables but the number of the step are in the map. The verifier follows each step, and would see a
-// new state in each combination of values that registers have.
+// All variables but the step counter are in the map. The verifier follows each step, and would see a
+// new state for each combination of register values.
 func (l *layout) instructions(slots *ebpf.Map, s symbols) asm.Instructions {
-	const value, step, slot = asm.R6, asm.R7, asm.R8 // calls change R0 to R5
+	const value, step, slot = asm.R6, asm.R7, asm.R8 // calls clobber R0 to R5
 	var c cursor
 	const (
 		bucket = int16(unsafe.Offsetof(c.Bucket))
@@ -49,7 +49,7 @@ func (l *layout) instructions(slots *ebpf.Map, s symbols) asm.Instructions {
 		table  = int16(unsafe.Offsetof(c.Table))
 		own    = int16(unsafe.Offsetof(c.Own))
 	)
-	// fetch copies what is at the address in R3 to a field of the cursor. At a wrong address, it yields zeros.
+	// fetch copies the data at the address in R3 to a field of the cursor. An invalid address yields zeros.
 	fetch := func(field int16, size asm.Size) asm.Instructions {
 		return asm.Instructions{
 			asm.Mov.Reg(asm.R1, value),
@@ -88,7 +88,7 @@ func (l *layout) instructions(slots *ebpf.Map, s symbols) asm.Instructions {
 			asm.LoadMem(asm.R3, value, node, asm.DWord).WithSymbol("step"),
 			asm.JNE.Imm(asm.R3, 0, "entry"),
 
-			// Go on with the next bucket, whose address is table + 8*bucket.
+			// Continue with the next bucket, whose address is table + 8*bucket.
 			asm.LoadMem(asm.R3, value, bucket, asm.Word),
 			asm.LoadMem(asm.R1, value, size, asm.Word),
 			asm.JGE.Reg(asm.R3, asm.R1, "end"),
@@ -117,7 +117,7 @@ func (l *layout) instructions(slots *ebpf.Map, s symbols) asm.Instructions {
 			asm.LoadMem(asm.R1, slot, int16(l.next), asm.DWord),
 			asm.StoreMem(value, node, asm.R1, asm.DWord),
 
-			// Use the slot again if the entry is of another network namespace.
+			// Reuse the slot if the entry belongs to a different network namespace.
 			asm.LoadMem(asm.R1, slot, int16(l.namespace), asm.DWord),
 			asm.LoadMem(asm.R2, value, own, asm.DWord),
 			asm.JNE.Reg(asm.R1, asm.R2, "next"),

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 )
 
-// A record is a connection in the form of version 1 of the kernel's sync protocol
+// A record is a connection encoded in version 1 of the kernel's sync protocol
 // (net/netfilter/ipvs/ip_vs_sync.c). All numbers are big endian:
 //
 //	 0  type: 0 for IPv4, 1 for IPv6
@@ -24,7 +24,7 @@ import (
 // Options follow: a type, a length and that many bytes. The next record begins at a multiple of four
 // bytes.
 //
-// The timeout is the time that is left, so that an entry which nobody uses ends on all directors at
+// The timeout is the remaining time, so that an idle entry expires on all directors at
 // once. The kernel keeps the timeout of a template as its period. A template therefore carries its full
 // timeout. Its remaining time goes into an option that kernels skip.
 type record []byte
@@ -50,7 +50,7 @@ const (
 	unbound Flag = 1 << 31
 )
 
-// errRecord is matched by the errors of malformed records.
+// errRecord is matched by errors about malformed records.
 var errRecord = errors.New("malformed connection record")
 
 // appendRecord appends c to b, with padding. It returns b if the sync protocol cannot transmit c.
@@ -159,7 +159,7 @@ func (r record) left() uint32 {
 	return r.timeout()
 }
 
-// appendKey appends what identifies an entry in a kernel's table.
+// appendKey appends the fields that identify an entry in a kernel's table.
 func (r record) appendKey(b []byte) []byte {
 	template := byte(0)
 	if r.template() {

@@ -119,7 +119,7 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestCapturedMessages reads messages that the master daemon of Linux 6.1 has sent, and writes them again
+// TestCapturedMessages reads messages sent by the Linux 6.1 master daemon, and re-encodes them
 // byte for byte.
 func TestCapturedMessages(t *testing.T) {
 	text, err := os.ReadFile("testdata/master-6.1.hex")

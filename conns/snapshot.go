@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// maxSnapshot is the largest table that a director reads or receives, in bytes: some seven million
+// maxSnapshot is the largest table that a director reads or receives, in bytes: about seven million
 // connections over IPv4.
 const maxSnapshot = 256 << 20
 
@@ -69,7 +69,7 @@ func (s *snapshot) at(offset int) record {
 	return r
 }
 
-// Write sends the table of this host's kernel to w, in the form that [Follower] reads. It leaves out
+// Write sends the table of this host's kernel to w, in the format that [Follower] reads. It leaves out
 // TCP connections whose handshake is not complete, as the kernel's sync daemon does. A SYN flood
 // therefore stays on one host.
 func Write(ctx context.Context, w io.Writer, reader Reader) error {
@@ -85,9 +85,9 @@ func Write(ctx context.Context, w io.Writer, reader Reader) error {
 	return errors.Join(err, out.Flush())
 }
 
-// Newest returns the connections that had a packet in the last seconds, in the form that
+// Newest returns the connections that saw a packet in the last few seconds, in the format that
 // [Follower.Take] reads: as many as fit into limit bytes. TCP connections whose handshake is not
-// complete get a quarter of these at most, so that a SYN flood does not displace the others.
+// complete get at most a quarter of the space, so that a SYN flood does not displace the others.
 func Newest(ctx context.Context, reader Reader, seconds uint32, limit int) ([]byte, error) {
 	var records, opening []byte
 	err := reader.Each(ctx, func(c *Connection) error {
@@ -146,7 +146,7 @@ func receive(from io.Reader, arrived func(record) error) (*snapshot, error) {
 var seed = maphash.MakeSeed()
 
 // A key identifies an entry in all snapshots of this process. It is a hash: of two million entries,
-// two have the same key with a probability of one in ten million. One of them is then taken for the
+// two have the same key with a probability of one in ten million. One of them is then mistaken for the
 // other until either ends.
 type key uint64
 

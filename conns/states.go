@@ -6,7 +6,7 @@ import "github.com/ipvs-ha/ipvs-ha/ipvs"
 type state struct {
 	name    string // in /proc
 	timeout uint32 // the kernel's default, in seconds; 0 for templates, whose services have one
-	active  bool   // connections in this state do not have the flag Inactive
+	active  bool   // connections in this state do not have the Inactive flag
 }
 
 var (

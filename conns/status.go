@@ -11,14 +11,14 @@ type Status struct {
 	Own     int           // connections of this kernel in the last complete round
 	Took    time.Duration // duration of the last round
 	Pause   time.Duration // between the last round and the next
-	Counts  Counts        // of all rounds since the agent's start
+	Counts  Counts        // totals for all rounds since the agent started
 	Failure error         // why the last round failed; nil = it did not
 }
 
 // Counts says how many entries a Follower has given to its kernel, and why.
 type Counts struct {
 	Missing   uint64 // the kernel did not have the entry
-	Elsewhere uint64 // the kernel had it with another destination
+	Elsewhere uint64 // the kernel had it with a different destination
 	Expiring  uint64 // the entry was about to expire, although the active director's was not
 	Stale     uint64 // the active director no longer had it, so it was removed
 }

@@ -10,10 +10,10 @@ import (
 	"strconv"
 )
 
-// symbols has the addresses of variables of the module ip_vs.
+// symbols holds the addresses of variables in the ip_vs module.
 type symbols struct {
 	table    uint64 // ip_vs_conn_tab, the address of the hash table
-	size     uint64 // ip_vs_conn_tab_size, the number of its buckets
+	size     uint64 // ip_vs_conn_tab_size, its bucket count
 	timeouts uint64 // tcp_timeouts; the first one is 2 s
 }
 
@@ -26,7 +26,7 @@ func readSymbols() (symbols, error) {
 	return symbolsIn(f)
 }
 
-// symbolsIn finds the symbols in a list in the form of /proc/kallsyms: address, type, name, module.
+// symbolsIn finds the symbols in a list in the format of /proc/kallsyms: address, type, name, module.
 func symbolsIn(list io.Reader) (s symbols, err error) {
 	wanted := map[string]*uint64{"ip_vs_conn_tab": &s.table, "ip_vs_conn_tab_size": &s.size, "tcp_timeouts": &s.timeouts}
 	lines := bufio.NewScanner(list)
@@ -49,7 +49,7 @@ func symbolsIn(list io.Reader) (s symbols, err error) {
 		delete(wanted, string(columns[2]))
 	}
 	for name := range wanted {
-		err = fmt.Errorf("/proc/kallsyms has no %s of the module ip_vs", name)
+		err = fmt.Errorf("/proc/kallsyms has no %s for the ip_vs module", name)
 	}
 	return s, errors.Join(lines.Err(), err)
 }

@@ -27,36 +27,36 @@ const (
 	BPF                // a BPF program for small tables too, if it works
 )
 
-// quickly is the CPU time that a kernel before Linux 6.14 may need to list a small table, of up to some 10,000
-// connections. It takes longer to load the BPF program.
+// quickly is the CPU time that a kernel before Linux 6.14 may need to list a small table, of up to about 10,000
+// connections. Loading the BPF program takes longer.
 const quickly = 100 * time.Millisecond
 
-// patience is how long a kernel before Linux 6.14 may spend listing its table. That is enough for some
+// patience is how long a kernel before Linux 6.14 may spend listing its table. That is enough for about
 // 20,000 connections.
 const patience = 500 * time.Millisecond
 
 // A Table reads the connection table of this host's kernel. It is safe for concurrent use.
 //
-// The kernel lists all connections in /proc. Before Linux 6.14, it needs four times as long for twice as
-// many. There a BPF program goes through the kernel's table instead.
+// The kernel lists all connections in /proc. Before Linux 6.14, it takes four times as long for twice as
+// many. On those kernels, a BPF program walks the kernel's table instead.
 type Table struct {
 	source   Source
 	services func() ipvs.Table
 	quick    bool         // the kernel lists any number of connections quickly
 	large    atomic.Bool  // the kernel exceeded the limit "quickly"
-	cost     atomic.Int64 // CPU time of the last complete reading, in nanoseconds
+	cost     atomic.Int64 // CPU time of the last complete read, in nanoseconds
 
 	mu       sync.Mutex
 	loading  chan struct{} // closed when the BPF program is loaded or has failed to load; nil = it is not being loaded
-	module   os.FileInfo   // the loaded module ip_vs, which the rest belongs to
+	module   os.FileInfo   // the loaded ip_vs module, to which the fields below belong
 	walk     *walk         // nil = not possible
 	why      error         // why walk is nil
 	verified bool          // the walk has found what the kernel lists
-	known    ipvs.Table    // the services at the last reading of the list
+	known    ipvs.Table    // the services as of the last read of the list
 }
 
 // NewTable returns a Reader of this host's connection table. services returns the virtual service table,
-// which has what /proc leaves out: forwarding methods, firewall marks, and the timeouts of templates.
+// which supplies what /proc leaves out: forwarding methods, firewall marks, and template timeouts.
 func NewTable(source Source, services func() ipvs.Table) *Table {
 	return &Table{source: source, services: services, quick: listsQuickly()}
 }
@@ -70,7 +70,7 @@ func (t *Table) Each(ctx context.Context, each func(*Connection) error) error {
 	return err
 }
 
-// Cost returns the CPU time of the last complete reading, 0 before the first one. While the BPF program is being
+// Cost returns the CPU time of the last complete read, or 0 before the first one. While the BPF program is being
 // loaded, it is an hour.
 func (t *Table) Cost() time.Duration {
 	t.mu.Lock()
@@ -151,7 +151,7 @@ func (t *Table) Close() error {
 }
 
 // choose returns the walk, or why the table must be read from /proc. It tries to load the program only
-// once for each time that the module ip_vs is loaded.
+// once each time the ip_vs module is loaded.
 func (t *Table) choose(ctx context.Context) (*walk, error) {
 	if t.quick {
 		return nil, nil
@@ -195,7 +195,7 @@ func (t *Table) load(module os.FileInfo) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.walk != nil {
-		_ = t.walk.close() // its addresses are those of the former module
+		_ = t.walk.close() // its addresses belong to the previous module
 	}
 	t.walk, t.why, t.module, t.verified = walk, why, module, false
 	close(t.loading)

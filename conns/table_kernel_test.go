@@ -92,7 +92,7 @@ func teach(t testing.TB, d ipvs.Daemon, e conns.Reader) {
 	}
 }
 
-// read returns all entries of a table, in the order of their clients.
+// read returns all entries of a table, sorted by client.
 func read(t testing.TB, table conns.Reader) entries {
 	t.Helper()
 	var all entries
@@ -228,7 +228,7 @@ func count(t testing.TB, table conns.Reader) (n int, err error) {
 	return n, err
 }
 
-// TestKernelUnprivileged reads tables without the rights and the facts about the kernel that a BPF program needs.
+// TestKernelUnprivileged reads tables without the privileges and kernel information that a BPF program needs.
 func TestKernelUnprivileged(t *testing.T) {
 	const small, large = 1000, 60_000
 	d := enter(t)
@@ -297,7 +297,7 @@ func drop(t *testing.T, f func(), capabilities ...int) {
 	set(&all[0])
 }
 
-// BenchmarkReadTable reads the whole table. The figure x-proc says how many times longer the kernel needs to
+// BenchmarkReadTable reads the whole table. The x-proc metric says how many times longer the kernel takes to
 // list it in /proc. To run it:
 //
 //	CGO_ENABLED=0 IPVS_HA_REAL_KERNEL=required go test -run '^$' -bench ReadTable -exec 'e2e/guest/run --' ./conns

@@ -18,8 +18,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A walk goes through the kernel's hash table of connections. A BPF program copies the entries to a map.
-// The program is attached to nothing: only the walk runs it. The program writes to nothing but the map.
+// A walk traverses the kernel's connection hash table. A BPF program copies the entries to a map.
+// The program is not attached to anything: only the walk runs it. The program writes to nothing but the map.
 type walk struct {
 	layout *layout
 
@@ -30,7 +30,7 @@ type walk struct {
 }
 
 // newWalk loads the program, which takes longer than most walks. The error says what the kernel or the
-// rights of this process lack.
+// privileges of this process lack.
 func newWalk() (_ *walk, err error) {
 	l, err := readLayout()
 	if err != nil {
@@ -62,8 +62,8 @@ func newWalk() (_ *walk, err error) {
 	}
 	w.program, err = ebpf.NewProgram(&ebpf.ProgramSpec{
 		Name: "connections", Type: ebpf.RawTracepoint, Instructions: l.instructions(w.slots, s),
-		// The kernel lets no other program read its memory. The instructions may therefore be used under the
-		// GNU General Public License too.
+		// The kernel lets no other program read its memory. The instructions may therefore also be used under the
+		// GNU General Public License.
 		License: "GPL",
 	})
 	if err != nil {
@@ -167,7 +167,7 @@ func (w *walk) next(c *cursor, slots []byte) (int, error) {
 	// The next run begins with the last bucket again, because its entries may be gone by then.
 	c.Bucket--
 	if c.Bucket == first {
-		return 0, fmt.Errorf("%w: a bucket has more than %d connections; set conn_tab_bits=20 for the module ip_vs", ErrTooLarge, steps-1)
+		return 0, fmt.Errorf("%w: a bucket has more than %d connections; set conn_tab_bits=20 for the ip_vs module", ErrTooLarge, steps-1)
 	}
 	return int(c.Whole), nil
 }
@@ -194,7 +194,7 @@ func (w *walk) run(c *cursor, slots []byte) error {
 		return err
 	}
 	if c.Size == 0 || c.Tick < 2 {
-		return errors.New("the variables of the module ip_vs are not readable")
+		return errors.New("the variables of the ip_vs module are not readable")
 	}
 	_, err = w.memory.ReadAt(slots[:int(c.Filled)*w.layout.stride()], int64(len(head)))
 	return err

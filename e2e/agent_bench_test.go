@@ -21,7 +21,7 @@ import (
 // loading is how long a table of 100,000 destinations may take to reach all kernels.
 const loading = 3 * time.Minute
 
-// BenchmarkAgent measures a cluster of three directors with VIPs and the profile lan, and prints a
+// BenchmarkAgent measures a cluster of three directors with VIPs and the lan profile, and prints a
 // table for docs/benchmarks.md. Each part runs once, regardless of b.N.
 func BenchmarkAgent(b *testing.B) {
 	var f figureTable
@@ -142,7 +142,7 @@ func weightChange(i int, wait api.Wait) api.Write {
 
 // changes starts several writers. Each changes the weights of its own services, the given number of
 // times, and waits for all kernels after each change. The writers use different nodes. A write that
-// a change of leader leaves unanswered is repeated with the same id, and counted.
+// a change of leader leaves unanswered is retried with the same id, and counted.
 func (c cluster) changes(writers, times, services int, nodes ...*node) (took []time.Duration, again int) {
 	c.t.Helper()
 	var mu sync.Mutex
@@ -171,7 +171,7 @@ func (c cluster) changes(writers, times, services int, nodes ...*node) (took []t
 	return took, again
 }
 
-// everywhere repeats w until all kernels have it, and returns the number of repetitions.
+// everywhere retries w until all kernels have it, and returns the number of retries.
 func everywhere(ctx context.Context, client *api.Client, w api.Write) (repeats int, err error) {
 	w.ID = api.NewID()
 	ctx, cancel := context.WithTimeout(ctx, patience)

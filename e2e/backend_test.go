@@ -20,7 +20,7 @@ type backend struct {
 	lab      *lab
 	ns       string
 	hangs    atomic.Bool
-	listener net.Listener // nil = the program does not run
+	listener net.Listener // nil = the program is not running
 }
 
 // serve runs an echo server on TCP port 80 of a host.
@@ -77,7 +77,7 @@ func (b *backend) kill() {
 	}
 }
 
-// hang makes the program accept connections without an answer.
+// hang makes the program accept connections without responding.
 func (b *backend) hang() { b.hangs.Store(true) }
 
 func (b *backend) wake() { b.hangs.Store(false) }
@@ -101,7 +101,7 @@ type arrivals struct {
 	done sync.WaitGroup
 
 	mu   sync.Mutex
-	list []arrival // in the order of their times
+	list []arrival // in chronological order
 }
 
 type arrival struct {
@@ -159,7 +159,7 @@ func (a *arrivals) receive(own netip.Addr) {
 		}
 		to := netip.AddrFrom4([4]byte(packet[16:20]))
 		c := connection{[6]byte(append(packet[12:16:16], tcp[:2]...)), binary.BigEndian.Uint32(tcp[4:])}
-		if to == own || seen[c] { // a check, or a packet that was sent again
+		if to == own || seen[c] { // a check, or a retransmission
 			continue
 		}
 		seen[c] = true
@@ -179,7 +179,7 @@ func timestamp(control []byte) time.Time {
 	return time.Unix(int64(binary.NativeEndian.Uint64(data)), int64(binary.NativeEndian.Uint64(data[8:])))
 }
 
-// between returns the times of the connections to vip that came between from and to.
+// between returns the times of the connections to vip that arrived between from and to.
 func (a *arrivals) between(vip netip.Addr, from, to time.Time) (times []time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

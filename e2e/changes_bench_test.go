@@ -17,8 +17,8 @@ import (
 // reloadLimit is the longest reload of keepalived after which larger tables are still measured.
 const reloadLimit = 20 * time.Second
 
-// measureChanges measures how long a change of one weight takes until all three kernels have it,
-// and until the single kernel of keepalived has it.
+// measureChanges measures how long one weight change takes to reach all three kernels, and how
+// long it takes to reach keepalived's single kernel.
 func measureChanges(b *testing.B, f *figureTable) {
 	keepalived := newReloader(b)
 	c := newAgents(b, "")

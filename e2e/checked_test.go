@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// checkedLab is a system that checks three real servers, with a client that connects all the time.
+// checkedLab is a system that checks three real servers, with a client that connects continuously.
 type checkedLab struct {
 	system
 	*lab
 	servers []*checkedServer
-	vip     netip.Addr // of the service whose scheduler takes turns
+	vip     netip.Addr // of the round-robin service
 	come    *newcomers // to this service
 }
 
@@ -25,7 +25,7 @@ type checkedServer struct {
 
 const (
 	comeEvery = 20 * time.Millisecond // the time between two new connections
-	// comeLimit is for serving one: less than the second after which a client sends its SYN again, and
+	// comeLimit is for serving one: less than the second after which a client retransmits its SYN, and
 	// long enough for a busy kernel.
 	comeLimit = 900 * time.Millisecond
 )
@@ -88,8 +88,8 @@ func (n *node) weights(vip netip.Addr) string {
 	return strings.Join(weights, " ")
 }
 
-// awaitWeights waits until the kernels of the given directors have these weights. It returns when
-// the last one was seen.
+// awaitWeights waits until the kernels of the given directors have these weights. It returns the
+// time when the last one was seen.
 func (c checkedLab) awaitWeights(want string, directors ...*node) time.Time {
 	c.t.Helper()
 	for _, n := range directors {
@@ -117,7 +117,7 @@ func (c checkedLab) without(dead *checkedServer) string {
 const most = 8
 
 // checkSpread checks the new connections since from. None went to the dead server, which may be
-// nil, and each of the others got its part.
+// nil, and each of the others got its share.
 func (c checkedLab) checkSpread(when string, from time.Time, dead *checkedServer) {
 	c.t.Helper()
 	to := time.Now()
@@ -148,7 +148,7 @@ func (c checkedLab) checkServed(when string) {
 	}
 }
 
-// lost returns how many connections that came between from and to were not served.
+// lost returns how many connections that arrived between from and to were not served.
 func (n *newcomers) lost(from, to time.Time) (lost, all int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -200,7 +200,7 @@ func (n *node) hasForgotten() error {
 	return fmt.Errorf("snapshots: %v", names)
 }
 
-// persist repeats a write with the same id until it succeeds. On an emulated kernel, this many
+// persist retries a write with the same id until it succeeds. On an emulated kernel, this many
 // writers may cost the leader its role.
 func persist(ctx context.Context, client *api.Client, w api.Write) error {
 	w.ID = api.NewID()
@@ -226,8 +226,8 @@ func weightWrite(writer, turn int) api.Write {
 	}
 }
 
-// TestAcknowledgedWritesSurviveKills sends 500 writes through changing nodes while agents are
-// killed, first the leaders. Every kernel must have every acknowledged write.
+// TestAcknowledgedWritesSurviveKills sends 500 writes through varying nodes while agents are
+// killed, leaders first. Every kernel must have every acknowledged write.
 func TestAcknowledgedWritesSurviveKills(t *testing.T) {
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
@@ -302,7 +302,7 @@ func (l *lab) addService(ctx context.Context, i, writer int) bool {
 	for try := 0; ctx.Err() == nil; try++ {
 		client := api.NewClient("unix://" + l.nodes[(i+writer+try)%len(l.nodes)].socket)
 		once, cancel := context.WithTimeout(ctx, 3*time.Second)
-		_, err := client.Write(once, write) // the id makes repetitions harmless
+		_, err := client.Write(once, write) // the id makes retries harmless
 		cancel()
 		if err == nil {
 			return true

@@ -31,7 +31,7 @@ func (l *lab) blockChecks(servers []string, directors ...*node) (mend func()) {
 	return l.drop(frames...)
 }
 
-// drop drops the frames on the bridge that match any of the expressions of nft.
+// drop drops the frames on the bridge that match any of the nft expressions.
 func (l *lab) drop(frames ...string) (mend func()) {
 	l.t.Helper()
 	rules := "table bridge " + l.bridge + " { chain forward { type filter hook forward priority 0;\n"

@@ -194,7 +194,7 @@ func (l *lab) repaired(n *node) int {
 }
 
 // TestMissingScheduler runs on a kernel without the mh scheduler. It needs its own guest: modules
-// belong to the kernel, not to a network namespace, so that all directors lack the scheduler.
+// belong to the kernel, not to a network namespace, so all directors lack the scheduler.
 func TestMissingScheduler(t *testing.T) {
 	if os.Getenv("IPVS_HA_WITHOUT") != "mh" {
 		t.Skip("runs in a guest without ip_vs_mh, see make e2e")

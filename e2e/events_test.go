@@ -85,7 +85,7 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 		t.Errorf("with %s down, its events are missing: %+v, %v", former, events.Silent, err)
 	}
 	l.node(former).start()
-	next.awaitEvent(former, "started", "its former run ended without a clean stop")
+	next.awaitEvent(former, "started", "its previous run ended without a clean stop")
 	next.awaitEvent(former, "active", "") // its role before it was killed
 	l.awaitVoters(next, "d1", "d2", "d3")
 	l.awaitEligible(l.node(former), "")

@@ -8,7 +8,7 @@ import (
 // fault is an event that affects the director that owns the VIP.
 type fault struct {
 	name string
-	// strike causes the fault, and returns a function that ends it.
+	// strike injects the fault, and returns a function that ends it.
 	strike func(l *lab, owner *node) (heal func())
 	lasts  time.Duration // minimum time between two faults
 	moves  bool          // the fault lasts until another director owns the VIP
@@ -37,16 +37,16 @@ var faults = []fault{
 	{name: "each hears one other only", strike: cutRing, lasts: 1500 * time.Millisecond},
 	{name: "the disk hangs", strike: frozenDisk, moves: true},
 	{name: "nftables is blocked", strike: blockedNFT},
-	{name: "nftables is blocked, then mute", strike: blockedNFTAndMute, moves: true},
+	{name: "nftables is blocked, then cannot send", strike: blockedNFTAndMute, moves: true},
 	{name: "rtnetlink is blocked", strike: blockedRTNL, lasts: time.Second, stays: true, shared: true},
 	{name: "cut off, rtnetlink is blocked", strike: both(cutFromAll(true, true), blockedRTNL), lasts: time.Second, shared: true},
 	{name: "the clock is set forward 1 h", strike: clockStep(time.Hour), lasts: time.Second, stays: true, shared: true},
 	{name: "the clock is set back 1 h", strike: clockStep(-time.Hour), lasts: time.Second, stays: true, shared: true},
 	{name: "its ruleset flushed, then cut off", strike: both(flushedOwner, cutFromAll(true, true)), moves: true, long: true},
-	{name: "the others' flushed, then cut off", strike: both(flushedStandbys, cutFromAll(true, true)), moves: true},
+	{name: "standby rulesets flushed, then cut off", strike: both(flushedStandbys, cutFromAll(true, true)), moves: true},
 }
 
-// both causes two faults at once.
+// both injects two faults at once.
 func both(first, second func(*lab, *node) func()) func(*lab, *node) func() {
 	return func(l *lab, owner *node) func() {
 		healFirst := first(l, owner)

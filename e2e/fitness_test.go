@@ -204,7 +204,7 @@ func TestTrackedGateway(t *testing.T) {
 	for _, n := range l.nodes {
 		l.awaitEligible(n, "") // from then on, no director is fitter than the active one
 	}
-	// On a busy machine, the active director may lose its lease. That is no fault of the gateway.
+	// On a busy machine, the active director may lose its lease. The gateway is not the cause.
 	events, err := l.nodes[0].events()
 	if err != nil {
 		t.Fatal(err)

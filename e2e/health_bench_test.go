@@ -33,7 +33,7 @@ const (
 	benchProfile = "wan"
 )
 
-// newCheckedCluster starts three directors of ipvs-ha that check the servers every second.
+// newCheckedCluster starts three ipvs-ha directors that check the servers every second.
 func newCheckedCluster(b *testing.B, services ...balanced) checkedLab {
 	table := fmt.Sprintf("checks: {tcp: {tcp: {}, interval: %s, timeout: %s}}\nservices:\n", benchInterval, benchTimeout)
 	for _, s := range services {
@@ -45,7 +45,7 @@ func newCheckedCluster(b *testing.B, services ...balanced) checkedLab {
 	return newCheckedLab(newCluster(b, table, benchProfile), vipsOf(services)...)
 }
 
-// newCheckedKeepalived starts a pair of keepalived with the same services and the same times.
+// newCheckedKeepalived starts a keepalived pair with the same services and the same timings.
 func newCheckedKeepalived(b *testing.B, services ...balanced) checkedLab {
 	k := newKeepalived(b, "1")
 	k.services = ""
@@ -102,10 +102,10 @@ func BenchmarkHealth(b *testing.B) {
 	f.print(b, "system")
 }
 
-// clientPatience is long enough for the first three repetitions of a SYN, after 1, 3 and 7 s.
+// clientPatience is long enough for the first three SYN retransmissions, after 1, 3 and 7 s.
 const clientPatience = 8 * time.Second
 
-// measureExit lets each server fail in two ways.
+// measureExit makes each server fail in two ways.
 func measureExit(c checkedLab, b *testing.B, f *figureTable, system string) {
 	for _, way := range []struct {
 		failure
@@ -162,8 +162,8 @@ func each(all []time.Duration) string {
 	return strings.Join(words, ", ")
 }
 
-// patientClients opens a dozen connections in the next moments. The function that it returns waits for
-// them, and returns how long each one took until it was served, 0 for those that gave up.
+// patientClients opens a dozen connections over the next few moments. The function that it returns waits for
+// them, and returns how long each one took to be served, 0 for those that gave up.
 func (c checkedLab) patientClients() (wait func() []time.Duration) {
 	var clients sync.WaitGroup
 	waits := make([]time.Duration, 12)
@@ -194,7 +194,7 @@ func (c checkedLab) addresses() (list []string) {
 // blockage is how long the checks are blocked, or the active director is cut off.
 const blockage = 12 * time.Second
 
-// measureBlocked blocks the checks of all directors. The servers are well.
+// measureBlocked blocks the checks of all directors. The servers are healthy.
 func measureBlocked(c checkedLab, b *testing.B, f *figureTable, system string) {
 	struck := time.Now()
 	mend := c.blockChecks(c.addresses(), c.nodes...)
@@ -204,7 +204,7 @@ func measureBlocked(c checkedLab, b *testing.B, f *figureTable, system string) {
 	f.add(b, fmt.Sprintf("all checks are blocked for %v, the servers are healthy: failed connections (none)", blockage), system, "%d of %d", lost, all)
 }
 
-// measureCutOff cuts the active director off from the servers. The others reach them.
+// measureCutOff cuts the active director off from the servers. The others can still reach them.
 func measureCutOff(c checkedLab, b *testing.B, f *figureTable, system string) {
 	if system == "ipvs-ha" {
 		for _, n := range c.nodes {
@@ -228,7 +228,7 @@ func measureCutOff(c checkedLab, b *testing.B, f *figureTable, system string) {
 	}
 }
 
-// measureReturn lets a server return while the two others have 200 connections each.
+// measureReturn brings a server back while the other two have 200 connections each.
 func measureReturn(c checkedLab, b *testing.B, f *figureTable, system string) {
 	const held, more = 400, 200
 	vip := netip.MustParseAddr(slowStart.vip)

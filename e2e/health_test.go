@@ -14,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// The echo server has to answer, because the kernel of a program that hangs accepts connections.
+// The echo server has to answer, because the kernel accepts connections even for a hung program.
 const checkedTable = `
 checks: {echo: {tcp: {send: hello, expect: hello}, interval: 1s, timeout: 2s}}
 services:
@@ -80,7 +80,7 @@ func TestHealthChecks(t *testing.T) {
 	t.Logf("all agents restart: connections are served again after %v", served.Sub(struck))
 }
 
-// flap kills and starts a server again and again. While the active director's kernel has it out, it
+// flap repeatedly kills and restarts a server. While the active director's kernel has it out, it
 // gets no connection.
 func (c checkedLab) flap(server *checkedServer, owner *node) {
 	c.t.Helper()
@@ -112,7 +112,7 @@ func (c checkedLab) flap(server *checkedServer, owner *node) {
 		}
 	}
 	list := owner.mustHA("health")
-	if !strings.Contains(list, server.address+":80  down") && time.Since(started) < phase+time.Second { // else the machine is busy
+	if !strings.Contains(list, server.address+":80  down") && time.Since(started) < phase+time.Second { // otherwise the machine is busy
 		c.t.Errorf("a server that has failed %d times is back at once:\n%s", times, list)
 	}
 	for _, other := range c.servers {
@@ -123,7 +123,7 @@ func (c checkedLab) flap(server *checkedServer, owner *node) {
 	c.t.Logf("a server was killed and started %d times, each time for %v: it was taken out %d times", times, phase, falls)
 }
 
-// drain drains a server for as long as a client holds connections. The command waits for their end.
+// drain drains a server for as long as a client holds connections. The command waits for them to end.
 func (c checkedLab) drain(server *checkedServer, owner *node) {
 	c.t.Helper()
 	const held = 24 // some of them are on the server
@@ -163,7 +163,7 @@ func (c checkedLab) drain(server *checkedServer, owner *node) {
 	c.awaitWeights(c.without(nil), c.nodes...)
 }
 
-// awaitTraffic waits until a node knows of so many open connections, and of new ones.
+// awaitTraffic waits until a node knows of that many open connections, and of new ones.
 func (c checkedLab) awaitTraffic(through *node, open uint64) {
 	c.t.Helper()
 	c.await("the traffic in service show", func() error {
@@ -182,7 +182,7 @@ func (c checkedLab) awaitTraffic(through *node, open uint64) {
 	})
 }
 
-// TestCutOffFromServers: a director that alone does not reach the real servers hands over, and all
+// TestCutOffFromServers: a director hands over if only it cannot reach the real servers, and all
 // servers keep their weight when no director reaches them.
 func TestCutOffFromServers(t *testing.T) {
 	c, directors := startChecked(t)

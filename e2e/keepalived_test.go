@@ -16,7 +16,7 @@ import (
 type keepalived struct {
 	*lab
 	advert string // advert_int in seconds; below 1 with version 3 of the protocol
-	more   string // further virtual addresses, one per line; an advertisement has room for only a few
+	more   string // additional virtual addresses, one per line; an advertisement has room for only a few
 
 	services string // see virtualServer
 }

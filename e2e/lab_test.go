@@ -280,7 +280,7 @@ func inNamespace(ns string, do func() error) error {
 }
 
 // awaitRoles waits until the leader runs only the master daemon, and every other director only the
-// backup daemon. The leader may change during the wait, and the daemon of a former role runs on for
+// backup daemon. The leader may change during the wait, and the daemon of a former role keeps running for
 // a while.
 func (l *lab) awaitRoles() (leader *node) {
 	l.t.Helper()

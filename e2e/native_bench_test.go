@@ -19,7 +19,7 @@ const newcomerInterval = 2 * time.Millisecond
 // idleTime is how long the processor time of idle directors is measured.
 const idleTime = 20 * time.Second
 
-// idle is no event: it measures the processor time of directors without one.
+// idle is not a real event: it measures the processor time of directors without one.
 const idle event = "idle"
 
 // rival is a system of the native benchmark.
@@ -31,7 +31,7 @@ type rival struct {
 }
 
 // rivals returns ipvs-ha with each profile for one network, without and with a secret, and
-// keepalived with three intervals between advertisements.
+// keepalived with three advertisement intervals.
 func rivals() (all []rival) {
 	events := []event{idle, hostLoss, sigterm, transfer, drain}
 	for _, profile := range profiles {

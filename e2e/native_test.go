@@ -46,8 +46,8 @@ func newWatchedVIPs(t *testing.T, profile string) *lab {
 	return c.lab
 }
 
-// TestOneOwnerInEachProfile causes the faults of TestOneOwner with each profile, on directors that
-// have VIPs but no services. On a machine that others use too, it leaves out the faults that affect
+// TestOneOwnerInEachProfile injects the faults of TestOneOwner with each profile, on directors that
+// have VIPs but no services. On a shared machine, it leaves out the faults that affect
 // the whole machine.
 func TestOneOwnerInEachProfile(t *testing.T) {
 	onlyInCampaign(t)

@@ -95,7 +95,7 @@ func (n *node) run() {
 	}
 }
 
-// kill sends a signal to the agent, and waits until it has ended.
+// kill sends a signal to the agent, and waits until it has exited.
 func (n *node) kill(signal syscall.Signal) {
 	if n.cmd == nil {
 		return
@@ -105,7 +105,7 @@ func (n *node) kill(signal syscall.Signal) {
 	n.cmd = nil
 }
 
-// awaitExit waits until the agent ends without a signal.
+// awaitExit waits until the agent exits without a signal.
 func (n *node) awaitExit() error {
 	n.lab.t.Helper()
 	ended := make(chan error, 1)

@@ -11,7 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// runs returns how often each fault is caused, and whether this is a campaign, which IPVS_HA_RUNS
+// runs returns how many times each fault is injected, and whether this is a campaign, which IPVS_HA_RUNS
 // selects.
 func runs(t *testing.T) (n int, campaign bool) {
 	t.Helper()
@@ -26,7 +26,7 @@ func runs(t *testing.T) (n int, campaign bool) {
 	return n, true
 }
 
-// onlyInCampaign skips a test that takes long on an emulated kernel and finds little that others do not.
+// onlyInCampaign skips a test that is slow on an emulated kernel and finds little that others do not.
 func onlyInCampaign(t *testing.T) {
 	t.Helper()
 	if _, campaign := runs(t); !campaign {
@@ -34,13 +34,13 @@ func onlyInCampaign(t *testing.T) {
 	}
 }
 
-// TestOneOwner causes every fault on the owner, and checks that no two directors ever accept
+// TestOneOwner injects every fault on the owner, and checks that no two directors ever accept
 // packets at the same time.
 func TestOneOwner(t *testing.T) {
 	oneOwner(t, "", faults, func(t *testing.T) *lab { return ownerLab(t) })
 }
 
-// oneOwner causes the faults on the owner of labs that start creates. A campaign causes the long ones
+// oneOwner injects the faults on the owner of labs that start creates. A campaign injects the long ones
 // in parallel. The results have the names of the faults, after prefix.
 func oneOwner(t *testing.T, prefix string, faults []fault, start func(t *testing.T) *lab) {
 	n, campaign := runs(t)
@@ -117,7 +117,7 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 	}
 }
 
-// compareKeepalived causes some of the faults on a pair of keepalived directors.
+// compareKeepalived injects some of the faults on a pair of keepalived directors.
 func compareKeepalived(t *testing.T, n int) {
 	k := newKeepalived(t, "1")
 	k.start()
@@ -151,7 +151,7 @@ func compareKeepalived(t *testing.T, n int) {
 	}
 }
 
-// suffer causes the fault on the owner n times, and returns the results of the probe.
+// suffer injects the fault on the owner n times, and returns the results of the probe.
 func (l *lab) suffer(t *testing.T, f fault, n int) tally {
 	t.Helper()
 	l.t, l.probe.t = t, t

@@ -47,7 +47,7 @@ func TestPackage(t *testing.T) {
 	l.host(client, "10.9.0.50")
 	clients := l.newcomers(client, 10*time.Millisecond, netip.MustParseAddrPort("10.9.0.100:80"))
 	// step logs the longest time without a served connection during do. It fails the test if the VIP moves
-	// other than by a planned handover. The time is no criterion: it also depends on the load of the machine.
+	// other than by a planned handover. The time is not checked: it also depends on the load of the machine.
 	step := func(name string, do func()) {
 		t.Helper()
 		l.awaitRoles()
@@ -127,13 +127,13 @@ func (l *lab) onEach(do func(*node)) {
 	}
 }
 
-// boot starts a Debian system on the node's host. The directory files has its root and the packages.
+// boot starts a Debian system on the node's host. The directory files contains its root and the packages.
 func (n *node) boot(files string) {
 	l := n.lab
 	l.t.Helper()
 	group := "/sys/fs/cgroup/" + n.name
 	l.run("mkdir", "-p", n.dir, group)
-	l.run("mount", "-t", "tmpfs", n.name, n.dir) // systemd needs a root that is a mount
+	l.run("mount", "-t", "tmpfs", n.name, n.dir) // systemd needs a root that is a mount point
 	l.t.Cleanup(func() {
 		if l.t.Failed() && n.cmd != nil {
 			journal, _ := n.try("journalctl --no-pager -n 100")

@@ -20,7 +20,7 @@ import (
 
 // probe checks which directors accept packets for a VIP. It sends an ICMP echo request to every
 // director at the same time, by MAC address so that ARP does not hide any of them, and records the
-// answers.
+// replies.
 type probe struct {
 	t    testing.TB
 	fd   int
@@ -28,17 +28,17 @@ type probe struct {
 	from netip.Addr
 	mac  net.HardwareAddr
 	to   map[string]net.HardwareAddr // by director
-	by   map[string]string           // director by the hardware addresses of its interfaces
+	by   map[string]string           // maps each hardware address to its director
 
 	every time.Duration // interval between requests
-	lag   time.Duration // maximum time until an answer
+	lag   time.Duration // maximum time until a reply
 	stop  chan struct{}
 	done  sync.WaitGroup
 
 	mu      sync.Mutex
 	sent    map[uint32]time.Time // by index of the director and sequence number
 	names   []string
-	accepts []acceptance // in the order of the answers
+	accepts []acceptance // in the order of the replies
 }
 
 // acceptance is an echo request that a director has accepted, at some time between sent and
@@ -53,7 +53,7 @@ func (a acceptance) prompt() bool { return a.answered.Sub(a.sent) < probeInterva
 
 const probeInterval = 4 * time.Millisecond
 
-// newProbe starts to probe the lab's directors from a new host.
+// newProbe starts probing the lab's directors from a new host.
 func (l *lab) newProbe(vip string) *probe {
 	l.t.Helper()
 	return l.newProbeAt(vip, "eth0")
@@ -202,7 +202,7 @@ func (p *probe) frame(to net.HardwareAddr, id, seq uint16) []byte {
 	return append(append(append(frame, 8, 0), ip...), icmp...)
 }
 
-// checksum returns the checksum of RFC 1071 over an even number of bytes.
+// checksum returns the RFC 1071 checksum over an even number of bytes.
 func checksum(b []byte) uint16 {
 	var sum uint32
 	for i := 0; i < len(b); i += 2 {
@@ -243,7 +243,7 @@ func (p *probe) receive() {
 	}
 }
 
-// reply returns the ICMP message of a packet if it is an answer from the VIP, or nil.
+// reply returns the ICMP message of a packet if it is a reply from the VIP, or nil.
 func (p *probe) reply(ip []byte) []byte {
 	if p.vip.Is6() {
 		return p.reply6(ip)
@@ -348,7 +348,7 @@ func (p *probe) moves() (gaps []time.Duration, overlap int) {
 	return movesOf(accepts)
 }
 
-// movesOf returns, for each change of the owner, how long no director accepted packets. It also
+// movesOf returns, for each change of owner, how long no director accepted packets. It also
 // returns how many requests were accepted by one director while another one was accepting requests
 // too: a request of the other was sent and answered between two of its own, or at the same time as
 // one of them.
@@ -358,7 +358,7 @@ func movesOf(accepts []acceptance) (gaps []time.Duration, overlap int) {
 		if i > 0 && accepts[i-1].director != a.director {
 			gaps = append(gaps, a.sent.Sub(accepts[i-1].sent))
 		}
-		var other time.Time // the first answer of another director to a request that was sent after a
+		var other time.Time // the first reply from another director to a request that was sent after a
 		for _, b := range accepts[i+1:] {
 			if b.sent.Sub(a.sent) > stay {
 				break

@@ -41,7 +41,7 @@ const forwardedTwice = `table inet twice {
 	}
 }`
 
-// masqueraded makes answers of a real server behind NAT return through the director.
+// masqueraded makes replies from a real server behind NAT return through the director.
 const masqueraded = `table ip masqueraded {
 	chain postrouting {
 		type nat hook postrouting priority 100;
@@ -70,7 +70,7 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	l.address(client, "eth0", "fd09::51/64")
 	l.startAll()
 	l.awaitRoles().mustApply(ownServersTable, "apply", "-f", "-")
-	l.probe = l.newProbeEvery(10*probeInterval, 1, "10.9.0.100", "eth0") // seldom, to save processor time
+	l.probe = l.newProbeEvery(10*probeInterval, 1, "10.9.0.100", "eth0") // infrequently, to save processor time
 
 	droute := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.100:80"), netip.MustParseAddrPort("[fd09::100]:80")}
 	tunnel := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.102:80"), netip.MustParseAddrPort("[fd09::102]:80")}
@@ -168,7 +168,7 @@ func (l *lab) awaitBoth(ns string, services ...netip.AddrPort) {
 	}
 }
 
-// ask sends requests from a host to the services in turn. Each may be repeated once. before is
+// ask sends requests from a host to the services in turn. Each may be retried once. before is
 // called with the number of each request; nil: nothing is called.
 func (l *lab) ask(ns string, count int, before func(int), to ...netip.AddrPort) (again int, err error) {
 	err = inNamespace(ns, func() error {
@@ -190,8 +190,8 @@ func (l *lab) ask(ns string, count int, before func(int), to ...netip.AddrPort) 
 	return again, err
 }
 
-// request opens a connection, waits for an echo and closes the connection. Its time suffices for
-// packets that are sent again.
+// request opens a connection, waits for an echo and closes the connection. Its timeout allows for
+// retransmissions.
 func request(to netip.AddrPort) error {
 	conn, err := dial(to)
 	if err != nil {

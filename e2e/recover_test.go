@@ -10,7 +10,7 @@ import (
 )
 
 // TestRecoverFromALostMajority stops two of three directors for good, starts a new cluster from the
-// third, and lets one of the others join it again.
+// third, and has one of the others join it.
 func TestRecoverFromALostMajority(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
@@ -35,7 +35,7 @@ func TestRecoverFromALostMajority(t *testing.T) {
 		failed bool
 		says   string
 	}{
-		{"--dead d2,d3 --yes", true, "an agent runs with the data directory"},
+		{"--dead d2,d3 --yes", true, "an agent is using the data directory"},
 		{"--dead d2 --yes", true, "members remove"},
 		{"--dead d2,d3", false, "Nothing was changed"},
 		{"--dead d2,d3 --yes", false, "members after   d1,"},

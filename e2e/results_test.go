@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tally has the results of the probe for several faults.
+// tally holds the results of the probe for several faults.
 type tally struct {
 	runs    int
-	gaps    []time.Duration // for each change of the owner, how long no director accepted packets
+	gaps    []time.Duration // for each change of owner, how long no director accepted packets
 	overlap int             // packets accepted by two directors
 }
 
@@ -31,7 +31,7 @@ func report(t *testing.T, name string, o tally) {
 	}
 }
 
-// results has the tallies of this process, for a table in docs/benchmarks.md.
+// results holds the tallies of this process, for a table in docs/benchmarks.md.
 var results table
 
 type table struct {

@@ -9,7 +9,7 @@ import (
 )
 
 // awaitStatus waits until status succeeds on n, and its output contains the given words. An agent
-// that has just started does not listen yet.
+// that has just started is not listening yet.
 func (n *node) awaitStatus(words string) {
 	n.lab.t.Helper()
 	n.lab.await("status with "+words, func() error {
@@ -21,7 +21,7 @@ func (n *node) awaitStatus(words string) {
 }
 
 // TestStatusSaysWhoServes checks that status names the active director, and the reason if no
-// director serves: first VIPs that no director may take, then a lost majority.
+// director is serving: first VIPs that no director may take, then a lost majority.
 func TestStatusSaysWhoServes(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")

@@ -22,7 +22,7 @@ import (
 )
 
 // TestReturningStandbyMovesNothing repeatedly cuts a standby off for a while. The role must not
-// move, because the other nodes are a majority all the time.
+// move, because the other nodes always form a majority.
 func TestReturningStandbyMovesNothing(t *testing.T) {
 	times, timing, election := 5, unhurried, 2100*time.Millisecond
 	if _, campaign := runs(t); campaign {
@@ -35,7 +35,7 @@ func TestReturningStandbyMovesNothing(t *testing.T) {
 	standby := l.others(owner)[0]
 	for i := range times {
 		mend := l.cut(apart(standby, true, true, l.others(standby)...)...)
-		time.Sleep(election/2 + time.Duration(i)*election/time.Duration(times)) // up to more than one election timeout of raft
+		time.Sleep(election/2 + time.Duration(i)*election/time.Duration(times)) // up to more than one raft election timeout
 		mend()
 		l.await("return of "+standby.name, func() error {
 			members, err := api.NewClient("unix://" + standby.socket).Members(t.Context())

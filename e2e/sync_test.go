@@ -24,7 +24,7 @@ services:
     destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]
 `
 
-// TestConnectionSync checks the sync behaviour that depends on the sysctls of net.ipv4.vs that the
+// TestConnectionSync checks the sync behaviour that depends on the net.ipv4.vs sysctls that the
 // agent sets. It also checks that the agent detects another cluster with the same sync id.
 func TestConnectionSync(t *testing.T) {
 	t.Parallel()

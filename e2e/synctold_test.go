@@ -70,7 +70,7 @@ func messages(records []record) (all [][]byte) {
 }
 
 // tell gives the node's kernel connections that no packet has created, until known returns nil. The
-// kernel learns them from a backup daemon on lo, which runs only meanwhile. tell returns how long the
+// kernel learns them from a backup daemon on lo, which runs only during the call. tell returns how long the
 // kernel needed.
 func (n *node) tell(records []record, known func() error) (took time.Duration) {
 	n.lab.t.Helper()

@@ -194,7 +194,7 @@ func (c cluster) awaitWhole() {
 }
 
 // mounting serializes mounts of files. mount searches for a free loop device and then uses it, so
-// that concurrent mounts may choose the same one.
+// concurrent mounts may choose the same one.
 var mounting sync.Mutex
 
 // ownDisk creates a separate file system for the node's files.
@@ -219,8 +219,8 @@ func (n *node) disk(freeze string) {
 	n.lab.run("fsfreeze", freeze, n.dir)
 }
 
-// revive starts the agent again if it has ended because its disk was blocked for too long, as systemd
-// does. It may end a moment after the disk works again.
+// revive restarts the agent if it has exited because its disk was blocked for too long, as systemd
+// does. It may exit a moment after the disk works again.
 func (n *node) revive() {
 	n.lab.t.Helper()
 	if n.cmd == nil || !n.ended() {
@@ -235,7 +235,7 @@ func (n *node) revive() {
 	n.start()
 }
 
-// ended reports whether the agent's process has ended. kill must still be called.
+// ended reports whether the agent's process has exited. kill must still be called.
 func (n *node) ended() bool {
 	var info unix.Siginfo
 	err := unix.Waitid(unix.P_PID, n.cmd.Process.Pid, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A takeover replaces a running keepalived pair, whose client holds 200 connections, in the steps of
+// A takeover replaces a running keepalived pair, whose client holds 200 connections, following the steps in
 // docs/migration.md.
 type takeover struct {
 	keepalived
@@ -120,7 +120,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 	c.awaitWhole()
 }
 
-// TestTakeoverOnTheSameHosts also checks that the last host of keepalived becomes a director.
+// TestTakeoverOnTheSameHosts also checks that the last keepalived host becomes a director.
 func TestTakeoverOnTheSameHosts(t *testing.T) {
 	onlyInCampaign(t)
 	t.Parallel()

@@ -18,7 +18,7 @@ import (
 )
 
 // TestTraceOfAMove checks the order of a role change from the packets on the bridge. It relies only
-// on orders that do not depend on queueing delays: a request is accepted after it was sent and
+// on orderings that do not depend on queueing delays: a request is accepted after it was sent and
 // before it was answered.
 func TestTraceOfAMove(t *testing.T) {
 	l := ownerLab(t, slowly) // a long lease, so that the role moves only on request
@@ -62,7 +62,7 @@ type trace struct {
 	resets map[string]time.Time // last RST that each director forwarded
 }
 
-// talk has the events of one VIP since the last call of forget.
+// talk holds the events of one VIP since the last call to forget.
 type talk struct {
 	asked     []question
 	taken     []acceptance
@@ -73,7 +73,7 @@ type talk struct {
 // question is an echo request to one director, or an ARP request to all.
 type question struct {
 	to   string // "" = all
-	key  string // identifier that the answer repeats
+	key  string // identifier that the reply echoes
 	sent time.Time
 }
 
@@ -132,7 +132,7 @@ func (tr *trace) forget() {
 	}
 }
 
-// ask sends ARP requests for the VIP, each from a new MAC address that receives the answer. The
+// ask sends ARP requests for the VIP, each from a new MAC address that receives the reply. The
 // requests have no sender IP address, so that no host updates its ARP cache.
 func (tr *trace) ask(vip netip.Addr) {
 	tick := time.NewTicker(2 * probeInterval)

@@ -96,7 +96,7 @@ func TestTrackedProcess(t *testing.T) {
 			n.awaitHooked("standby")
 		}
 	}
-	first.awaitHooked("active") // the newest of two changes that waited for the checker
+	first.awaitHooked("active") // the newer of two changes that waited for the checker
 	if out := first.mustHA("status"); !strings.Contains(out, first.name+" has been serving") && !strings.Contains(out, first.name+" serves") {
 		t.Errorf("status:\n%s", out)
 	}

@@ -298,7 +298,7 @@ func (s survey) String() string {
 }
 
 // survey waits until each connection has had an echo after the given time, or is dead. Ages are
-// relative to struck. The stream must be paused since then.
+// relative to struck. The stream must have been paused since then.
 func (h *held) survey(struck, after time.Time) survey {
 	h.lab.t.Helper()
 	var s survey

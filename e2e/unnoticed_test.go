@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestUnnoticedMoves moves a VIP while clients connect all the time: at least 2,000 a second without
+// TestUnnoticedMoves moves a VIP while clients connect continuously: at least 2,000 a second without
 // emulation. It needs no ip_vs. In its place, an nftables rule in the same hook forwards packets to one
 // real server.
 func TestUnnoticedMoves(t *testing.T) {
@@ -46,7 +46,7 @@ func TestUnnoticedMovesOfServices(t *testing.T) {
 }
 
 // moveUnnoticed moves the active role in all planned ways while clients on the host c2 connect. Every
-// client must be served without repeating its SYN, until the former director is a standby again.
+// client must be served without retransmitting its SYN, until the former director is a standby again.
 // awaitReady waits until another director can take over.
 func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
 	t.Helper()
@@ -84,7 +84,7 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 	t.Logf("%d moves; all %d clients were served, %.0f a second, and none repeated a SYN", moves, served, float64(served)/lasted.Seconds())
 }
 
-// repeatedHandshakes returns how many packets with SYN a host has repeated.
+// repeatedHandshakes returns how many SYN packets a host has retransmitted.
 func (l *lab) repeatedHandshakes(ns string) int {
 	l.t.Helper()
 	var names []string

@@ -36,7 +36,7 @@ func (l *lab) stepClock(by time.Duration) {
 }
 
 // frozenDisk blocks writes to the owner's data directory, and sends a write: a leader needs its
-// disk only for changes. If the agent ends because of this, it is started again.
+// disk only for changes. If the agent exits because of this, it is restarted.
 func frozenDisk(l *lab, owner *node) func() {
 	owner.disk("--freeze")
 	ctx, cancel := context.WithCancel(l.t.Context())

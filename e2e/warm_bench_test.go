@@ -12,8 +12,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// BenchmarkJoin measures how long a standby with an empty kernel needs until it knows all connections,
-// beside a kernel that gets the same connections in ready-made sync messages. Then it measures what a
+// BenchmarkJoin measures how long a standby with an empty kernel takes to learn all connections, compared
+// with a kernel that gets the same connections in ready-made sync messages. Then it measures what a
 // standby that follows costs the active director.
 func BenchmarkJoin(b *testing.B) {
 	count, err := strconv.Atoi(os.Getenv("IPVS_HA_CONNECTIONS"))

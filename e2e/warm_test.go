@@ -26,11 +26,11 @@ const warmTable = heldTable + `
 
 const persistentService = "10.9.0.101:81"
 
-// comparing is how long a standby may need until it has the active director's connections. On a busy
+// comparing is how long a standby may take to learn the active director's connections. On a busy
 // machine, the pauses between its comparisons are long.
 const comparing = 3 * time.Minute
 
-// A warmLab has two directors and a witness. The agent of d2 does not run at first.
+// A warmLab has two directors and a witness. The agent of d2 is not running at first.
 type warmLab struct {
 	cluster
 	d1, d2 *node
@@ -128,7 +128,7 @@ func TestWarmStandby(t *testing.T) {
 	w.movePlanned(t, 4, 25)
 }
 
-// comeBack starts the former active director, d1, whose kernel has entries that are wrong now. It
+// comeBack starts the former active director, d1, whose kernel has entries that are now stale. It
 // then has the same connections as the active director, d2.
 func (w *warmLab) comeBack(t *testing.T) {
 	t.Helper()
@@ -200,7 +200,7 @@ func TestWarmPlannedMoves(t *testing.T) {
 	t.Parallel()
 	n, _ := runs(t)
 	w := newWarmLab(t)
-	// Connections soon have the ports of former ones, so that an entry of a former one does harm.
+	// Connections soon reuse the ports of earlier ones, so a stale entry does harm.
 	w.sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
@@ -209,7 +209,7 @@ func TestWarmPlannedMoves(t *testing.T) {
 	w.movePlanned(t, moves, max(1000/moves, 4))
 }
 
-// movePlanned moves the active role between the directors in a row of transfers and drains, while a
+// movePlanned moves the active role between the directors in a series of transfers and drains, while a
 // client opens connections. A quarter of the connections stays idle until the last move. No connection
 // may be lost, however young it is.
 func (w *warmLab) movePlanned(t *testing.T, moves, each int) {
@@ -319,7 +319,7 @@ func (o *opener) stop(count int) []session {
 	return o.sessions
 }
 
-// TestWarmWithoutMulticast: the standbys get no message of the active director's kernel, and still
+// TestWarmWithoutMulticast: the standbys get no messages from the active director's kernel, and still
 // know slow connections.
 func TestWarmWithoutMulticast(t *testing.T) {
 	onlyInCampaign(t)

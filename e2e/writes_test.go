@@ -23,7 +23,7 @@ type sustained struct {
 	failed       []error
 	took         []time.Duration // duration of each committed write
 	lasted       time.Duration
-	middle, last []float64 // memory of each agent in MiB, at half the time and at the end
+	middle, last []float64 // memory of each agent in MiB, halfway through and at the end
 	moved        error     // leadership has moved
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// maxAnswers is the number of commands whose repetition is recognized.
+// maxAnswers is the number of commands whose retries are recognized.
 const maxAnswers = 10_000
 
 // digest is a SHA-256.
@@ -32,14 +32,14 @@ func digestOf(ifRevision *uint64, kind byte, request []byte) digest {
 	return digest(h.Sum(nil))
 }
 
-// answer is the result of a command, kept to answer its repetition.
+// answer is the result of a command, kept to answer a retry.
 type answer struct {
 	id     string
 	sum    digest
 	result Result
 }
 
-// remember returns the newest maxAnswers of answers and a. It writes only behind the end of
+// remember returns the newest maxAnswers of answers and a. It writes only past the end of
 // answers, so slices that were taken earlier do not change; this holds because each state
 // has only one successor.
 func remember(answers []answer, a answer) []answer {

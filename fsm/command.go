@@ -40,7 +40,7 @@ type Command struct {
 	Time    time.Time    // when the change was proposed, by the clock of Node
 	Node    string       // the node that proposed the change; at most MaxBy bytes
 	Message string       // the reason, for people; at most MaxMessage bytes
-	Confirm ipvs.Seconds // an Edit or Replace must be confirmed in this time, at most MaxConfirm; 0: no confirmation
+	Confirm ipvs.Seconds // an Edit or Replace must be confirmed within this time, at most MaxConfirm; 0: no confirmation
 
 	// Only limits an Edit, Replace or Rollback to a part of the table, and keeps the rest. It needs
 	// levelTokens. The command is refused with ErrOutside if it would change something else.
@@ -89,7 +89,7 @@ func tooLarge(size, limit int) *Rejection {
 }
 
 // DecodeCommand reads a log entry that Encode or Entries returned. Unknown fields and
-// trailing data are errors. The error is a *Rejection, with code Unsupported for another
+// trailing data are errors. The error is a *Rejection, with code Unsupported for a different
 // format version. Only State.Check tells whether the state allows the command.
 func DecodeCommand(data []byte) (Command, error) {
 	c, _, err := decode(data)

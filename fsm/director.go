@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Limits of the settings of directors.
+// Limits on director settings.
 const (
 	MaxDirectors      = 64 // directors with settings
 	MaxPreference     = 100
@@ -23,10 +23,10 @@ const (
 type Director struct {
 	Node       string `json:"node"`
 	Drained    bool   `json:"drained"`    // must not be active while another director can be
-	Preference int    `json:"preference"` // 0 to MaxPreference; of equally fit directors the one with the highest becomes active
+	Preference int    `json:"preference"` // 0 to MaxPreference; among equally fit directors, the one with the highest becomes active
 }
 
-// Configure is a Request that changes settings of directors.
+// Configure is a Request that changes director settings.
 type Configure []DirectorSetting
 
 // DirectorSetting changes the settings of one director. Nil fields keep their value.
@@ -86,7 +86,7 @@ func (s State) Director(node string) Director {
 
 func byNode(d Director, node string) int { return cmp.Compare(d.Node, node) }
 
-// set returns a copy of directors with the settings made, sorted by name. It leaves out
+// set returns a copy of directors with the settings applied, sorted by name. It leaves out
 // directors whose settings are all at their defaults.
 func set(directors []Director, settings []DirectorSetting) ([]Director, error) {
 	directors = slices.Clone(directors)

@@ -15,10 +15,10 @@
 //   - Members can be upgraded in any order. Below a level, entries and snapshots have only the
 //     fields of the older releases.
 //   - The level is raised by a command, Raise, when the first write needs it and all members are
-//     known to support it. A member that is down counts with the release that it ran last.
+//     known to support it. For a member that is down, the release that it last ran counts.
 //   - The leader does not admit a new node whose release does not support the level: this node
-//     would refuse old entries of the log.
+//     would refuse old log entries.
 //   - A snapshot names its level. An older release refuses the snapshot, and does not start if
-//     the snapshot is its own, instead of losing a part of the state. After a raise, no member can
-//     therefore return to an older release.
+//     the snapshot is its own, instead of losing a part of the state. After a raise, therefore, no
+//     member can return to an older release.
 package fsm

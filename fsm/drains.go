@@ -10,7 +10,7 @@ import (
 )
 
 // DrainServers is a Request that drains and undrains real servers. It keeps the table. A drain
-// of the same target replaces the one before.
+// of the same target replaces the previous one.
 type DrainServers struct {
 	Add    []ipvs.Drain  `json:"add,omitempty"`    // each must cover a destination of the table
 	Remove []ipvs.Target `json:"remove,omitempty"` // each must be drained

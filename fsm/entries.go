@@ -10,8 +10,8 @@ import (
 // maxEnvelope bounds the size of a part without its services, in bytes.
 const maxEnvelope = 1 << 10
 
-// Entries returns c as one or more log entries. Propose them in order, each after the one
-// before is committed. Only a new table can have several: parts, and a last entry that
+// Entries returns c as one or more log entries. Propose them in order, each after the
+// previous one is committed. Only a new table can have several: parts, and a last entry that
 // commits them. The error is a *Rejection.
 func (c Command) Entries() ([][]byte, error) { return c.entries(MaxCommandSize) }
 

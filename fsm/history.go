@@ -12,14 +12,14 @@ import (
 // Limits of the history. The table before the newest one is always in it, because a table has no
 // more objects than maxKept.
 const (
-	maxHistory = 100                                     // revisions, with the current one
-	maxKept    = ipvs.MaxServices + ipvs.MaxDestinations // objects that only former tables have
+	maxHistory = 100                                     // revisions, including the current one
+	maxKept    = ipvs.MaxServices + ipvs.MaxDestinations // objects that only earlier tables have
 )
 
 // Revision is an entry of the history: a table, and how it came about. It is immutable.
 type Revision struct {
 	Number     uint64          `json:"revision"`            // see State.Revision
-	Difference ipvs.Difference `json:"difference,omitzero"` // to the table before; zero if that was not kept
+	Difference ipvs.Difference `json:"difference,omitzero"` // from the previous table; zero if that was not kept
 	Table      ipvs.Table      `json:"-"`
 
 	// These fields are those of the command. Confirm becomes 0 when the change is confirmed.
@@ -30,7 +30,7 @@ type Revision struct {
 	Confirm ipvs.Seconds `json:"confirm,omitempty"`
 
 	// kept counts the services and destinations that the history has held for all tables before this
-	// one. The difference of two revisions is the cost of the tables in between.
+	// one. The difference between two revisions is the cost of the tables in between.
 	kept int
 }
 
@@ -38,7 +38,7 @@ type Revision struct {
 // current table. The history is empty below levelHistory, and until the first change after it.
 func (s State) History() []*Revision { return s.history }
 
-// Unconfirmed returns the newest revision if it waits for its confirmation, and nil otherwise. The
+// Unconfirmed returns the newest revision if it is awaiting confirmation, and nil otherwise. The
 // revision before it is in the history.
 func (s State) Unconfirmed() *Revision {
 	if n := len(s.history); n > 1 && s.history[n-1].Confirm > 0 {
@@ -47,7 +47,7 @@ func (s State) Unconfirmed() *Revision {
 	return nil
 }
 
-// record adds the table of s to its history. c has made it from the table of former.
+// record adds the table of s to its history. c produced it from the table of former.
 func (s State) record(former State, c Command, d ipvs.Difference) State {
 	if s.level < levelHistory {
 		return s
@@ -68,7 +68,7 @@ func (s State) record(former State, c Command, d ipvs.Difference) State {
 	return s
 }
 
-// onlyIn counts the services of a that b lacks or has in another form, and their destinations.
+// onlyIn counts the services of a that b lacks or has in a different form, and their destinations.
 func onlyIn(a, b ipvs.Table) int {
 	n := 0
 	for have, other := range ipvs.Unshared(a, b) {
@@ -80,7 +80,7 @@ func onlyIn(a, b ipvs.Table) int {
 }
 
 // historySection writes the revisions, newest first. The table of the newest one is the table of the
-// state. Each other table is written as its difference to the next newer one.
+// state. Every other table is written as its difference from the next newer one.
 var historySection = section{
 	head: func(s State, head *snapshotHead) { head.History = len(s.history) },
 	write: func(s State, enc *json.Encoder) error {
@@ -116,7 +116,7 @@ var historySection = section{
 }
 
 // snapshotRevision is the first line of a revision. One line follows for each service that the next
-// newer table lacks or has in another form.
+// newer table lacks or has in a different form.
 type snapshotRevision struct {
 	Revision
 	Changes  []ipvs.Change `json:"changes,omitempty"` // of settings, and deletions of services

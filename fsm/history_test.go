@@ -188,7 +188,7 @@ func TestHistoryNeedsItsLevel(t *testing.T) {
 	}
 }
 
-// TestConfirm checks a change that waits for its confirmation.
+// TestConfirm checks a change that is awaiting confirmation.
 func TestConfirm(t *testing.T) {
 	base := withHistory(t)
 	apply(t, base, 2, encode(t, edit("a", addService(1, "rr"))))

@@ -16,7 +16,7 @@ type Request interface {
 	// level returns the lowest level whose releases understand the request.
 	level() int
 	// apply returns the state after c, which is the log entry at s.index. The returned state
-	// replaces s even if there is an error. The error is the reason of a rejection; rejectFor
+	// replaces s even if there is an error. The error is the reason for a rejection; rejectFor
 	// finds the code of an error that is not a *Rejection.
 	apply(s State, c Command, result *Result) (State, error)
 }
@@ -50,7 +50,7 @@ type kind struct {
 	// write all the time must not be remembered: it would push out the answers to operators.
 	remembered bool
 	digest     byte // tells the remembered kinds apart in a digest; must never change
-	edits      bool // an operator's change of the table, which is refused while another one waits for its confirmation
+	edits      bool // an operator's change to the table, which is refused while another one is awaiting confirmation
 	replaces   bool // the request replaces the whole table, so Command.Limit is allowed
 	limited    bool // Command.Only is allowed
 	staged     bool // the request belongs to a table in several entries; apply itself checks Command.IfRevision
@@ -81,7 +81,7 @@ func kindOf(r Request) *kind {
 }
 
 // envelope is the encoded form of a Command. Exactly one of the fields in kinds is set.
-// The request stays in its encoded form at first: its digest is taken of these bytes.
+// The request stays in its encoded form at first: its digest is computed over these bytes.
 type envelope struct {
 	V          int             `json:"v"`
 	ID         string          `json:"id"`

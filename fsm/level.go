@@ -14,13 +14,13 @@ import (
 const MaxLevel = levelTokens
 
 const (
-	// levelChecks allows health checks and what belongs to them: backups, verdicts and drained
+	// levelChecks allows health checks and related features: backups, verdicts and drained
 	// servers.
 	levelChecks = 1
-	// levelHistory keeps former tables, and allows rollbacks and changes that wait for a confirmation.
+	// levelHistory keeps earlier tables, and allows rollbacks and changes that await confirmation.
 	// Other changes do not need it: below this level, agents leave out the fields for the history.
 	levelHistory = 2
-	// levelTokens allows tokens of the API, and changes that are limited to a part of the table.
+	// levelTokens allows API tokens, and changes that are limited to a part of the table.
 	levelTokens = 3
 )
 

@@ -18,7 +18,7 @@ type Machine struct {
 	known   map[string]answer // state.answers by id; only raft's FSM goroutine uses it
 
 	mu       sync.Mutex
-	advanced chan struct{} // closed at the next change of state; nil if no call of Wait needs it
+	advanced chan struct{} // closed at the next change of state; nil if no call to Wait needs it
 }
 
 var _ raft.BatchingFSM = (*Machine)(nil)
@@ -96,7 +96,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 }
 
 // step applies one command and keeps known equal to the state's answers. It turns a panic
-// into a rejection: the command would otherwise end every replica, again at each restart.
+// into a rejection: the command would otherwise crash every replica, and again at each restart.
 // All replicas reject the command alike, since step depends only on the state and the entry.
 func (m *Machine) step(s State, log *raft.Log) (next State, result Result) {
 	defer func() {
@@ -120,8 +120,8 @@ func (m *Machine) step(s State, log *raft.Log) (next State, result Result) {
 // Snapshot captures the current state. It copies only the State value, not its content.
 func (m *Machine) Snapshot() (raft.FSMSnapshot, error) { return snapshot{m.State()}, nil }
 
-// Restore replaces the state with a snapshot and closes r. With an error the state stays as
-// it is.
+// Restore replaces the state with a snapshot and closes r. On error, the state is
+// unchanged.
 func (m *Machine) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	s, err := readSnapshot(r)
@@ -138,7 +138,7 @@ func (m *Machine) Restore(r io.ReadCloser) error {
 
 type snapshot struct{ state State }
 
-// Persist writes the snapshot. Raft calls Apply at the same time.
+// Persist writes the snapshot. Raft calls Apply concurrently.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := writeSnapshot(sink, s.state); err != nil {
 		_ = sink.Cancel()

@@ -50,7 +50,7 @@ func TestLossLimit(t *testing.T) {
 }
 
 // TestLossLimitHoldsForTheReplacedTable checks that the limit applies to the table at the time
-// when the command is applied, not when it was proposed, also for a table in parts.
+// when the command is applied, not when it was proposed, even for a table in parts.
 func TestLossLimitHoldsForTheReplacedTable(t *testing.T) {
 	m := New(nil)
 	apply(t, m, 1, encode(t, Command{ID: "a", Request: Replace(*tableOf(4))}))

@@ -71,8 +71,8 @@ func TestReportRefuses(t *testing.T) {
 	}
 }
 
-// TestReportsFit checks the entries for the longest addresses, for the extremes of shares a
-// service.
+// TestReportsFit checks the entries for the longest addresses, for the extremes of shares
+// per service.
 func TestReportsFit(t *testing.T) {
 	address := func(n int) netip.AddrPort {
 		a := netip.MustParseAddr("2001:1db8:aaaa:aaaa:aaaa:aaaa:aaaa:aaaa").As16()

@@ -45,7 +45,7 @@ func DecodeResult(b []byte) (Result, error) {
 	return r, nil
 }
 
-// Code is the reason of a Rejection, for programs.
+// Code is the reason for a Rejection, for programs.
 type Code string
 
 // The codes. Each comment ends with the error that a Rejection with this code matches.
@@ -58,7 +58,7 @@ const (
 	Unsupported Code = "unsupported"   // this node does not know the format version: errors.ErrUnsupported
 	IDReused    Code = "id-reused"     // a different command had this id: ErrIDReused
 	NotStaged   Code = "not-staged"    // earlier parts are missing, and nothing was changed: ErrNotStaged
-	Unconfirmed Code = "unconfirmed"   // an earlier change waits for its confirmation: ErrUnconfirmed
+	Unconfirmed Code = "unconfirmed"   // an earlier change is awaiting confirmation: ErrUnconfirmed
 	Outside     Code = "outside"       // the command would change something outside of Only: ErrOutside
 	NeedsLevel  Code = "needs-level"   // State.Level is below Command.Level: ErrLevel
 )
@@ -71,13 +71,13 @@ var (
 	ErrTooManyLost = errors.New("too many services would be lost")
 	ErrIDReused    = errors.New("the write id was used before")
 	// ErrNotStaged means that parts of a large write were dropped to make room for other large
-	// writes. The write can be repeated.
+	// writes. The write can be retried.
 	ErrNotStaged = errors.New("parts of the new table are missing")
-	// ErrUnconfirmed means that an earlier change must be confirmed or taken back first.
+	// ErrUnconfirmed means that an earlier change must be confirmed or undone first.
 	ErrUnconfirmed = errors.New("a change waits for its confirmation")
-	// ErrOutside means that the command would change more than it is limited to.
+	// ErrOutside means that the command would change something outside its scope.
 	ErrOutside = errors.New("outside of the part that may change")
-	// ErrLevel means that the cluster has not agreed yet that all members understand the command;
+	// ErrLevel means that the cluster has not yet agreed that all members understand the command;
 	// see Raise.
 	ErrLevel = errors.New("a member may not understand the command")
 	// ErrTooLarge means that a command exceeds a size limit. The error also matches
@@ -132,8 +132,8 @@ func reject(code Code, cause error) *Rejection {
 	return &Rejection{Code: code, Message: message, cause: cause}
 }
 
-// rejectFor returns err if it is a Rejection. Otherwise it finds the code for err, mostly an
-// error of package ipvs.
+// rejectFor returns err if it is a Rejection. Otherwise it finds the code for err, usually an
+// error from package ipvs.
 func rejectFor(err error) *Rejection {
 	var rejection *Rejection
 	if errors.As(err, &rejection) {

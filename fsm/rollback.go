@@ -7,19 +7,19 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// MaxConfirm is the longest time that a change can wait for its confirmation.
+// MaxConfirm is the longest time that a change can await confirmation.
 const MaxConfirm ipvs.Seconds = 24 * 3600
 
 // Rollback is a Request that restores the table of a revision in the history. It also ends the wait
 // for a confirmation. Command.Only keeps a part of the current table.
 type Rollback struct {
 	To uint64 `json:"to"`
-	// Unconfirmed refuses the rollback if the newest change does not wait for its confirmation. The
-	// agents set it when the time of a change is over, because the confirmation may come first.
+	// Unconfirmed refuses the rollback if the newest change is not awaiting confirmation. The
+	// agents set it when a change times out, because the confirmation may come first.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
-// CheckRollback returns an error if the rollback to a revision would delete all services, and they are more
+// CheckRollback returns an error if the rollback to a revision would delete all services, and there are more
 // than allowed. A nil allowed is 0.
 func (s State) CheckRollback(to uint64, allowed *int) error {
 	at := slices.IndexFunc(s.history, func(h *Revision) bool { return h.Number == to })
@@ -42,7 +42,7 @@ func (r Rollback) apply(s State, c Command, _ *Result) (State, error) {
 	if at < 0 {
 		return s, reject(NotFound, fmt.Errorf("revision %d is not in the history: see ipvs-ha history", r.To))
 	}
-	if newest := s.Unconfirmed(); newest != nil { // it must be taken back as a whole
+	if newest := s.Unconfirmed(); newest != nil { // it must be undone as a whole
 		if err := c.Only.Check(s.history[len(s.history)-2].Table, newest.Table); err != nil {
 			return s, err
 		}
@@ -54,7 +54,7 @@ func (r Rollback) apply(s State, c Command, _ *Result) (State, error) {
 	return s.confirmed().withTable(table), nil
 }
 
-// Confirm is a Request that keeps the change with that revision, which waits for it. Confirming the
+// Confirm is a Request that keeps the change with that revision, which is awaiting confirmation. Confirming the
 // newest revision again changes nothing.
 type Confirm uint64
 
@@ -69,7 +69,7 @@ func (r Confirm) apply(s State, _ Command, _ *Result) (State, error) {
 	return s.confirmed(), nil
 }
 
-// confirmed returns s without a change that waits for its confirmation.
+// confirmed returns s without a change that is awaiting confirmation.
 func (s State) confirmed() State {
 	if newest := s.Unconfirmed(); newest != nil {
 		kept := *newest

@@ -28,7 +28,7 @@ type section struct {
 }
 
 // snapshotHead is the first line. A field of a section must be left out at its default: an
-// older release then reads each snapshot that does not need the section.
+// older release then reads any snapshot that does not need the section.
 type snapshotHead struct {
 	V        int            `json:"v"`
 	Revision uint64         `json:"revision"`

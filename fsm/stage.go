@@ -48,7 +48,7 @@ func (n stageName) check() error {
 type part struct {
 	stageName
 	Number    int             `json:"number"`              // from 0
-	Continues bool            `json:"continues,omitempty"` // the first service continues the last service of the part before
+	Continues bool            `json:"continues,omitempty"` // the first service continues the last service of the previous part
 	Services  json.RawMessage `json:"services"`
 }
 
@@ -159,7 +159,7 @@ func (s State) without(i int) []stage {
 	return slices.Concat(s.stages[:i], s.stages[i+1:])
 }
 
-// expire drops the stages that were not used for stageLife.
+// expire drops the stages that have not been used for stageLife.
 func (s State) expire(index uint64) State {
 	for len(s.stages) > 0 && index-s.stages[0].used > stageLife {
 		s.stages = s.stages[1:]

@@ -175,7 +175,7 @@ func TestStagedTables(t *testing.T) {
 		for range rapid.IntRange(0, 60).Draw(t, "steps") {
 			c := rapid.SampledFrom(clients).Draw(t, "client")
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
-			case 0: // an answer was lost, or a message of long ago arrives
+			case 0: // an answer was lost, or a long-delayed message arrives
 				propose(c, rapid.IntRange(0, len(c.entries)-1).Draw(t, "entry"))
 			case 1:
 				from, to := rapid.IntRange(0, 2).Draw(t, "from"), rapid.IntRange(0, 2).Draw(t, "to")

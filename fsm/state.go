@@ -109,7 +109,7 @@ func (s State) apply(index uint64, data []byte, known map[string]answer) (State,
 	next.answers = remember(next.answers, answer{id: c.ID, sum: sum, result: result})
 	if next.revision != s.revision {
 		difference := s.table.Difference(next.table)
-		result.Difference = &difference // not remembered: maxAnswers of them would take much memory
+		result.Difference = &difference // not remembered: maxAnswers of them would take a lot of memory
 		next = next.record(s, c, difference)
 	}
 	return next, result

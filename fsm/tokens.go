@@ -12,10 +12,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/access"
 )
 
-// MaxTokens is the largest number of tokens, with the expired ones.
+// MaxTokens is the largest number of tokens, including expired ones.
 const MaxTokens = 1000
 
-// Token is a token of the API in the replicated state.
+// Token is an API token in the replicated state.
 type Token struct {
 	access.Token
 	SHA256 string `json:"sha256"` // of its secret, hexadecimal
@@ -70,7 +70,7 @@ func (r ChangeTokens) apply(s State, _ Command, _ *Result) (State, error) {
 
 func byTokenName(t Token, name string) int { return cmp.Compare(t.Name, name) }
 
-// Tokens returns the tokens of the API in the order of their names. They must not be modified.
+// Tokens returns the API tokens sorted by name. They must not be modified.
 func (s State) Tokens() []Token { return s.tokens }
 
 // tokensSection writes a line for each token.

@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CheckAnswers returns an error if this host would drop the answers of server to probes through a
-// service. The source of these answers is the service's address. If this host has that address too,
+// CheckAnswers returns an error if this host would drop the replies from server to probes through a
+// service. The source of these replies is the service's address. If this host also has that address,
 // the kernel drops them as forged, unless the sysctl accept_local is 1 on the interface to server.
-// The administrator decides about this sysctl, so ipvs-ha does not set it. IPv6 services need no
+// This sysctl is the administrator's decision, so ipvs-ha does not set it. IPv6 services need no
 // sysctl.
 //
 // CheckAnswers takes a few system calls. It works in the network namespace of the current thread.
@@ -43,6 +43,6 @@ func CheckAnswers(service, server netip.Addr) error {
 			return nil
 		}
 	}
-	escaped := strings.ReplaceAll(name, ".", "/") // as sysctl wants it
+	escaped := strings.ReplaceAll(name, ".", "/") // as sysctl expects
 	return fmt.Errorf("the kernel drops the answers: run sysctl -w net.ipv4.conf.%s.accept_local=1", escaped)
 }

@@ -86,7 +86,7 @@ func (r *route) configure(fd int) error {
 	return nil
 }
 
-// errNoInterface returns a failure of the probe. It does not match ErrNoResult, because clients'
+// errNoInterface returns a probe failure. It does not match ErrNoResult, because clients'
 // packets would not reach the server either.
 func errNoInterface(name string) error { return fmt.Errorf("this director has no interface %s", name) }
 
@@ -112,7 +112,7 @@ func (a *attempt) note(format string, args ...any) {
 }
 
 // maxAnswer is the number of bytes that a probe reads from a server, headers and certificates
-// included. Only the digest of a body needs more.
+// included. Only a body digest needs more.
 const maxAnswer = 256 << 10
 
 // conn is a connection whose reads have a limit and end with a context.
@@ -133,8 +133,8 @@ func (c *conn) Read(b []byte) (n int, err error) {
 	return n, c.failed
 }
 
-// cause returns the cause of err, an error of a parser. After a failed read, parsers often report a
-// syntax error instead of the error of the read.
+// cause returns the cause of err, a parser error. After a failed read, parsers often report a
+// syntax error instead of the read error.
 func (c *conn) cause(err error) error {
 	if err != nil && c.failed != nil && !errors.Is(c.failed, io.EOF) {
 		return c.failed

@@ -20,7 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// usage is what this process has used since its start.
+// usage is this process's resource usage since startup.
 type usage struct {
 	cpu    time.Duration
 	allocs uint64
@@ -121,7 +121,7 @@ func dialAll(b *testing.B, address string, n int, pause time.Duration) {
 }
 
 // BenchmarkPace makes 10,000 half-open connections a second from one goroutine, also while 4 busy loops
-// use the processors. Each operation takes one second, so -benchtime 60x measures for a minute.
+// occupy the processors. Each operation takes one second, so -benchtime 60x measures for a minute.
 func BenchmarkPace(b *testing.B) {
 	const perSecond, servers = 10_000, 10
 	var work Work
@@ -199,7 +199,7 @@ func measurePace(b *testing.B, work Work, loops int) {
 // residentKiB returns the resident memory of this process.
 func residentKiB(b *testing.B) int { return numberAfter(b, "/proc/self/status", "VmRSS:") }
 
-// inTimeWait returns the number of TCP connections of this host in the state TIME_WAIT.
+// inTimeWait returns the number of TCP connections on this host in TIME_WAIT.
 func inTimeWait(b *testing.B) int { return numberAfter(b, "/proc/net/sockstat", "tw") }
 
 // numberAfter returns the number after a word in a file.

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// connector opens many TCP connections at once. It lets the kernel answer a SYN/ACK with an RST
+// connector opens many TCP connections at once. It makes the kernel answer a SYN/ACK with an RST
 // instead of an ACK: the server's program sees no connection, and neither side keeps a TIME_WAIT.
 // Only one goroutine may use it.
 type connector struct {
@@ -57,7 +57,7 @@ func (c *connector) connect(p *probe, r *route) error {
 }
 
 func (c *connector) begin(fd int, p *probe, r *route) error {
-	// Without quick ACKs the kernel delays the ACK for the SYN/ACK by 40 ms or more.
+	// Without quick ACKs, the kernel delays the ACK for the SYN/ACK by 40 ms or more.
 	if err := unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func sockaddr(a netip.AddrPort) unix.Sockaddr {
 }
 
 // poll calls done for each probe whose server has answered. It does not wait. done must not call
-// connect: a new connection could get the descriptor of an event that is not handled yet.
+// connect: a new connection could get the descriptor of an event that has not been handled yet.
 func (c *connector) poll(done func(*probe, error)) {
 	for len(c.open) > 0 {
 		n, err := unix.EpollWait(c.epoll, c.events, 0)

@@ -46,7 +46,7 @@ func await(t testing.TB, p *Prober, ready func([]Result) bool) []Result {
 		}
 		select {
 		case <-changed:
-		case <-time.After(10 * time.Millisecond): // for what Changed does not announce
+		case <-time.After(10 * time.Millisecond): // for changes that Changed does not announce
 		case <-late:
 			t.Fatalf("the results after 20 s are %+v, the status is %+v", all, p.Status())
 		}
@@ -72,7 +72,7 @@ func timeWait(t *testing.T, server netip.AddrPort) int {
 	return count
 }
 
-// TestHalfOpen checks that the program of a server does not notice the probes, and that no
+// TestHalfOpen checks that the server program does not notice the probes, and that no
 // connection stays in state TIME_WAIT.
 func TestHalfOpen(t *testing.T) {
 	var accepted atomic.Int32

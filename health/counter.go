@@ -14,20 +14,20 @@ const (
 	maxFalls = 10
 )
 
-// thresholds are the outcomes in a row that change the state of a target.
+// thresholds are the numbers of consecutive outcomes that change the state of a target.
 type thresholds struct {
 	rise, fall int
 	interval   time.Duration // between two outcomes
 }
 
-// counter decides from the outcomes of probes whether a target passes. One success is enough for
-// the first decision. One failure is not, because the target may have served since before this
+// counter decides from probe outcomes whether a target passes. One success is enough for
+// the first decision. One failure is not, because the target may have been serving since before this
 // process started. The zero counter has no outcome yet.
 type counter struct {
 	decided bool
 	passing bool
-	run     int             // outcomes in a row that contradict passing; before a decision, failures
-	falls   []time.Duration // times of the last changes from passing to failing
+	run     int             // consecutive outcomes that contradict passing; before a decision, failures
+	falls   []time.Duration // times of the last few changes from passing to failing
 }
 
 // next counts an outcome and reports whether passing has changed.
@@ -61,7 +61,7 @@ func (c *counter) next(ok bool, t thresholds, now time.Duration) bool {
 	return true
 }
 
-// successes returns the number of successes in a row that end a failure. Each fall within the last
+// successes returns the number of consecutive successes that end a failure. Each fall within the last
 // 10 minutes, except the first, doubles it.
 func (c *counter) successes(t thresholds, now time.Duration) int {
 	c.falls = slices.DeleteFunc(c.falls, func(fall time.Duration) bool { return now-fall > flapWindow })

@@ -17,10 +17,10 @@ type question func(ctx context.Context, a *attempt) error
 type definition struct {
 	given    ipvs.Check // as in the table
 	check    ipvs.Check // with defaults
-	version  *int       // equal pointers: the checks differ in timing at most
+	version  *int       // equal pointers: the checks differ only in timing, if at all
 	ask      question
-	halfOpen bool   // the connector can make the probes
-	silent   string // the reason of a timeout
+	halfOpen bool   // the connector can run the probes
+	silent   string // the reason reported for a timeout
 	panicked atomic.Bool
 }
 
@@ -59,7 +59,7 @@ func (p *Prober) questionOf(c ipvs.Check) question {
 	}
 }
 
-// redefine returns the definition for a changed check. Its version stays if only the timing has
+// redefine returns the definition for a changed check. Its version stays the same if only the timing has
 // changed.
 func (p *Prober) redefine(old *definition, check ipvs.Check) *definition {
 	if old != nil && old.given.Equal(check) {
@@ -78,7 +78,7 @@ func untimed(c ipvs.Check) ipvs.Check {
 	return c
 }
 
-// reason describes the failure of a probe to an operator.
+// reason describes a probe failure to an operator.
 func (d *definition) reason(err error) string {
 	if err == context.DeadlineExceeded { // from the connector, for each silent server
 		return d.silent

@@ -4,9 +4,9 @@
 // The package reports results and decides nothing: package judge turns results into the weights of
 // destinations.
 //
-// The goroutine of Prober.Run owns the schedule and the counters of all targets. It also makes the
+// The goroutine of Prober.Run owns the schedule and the counters of all targets. It also opens the
 // connections of TCP checks that neither send nor expect anything. The kernel resets these as soon as
-// the server's kernel has answered: they show that the server listens, not that its program works.
+// the server's kernel has answered: they show that the server is listening, not that its program works.
 // Every other probe has a goroutine of its own, in which a question asks the server. There is one file
 // for each kind of question.
 package health

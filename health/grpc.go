@@ -58,7 +58,7 @@ func askGRPC(c *ipvs.GRPCCheck, client *tlsClient) question {
 	}
 }
 
-// grpcFrame returns a HealthCheckRequest with its length in front.
+// grpcFrame returns a length-prefixed HealthCheckRequest.
 func grpcFrame(service string) []byte {
 	var message []byte
 	if service != "" {

@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// maxBody is the number of bytes of a body that are compared with patterns.
+	// maxBody is the number of body bytes that are matched against patterns.
 	maxBody = 64 << 10
-	// maxDigest is the size in bytes of the largest body of which a digest is made.
+	// maxDigest is the size in bytes of the largest body for which a digest is computed.
 	maxDigest = 16 << 20
 )
 
 // userAgent names the prober in the servers' logs.
 const userAgent = "ipvs-ha"
 
-// askHTTP reads the answer from the connection itself: http.Client costs twice as much, and would
+// askHTTP reads the response directly from the connection: http.Client costs twice as much, and would
 // follow redirects, decompress and use proxies.
 func askHTTP(c *ipvs.HTTPCheck, client *tlsClient) question {
 	status := c.Status
@@ -68,7 +68,7 @@ func askHTTP(c *ipvs.HTTPCheck, client *tlsClient) question {
 		case body != nil && !body.Match(text):
 			return fmt.Errorf("the body does not match: %s", quote(text))
 		case notBody != nil && notBody.Match(text):
-			return fmt.Errorf("the body has %s", quote(notBody.Find(text)))
+			return fmt.Errorf("the body contains %s", quote(notBody.Find(text)))
 		}
 		return nil
 	}
@@ -103,7 +103,7 @@ func headersOf(c *ipvs.HTTPCheck) string {
 	}
 	header.Del("Host")
 	var lines bytes.Buffer
-	_ = header.Write(&lines) // a bytes.Buffer takes everything
+	_ = header.Write(&lines) // writes to a bytes.Buffer never fail
 	return lines.String()
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// webServer returns the address of an HTTP server with some pages.
+// webServer returns the address of an HTTP server with a few pages.
 func webServer(t *testing.T) netip.AddrPort {
 	t.Helper()
 	s := httptest.NewServer(pages())
@@ -51,7 +51,7 @@ func TestHTTP(t *testing.T) {
 			Body: "^PUT www.example.org yes ipvs-ha a=%zz$",
 		}), web, ""},
 		{"body", get(ipvs.HTTPCheck{Path: "/ok", Body: "bad"}), web, `the body does not match: "all is well"`},
-		{"unwanted body", get(ipvs.HTTPCheck{Path: "/ok", NotBody: "w.*l"}), web, `the body has "well"`},
+		{"unwanted body", get(ipvs.HTTPCheck{Path: "/ok", NotBody: "w.*l"}), web, `the body contains "well"`},
 		{"digest", get(ipvs.HTTPCheck{Path: "/ok", MD5: strings.ToUpper(digest)}), web, ""},
 		{"wrong digest", get(ipvs.HTTPCheck{Path: "/ok", MD5: strings.Repeat("0", 32)}), web, "the MD5 digest of the body is " + digest},
 		{"refuses", get(ipvs.HTTPCheck{}), refusing(t), "connection refused"},

@@ -116,7 +116,7 @@ func hideUnmarked(t *testing.T, network string, mark uint32) {
 		netlink.RuleAdd(rule(50, func(r *netlink.Rule) { r.Dst, r.Table, r.Type = address.IPNet, 0, unix.RTN_UNREACHABLE })),
 		netlink.RuleAdd(rule(60, func(*netlink.Rule) {})),
 		netlink.RuleDel(rule(0, func(*netlink.Rule) {})),
-		// Answers have the mark of the packet that they answer.
+		// Replies carry the mark of the packet that they answer.
 		os.WriteFile("/proc/sys/net/ipv4/fwmark_reflect", []byte("1"), 0),
 		os.WriteFile("/proc/sys/net/ipv4/tcp_fwmark_accept", []byte("1"), 0),
 	)

@@ -17,10 +17,10 @@ type probe struct {
 	counter counter
 
 	index   int           // in a queue; -1 = in none
-	at      time.Duration // in loop.idle: of the next start; in loop.connecting: of the timeout
+	at      time.Duration // in loop.idle: the next start; in loop.connecting: the timeout
 	regular time.Duration // the last start that was not a retry
 	began   time.Duration // start of the newest attempt
-	busy    bool          // an attempt runs or waits for its gate
+	busy    bool          // an attempt is running or waiting at its gate
 	gone    bool          // removed while busy
 	round   uint64        // of the last apply that had the target
 	asked   *definition   // of the newest attempt
@@ -43,7 +43,7 @@ type loop struct {
 	round       uint64 // number of calls of apply
 	definitions map[string]*definition
 	probes      map[Target]*probe
-	idle        queue // probes that wait for their next start
+	idle        queue // probes waiting for their next start
 	connecting  queue // probes that the connector has, by their timeouts
 	connector   *connector
 	load        load
@@ -68,7 +68,7 @@ type answer struct {
 	err   error
 }
 
-// gate limits how many attempts of one kind run at once. The others wait in their order: they are
+// gate limits how many attempts of one kind run at once. The others wait in order: they are
 // late, but have not failed.
 type gate struct {
 	limit, running int
@@ -78,11 +78,11 @@ type gate struct {
 const (
 	maxQuestions = 4096
 	maxCommands  = 64
-	// maxSteps is the largest number of times that a question waits for its server.
+	// maxSteps is the maximum number of times that a question waits for its server.
 	maxSteps = 8
-	// maxStarts limits the starts of a turn, so that answers never wait for long.
+	// maxStarts limits the starts per turn, so that answers never wait for long.
 	maxStarts = 500
-	// maxPoll is the longest time between two looks at open connections. The kernel sends its
+	// maxPoll is the longest time between two polls of open connections. The kernel sends its
 	// delayed ACK after 40 ms at the earliest.
 	maxPoll = 4 * slot
 )
@@ -240,7 +240,7 @@ func (l *loop) finish(p *probe, share uint8, err error) {
 		next := g.waiting[0]
 		g.waiting = g.waiting[1:]
 		l.release(next, now)
-		started = next.index >= 0 // else it was removed, and the one behind it must not wait for ever
+		started = next.index >= 0 // otherwise it was removed, and the one behind it must not wait forever
 	}
 	switch {
 	case p.gone, l.rests(p.def):

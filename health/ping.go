@@ -27,7 +27,7 @@ func askPing(ctx context.Context, a *attempt) error {
 	return socket.ping(ctx, a.to.Addr())
 }
 
-// pings has the sockets for echo requests. Each raw socket receives the replies to the requests of
+// pings holds the sockets for echo requests. Each raw socket receives the replies to the requests of
 // all sockets, so requests with the same route share a socket.
 type pings struct {
 	mu      sync.Mutex
@@ -68,7 +68,7 @@ func (p *pings) socket(r route) (*pingSocket, error) {
 	return s, nil
 }
 
-// close ends all sockets. No ping may run.
+// close closes all sockets. No ping may be in progress.
 func (p *pings) close() {
 	for _, s := range p.sockets {
 		_ = s.conn.Close()
@@ -176,7 +176,7 @@ func (s *pingSocket) read() {
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return
-		case err != nil: // the host lacks memory, or an interface has gone
+		case err != nil: // the host is out of memory, or an interface has gone
 			time.Sleep(slot)
 			continue
 		}
@@ -194,7 +194,7 @@ func (s *pingSocket) read() {
 		if replied := s.waiting[ping{host.Unmap(), body.Seq}]; replied != nil {
 			select {
 			case replied <- struct{}{}:
-			default: // a second reply
+			default: // a duplicate reply
 			}
 		}
 		s.mu.Unlock()

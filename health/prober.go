@@ -12,14 +12,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Config has what a Prober knows about its host. All fields are optional.
+// Config describes the host that a Prober runs on. All fields are optional.
 type Config struct {
 	Seed         string                 // differs between directors, such as the node's id
 	Networks     map[string]string      // interfaces by the names that ipvs.Check.Network uses
 	CAs          map[string]string      // PEM files by the names that ipvs.TLSCheck.CA uses
 	Certificates map[string]Certificate // by the names that ipvs.TLSCheck.Cert uses
 	Commands     Runner                 // runs the commands of exec checks; without it they have no result
-	// ServiceMark returns the firewall mark that takes a packet for a virtual service to one of its
+	// ServiceMark returns the firewall mark that steers a packet for a virtual service to one of its
 	// real servers; 0 means that there is none yet. Without it, probes through a service have no
 	// result. Any goroutine may call it.
 	ServiceMark func(service ipvs.ServiceKey, server netip.AddrPort) uint32
@@ -38,7 +38,7 @@ type Runner interface {
 	Run(ctx context.Context, name string, args []string, server netip.AddrPort) (share uint8, err error)
 }
 
-// Prober probes real servers while Run runs. Its methods are safe for concurrent use.
+// Prober probes real servers while Run is running. Its methods are safe for concurrent use.
 type Prober struct {
 	config  Config
 	log     *slog.Logger
@@ -62,11 +62,11 @@ func New(c Config) *Prober {
 type Work struct {
 	Checks  ipvs.Checks
 	Targets []Target // without duplicates; targets whose check is not defined are ignored
-	// Pace multiplies the intervals of all checks, except for targets that fail. 0 and 1 are the full
+	// Pace multiplies the intervals of all checks, except for failing targets. 0 and 1 are the full
 	// pace. Above 1, exec checks do not run and lose their results.
 	Pace int
-	// After a change of Again, the next probe of each target that confirms its result reports it
-	// again, even if it is the same: the caller may need results that are new.
+	// After Again changes, the next probe of each target that confirms its result reports it
+	// again, even if it is the same: the caller may need fresh results.
 	Again int
 }
 
@@ -94,16 +94,16 @@ func (p *Prober) Set(w Work) {
 // before Results, so that no change is missed.
 func (p *Prober) Changed() <-chan struct{} { return p.results.changed.Next() }
 
-// Results returns the newest results of all targets that have changed after an earlier call, the
-// latest change last. since is 0 or the number that the earlier call has returned. Targets without
-// a decision have no result, and those that Set has removed have none any more.
+// Results returns the newest results of all targets that have changed since an earlier call, the
+// latest change last. since is 0 or the number that the earlier call returned. Targets without
+// a decision have no result, nor do those that Set has removed.
 func (p *Prober) Results(since uint64) (changed []Result, last uint64) { return p.results.since(since) }
 
-// Status says how well a Prober keeps up.
+// Status says how well a Prober is keeping up.
 type Status struct {
 	Targets int
-	Probes  uint64    // that have ended since Run began
-	Waiting int       // probes that are due but wait, because too many of their sort run
+	Probes  uint64    // completed since Run began
+	Waiting int       // probes that are due but waiting, because too many of their kind are running
 	Stretch float64   // all intervals are multiplied by it, because this host is overloaded; normally 1
 	Missing []Missing // why probes have no result, the most frequent reason first
 }

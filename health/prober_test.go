@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// commands is a Runner whose servers answer as the test wants.
+// commands is a Runner whose servers answer as the test dictates.
 type commands struct {
 	mu     sync.Mutex
 	share  uint8
@@ -147,7 +147,7 @@ func TestFallAndRise(t *testing.T) {
 	})
 }
 
-// TestSilentServer checks the bound on the time until a server that hangs is out.
+// TestSilentServer checks the bound on the time until a hung server is taken out.
 func TestSilentServer(t *testing.T) {
 	c := &commands{share: 100}
 	simulate(t, c, func(p *Prober) {
@@ -227,7 +227,7 @@ func TestRemovedTargets(t *testing.T) {
 	simulate(t, c, func(p *Prober) {
 		check := execCheck("disk")
 		list := targets(check, 10)
-		for range 100 { // while probes run
+		for range 100 { // while probes are running
 			p.Set(Work{Checks: ipvs.Checks{check}, Targets: list})
 			time.Sleep(70 * time.Millisecond)
 			p.Set(Work{Checks: ipvs.Checks{check}, Targets: list[5:]})
@@ -271,7 +271,7 @@ func TestPace(t *testing.T) {
 }
 
 // TestAgain checks that results are reported again, even if the prober sees only the last of several
-// works.
+// Work values.
 func TestAgain(t *testing.T) {
 	c := &commands{share: 100}
 	simulate(t, c, func(p *Prober) {
@@ -380,7 +380,7 @@ func TestResultsSince(t *testing.T) {
 	}
 }
 
-// panicking is a Runner with a defect.
+// panicking is a Runner with a bug.
 type panicking struct{}
 
 func (*panicking) Run(_ context.Context, _ string, args []string, _ netip.AddrPort) (uint8, error) {

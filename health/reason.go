@@ -24,7 +24,7 @@ var ErrNoResult = errors.New("no result")
 // noResult is an error that matches ErrNoResult. Its text is that of the cause.
 type noResult struct{ error }
 
-// Is implements the interface of errors.Is.
+// Is supports errors.Is.
 func (noResult) Is(target error) bool { return target == ErrNoResult }
 
 // Unwrap returns the cause.
@@ -47,7 +47,7 @@ func isLocal(err error) bool {
 	return false
 }
 
-// maxReason is the limit of a reason and of each text from a server, in bytes.
+// maxReason is the maximum length of a reason and of each text from a server, in bytes.
 const maxReason = 100
 
 // reasonOf describes the failure of a probe with that timeout to an operator.
@@ -86,7 +86,7 @@ func reasonOf(err error, timeout time.Duration) string {
 
 func timeoutReason(timeout time.Duration) string { return fmt.Sprintf("timeout after %v", timeout) }
 
-// printable returns text without control characters, cut to maxReason bytes.
+// printable returns text without control characters, truncated to maxReason bytes.
 func printable(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if r == utf8.RuneError || !unicode.IsPrint(r) {
@@ -104,7 +104,7 @@ func printable(text string) string {
 	return text[:end] + "..."
 }
 
-// quote returns the first line of a text from a server, quoted and cut to about maxReason bytes.
+// quote returns the first line of a text from a server, quoted and truncated to about maxReason bytes.
 func quote[T string | []byte](text T) string {
 	line, _, _ := strings.Cut(string(text[:min(len(text), maxReason)]), "\n")
 	return strconv.QuoteToASCII(strings.TrimSuffix(line, "\r"))

@@ -33,7 +33,7 @@ func TargetOf(c ipvs.Check, service ipvs.ServiceKey, destination netip.AddrPort)
 	return t
 }
 
-// Result is the state of a target, after the number of equal results in a row that its check
+// Result is the state of a target, after the number of consecutive identical results that its check
 // requires.
 type Result struct {
 	Target   Target

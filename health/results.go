@@ -9,7 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-// results holds the newest Result of each target, in the order of their changes. Its methods may be
+// results holds the newest Result of each target, ordered by time of change. Its methods may be
 // called from any goroutine.
 type results struct {
 	changed notify.Change
@@ -59,7 +59,7 @@ func (r *results) since(number uint64) ([]Result, uint64) {
 	for e := r.order.Back(); e != nil && e.Value.(numbered).number > number; e = e.Prev() {
 		count++
 	}
-	changed := make([]Result, count) // at once: after a start there may be 10,000
+	changed := make([]Result, count) // one allocation: after startup there may be 10,000
 	for e := r.order.Back(); count > 0; e = e.Prev() {
 		count--
 		changed[count] = *e.Value.(numbered).result
@@ -78,7 +78,7 @@ func (r *results) setMissing(t Target, reason string) {
 	r.missing[t] = reason
 }
 
-// Missing tells why probes have no result. The cause is on this host.
+// Missing explains why probes have no result. The cause is on this host.
 type Missing struct {
 	Reason  string
 	Targets int    // number of targets with this reason

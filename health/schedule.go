@@ -17,7 +17,7 @@ const (
 	slot = 5 * time.Millisecond
 	// firstWithin limits how long a new target waits for its first probe.
 	firstWithin = 2 * time.Second
-	// lateStart is the delay from which a start counts as late.
+	// lateStart is the delay at which a start counts as late.
 	lateStart = 50 * time.Millisecond
 )
 
@@ -55,7 +55,7 @@ const (
 	maxStretch = 100
 )
 
-// started counts a start that was due at another time, of a probe with this period.
+// started counts a start of a probe with this period, given the time it was due.
 func (l *load) started(due, now, period time.Duration) {
 	l.starts++
 	if now-due > lateStart {
@@ -76,7 +76,7 @@ func (l *load) started(due, now, period time.Duration) {
 	l.since, l.starts, l.late, l.missed = now, 0, 0, 0
 }
 
-// queue holds probes, the earliest first. A probe is in one queue at most.
+// queue holds probes, the earliest first. A probe is in at most one queue.
 type queue []*probe
 
 func (q *queue) add(p *probe, at time.Duration) {

@@ -80,7 +80,7 @@ func TestStretch(t *testing.T) {
 	}
 }
 
-// TestSpread checks that a change of the period does not bunch the probes.
+// TestSpread checks that a period change does not bunch the probes.
 func TestSpread(t *testing.T) {
 	const targets = 2000
 	l := &loop{prober: New(Config{}), load: load{stretch: 1}, work: Work{Pace: 1}}
@@ -114,7 +114,7 @@ func TestSpread(t *testing.T) {
 }
 
 // TestRepeatedResult: after a change to a faster pace, a first failure does not repeat the former
-// success. A new active director would take it for a proof that a dead server lives.
+// success. A new active director would take it as proof that a dead server is alive.
 func TestRepeatedResult(t *testing.T) {
 	prober := New(Config{})
 	l := &loop{prober: prober, load: load{stretch: 1}, work: Work{Pace: 1}}

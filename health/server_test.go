@@ -55,7 +55,7 @@ func serveAt(t testing.TB, host string, answer func(net.Conn)) netip.AddrPort {
 	return listener.Addr().(*net.TCPAddr).AddrPort()
 }
 
-// refusing returns an address to which nobody listens.
+// refusing returns an address on which nothing is listening.
 func refusing(t testing.TB) netip.AddrPort {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.78:0")
@@ -70,7 +70,7 @@ func refusing(t testing.TB) netip.AddrPort {
 
 func stall(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 
-// drip sends text, a byte each 20 ms.
+// drip sends text, one byte every 20 ms.
 func drip(text string) func(net.Conn) {
 	return func(c net.Conn) {
 		for i := 0; ; i = (i + 1) % len(text) {
@@ -82,7 +82,7 @@ func drip(text string) func(net.Conn) {
 	}
 }
 
-// flood sends a text and then others without end.
+// flood sends a text and then others forever.
 func flood(first, more string) func(net.Conn) {
 	return func(c net.Conn) {
 		_, err := io.WriteString(c, first)

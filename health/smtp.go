@@ -27,7 +27,7 @@ func askSMTP(c *ipvs.SMTPCheck) question {
 			return smtpError(conn.cause(err), "250")
 		}
 		a.note("EHLO accepted")
-		_ = client.Quit() // polite; the server has passed already
+		_ = client.Quit() // polite; the server has already passed
 		return nil
 	}
 }

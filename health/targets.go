@@ -47,7 +47,7 @@ func (l *loop) add(target Target, def *definition, now time.Duration) *probe {
 	return p
 }
 
-// change gives p another definition, or another pace.
+// change gives p a different definition or pace.
 func (l *loop) change(p *probe, def *definition, now time.Duration) {
 	if p.def.version != def.version {
 		p.counter = counter{decided: p.counter.decided, passing: p.counter.passing}
@@ -85,7 +85,7 @@ func (l *loop) forget(p *probe) {
 	l.prober.results.drop(p.target)
 }
 
-// rests reports whether probes with this definition do not run at the current pace.
+// rests reports whether probes with this definition are suspended at the current pace.
 func (l *loop) rests(def *definition) bool { return def.check.Exec != nil && l.work.Pace > 1 }
 
 // stretched returns an interval, which is longer while this host is overloaded.

@@ -8,7 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// maxExpect is the number of bytes of an answer that are compared with ipvs.TCPCheck.Expect.
+// maxExpect is the number of response bytes that are matched against ipvs.TCPCheck.Expect.
 const maxExpect = 4 << 10
 
 func askTCP(c *ipvs.TCPCheck) question {

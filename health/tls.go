@@ -13,10 +13,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// reloadAfter is the age from which the files of a TLS client are read again.
+// reloadAfter is the age at which a TLS client's files are reloaded.
 const reloadAfter = time.Minute
 
-// tlsClient has the TLS settings of a check.
+// tlsClient holds the TLS settings of a check.
 type tlsClient struct {
 	check  ipvs.TLSCheck
 	config *Config
@@ -72,7 +72,7 @@ func (c *tlsClient) load() (*tls.Config, error) {
 		}
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s has no certificate in PEM form", path)
+			return nil, fmt.Errorf("%s contains no certificate in PEM format", path)
 		}
 	}
 	if c.check.Cert != "" {
@@ -89,7 +89,7 @@ func (c *tlsClient) load() (*tls.Config, error) {
 	return config, nil
 }
 
-// dialTLS connects and does the TLS handshake, with the name of the host if the check has none.
+// dialTLS connects and performs the TLS handshake, using the host's name if the check specifies none.
 func (a *attempt) dialTLS(ctx context.Context, c *tlsClient, host string, protocols ...string) (*tls.Conn, error) {
 	config, err := c.clientConfig(host, protocols...)
 	if err != nil {

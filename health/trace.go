@@ -32,7 +32,7 @@ func (t *Trace) add(format string, args ...any) {
 	t.Steps = append(t.Steps, Step{time.Since(t.start), fmt.Sprintf(format, args...)})
 }
 
-// Once probes a target now, whether Run runs or not, and changes no result. TargetOf returns the
+// Once probes a target now, whether or not Run is running, and changes no result. TargetOf returns the
 // target for a server.
 func (p *Prober) Once(ctx context.Context, check ipvs.Check, target Target) Trace {
 	d := p.define(check)
@@ -54,9 +54,9 @@ func (p *Prober) Once(ctx context.Context, check ipvs.Check, target Target) Trac
 func (p *Prober) ask(ctx context.Context, d *definition, target Target, timeout time.Duration, sockets *pings, trace *Trace) (share uint8, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = fmt.Errorf("a bug in ipvs-ha: the answer causes a panic: %v", cause)
+			err = fmt.Errorf("a bug in ipvs-ha: the answer caused a panic: %v", cause)
 			if d.panicked.CompareAndSwap(false, true) {
-				p.log.Error("a health check panics", slog.String("check", d.check.Name),
+				p.log.Error("a health check panicked", slog.String("check", d.check.Name),
 					slog.String("server", target.Address.String()), slog.Any("panic", cause), slog.String("stack", string(debug.Stack())))
 			}
 		}

@@ -26,8 +26,8 @@ type Check struct {
 	Exec *ExecCheck `json:"exec,omitempty"`
 
 	Interval Duration `json:"interval,omitzero"`       // between the starts of two probes, 200 ms to 1 h; 0 = DefaultInterval
-	Timeout  Duration `json:"timeout,omitzero"`        // a probe without an answer has failed, 10 ms to 1 min; 0 = DefaultTimeout
-	Retry    Duration `json:"retry_interval,omitzero"` // until the next probe while failures are counted, 100 ms to Interval; 0 = Interval/4
+	Timeout  Duration `json:"timeout,omitzero"`        // a probe fails if unanswered for this long, 10 ms to 1 min; 0 = DefaultTimeout
+	Retry    Duration `json:"retry_interval,omitzero"` // until the next probe while failures are being counted, 100 ms to Interval; 0 = Interval/4
 	Rise     int      `json:"rise,omitzero"`           // successes in a row that bring a destination back, 1 to 100; 0 = DefaultRise
 	Fall     int      `json:"fall,omitzero"`           // failures in a row that take a destination out, 1 to 100; 0 = DefaultFall
 

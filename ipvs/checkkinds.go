@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// TCPCheck passes when the TCP handshake succeeds and, with Expect, the answer matches.
+// TCPCheck passes when the TCP handshake succeeds and, with Expect, the response matches.
 type TCPCheck struct {
 	Send   Payload `json:"send,omitzero"`
-	Expect string  `json:"expect,omitzero"` // regular expression (RE2) for the first 4 KiB of the answer
+	Expect string  `json:"expect,omitzero"` // regular expression (RE2) for the first 4 KiB of the response
 }
 
-// TLSCheck passes when the TLS handshake succeeds. In HTTPCheck and GRPCCheck it has the TLS
+// TLSCheck passes when the TLS handshake succeeds. In HTTPCheck and GRPCCheck it holds the TLS
 // settings of the connection.
 type TLSCheck struct {
 	ServerName string   `json:"server_name,omitzero"` // SNI, and the name that Verify expects
@@ -26,7 +26,7 @@ type TLSCheck struct {
 	ALPN       []string `json:"alpn,omitempty"`
 }
 
-// HTTPCheck passes when the answer has an expected status and body. Redirects are answers; the
+// HTTPCheck passes when the response has an expected status and body. Redirects count as responses; the
 // check does not follow them.
 type HTTPCheck struct {
 	Path    string            `json:"path,omitzero"`   // empty = "/"
@@ -40,7 +40,7 @@ type HTTPCheck struct {
 	TLS     *TLSCheck         `json:"tls,omitempty"`     // use HTTPS
 }
 
-// GRPCCheck passes when the health service of gRPC (grpc.health.v1) reports SERVING.
+// GRPCCheck passes when the gRPC health service (grpc.health.v1) reports SERVING.
 type GRPCCheck struct {
 	Service string    `json:"service,omitzero"` // empty = the whole server
 	TLS     *TLSCheck `json:"tls,omitempty"`
@@ -53,14 +53,14 @@ type DNSCheck struct {
 	Over string `json:"over,omitzero"` // "udp" or "tcp"; empty = "udp"
 }
 
-// UDPCheck passes when an answer matches Expect. Without Expect, it passes unless an ICMP error
-// comes before the timeout.
+// UDPCheck passes when a response matches Expect. Without Expect, it passes unless an ICMP error
+// arrives before the timeout.
 type UDPCheck struct {
 	Send   Payload `json:"send,omitzero"`
 	Expect string  `json:"expect,omitzero"` // regular expression (RE2)
 }
 
-// PingCheck passes when an ICMP echo reply comes.
+// PingCheck passes when an ICMP echo reply arrives.
 type PingCheck struct{}
 
 // SMTPCheck passes when a mail server greets with 220 and accepts EHLO.
@@ -248,7 +248,7 @@ func (c *ExecCheck) validate() error {
 	return f.err()
 }
 
-// Limits of the texts in a check, in bytes.
+// Limits on the strings in a check, in bytes.
 const (
 	maxPattern = 1 << 10
 	maxPayload = 4 << 10

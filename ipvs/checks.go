@@ -61,7 +61,7 @@ func (c Checks) Validate() error {
 	return f.err()
 }
 
-// MarshalJSON writes an object with the names as keys, in their order.
+// MarshalJSON writes an object with the names as keys, in sorted order.
 func (c Checks) MarshalJSON() ([]byte, error) {
 	byName := make(map[string]Check, len(c))
 	for _, check := range c {

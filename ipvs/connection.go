@@ -11,7 +11,7 @@ import (
 )
 
 // Connection is an entry of a kernel's connection table. An entry without a client port is a
-// persistence template: it assigns the next connections of a client, or of a client's network, to
+// persistence template: it assigns subsequent connections of a client, or of a client's network, to
 // a server.
 type Connection struct {
 	Protocol string // as the kernel writes it: TCP, UDP, SCTP, or IP for a template of a firewall-mark service
@@ -85,7 +85,7 @@ func (c Connection) Transport() Protocol {
 	return 0
 }
 
-// Service returns the service of t that c belongs to, or nil. The kernel does not tell the mark of
+// Service returns the service of t that c belongs to, or nil. The kernel does not report the mark of
 // a connection through a firewall-mark service, so only the templates of such services are found.
 func (c Connection) Service(t Table) *Service {
 	protocol := c.Transport()

@@ -49,7 +49,7 @@ type Daemon struct {
 // Sync is the cluster-wide configuration of connection sync. With the zero value, the daemons
 // run with the kernel's defaults and an id derived from the cluster's name.
 type Sync struct {
-	Disabled bool       // no daemon runs; allows destinations of another family than their service
+	Disabled bool       // no daemon runs; allows destinations of a different family than their service
 	ID       int        // 1..255; 0 = derived
 	Group    netip.Addr // IPv4 multicast group
 	Group6   netip.Addr // IPv6 multicast group; excludes Group

@@ -8,7 +8,7 @@ package ipvs
 // and resets live connections. Objects are edited in place where possible, because packets of
 // live connections are dropped between a delete and an add. Sync is disabled first and enabled
 // last, because the kernel refuses destinations with a different address family than their
-// service while a sync daemon runs.
+// service while a sync daemon is running.
 func Diff(have, want Table) []Change {
 	var first, adds, sets, deletes, last []Change
 	if have.timeouts != want.timeouts {

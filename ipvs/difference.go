@@ -6,7 +6,7 @@ import "net/netip"
 type Difference struct {
 	Settings bool `json:"settings"` // sync, timeouts, vips or checks differ
 	Added    int  `json:"added"`    // services that only the second table has
-	Changed  int  `json:"changed"`  // services that both have, with other settings or destinations
+	Changed  int  `json:"changed"`  // services that both have, with different settings or destinations
 	Deleted  int  `json:"deleted"`  // services that only the first table has
 }
 
@@ -32,7 +32,7 @@ type Losses struct {
 	Cut     int // services that lose their last destination, or whose address stops being a VIP
 }
 
-// Total returns the number of all lost services.
+// Total returns the total number of lost services.
 func (l Losses) Total() int { return l.Deleted + l.Cut }
 
 // Losses counts the services of t that clients cannot use in next.

@@ -38,7 +38,7 @@ func TestLosses(t *testing.T) {
 	}
 }
 
-// TestDifferenceAgreesWithEqual checks that tables are equal exactly if Difference counts nothing.
+// TestDifferenceAgreesWithEqual checks that tables are equal if and only if Difference counts nothing.
 func TestDifferenceAgreesWithEqual(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		have, want := drawTable(t), drawTable(t)

@@ -129,7 +129,7 @@ func (d Document) checkService(f *fields, i int, s *Service, sync Sync, checks C
 	}
 }
 
-// addDuplicates reports destinations whose address an earlier one has.
+// addDuplicates reports destinations that repeat an earlier address.
 func addDuplicates(f *fields, path string, written []Destination) {
 	seen := make(map[netip.AddrPort]int, len(written))
 	for i, dest := range written {

@@ -46,8 +46,8 @@ func (t Target) Covers(k ServiceKey, addr netip.AddrPort) bool {
 	return t.Address == addr.Addr() && (t.Port == 0 || t.Port == addr.Port()) && (t.Service == ServiceKey{} || t.Service == k)
 }
 
-// Covered returns the services of t with a destination that target includes, in the order of their
-// keys. It visits all services.
+// Covered returns the services of t with a destination that target includes, in key
+// order. It visits all services.
 func (t Table) Covered(target Target) []ServiceKey {
 	var keys []ServiceKey
 	for s := range t.Services() {
@@ -84,7 +84,7 @@ type Drains struct {
 	byAddress map[netip.Addr][]Target
 }
 
-// DrainsOf returns the drains in list. If two have the same target, the last one counts. The error
+// DrainsOf returns the drains in list. If two have the same target, the last one wins. The error
 // matches ErrInvalid.
 func DrainsOf(list ...Drain) (Drains, error) {
 	var d Drains

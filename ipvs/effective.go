@@ -7,8 +7,8 @@ import (
 
 // Effective is a table as the kernels must have it: the operator's table, changed by the verdicts
 // of health checks and by drains, and with probe services (see FirstProbeMark). The value is
-// immutable and cheap to copy. Each method takes time only for what changes, except WithDrains. The
-// zero value belongs to the empty table.
+// immutable and cheap to copy. Except for WithDrains, each method takes time proportional to the change. The
+// zero value corresponds to the empty table.
 type Effective struct {
 	written  Table // the operator's
 	verdicts Verdicts
@@ -35,7 +35,7 @@ func (e Effective) ProbeMark(service ServiceKey, destination netip.AddrPort) uin
 	return e.probes.mark(service, destination)
 }
 
-// WithTable returns e for another operator's table. Verdicts for destinations that the table lacks,
+// WithTable returns e with the operator's table replaced. Verdicts for destinations that the table lacks,
 // or that have no checks in it, are dropped.
 func (e Effective) WithTable(t Table) Effective {
 	var keys []ServiceKey
@@ -55,7 +55,7 @@ func (e Effective) WithTable(t Table) Effective {
 		before := e.probes
 		e.probes = t.probeServices()
 		for k := range before.all() {
-			if t.Service(k) == nil { // else it is in keys
+			if t.Service(k) == nil { // otherwise it is in keys
 				keys = append(keys, k)
 			}
 		}
@@ -68,7 +68,7 @@ func (e Effective) WithTable(t Table) Effective {
 	return e.update(t, keys)
 }
 
-// WithVerdicts returns e with other verdicts for some services. Parts about destinations that the
+// WithVerdicts returns e with new verdicts for some services. Parts about destinations that the
 // table lacks, or that have no checks, are ignored.
 func (e Effective) WithVerdicts(changed ...ServiceVerdict) Effective {
 	var keys []ServiceKey
@@ -83,7 +83,7 @@ func (e Effective) WithVerdicts(changed ...ServiceVerdict) Effective {
 	return e.update(e.written, keys)
 }
 
-// WithDrains returns e with other drained servers. It visits all services.
+// WithDrains returns e with a new set of drained servers. It visits all services.
 func (e Effective) WithDrains(d Drains) Effective {
 	before := e.drains
 	e.drains = d
@@ -98,7 +98,7 @@ func (e Effective) WithDrains(d Drains) Effective {
 	return e.update(e.written, keys)
 }
 
-// update returns e for the operator's table written, which differs from the former one at most in
+// update returns e for the operator's table written, which differs from the previous one at most in
 // its settings and in the services with the given keys.
 func (e Effective) update(written Table, keys []ServiceKey) Effective {
 	slices.SortFunc(keys, ServiceKey.Compare)
@@ -136,9 +136,9 @@ func (e Effective) update(written Table, keys []ServiceKey) Effective {
 // effective returns s as the kernels must have it. The result is s itself if nothing differs. s may
 // be nil.
 //
-//   - A destination with weight 0 in the table, or drained, keeps weight 0 and counts nowhere.
+//   - A destination with weight 0 in the table, or drained, keeps weight 0 and is never counted.
 //   - Backups serve when the service is below its quorum, or no other destination is healthy.
-//   - When nearly nothing is healthy (Health.FailOpen), the checks are ignored.
+//   - When almost nothing is healthy (Health.FailOpen), the checks are ignored.
 //   - A share above 0 never becomes weight 0.
 func (s *Service) effective(v Verdict, drains Drains) *Service {
 	if s == nil || len(s.Destinations) == 0 {
@@ -172,7 +172,7 @@ func (s *Service) effective(v Verdict, drains Drains) *Service {
 		next.Destinations = nil
 	}
 	if own, ok := schedulerBits[s.Scheduler]; ok && out {
-		next.Flags |= own[0] // else clients whose hash leads to a destination that is down or drained are refused
+		next.Flags |= own[0] // otherwise clients whose hash leads to a destination that is down or drained are refused
 	}
 	if next.Equal(s) {
 		return s

@@ -138,8 +138,8 @@ func drawDrains(t *rapid.T) ipvs.Drains {
 	return drains
 }
 
-// TestEffectiveIncrementally checks that the table for the kernels does not depend on the way to
-// it: new tables, verdicts and drains in any order have the same result as a start from scratch.
+// TestEffectiveIncrementally checks that the table for the kernels does not depend on how it was
+// reached: new tables, verdicts and drains in any order have the same result as starting from scratch.
 func TestEffectiveIncrementally(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var e ipvs.Effective

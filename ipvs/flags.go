@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Flags are the options of a virtual service, with the names of ipvsadm. The meaning of the
+// Flags are the options of a virtual service, named as in ipvsadm. The meaning of the
 // kernel's three scheduler bits depends on the scheduler, so each meaning has its own flag
 // here. Service.Normalize selects the flags that fit the scheduler.
 type Flags uint8
@@ -53,7 +53,7 @@ func (f Flags) Names() []string {
 // String returns the names in f, joined by commas.
 func (f Flags) String() string { return strings.Join(f.Names(), ",") }
 
-// schedulerBits has the specific flags for scheduler bits 1 and 2 of the schedulers that define
+// schedulerBits holds the specific flags for scheduler bits 1 and 2 of the schedulers that define
 // them.
 var schedulerBits = map[string][2]Flags{
 	"sh": {SHFallback, SHPort},

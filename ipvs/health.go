@@ -11,7 +11,7 @@ import (
 // Health says how the results of health checks change a service. It is comparable. The zero
 // value is the default.
 type Health struct {
-	Quorum     int32    `json:"quorum,omitzero"`     // sum of the weights of healthy destinations from which the service is up; 0 = 1
+	Quorum     int32    `json:"quorum,omitzero"`     // sum of the weights of healthy destinations at which the service is up; 0 = 1
 	Hysteresis int32    `json:"hysteresis,omitzero"` // the service goes down below Quorum-Hysteresis and comes up at Quorum+Hysteresis
 	FailOpen   FailOpen `json:"fail_open,omitzero"`
 	SlowStart  Seconds  `json:"slow_start,omitzero"` // how long a destination that comes back gets less than its weight; at most 1 h
@@ -54,7 +54,7 @@ func (o *FailOpen) UnmarshalText(b []byte) error {
 // WhenDown says how the kernel stops using a destination that fails its checks.
 type WhenDown string
 
-// The ways. Auto removes destinations of UDP and fwmark services and of the scheduler dh, whose
+// The values of WhenDown. Auto removes destinations of UDP and fwmark services and of the scheduler dh, whose
 // clients would otherwise stay with them, and drains the others, which keeps connections alive if
 // the check was wrong.
 const (
@@ -84,7 +84,7 @@ func (w *WhenDown) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// slowStartScale multiplies the weights of services with slow start: a usual weight of 1 leaves
+// slowStartScale multiplies the weights of services with slow start: the usual weight of 1 leaves
 // no room between nothing and all.
 const slowStartScale = 10
 
@@ -107,8 +107,8 @@ func (h Health) validateIn(s *Service) error {
 	return f.err()
 }
 
-// IsUp reports whether a service is up when its healthy destinations have the sum of weights
-// healthy. was is the result before.
+// IsUp reports whether a service is up when the weights of its healthy destinations add up to
+// healthy. was is the previous result.
 func (h Health) IsUp(was bool, healthy int64) bool {
 	quorum := int64(max(h.Quorum, 1))
 	if was {

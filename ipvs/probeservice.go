@@ -9,7 +9,7 @@ import (
 )
 
 // Firewall marks of probe services. A check with ThroughService needs one probe service for each
-// destination: a firewall-mark service in the kernels that has this destination alone. A probe
+// destination: a firewall-mark service in the kernels that has only this destination. A probe
 // whose socket has the mark (SO_MARK) and connects to the virtual service reaches it by way of that
 // destination, as clients' packets do.
 const (
@@ -68,7 +68,7 @@ func (p *probeServices) all() iter.Seq[ServiceKey] {
 // probeServices returns the probe services that t needs, or nil if it needs none. They depend on t
 // alone. It visits all services if a definition has ThroughService.
 //
-// A mark depends on its service and destination, so that most marks outlive changes of the table: a
+// A mark depends on its service and destination, so that most marks survive changes to the table: a
 // mark that moves to another destination could mislead a probe. Marks that t uses itself are left
 // out.
 func (t Table) probeServices() *probeServices {
@@ -137,7 +137,7 @@ func (s *Service) throughService(defined Checks) bool {
 		slices.ContainsFunc(s.Destinations, func(d Destination) bool { return d.Checks.throughService(defined) }))
 }
 
-// changesProbeServices reports whether the change of a service may change the probe services. One
+// changesProbeServices reports whether a change to a service may change the probe services. One
 // of the arguments may be nil.
 func changesProbeServices(have, want *Service, before, after Checks) bool {
 	return have.throughService(before) || want.throughService(after) || keyOf(have, want).IsInternal()

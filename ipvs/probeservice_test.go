@@ -70,7 +70,7 @@ func probed(e ipvs.Effective, operators ipvs.Table) map[ipvs.ServiceKey]string {
 
 // TestProbeServices checks for tables in any order that exactly the destinations with a check
 // through the service have a probe service, which no verdict or drain changes, and that the table
-// for the kernels is that from scratch.
+// for the kernels equals one built from scratch.
 func TestProbeServices(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var e ipvs.Effective
@@ -145,7 +145,7 @@ func throughTable(t *testing.T, services int) ipvs.Table {
 	return table
 }
 
-// TestProbeMarksStay checks that nearly all marks outlive the change of a table with as many probe
+// TestProbeMarksStay checks that nearly all marks survive a change to a table with as many probe
 // services as possible.
 func TestProbeMarksStay(t *testing.T) {
 	full := throughTable(t, ipvs.MaxProbeServices/10)

@@ -22,7 +22,7 @@ type Area struct {
 	Service ServiceKey
 }
 
-// OutsideError means that a change concerns something that its scope does not have.
+// OutsideError means that a change affects something outside its scope.
 type OutsideError struct {
 	Object string // a service, or the settings of the table
 }
@@ -81,7 +81,7 @@ func (s Scope) Validate() error {
 	return nil
 }
 
-// String lists the areas, with commas.
+// String lists the areas, separated by commas.
 func (s Scope) String() string {
 	var texts []string
 	for _, a := range s {
@@ -95,7 +95,7 @@ func (s Scope) Has(k ServiceKey) bool {
 	return len(s) == 0 || slices.ContainsFunc(s, func(a Area) bool { return a.has(k) })
 }
 
-// Covers reports whether s has all that o has.
+// Covers reports whether s includes everything in o.
 func (s Scope) Covers(o Scope) bool {
 	if len(s) == 0 {
 		return true
@@ -124,9 +124,9 @@ func (s Scope) Check(have, next Table) error {
 	return nil
 }
 
-// Replace returns the table in which the services in s are those of d, and all else is that of t. d may
-// repeat what t has outside of s. If it has something else there, the error is an *OutsideError. Errors
-// of validation are those of Document.Table.
+// Replace returns the table in which the services in s are those of d, and everything else comes from t. d may
+// repeat what t has outside of s. If it has something else there, the error is an *OutsideError. Validation
+// errors are those of Document.Table.
 func (s Scope) Replace(t Table, d Document) (Table, error) {
 	if len(s) > 0 {
 		d = s.complete(d, t)
@@ -139,7 +139,7 @@ func (s Scope) Replace(t Table, d Document) (Table, error) {
 	return next, s.Check(t, next)
 }
 
-// complete adds to d what it lacks of t outside of s. The services of d keep their indexes, which errors
+// complete adds to d the parts of t outside s that d omits. The services of d keep their indexes, which errors
 // name.
 func (s Scope) complete(d Document, t Table) Document {
 	settings := t.Settings()
@@ -168,7 +168,7 @@ func (s Scope) complete(d Document, t Table) Document {
 	return d
 }
 
-// Restore returns the table in which the services in s are those of former, and all else is that of t.
+// Restore returns the table in which the services in s are those of former, and everything else comes from t.
 func (s Scope) Restore(t, former Table) (Table, error) {
 	if len(s) == 0 {
 		return t.Replace(former), nil
@@ -196,7 +196,7 @@ func (s Scope) Count(t Table) int {
 	return n
 }
 
-// ParseScope reads areas that are separated by commas. An empty text is an error.
+// ParseScope reads comma-separated areas. An empty string is an error.
 func ParseScope(text string) (Scope, error) {
 	var s Scope
 	var errs []error

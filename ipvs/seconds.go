@@ -13,7 +13,7 @@ import (
 type Seconds uint32
 
 // MaxTimeout is the longest persistence timeout, 31 days, as in ipvsadm. The kernel multiplies
-// the value by its tick rate in 32 bits without a check, so that values a few times larger
+// the value by its tick rate in 32 bits without a check, so values a few times larger
 // would wrap.
 const MaxTimeout Seconds = 31 * 24 * 3600
 

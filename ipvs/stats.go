@@ -40,18 +40,18 @@ type DestinationEntry struct {
 	Stats                 Stats
 }
 
-// Traffic has the counters of a kernel's virtual services.
+// Traffic holds the counters of a kernel's virtual services.
 type Traffic map[ServiceKey]ServiceTraffic
 
-// ServiceTraffic has the counters of a virtual service and of its destinations.
+// ServiceTraffic holds the counters of a virtual service and of its destinations.
 type ServiceTraffic struct {
 	Totals
 	Rates        Rates
 	Entries      uint64               // of the connection table, persistence templates included
-	Destinations []DestinationTraffic // in the order of their addresses
+	Destinations []DestinationTraffic // sorted by address
 }
 
-// DestinationTraffic has the connections and counters of a destination.
+// DestinationTraffic holds the connections and counters of a destination.
 type DestinationTraffic struct {
 	Addr                netip.AddrPort
 	ActiveConnections   uint32
@@ -68,7 +68,7 @@ func (t ServiceTraffic) Destination(addr netip.AddrPort) (d DestinationTraffic, 
 	return t.Destinations[i], true
 }
 
-// Totals are the totals of Stats, since the kernel has the service or destination.
+// Totals are the totals of Stats since the service or destination was added to the kernel.
 type Totals struct {
 	Connections uint64
 	InPackets   uint64

@@ -8,7 +8,7 @@ import (
 
 // Table is a virtual service table: all services and the settings that belong to them. It is
 // immutable, cheap to copy and safe for concurrent use. Apply returns a new Table that shares
-// the unchanged services with the old one, and takes time only for the changes. The zero value
+// the unchanged services with the old one, and takes time proportional to the changes. The zero value
 // is the empty table.
 type Table struct {
 	sync     Sync
@@ -45,7 +45,7 @@ func (c *counts) add(s *Service, n int) {
 
 // TableOf returns a table of the given services in canonical form. It does not validate them: a
 // kernel may have services that this package refuses. If two services have the same key, the
-// last one counts.
+// last one wins.
 func TableOf(services ...Service) Table {
 	b := Builder{}
 	for _, s := range services {
@@ -55,15 +55,15 @@ func TableOf(services ...Service) Table {
 	return b.Table()
 }
 
-// Builder builds a large table like TableOf, but from one service after the other and without
-// copies. The zero value is an empty table.
+// Builder builds a large table like TableOf, but one service at a time and without
+// copying. The zero value is an empty table.
 type Builder struct {
 	services *iradix.Txn[*Service]
 	counts   counts
 }
 
 // Set adds s, which must be in canonical form, see Service.Normalize, and must not be modified
-// afterwards. If two services have the same key, the last one counts.
+// afterwards. If two services have the same key, the last one wins.
 func (b *Builder) Set(s *Service) {
 	if b.services == nil {
 		b.services = iradix.New[*Service]().Txn()
@@ -81,13 +81,13 @@ func (b *Builder) Table() Table {
 	return Table{services: b.services.CommitOnly(), counts: b.counts, hosts: new(byte)}
 }
 
-// Sync returns the settings of connection sync.
+// Sync returns the connection sync settings.
 func (t Table) Sync() Sync { return t.sync }
 
 // Timeouts returns the connection timeouts.
 func (t Table) Timeouts() Timeouts { return t.timeouts }
 
-// Checks returns the definitions of health checks. They must not be modified.
+// Checks returns the health check definitions. They must not be modified.
 func (t Table) Checks() Checks { return t.checks }
 
 // WithoutServices returns a table with the settings of t.
@@ -109,7 +109,7 @@ func (t Table) Destinations() int { return t.counts.destinations }
 // Checked reports whether a destination of t has a health check.
 func (t Table) Checked() bool { return t.counts.checked > 0 }
 
-// Services yields the services in the order of their keys. They must not be modified.
+// Services yields the services in key order. They must not be modified.
 func (t Table) Services() iter.Seq[*Service] {
 	return func(yield func(*Service) bool) {
 		if t.services != nil {

@@ -18,7 +18,7 @@ const (
 type edit struct {
 	from  *iradix.Tree[*Service]
 	keys  []ServiceKey // of the services that are not the same object
-	prev  *edit        // the edit before; nil = unknown
+	prev  *edit        // the previous edit; nil = unknown
 	depth int          // number of edits before this one
 }
 
@@ -68,10 +68,10 @@ func changedBetween(a, b Table) (keys []ServiceKey, known bool) {
 	return nil, false
 }
 
-// Unshared yields the services that are not the same object in a and b, in the order of their
-// keys, as a pair from a and b. nil means that the table lacks the service. Unshared compares
+// Unshared yields the services that are not the same object in a and b, in key
+// order, as a pair from a and b. nil means that the table lacks the service. Unshared compares
 // only pointers. If both tables were made from the same table, or one from the other, by a few calls
-// of Apply, it visits only the changed services.
+// to Apply, it visits only the changed services.
 func Unshared(a, b Table) iter.Seq2[*Service, *Service] {
 	return func(yield func(*Service, *Service) bool) {
 		if a.services == b.services {

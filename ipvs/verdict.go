@@ -24,7 +24,7 @@ type Share struct {
 // Healthy reports whether v is the zero value.
 func (v Verdict) Healthy() bool { return !v.Down && len(v.Shares) == 0 }
 
-// Equal reports whether v and o say the same.
+// Equal reports whether v and o are equal.
 func (v Verdict) Equal(o Verdict) bool { return v.Down == o.Down && slices.Equal(v.Shares, o.Shares) }
 
 // Share returns the percentage of its weight that the destination at addr gets, 0 to 100.
@@ -99,7 +99,7 @@ func (v Verdicts) Of(k ServiceKey) Verdict {
 	return one.Verdict
 }
 
-// All yields the verdicts that are not Healthy, in the order of their services.
+// All yields the verdicts that are not Healthy, sorted by service.
 func (v Verdicts) All() iter.Seq[ServiceVerdict] {
 	return func(yield func(ServiceVerdict) bool) {
 		if v.services != nil {
@@ -108,7 +108,7 @@ func (v Verdicts) All() iter.Seq[ServiceVerdict] {
 	}
 }
 
-// With returns v with other verdicts for some services.
+// With returns v with new verdicts for some services.
 func (v Verdicts) With(changed ...ServiceVerdict) Verdicts {
 	if len(changed) == 0 {
 		return v
@@ -131,7 +131,7 @@ func (v Verdicts) With(changed ...ServiceVerdict) Verdicts {
 // Same reports whether v and o are the same object, without comparing their contents.
 func (v Verdicts) Same(o Verdicts) bool { return v.services == o.services || v.Len()+o.Len() == 0 }
 
-// Difference returns the verdicts that turn v into o, in the order of their services:
+// Difference returns the verdicts that turn v into o, sorted by service:
 // v.With(v.Difference(o)...) equals o.
 func (v Verdicts) Difference(o Verdicts) []ServiceVerdict {
 	if v.Same(o) {

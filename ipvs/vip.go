@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// VIP is a virtual address, which only the active director has. It is comparable.
+// VIP is a virtual address, which only the active director holds. It is comparable.
 type VIP struct {
 	Prefix  netip.Prefix `json:"address"`           // the unmasked address with the prefix length of its subnet
 	Network string       `json:"network,omitempty"` // each node maps the network to an interface; empty = the node's vip.interface
@@ -190,10 +190,10 @@ func (t Table) VIPs() []VIP {
 func (t Table) ListsVIPs() bool { return t.vips.Listed }
 
 // LeavesVIPs reports whether the table lists no virtual addresses, instead of using auto. Another
-// load balancer, such as keepalived, may have them then.
+// load balancer, such as keepalived, may then hold them.
 func (t Table) LeavesVIPs() bool { return t.ListsVIPs() && len(t.VIPs()) == 0 }
 
-// SameVIPs reports whether t and o, of which one was made from the other, certainly have the
+// SameVIPs reports whether t and o, one derived from the other, are known to have the
 // same virtual addresses. It does not visit the services, and may return false for equal
 // addresses.
 func (t Table) SameVIPs(o Table) bool {

@@ -7,10 +7,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Change returns the change of a table that c makes. The verb must be one that adds, edits or deletes
+// Change returns the table change that c makes. The verb must be one that adds, edits or deletes
 // a service or a real server. have is the table's service with the key of c, or nil if it has none.
 //
-// Like ipvsadm, an edit replaces all settings, also those that the command line leaves out. It keeps
+// Like ipvsadm, an edit replaces all settings, including those that the command line leaves out. It keeps
 // what ipvsadm does not know: names, comments, health checks.
 //
 // The error is an *Error, with the message that ipvsadm prints when the kernel refuses the change. A

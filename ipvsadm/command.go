@@ -9,7 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Command is a command line of ipvsadm. Verb determines which fields are used.
+// Command is an ipvsadm command line. Verb determines which fields are used.
 type Command struct {
 	Verb        Verb
 	Service     ipvs.Service     // its key is the zero value if the command names no service
@@ -95,7 +95,7 @@ func (p *parser) parse(args []string) (*Command, error) {
 	}
 }
 
-// here adds the place of the last word to an error.
+// here adds the position of the last word to an error.
 func (p *parser) here(err error) error {
 	if e, ok := err.(*Error); ok {
 		e.word = p.scanner.next - 1

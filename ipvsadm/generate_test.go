@@ -10,7 +10,7 @@ import (
 )
 
 // tables generates tables with all schedulers, flags, forwarding methods and tunnels, as a kernel
-// returns them. The addresses are far apart, because the order of ipvsadm depends on their distance.
+// returns them. The addresses are far apart, because ipvsadm's sort order depends on their distance.
 func tables(services, servers int) *rapid.Generator[ipvs.Table] {
 	return rapid.Custom(func(t *rapid.T) ipvs.Table {
 		doc := ipvs.Document{Sync: &ipvs.Sync{Disabled: true}}

@@ -137,10 +137,10 @@ func (l *lister) daemons() error {
 	return err
 }
 
-// maxAddress is the number of bytes of an address with its port after which ipvsadm cuts it off.
+// maxAddress is the length in bytes at which ipvsadm truncates an address and port.
 const maxAddress = 59
 
-// address returns an address and a port, as names or numbers. IPv6 addresses are in brackets, also
+// address returns an address and a port, as names or numbers. IPv6 addresses are in brackets, even
 // as names.
 func (l *lister) address(a netip.AddrPort, p ipvs.Protocol) string {
 	host, port := addrText(a.Addr()), fmt.Sprint(a.Port())

@@ -2,7 +2,7 @@ package ipvsadm
 
 import "slices"
 
-// Verb is what a command line of ipvsadm does. The values are the names in ipvsadm's messages.
+// Verb is what an ipvsadm command line does. The values are the names in ipvsadm's messages.
 type Verb string
 
 // The verbs.

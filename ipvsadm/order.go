@@ -8,9 +8,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// The comparisons are those of ipvsadm, whose differences of 32-bit numbers overflow: 192.168.0.1 is
-// before 10.9.0.1, and three addresses can form a circle. The order of a circle depends on the sorting
-// algorithm, so that mergeSort has to make the same comparisons as qsort(3) of the GNU C library.
+// The comparisons are those of ipvsadm, whose differences of 32-bit numbers overflow: 192.168.0.1 sorts
+// before 10.9.0.1, and three addresses can form a cycle. The order of a cycle depends on the sorting
+// algorithm, so mergeSort has to make the same comparisons as qsort(3) of the GNU C library.
 
 func mergeSort[T any](list []T, compare func(a, b T) int32) {
 	if len(list) < 2 {

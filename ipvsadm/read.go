@@ -71,7 +71,7 @@ func words(text string) (list []string, columns []int) {
 	return list, columns
 }
 
-// Mistake returns err with the place of the line in the file.
+// Mistake returns err with the position of the line in the file.
 func (l Line) Mistake(file string, err error) *source.Error {
 	column := 1
 	var e *Error
@@ -81,7 +81,7 @@ func (l Line) Mistake(file string, err error) *source.Error {
 	return &source.Error{File: file, Line: l.Number, Column: column, Reason: strings.ReplaceAll(strings.TrimSpace(err.Error()), "\n", "; "), Text: l.Text}
 }
 
-// Read reads commands of ipvsadm, such as the output of ipvsadm -S or the input of ipvsadm -R, and
+// Read reads ipvsadm commands, such as the output of ipvsadm -S or the input of ipvsadm -R, and
 // applies them to an empty table. name is the file's name in errors. names translates the names
 // that ipvsadm -S prints without -n.
 //
@@ -105,7 +105,7 @@ func Read(data []byte, name string, names Names) (ipvs.Document, []*source.Error
 	return r.document(), r.errs, nil
 }
 
-// unsynced is an empty table that accepts real servers of another address family than their service.
+// unsynced is an empty table that accepts real servers of a different address family than their service.
 var unsynced = func() ipvs.Table {
 	t, _ := ipvs.Document{Sync: &ipvs.Sync{Disabled: true}}.Table() // valid
 	return t
@@ -146,7 +146,7 @@ func (r *reader) run(c *Command) error {
 	return fmt.Errorf("%s does not change the table", c.Verb)
 }
 
-// change applies a change of a service or a real server.
+// change applies a change to a service or a real server.
 func (r *reader) change(c *Command) error {
 	key := c.Service.Key
 	if r.left[key] && c.Verb.hasServer() {
@@ -169,7 +169,7 @@ func (r *reader) change(c *Command) error {
 	return err
 }
 
-// startDaemon takes the sync settings from a daemon. A cluster has the same for all daemons.
+// startDaemon takes the sync settings from a daemon. A cluster uses the same settings for all daemons.
 func (r *reader) startDaemon(d ipvs.Daemon) error {
 	s := ipvs.Sync{ID: int(d.SyncID), Group: d.Group, Port: int(d.Port), TTL: int(d.TTL)}
 	if d.State == ipvs.Master { // that of a backup is the size of its buffer

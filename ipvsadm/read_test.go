@@ -50,7 +50,7 @@ func read(t testing.TB, text string) (ipvs.Document, []string) {
 	return doc, said
 }
 
-// TestReadWhatWriteWrites checks that the written form of any table is read back without a loss.
+// TestReadWhatWriteWrites checks that the written form of any table is read back without loss.
 func TestReadWhatWriteWrites(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		want := tables(6, 5).Draw(r, "table")

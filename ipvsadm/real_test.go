@@ -94,7 +94,7 @@ func list(t *testing.T, c *kernel.Client, args ...string) string {
 // expiry is the time after which a connection expires, which changes every second.
 var expiry = regexp.MustCompile(`(?m)^(\S+ +)\d\d:\d\d `)
 
-// compare fails if the outputs differ. Counters may change between the two programs, so that compare
+// compare fails if the outputs differ. Counters may change between the two programs, so compare
 // tries a few times.
 func compare(t *testing.T, c *kernel.Client, args ...string) string {
 	t.Helper()
@@ -223,7 +223,7 @@ func TestRealConnections(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 3 {
-				fmt.Fprint(conn, "OPTIONS sip:a@b SIP/2.0\r\nCall-ID: 1234@example.com\r\n\r\n") // refused: nobody listens
+				fmt.Fprint(conn, "OPTIONS sip:a@b SIP/2.0\r\nCall-ID: 1234@example.com\r\n\r\n") // refused: nothing is listening
 			}
 			conn.Close()
 		}

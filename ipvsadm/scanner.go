@@ -17,7 +17,7 @@ const (
 type Error struct {
 	Text   string
 	Status int
-	word   int // index of the wrong argument; 0 if the whole line is wrong
+	word   int // index of the offending argument; 0 if the whole line is wrong
 }
 
 func (e *Error) Error() string { return e.Text }

@@ -1,4 +1,4 @@
-// Package ipvsadm has the user interface of ipvsadm(8), version 1.31. It reads command lines and files
+// Package ipvsadm implements the user interface of ipvsadm(8), version 1.31. It reads command lines and files
 // of commands, writes a table as commands, and prints the same lists.
 package ipvsadm
 
@@ -21,7 +21,7 @@ import (
 //   - It prints firewall marks above 2147483647 as positive numbers. ipvsadm prints them as
 //     negative numbers, which it cannot read.
 //
-// The format has no names, comments, timeouts and sync settings.
+// The format has no names, comments, timeouts or sync settings.
 func Write(w io.Writer, t ipvs.Table) error {
 	b := bufio.NewWriter(w)
 	for s := range t.Services() {

@@ -210,7 +210,7 @@ func (c checks) setTimings(check *ipvs.Check, p probe, t timings) {
 	}
 }
 
-// between limits a time to the range that a check can have.
+// between clamps a duration to the range that a check can have.
 func (c checks) between(p probe, keyword string, d, low, high time.Duration) ipvs.Duration {
 	limited := min(max(d, low), high)
 	if limited != d {

@@ -8,7 +8,7 @@ import (
 // definition is the value of a parameter, which "$NAME=text" defines.
 type definition struct {
 	lines []string
-	multi bool // a definition of several lines; it may only stand at the end of a line
+	multi bool // a multi-line definition; it may only appear at the end of a line
 }
 
 type definitions map[string]*definition

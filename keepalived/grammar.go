@@ -4,7 +4,7 @@ import (
 	"strings"
 )
 
-// block has the keywords that keepalived 2.4 knows in a block. The value of a keyword is nil for a
+// block holds the keywords that keepalived 2.4 knows in a block. The value of a keyword is nil for a
 // single line, values for a list in braces, or the block that it begins.
 type block map[string]block
 
@@ -56,7 +56,7 @@ var virtualServerBlock = keywords(`ip_family retry delay_before_retry warmup con
 	alpha omega quorum_up quorum_down quorum hysteresis weight sorry_server sorry_server_inhibit sorry_server_lvs_method`).
 	with(realServerBlock, "real_server")
 
-// checkerRoot has the keywords at the top level that keepalived's process for real servers reads.
+// checkerRoot holds the keywords at the top level that keepalived's process for real servers reads.
 var checkerRoot = keywords().
 	with(values, "virtual_server_group").
 	with(virtualServerBlock, "virtual_server").
@@ -105,7 +105,7 @@ var globalBlock = keywords(`process_names process_name vrrp_process_name checker
 
 var trackFileBlock = keywords("file weight init_file")
 
-// routerRoot has the keywords at the top level that keepalived's VRRP process reads.
+// routerRoot holds the keywords at the top level that keepalived's VRRP process reads.
 var routerRoot = keywords(`linkbeat_use_polling net_namespace net_namespace_ipvs namespace_with_ipsets use_pid_dir instance
 	child_wait_time`).
 	with(globalBlock, "global_defs").

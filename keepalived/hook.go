@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// hooks are the commands for changes of the role.
+// hooks are the commands for role changes.
 type hooks struct {
 	active, standby [][]string
 	other           []command      // for a fault or a stop, after which a director is standby too
@@ -79,8 +79,8 @@ func (c agents) notification(owner, s *statement, args []string) {
 	h.lines = append(h.lines, s.line)
 }
 
-// otherHooks uses the commands for a fault or a stop as the commands for standby. If there are some
-// for standby already, it adds a note instead.
+// otherHooks uses the commands for a fault or a stop as the commands for standby. If standby already
+// has commands, it adds a note instead.
 func (c agents) otherHooks() {
 	h := &c.router.hooks
 	for _, one := range h.other {
@@ -94,7 +94,7 @@ func (c agents) otherHooks() {
 	}
 }
 
-// noteHooks notes what the hooks need, or drops them if the agent's configuration does not take them.
+// noteHooks notes what the hooks need, or drops them if the agent's configuration does not accept them.
 func (c agents) noteHooks() {
 	c.otherHooks()
 	h := &c.router.hooks

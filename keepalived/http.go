@@ -140,7 +140,7 @@ func (c checks) statusCodes(s *statement, list []ipvs.StatusRange) []ipvs.Status
 	return joined
 }
 
-// regexOptions returns the options in the syntax of Go, such as "(?is)".
+// regexOptions returns the options in Go syntax, such as "(?is)".
 func (c checks) regexOptions(s *statement) string {
 	flags := ""
 	for _, word := range s.words[1:] {

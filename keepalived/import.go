@@ -1,5 +1,5 @@
-// Package keepalived converts a configuration of keepalived, as keepalived 2.4 reads it, to a table
-// and to the configurations of agents.
+// Package keepalived converts a keepalived configuration, as keepalived 2.4 reads it, to a table
+// and to agent configurations.
 //
 // Real configurations have mistakes that keepalived ignores. The converted table does what
 // keepalived does, even if the author meant something else. Notes name these mistakes.
@@ -142,7 +142,7 @@ func (c *converter) virtualServers(root *statement) {
 	}
 }
 
-// finish removes what a table cannot have, so that the document is valid.
+// finish removes what a table cannot contain, so that the document is valid.
 func (c *converter) finish() {
 	agents{c}.finishVIPs()
 	services, destinations := []ipvs.Service{}, 0

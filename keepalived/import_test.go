@@ -184,7 +184,7 @@ func TestReadIncludesItself(t *testing.T) {
 	}
 }
 
-// FuzzRead checks that every text gives an error or a valid table.
+// FuzzRead checks that any input yields an error or a valid table.
 func FuzzRead(f *testing.F) {
 	files, err := filepath.Glob("testdata/*.conf")
 	if err != nil {

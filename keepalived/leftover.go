@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// dropped has the keywords without a meaning in ipvs-ha, and where they are.
+// dropped holds the keywords that have no meaning in ipvs-ha, and where they are.
 type dropped struct {
 	names []string
 	first line
@@ -22,7 +22,7 @@ var meaningless = keywords(`virtual_router_id advert_int authentication auth_typ
 	global_tracking sync_group_tracking_weight warmup fast_recovery log_all_failures ha_suspend hashed alpha snmp_name child_wait_time
 	use_pid_dir instance namespace_with_ipsets interface_up_down_delays http_protocol tls_compliant`)
 
-// usefulGlobals are the keywords in global_defs that are not tuning of keepalived itself.
+// usefulGlobals are the keywords in global_defs that do not just tune keepalived itself.
 var usefulGlobals = []string{
 	"notification_email", "notify_fifo", "vrrp_notify_fifo", "lvs_notify_fifo", "startup_script", "shutdown_script",
 	"nftables_ipvs", "enable_snmp_vrrp", "enable_snmp_rfc", "enable_snmp_checker", "enable_snmp_keepalived",

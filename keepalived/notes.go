@@ -18,7 +18,7 @@ const (
 	Lost    Kind = "lost"    // there is no equivalent
 	Ignored Kind = "ignored" // keepalived ignores the line too, and its author may not know
 	Differs Kind = "differs" // the equivalent behaves differently
-	Dropped Kind = "dropped" // the line has no meaning in ipvs-ha, and nothing is to be done
+	Dropped Kind = "dropped" // the line has no meaning in ipvs-ha, and needs no action
 )
 
 // Kinds returns the kinds, the most important first.
@@ -41,7 +41,7 @@ type Place struct {
 	Line int    `json:"line"`
 }
 
-// notes collects notes and joins equal ones.
+// notes collects notes and merges identical ones.
 type notes struct {
 	list  []*Note
 	known map[string]*Note

@@ -47,9 +47,9 @@ type reader struct {
 // lines is a source of lines.
 type lines struct {
 	file   string      // of a file
-	text   string      // of a file: what is not read yet
+	text   string      // of a file: the unread remainder
 	number int         // of a file: lines read
-	list   []string    // of a definition: lines that are not read yet
+	list   []string    // of a definition: unread lines
 	repeat *repetition // instead of both
 	at     line        // the line that a definition or repetition replaces
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// repetition repeats a text with other values of parameters: ~SEQ(NAME, FROM, STEP, TO) text, or
+// repetition repeats a text with different parameter values: ~SEQ(NAME, FROM, STEP, TO) text, or
 // ~LST({NAMES}, {VALUES}, ...) text.
 type repetition struct {
 	names  []string

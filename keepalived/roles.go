@@ -75,7 +75,7 @@ func (c agents) preempt(i *instance) {
 const defaultPreference = 50
 
 // preference returns the preference, 0 to 100, for a priority from 1 to 255. A higher priority never
-// gets a lower preference. Near 100, priorities that differ have preferences that differ.
+// gets a lower preference. Near 100, distinct priorities get distinct preferences.
 func preference(priority int64) int64 {
 	switch {
 	case priority < 80:

@@ -7,7 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// server is a real_server or sorry_server while it is read.
+// server is a real_server or sorry_server being parsed.
 type server struct {
 	*statement
 	addr         netip.AddrPort // as written; port 0 for none

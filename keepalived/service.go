@@ -13,7 +13,7 @@ import (
 // defaultPersistence is the time of persistence_timeout without a number, in seconds.
 const defaultPersistence = 360
 
-// virtual is a virtual_server while it is read.
+// virtual is a virtual_server being parsed.
 type virtual struct {
 	*statement
 	keys     []ipvs.ServiceKey // without the protocol

@@ -52,7 +52,7 @@ func (s *statement) last(names ...string) *statement {
 func (s *statement) has(name string) bool { return s.last(name) != nil }
 
 // parser builds the statements that one of keepalived's processes sees. Like keepalived, it accepts
-// every text: it skips words that it does not know, and a brace too many or too few moves the
+// any input: it skips words that it does not know, and an extra or missing brace moves the
 // statements after it into another block.
 type parser struct {
 	lines []line
@@ -236,7 +236,7 @@ func homeOf(name string) string {
 	return home
 }
 
-// nearest returns the keyword that differs from name by at most two typing errors, or "".
+// nearest returns the keyword that differs from name by at most two typos, or "".
 func nearest(name string, known block) string {
 	best, distance := "", 3
 	for word := range known {

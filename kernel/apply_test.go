@@ -55,8 +55,8 @@ func TestApplyFindsEachRefusal(t *testing.T) {
 	}
 }
 
-// TestApplyCancelled ends the context while the kernel executes the second of three batches, and
-// lets the kernel send no more answers.
+// TestApplyCancelled ends the context while the kernel is executing the second of three batches, and
+// stops the kernel from sending any more replies.
 func TestApplyCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	k := &fakeKernel{family: 32}
@@ -126,8 +126,8 @@ func TestApplyWithLostAnswers(t *testing.T) {
 	}
 }
 
-// TestApplyLosesNoChange disturbs the answers to the second of three batches, after each possible
-// number of answers. Each change must have the result that the kernel sent, or an error that
+// TestApplyLosesNoChange disrupts the replies to the second of three batches, after each possible
+// number of replies. Each change must have the result that the kernel sent, or an error that
 // matches ErrUnanswered.
 func TestApplyLosesNoChange(t *testing.T) {
 	const (
@@ -221,7 +221,7 @@ func TestApplyOverAReload(t *testing.T) {
 	}
 }
 
-// TestApplyOverABadReload lets the repetition with the new family id fail too.
+// TestApplyOverABadReload makes the retry with the new family id fail too.
 func TestApplyOverABadReload(t *testing.T) {
 	for family, target := range map[uint16]error{33: ErrUnanswered, 0: ErrNoModule} {
 		synctest.Test(t, func(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// Netlink attributes (linux/netlink.h, struct nlattr): two bytes length including the
-// header, two bytes type, the payload, padding to four bytes. Unlike
+// Netlink attributes (linux/netlink.h, struct nlattr): a two-byte length including the
+// header, a two-byte type, the payload, padding to four bytes. Unlike
 // netlink.AttributeDecoder, this code reads them without copies or allocations, because a
 // large table has millions of them.
 

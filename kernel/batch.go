@@ -18,7 +18,7 @@ const (
 //
 // Only the last request asks for an acknowledgement. The kernel always answers a request
 // that it refuses, in order and with the request's sequence number, and finishes all
-// requests before the system call returns. Requests without an answer before the last
+// requests before the system call returns. Requests without a reply before the last
 // acknowledgement have therefore succeeded. This holds for services and destinations, but
 // not for stopping a sync daemon, see StopDaemon.
 type batch struct {
@@ -58,7 +58,7 @@ func (b *batch) stamp(family uint16, first uint32) {
 	}
 }
 
-// answer records m as the answer to the request at index. The requests from known up to
+// answer records m as the reply to the request at index. The requests from known up to
 // index have then succeeded. answer returns the new number of requests with a known result.
 func (b *batch) answer(known int, m message, index uint32) (int, error) {
 	if m.kind != netlink.Error || index >= uint32(b.len()) || int(index) < known {

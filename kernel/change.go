@@ -7,7 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Apply executes changes of services and destinations in order, with up to 200 changes in
+// Apply executes changes to services and destinations in order, with up to 200 changes in
 // one system call. The changes are independent: if one fails, Apply still tries the others.
 // It returns nil if all succeed. Otherwise it returns one entry for each change, which is
 // nil if the change succeeded.
@@ -17,7 +17,7 @@ import (
 // errors.ErrUnsupported: use StartDaemon and Client.SetTimeouts instead. IPVS has no
 // virtual addresses.
 //
-// If ctx ends, or the kernel does not answer, the outcome of at most 200 changes is unknown.
+// If ctx ends, or the kernel does not reply, the outcome of at most 200 changes is unknown.
 // Their errors match ErrUnanswered. Changes with any other error were not executed.
 func (c *Client) Apply(ctx context.Context, changes []ipvs.Change) []error {
 	var errs []error
@@ -81,7 +81,7 @@ func (c *Client) DeleteService(ctx context.Context, key ipvs.ServiceKey) error {
 }
 
 // AddDestination adds d to a service. The error matches os.ErrExist or ErrNoService. A
-// destination that was deleted a short time ago gets its connections back.
+// destination that was deleted recently gets its connections back.
 func (c *Client) AddDestination(ctx context.Context, key ipvs.ServiceKey, d ipvs.Destination) error {
 	return c.do(ctx, Request{Op: OpAddDestination, Key: key, Destination: &d})
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// DefaultTimeout is how long a Client waits for an answer by default.
+// DefaultTimeout is how long a Client waits for a reply by default.
 const DefaultTimeout = 5 * time.Second
 
 // Client configures the IPVS of one network namespace. It is safe for concurrent use.
 // Edits are executed one after the other.
 //
 // Errors have the type *OpError. The description of each method lists the errors that they
-// match. If a change gets no answer before its context or the timeout ends, the error
+// match. If a change gets no reply before its context or the timeout ends, the error
 // matches ErrUnanswered.
 type Client struct {
 	link    *link
@@ -29,7 +29,7 @@ type Client struct {
 }
 
 // newClient returns a client that calls open for each socket at its first use. release frees
-// the resources of open.
+// the resources that open uses.
 func newClient(open func(wait time.Duration) (socket, uint16, error), release func() error, timeout time.Duration) *Client {
 	return &Client{link: newLink(open, timeout), reading: newLink(open, timeout), release: sync.OnceValue(release)}
 }
@@ -49,8 +49,8 @@ func Later() Option {
 	return func(o *options) { o.later = true }
 }
 
-// WithTimeout sets how long to wait for each answer, instead of DefaultTimeout. A call also
-// ends when its context ends. The time that the kernel itself needs before it answers cannot
+// WithTimeout sets how long to wait for each reply, instead of DefaultTimeout. A call also
+// ends when its context ends. The time that the kernel itself needs before it replies cannot
 // be interrupted, and does not count.
 func WithTimeout(d time.Duration) Option {
 	return func(o *options) { o.timeout = d }
@@ -90,7 +90,7 @@ func (c *Client) Close() error {
 	return c.release()
 }
 
-// do executes r, whose answer is an acknowledgement.
+// do executes r, whose reply is an acknowledgement.
 func (c *Client) do(ctx context.Context, r Request) error {
 	return c.doWithin(ctx, r, c.link.timeout)
 }
@@ -105,12 +105,12 @@ func (c *Client) doWithin(ctx context.Context, r Request, wait time.Duration) er
 	return nil
 }
 
-// maxReads is how often a list is read if answers are lost, or if the kernel reports that
+// maxReads is how many times a list is read if replies are lost, or if the kernel reports that
 // the list changed during the read.
 const maxReads = 3
 
-// list executes r and calls each with each message of the answer. each must not keep the
-// message. list calls reset before it reads the answer, and before each repetition.
+// list executes r and calls each with each message of the reply. each must not keep the
+// message. list calls reset before it reads the reply, and before each retry.
 func list(ctx context.Context, l *link, r Request, reset func(), each func(payload []byte) error) (err error) {
 	if err := r.Check(); err != nil {
 		return err
@@ -128,7 +128,7 @@ func list(ctx context.Context, l *link, r Request, reset func(), each func(paylo
 	return nil
 }
 
-// read executes r and returns the decoded messages of the answer.
+// read executes r and returns the decoded messages of the reply.
 func read[T any](ctx context.Context, l *link, r Request, decode func([]byte) (T, error)) ([]T, error) {
 	values := []T{}
 	err := list(ctx, l, r, func() { values = values[:0] }, func(payload []byte) error {
@@ -145,7 +145,7 @@ func read[T any](ctx context.Context, l *link, r Request, decode func([]byte) (T
 	return values, nil
 }
 
-// readOne executes a request whose answer is one message.
+// readOne executes a request whose reply is one message.
 func readOne[T any](ctx context.Context, l *link, r Request, decode func([]byte) (T, error)) (T, error) {
 	answer, err := read(ctx, l, r, decode)
 	if err == nil && len(answer) != 1 {
@@ -175,7 +175,7 @@ func opError(r Request, err error) error {
 
 // Services returns all virtual services in no particular order, without duplicates. The list
 // is not a snapshot: if any program changes the table during the read, services that exist
-// all the time may be missing.
+// throughout may be missing.
 func (c *Client) Services(ctx context.Context) ([]ipvs.ServiceEntry, error) {
 	entries, err := read(ctx, c.link, Request{Op: OpServices}, decodeService)
 	if err != nil {
@@ -184,7 +184,7 @@ func (c *Client) Services(ctx context.Context) ([]ipvs.ServiceEntry, error) {
 	return unique(entries, func(e ipvs.ServiceEntry) ipvs.ServiceKey { return e.Key }), nil
 }
 
-// unique removes values whose key an earlier value has.
+// unique removes values with duplicate keys, keeping the first.
 func unique[T any, K comparable](values []T, key func(T) K) []T {
 	seen := make(map[K]bool, len(values))
 	return slices.DeleteFunc(values, func(v T) bool {

@@ -18,11 +18,11 @@ const connectionsFile = "/proc/thread-self/net/ip_vs_conn"
 
 // ClientConnections calls each with the connections of a client, and with the persistence templates
 // of the networks that contain the client, in the network namespace of the calling thread. It takes
-// no lock that delays packets or changes of the table.
+// no lock that delays packets or changes to the table.
 //
-// The kernel only lists all connections, and before Linux 6.14 it needs four times as long for twice
+// The kernel can only list all connections, and before Linux 6.14 it takes four times as long for twice
 // as many: about a second for 35,000. If ctx ends first, ClientConnections returns the error of ctx,
-// and each has been called for a part of the connections. The error matches ErrNoModule if the kernel
+// and each has been called for some of the connections. The error matches ErrNoModule if the kernel
 // has no IPVS.
 func ClientConnections(ctx context.Context, client netip.Addr, each func(ipvs.Connection)) error {
 	f, err := os.Open(connectionsFile)
@@ -36,9 +36,9 @@ func ClientConnections(ctx context.Context, client netip.Addr, each func(ipvs.Co
 	return clientConnections(limited{ctx, f}, client, each)
 }
 
-// clientConnections reads the connections of a client from a list in the form of connectionsFile.
+// clientConnections reads the connections of a client from a list in the format of connectionsFile.
 func clientConnections(list io.Reader, client netip.Addr, each func(ipvs.Connection)) error {
-	networks := map[string]bool{} // in the kernel's form, so that the other lines are not parsed
+	networks := map[string]bool{} // in the kernel's format, so that the other lines are not parsed
 	for bits := range client.BitLen() + 1 {
 		network, err := client.Prefix(bits)
 		if err != nil {
@@ -47,7 +47,7 @@ func clientConnections(list io.Reader, client netip.Addr, each func(ipvs.Connect
 		networks[listed(network.Addr())] = true
 	}
 	lines := bufio.NewScanner(list)
-	lines.Scan() // the title
+	lines.Scan() // the header
 	for lines.Scan() {
 		_, rest, _ := bytes.Cut(lines.Bytes(), []byte(" "))
 		address, _, _ := bytes.Cut(bytes.TrimLeft(rest, " "), []byte(" "))
@@ -65,7 +65,7 @@ func clientConnections(list io.Reader, client netip.Addr, each func(ipvs.Connect
 	return lines.Err()
 }
 
-// listed returns an address as connectionsFile has it.
+// listed returns an address as it appears in connectionsFile.
 func listed(a netip.Addr) string {
 	if a.Is4() {
 		return strings.ToUpper(fmt.Sprintf("%x", a.AsSlice()))

@@ -42,7 +42,7 @@ const (
 	attrTimeoutUDP    = 6 // IPVS_CMD_ATTR_TIMEOUT_UDP
 )
 
-// Attributes of the answer to cmdGetInfo.
+// Attributes of the reply to cmdGetInfo.
 const (
 	infoVersion     = 1 // IPVS_INFO_ATTR_VERSION
 	infoConnTabSize = 2 // IPVS_INFO_ATTR_CONN_TAB_SIZE

@@ -23,7 +23,7 @@ func (c *Client) Daemons(ctx context.Context) ([]ipvs.Daemon, error) {
 }
 
 // StartDaemon starts a sync daemon. The kernel chooses the parameters that are zero in d, see
-// ipvs.Daemon. The error matches os.ErrExist if a daemon with that role runs, whatever its
+// ipvs.Daemon. The error matches os.ErrExist if a daemon with that role is running, whatever its
 // parameters, syscall.ENODEV if the interface does not exist, and syscall.ENETUNREACH or
 // EADDRNOTAVAIL if the interface of a master is down or not ready.
 func (c *Client) StartDaemon(ctx context.Context, d ipvs.Daemon) error {
@@ -31,12 +31,12 @@ func (c *Client) StartDaemon(ctx context.Context, d ipvs.Daemon) error {
 	return err
 }
 
-// stopTimeout is how long StopDaemon waits for an answer. The kernel sends the answer before
+// stopTimeout is how long StopDaemon waits for a reply. The kernel sends the reply before
 // the request returns, or never.
 const stopTimeout = time.Second
 
 // StopDaemon stops the sync daemon with the given role. The error matches os.ErrNotExist if
-// none runs. A master loses its buffered messages, up to 2 s of changes.
+// none is running. A master loses its buffered messages, up to 2 s of changes.
 func (c *Client) StopDaemon(ctx context.Context, role ipvs.DaemonState) error {
 	r := Request{Op: OpStopDaemon, Daemon: ipvs.Daemon{State: role}}
 	err := c.doWithin(ctx, r, min(stopTimeout, c.link.timeout))
@@ -44,7 +44,7 @@ func (c *Client) StopDaemon(ctx context.Context, role ipvs.DaemonState) error {
 		return err
 	}
 	// If a daemon is stopped before it has begun to run, the kernel's internal result is
-	// EINTR, for which generic netlink sends no answer. The daemon is gone nevertheless.
+	// EINTR, for which generic netlink sends no reply. The daemon is gone nevertheless.
 	daemons, listErr := c.Daemons(ctx)
 	if listErr != nil {
 		return errors.Join(err, listErr)

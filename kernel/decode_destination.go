@@ -120,7 +120,7 @@ func (r *rawDestination) destination() (ipvs.Destination, error) {
 	}, nil
 }
 
-// rawStats are undecoded counters, with 32 bits and, since Linux 4.1, also with 64 bits. They
+// rawStats are undecoded counters, in 32-bit and, since Linux 4.1, also 64-bit form. They
 // are the largest part of a message, and are decoded only on request: a table has none.
 type rawStats struct {
 	narrow, wide []byte

@@ -6,12 +6,12 @@
 // that the kernel would silently misread, such as an IPv4-mapped address. The kernel checks
 // everything else, and an [OpError] explains its refusal.
 //
-// The kernel does not report changes of IPVS, so they can only be found by reading the table.
+// The kernel does not report changes to IPVS, so they can only be found by reading the table.
 // IPVS_CMD_SET_INFO is defined in the header, but no kernel implements it.
 //
 // Every command, including reads, needs CAP_NET_ADMIN in the initial user namespace. Dial
 // loads the ip_vs module if modprobe can (Linux 5.15).
 //
-// Out of scope: the decision what a table should contain, the connection table, sysctls, and
+// Out of scope: deciding what a table should contain, the connection table, sysctls, and
 // the old setsockopt interface.
 package kernel

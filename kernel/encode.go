@@ -9,8 +9,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// commandOf returns the netlink command and flags of r. The answer to a get is one message,
-// and to a list several. The answer to an edit is an acknowledgement.
+// commandOf returns the netlink command and flags of r. The reply to a get is one message,
+// and to a list several. The reply to an edit is an acknowledgement.
 func commandOf(r Request) (cmd uint8, flags netlink.HeaderFlags) {
 	const (
 		get  = netlink.Request

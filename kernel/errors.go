@@ -33,8 +33,8 @@ type OpError struct {
 	Kind   error  // one of the errors above, ipvs.ErrInvalid, or nil
 }
 
-// Error returns "operation object: hint: error". Without the error if the hint ends with a
-// command, because the error would read like that of the command.
+// Error returns "operation object: hint: error". It omits the error if the hint ends with a
+// command, because the error would seem to come from the command.
 func (e *OpError) Error() string {
 	parts := []string{strings.TrimSpace(e.Op + " " + e.Object)}
 	if e.Hint != "" {

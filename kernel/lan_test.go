@@ -25,12 +25,12 @@ import (
 // slower than a real machine.
 const patience = 20 * time.Second
 
-// The addresses of a lan. The client has all addresses of 10.9.1.0/24, too.
+// The addresses of a lan. The client also has every address in 10.9.1.0/24.
 var (
 	virtual  = netip.MustParseAddrPort("10.9.0.100:80")
 	director = netip.MustParseAddr("10.9.0.1")
 	client   = netip.MustParseAddr("10.9.0.2")
-	silent   = netip.MustParseAddrPort("10.9.0.99:80") // takes packets and never answers
+	silent   = netip.MustParseAddrPort("10.9.0.99:80") // accepts packets and never replies
 	servers  = []netip.AddrPort{
 		netip.MustParseAddrPort("10.9.0.21:80"), netip.MustParseAddrPort("10.9.0.22:80"), netip.MustParseAddrPort("10.9.0.23:80"),
 	}
@@ -183,7 +183,7 @@ func (l *lan) connect(kind int, from netip.AddrPort) *os.File {
 	var fd int
 	must(l.t, l.client.do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_INET, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-		if err == nil { // close with a reset, so that no state stays behind
+		if err == nil { // close with a reset, so that no state is left behind
 			err = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 		}
 		if err == nil {
@@ -221,7 +221,7 @@ func ask(conn socket, within time.Duration) (byte, error) {
 	return b[0], err
 }
 
-// visit opens a connection from each of some addresses of the client at the same time. It returns
+// visit opens a connection from each of several client addresses at the same time. It returns
 // the numbers of the servers that answer, with 0 for a refused connection.
 func (l *lan) visit(addresses int) []byte {
 	l.t.Helper()
@@ -250,7 +250,7 @@ func (l *lan) set(want ipvs.Table) {
 	must(l.t, errors.Join(l.Apply(l.t.Context(), ipvs.Diff(have, want.Bare()))...))
 }
 
-// sysctl changes a setting below net.ipv4.vs of the IPVS host.
+// sysctl changes a setting under net.ipv4.vs on the IPVS host.
 func (l *lan) sysctl(name, value string) {
 	l.t.Helper()
 	must(l.t, os.WriteFile("/proc/sys/net/ipv4/vs/"+name, []byte(value), 0))

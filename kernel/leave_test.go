@@ -14,7 +14,7 @@ import (
 )
 
 // The tests in this file send packets through a real kernel while one of three destinations is
-// dead. They hold the facts that ipvs.Effective relies on.
+// dead. They pin the behaviour that ipvs.Effective relies on.
 
 // balanced returns a virtual service with three destinations.
 func balanced(protocol ipvs.Protocol, scheduler string) ipvs.Service {
@@ -49,7 +49,7 @@ func (w way) without(s ipvs.Service, dead netip.AddrPort) ipvs.Table {
 	return ipvs.TableOf(s)
 }
 
-// numbered returns the server with a number.
+// numbered returns the server with the given number.
 func numbered(number byte) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 9, 0, number}), virtual.Port())
 }
@@ -156,8 +156,8 @@ func TestRealDeadUDP(t *testing.T) {
 	}
 }
 
-// TestRealDeadBeforeAnswer has a client that waits for the answer of a silent destination when that
-// leaves.
+// TestRealDeadBeforeAnswer has a client that is waiting for a reply from a silent destination when it
+// is removed.
 func TestRealDeadBeforeAnswer(t *testing.T) {
 	l := newLAN(t)
 	for _, test := range []struct {
@@ -179,7 +179,7 @@ func TestRealDeadBeforeAnswer(t *testing.T) {
 		l.set(test.way.without(service, silent))
 		before, within := repeated(t, conn), patience
 		if !test.served {
-			within = 2 * time.Second // the client repeats its SYN after 1 s and 3 s
+			within = 2 * time.Second // the client retransmits its SYN after 1 s and 3 s
 		}
 		_, err := ask(conn, within)
 		if more := repeated(t, conn) - before; test.served != (err == nil) || more != 1 {
@@ -207,7 +207,7 @@ func (l *lan) awaitConnection(key ipvs.ServiceKey, destination netip.AddrPort) {
 	}
 }
 
-// repeated returns how many packets, such as a SYN, the client has sent again.
+// repeated returns how many packets, such as a SYN, the client has retransmitted.
 func repeated(t *testing.T, conn *os.File) (count uint32) {
 	t.Helper()
 	raw, err := conn.SyscallConn()

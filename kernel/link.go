@@ -23,7 +23,7 @@ var (
 )
 
 // link is a connection to the kernel's IPVS. It has one socket, for one exchange at a time.
-// After an exchange without a complete answer it opens a new socket, because the old one may
+// After an exchange without a complete reply it opens a new socket, because the old one may
 // still receive the rest.
 type link struct {
 	open    func(wait time.Duration) (socket, uint16, error) // returns a socket and the id of the netlink family
@@ -100,9 +100,9 @@ func (l *link) drop() {
 	}
 }
 
-// ask sends r and calls each with the payload of each message of the answer. each must not
+// ask sends r and calls each with the payload of each message of the reply. each must not
 // keep the payload. ask waits at most wait for each datagram, or until ctx ends. If it returns
-// an error, the answer may be incomplete.
+// an error, the reply may be incomplete.
 func (l *link) ask(ctx context.Context, r Request, wait time.Duration, each func(payload []byte) error) error {
 	if err := l.take(ctx); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (l *link) ask(ctx context.Context, r Request, wait time.Duration, each func
 }
 
 // attempt sends r once. After any error except a refusal it closes the socket, which may
-// still receive the rest of the answer.
+// still receive the rest of the reply.
 func (l *link) attempt(ctx context.Context, r Request, wait time.Duration, each func(payload []byte) error) (err error) {
 	defer func() {
 		var answer refused
@@ -167,7 +167,7 @@ func (l *link) attempt(ctx context.Context, r Request, wait time.Duration, each 
 }
 
 // deliver calls each with the payload of m, and reports whether m is the last message of the
-// answer.
+// reply.
 func (m message) deliver(each func(payload []byte) error) (last bool, err error) {
 	switch m.kind {
 	case netlink.Error, netlink.Done:
@@ -239,7 +239,7 @@ func (l *link) attemptBatch(ctx context.Context, b *batch) {
 
 // receive returns the next datagram, which is valid until the next call. It waits at most
 // wait, or until ctx ends. It returns available data without checking either: the kernel
-// usually answers before Send returns, and such an answer must not be lost to a deadline.
+// usually replies before Send returns, and such a reply must not be lost to a deadline.
 func (l *link) receive(ctx context.Context, wait time.Duration) ([]byte, error) {
 	n, err := l.sock.Receive(ctx, l.in, wait)
 	switch {

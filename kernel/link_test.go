@@ -336,7 +336,7 @@ func (s heldSocket) Send(b []byte) error {
 	return s.socket.Send(b)
 }
 
-// TestEditsDoNotWaitForATable makes an edit while Table reads its first list.
+// TestEditsDoNotWaitForATable makes an edit while Table is reading its first list.
 func TestEditsDoNotWaitForATable(t *testing.T) {
 	k := &fakeKernel{family: 32}
 	k.answer = func(cmd uint8) ([][]byte, error) {

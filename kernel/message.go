@@ -9,9 +9,9 @@ import (
 )
 
 // Netlink messages (linux/netlink.h, struct nlmsghdr, and linux/genetlink.h, struct
-// genlmsghdr): four bytes length including the header, two bytes type, two bytes flags, four
-// bytes sequence number, four bytes port id, which the kernel fills in; then one byte command,
-// one byte version, two reserved bytes; then attributes.
+// genlmsghdr): a four-byte length including the header, a two-byte type, two bytes of flags, a
+// four-byte sequence number, a four-byte port id, which the kernel fills in; then a one-byte command,
+// a one-byte version, two reserved bytes; then attributes.
 
 const (
 	messageHeader = 16

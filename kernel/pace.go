@@ -26,7 +26,7 @@ func OptionsOf(opts ...TableOption) TableOptions {
 }
 
 // Traffic makes Table also return the counters of all services and destinations, in to. The kernel sends
-// them in the same messages, so that they cost no request. After an error, to is incomplete.
+// them in the same messages, so they cost no extra request. After an error, to is incomplete.
 func Traffic(to *ipvs.Traffic) TableOption {
 	return func(o *TableOptions) { o.Traffic = to }
 }
@@ -47,7 +47,7 @@ type pace struct {
 	size  int       // bytes of the current part so far
 }
 
-// read counts n bytes of answers, and pauses at the end of each part. It returns the error of
+// read counts n bytes of replies, and pauses at the end of each part. It returns the error of
 // ctx if ctx ends during the pause.
 func (p *pace) read(ctx context.Context, n int) error {
 	p.size += n

@@ -113,7 +113,7 @@ func TestRealNeedsCapability(t *testing.T) {
 	}
 }
 
-// TestRealStaysInItsNamespace uses a client from threads in another namespace. It does so again after a
+// TestRealStaysInItsNamespace uses a client from threads in a different namespace. It does so again after a
 // cancelled request, for which the client opens a new socket.
 func TestRealStaysInItsNamespace(t *testing.T) {
 	c := dial(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Operations of a Request. Changes have the names of package ipvs.
+// Operations of a Request. Changes use the names from package ipvs.
 const (
 	OpAddService        = string(ipvs.AddService)
 	OpSetService        = string(ipvs.SetService)

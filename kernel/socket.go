@@ -28,7 +28,7 @@ const (
 
 // socket is a generic netlink socket. It must not be used concurrently.
 type socket interface {
-	// Send executes the requests in b in order. When it returns, their answers are in the
+	// Send executes the requests in b in order. When it returns, their replies are in the
 	// receive buffer.
 	Send(b []byte) error
 	// Receive reads a datagram into b. It waits at most wait, or until ctx ends. The
@@ -38,8 +38,8 @@ type socket interface {
 }
 
 // descriptor is a non-blocking netlink socket. It is registered with the runtime's poller only
-// while Receive waits. The kernel answers during Send, so Receive rarely waits, and waking the
-// poller for each of a million answers would take as long as the answers themselves.
+// while Receive waits. The kernel replies during Send, so Receive rarely waits, and waking the
+// poller for each of a million replies would take as long as the replies themselves.
 type descriptor int
 
 func (fd descriptor) Send(b []byte) error {
@@ -98,7 +98,7 @@ func here() (*namespace, error) {
 func (n *namespace) close() error { return n.home.Close() }
 
 // open opens a socket and looks up the id of the netlink family, which also loads the module.
-// It waits at most wait for an answer. The error matches syscall.ENOENT if the family does not
+// It waits at most wait for a reply. The error matches syscall.ENOENT if the family does not
 // exist.
 func (n *namespace) open(wait time.Duration) (socket, uint16, error) {
 	c, err := n.dial()

@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	// chunkSize is the size of the answers that are decoded together, in bytes: about 200
+	// chunkSize is the size of the replies that are decoded together, in bytes: about 200
 	// destinations.
 	chunkSize = 64 << 10
 	chunkRoom = chunkSize + datagram // capacity: the last datagram may exceed chunkSize
-	chunks    = 3                    // one is filled, one waits, one is decoded
+	chunks    = 3                    // one being filled, one waiting, one being decoded
 )
 
 // Table returns all virtual services with their destinations. It does not validate them, and
-// the kernel stores no names and comments. The result is not a snapshot, see Services.
+// the kernel stores no names or comments. The result is not a snapshot, see Services.
 //
-// Table uses its own socket. The kernel handles one request at a time over all sockets, so
+// Table uses its own socket. The kernel handles one request at a time across all sockets, so
 // other calls, including edits, wait for at most 32 KiB of a list. A second goroutine decodes
-// the answers during the read.
+// the replies during the read.
 func (c *Client) Table(ctx context.Context, opts ...TableOption) (ipvs.Table, error) {
 	options := OptionsOf(opts...)
 	pace := &pace{times: options.Rest, began: time.Now()}
@@ -91,7 +91,7 @@ func readServices(ctx context.Context, l *link, pace *pace, traffic ipvs.Traffic
 	return services, err
 }
 
-// collect reads the destinations of services, and sends the undecoded answers to full. It
+// collect reads the destinations of services, and sends the undecoded replies to full. It
 // leaves out services that no longer exist.
 func collect(ctx context.Context, l *link, pace *pace, services []*ipvs.Service, full chan<- *chunk, empty <-chan *chunk) error {
 	var u *chunk

@@ -34,8 +34,8 @@ type Exporter struct {
 	registry *prometheus.Registry
 }
 
-// New returns an Exporter of the series of recorder and of the current state of the node. sample
-// returns this state. It is called several times for each request.
+// New returns an Exporter for the series of recorder and for the current state of the node. sample returns this
+// state. It is called several times for each request.
 func New(id Identity, recorder *Recorder, sample func() Sample) *Exporter {
 	e := &Exporter{sample: sample, registry: prometheus.NewRegistry()}
 	e.labels = `cluster="` + escape(id.Cluster) + `",node="` + escape(id.Node) + `"`

@@ -58,7 +58,7 @@ func director(t testing.TB, services, destinations int) Sample {
 
 var identity = Identity{Cluster: "lb", Node: "d1", Role: api.RoleDirector, Version: "1.0"}
 
-// read returns the values of all series, by name and labels without those of the identity.
+// read returns the values of all series, by name and labels other than the identity labels.
 func read(t *testing.T, id Identity, s Sample, scopes ...api.Scope) map[string]float64 {
 	t.Helper()
 	var text bytes.Buffer
@@ -251,8 +251,7 @@ func TestServiceFilter(t *testing.T) {
 	}
 }
 
-// TestAllSeriesFromTheStart compares the series of a node that has just started with those of a node that
-// serves.
+// TestAllSeriesFromTheStart compares the series of a node that has just started with those of a serving node.
 func TestAllSeriesFromTheStart(t *testing.T) {
 	fresh, serving := read(t, identity, Sample{Director: &Director{}}), read(t, identity, director(t, 1, 1), api.ScopeNode)
 	for series := range serving {

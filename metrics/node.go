@@ -37,7 +37,7 @@ func series[T int | uint64 | float64 | bool](kind prometheus.ValueType, name, he
 	}}
 }
 
-// Types of metrics.
+// Metric types.
 const (
 	gauge   = prometheus.GaugeValue
 	counter = prometheus.CounterValue
@@ -82,7 +82,7 @@ func ofDirector() []metric {
 		series(gauge, "kernel_errors", "Objects that the kernel refuses.", func(s *Sample) int { return s.Director.Kernel.ErrorCount }),
 		series(counter, "kernel_repairs_total", "Objects in the kernel that another program changed and the agent restored.", func(s *Sample) uint64 { return s.Director.Kernel.DriftRepaired }),
 		series(gauge, "kernel_foreign_services", "Virtual services in the kernel that are not in the table.", func(s *Sample) int { return s.Director.Kernel.ForeignCount }),
-		series(gauge, "kernel_read_timestamp_seconds", "Time at which the agent last read the whole kernel table, with the counters of traffic; 0 before the first time.", func(s *Sample) float64 {
+		series(gauge, "kernel_read_timestamp_seconds", "Time at which the agent last read the whole kernel table, including traffic counters; 0 before the first time.", func(s *Sample) float64 {
 			if s.Director.Kernel.LastFull.IsZero() {
 				return 0
 			}
@@ -103,7 +103,7 @@ func ofDirector() []metric {
 
 // repaired returns the series of the entries that were repaired for a reason.
 func repaired(reason string, count func(api.Repaired) uint64) metric {
-	return series(counter, "connections_repaired_total", "Entries of a standby's connection table that were not as on the active director, and that the agent has repaired.",
+	return series(counter, "connections_repaired_total", "Entries of a standby's connection table that differed from the active director's and were repaired by the agent.",
 		func(s *Sample) uint64 { return count(s.connections().Repaired) }, "reason", reason)
 }
 

@@ -10,13 +10,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// The client library of Prometheus needs a second for the series of 20,000 services. The code below
-// needs a hundredth of that.
+// The Prometheus client library needs a second for the series of 20,000 services. The code below needs a hundredth
+// of that.
 
 // A family is a metric that each service, or each destination, has.
 type family struct {
 	name, help string
-	traffic    bool // a counter, known only for objects that the last scan has found in the kernel
+	traffic    bool // a counter, known only for objects that the last scan found in the kernel
 }
 
 // columns is the number of families in the longer of the following lists.
@@ -29,9 +29,9 @@ var ofService = []family{
 	{"service_destinations_down", "Destinations that fail their health checks.", false},
 	{"service_connections_total", "Connections to a virtual service.", true},
 	{"service_incoming_packets_total", "Packets from clients.", true},
-	{"service_outgoing_packets_total", "Packets to clients. With droute and tunnel, they do not pass the director.", true},
+	{"service_outgoing_packets_total", "Packets to clients. With droute and tunnel, they bypass the director.", true},
 	{"service_incoming_bytes_total", "Bytes from clients.", true},
-	{"service_outgoing_bytes_total", "Bytes to clients. With droute and tunnel, they do not pass the director.", true},
+	{"service_outgoing_bytes_total", "Bytes to clients. With droute and tunnel, they bypass the director.", true},
 }
 
 // The families of destinations, in the order of Sample.ofDestinations.
@@ -42,14 +42,14 @@ var ofDestination = []family{
 	{"destination_connections_inactive", "Connections in other states, such as closing ones.", true},
 	{"destination_connections_total", "Connections to a destination.", true},
 	{"destination_incoming_bytes_total", "Bytes from clients.", true},
-	{"destination_outgoing_bytes_total", "Bytes to clients. With droute and tunnel, they do not pass the director.", true},
+	{"destination_outgoing_bytes_total", "Bytes to clients. With droute and tunnel, they bypass the director.", true},
 }
 
-// A row has the values of a service or destination in all families.
+// A row holds the values of a service or destination in all families.
 type row struct {
 	labels  string         // of the service
 	address netip.AddrPort // of the destination; invalid for a service
-	counted bool           // the values of traffic are known
+	counted bool           // the traffic values are known
 	values  [columns]uint64
 }
 
@@ -108,7 +108,7 @@ func serviceLabels(labels string, s *ipvs.Service) string {
 
 var escaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
-// escape returns a value of a label in Prometheus' text format.
+// escape returns a label value in Prometheus' text format.
 func escape(value string) string { return escaper.Replace(value) }
 
 // writeFamilies writes a table: each family is a column of rows. w keeps the first error.

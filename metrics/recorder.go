@@ -8,8 +8,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// buckets are the upper limits of all histograms, in seconds. A lease lasts 0.03 to 2 s, and a write to the
-// disk may take 2 s.
+// buckets are the upper bounds of all histograms, in seconds. A lease lasts 0.03 to 2 s, and a disk write may take
+// 2 s.
 var buckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 
 // A Recorder counts and times events on a node. The parts of the agent call its methods, from any
@@ -33,12 +33,12 @@ func NewRecorder() *Recorder {
 	}
 	return &Recorder{
 		roles:    counts("role_changes_total", "Times that this director has become active, or standby again.", "to", "active", "standby"),
-		writes:   counts("writes_total", "Changes of the table that this node was asked for. A refused one has changed nothing.", "result", "committed", "refused", "unknown"),
+		writes:   counts("writes_total", "Table changes requested from this node. A refused one changes nothing.", "result", "committed", "refused", "unknown"),
 		posts:    counts("notifications_total", "Events posted to the URLs in notify. A failed one is posted again, a refused one is lost.", "result", string(Delivered), string(Refused), string(Failed)),
 		takeover: times("takeover_seconds", "Time from the end of the former lease, or from the beginning of the election, until this director has become active."),
 		grant:    times("lease_grant_seconds", "Time that a majority of the voters took to grant or renew this node's lease."),
 		disk:     times("disk_write_seconds", "Time that a write to the data directory took."),
-		change:   times("write_seconds", "Time that a change of the table took until the kernels had it."),
+		change:   times("write_seconds", "Time that a table change took to reach the kernels."),
 	}
 }
 
@@ -91,7 +91,7 @@ func (r *Recorder) Disk(took time.Duration) {
 	}
 }
 
-// Write records a change of the table that has ended with err, an error of the API or nil.
+// Write records a change to the table that ended with err, an API error or nil.
 func (r *Recorder) Write(took time.Duration, err error) {
 	switch {
 	case r == nil:

@@ -40,7 +40,7 @@ func (s *Sample) quorum() (voters, reachable, spare int) {
 	return voters, reachable, max(reachable-(voters/2+1), 0)
 }
 
-// faults returns the number of faults of this node with a severity.
+// faults returns the number of faults of this node with the given severity.
 func (s *Sample) faults(severity api.Severity) (n int) {
 	for _, f := range s.Status.Faults {
 		if f.Severity == severity {
@@ -50,7 +50,7 @@ func (s *Sample) faults(severity api.Severity) (n int) {
 	return n
 }
 
-// connections returns what the kernel knows of the clients' connections.
+// connections returns what the kernel knows about the clients' connections.
 func (s *Sample) connections() api.ConnectionStatus {
 	if c := s.Status.Connections; c != nil {
 		return *c

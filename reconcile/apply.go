@@ -64,7 +64,7 @@ func (l *Loop) apply(ctx context.Context, d Desired, changes []ipvs.Change) appl
 	return a
 }
 
-// applyBatch carries out one batch. missing has the services that could not be added.
+// applyBatch carries out one batch. missing lists the services that could not be added.
 func (l *Loop) applyBatch(ctx context.Context, batch []ipvs.Change, missing map[ipvs.ServiceKey]bool, a *applyResult) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()

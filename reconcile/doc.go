@@ -4,7 +4,7 @@
 //
 // The Loop is level-triggered. It compares the newest Desired with the kernel and does not depend
 // on the values in between. After a change it applies only the difference between the two desired
-// tables. At the start, on a timer, on request and after a conflict it scans the whole kernel and
+// tables. At startup, on a timer, on request and after a conflict it scans the whole kernel and
 // repairs drift. IPVS has no change notifications, so only a scan finds drift. A scan of a large
 // table takes seconds, during which the Loop continues to apply roles and changes.
 //

@@ -104,7 +104,7 @@ func TestServiceThatIsRefusedInPart(t *testing.T) {
 	})
 }
 
-// failsOnce is a kernel whose table cannot be read once. It rests like a real one.
+// failsOnce is a kernel that fails one read of its table. It pauses like a real one.
 type failsOnce struct {
 	*memkernel.Kernel
 	failing atomic.Bool

@@ -15,13 +15,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// Kernel is the kernel that a Loop writes to. Errors of changes match os.ErrExist if an object to
+// Kernel is the kernel that a Loop writes to. Errors from changes match os.ErrExist if an object to
 // add exists, and os.ErrNotExist if an object to edit or delete does not.
 type Kernel interface {
 	// Table returns all services with their destinations. The result need not be a snapshot, and an
 	// implementation may ignore the options.
 	Table(ctx context.Context, opts ...kernel.TableOption) (ipvs.Table, error)
-	// Apply carries out changes of services and destinations in order and continues after a
+	// Apply carries out changes to services and destinations in order and continues after a
 	// failure. It returns one error for each change, or nil if all succeeded.
 	Apply(ctx context.Context, changes []ipvs.Change) []error
 	// Timeouts returns the connection timeouts.
@@ -91,7 +91,7 @@ type Loop struct {
 	tried          uint64                   // revision of the last table that was applied as far as possible
 	refused        []refusal                // errors of that table
 	shown          []refusal                // errors in status.Errors, except those of the sync daemons
-	carried        uint64                   // while a scan is to come: revision of the table that is applied except for open; else 0
+	carried        uint64                   // while a scan is pending: revision of the table that is applied except for open; else 0
 	open           map[ipvs.ServiceKey]bool // services whose state the scan will show
 	changed        notify.Change            // of the fields above
 }

@@ -181,7 +181,7 @@ func TestTheNewestValueWins(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range 100 { // the loop does not run yet: Set must not block
+		for i := range 100 { // the loop is not running yet: Set must not block
 			l.Set(desired(t, uint64(i), fmt.Sprintf("tcp://10.9.0.%d:80", i+1)))
 		}
 		ctx, cancel := context.WithCancel(t.Context())

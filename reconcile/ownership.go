@@ -215,7 +215,7 @@ func encodeLines(lines []string) []byte {
 	return b.Bytes()
 }
 
-// rewrite replaces the file by one with the current state.
+// rewrite replaces the file with one that contains the current state.
 func (r *ownershipRecord) rewrite() error {
 	r.close()
 	r.unsaved = true

@@ -140,7 +140,7 @@ func TestRecordDamaged(t *testing.T) {
 		}
 		r, warning, err := openRecord(dir)
 		if err != nil {
-			continue // the header has another format
+			continue // the header has a different format
 		}
 		for k := range r.owned {
 			if !source.owned[k] {

@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// unapplied has the objects of the desired table that the kernel does not have as desired, by
+// unapplied holds the objects of the desired table that the kernel does not have as desired, by
 // service and address. The zero address is the service itself, and a nil map means the whole
 // service. Applying such an object later does not count as a repair of drift.
 type unapplied map[ipvs.ServiceKey]map[netip.AddrPort]bool
@@ -134,7 +134,7 @@ func (l *Loop) verifyLater(before appliedState, again []ipvs.Change) {
 
 // countDrift counts and logs the changes that repaired drift, that is, changes by other programs.
 // Changes that could not be applied before are not drift. The edits in again may be settings that
-// the kernel does not keep. They count after the next scan, if that finds them in place.
+// the kernel does not keep. They count after the next scan, if it finds them in place.
 func (l *Loop) countDrift(before appliedState, found *scan, done, again []ipvs.Change) {
 	l.unverified = unverified{edits: again}
 	if !before.known {

@@ -21,7 +21,7 @@ func manyServices(n int) []string {
 	return services
 }
 
-// TestRolesDoNotWaitForALargeTable changes the role while a large table is written: by the first
+// TestRolesDoNotWaitForALargeTable changes the role while a large table is being written: by the first
 // repair, by a later change, and by a repair of drift.
 func TestRolesDoNotWaitForALargeTable(t *testing.T) {
 	large := manyServices(5 * maxBatch)
@@ -112,7 +112,7 @@ func TestTheFirstBackupComesAfterTheTable(t *testing.T) {
 	})
 }
 
-// TestDelayedBackupDoesNotWaitForALargeTable changes the role to standby while a slow kernel gets a
+// TestDelayedBackupDoesNotWaitForALargeTable changes the role to standby while a slow kernel is receiving a
 // large table. The backup daemon must start after BackupDelay, not after the whole table.
 func TestDelayedBackupDoesNotWaitForALargeTable(t *testing.T) {
 	large := manyServices(5 * maxBatch)

@@ -37,7 +37,7 @@ type appliedState struct {
 	written   written                  // additions and edits by the last repair and since
 	lastRead  time.Time                // when the scan of the last repair had read the kernel; zero before the first
 	traffic   ipvs.Traffic             // counters at lastRead
-	tuned     map[string]bool          // sysctls that have the wanted value since the last repair
+	tuned     map[string]bool          // sysctls that have had the wanted value since the last repair
 	warnings  []fault.Fault            // sysctls that could not be set
 
 	daemonsTried  bool // the syncer has been called; the fields below belong to its last call
@@ -47,7 +47,7 @@ type appliedState struct {
 	daemonsNeeded bool          // there are services, whose connections must be synchronised
 }
 
-// daemonFault returns why the sync daemons are not as they must be.
+// daemonFault returns why the sync daemons are not as desired.
 func (b *appliedState) daemonFault() error {
 	if !b.daemonsNeeded {
 		return nil
@@ -81,7 +81,7 @@ func concernsTable(r refusal) bool { return r.key == ipvs.ServiceKey{} }
 //
 // Services come before sync daemons, because a backup daemon binds the connections that it receives
 // only to services that exist. If no daemon may run, the daemons come first, because the kernel
-// refuses destinations of another address family while one runs. Between the batches of a large
+// refuses destinations of a different address family while one is running. Between the batches of a large
 // table, the newest role is applied.
 func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool, ticket uint64) outcome {
 	now, scanned := time.Now(), found != nil
@@ -90,7 +90,7 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	changed := !l.applied.daemonsTried || !slices.Equal(want, l.applied.wantedDaemons) ||
 		usesIPVS(d.Table) != l.applied.daemonsNeeded
 	daemons := changed || l.applied.known && scanned || !l.schedule.nextDaemonCheck.IsZero() && !now.Before(l.schedule.nextDaemonCheck)
-	if !l.applied.known && l.applied.daemonStatus.Err == nil { // else the kernel refused the daemons just now
+	if !l.applied.known && l.applied.daemonStatus.Err == nil { // otherwise the kernel has just refused the daemons
 		daemons = true
 	}
 	firstBackup := !l.applied.known && !scanned && !l.applied.daemonsTried && d.Role == syncd.Standby // see applyNewestRole
@@ -123,7 +123,7 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	case l.scanning != nil:
 	case l.scanPending && !requested && now.Before(l.schedule.earliestRescan):
 		l.schedule.nextScan = l.schedule.earliestRescan
-	case l.scanPending, !l.applied.known && !scanned: // a failed scan is repeated on schedule
+	case l.scanPending, !l.applied.known && !scanned: // a failed scan is retried on schedule
 		l.startUrgentScan(ctx, d, ticket)
 	case l.applied.known && !scanned && !changed && (requested || !now.Before(l.schedule.nextScan)):
 		if l.applied.conflict || slices.ContainsFunc(l.applied.refused, concernsTable) {
@@ -227,7 +227,7 @@ func (l *Loop) write(ctx context.Context, d Desired, changes []ipvs.Change, adde
 }
 
 // recordOwned records keys as owned and returns the changes that may be carried out. If the record
-// cannot be written, these are the changes of other services, and recordOwned returns the keys that
+// cannot be written, these are the changes to other services, and recordOwned returns the keys that
 // are not owned and the error.
 func (l *Loop) recordOwned(changes []ipvs.Change, keys []ipvs.ServiceKey) ([]ipvs.Change, []ipvs.ServiceKey, error) {
 	err := l.ownership.add(keys)
@@ -257,7 +257,7 @@ func (l *Loop) recordDeleted(done []ipvs.Change) {
 	}
 }
 
-// reconcileTimeouts sets the timeouts in want if the kernel has others, and reports whether it did.
+// reconcileTimeouts sets the timeouts in want if the kernel's differ, and reports whether it did.
 func (l *Loop) reconcileTimeouts(ctx context.Context, want ipvs.Timeouts) (changed bool, err error) {
 	if want == (ipvs.Timeouts{}) {
 		return false, nil

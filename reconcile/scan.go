@@ -32,7 +32,7 @@ type scan struct {
 	err     error
 }
 
-// startScan starts to scan the kernel. The goroutine ends when ctx is done, and Run waits for it.
+// startScan starts scanning the kernel. The goroutine ends when ctx is done, and Run waits for it.
 func (l *Loop) startScan(ctx context.Context, d Desired, ticket uint64, opts ...kernel.TableOption) *scan {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	s := &scan{
@@ -75,7 +75,7 @@ func (l *Loop) startUrgentScan(ctx context.Context, d Desired, ticket uint64) {
 }
 
 // conflictFound requests a scan because the kernel is not as assumed. An urgent scan in progress
-// continues: if each conflict cancelled it, no scan might ever finish.
+// continues: if each conflict cancelled it, scans might never finish.
 func (l *Loop) conflictFound() {
 	l.applied.conflict, l.scanPending = true, true
 	if l.scanning != nil && !l.scanning.urgent {

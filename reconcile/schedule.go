@@ -6,11 +6,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// schedule has the times of the next scan and the next check of the sync daemons.
+// schedule holds the times of the next scan and the next check of the sync daemons.
 type schedule struct {
 	nextScan           time.Time // zero before the first round
 	nextDaemonCheck    time.Time // zero = at the next scan
-	earliestRescan     time.Time // an urgent scan must not start before
+	earliestRescan     time.Time // earliest start of an urgent scan
 	failedScans        int       // consecutive scans whose repair was incomplete
 	failedDaemonChecks int       // consecutive checks that left the sync daemons not as desired
 }

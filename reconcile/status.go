@@ -15,7 +15,7 @@ import (
 // MaxListed bounds the lists of a Status.
 const MaxListed = 1000
 
-// Status says how far the kernel matches the desired state. It is a value: nobody writes to the
+// Status says how closely the kernel matches the desired state. It is a value: nobody writes to the
 // memory that it refers to.
 type Status struct {
 	AppliedRevision uint64            // newest revision whose whole table was in the kernel
@@ -24,10 +24,10 @@ type Status struct {
 	Daemons         []ipvs.Daemon     // sync daemons that the kernel listed last
 	Foreign         []ipvs.ServiceKey // foreign services; at most MaxListed
 	ForeignCount    int               // all foreign services
-	DriftRepaired   uint64            // objects that other programs changed and the loop restored, since the start
+	DriftRepaired   uint64            // objects that other programs changed and the loop restored, since startup
 	Errors          []fault.Fault     // faults of the table and the sync daemons; at most MaxListed
 	ErrorCount      int               // all faults
-	Absent          int               // services of the table that the kernel refused
+	Absent          int               // services in the table that the kernel refused
 	LastFull        time.Time         // when the whole kernel was last read; zero before the first time
 	Traffic         ipvs.Traffic      // counters of all services in the kernel at LastFull
 	Warnings        []fault.Fault     // other faults: of sysctls and of the ownership record
@@ -48,7 +48,7 @@ func refusalOf(code fault.Code, object string, err error) refusal {
 		f.Remedy = "run " + failed.Remedy
 	}
 	switch {
-	case code == fault.Sync: // the fault of the table has the cause
+	case code == fault.Sync: // the table's fault gives the cause
 	case errors.Is(err, kernel.ErrNoModule):
 		f.Code = fault.NoIPVS
 	case errors.Is(err, kernel.ErrNoScheduler):
@@ -116,7 +116,7 @@ func meet(a, b map[ipvs.ServiceKey]bool) bool {
 }
 
 // wait calls done after each change of the status until done returns true, and returns the
-// error of done. The caller of done holds l.mu. An error of ctx begins with operation.
+// error from done. The caller of done holds l.mu. A context error is prefixed with operation.
 func (l *Loop) wait(ctx context.Context, operation string, done func() (bool, error)) error {
 	for {
 		l.mu.Lock()
@@ -145,8 +145,8 @@ type outcome struct {
 	served   bool                     // the role was applied as far as the kernel allows
 	tried    bool                     // the table was applied, except refused
 	known    bool                     // the table was applied, except open, and a scan follows
-	open     map[ipvs.ServiceKey]bool // services whose state only the next scan can tell
-	conflict bool                     // the kernel's state is unknown or unexpected; the next scan decides about Converged
+	open     map[ipvs.ServiceKey]bool // services whose state only the next scan can determine
+	conflict bool                     // the kernel's state is unknown or unexpected; the next scan determines Converged
 	refused  []refusal                // faults of table and timeouts; without Since
 	absent   int                      // services that the kernel refused
 	warnings []fault.Fault            // without Since
@@ -223,7 +223,7 @@ func (l *Loop) announce() {
 	l.changed.Tell()
 }
 
-// logErrors logs new faults, in one line a round, and the end of all faults.
+// logErrors logs new faults, in one line per round, and logs when all faults have cleared.
 func (l *Loop) logErrors(fresh []fault.Fault, count, before int) {
 	switch {
 	case len(fresh) > 0:

@@ -16,7 +16,7 @@ import (
 // again. Standbys lose connections whose timeout is not a few seconds longer.
 const SyncRefresh = 10 * time.Second
 
-// A sysctl is a setting below net.ipv4.vs and its value.
+// A sysctl is a setting under net.ipv4.vs and its value.
 type sysctl struct{ name, value string }
 
 // tunings are the sysctls that the loop sets, grouped by purpose. The loop writes the sysctls
@@ -42,7 +42,7 @@ var tunings = []struct {
 	},
 }
 
-// Sysctls reads and writes the kernel's settings below net.ipv4.vs. Names are relative to it.
+// Sysctls reads and writes the kernel's settings under net.ipv4.vs. Names are relative to it.
 type Sysctls interface {
 	// Sysctl returns the value of a setting, with fields separated by single spaces.
 	Sysctl(name string) (string, error)
@@ -66,9 +66,9 @@ func (HostSysctls) SetSysctl(name, value string) error {
 	return os.WriteFile(filepath.Join(sysctlDir, name), []byte(value), 0)
 }
 
-// reconcileSysctls sets the sysctls that differ from what table needs. It never puts back a sysctl
-// that is not needed any more. An error is only a warning, because the table works without the sysctls.
-// After a sysctl has been as wanted once, a difference is the change of another program and counts as
+// reconcileSysctls sets the sysctls that differ from what table needs. It never reverts a sysctl
+// that is no longer needed. An error is only a warning, because the table works without the sysctls.
+// Once a sysctl has had the desired value, any difference comes from another program and counts as
 // drift.
 func (l *Loop) reconcileSysctls(table ipvs.Table) {
 	if l.sysctls == nil {

@@ -24,7 +24,7 @@ func repeated(last written, now []ipvs.Change) []ipvs.Change {
 	return again
 }
 
-// written has the newest addition or edit of each object, by service and address. The zero address
+// written holds the newest addition or edit of each object, by service and address. The zero address
 // is the service itself. Its size is limited by that of the table, not by the number of changes.
 type written map[ipvs.ServiceKey]map[netip.AddrPort]ipvs.Change
 
@@ -69,7 +69,7 @@ func (w written) matches(c ipvs.Change) bool {
 	return false
 }
 
-// unverified has repeated edits that the next scan verifies. If the scan finds them missing again,
+// unverified holds repeated edits that the next scan verifies. If the scan finds them missing again,
 // the kernel does not keep them.
 type unverified struct {
 	edits []ipvs.Change

@@ -7,7 +7,7 @@ import (
 )
 
 // Dropped returns the number of messages for which the socket of a backup daemon had no room, since the
-// start of the daemon.
+// daemon started.
 func Dropped(backup ipvs.Daemon) (uint64, error) {
 	sockets, err := readSockets(backup)
 	var sum uint64
@@ -19,7 +19,7 @@ func Dropped(backup ipvs.Daemon) (uint64, error) {
 	return sum, err
 }
 
-// own reports whether s belongs to this process. Sockets of the agent receive the same messages as the
+// own reports whether s belongs to this process. The agent's sockets receive the same messages as the
 // daemon, and drop those that they do not need.
 func own(s socket) bool {
 	files, _ := os.ReadDir("/proc/self/fd")

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// burst bounds the memory of the messages that wait for the backup daemon. Its socket has
-	// 212,992 bytes unless the host has other settings. A packet takes up to 1.75 times its size.
+	// burst bounds the memory used by messages queued for the backup daemon. Its socket holds
+	// 212,992 bytes unless the host is configured differently. A packet takes up to 1.75 times its size.
 	burst = 145_000
 	// readTimeout is how long the backup daemon may take to read a burst.
 	readTimeout = time.Second
@@ -38,7 +38,7 @@ type Injector struct {
 	in     *net.UDPConn // receives the marks
 	inode  string       // of in
 	to     *net.UDPAddr
-	waits  int    // memory of the messages that the daemon may not have read yet
+	waits  int    // memory used by messages that the daemon may not have read yet
 	marks  uint64 // sent
 }
 
@@ -106,13 +106,13 @@ func (i *Injector) Send(message []byte) error {
 	return err
 }
 
-// Ready returns at once if the daemon's socket has room for a message of that size, and else when
-// the daemon has read all messages. With the size 0, it always waits until then. It returns an error
+// Ready returns at once if the daemon's socket has room for a message of that size, and otherwise when
+// the daemon has read all messages. If size is 0, it always waits until then. It returns an error
 // if the daemon does not read them within a second, or when ctx ends.
 //
 // The kernel processes the packets of a socket in order. After the last message, Ready therefore
 // sends a mark, which another socket receives, and which the daemon ignores. Without it, packets may
-// still be on their way while the socket of the daemon is empty.
+// still be in flight while the daemon's socket is empty.
 func (i *Injector) Ready(ctx context.Context, size int) error {
 	if i.waits == 0 || size > 0 && i.waits+size*7/4 <= burst {
 		return nil
@@ -140,7 +140,7 @@ func (i *Injector) Ready(ctx context.Context, size int) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the backup daemon on %s does not read its messages: %w", i.daemon.Interface, ctx.Err())
+			return fmt.Errorf("the backup daemon on %s is not reading its messages: %w", i.daemon.Interface, ctx.Err())
 		case <-time.After(readPoll):
 		}
 	}

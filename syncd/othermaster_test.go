@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// TestListenForMaster sends messages of several masters to the loopback interface.
+// TestListenForMaster sends messages from several masters to the loopback interface.
 func TestListenForMaster(t *testing.T) {
 	for _, group := range []string{"224.0.0.81", "ff02::81"} {
 		t.Run(group, func(t *testing.T) {

@@ -14,11 +14,11 @@ import (
 // A socket is a UDP socket of this host that receives the messages for a sync daemon.
 type socket struct {
 	inode  string
-	queued uint64 // bytes that are not read yet
+	queued uint64 // unread bytes
 	drops  uint64 // packets that did not fit into the queue
 }
 
-// readSockets returns the sockets that are bound to the group and the port of d, that of the daemon
+// readSockets returns the sockets that are bound to d's group and port, the daemon's own
 // included.
 func readSockets(d ipvs.Daemon) ([]socket, error) {
 	name := "/proc/thread-self/net/udp"
@@ -53,8 +53,8 @@ func readSockets(d ipvs.Daemon) ([]socket, error) {
 	return sockets, lines.Err()
 }
 
-// listedAddress returns the group and the port of d as the kernel lists them: words of four bytes in
-// the order of this host, and the port.
+// listedAddress returns the group and the port of d as the kernel lists them: four-byte words in
+// host byte order, and the port.
 func listedAddress(d ipvs.Daemon) string {
 	var s strings.Builder
 	for group := d.Group.AsSlice(); len(group) > 0; group = group[4:] {

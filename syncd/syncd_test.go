@@ -265,7 +265,7 @@ func TestBackupOnlyStopsTheBackupAtOnce(t *testing.T) {
 }
 
 // TestVIPsOfAnotherSystem checks an active director that receives the connections of another system,
-// and then takes its VIPs.
+// and then takes over its VIPs.
 func TestVIPsOfAnotherSystem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newKernel()
@@ -414,7 +414,7 @@ func TestErrors(t *testing.T) {
 			k.refuse["stop backup"] = refused
 			k.byHand(ipvs.Daemon{State: ipvs.Backup, Interface: "eth0", SyncID: 141})
 		}, Active, []string{"start master", "stop backup"}, "stop the backup daemon: refused"},
-		{"an old kernel ignores the maxlen", func(k *fakeKernel) { k.ignore = true }, Active, []string{"start master"}, "other settings"},
+		{"an old kernel ignores the maxlen", func(k *fakeKernel) { k.ignore = true }, Active, []string{"start master"}, "different settings"},
 		{"record not saved", func(k *fakeKernel) { k.refuse["save"] = refused }, Standby, []string{"start backup"}, "record the sync daemons"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -431,7 +431,7 @@ func TestErrors(t *testing.T) {
 			}
 			k.expect(t, tc.ops...)
 
-			// After the errors end, the next call completes the work.
+			// After the errors clear, the next call completes the work.
 			maps.DeleteFunc(k.refuse, func(string, error) bool { return true })
 			k.indexes["eth0"], k.ignore = 2, false
 			settled(t, s, tc.role, sync)

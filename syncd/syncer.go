@@ -27,13 +27,13 @@ type Kernel interface {
 	// Daemons returns the running daemons.
 	Daemons(ctx context.Context) ([]ipvs.Daemon, error)
 	// StartDaemon starts a daemon. The error matches os.ErrExist if a daemon of the same state
-	// runs, whatever its settings.
+	// is running, whatever its settings.
 	StartDaemon(ctx context.Context, d ipvs.Daemon) error
-	// StopDaemon stops the daemon of a state. The error matches os.ErrNotExist if none runs.
+	// StopDaemon stops the daemon of a state. The error matches os.ErrNotExist if none is running.
 	StopDaemon(ctx context.Context, state ipvs.DaemonState) error
 }
 
-// Interfaces has the settings of the host that a Syncer needs.
+// Interfaces provides the host settings that a Syncer needs.
 type Interfaces interface {
 	// Index returns the index of an interface. The error matches os.ErrNotExist if there is no
 	// interface of that name.
@@ -44,9 +44,9 @@ type Interfaces interface {
 }
 
 // Start describes a daemon that a Syncer started. The Syncer keeps a running daemon only if it
-// matches its Start, because the kernel does not tell two things: which settings were requested and
+// matches its Start, because the kernel does not report two things: which settings were requested and
 // which are defaults, and whether the daemon is still bound to the current interface. After the
-// interface was deleted and created again, the kernel lists the same daemon, but the daemon
+// interface is deleted and recreated, the kernel lists the same daemon, but the daemon
 // receives nothing.
 type Start struct {
 	Index    int         `json:"index"`    // of the interface
@@ -54,13 +54,13 @@ type Start struct {
 	Reported ipvs.Daemon `json:"reported"` // as listed by the kernel after the start
 }
 
-// Starts has the started daemons by state. It is stored on disk, so that the next process can adopt
+// Starts holds the started daemons by state. It is stored on disk, so that the next process can adopt
 // the daemons.
 type Starts map[ipvs.DaemonState]Start
 
 // Status is the outcome of Reconcile.
 type Status struct {
-	Daemons []ipvs.Daemon // as listed by the kernel last
+	Daemons []ipvs.Daemon // as last listed by the kernel
 	Started int           // daemons started
 	Stopped int           // daemons stopped
 	Again   time.Time     // when to call Reconcile again even if nothing changes; zero = not needed
@@ -79,7 +79,7 @@ type Syncer struct {
 	last       []ipvs.Daemon                  // wanted in the last call
 }
 
-// New returns a Syncer. starts has the daemons that this or an earlier process saved last, and
+// New returns a Syncer. starts holds the daemons that this or an earlier process saved last, and
 // belongs to the Syncer from then on. save stores them durably.
 func New(kernel Kernel, interfaces Interfaces, starts Starts, save func(Starts) error) *Syncer {
 	if starts == nil {
@@ -89,9 +89,9 @@ func New(kernel Kernel, interfaces Interfaces, starts Starts, save func(Starts) 
 }
 
 // Reconcile makes the kernel run the daemons in want, as Want returns them, and no others. It starts
-// a new daemon before it stops the old one. After a change of roles, a backup starts after
+// a new daemon before it stops the old one. After a role change, a backup starts after
 // BackupDelay, and the daemon of the previous role stops after FlushTime. If the kernel forwards no
-// packets while a backup runs, no backup runs next to a master, and a former backup stops at once. If
+// packets while a backup runs, no backup runs alongside a master, and a former backup stops at once. If
 // the start fails, the other daemon is still stopped. Reconcile can be called at any time with any
 // values.
 func (s *Syncer) Reconcile(ctx context.Context, want []ipvs.Daemon) Status {
@@ -156,7 +156,7 @@ func has(list []ipvs.Daemon, state ipvs.DaemonState) bool {
 	return ok
 }
 
-// again requests a call of Reconcile at the given time, or earlier if one is requested already.
+// again requests a call of Reconcile at the given time, or earlier if one has already been requested.
 func (s *Status) again(at time.Time) {
 	if s.Again.IsZero() || at.Before(s.Again) {
 		s.Again = at
@@ -179,7 +179,7 @@ func (s *Syncer) mustWait(status *Status) bool {
 }
 
 // mayStop reports whether the daemon of a previous role may be stopped. A backup that another
-// program started next to the master belongs to no role and may be stopped at once.
+// program started alongside the master belongs to no role and may be stopped at once.
 func (s *Syncer) mayStop(state ipvs.DaemonState) bool {
 	at := s.stopAt[state]
 	if state == ipvs.Backup && (at.IsZero() && has(s.last, ipvs.Master) && !has(s.last, ipvs.Backup) || s.interfaces.BackupOnly()) {
@@ -236,7 +236,7 @@ func (s *Syncer) confirm(ctx context.Context, want ipvs.Daemon, index int, statu
 		return fmt.Errorf("the %s daemon on %s was started but is not running", want.State, want.Interface)
 	}
 	if !hasSettings(reported, want) {
-		return fmt.Errorf("the %s daemon runs with other settings than requested: it has %+v, want %+v", want.State, reported, want)
+		return fmt.Errorf("the %s daemon is running with different settings than requested: it has %+v, want %+v", want.State, reported, want)
 	}
 	s.starts[want.State] = Start{Index: index, Wanted: want, Reported: reported}
 	s.unsaved = true

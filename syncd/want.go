@@ -38,7 +38,7 @@ func (r Role) String() string {
 // host's agent (see Injector), whatever the size of those that masters send.
 //
 // The active director also runs the backup daemon if the table lists no VIPs. Another load balancer,
-// such as keepalived, may have the addresses then, and may send its connections.
+// such as keepalived, may then hold the addresses, and may send its connections.
 func Want(role Role, t ipvs.Table, cluster, iface string) []ipvs.Daemon {
 	sync := t.Sync()
 	if sync.Disabled || role == None {

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// listEvery is the longest time between two lists of the interfaces. A change causes one at once.
+	// listEvery is the longest time between two listings of the interfaces. A change triggers one at once.
 	listEvery = 5 * time.Second
-	// listPause is the shortest time between two lists, for hosts whose interfaces change all the
+	// listPause is the shortest time between two listings, for hosts whose interfaces change all the
 	// time.
 	listPause = 100 * time.Millisecond
 )

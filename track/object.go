@@ -14,7 +14,7 @@ import (
 // or a kind of Check.
 type Object struct {
 	Interface string // must exist, be up and have a carrier
-	Process   string // name of a process, of which at least one must run
+	Process   string // name of a process, of which at least one must be running
 	Unit      string // systemd unit, which must be active
 	File      string // absolute path, which must exist
 	Absent    bool   // File must not exist instead
@@ -34,7 +34,7 @@ const (
 	pingFall     = 3
 )
 
-// probed reports whether a prober asks for the state of o.
+// probed reports whether a prober determines the state of o.
 func (o Object) probed() bool { return o.Check.Kind() != "" }
 
 // withDefaults returns o with a value for each timing and count that is 0. Processes, units and files
@@ -70,7 +70,7 @@ func (o Object) code() fault.Code {
 	return fault.TrackedCheck
 }
 
-// lag returns how much later another director may notice the same fault. The end of a process
+// lag returns how much later another director may notice the same fault. The exit of a process
 // or unit is noticed at once.
 func (o Object) lag() time.Duration {
 	if (o.Process != "" || o.Unit != "") && o.Check.Fall == 1 {
@@ -105,7 +105,7 @@ func (o Object) String() string {
 	return c.Kind() + " " + o.Address.String()
 }
 
-// failure returns the message of a fault of o, whose probe has failed for a reason.
+// failure returns the fault message for o, whose probe failed for the given reason.
 func (o Object) failure(reason string) string {
 	if o.Check.Ping != nil {
 		return o.String() + " does not answer"

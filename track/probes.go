@@ -50,8 +50,8 @@ func (t *Tracker) watchProbes(ctx context.Context) {
 	}
 }
 
-// noteMissing reports one object for each reason why probes have no result. before has the objects that
-// the last call has returned.
+// noteMissing reports one object for each reason why probes have no result. before holds the objects that
+// the last call returned.
 func (t *Tracker) noteMissing(objects map[health.Target]Object, before map[string]bool) (now map[string]bool) {
 	now = map[string]bool{}
 	for _, m := range t.prober.Status().Missing {

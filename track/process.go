@@ -15,8 +15,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-// process is a looker for processes of one name. It watches the oldest of them, which usually is the one
-// that starts the others. When that ends, it looks for another.
+// process is a looker for processes with a given name. It watches the oldest of them, which is usually the one
+// that starts the others. When that one exits, it looks for another.
 type process struct {
 	name string
 	wake notify.Ping
@@ -25,7 +25,7 @@ type process struct {
 	watch *os.File // pidfd of pid; nil = none is watched
 }
 
-// maxComm is the length to which the kernel cuts the name of a process.
+// maxComm is the length to which the kernel truncates process names.
 const maxComm = 15
 
 func (p *process) look(context.Context) (string, error) {
@@ -33,7 +33,7 @@ func (p *process) look(context.Context) (string, error) {
 		return "", nil
 	}
 	p.close()
-	for range 10 { // a process may end while it is looked up
+	for range 10 { // a process may exit while it is being looked up
 		pid, err := p.oldest()
 		if err != nil {
 			return "", err
@@ -48,10 +48,10 @@ func (p *process) look(context.Context) (string, error) {
 			return "", fmt.Errorf("watch process %d: %w", pid, err)
 		}
 	}
-	return "", errors.New("it is replaced all the time")
+	return "", errors.New("it keeps being replaced")
 }
 
-// oldest returns the id of the oldest process of the name, 0 if there is none.
+// oldest returns the id of the oldest process with the name, or 0 if there is none.
 func (p *process) oldest() (pid int, err error) {
 	directory, err := os.Open("/proc")
 	if err != nil {
@@ -90,8 +90,8 @@ func (p *process) matches(pid int) bool {
 	return err == nil && path.Base(string(program)) == p.name
 }
 
-// stat returns the name of a process, and its start in clock ticks since boot. alive is false if there
-// is no such process, or if it waits for its parent to notice its end.
+// stat returns the name of a process, and its start time in clock ticks since boot. alive is false if there
+// is no such process, or if it is a zombie.
 func stat(pid int) (name string, started uint64, alive bool) {
 	const state, start = 0, 19 // fields after the name, which proc(5) counts as 3 and 22
 	line, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
@@ -107,8 +107,8 @@ func stat(pid int) (name string, started uint64, alive bool) {
 	return string(line[open+1 : end]), started, err == nil && !bytes.ContainsAny(fields[state], "ZXx")
 }
 
-// follow makes the end of a process wake the tracker. The error matches unix.ESRCH if the process has
-// ended, or has another name.
+// follow arranges to wake the tracker when a process exits. The error matches unix.ESRCH if the process has
+// exited or has a different name.
 func (p *process) follow(pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
@@ -137,7 +137,7 @@ func (p *process) follow(pid int) error {
 	return nil
 }
 
-// hasEnded reports whether the process of a pidfd has ended.
+// hasEnded reports whether the process of a pidfd has exited.
 func hasEnded(pidfd uintptr) bool {
 	for {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 0)

@@ -47,8 +47,8 @@ func launch(t *testing.T, path string) *exec.Cmd {
 	return cmd
 }
 
-// TestProcess checks that the end of the last process of a name is noticed at once, even before its
-// parent has noticed it, and that another process of the name replaces one that has ended.
+// TestProcess checks that the exit of the last process with a given name is noticed at once, even before its
+// parent has reaped it, and that another process with that name replaces one that has exited.
 func TestProcess(t *testing.T) {
 	for _, name := range []string{"tracked (1) x", "tracked-with-a-long-name"} {
 		path := program(t, name)

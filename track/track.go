@@ -1,7 +1,7 @@
 // Package track watches what a director needs to be eligible: interfaces, gateways, and the processes,
 // ports and files of its own host.
 //
-// Package health makes the probes of gateways and ports. This package only watches what needs no probe.
+// Package health probes gateways and ports. This package only watches objects that need no probe.
 package track
 
 import (
@@ -26,7 +26,7 @@ type Config struct {
 	Logger  *slog.Logger  // nil discards messages
 }
 
-// Tracker watches objects while Run runs. Faults is safe for concurrent use and never blocks.
+// Tracker watches objects while Run is running. Faults is safe for concurrent use and never blocks.
 type Tracker struct {
 	interfaces []string
 	local      []Object // processes, units and files
@@ -105,7 +105,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// set sets the fault of an object. An empty message ends the fault; a changed message keeps the fault's
+// set sets the fault of an object. An empty message clears the fault; a changed message keeps the fault's
 // start time.
 func (t *Tracker) set(k key, f fault.Fault) {
 	t.mu.Lock()

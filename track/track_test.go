@@ -28,7 +28,7 @@ type host struct {
 	problem string
 	looks   int
 	wake    notify.Ping
-	changed notify.Ping // nil = no goroutine has subscribed to the changes of links
+	changed notify.Ping // nil = no goroutine has subscribed to link changes
 }
 
 func (h *host) list() ([]net.Interface, error) {
@@ -123,7 +123,7 @@ func TestInterfaces(t *testing.T) {
 	})
 }
 
-// TestWatch checks how many looks decide, and that a change is seen at once.
+// TestWatch checks how many checks a decision takes, and that a change is seen at once.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
@@ -131,7 +131,7 @@ func TestWatch(t *testing.T) {
 		tracker.look = func(_ Object, wake notify.Ping) looker { h.wake = wake; return h }
 		expect := run(t, tracker)
 		expect("at first", "")
-		time.Sleep(time.Second + time.Second/2) // between two looks
+		time.Sleep(time.Second + time.Second/2) // between two checks
 		h.change(func() { h.problem = "gone" })
 		expect("not looked yet", "")
 		h.wake.Send()
@@ -167,7 +167,7 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-// TestProbes checks the faults of objects that a prober probes: their messages, and the ends of faults.
+// TestProbes checks the faults of objects that a prober probes: their messages, and when they clear.
 func TestProbes(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-// unit is a looker for a systemd unit. systemd signals changes of the unit.
+// unit is a looker for a systemd unit. systemd signals changes to the unit.
 type unit struct {
 	name string
 	wake notify.Ping
@@ -49,7 +49,7 @@ func (u *unit) look(ctx context.Context) (string, error) {
 
 func (u *unit) connect(ctx context.Context) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, end) // a bus that hangs
+	stop := context.AfterFunc(ctx, end) // in case the bus hangs
 	conn, err := dbus.ConnectSystemBus(dbus.WithContext(life), dbus.WithSignalHandler(u))
 	if err != nil {
 		end()

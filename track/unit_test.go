@@ -77,7 +77,7 @@ func (s *fakeSystemd) Get(iface, property string) (dbus.Variant, *dbus.Error) {
 	return dbus.MakeVariant(s.state), nil
 }
 
-// TestUnit checks that the end of a unit is noticed at once, and that the bus may restart.
+// TestUnit checks that a stopped unit is noticed at once, and that the bus may restart.
 func TestUnit(t *testing.T) {
 	wake := notify.NewPing()
 	u := newLooker(Object{Unit: "haproxy.service"}, wake)

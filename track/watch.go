@@ -12,12 +12,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-// minPause is the shortest time between two looks at an object that changes all the time.
+// minPause is the shortest time between two checks of an object that changes constantly.
 const minPause = 50 * time.Millisecond
 
-// A looker looks at a process, unit or file. One goroutine uses it.
+// A looker inspects a process, unit or file. One goroutine uses it.
 type looker interface {
-	// look returns what is wrong with the object, "" for nothing. An error says why that is unknown.
+	// look returns what is wrong with the object, or "" if nothing is. An error says why that is unknown.
 	look(ctx context.Context) (problem string, err error)
 	// close frees what look has opened.
 	close()

@@ -299,7 +299,7 @@ func TestKernelReceive(t *testing.T) {
 			return err
 		}
 		links := []link{{Name: eth0.Name, Index: eth0.Index, MAC: eth0.HardwareAddr}}
-		// The kernel delivers to the socket opened last first.
+		// The kernel delivers to the most recently opened socket first.
 		return errors.Join(witness.Receive(true), witness.Listen(links), w.Listen(links))
 	})
 	for _, on := range []bool{false, true, false, true} {

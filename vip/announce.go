@@ -51,7 +51,7 @@ func (k *Keeper) defend() {
 		if _, ok := k.held[a]; ok {
 			k.schedule.start(a, now, k.timing)
 			k.lastForeign = Foreign{a, mac.String()}
-			k.log.Warn("another host announces a VIP of this host; announcing it again", "address", a, "mac", mac.String())
+			k.log.Warn("another host is announcing a VIP of this host; announcing it again", "address", a, "mac", mac.String())
 		}
 	}
 }

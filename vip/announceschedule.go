@@ -16,7 +16,7 @@ const (
 	burstPause = 10 * time.Millisecond
 )
 
-// Announce sets how often an owner announces its VIPs: Count times at Interval, after Again another
+// Announce sets how often an owner announces its VIPs: Count times at Interval, then, after Again, another
 // Count times, then at Every. Announcements are repeated because switches and neighbours lose some
 // of them and forget others.
 type Announce struct {
@@ -53,7 +53,7 @@ func (a Announce) after(n int) time.Duration {
 	return a.Every
 }
 
-// schedule has the next announcement of each address.
+// schedule holds the next announcement of each address.
 type schedule map[netip.Addr]nextFrame
 
 type nextFrame struct {
@@ -62,7 +62,7 @@ type nextFrame struct {
 	at            time.Duration // when the next frame is due, as time since boot
 }
 
-// start begins to announce a at once. If a is in its first series of announcements already, start
+// start begins to announce a at once. If a is already in its first series of announcements, start
 // does nothing, so that two hosts with the same address do not cause a storm.
 func (s schedule) start(a netip.Addr, now time.Duration, timing Announce) {
 	if t, ok := s[a]; ok && t.announcements < timing.Count {

@@ -65,7 +65,7 @@ func (k *Keeper) apply(p plan) {
 			if k.owner && !k.keepServing() {
 				k.demote()
 			}
-			if !k.owner && k.ready { // the lease came during this batch
+			if !k.owner && k.ready { // the lease arrived during this batch
 				k.promote()
 			}
 		}

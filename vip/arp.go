@@ -54,7 +54,7 @@ type linkSockets struct {
 	ip6       net.PacketConn
 	router    bool
 	receive   func(on bool) error
-	readError atomic.Pointer[error] // why a reader has ended; nil: both run
+	readError atomic.Pointer[error] // why a reader stopped; nil: both are running
 }
 
 var _ announcer = (*arpSockets)(nil)
@@ -75,7 +75,7 @@ func (w *arpSockets) Listen(links []link) error {
 		if t := w.links[l.Index]; t != nil {
 			t.link = l // the name or MAC address may have changed
 			if err := t.readError.Load(); err != nil {
-				// Reopen at the next call, not now: the same error may return at once.
+				// Reopen at the next call, not now: the same error may recur at once.
 				t.close()
 				delete(w.links, l.Index)
 				errs = append(errs, fmt.Errorf("listen on %s: %w", l.Name, *err))

@@ -66,7 +66,7 @@ func TestListensAgain(t *testing.T) {
 		listen(nil, 4)
 		listen(nil, 4)
 		if !hears {
-			t.Error("the new sockets do not hear")
+			t.Error("the new sockets are not set to receive")
 		}
 		frame, _ := announcement(netip.MustParseAddr("10.9.0.100"), net.HardwareAddr{2, 0, 0, 0, 0, 99}, false, false)
 		opened[2].frames <- frame

@@ -20,5 +20,5 @@
 // packets that another director has forwarded: see RealServer.
 //
 // The Keeper never takes over or removes an address that another program configured. The ownership
-// record, a file that is written before an address is added, lists the addresses of the Keeper.
+// record, a file that is written before an address is added, lists the Keeper's addresses.
 package vip

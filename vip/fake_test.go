@@ -39,7 +39,7 @@ type fakeHost struct {
 	hidden    map[string]bool // interfaces that hide the addresses of lo
 	permit    time.Time       // end of the permit's timeout
 	permitEnd time.Time       // end of the permit by the wall clock
-	stepped   time.Duration   // how far the wall clock was set
+	stepped   time.Duration   // how far the wall clock was stepped
 	ops       []string
 	refuse    map[string]error         // errors by the first word of an operation
 	delay     map[string]time.Duration // delays by the first word of an operation
@@ -378,7 +378,7 @@ func (h *fakeHost) has(s string) bool {
 	return ok && (end.IsZero() || time.Now().Before(end))
 }
 
-// recordOf returns addresses as the ownership record has them.
+// recordOf returns addresses as the ownership record stores them.
 func recordOf(all []Address) map[Address]bool {
 	m := map[Address]bool{}
 	for _, a := range all {

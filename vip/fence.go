@@ -53,7 +53,7 @@ type guard struct {
 	renewAt         time.Duration       // the permit is not renewed before this time; see permitInterval
 	checked         time.Duration       // when the owner last checked the fence before the end of a lease
 	distrustedUntil time.Duration       // the fence is unreliable until then: see distrustTime
-	rebuilt         uint64              // how often another program removed the fence, or a part of it
+	rebuilt         uint64              // how many times another program removed the fence, or a part of it
 }
 
 // adopt builds a fence before the first Set. It covers the addresses that the previous process left
@@ -88,7 +88,7 @@ func (g *guard) reliable() bool {
 	return err == nil && !g.distrusted()
 }
 
-// distrusted reports whether another program has removed the fence lately.
+// distrusted reports whether another program has removed the fence recently.
 func (g *guard) distrusted() bool { return g.now() < g.distrustedUntil }
 
 // trusted reports whether the fence is complete as far as the guard knows, and likely to stay so.
@@ -108,7 +108,7 @@ func (g *guard) distrust() {
 	g.setState(FenceUnknown)
 }
 
-// permit gives a permit that ends no later than until. The kernel ends the permit by the wall
+// permit grants a permit that ends no later than until. The kernel ends the permit by the wall
 // clock, or by its ticks if the wall clock is set back. Both may run slow by one part in
 // timing.Slew, so the permit is shorter by that much.
 func (g *guard) permit(until time.Duration) bool {
@@ -136,7 +136,7 @@ func (g *guard) permit(until time.Duration) bool {
 	g.permitEnd = now + lasts
 	g.setState(FenceOpen)
 	g.failures.set(fault.VIPFence, nil)
-	return g.now() < g.permitEnd // the kernel may have taken until after the end
+	return g.now() < g.permitEnd // the permit may have expired during the kernel call
 }
 
 // withdraw shuts a trusted fence. Any other fence is rebuilt after the removal of the addresses, because
@@ -189,7 +189,7 @@ func (g *guard) countLoss(err error) {
 	g.log.Warn("another program removed the nftables fence or a part of it; rebuilding it", "error", err)
 }
 
-// build replaces the fence by a new one, which is shut, and renews an owner's permit.
+// build replaces the fence with a new one, which is shut, and renews an owner's permit.
 func (g *guard) build() bool {
 	err := g.fence.Build(slices.Collect(maps.Keys(g.covered)), g.admitted)
 	g.built = err == nil
@@ -205,7 +205,7 @@ func (g *guard) build() bool {
 
 // cover makes the fence cover every VIP and reports whether it does. It leaves out an address
 // that the host had before the address became a VIP, because that may be the address by which the
-// host is reached. Addresses that are covered already stay covered.
+// host is reached. Addresses that are already covered stay covered.
 func (g *guard) cover(r request, p plan) bool {
 	if !g.ensure() {
 		return false

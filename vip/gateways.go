@@ -25,8 +25,8 @@ const (
 	routeRetry = time.Second
 )
 
-// gateways has the next hops of this host's routes. A host that took the address of its own gateway
-// would cut itself off. A goroutine of its own reads the routes, at the start and after changes,
+// gateways holds the next hops of this host's routes. A host that took the address of its own gateway
+// would cut itself off. A dedicated goroutine reads the routes, at startup and after changes,
 // because a read can take seconds and the Keeper must not wait.
 type gateways struct {
 	routes  routes
@@ -86,7 +86,7 @@ func (g *gateways) read(ctx context.Context) error {
 	if err != nil {
 		g.log.Error("read the routes of this host", "error", err)
 	}
-	// Where routes change all the time, the next hops hardly ever do.
+	// Even where routes change constantly, the next hops hardly ever do.
 	if err != nil || failed != nil || before == nil || !maps.Equal(before, hops) {
 		g.changed()
 	}

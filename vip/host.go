@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
-// forever is the lifetime of an address that does not end.
+// forever is the lifetime of an address that never expires.
 const forever = time.Duration(math.MaxInt64)
 
 // link is a network interface.

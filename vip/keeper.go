@@ -192,7 +192,7 @@ func (k *Keeper) Set(all []Address, until time.Duration) {
 	}
 }
 
-// SetRealServer says for which VIPs this host is a real server too. The newest value wins.
+// SetRealServer says for which VIPs this host is also a real server. The newest value wins.
 func (k *Keeper) SetRealServer(r RealServer) {
 	k.mu.Lock()
 	changed := k.request.server == nil || !r.Equal(*k.request.server)
@@ -285,7 +285,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		k.announcer.Close()
 		select {
 		case <-recording:
-		case <-time.After(recordRetry): // the recorder does not return while the disk hangs
+		case <-time.After(recordRetry): // the recorder does not return while the disk is hung
 		}
 		b.close()
 	}()

@@ -476,7 +476,7 @@ func TestEndsEarlyWithoutAFence(t *testing.T) {
 			}
 		})
 	})
-	// rebuilt removes the fence of an owner and then renews the lease in the given intervals.
+	// rebuilt removes the fence of an owner and then renews the lease at the given intervals.
 	rebuilt := func(t *testing.T, h *fakeHost, k *Keeper, renewals int) {
 		t.Helper()
 		all := addresses(vip4)
@@ -641,7 +641,7 @@ func TestNextProcess(t *testing.T) {
 }
 
 // TestNextProcessLeavesTheHostsOwn checks that a host stays reachable if its own address is a VIP
-// by mistake, also after a restart.
+// by mistake, even after a restart.
 func TestNextProcessLeavesTheHostsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, dir := newHost(), t.TempDir()

@@ -133,7 +133,7 @@ func TestKernelSlewedClocks(t *testing.T) {
 	}
 }
 
-// block keeps nftables on the director busy with a transaction of another program, for which all
+// block keeps nftables on the director busy with another program's transaction, for which all
 // others wait. It returns a channel that is closed after the transaction.
 func (b *bench) block(ranges int) <-chan struct{} {
 	b.t.Helper()

@@ -15,7 +15,7 @@ const recordRetry = time.Second
 
 // recorder writes the ownership record, the list of addresses that ipvs-ha may have added to this
 // host. The Keeper adds an address only after it is in the record on disk. A disk can hang, so a
-// goroutine of its own writes the record, and it records VIPs as soon as they are known, long
+// dedicated goroutine writes the record, and it records VIPs as soon as they are known, long
 // before this host becomes the owner.
 type recorder struct {
 	save    func(map[Address]bool) error

@@ -18,7 +18,7 @@ const (
 	// leaves out a share of the remaining time (timing.Slew), so a late one ends closer to the lease.
 	lastPermit = 40 * time.Millisecond
 	// permitInterval is the shortest time between two renewals of the permit, unless a quarter of the
-	// lease is shorter. The leader may renew its lease more often, but a transaction of nftables costs
+	// lease is shorter. The leader may renew its lease more often, but an nftables transaction costs
 	// as much as all messages of a renewal.
 	permitInterval = 40 * time.Millisecond
 )
@@ -29,7 +29,7 @@ func (k *Keeper) openFence(until time.Duration) bool {
 }
 
 // keepServing renews the owner's permit and reports whether this host is still the owner. Shortly
-// before a lease ends that has not been renewed, it checks that the fence is in place. Without a
+// before an unrenewed lease ends, it checks that the fence is in place. Without a
 // fence the kernel would not stop packets, so keepServing releases the lease early.
 func (k *Keeper) keepServing() bool {
 	r := k.newestRequest()

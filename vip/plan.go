@@ -25,7 +25,7 @@ type policy struct {
 	hops     map[netip.Addr]bool // next hops of the host's routes; nil: not read yet
 }
 
-// plan lists the changes that make the addresses of a host as wanted.
+// plan lists the changes that bring a host's addresses to the desired state.
 type plan struct {
 	add          []Address
 	renew        []Address
@@ -87,7 +87,7 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 		reason := obstacle(h, a, others, r)
 		if reason != "" {
 			p.problem(a, reason)
-			// A VIP that the host has already stays in spite of the problem, unless the host would
+			// A VIP that the host already has stays in spite of the problem, unless the host would
 			// lose a gateway: packets for a next hop must not end at this host.
 			if !held || h.links[a.Interface].Name == "" || r.hops[a.Addr()] {
 				continue

@@ -13,11 +13,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
-// A RealServer lists the VIPs for which this host is a real server too, and the other directors. The
+// A RealServer lists the VIPs for which this host is also a real server, and the other directors. The
 // host then always has these VIPs on its loopback interface, whichever director is the owner. While
 // it is not, the fence admits only packets that another director has forwarded.
 //
-// These addresses and the fence stay when the Keeper ends: the real server does not depend on it.
+// These addresses and the fence stay when the Keeper stops: the real server does not depend on it.
 type RealServer = fence.RealServer
 
 const loopback = "lo"
@@ -35,7 +35,7 @@ func (p policy) servesLocally(a Address) bool {
 	return admitted || p.recorded[a]
 }
 
-// serveLocally makes the loopback interface have the VIPs of the real server on this host, and the
+// serveLocally adds the local real server's VIPs to the loopback interface, and makes the
 // fence admit their packets. Without a fence this host would answer clients as the owner does.
 func (k *Keeper) serveLocally(r request) {
 	var vips []netip.Addr
@@ -81,7 +81,7 @@ func (k *Keeper) serveLocally(r request) {
 				errs = append(errs, changeError(changes[i].kind, onLoopback(changes[i].prefix.Addr()), err))
 			}
 		}
-		if results == nil || slices.Contains(results, nil) { // else the usual retry is soon enough
+		if results == nil || slices.Contains(results, nil) { // otherwise the usual retry is soon enough
 			k.scanSoon()
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
-// TestKernelRealServer checks which packets to a VIP a standby accepts that is also a real server.
+// TestKernelRealServer checks which packets to a VIP are accepted by a standby that is also a real server.
 func TestKernelRealServer(t *testing.T) {
 	for _, text := range both {
 		t.Run(text, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestKernelRealServer(t *testing.T) {
 			b.awaitResolved(v.Addr())
 			b.awaitAccepted(v.Addr())
 
-			// The real server goes on without the agent, and after the release by its unit.
+			// The real server keeps working without the agent, and after the release by its unit.
 			b.stop()
 			b.inside(b.director, func() error { return Release(b.dir) })
 			if !b.accepts(v.Addr()) || b.resolves(v.Addr()) {
@@ -73,7 +73,7 @@ func TestKernelRealServer(t *testing.T) {
 	}
 }
 
-// TestKernelOldFence starts a keeper on a host with the fence of a release that knew no real servers.
+// TestKernelOldFence starts a keeper on a host with the fence of a release that did not support real servers.
 func TestKernelOldFence(t *testing.T) {
 	b := newBench(t)
 	v := address(vip4)

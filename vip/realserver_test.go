@@ -10,7 +10,7 @@ import (
 )
 
 // TestRealServer checks the order of the steps on a standby that becomes a real server: ARP, fence,
-// address. The address survives changes of the role, and the end of the keeper.
+// address. The address survives role changes and the keeper's shutdown.
 func TestRealServer(t *testing.T) {
 	var host *fakeHost
 	bubble(t, func(h *fakeHost, _ string) { host = h }, func(h *fakeHost, k *Keeper) {
@@ -21,7 +21,7 @@ func TestRealServer(t *testing.T) {
 		synctest.Wait()
 		h.expect(t, "build []", "cover [10.9.0.100 2001:db8::100] not []")
 		k.SetRealServer(RealServer{VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.99"), all[0].Addr()}, Directors: []fence.MAC{{2, 1}}})
-		h.expect(t, "hide eth0", "admit [10.9.0.100]") // the other address is no VIP
+		h.expect(t, "hide eth0", "admit [10.9.0.100]") // the other address is not a VIP
 		time.Sleep(2 * minScanInterval)
 		h.expect(t, "add 10.9.0.100/32@lo")
 		own(h, k, time.Minute, all...)
@@ -49,7 +49,7 @@ func TestReleaseLeavesTheRealServer(t *testing.T) {
 }
 
 // TestNoRealServerWithoutAFence checks that a standby whose fence is off gets no VIP on lo, and that
-// one whose interface would answer ARP for it neither.
+// neither does one whose interface would answer ARP for it.
 func TestNoRealServerWithoutAFence(t *testing.T) {
 	for _, refuse := range []string{"admit", "hide"} {
 		t.Run(refuse, func(t *testing.T) {
@@ -82,7 +82,7 @@ func TestRefusedLoopbackAddress(t *testing.T) {
 	})
 }
 
-// TestOwnerOnLoopback checks that a VIP whose interface is lo belongs to the owner alone, also if the
+// TestOwnerOnLoopback checks that a VIP whose interface is lo belongs to the owner alone, even if the
 // host is a real server for it.
 func TestOwnerOnLoopback(t *testing.T) {
 	bubble(t, nil, func(h *fakeHost, k *Keeper) {

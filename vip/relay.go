@@ -17,7 +17,7 @@ import (
 // VIPs several times in that time, so all neighbours have learned its hardware address by then.
 const relayTime = 2 * time.Second
 
-// An Uplink is an interface of a director by which VIPs are reached. One of these VIPs identifies it,
+// An Uplink is a director's interface through which VIPs are reached. One of these VIPs identifies it,
 // because two directors may have different names for it.
 type Uplink struct {
 	VIP netip.Addr `json:"vip"`
@@ -63,8 +63,8 @@ func (r *relay) begin(to fence.Relay) error {
 	return nil
 }
 
-// relayAll makes a host that leaves the VIPs relay all their packets, if it relays new connections
-// already. It must run before the fence is shut.
+// relayAll makes a host that is giving up the VIPs relay all their packets, if it is already relaying
+// new connections. It must run before the fence is shut.
 func (r *relay) relayAll() {
 	if r.until == 0 || r.all {
 		return
@@ -90,7 +90,7 @@ func (r *relay) end() error {
 	return nil
 }
 
-// tend ends a relay whose time is over, or that began for a move that has failed: this host is the
+// tend ends a relay that has expired, or that began for a move that has failed: this host is the
 // owner, and has renewed its lease since. The lease ends at leaseEnd.
 func (r *relay) tend(owner bool, leaseEnd time.Duration) {
 	if r.until == 0 || r.now() < r.until && !(owner && (r.all || leaseEnd != r.lease)) {
@@ -102,7 +102,7 @@ func (r *relay) tend(owner bool, leaseEnd time.Duration) {
 	}
 }
 
-// adopt lets the relay of an earlier process go on. If there is none, it finds out whether the kernel
+// adopt lets the relay of an earlier process continue. If there is none, it determines whether the kernel
 // can relay.
 func (r *relay) adopt() {
 	if r.kernel == nil {
@@ -117,14 +117,14 @@ func (r *relay) adopt() {
 		err = r.kernel.TryRelay()
 	}
 	if err != nil {
-		r.log.Debug("planned moves lose packets for some milliseconds, because the kernel cannot relay them", "error", err)
+		r.log.Debug("planned moves lose packets for a few milliseconds, because the kernel cannot relay them", "error", err)
 		r.kernel = nil
 	}
 }
 
-var errNoRelay = errors.New("the fence is off, or the kernel cannot relay packets (it needs nftables with dup in the family netdev)")
+var errNoRelay = errors.New("the fence is off, or the kernel cannot relay packets (it needs nftables with dup in the netdev family)")
 
-// Uplinks returns the interfaces by which this owner's VIPs are reached, each with one VIP.
+// Uplinks returns the interfaces through which this owner's VIPs are reached, each with one VIP.
 func (k *Keeper) Uplinks() []Uplink {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -196,7 +196,7 @@ func (k *Keeper) relayNew(to []Uplink) error {
 
 // errRealServer: a director cannot tell relayed packets from those that another director forwards to
 // its real server.
-var errRealServer = errors.New("a director is a real server too")
+var errRealServer = errors.New("a director is also a real server")
 
 func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 	r := k.newestRequest()
@@ -222,7 +222,7 @@ func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 	switch {
 	case len(own) == 0:
 		return nil, errors.New("this host has none of the VIPs")
-	case left < fence.MinPermit: // the kernel might admit the packets for ever
+	case left < fence.MinPermit: // the kernel might admit the packets forever
 		return nil, errors.New("this host is prepared to own the VIPs for too short a time")
 	}
 	if err := k.relay.kernel.Receive(macs, left); err != nil {
@@ -233,14 +233,14 @@ func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 }
 
 // EndRelay waits until the relay of a former owner has ended, and then removes its nftables table. No
-// Keeper may run. If there is no relay, EndRelay returns nil at once.
+// Keeper may be running. If there is no relay, EndRelay returns nil at once.
 func EndRelay(ctx context.Context) error {
 	f := &fence.NFT{}
 	defer f.Close()
 	left, exists, err := f.RelayEnds()
 	if !exists || err != nil {
 		if isForbidden(err) {
-			return nil // without the privilege to read a relay this user cannot have built one
+			return nil // without the privilege to read a relay, this user cannot have built one
 		}
 		return err
 	}

@@ -86,7 +86,7 @@ func answer(ctx context.Context, l net.Listener, name string) {
 // connect connects the client to a.
 func (p *pair) connect(a netip.Addr) (conn net.Conn, err error) {
 	p.inside(p.client, func() error {
-		conn, err = net.DialTimeout("tcp", netip.AddrPortFrom(a, 80).String(), 900*time.Millisecond) // a SYN is repeated after 1 s
+		conn, err = net.DialTimeout("tcp", netip.AddrPortFrom(a, 80).String(), 900*time.Millisecond) // a SYN is retransmitted after 1 s
 		return nil
 	})
 	return conn, err
@@ -132,7 +132,7 @@ func TestKernelRelay(t *testing.T) {
 				}
 				return conn
 			}
-			if !v.Addr().Is4() { // a host asks for an IPv6 neighbour in the name of the VIP, which the fence forbids
+			if !v.Addr().Is4() { // a host solicits an IPv6 neighbour from the VIP, which the fence forbids
 				p.inside(p.next.director, func() error {
 					_, _ = net.DialTimeout("tcp", "[2001:db8::200]:80", time.Second) // refused
 					return nil
@@ -193,7 +193,7 @@ func TestKernelRelay(t *testing.T) {
 }
 
 // TestKernelRelayOfAnswers moves a VIP and the gateway of a real server behind NAT. The real server
-// sends its answers to the former owner, which relays those of new connections.
+// sends its replies to the former owner, which relays those of new connections.
 func TestKernelRelayOfAnswers(t *testing.T) {
 	p := newPair(t)
 	server := p.client + "s"
@@ -218,7 +218,7 @@ func TestKernelRelayOfAnswers(t *testing.T) {
 	})
 	v, gateway := address("10.9.0.100/32@eth0"), address("10.1.0.1/32@eth1")
 	for _, b := range []*bench{p.bench, p.next} {
-		// This translation stands for IPVS.
+		// This translation stands in for IPVS.
 		b.in(b.director, `sysctl -qw net.ipv4.ip_forward=1
 			nft 'table ip balance { chain in { type nat hook prerouting priority dstnat; ip daddr 10.9.0.100 tcp dport 80 dnat to 10.1.0.21; }; }'`)
 		b.keep(Config{Fence: true})

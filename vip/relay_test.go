@@ -48,8 +48,8 @@ func (h *fakeHost) relaying(t *testing.T, runs bool) (k *Keeper, stop func()) {
 
 var nextUplink = []Uplink{{VIP: netip.MustParseAddr("10.9.0.100"), MAC: fence.MAC{2, 0, 0, 0, 0, 99}}}
 
-// TestRelayOrder checks that an owner that leaves relays all packets before it shuts its fence, and
-// that it ends the relay when its time is over.
+// TestRelayOrder checks that a departing owner relays all packets before it shuts its fence, and
+// that it ends the relay when the relay expires.
 func TestRelayOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost()
@@ -80,7 +80,7 @@ func TestRelayOrder(t *testing.T) {
 	})
 }
 
-// TestRelayEndsWithANewLease checks that an owner that renews its lease after all takes all packets
+// TestRelayEndsWithANewLease checks that an owner that ends up renewing its lease handles all packets
 // again.
 func TestRelayEndsWithANewLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestRelayEndsWithANewLease(t *testing.T) {
 }
 
 // TestReceive checks that only a prepared host admits relayed packets, and that it ends its own relay
-// before.
+// first.
 func TestReceive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost()
@@ -131,7 +131,7 @@ func TestReceive(t *testing.T) {
 	})
 }
 
-// TestRealServersDoNotReceive checks that a director that is a real server too admits no relayed
+// TestRealServersDoNotReceive checks that a director that is also a real server admits no relayed
 // packets, because it could not tell them from those for its real server.
 func TestRealServersDoNotReceive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

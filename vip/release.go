@@ -11,7 +11,7 @@ import (
 // Release removes the VIPs from this host without a Keeper, for use after a crash. It shuts the
 // fence, removes the addresses that ipvs-ha added according to the ownership record in dataDir, and
 // then removes the fence, so that another program can use the VIPs. The fence stays, shut, if an
-// address may be left, or if this host is a real server too: see RealServer. No Keeper may run, or it
+// address may be left, or if this host is also a real server: see RealServer. No Keeper may be running, or it
 // restores everything. If there is nothing to remove, Release returns nil.
 func Release(dataDir string) error {
 	b, err := openBackend(true, nil)
@@ -44,7 +44,7 @@ func release(dataDir string, b backend) error {
 	}
 	err = b.fence.Remove()
 	if len(recorded) == 0 && isForbidden(shut) && isForbidden(err) {
-		return nil // without the privilege to read a fence this user cannot have built one
+		return nil // without the privilege to read a fence, this user cannot have built one
 	}
 	return errors.Join(shut, err)
 }

@@ -27,7 +27,7 @@ type Rival struct {
 }
 
 // FindRival asks the neighbours on an interface who has the IPv4 address a. It returns nil if no
-// other host answers within half a second. The question changes no ARP cache (RFC 5227, section
+// other host answers within half a second. The request changes no ARP cache (RFC 5227, section
 // 2.1.1). FindRival needs CAP_NET_RAW.
 func FindRival(ctx context.Context, device string, a netip.Addr) (*Rival, error) {
 	found, err := findRival(ctx, device, a)
@@ -69,7 +69,7 @@ func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 		for {
 			n, _, err := conn.ReadFrom(buffer)
 			if err != nil {
-				break // no answer yet
+				break // no reply yet
 			}
 			if who, mac, ok := parseAnnouncement(buffer[:n]); ok && who == a && !slices.ContainsFunc(own, func(i net.Interface) bool { return slices.Equal(mac, i.HardwareAddr) }) {
 				return &Rival{MAC: mac.String(), Addresses: addressesOf(link.Index, mac)}, nil
@@ -79,7 +79,7 @@ func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 	return nil, nil
 }
 
-// arpProbe returns the question who has a. It names no sender address.
+// arpProbe returns a who-has request for a. It carries no sender address.
 func arpProbe(a netip.Addr, mac net.HardwareAddr) []byte {
 	f := etherHeader(broadcast, mac, unix.ETH_P_ARP)
 	f = append(f, 0, 1, 8, 0, 6, 4, 0, 1) // Ethernet, IPv4, length of each address, request

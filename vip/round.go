@@ -27,7 +27,7 @@ const (
 	removalGrace = 5 * time.Millisecond
 )
 
-// ownerState belongs to the owner of the VIPs, or to a host that prepares to be one.
+// ownerState belongs to the owner of the VIPs, or to a host that is preparing to become one.
 type ownerState struct {
 	scannedActive bool // the last scan was for an owner or a prepared host
 	ready         bool // after that scan the fence may be opened
@@ -35,7 +35,7 @@ type ownerState struct {
 	adding        bool // the kernel is adding addresses that held still lacks
 	held          map[netip.Addr]Address
 	schedule      schedule
-	nextBurst     time.Duration // no announcement is sent before
+	nextBurst     time.Duration // no announcement is sent before this time
 }
 
 // round does everything that is due and returns the time until the next round.
@@ -78,7 +78,7 @@ func (k *Keeper) serve(r request) {
 	}
 	if !k.owner && k.ready {
 		k.promote()
-		k.publish() // the scan below may take long
+		k.publish() // the scan below may take a long time
 	}
 	if k.scanDue(r, true) {
 		k.reconcile(r, true)
@@ -89,7 +89,7 @@ func (k *Keeper) serve(r request) {
 	}
 }
 
-// prepare adds the VIPs before this host has the lease. The previous owner may still serve, so
+// prepare adds the VIPs before this host has the lease. The previous owner may still be serving, so
 // prepare checks the fence before it adds addresses, afterwards, and in each round.
 func (k *Keeper) prepare(r request) {
 	k.demote()
@@ -136,7 +136,7 @@ func (k *Keeper) promote() {
 	k.log.Info("this host is now the owner of the VIPs", "addresses", len(k.plan.add)+len(k.plan.held), "for", k.guard.permitEnd-k.now())
 }
 
-// standby makes this host a standby. It shuts the fence first, because another host may wait for
+// standby makes this host a standby. It shuts the fence first, because another host may be waiting for
 // that, and then removes the addresses. If the host has not changed since the last scan, the known
 // addresses are removed without a new scan, which takes longer than the removal. The scan follows a
 // moment later, or at once if there is no fence.
@@ -227,11 +227,11 @@ func (k *Keeper) scanDue(r request, active bool) bool {
 	return active != k.scannedActive || r.version != k.scannedVersion || now >= k.nextScan || k.scanRequested() && !k.prepared(r) && now >= k.lastScan+minScanInterval
 }
 
-// prepared reports whether this host has everything it needs and waits for the lease. While it
+// prepared reports whether this host has everything it needs and is waiting for the lease. While it
 // waits, changes do not trigger scans: many are its own, and a scan would delay the takeover.
 func (k *Keeper) prepared(r request) bool { return k.ready && !k.owner && k.now() >= r.leaseEnd }
 
-// untilNextRound returns the time until the next round, unless a ping arrives before.
+// untilNextRound returns the time until the next round, unless a ping arrives first.
 func (k *Keeper) untilNextRound() time.Duration {
 	at, r := k.nextScan, k.newestRequest()
 	switch {
@@ -269,8 +269,8 @@ func (k *Keeper) nextOwnerTask() time.Duration {
 	return at
 }
 
-// reconcile scans the host and makes the fence and the addresses as wanted. A host that becomes the
-// owner reuses a recent scan and schedules a new one for afterwards, because changes of the last
+// reconcile scans the host and updates the fence and the addresses. A host that becomes the
+// owner reuses a recent scan and schedules a new one for afterwards, because changes in the last
 // minScanInterval may be missing.
 func (k *Keeper) reconcile(r request, active bool) {
 	k.mu.Lock()
@@ -296,7 +296,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 		p.add = slices.DeleteFunc(p.add, func(a Address) bool { return !k.owner || !k.guard.covered[a.Addr()] })
 	}
 	k.plan = p
-	if covered && r.version > 0 && r.server != nil { // else a real server goes on as before the start
+	if covered && r.version > 0 && r.server != nil { // otherwise a real server carries on as before startup
 		k.serveLocally(r)
 	}
 	if r.version > 0 {

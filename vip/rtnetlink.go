@@ -19,7 +19,7 @@ const (
 	// maxBatch bounds the changes in one system call. The kernel queues a reply for each failed
 	// change and drops replies that exceed the socket's buffer.
 	maxBatch = 64
-	// maxDumpAttempts is how often a dump is repeated if changes interrupt it.
+	// maxDumpAttempts is how many times a dump is attempted if changes interrupt it.
 	maxDumpAttempts = 5
 )
 
@@ -78,7 +78,7 @@ func (n *rtnetlink) close() {
 	n.closeWriter()
 }
 
-// dump returns a complete list, and repeats list if changes interrupted it.
+// dump returns a complete list, and retries list if changes interrupted it.
 func dump[T any](what string, list func() ([]T, error)) ([]T, error) {
 	for try := 1; ; try++ {
 		all, err := list()
@@ -146,7 +146,7 @@ func arpIgnore(name string) bool {
 	return err != nil || strings.TrimSpace(string(value)) != "0"
 }
 
-// netlinkTimeout bounds the wait for a reply of the kernel.
+// netlinkTimeout bounds the wait for a reply from the kernel.
 const netlinkTimeout = 2 * time.Second
 
 // infiniteLifetime is the kernel's value for an address that does not expire.
@@ -209,7 +209,7 @@ func (n *rtnetlink) exchange(changes []change, errs []error) error {
 		}
 		i := slices.IndexFunc(sent, func(m netlink.Message) bool { return m.Header.Sequence == sequence })
 		if i < 0 {
-			return errors.New("the kernel replied to another request")
+			return errors.New("the kernel replied to a different request")
 		}
 		errs[i] = failure
 		if i == last {

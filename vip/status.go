@@ -20,7 +20,7 @@ const (
 	// MaxListed bounds the lists of a Status.
 	MaxListed = 1000
 
-	loggedObjects = 5 // faults in one line of the log
+	loggedObjects = 5 // faults per log line
 	// logAfter is how long a fault lasts before it is logged. Each new VIP has a fault until
 	// the ownership record contains it.
 	logAfter = maxScanInterval / 2
@@ -49,18 +49,18 @@ type Status struct {
 	Missing              []string     // those of Down that this host does not have, sorted
 	Addresses            []netip.Addr // of this host, except VIPs, loopback and link-local addresses; sorted
 	MACs                 []fence.MAC  // of the interfaces with addresses, sorted
-	Served               []netip.Addr // VIPs for which this host is a real server too, sorted
+	Served               []netip.Addr // VIPs for which this host is also a real server, sorted
 	Fence                Fence
-	FenceRebuilt         uint64     // how often another program removed the fence, or a part of it
-	AddressesRepaired    uint64     // how often another program removed a VIP from the owner
+	FenceRebuilt         uint64     // how many times another program removed the fence, or a part of it
+	AddressesRepaired    uint64     // how many times another program removed a VIP from the owner
 	Repaired             netip.Addr // the last VIP that was removed and restored
 	ForeignAnnouncements uint64     // ARP and neighbour advertisements by other hosts for VIPs of this owner
 	Foreign              Foreign    // one of the latest foreign announcements
 	// Errors lists at most MaxListed faults. A director with the code VIP or VIPWithoutLink
-	// for an address cannot own the address, neither now nor after a failover.
+	// for an address cannot own the address, either now or after a failover.
 	Errors     []fault.Fault
 	ErrorCount int           // all faults
-	Warnings   []fault.Fault // faults that keep no VIP from being owned
+	Warnings   []fault.Fault // faults that do not prevent owning any VIP
 }
 
 // MayServe reports whether packets for VIPs may be accepted here.
@@ -72,10 +72,10 @@ type Foreign struct {
 	MAC     string // of the other host
 }
 
-// failures are the errors of what a host needs for all its VIPs, by the code of the fault.
+// failures holds the errors that affect all of a host's VIPs, by fault code.
 type failures map[fault.Code]error
 
-// set sets the error of a fault. A nil error ends the fault.
+// set sets the error of a fault. A nil error clears the fault.
 func (f failures) set(code fault.Code, err error) {
 	if err == nil {
 		delete(f, code)
@@ -149,11 +149,11 @@ func (k *Keeper) publish() {
 	}
 }
 
-// loggedFaults are the faults in the log whose end is not logged yet.
+// loggedFaults are the faults in the log whose end has not been logged yet.
 type loggedFaults []fault.Fault
 
 // update logs each fault once, after it has lasted for logAfter, and logs when all faults
-// have ended. The number of all faults is count, which may exceed the length of list.
+// have cleared. The total number of faults is count, which may exceed the length of list.
 func (l *loggedFaults) update(log *slog.Logger, list []fault.Fault, count int, now time.Time) {
 	lasting := slices.DeleteFunc(slices.Clone(list), func(f fault.Fault) bool { return now.Sub(f.Since) < logAfter })
 	fresh := fault.Date(lasting, *l, now)
@@ -163,7 +163,7 @@ func (l *loggedFaults) update(log *slog.Logger, list []fault.Fault, count int, n
 	case count == 0 && len(*l) > 0:
 		log.Info("the faults of VIPs and their fence have ended")
 	}
-	if count == 0 || len(lasting) > 0 { // a short fault must not hide the end of the faults before it
+	if count == 0 || len(lasting) > 0 { // a brief fault must not hide the end of the faults before it
 		*l = lasting
 	}
 }
@@ -175,7 +175,7 @@ func (s Status) equal(o Status) bool {
 		s.ForeignAnnouncements == o.ForeignAnnouncements && slices.Equal(s.Errors, o.Errors) && s.ErrorCount == o.ErrorCount
 }
 
-// oneLine returns the first of several errors, with the number of the others; nil for none.
+// oneLine returns the first of several errors, with a count of the others, or nil if there are none.
 func oneLine(errs []error) error {
 	if len(errs) < 2 {
 		return errors.Join(errs...)

@@ -23,7 +23,7 @@ const (
 // maxDrained is larger than the number of messages that a socket buffer holds.
 const maxDrained = 10_000
 
-// subscription is a socket that receives change notifications of the kernel.
+// subscription is a socket that receives change notifications from the kernel.
 type subscription struct {
 	conn     *netlink.Conn
 	relevant func(netlink.Message) bool // nil: all messages are
@@ -54,8 +54,8 @@ func subscribe(groups uint32, relevant func(netlink.Message) bool, pause time.Du
 	return subscription{conn, relevant, pause}, nil
 }
 
-// skipLocalRoutes drops notifications for the routes in table local. Each address of a host has
-// some, which makes hundreds when VIPs move, and none of them has a next hop.
+// skipLocalRoutes drops notifications for the routes in the local table. Each address of a host has
+// some, which adds up to hundreds when VIPs move, and none of them has a next hop.
 var skipLocalRoutes = []bpf.Instruction{
 	bpf.LoadAbsolute{Off: 4, Size: 2}, // nlmsg_type
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: bpfValue(unix.RTM_NEWROUTE), SkipTrue: 1},

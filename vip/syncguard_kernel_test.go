@@ -96,8 +96,8 @@ func TestKernelSyncGuard(t *testing.T) {
 	}
 }
 
-// multicast sends a message to a group from an address of a namespace. A message of the director gets
-// the time to live 0, with which it stays on its host.
+// multicast sends a message to a group from an address of a namespace. A message from the director gets
+// a TTL of 0, so it stays on its host.
 func (b *bench) multicast(ns, from string, to netip.AddrPort) {
 	b.t.Helper()
 	b.inside(ns, func() error {

@@ -19,8 +19,8 @@ import (
 // patience is the longest wait for anything in the browser.
 const patience = 2 * time.Minute
 
-// chromium is a browser without a window. The tests speak its DevTools protocol over a pipe: JSON messages
-// that end with a zero byte.
+// chromium is a headless browser. The tests speak its DevTools protocol over a pipe: JSON messages that end with a
+// zero byte.
 type chromium struct {
 	to io.Writer
 
@@ -89,7 +89,7 @@ func startChromium(t *testing.T) *chromium {
 	return b
 }
 
-// read takes the messages of the browser until it ends.
+// read reads messages from the browser until it exits.
 func (b *chromium) read(from io.Reader) {
 	for messages := bufio.NewReader(from); ; {
 		text, err := messages.ReadBytes(0)
@@ -251,7 +251,7 @@ func (p *tab) callIn(session, method string, params, result any) {
 	}
 }
 
-// eval returns the value of a JavaScript expression as text, or an error, such as that the tab goes to
+// eval returns the value of a JavaScript expression as text, or an error, for example if the tab is navigating to
 // another page.
 func (p *tab) eval(expression string) string {
 	var value struct {
@@ -305,7 +305,7 @@ func (p *tab) picture(file string) {
 	}
 }
 
-// elsewhere returns the requests to other servers than origin.
+// elsewhere returns the requests to servers other than origin.
 func (p *tab) elsewhere(origin string) (list []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -34,7 +34,7 @@ type cluster struct {
 	drains   []ipvs.Drain
 	writes   []api.Write
 	asked    []string
-	caller   string // the answer of /v1/whoami; empty: there is no such endpoint
+	caller   string // the response from /v1/whoami; empty: there is no such endpoint
 }
 
 func newCluster(services int) *cluster {
@@ -104,7 +104,7 @@ func (c *cluster) lose(node string) {
 	})
 }
 
-// fail ends the service of all directors.
+// fail makes all directors stop serving.
 func (c *cluster) fail() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,7 +115,7 @@ func (c *cluster) fail() {
 	c.status.Faults = []api.Fault{{Code: "no-ipvs", Severity: api.Outage, Nodes: []string{"d2", "d3"}, Message: "the kernel has no IPVS", Remedy: "run: modprobe ip_vs"}}
 }
 
-// set gives a destination of a service a state.
+// set sets the state of a service's destination.
 func (c *cluster) set(service, server int, state, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -255,7 +255,7 @@ func (c *cluster) ask(format string, args ...any) {
 	c.asked = append(c.asked, fmt.Sprintf(format, args...))
 }
 
-// link serves the page of c, as the command ui does, and returns the link that opens it.
+// link serves the page of c, as the ui command does, and returns the link that opens it.
 func (c *cluster) link(t *testing.T) (link string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "") // t.TempDir may be too long for a socket
@@ -281,7 +281,7 @@ func (c *cluster) link(t *testing.T) (link string) {
 	return local.URL(page.Listener.Addr())
 }
 
-// passport answers who the caller is, and asks the agent everything else.
+// passport reports who the caller is, and passes all other requests to the agent.
 type passport struct {
 	*cluster
 	agent http.RoundTripper

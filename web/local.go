@@ -15,9 +15,9 @@ import (
 
 const cookieName = "ipvs-ha"
 
-// Local serves the page and the API to one browser, on a loopback address of the user's own machine.
-// Others can connect to it too: other users of the machine, and web sites in the same browser. So the
-// browser first opens a link that works once, and gets a cookie for it.
+// Local serves the page and the API to one browser, on a loopback address of the user's own machine. Others can
+// connect to it too: other users of the machine, and web sites in the same browser. So the browser first opens a
+// link that works once, and gets a cookie in return.
 type Local struct {
 	code   string // in the link
 	used   atomic.Bool
@@ -58,7 +58,7 @@ func (l *Local) URL(address net.Addr) string {
 
 // ServeHTTP implements http.Handler.
 func (l *Local) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !isLoopback(r.Host) { // another name that leads here, such as one of a web site
+	if !isLoopback(r.Host) { // another name that resolves to this host, such as a web site's
 		http.Error(w, "open this page by its address, 127.0.0.1", http.StatusMisdirectedRequest)
 		return
 	}
@@ -83,13 +83,13 @@ func (l *Local) admit(w http.ResponseWriter, r *http.Request) {
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Value: l.cookie, Path: l.path, HttpOnly: true, SameSite: http.SameSiteStrictMode})
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	// After a redirect, the browser would not send the cookie if another site has the link.
+	// After a redirect, the browser would not send the cookie if the link is on another site.
 	fmt.Fprintf(w, "<!doctype html><title>ipvs-ha</title><meta http-equiv=\"refresh\" content=\"0;url=%s\">\n", l.path)
 }
 
 func equal(x, y string) bool { return subtle.ConstantTimeCompare([]byte(x), []byte(y)) == 1 }
 
-// isLoopback reports whether host, of a request, is a loopback address or localhost, with any port.
+// isLoopback reports whether a request's host is a loopback address or localhost, with any port.
 func isLoopback(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name

@@ -1,5 +1,5 @@
-// Package web has the page that shows a cluster in a browser, and serves it to the user of one machine.
-// The page uses the API of package api, below its own address.
+// Package web contains the page that shows a cluster in a browser, and serves it to the user of one machine. The
+// page uses the API of package api, under its own address.
 package web
 
 import (
@@ -11,7 +11,7 @@ import (
 //go:embed page
 var files embed.FS
 
-// policy forbids the page everything but its own files and the API. Text can never become markup.
+// policy restricts the page to its own files and the API. Text can never become markup.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
@@ -28,7 +28,7 @@ func Page() http.Handler {
 	})
 }
 
-// protect sets the headers of every answer that a browser shows.
+// protect sets the headers of every response that a browser shows.
 func protect(w http.ResponseWriter) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", policy)

@@ -13,7 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// TestPage opens the page in a browser, beside an agent that pretends.
+// TestPage opens the page in a browser, backed by a fake agent.
 func TestPage(t *testing.T) {
 	browser := startChromium(t)
 	t.Run("cluster", func(t *testing.T) { testCluster(t, browser) })
@@ -22,7 +22,7 @@ func TestPage(t *testing.T) {
 	t.Run("many services", func(t *testing.T) { testManyServices(t, browser) })
 }
 
-// finish checks that the page kept its own policy and asked no other server.
+// finish checks that the page followed its own policy and contacted no other server.
 func finish(t *testing.T, p *tab, link string) {
 	t.Helper()
 	if got := p.eval("refused.join()"); got != "" {
@@ -73,7 +73,7 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.shows("#nodes", "not serving")
 	finish(t, p, link)
 
-	// The checks of finish notice what they should.
+	// The checks in finish detect what they should.
 	p.eval("document.body.append(Object.assign(new Image(), {src: 'http://127.0.0.2/x.png'}))")
 	p.await("refused.join()", "img-src http://127.0.0.2/x.png")
 }
@@ -151,7 +151,7 @@ func testManyServices(t *testing.T, browser *chromium) {
 	p.await("document.querySelectorAll('#services tbody tr').length", "1")
 }
 
-// TestScreenshots writes pictures of the page to the directory IPVS_HA_SCREENSHOTS, for people.
+// TestScreenshots writes screenshots of the page to the directory IPVS_HA_SCREENSHOTS, for manual review.
 func TestScreenshots(t *testing.T) {
 	dir := os.Getenv("IPVS_HA_SCREENSHOTS")
 	if dir == "" {

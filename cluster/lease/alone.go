@@ -11,7 +11,7 @@ import (
 // other leader, because this node has not voted for one. There will be none as long as this node
 // promises the lease to itself and names no transfer target.
 
-// Alone reports whether this node, which does not lead, extends its lease on its own.
+// Alone reports whether this node, which does not lead, is extending its lease on its own.
 func (m *Machine) Alone() bool {
 	if _, leads := m.cfg.Raft.Leads(); leads || !m.mayExtend() {
 		return false
@@ -20,8 +20,8 @@ func (m *Machine) Alone() bool {
 }
 
 // mayExtend reports whether this node is half of a pair and has a lease to extend. If
-// the log has entries of a later term, another leader may have been elected without this node's
-// vote, by voters that have left the cluster since.
+// the log has entries from a later term, another leader may have been elected without this node's
+// vote, by voters that have since left the cluster.
 func (m *Machine) mayExtend() bool {
 	if !m.cfg.Hold || m.phase != Held || m.changing || !m.cfg.Raft.Pair() {
 		return false
@@ -29,7 +29,7 @@ func (m *Machine) mayExtend() bool {
 	return m.cfg.Raft.LastTerm() <= m.term
 }
 
-// extendAlone extends the lease with this node's own promise alone, and reports whether that was
+// extendAlone extends the lease using only this node's own promise, and reports whether that was
 // possible.
 func (m *Machine) extendAlone(now time.Duration) bool {
 	length := m.cfg.Timing.Lease

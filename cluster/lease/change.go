@@ -2,12 +2,12 @@ package lease
 
 import "github.com/ipvs-ha/ipvs-ha/internal/timing"
 
-// Two majorities have a voter in common before and after one change of the voters, but not
-// before and after two. So the voters may be changed only while every current lease is backed by
-// grants of current voters.
+// Two majorities have a voter in common across one change to the voter set, but not across
+// two. So the voters may be changed only while every current lease is backed by
+// grants from current voters.
 
-// BeginChange announces a change of the voters. The change may be made once Settled reports
-// true. Until EndChange half of a pair does not extend its lease alone.
+// BeginChange announces a change to the voter set. The change may be made once Settled reports
+// true. Until EndChange, half of a pair does not extend its lease alone.
 func (m *Machine) BeginChange() { m.changing = true }
 
 // Settled reports whether the voters may be changed: no current lease, of this

@@ -4,11 +4,11 @@
 // # Protocol
 //
 // Raft elects a leader. The leader asks every voter for the lease, up to [timing.Requests]
-// times in the length of a lease. A voter that grants a request promises to grant no
-// other node's request for that length. The lease needs the grants of a majority. It
-// counts from before the requests were sent, less the difference of clock rates and the
-// lateness of the fence. Two majorities have a voter in common, so the next lease begins
-// after the end of the former one.
+// times per lease period. A voter that grants a request promises to grant no
+// other node's request for that period. The lease needs grants from a majority. It
+// counts from before the requests were sent, less the clock drift and the fence's
+// lateness. Two majorities have a voter in common, so the next lease begins
+// after the previous one ends.
 //
 //	Idle       this node does not lead
 //	  | elected while the former leader serves (otherwise straight to Requesting)
@@ -18,7 +18,7 @@
 //	  | a majority grants
 //	Held       renewed until another node leads (Idle)
 //	  | the transfer target asks for the lease
-//	Leaving    this node still serves, and gives its connections to the target
+//	Leaving    this node is still serving, and hands its connections to the target
 //	  | done, or the lease has ended
 //	Releasing  this node shuts its fence
 //	  | shut
@@ -26,14 +26,14 @@
 //
 // A planned move is a transfer. The leader names the target in its lease requests, and
 // the voters may elect the target at once. When the target asks for the lease, the former
-// leader gives it the newest connections. It still has the lease and serves, but does not
+// leader gives it the newest connections. It still holds the lease and keeps serving, but does not
 // renew the lease. Then it shuts its fence, releases the lease, and grants it to the target.
 //
 // When the leader is lost, a follower need not wait for raft's timers. It knows when the
 // lease that it has granted ends, polls the other voters, and stands for election when a
 // majority agrees.
 //
-// A pair of voters can keep serving when they lose each other, if the operator wants that:
+// A pair of voters can keep serving when they lose contact, if the operator wants that:
 // neither can be elected without the other's vote, so the one that has the lease extends it
 // on its own.
 //
@@ -41,5 +41,5 @@
 //
 // A [Machine] is the whole protocol of one node. It does no I/O, starts no goroutine and
 // reads no clock but the one it is given. The simulation in this package runs thousands of
-// clusters of machines against faults.
+// clusters of machines with injected faults.
 package lease

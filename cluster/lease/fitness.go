@@ -22,10 +22,10 @@ const WitnessClass = MaxClass + 1
 type Fitness struct {
 	Class      int      `json:"class,omitempty"`      // 0: eligible; higher is worse, at most MaxClass
 	Preference int      `json:"preference,omitempty"` // 0 to MaxPreference; within a class, higher comes first
-	Reasons    []string `json:"reasons,omitempty"`    // why Class is not 0, for people
+	Reasons    []string `json:"reasons,omitempty"`    // human-readable reasons why Class is not 0
 
-	// Settle is by how much longer than usual the next improvement must last before the others hear
-	// of it. It gives the active director time to notice the end of a fault that all directors had.
+	// Settle is how much longer than usual the next improvement must last before the others hear
+	// of it. It gives the active director time to notice the end of a fault that affected all directors.
 	Settle time.Duration `json:"-"`
 }
 
@@ -35,7 +35,7 @@ func (f Fitness) Compare(o Fitness) int {
 	return cmp.Or(cmp.Compare(f.Class, o.Class), cmp.Compare(o.Preference, f.Preference))
 }
 
-// Bounded returns f within its limits.
+// Bounded returns f clamped to its limits.
 func (f Fitness) Bounded() Fitness {
 	f.Class = min(max(f.Class, 0), WitnessClass)
 	f.Preference = min(max(f.Preference, 0), MaxPreference)
@@ -50,7 +50,7 @@ func (f Fitness) Bounded() Fitness {
 // Why returns f's reasons as one sentence.
 func (f Fitness) Why() string { return strings.Join(f.Reasons, "; ") }
 
-// bounded returns a reason within its limits.
+// bounded returns a reason truncated to its limit.
 func bounded(reason string) string {
 	return strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
 }
@@ -60,8 +60,8 @@ func comesFirst(f Fitness, id string, other Fitness, otherID string) bool {
 	return cmp.Or(f.Compare(other), cmp.Compare(id, otherID)) < 0
 }
 
-// steadyTime is how long an improvement of fitness must last before it is reported. An unstable
-// link then moves leadership once and not again and again.
+// steadyTime is how long an improvement in fitness must last before it is reported. An unstable
+// link then moves leadership once rather than repeatedly.
 const steadyTime = 3 * time.Second
 
 // A damper decides which fitness a node reports to the others. It reports a lower fitness at once,

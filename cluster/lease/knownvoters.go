@@ -8,10 +8,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
-// A voter is what the leader knows of one voter.
+// A voter is what the leader knows about one voter.
 type voter struct {
 	granted     time.Duration // when the newest granted request was sent; 0: none
-	requests    int           // under way
+	requests    int           // in flight
 	report      Report        // the answer to the newest request
 	knowsTarget bool          // it has granted a request that names the transfer target
 }
@@ -26,7 +26,7 @@ func (v *voter) learn(target string, t *Transfer) bool {
 	return v.knowsTarget
 }
 
-// knownVoters is what the leader of one term knows of the voters. The methods take the voters of
+// knownVoters is what the leader of one term knows about the voters. The methods take the voters of
 // the newest configuration as members, and times since boot.
 type knownVoters struct {
 	self string // id of the leader, which is a voter too
@@ -47,7 +47,7 @@ func (k knownVoters) get(id string) *voter {
 	return v
 }
 
-// granted returns when the newest request was sent that the voter has granted; 0: none.
+// granted returns the send time of the newest request that the voter has granted; 0: none.
 func (k knownVoters) granted(id string) time.Duration {
 	if v := k.byID[id]; v != nil {
 		return v.granted
@@ -66,7 +66,7 @@ func (k knownVoters) grants() map[string]time.Duration {
 	return grants
 }
 
-// allGranted reports whether every member has granted a request sent at the time since or later.
+// allGranted reports whether every member has granted a request sent no earlier than since.
 func (k knownVoters) allGranted(members []Voter, since time.Duration) bool {
 	return !slices.ContainsFunc(members, func(v Voter) bool { return k.granted(v.ID) < since })
 }
@@ -80,7 +80,7 @@ func (k knownVoters) backedUntil(members []Voter, length time.Duration) time.Dur
 	return 0
 }
 
-// backedSince returns when the newest request was sent that a majority of members has granted, or 0.
+// backedSince returns the send time of the newest request that a majority of members has granted, or 0.
 func (k knownVoters) backedSince(members []Voter) time.Duration {
 	var granted []time.Duration
 	for _, v := range members {
@@ -96,8 +96,8 @@ func (k knownVoters) backedSince(members []Voter) time.Duration {
 	return granted[majority-1]
 }
 
-// report returns the newest answer of another voter. It returns false if the answer is to a request
-// sent before the time since.
+// report returns another voter's latest answer. It returns false if the answer is to a request
+// sent before since.
 func (k knownVoters) report(id string, since time.Duration) (Report, bool) {
 	if id == k.self || k.granted(id) == 0 {
 		return Report{}, false
@@ -106,8 +106,8 @@ func (k knownVoters) report(id string, since time.Duration) (Report, bool) {
 	return v.report, v.granted >= since
 }
 
-// fitness returns the fitness of the other voters that have granted a request sent at the time since
-// or later.
+// fitness returns the fitness of the other voters that have granted a request sent no earlier than
+// since.
 func (k knownVoters) fitness(since time.Duration) map[string]Fitness {
 	fitness := map[string]Fitness{}
 	for id := range k.byID {
@@ -118,8 +118,8 @@ func (k knownVoters) fitness(since time.Duration) map[string]Fitness {
 	return fitness
 }
 
-// hasFitter reports whether another member is in a better class than own, the fitness of the leader.
-// For members that have not answered, the fitness in earlier counts.
+// hasFitter reports whether another member is in a better class than own, the leader's fitness.
+// For members that have not answered, it uses the fitness in earlier.
 func (k knownVoters) hasFitter(members []Voter, own Fitness, earlier map[string]Fitness) bool {
 	return own.Class > 0 && slices.ContainsFunc(members, func(v Voter) bool {
 		f, known := earlier[v.ID]
@@ -130,8 +130,8 @@ func (k knownVoters) hasFitter(members []Voter, own Fitness, earlier map[string]
 	})
 }
 
-// unheard returns a Tenure with the members that have granted no request sent at the time since or
-// later, or with the fact that the leader has sent none. name returns the name of a voter.
+// unheard returns a Tenure that lists the members that have granted no request sent at or after since, or
+// records that the leader has sent none. name returns the name of a voter.
 func (k knownVoters) unheard(members []Voter, since time.Duration, name func(id string) string) Tenure {
 	if own := k.granted(k.self); own < since {
 		return Tenure{Fall: Stalled, Since: own}
@@ -154,7 +154,7 @@ func (k knownVoters) forgetTarget() {
 }
 
 // knowTarget reports whether the transfer target, the leader and every member that has granted a
-// request sent at the time since or later know of the transfer.
+// request sent no earlier than since know of the transfer.
 func (k knownVoters) knowTarget(members []Voter, target string, since time.Duration) bool {
 	return k.get(target).knowsTarget && !slices.ContainsFunc(members, func(m Voter) bool {
 		v := k.get(m.ID)

@@ -10,11 +10,11 @@ import (
 // a lost message does not hold up the next request.
 const maxRequests = 3
 
-// leaseStep is the shortest extension of a lease. The requests of one round are sent
+// leaseStep is the shortest extension of a lease. The requests in one round are sent
 // at almost the same time.
 const leaseStep = time.Millisecond
 
-// SoleLease is the length of the lease of the only member, in a profile with a shorter one. There
+// SoleLease is the lease length in a single-member cluster, if the profile's lease is shorter. There
 // is no other node to protect the virtual addresses from, and if a busy host
 // renewed a short lease too late, clients would be refused for no reason. A second voter is added
 // only when an ordinary promise covers the rest of such a lease; see Settled.
@@ -33,7 +33,7 @@ func (m *Machine) lead(now time.Duration, term uint64) {
 		switch {
 		case m.cfg.Raft.Sole() || m.mayExtend(): // no other node can be elected
 		case m.muteUntil < m.until:
-			m.muteUntil = max(m.until+length, now+m.interval()) // a process that was stopped first hears of its successor
+			m.muteUntil = max(m.until+length, now+m.interval()) // let a resumed process hear of its successor first
 		case now > m.until+length && m.muteUntil < now-4*length:
 			m.muteUntil = now + 4*length
 		}
@@ -59,7 +59,7 @@ func (m *Machine) lead(now time.Duration, term uint64) {
 	m.wake(m.round)
 }
 
-// beginTerm resets the state of the former term.
+// beginTerm resets the state from the previous term.
 func (m *Machine) beginTerm(now time.Duration, term uint64) {
 	if m.phase == Leaving { // the target has lost its leadership to this node
 		m.stay(now)
@@ -69,7 +69,7 @@ func (m *Machine) beginTerm(now time.Duration, term uint64) {
 	m.voters = newKnownVoters(m.cfg.ID)
 	m.leaveUntil = now + m.cfg.Timing.Lease
 	m.tenures.elected(term, now, 2*m.cfg.Timing.Election)
-	// A promise to the former leader means that the former leader may still serve. Its lease can be
+	// A promise to the former leader means that the former leader may still be serving. Its lease can be
 	// shorter than this node's.
 	if left := m.promise.binds(now, m.cfg.ID); left > timing.FenceLateness {
 		m.phase = Preparing
@@ -136,7 +136,7 @@ func (m *Machine) Granted(id string, r Request, report Report, err error) {
 	if err != nil {
 		return
 	}
-	if r.Sent >= v.granted { // answers may overtake one another
+	if r.Sent >= v.granted { // answers may arrive out of order
 		v.granted, v.report = r.Sent, report
 		if !v.learn(r.Target, m.transfer) {
 			m.round = now
@@ -147,8 +147,8 @@ func (m *Machine) Granted(id string, r Request, report Report, err error) {
 	m.wake(m.round)
 }
 
-// relax delays the next round of requests if every voter has granted the last one. So an idle leader
-// sends fewer requests, but repeats a lost one without delay.
+// relax delays the next round of requests if every voter has granted the last one. An idle leader thus
+// sends fewer requests, but retransmits a lost one without delay.
 func (m *Machine) relax() {
 	if m.phase == Held && m.round == m.asked+m.interval() && m.voters.allGranted(m.cfg.Raft.Voters(), m.asked) {
 		m.round = m.asked + m.cfg.Timing.CalmInterval()
@@ -161,7 +161,7 @@ func (m *Machine) renew(now time.Duration) {
 		return
 	}
 	voters := m.cfg.Raft.Voters()
-	// This node, just elected, does not take the lease yet if a fitter director can lead.
+	// A newly elected node does not take the lease yet if a fitter director can lead.
 	if m.until == 0 && now < m.leaveUntil && m.voters.hasFitter(voters, m.fitness.now, m.others) {
 		m.cfg.Node.Reconsider()
 		return
@@ -183,14 +183,14 @@ func (m *Machine) renew(now time.Duration) {
 	m.cfg.Node.Backed(now - m.voters.backedSince(voters))
 }
 
-// LeaveUntil makes this node, just elected, leave the lease to a fitter director until the time
+// LeaveUntil makes this newly elected node leave the lease to a fitter director until the time
 // at, since boot.
 func (m *Machine) LeaveUntil(at time.Duration) {
 	m.leaveUntil, m.round = at, 0
 	m.wake(0)
 }
 
-// Report returns the newest answer of a voter to this leader. It returns false if the answer is
+// Report returns a voter's latest answer to this leader. It returns false if the answer is
 // older than two leases.
 func (m *Machine) Report(id string) (Report, bool) {
 	return m.voters.report(id, m.recently(m.cfg.Now()))

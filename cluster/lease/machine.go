@@ -14,9 +14,9 @@ var ErrRefused = errors.New("lease refused")
 type Raft interface {
 	// Leads returns raft's term and whether this node leads in it.
 	Leads() (term uint64, ok bool)
-	// Follows reports whether this node is a follower, and no candidate.
+	// Follows reports whether this node is a follower and not a candidate.
 	Follows() bool
-	// Leader returns the id of the leader that this node follows; "" none.
+	// Leader returns the id of the leader that this node follows, or "" if there is none.
 	Leader() string
 	// LastTerm and LastIndex return the term and the index of the newest entry in this node's log.
 	LastTerm() uint64
@@ -43,20 +43,20 @@ type Node interface {
 	Request(voter string, r Request)
 	// Poll sends a poll to a voter. Its answer goes to Machine.Polled.
 	Poll(voter string, round uint64, r PollRequest)
-	// Hold reports that this node certainly has the only lease until that time since boot; 0: this
+	// Hold reports that this node is guaranteed to hold the only lease until that time since boot; 0: this
 	// node has no lease.
 	Hold(until time.Duration)
-	// Backed reports how long ago the requests were sent with which a majority has just granted or
-	// renewed the lease.
+	// Backed reports how long ago this node sent the lease requests that a majority has just
+	// granted.
 	Backed(took time.Duration)
-	// Heard reports that this node has granted a request of the leader of that term.
+	// Heard reports that this node has granted a request from the leader of that term.
 	Heard(leader string, term uint64)
-	// Prepare prepares this node to serve. It is elected, and the former leader still serves. The
+	// Prepare prepares this node to serve. The node has been elected, and the former leader is still serving. The
 	// node calls Machine.Prepared once it is ready, after limit at the latest.
 	Prepare(term uint64, limit time.Duration)
 	// Leave prepares the transfer target, which has asked for the lease, to take over from this node.
-	// This node still serves. It calls Machine.Left with the same term when the target is prepared. If
-	// it has not done so by the time until, when the lease ends, the machine goes on without it.
+	// This node is still serving. It calls Machine.Left with the same term when the target is prepared. If
+	// it has not done so by the time until, when the lease ends, the machine proceeds without it.
 	Leave(term uint64, until time.Duration)
 	// Release makes sure that this node has stopped serving after Hold(0). Then it calls
 	// Machine.Released and, if this node has stopped, sends r to the other voters.
@@ -75,30 +75,30 @@ type Node interface {
 type Config struct {
 	ID           string
 	Timing       timing.Profile // with a lease
-	Witness      bool           // never stands for election by itself
+	Witness      bool           // never stands for election on its own
 	Hold         bool           // extend the lease alone when the other voter of a pair is lost
 	NoSuccession bool           // leave the succession of a lost leader to raft's timers
-	// NotBefore is the time at which all leases have ended that an earlier run of this node may
-	// have granted.
+	// NotBefore is the time by which any lease granted by an earlier run of this node has
+	// ended.
 	NotBefore time.Duration
 	Now       func() time.Duration // since boot
 	Raft      Raft
 	Node      Node
 }
 
-// A Phase is how far this node is with the lease of its term of leadership.
+// A Phase is the state of this node's lease during its term as leader.
 type Phase string
 
 // The phases; see the package comment.
 const (
 	Idle       Phase = "idle"       // this node has not led yet
 	Preparing  Phase = "preparing"  // elected; the former leader serves until this node is ready
-	Requesting Phase = "requesting" // the voters are asked, and no majority has granted the lease
+	Requesting Phase = "requesting" // the voters have been asked, but no majority has granted the lease yet
 	Held       Phase = "held"       // a majority has granted the lease
-	Leaving    Phase = "leaving"    // this node serves, and the transfer target waits for the lease
-	Releasing  Phase = "releasing"  // this node stops serving, for the transfer target
-	Released   Phase = "released"   // the lease is not asked for again in this term
-	Closed     Phase = "closed"     // this node ends
+	Leaving    Phase = "leaving"    // this node is serving while the transfer target waits for the lease
+	Releasing  Phase = "releasing"  // this node is releasing the lease for the transfer target
+	Released   Phase = "released"   // the lease is not requested again in this term
+	Closed     Phase = "closed"     // this node is shutting down
 )
 
 // A Machine is one node's part in the protocol, as a voter, as the leader and as a
@@ -107,10 +107,10 @@ const (
 type Machine struct {
 	*core
 	successor
-	votes   []vote    // vote requests that wait for a promise to end
-	asks    []waiting // lease requests that wait for one
+	votes   []vote    // vote requests waiting for a promise to end
+	asks    []waiting // lease requests waiting for one
 	started time.Duration
-	leader  string // id of the leader that this node has seen last
+	leader  string // id of the last leader that this node saw
 
 	// State of the leader in term.
 	phase      Phase
@@ -120,17 +120,17 @@ type Machine struct {
 	served     time.Duration // the last argument of Node.Hold, in any term
 	voters     knownVoters
 	asked      time.Duration // when the voters were last asked
-	round      time.Duration // when they are asked again
+	round      time.Duration // when they will be asked again
 	transfer   *Transfer     // nil: none
-	leaves     *Transfer     // the transfer that this node carries out in phase Leaving
+	leaves     *Transfer     // the transfer that this node is carrying out in phase Leaving
 	leaveUntil time.Duration // until then the lease is left to a fitter director
-	muteUntil  time.Duration // no lease request is sent before
+	muteUntil  time.Duration // no lease request is sent before this time
 	changing   bool          // see BeginChange
 
 	releasedBy releasedBy
 }
 
-// A core is what the roles of a node share.
+// A core holds the state shared by a node's roles.
 type core struct {
 	cfg     Config
 	promise promise
@@ -140,7 +140,7 @@ type core struct {
 	others  map[string]Fitness // of the other directors by id, as reported by the leader
 }
 
-// releasedBy identifies the last leader that has told this node of the release of its lease.
+// releasedBy identifies the last leader that told this node that it had released its lease.
 type releasedBy struct {
 	id, why string
 	term    uint64
@@ -155,7 +155,7 @@ func New(cfg Config) *Machine {
 // A Status is a view of a Machine. Times are since boot.
 type Status struct {
 	Phase         Phase
-	Term          uint64                   // in which this node led last
+	Term          uint64                   // the last term in which this node led
 	Until         time.Duration            // the end of its lease in that term; 0: none was held
 	Granted       map[string]time.Duration // by voter: when the newest request that it has granted was sent
 	PromisedTo    string                   // id of the leader to which this node has granted the lease; "": none
@@ -171,7 +171,7 @@ func (m *Machine) Status() Status {
 	}
 }
 
-// Next returns when Advance is to be called, if nothing else happens.
+// Next returns when Advance must be called, if nothing else happens.
 func (m *Machine) Next() time.Duration { return m.next }
 
 // wake makes sure that Advance is called at that time or earlier.
@@ -180,8 +180,7 @@ func (c *core) wake(at time.Duration) { c.next = min(c.next, at) }
 // interval is the time between two rounds of requests.
 func (c *core) interval() time.Duration { return c.cfg.Timing.Interval() }
 
-// recently returns the time since which a voter must have granted a request to count as one that
-// still answers.
+// recently returns the time since which a voter must have granted a request to count as responsive.
 func (c *core) recently(now time.Duration) time.Duration { return now - 2*c.cfg.Timing.Lease }
 
 // Advance carries out the actions that are due. A leader requests the lease. A follower checks

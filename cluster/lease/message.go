@@ -7,8 +7,8 @@ type Request struct {
 	Term   uint64        `json:"term"`           // of the leader that sends the request
 	Sent   time.Duration `json:"sent"`           // by the leader's clock
 	Length time.Duration `json:"length"`         // at most timing.MaxLease
-	Target string        `json:"heir,omitempty"` // id of the transfer target, which the voters may elect; "" none
-	Why    string        `json:"why,omitempty"`  // the reason of the transfer
+	Target string        `json:"heir,omitempty"` // id of the transfer target, which the voters may elect; "": none
+	Why    string        `json:"why,omitempty"`  // the reason for the transfer
 	// Fitness holds the other directors' fitness by id, without reasons.
 	Fitness map[string]Fitness `json:"fitness,omitempty"`
 }
@@ -18,7 +18,7 @@ type Report struct {
 	Fitness             // of the voter, without reasons
 	LastIndex    uint64 `json:"last_index"`       // of the voter's log
 	HandedOver   bool   `json:"passed,omitempty"` // the voter had the lease, and has released it for this request
-	Why          string `json:"why,omitempty"`    // the reason of the release
+	Why          string `json:"why,omitempty"`    // the reason for the release
 	ReleasedByID string `json:"freed,omitempty"`  // id of another node that has told the voter of its release
 }
 
@@ -41,6 +41,6 @@ type PollRequest struct {
 // A PollAnswer is the answer to a PollRequest.
 type PollAnswer struct {
 	Free bool `json:"free"` // the voter agrees
-	// Wait is the remaining time of the lease that the voter has granted; 0: it has ended.
+	// Wait is the time remaining on the lease that the voter has granted; 0: it has ended.
 	Wait time.Duration `json:"wait,omitempty"`
 }

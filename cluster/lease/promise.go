@@ -12,14 +12,14 @@ import (
 type promise struct {
 	leader  string        // id; "": no leader
 	term    uint64        // of the leader
-	target  string        // id of the transfer target; "" none
+	target  string        // id of the transfer target; "": none
 	until   time.Duration // the end
 	yielded bool          // the promise is not renewed, see yield
 	sent    time.Duration // when the newest request was sent, by the leader's clock
 
 	notBefore time.Duration // the end of all promises that an earlier run of this node may have made
 	floor     uint64        // leaders of older terms get no grant
-	pending   uint64        // the term of the vote that raft decides on; 0 none
+	pending   uint64        // the term of the vote that raft is deciding on; 0: none
 }
 
 // grant promises the lease to leader. It returns false while a promise binds this node,
@@ -34,13 +34,13 @@ func (p *promise) grant(now time.Duration, leader string, r Request, raftTerm ui
 	if wait := p.yielding(now); p.leader == leader && wait > 0 {
 		return wait, false
 	}
-	if p.leader != leader || p.term != r.Term { // another run of the same node may have another clock
+	if p.leader != leader || p.term != r.Term { // another run of the same node may have a different clock
 		p.sent, p.target = 0, ""
 	}
 	if r.Sent >= p.sent {
 		p.sent, p.target = r.Sent, r.Target
 	}
-	// An earlier run of the same leader may have been promised more.
+	// An earlier run of the same leader may have received a longer promise.
 	p.leader, p.term, p.until, p.yielded = leader, r.Term, max(p.until, now+r.Length), false
 	return 0, true
 }
@@ -73,7 +73,7 @@ func (p *promise) bindsVote(now time.Duration, candidate string) time.Duration {
 	return p.binds(now, candidate)
 }
 
-// leaseEnd returns the end of the lease that is backed by a promise until then. The leader counts
+// leaseEnd returns the end of the lease that is backed by a promise ending at the given time. The leader counts
 // the lease from before its request, and subtracts the lateness of its fence.
 func leaseEnd(until time.Duration) time.Duration { return until - timing.FenceLateness }
 
@@ -84,16 +84,16 @@ func (p *promise) leaseBinds(now time.Duration, candidate string) time.Duration 
 }
 
 // yield stops renewing the promise once the leader's lease has expired, so that candidate
-// can be elected. It returns false while the lease runs.
+// can be elected. It returns false while the lease is still valid.
 func (p *promise) yield(now time.Duration, candidate string) bool {
 	if p.leaseBinds(now, candidate) > 0 {
 		return false
 	}
-	p.yielded = p.leader != candidate && now >= leaseEnd(p.until) // a transfer target is elected before
+	p.yielded = p.leader != candidate && now >= leaseEnd(p.until) // a transfer target is elected earlier
 	return true
 }
 
-// yielding returns the remaining time of a promise that is not renewed, or 0.
+// yielding returns the time remaining on a promise that is not renewed, or 0.
 func (p *promise) yielding(now time.Duration) time.Duration {
 	if !p.yielded {
 		return 0
@@ -111,7 +111,7 @@ func (p *promise) release(leader string, term uint64, sent time.Duration) (ended
 	return true
 }
 
-// beginVote returns 0 if raft may decide on a vote for candidate, or the time for which a promise
+// beginVote returns 0 if raft may decide on a vote for candidate, or how long a promise
 // still forbids that.
 func (p *promise) beginVote(now time.Duration, candidate string, term uint64) time.Duration {
 	if wait := p.bindsVote(now, candidate); wait > 0 {

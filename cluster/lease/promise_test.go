@@ -110,7 +110,7 @@ func TestPromiseAfterRestart(t *testing.T) {
 	}
 }
 
-// TestYield: a promise whose lease has ended is not renewed once another node is to stand for
+// TestYield: a promise whose lease has ended is not renewed once another node is about to stand for
 // election.
 func TestYield(t *testing.T) {
 	v := &voting{now: 10 * time.Second, term: 1}

@@ -11,8 +11,8 @@ type entry struct {
 	voters []Voter // nil: no configuration
 }
 
-// raft is the part of a host that elects a leader and replicates the configuration: what of
-// raft the lease depends on, hashicorp/raft's habits included. Messages carry the whole log.
+// raft is the part of a host that elects a leader and replicates the configuration: the parts
+// of raft that the lease depends on, hashicorp/raft's quirks included. Messages carry the whole log.
 type raft struct {
 	h        *host
 	role     string // "" follower, "candidate", "leader"
@@ -21,10 +21,10 @@ type raft struct {
 	commit   int           // entries
 	votes    map[string]bool
 	match    map[string]int           // entries that a follower has
-	replied  map[string]time.Duration // when the last message was sent that it has answered
+	replied  map[string]time.Duration // send time of the last message that it answered
 	timer    int
 	giving   bool // a transfer is under way
-	changing bool // a change of the voters is
+	changing bool // a voter change is under way
 }
 
 // Leads implements Raft.
@@ -59,7 +59,7 @@ func (r *raft) configuration() (voters []Voter, index int) {
 // Voters implements Raft.
 func (r *raft) Voters() []Voter { voters, _ := r.configuration(); return voters }
 
-// Sole implements Raft. A node that is to be the second voter is a member already.
+// Sole implements Raft. A node that will become the second voter is already a member.
 func (r *raft) Sole() bool { return len(r.Voters()) == 1 && r.isVoter() && !r.changing }
 
 // Pair implements Raft.
@@ -75,7 +75,7 @@ func (r *raft) isVoter() bool {
 // begin starts a follower.
 func (r *raft) begin() { r.heard = r.h.clock(); r.wait() }
 
-// wait has the follower stand for election when it hears no leader.
+// wait makes the follower stand for election when it hears from no leader.
 func (r *raft) wait() {
 	r.timer++
 	timer, timeout := r.timer, r.h.profile.Heartbeat+r.h.w.upTo(r.h.profile.Heartbeat)
@@ -131,7 +131,7 @@ func (r *raft) preVote() {
 	}
 }
 
-// stand begins an election. Forced, voters that hear a leader vote as well.
+// stand begins an election. If it is forced, even voters that hear from a leader vote.
 func (r *raft) stand(forced bool) {
 	if !r.isVoter() || r.role == "leader" {
 		return
@@ -221,7 +221,7 @@ func (r *raft) majority(has func(id string) bool) bool {
 	return n > len(voters)/2
 }
 
-// replicate sends the log to all voters, again and again.
+// replicate repeatedly sends the log to all voters.
 func (r *raft) replicate(term uint64) {
 	h := r.h
 	if r.role != "leader" || h.term != term {
@@ -266,7 +266,7 @@ func (r *raft) append(term uint64) {
 	r.settle()
 }
 
-// settle commits what a majority has.
+// settle commits the entries that a majority has.
 func (r *raft) settle() {
 	for n := len(r.h.log); n > r.commit && r.h.log[n-1].term == r.h.term; n-- {
 		if r.majority(func(id string) bool { return r.match[id] >= n }) {
@@ -369,7 +369,7 @@ func (r *raft) transfer(target string) {
 	call()
 }
 
-// giveAway gives leadership to the fittest voter, when that is fitter than this one.
+// giveAway gives leadership to the fittest voter, if that voter is fitter than this one.
 func (r *raft) giveAway() {
 	best, found := r.h.fitness, ""
 	for _, v := range r.Voters() {

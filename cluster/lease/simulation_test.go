@@ -16,13 +16,13 @@ import (
 type scenario struct {
 	name       string
 	nodes      int    // hosts
-	voters     int    // of them, at first
+	voters     int    // how many of them vote initially
 	witness    bool   // the last one is a witness
 	hold       bool   // Config.Hold
 	membership bool   // voters come and go
 	profile    string // "": lan
 	profiles   bool   // the timings change at restarts
-	spare      bool   // faults strike the last host alone, which does not serve
+	spare      bool   // faults strike only the last host, which is not serving
 }
 
 var scenarios = []scenario{
@@ -37,10 +37,10 @@ var scenarios = []scenario{
 	{name: "short leases", nodes: 3, voters: 3, profile: "rack"},
 }
 
-// calm is how long after the last fault somebody must serve.
+// calm is how soon after the last fault a node must be serving.
 const calm = 12 * time.Second
 
-// play plays one schedule.
+// play runs one schedule.
 func (s scenario) play(seed uint64, seeded fault, trace *strings.Builder) *world {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]string]time.Duration{}, lost: map[[2]string]time.Duration{}, seeded: seeded, trace: trace}
 	profile, _ := timing.ByName(s.profile)
@@ -87,7 +87,7 @@ func (s scenario) play(seed uint64, seeded fault, trace *strings.Builder) *world
 // revealedBy lists the kinds of faults that reveal a rare seeded fault most often.
 var revealedBy = map[fault][]int{forgetPromises: {0, 4}, extendAlways: {2, 3, 4, 7}}
 
-// strike makes one fault.
+// strike injects one fault.
 func (s scenario) strike(w *world) {
 	h := w.nodes[w.rng.IntN(len(w.nodes))]
 	if owner := w.owner(); owner != nil && w.rng.IntN(2) == 0 {
@@ -123,7 +123,7 @@ func (s scenario) strike(w *world) {
 			w.log("%s has the profile %s", h.id, name)
 		}
 		w.after(length, back)
-	case 1: // the host loses its power: the fence is gone with it
+	case 1: // the host loses power: the fence is gone with it
 		h.kill()
 		h.shut(0)
 		w.after(length, func() {
@@ -161,8 +161,8 @@ func (s scenario) strike(w *world) {
 	}
 }
 
-// TestSimulation plays schedules against all scenarios: never do two nodes serve, and somebody
-// serves soon after the last fault. LEASE_SCHEDULES sets how many, LEASE_SEED begins elsewhere.
+// TestSimulation runs schedules against all scenarios: two nodes never serve at once, and some node
+// serves soon after the last fault. LEASE_SCHEDULES sets the number of schedules, and LEASE_SEED the first seed.
 func TestSimulation(t *testing.T) {
 	schedules, first := 10_000, uint64(1)
 	if n, err := strconv.Atoi(os.Getenv("LEASE_SCHEDULES")); err == nil {
@@ -193,7 +193,7 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// TestSimulationMovesNothingWithoutNeed: as long as only a standby is ill, the owner serves on.
+// TestSimulationMovesNothingWithoutNeed: as long as only a standby is faulty, the owner keeps serving.
 func TestSimulationMovesNothingWithoutNeed(t *testing.T) {
 	s := scenario{nodes: 3, voters: 3, spare: true}
 	for seed := uint64(1); seed <= 2000; seed++ {

@@ -11,11 +11,11 @@ type successor struct {
 	*core
 	former  string        // id of the leader
 	ended   time.Duration // the end of the promise to it
-	attempt time.Duration // this node does not stand for election before
-	poll    *poll         // under way; nil none
+	attempt time.Duration // this node does not stand for election before this time
+	poll    *poll         // in progress; nil: none
 	polls   uint64        // so far
 	yielded time.Duration // until then this node leaves the election to another node
-	stands  time.Duration // until then an election may bring this node the lease at once
+	stands  time.Duration // until then an election may give this node the lease at once
 }
 
 // A poll asks the voters whether they would elect this node in place of the former leader. Without
@@ -27,9 +27,9 @@ type poll struct {
 	deadline time.Duration
 	voters   int
 	willing  int
-	wait     time.Duration            // the shortest that a voter has named; 0 none
+	wait     time.Duration            // the shortest wait that a voter has reported; 0: none
 	open     map[string]bool          // voters that have not answered
-	again    map[string]time.Duration // when to ask again the voters whose grant ends in a moment
+	again    map[string]time.Duration // when to re-poll the voters whose grant is about to end
 }
 
 // succeed makes this node stand for election as soon as the leader's lease has ended, as far as
@@ -70,8 +70,8 @@ func (s *successor) maySucceed(former string) bool {
 }
 
 // turn returns how long this node leaves the succession to the directors that precede it. Their
-// order depends on the fitness that the former leader has last reported. A director that is missing
-// in the report did not answer the leader, so nobody waits for it. If this node is missing too, the
+// order depends on the fitness that the former leader last reported. A director that is missing
+// from the report did not answer the leader, so nobody waits for it. If this node is missing too, the
 // leader was new, and such a director counts as eligible.
 func (s *successor) turn(former string) time.Duration {
 	own := s.told()
@@ -181,7 +181,7 @@ func (s *successor) pollAgain(now time.Duration) {
 }
 
 // stand makes this node stand for election, unless the leader has renewed its lease or this node
-// has left the election to another one since the poll began.
+// has left the election to another node since the poll began.
 func (s *successor) stand(now time.Duration) {
 	if s.promise.leader != s.former || s.promise.until != s.ended || !s.maySucceed(s.former) || now < s.yielded || !s.promise.yield(now, s.cfg.ID) {
 		s.wake(now + s.interval())
@@ -193,11 +193,11 @@ func (s *successor) stand(now time.Duration) {
 	s.cfg.Node.Stand()
 }
 
-// Stands reports whether this node may have the lease at once if it wins the election for
-// which it stands.
+// Stands reports whether this node can get the lease immediately if it wins the current
+// election.
 func (s *successor) Stands() bool { return s.cfg.Now() < s.stands }
 
-// HandlePoll answers a poll of the node from. Two candidates would split the votes, which costs an
+// HandlePoll answers a poll sent by the node from. Two candidates would split the votes, which costs an
 // election timeout. So this node refuses if it may stand for election itself, precedes the other
 // node and has the same log. If it agrees, it leaves the election to the other node for a while.
 func (s *successor) HandlePoll(from string, r PollRequest) PollAnswer {

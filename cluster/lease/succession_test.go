@@ -48,7 +48,7 @@ func (f *follower) Reconsider()                             {}
 func (f *follower) Tenure(Tenure)                           {}
 func (f *follower) Name(id string) string                   { return id }
 
-// granted has the follower grant the lease to d1 and returns the end of the promise.
+// granted makes the follower grant the lease to d1 and returns the end of the promise.
 func (f *follower) granted(t *testing.T) (until time.Duration) {
 	t.Helper()
 	f.machine.HandleRequest("d1", Request{Term: 3, Sent: f.now, Length: length}, f.now+length, func(_ Report, err error) {
@@ -60,7 +60,7 @@ func (f *follower) granted(t *testing.T) (until time.Duration) {
 	return f.now + length
 }
 
-// TestStandsWhenTheLeaseHasEnded, which is before the promises end.
+// TestStandsWhenTheLeaseHasEnded: the follower stands when the lease ends, which is before the promises end.
 func TestStandsWhenTheLeaseHasEnded(t *testing.T) {
 	f := newFollower("d2")
 	until := f.granted(t)
@@ -96,8 +96,8 @@ func TestAPollThatFails(t *testing.T) {
 	}
 }
 
-// TestAVoterAgreesWhenTheLeaseHasEnded, and else says when that is. The promise is kept to its
-// end then, and not renewed.
+// TestAVoterAgreesWhenTheLeaseHasEnded: until then, the voter reports when the lease ends. Once
+// it agrees, it keeps its promise to the end, but the promise is not renewed.
 func TestAVoterAgreesWhenTheLeaseHasEnded(t *testing.T) {
 	f := newFollower("d3")
 	until := f.granted(t)
@@ -134,7 +134,7 @@ func TestAVoterAgreesWhenTheLeaseHasEnded(t *testing.T) {
 	}
 }
 
-// TestALostSegmentCostsNoLease: requests go on while one to the same voter is under way.
+// TestALostSegmentCostsNoLease: requests continue while one to the same voter is in flight.
 func TestALostSegmentCostsNoLease(t *testing.T) {
 	l := &leader{follower: newFollower("d1")}
 	l.machine.cfg.Raft = l
@@ -147,8 +147,8 @@ func TestALostSegmentCostsNoLease(t *testing.T) {
 	}
 }
 
-// TestAnIdleLeaderAsksHalfAsOften: while all voters answer, every second round is left out. A request
-// that a voter has not answered is repeated in the next round.
+// TestAnIdleLeaderAsksHalfAsOften: while all voters answer, every other round is skipped. A request
+// that a voter has not answered is retransmitted in the next round.
 func TestAnIdleLeaderAsksHalfAsOften(t *testing.T) {
 	for _, silent := range []string{"", "d3"} {
 		l := &leader{follower: newFollower("d1")}
@@ -178,7 +178,7 @@ func TestAnIdleLeaderAsksHalfAsOften(t *testing.T) {
 }
 
 // TestPreparesWhileTheFormerLeaderServes: the former leader's lease may be shorter than this
-// node's, as while the timings change node by node.
+// node's, for example while the timings change node by node.
 func TestPreparesWhileTheFormerLeaderServes(t *testing.T) {
 	f := newFollower("d2")
 	f.machine.cfg.Timing, _ = timing.ByName("wan")
@@ -199,7 +199,7 @@ type leader struct {
 
 func (leader) Leads() (uint64, bool) { return 3, true }
 
-// TestDoesNotWaitForAnOlderLog polls the second in the succession on behalf of the first, which lacks
+// TestDoesNotWaitForAnOlderLog polls the second in line on behalf of the first, which lacks
 // an entry.
 func TestDoesNotWaitForAnOlderLog(t *testing.T) {
 	f := newFollower("d3")
@@ -255,7 +255,7 @@ func TestPromiseCountsFromArrival(t *testing.T) {
 	}
 }
 
-// TestResumedLeaderWaits: after a long stop, a leader probably has a successor. A new request would bind
+// TestResumedLeaderWaits: after a long pause, a leader probably has a successor. A new request would bind
 // its own vote for another lease. The leader of a pair that holds has no successor, and asks at once.
 func TestResumedLeaderWaits(t *testing.T) {
 	for _, pair := range []bool{false, true} {

@@ -11,24 +11,24 @@ type Tenure struct {
 	Term    uint64
 	Rise    Rise
 	Former  string        // name of the former leader; "" = unknown
-	Reason  string        // of a Handover: the reason that Former has given
-	Freed   time.Duration // when Former's lease ended; of a Handover: when the release was reported, after the election
+	Reason  string        // for a Handover: the reason that Former gave
+	Freed   time.Duration // when Former's lease ended; for a Handover: when the release was reported, after the election
 	Stood   time.Duration // when this node stood for election
 	Elected time.Duration
-	Leased  time.Duration // when a majority had granted the lease
+	Leased  time.Duration // when a majority granted the lease
 
 	Ended  time.Duration
 	Fall   Fall
-	Heir   string        // of Given: name of the transfer target
-	Why    string        // of Given: the reason
-	Silent []string      // of Unheard: names of the voters that did not grant
-	Since  time.Duration // of Unheard: when the last of them had granted; of Stalled: when this node last asked
+	Heir   string        // for Given: name of the transfer target
+	Why    string        // for Given: the reason
+	Silent []string      // for Unheard: names of the voters that did not grant
+	Since  time.Duration // for Unheard: when the last of them had granted; for Stalled: when this node last asked
 }
 
 // A Rise is a way to get the lease.
 type Rise string
 
-// The ways to rise.
+// The ways to get the lease.
 const (
 	Succession Rise = "succession" // the former leader's lease ended, and a majority agreed to elect this node
 	Handover   Rise = "handover"   // the former leader transferred leadership to this node
@@ -39,9 +39,9 @@ const (
 // A Fall is a way to lose the lease.
 type Fall string
 
-// The ways to fall.
+// The ways to lose the lease.
 const (
-	Given   Fall = "given"   // this node released the lease before its end
+	Given   Fall = "given"   // this node released the lease early
 	Unheard Fall = "unheard" // no majority renewed the lease
 	Stalled Fall = "stalled" // this node sent no request in time: it was suspended, or too busy
 	Deposed Fall = "deposed" // a later term began
@@ -52,7 +52,7 @@ const (
 // when the lease has ended.
 type tenures struct {
 	tell    func(Tenure) // must not block
-	next    Tenure       // how this node comes to stand for election
+	next    Tenure       // how this node came to stand for election
 	current Tenure       // Term 0 = none yet
 }
 
@@ -94,7 +94,7 @@ func (t *tenures) freed(former, reason string, now time.Duration) {
 }
 
 // elected records that this node leads in term. If it stood for election longer than recent ago,
-// raft's timers have started this election.
+// raft's timers started this election.
 func (t *tenures) elected(term uint64, now, recent time.Duration) {
 	t.end(now, Tenure{Fall: Deposed})
 	if t.next.Stood == 0 || t.next.Stood < now-recent {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestTenuresTell walks through what cannot be brought about at will.
+// TestTenuresTell covers cases that cannot be triggered on demand.
 func TestTenuresTell(t *testing.T) {
 	var told []string
 	x := &tenures{tell: func(n Tenure) { told = append(told, fmt.Sprintf("%d %s %s>%s", n.Term, n.Rise, n.Former, n.Fall)) }}
@@ -16,7 +16,7 @@ func TestTenuresTell(t *testing.T) {
 	x.leased(21)
 	x.leased(22) // a renewal
 	x.lost(30, Tenure{Fall: Given, Heir: "d3"})
-	x.lost(31, Tenure{Fall: Deposed}) // it ended before
+	x.lost(31, Tenure{Fall: Deposed}) // it has already ended
 	x.leased(40)                      // the transfer came to nothing
 	x.stands("d1", 50, 51)
 	x.elected(5, 500, 100) // long after

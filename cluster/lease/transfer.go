@@ -21,7 +21,7 @@ func (m *Machine) BeginTransfer(t *Transfer) bool {
 	return true
 }
 
-// TargetKnown reports whether the target of t and every voter that still answers know of
+// TargetKnown reports whether the target of t and every voter that is still answering know of
 // the transfer.
 func (m *Machine) TargetKnown(t *Transfer) bool {
 	return m.transfer == t && m.voters.knowTarget(m.cfg.Raft.Voters(), t.Target, m.recently(m.cfg.Now()))
@@ -39,7 +39,7 @@ func (m *Machine) EndTransfer(t *Transfer) {
 	m.wake(0)
 }
 
-// HandsOver reports whether this node, which no longer leads, serves until the
+// HandsOver reports whether this node, which no longer leads, keeps serving until the
 // transfer target asks for the lease.
 func (m *Machine) HandsOver() bool {
 	switch m.phase {
@@ -51,7 +51,7 @@ func (m *Machine) HandsOver() bool {
 	return m.transfer != nil && m.cfg.Now() < m.served
 }
 
-// handOver begins the phase Leaving if the request w comes from the transfer target, as the leader
+// handOver enters phase Leaving if the request w comes from the transfer target, as the leader
 // of a later term. The request waits for Released.
 func (m *Machine) handOver(now time.Duration, w *waiting) bool {
 	t := m.transfer
@@ -98,7 +98,7 @@ func (m *Machine) stay(now time.Duration) {
 	m.retry(now)
 }
 
-// release starts the release of the lease for the transfer target.
+// release starts releasing the lease for the transfer target.
 func (m *Machine) release(now time.Duration) {
 	t := m.leaves
 	m.phase, m.leaves = Releasing, nil

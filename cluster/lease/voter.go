@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Limits of the requests that wait for a promise to end.
+// Limits on requests waiting for a promise to end.
 const (
 	maxVotes = 16
 	maxAsks  = 64
@@ -20,17 +20,17 @@ type waiting struct {
 	arrived    time.Duration
 	deadline   time.Duration
 	answer     func(Report, error)
-	releases   bool // this node releases its own lease for this request
+	releases   bool // this node is releasing its own lease for this request
 	handedOver bool // this node has released its own lease
 	why        string
 }
 
-// HandleRequest answers a lease request of the node from, by deadline at the latest. It calls answer
+// HandleRequest answers a lease request sent by the node from, by deadline at the latest. It calls answer
 // once, possibly before it returns; answer must not block. Errors match ErrRefused.
 func (m *Machine) HandleRequest(from string, r Request, deadline time.Duration, answer func(Report, error)) {
 	now := m.cfg.Now()
 	if len(m.asks) >= maxAsks {
-		answer(Report{}, fmt.Errorf("%w: %d requests wait already", ErrRefused, len(m.asks)))
+		answer(Report{}, fmt.Errorf("%w: %d requests are already waiting", ErrRefused, len(m.asks)))
 		return
 	}
 	w := waiting{from: from, Request: r, arrived: now, deadline: deadline, answer: answer}
@@ -111,8 +111,8 @@ type vote struct {
 	decide    func(pass bool)
 }
 
-// HandleVote finds out whether raft may decide on a vote for candidate. It calls decide once,
-// possibly before it returns; decide must not block. After true the caller must call VoteDecided.
+// HandleVote determines whether raft may decide on a vote for candidate. It calls decide once,
+// possibly before it returns; decide must not block. After decide(true), the caller must call VoteDecided.
 func (m *Machine) HandleVote(candidate string, term uint64, decide func(pass bool)) {
 	now := m.cfg.Now()
 	wait := m.promise.beginVote(now, candidate, term)
@@ -161,7 +161,7 @@ func (m *Machine) retry(now time.Duration) {
 	}
 }
 
-// renewWaits updates the time for which votes wait, after the leader has released its lease or has
+// renewWaits updates how long votes wait, after the leader has released its lease or has
 // named a transfer target.
 func (m *Machine) renewWaits(now time.Duration) {
 	for i := range m.votes {

@@ -13,17 +13,17 @@ import (
 const ms = time.Millisecond
 
 // A world is a cluster in simulated time: machines with a raft, a clock and a fence each, and a
-// network between them. One seed always plays the same schedule.
+// network between them. A given seed always produces the same schedule.
 type world struct {
 	rng    *rand.Rand
 	now    time.Duration // true time
 	events []event // the next one is last
 	nodes  []*host
-	cut    map[[2]string]time.Duration // by sender and receiver: until when nothing arrives
+	cut    map[[2]string]time.Duration // by sender and receiver: nothing arrives until this time
 	lost   map[[2]string]time.Duration // the same for lease requests alone
 	loss   float64                     // of all messages
 	late   float64                     // share of the datagrams that arrive late
-	strike func()                      // makes one fault
+	strike func()                      // injects one fault
 	seeded fault
 	bad    []string // broken promises
 	owners []string // in order
@@ -84,7 +84,7 @@ func (w *world) log(format string, args ...any) {
 	}
 }
 
-// deposed is how long a transfer target that was deposed before it had the lease may go on taking
+// deposed is how long a transfer target that was deposed before it had the lease may keep accepting
 // packets that the former owner relays: until its fence is shut.
 const deposed = 2 * ms
 
@@ -105,7 +105,7 @@ type host struct {
 	log      []entry
 	promised time.Duration // the longest lease that it may grant
 
-	// Of the process.
+	// Process state.
 	run     int // counts the processes
 	up      bool
 	stopped time.Duration // until then the process does not run
@@ -113,7 +113,7 @@ type host struct {
 	raft
 	armed time.Duration // when Advance is called, by its clock
 
-	// Of the kernel. It outlives the process.
+	// Kernel state. It outlives the process.
 	open        time.Duration // true time until which the fence lets packets pass
 	receives    time.Duration // true time until which it admits packets that the owner from relays
 	from        *host
@@ -128,8 +128,8 @@ func (h *host) trueTime(c time.Duration) time.Duration {
 	return time.Duration(float64(c-h.offset) / h.rate)
 }
 
-// do runs f in the present process, when that is not stopped, and then what the machine asks
-// for.
+// do runs f in the current process, when it is not stopped, and then the actions that the
+// machine requests.
 func (h *host) do(f func()) {
 	if !h.up {
 		return
@@ -154,7 +154,7 @@ func (h *host) after(d time.Duration, f func()) {
 	})
 }
 
-// arm has Advance called when the machine wants it.
+// arm schedules Advance for the time that the machine requests.
 func (h *host) arm() {
 	next := h.machine.Next()
 	if h.armed != 0 && h.armed <= next {
@@ -171,11 +171,11 @@ func (h *host) arm() {
 }
 
 // send delivers do to the process that runs at to when the message arrives. Messages may
-// overtake one another.
+// be reordered.
 func (h *host) send(to string, do func(*host)) {
 	w := h.w
 	delay := 50*time.Microsecond + w.upTo(500*time.Microsecond)
-	if w.rng.Float64() < w.loss { // TCP repeats it
+	if w.rng.Float64() < w.loss { // TCP retransmits it
 		delay += 200 * ms
 	}
 	if end := w.cut[[2]string{h.id, to}]; end > w.now {
@@ -202,7 +202,7 @@ func (h *host) datagram(to string, do func(*host)) {
 	}
 }
 
-// ask delivers do by a datagram, and by TCP too if no answer has arrived when the next request is due.
+// ask delivers do by datagram, and also over TCP if no answer has arrived when the next request is due.
 // do gets the function that sends the answer.
 func (h *host) ask(to string, answered *bool, do func(peer *host, answer func(func(*host)))) {
 	h.datagram(to, func(peer *host) { do(peer, func(f func(*host)) { peer.datagram(h.id, f) }) })
@@ -222,7 +222,7 @@ func (w *world) host(id string) *host {
 	return nil
 }
 
-// start begins a process.
+// start starts a process.
 func (h *host) start() {
 	h.run++
 	h.up, h.stopped, h.armed = true, 0, 0
@@ -239,7 +239,7 @@ func (h *host) start() {
 	h.do(func() { h.raft.begin(); h.machine.Advance() })
 }
 
-// kill ends the process without a word. The fence stays.
+// kill ends the process without warning. The fence stays.
 func (h *host) kill() {
 	h.w.log("%s is killed", h.id)
 	h.up = false
@@ -290,7 +290,7 @@ func (h *host) Poll(voter string, round uint64, r PollRequest) {
 	})
 }
 
-// Hold implements Node. The fence is as late as the lease allows for, always.
+// Hold implements Node. The fence is always as late as the lease allows.
 func (h *host) Hold(until time.Duration) {
 	w := h.w
 	if until == 0 {
@@ -336,7 +336,7 @@ func (h *host) Backed(took time.Duration) {
 // Heard implements Node.
 func (h *host) Heard(string, uint64) {}
 
-// shut has the fence let no packet pass after d.
+// shut makes the fence drop all packets after d.
 func (h *host) shut(d time.Duration) {
 	h.open, h.receives = min(h.open, h.w.now+d), min(h.receives, h.w.now+d)
 }
@@ -346,7 +346,7 @@ func (h *host) Prepare(term uint64, limit time.Duration) {
 	h.after(h.w.upTo(limit), func() { h.machine.Prepared(term) })
 }
 
-// Leave implements Node. The target takes the packets that this node relays, before it has the lease.
+// Leave implements Node. The target accepts the packets that this node relays, before it has the lease.
 // Hold checks that this ends soon if a third node serves.
 func (h *host) Leave(term uint64, until time.Duration) {
 	h.w.tempt()
@@ -398,7 +398,7 @@ func (h *host) Tenure(Tenure) {}
 // Name implements Node.
 func (h *host) Name(id string) string { return id }
 
-// owner returns the host whose fence is open; nil nobody.
+// owner returns the host whose fence is open, or nil.
 func (w *world) owner() *host {
 	if i := slices.IndexFunc(w.nodes, func(h *host) bool { return h.open > w.now }); i >= 0 {
 		return w.nodes[i]

@@ -14,19 +14,19 @@ import (
 )
 
 // A stream of type StreamBytes begins with a request that has only a method. The answer consists of
-// chunks: a length as four bytes (big endian) and that many bytes. The length 0 is the end, and an
-// answerHeader follows it. So the caller can tell the end from a connection that broke.
+// chunks: a length as four bytes (big endian) and that many bytes. A length of 0 marks the end, and an
+// answerHeader follows it. This lets the caller tell the end from a broken connection.
 
 var errBroken = fmt.Errorf("the connection broke: %w", io.ErrUnexpectedEOF)
 
 const maxChunk = 32 << 10 // bytes that a sender puts into a chunk
 
 // Receive asks for a stream of bytes on a new connection of type [StreamBytes], and waits until the
-// first bytes or the end arrive. Read returns io.EOF only if the peer has sent everything. An error
-// with which the peer ends the stream has its text and its [Code]. Receive and Read return an error if
+// first bytes or the end arrive. Read returns io.EOF only if the peer has sent everything. If the
+// peer ends the stream with an error, its text and [Code] are preserved. Receive and Read return an error if
 // the peer sends nothing for 10 seconds.
 //
-// The stream owns conn. The end of ctx closes it, as Close does.
+// The stream owns conn. It is closed by Close or when ctx ends.
 func Receive(ctx context.Context, conn net.Conn, method string) (io.ReadCloser, error) {
 	timed := timedConn{conn}
 	r := &receiver{ctx: ctx, conn: conn, buffer: bufio.NewReaderSize(timed, maxChunk)}
@@ -95,7 +95,7 @@ func incomplete(err error) error {
 	return err
 }
 
-// failure returns r.err, or the reason why ctx has ended, if that has closed the connection.
+// failure returns r.err, or the reason ctx ended, if that closed the connection.
 func (r *receiver) failure() error {
 	if r.err != nil && r.err != io.EOF && Code(r.err) == "" && r.ctx.Err() != nil {
 		return context.Cause(r.ctx)
@@ -112,9 +112,9 @@ func (r *receiver) Close() error {
 // ServeBytes answers the request that arrives on a stream of type [StreamBytes]. It returns when
 // everything is sent or the connection has failed.
 //
-// What answer writes is sent in pieces of 32 KiB. If the caller accepts none for 10 seconds, Write
-// returns an error. The context of answer ends when the caller closes the stream, after 15 minutes at
-// most. The caller gets an error as from [ServeRequests], after the bytes that were sent before.
+// The output of answer is sent in 32 KiB chunks. If the caller accepts none for 10 seconds, Write
+// returns an error. The context passed to answer ends when the caller closes the stream, or after 15 minutes at
+// most. The caller gets an error as from [ServeRequests], after the bytes already sent.
 func ServeBytes(ctx context.Context, conn net.Conn, answer func(ctx context.Context, method string, w io.Writer) error) {
 	timed := timedConn{conn}
 	var header requestHeader
@@ -146,11 +146,11 @@ func ServeBytes(ctx context.Context, conn net.Conn, answer func(ctx context.Cont
 	}
 }
 
-// A chunkWriter sends what is written as chunks.
+// A chunkWriter sends the data written to it as chunks.
 type chunkWriter struct {
 	conn    net.Conn
 	message []byte // reused
-	err     error  // of the first write that failed; the caller may have a part of its chunk
+	err     error  // from the first failed write; the caller may have received part of its chunk
 }
 
 // Write implements io.Writer.
@@ -167,7 +167,7 @@ func (w *chunkWriter) Write(p []byte) (written int, _ error) {
 	return written, w.err
 }
 
-// A timedConn gives each read and each write messageTimeout.
+// A timedConn applies messageTimeout to each read and write.
 type timedConn struct{ net.Conn }
 
 // Read implements net.Conn.

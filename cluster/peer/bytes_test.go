@@ -33,7 +33,7 @@ func (n *node) open(ctx context.Context, t *testing.T, to *node, method string) 
 	return Receive(ctx, conn, method)
 }
 
-// TestBytesArrive sends more bytes than an answer to a request may have, in writes of many sizes.
+// TestBytesArrive sends more bytes than an answer to a request may contain, in writes of many sizes.
 func TestBytesArrive(t *testing.T) {
 	t.Parallel()
 	shared, err := secret.Parse([]byte("MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="))
@@ -135,7 +135,7 @@ func TestBytesBreakOff(t *testing.T) {
 	}
 }
 
-// replay returns the reader of a caller that gets sent.
+// replay returns a caller's reader that receives the bytes in sent.
 func replay(sent []byte) io.Reader {
 	near, far := net.Pipe()
 	go func() {

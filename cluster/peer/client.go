@@ -23,14 +23,14 @@ type Client struct {
 	// Dial opens a stream of type [StreamRequest].
 	Dial DialFunc
 	// ClusterID returns the cluster id that this node states in its prefaces. When the id
-	// changes, connections from before are no longer used.
+	// changes, older connections are no longer used.
 	ClusterID func() string
 
 	mu   sync.Mutex
 	idle map[connKey][]idleConn
 }
 
-// A connKey says between whom a connection is.
+// A connKey identifies the two ends of a connection.
 type connKey struct {
 	clusterID string
 	to        Target
@@ -44,11 +44,11 @@ type idleConn struct {
 func (c *Client) key(id, address string) connKey { return connKey{c.ClusterID(), Target{id, address}} }
 
 // Do sends a request to the node with that id at address, "ip:port", and returns the body of
-// the answer. With the id "" any node there may answer. Without a deadline in ctx, it waits
+// the answer. If id is "", any node there may answer. Without a deadline in ctx, it waits
 // for a minute.
 //
-// The error matches ErrNotSent if the node has certainly not received the request. If the
-// node answered with an error, the returned error has its text and its [Code]. After any
+// The error matches ErrNotSent if the node has definitely not received the request. If the
+// node answered with an error, the returned error preserves its text and [Code]. After any
 // other error the outcome is unknown.
 func (c *Client) Do(ctx context.Context, id, address string, request Request) ([]byte, error) {
 	if _, ok := ctx.Deadline(); !ok {
@@ -80,7 +80,7 @@ func (c *Client) Do(ctx context.Context, id, address string, request Request) ([
 	if err == nil {
 		body, err = readMessage(conn, &answer, MaxAnswer)
 	}
-	inTime := stop() // else conn's deadline has been or will be set to the past
+	inTime := stop() // otherwise conn's deadline has been or will be set to the past
 	if err != nil || !inTime {
 		conn.Close()
 	} else {
@@ -135,8 +135,8 @@ func (c *Client) closeIdle(unused time.Duration) {
 }
 
 // takeIdle returns an unused connection that is still open, or nil. It takes the one that has been
-// unused for the longest time: if a few requests a minute use all connections in turn, none has to
-// be closed and opened again.
+// idle the longest: if a few requests a minute use all connections in turn, none has to
+// be closed and reopened.
 func (c *Client) takeIdle(key connKey) net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()

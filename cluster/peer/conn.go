@@ -17,8 +17,8 @@ type tlsConn struct{ *tls.Conn }
 func (c tlsConn) Close() error { return c.NetConn().Close() }
 
 // isOpen reports whether an idle connection can carry another message: the peer has neither
-// closed it nor sent anything. A request that is sent to a closed connection has an unknown
-// outcome, so each restart of a peer would make the next write's outcome unknown.
+// closed it nor sent anything. A request that is sent on a closed connection has an unknown
+// outcome, so each peer restart would make the next write's outcome unknown.
 func isOpen(conn net.Conn) bool {
 	for outer, ok := conn.(interface{ NetConn() net.Conn }); ok; outer, ok = conn.(interface{ NetConn() net.Conn }) {
 		conn = outer.NetConn()
@@ -42,10 +42,10 @@ func isOpen(conn net.Conn) bool {
 }
 
 // MinRate is the lowest rate, in bytes per second, at which links and disks are expected to
-// take data.
+// accept data.
 const MinRate = 1 << 20
 
-// maxExtension bounds what large messages add to a deadline.
+// maxExtension bounds the time that large messages add to a deadline.
 const maxExtension = time.Minute
 
 // An extendedConn extends the connection's deadlines by the time that large messages take at
@@ -53,13 +53,13 @@ const maxExtension = time.Minute
 //
 // hashicorp/raft 1.8.0 sets the same deadline for every message (genericRPC in
 // net_transport.go), and it is about as short as an election. A batch of entries that takes
-// longer would be sent again and again, and the follower would never get any later entry. See
+// longer would be retransmitted indefinitely, and the follower would never get any later entry. See
 // ../raft.md: deadlines.
 type extendedConn struct {
 	net.Conn
 
 	mu    sync.Mutex
-	until time.Time     // when the data written so far has arrived at MinRate
+	until time.Time     // when the data written so far will have arrived at MinRate
 	read  time.Duration // the deadline's distance from until; 0: no deadline
 	write time.Duration
 }
@@ -117,7 +117,7 @@ func (c *extendedConn) SetWriteDeadline(t time.Time) error {
 }
 
 // extend returns the time from now to the deadline t, and t extended for the data that may
-// still be on its way.
+// still be in flight.
 func (c *extendedConn) extend(t time.Time) (fromNow time.Duration, extended time.Time) {
 	if t.IsZero() {
 		return 0, t

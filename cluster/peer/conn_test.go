@@ -45,7 +45,7 @@ func TestStaleConnection(t *testing.T) {
 	if err := far.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := raw.Read(make([]byte, 1)); err == nil { // its end has arrived
+	if _, err := raw.Read(make([]byte, 1)); err == nil { // EOF has arrived
 		t.Fatal("the connection is still open")
 	}
 	write("rest of the second message", nil)

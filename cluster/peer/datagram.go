@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	helloInterval = 5 * time.Second  // between two checks that datagrams pass in both directions
-	silenceLimit  = 10 * time.Second // without an answer to a hello; then Send sends nothing
+	helloInterval = 5 * time.Second  // between checks that datagrams get through in both directions
+	silenceLimit  = 10 * time.Second // without a reply to a hello; after that, Send sends nothing
 )
 
 // Datagrams exchanges short messages with other nodes, as UDP datagrams. It uses the port number of
-// the [Port]. A message arrives once or not at all, and messages may overtake one another.
+// the [Port]. A message arrives once or not at all, and messages may arrive out of order.
 //
 // Set Receive before the first call and do not change it later. The methods may be called from any
 // goroutine.
@@ -50,9 +50,9 @@ type Datagrams struct {
 }
 
 // NewDatagrams returns the datagrams of the node with that id, which listens on address. The keys
-// have 32 bytes each. The first key is for sending, and each of them for receiving. Without a key,
-// anyone who sees the datagrams of two nodes can forge others. Ids have 16 hexadecimal digits. Nodes
-// and clusters with other ids exchange no datagrams.
+// are 32 bytes each. The first key is for sending, and all are for receiving. Without a key,
+// anyone who sees the datagrams between two nodes can forge others. Ids have 16 hexadecimal digits. Nodes
+// and clusters with ids in any other format exchange no datagrams.
 func NewDatagrams(address netip.AddrPort, id string, keys [][]byte) (*Datagrams, error) {
 	self, _ := parseID(id)
 	if len(keys) == 0 {
@@ -73,7 +73,7 @@ func NewDatagrams(address netip.AddrPort, id string, keys [][]byte) (*Datagrams,
 	return d, nil
 }
 
-// Keep sets the cluster and the peers with which this node exchanges messages. Datagrams of other
+// Keep sets the cluster and the peers with which this node exchanges messages. Datagrams from other
 // nodes are dropped. Call Keep about once a second: it also checks that datagrams reach the peers
 // and come back.
 func (d *Datagrams) Keep(clusterID string, peers []Target) {
@@ -122,7 +122,7 @@ func (d *Datagrams) Send(to string, message []byte) bool {
 	return d.send(s, kindMessage, s.proof, message) == nil
 }
 
-// Silent returns for how long a peer has not answered datagrams; 0 if it answers or is unknown.
+// Silent returns how long a peer has left datagrams unanswered, or 0 if it is replying or is unknown.
 func (d *Datagrams) Silent(peer string) time.Duration {
 	id, _ := parseID(peer)
 	d.mu.Lock()
@@ -192,7 +192,7 @@ func (d *Datagrams) close() {
 }
 
 // write sends a datagram. It fails instead of waiting for space in the socket's buffer: a caller
-// may hold locks, and a late message is worth nothing.
+// may hold locks, and a late message is useless.
 func (d *Datagrams) write(to *session, datagram []byte) error {
 	if d.conn == nil {
 		return net.ErrClosed

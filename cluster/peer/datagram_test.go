@@ -95,9 +95,9 @@ func TestDatagramsArriveOnce(t *testing.T) {
 	}
 }
 
-// TestRecordedDatagrams: somebody records all datagrams, and delivers them late, out of order and
+// TestRecordedDatagrams: an attacker records all datagrams, and delivers them late, out of order and
 // repeatedly, while the nodes restart. Each message arrives at most once, and only at a process that
-// ran when it was sent, from a process that has no successor there.
+// was running when it was sent, from a process that has no successor there.
 func TestRecordedDatagrams(t *testing.T) {
 	keys := [][]byte{key(1)}
 	arrived := 0
@@ -141,7 +141,7 @@ func TestRecordedDatagrams(t *testing.T) {
 			}
 			w.received = nil
 		}
-		// The nodes understand each other after all that.
+		// The nodes can still communicate after all that.
 		w.nodes[nodeA].sessions[0xbb].answered = time.Time{}
 		w.nodes[nodeA].Keep(clusterID, []Target{{nodeB, "10.9.0.1:7400"}})
 		w.settle(len(w.log) - 1)
@@ -211,7 +211,7 @@ func TestForgedDatagrams(t *testing.T) {
 	}
 }
 
-// TestDatagramFormat pins the bytes that nodes of different releases exchange.
+// TestDatagramFormat pins the bytes that nodes running different releases exchange.
 func TestDatagramFormat(t *testing.T) {
 	aead, err := newAEAD(key(7))
 	if err != nil {
@@ -242,7 +242,7 @@ func TestDatagramNumbersRunOut(t *testing.T) {
 	}
 }
 
-// TestSilentPeer: without answers, Send says so, and hellos find out when datagrams pass again.
+// TestSilentPeer: without replies, Send says so, and hellos detect when datagrams get through again.
 func TestSilentPeer(t *testing.T) {
 	w := &wire{}
 	a := w.start(t, nodeA)
@@ -295,7 +295,7 @@ func TestDatagramsOverUDP(t *testing.T) {
 	b.Keep(clusterID, []Target{{nodeA, a.conn.LocalAddr().String()}})
 	a.Keep(clusterID, []Target{{nodeB, b.conn.LocalAddr().String()}})
 	<-hellos
-	<-hellos // the answer to the first one has arrived
+	<-hellos // the reply to the first one has arrived
 	if !a.Send(nodeB, []byte("hello")) {
 		t.Fatal("not sent")
 	}

@@ -19,10 +19,10 @@ import (
 //	37 the sender's challenge to the receiver, 8 bytes
 //	45 the sender's run, 8 bytes
 //	53 the number of the datagram in that run, 4 bytes
-//	57 the message, encrypted with AES-256-GCM, and its tag of 16 bytes
+//	57 the message, encrypted with AES-256-GCM, and its 16-byte tag
 //
-// Run and number are the nonce. No two datagrams have the same: a run is a random number, and a node
-// begins another run before it runs out of numbers.
+// Run and number form the nonce. No two datagrams share a nonce: a run is a random number, and a node
+// begins a new run before it runs out of numbers.
 const (
 	datagramProtocol = "IHD1"
 	runOffset        = 45
@@ -30,7 +30,7 @@ const (
 	tagSize          = 16
 	datagramKeySize  = 32
 
-	// maxPacket is the size of the largest datagram. It passes every link of IPv6 in one piece.
+	// maxPacket is the size of the largest datagram. It crosses any IPv6 link without fragmentation.
 	maxPacket = 1200
 )
 
@@ -40,8 +40,8 @@ const MaxDatagram = maxPacket - headerSize - tagSize
 // The kinds of datagrams.
 const (
 	kindMessage byte = iota + 1
-	kindHello        // no message; asks for an answer
-	kindAnswer       // no message; tells the receiver the run of the sender
+	kindHello        // no message; requests a reply
+	kindAnswer       // no message; tells the receiver the sender's run
 )
 
 // A datagramHeader is the header of a datagram without its protocol.
@@ -61,7 +61,7 @@ func appendHeader(b []byte, h datagramHeader) []byte {
 	return binary.BigEndian.AppendUint32(b, h.number)
 }
 
-// parseHeader returns false if the packet is no datagram of this protocol.
+// parseHeader returns false if the packet is not a datagram of this protocol.
 func parseHeader(packet []byte) (datagramHeader, bool) {
 	if len(packet) < headerSize+tagSize || len(packet) > maxPacket || string(packet[:4]) != datagramProtocol {
 		return datagramHeader{}, false

@@ -13,14 +13,14 @@ import (
 )
 
 // A session is the state of the datagrams to and from one peer. It accepts each datagram at most once,
-// and only if the peer made it during this session.
+// and only if the peer created it during this session.
 //
-// Each node chooses a random number at its start, its run. A session begins with a random challenge to
-// the peer. The first datagram that the session accepts from a run of the peer must repeat this
-// challenge. After that, the session accepts only later datagrams of that run, each once. It also
+// At startup, each node chooses a random number, called its run. A session begins with a random challenge to
+// the peer. The first datagram that the session accepts from a run of the peer must echo this
+// challenge. After that, the session accepts only later datagrams from that run, each once. It also
 // replaces the challenge, so an earlier run of the peer cannot know the next one.
 //
-// If a node refuses a datagram because it does not know the run, it answers with its challenge. So two
+// If a node refuses a datagram because it does not know the run, it replies with its challenge. So two
 // nodes accept each other's messages after three datagrams.
 type session struct {
 	name    string
@@ -34,17 +34,17 @@ type session struct {
 	newest    uint32 // the highest number accepted from run
 	seen      uint64 // bit i is set if the datagram newest-i was accepted, or must not be
 
-	answered time.Time // when the peer answered last
-	greeted  time.Time // when the first hello was sent that the peer has not answered; zero: none
+	answered time.Time // when the peer last replied
+	greeted  time.Time // when the first unanswered hello was sent; zero: none
 }
 
-// window is how many numbers a datagram may be behind the newest one.
+// window is how far a datagram's number may lag behind the newest one.
 const window = 64
 
-// accept reports whether a datagram with that header, which is authentic, is accepted.
+// accept reports whether an authentic datagram with that header is accepted.
 func (s *session) accept(h datagramHeader) bool {
 	switch behind := s.newest - h.number; {
-	case h.run != s.run || s.run == 0: // no node has the run 0, but without a key anyone can state it
+	case h.run != s.run || s.run == 0: // no node has run 0, but without a key anyone can claim it
 		if h.proof != s.challenge {
 			return false
 		}
@@ -61,7 +61,7 @@ func (s *session) accept(h datagramHeader) bool {
 	return true
 }
 
-// silent returns for how long the peer has not answered hellos.
+// silent returns how long the peer has left hellos unanswered.
 func (s *session) silent() time.Duration {
 	if s.greeted.IsZero() {
 		return 0
@@ -92,7 +92,7 @@ func randomNumber() uint64 {
 	return max(binary.BigEndian.Uint64(b[:]), 1)
 }
 
-// send sends a datagram to a peer. proof is the peer's challenge. The caller has locked mu.
+// send sends a datagram to a peer. proof is the peer's challenge. The caller must hold mu.
 func (d *Datagrams) send(to *session, kind byte, proof uint64, message []byte) error {
 	if d.number == math.MaxUint32 {
 		d.run, d.number = randomNumber(), 0
@@ -106,7 +106,7 @@ func (d *Datagrams) send(to *session, kind byte, proof uint64, message []byte) e
 }
 
 // open returns the message of a packet and its sender, or false if the packet has no message for
-// this node. The message is valid until the next call. Packets of unknown senders cost no more than
+// this node. The message is valid until the next call. Packets from unknown senders cost no more than
 // a look at their header.
 func (d *Datagrams) open(packet []byte) (from string, message []byte, ok bool) {
 	h, ok := parseHeader(packet)
@@ -143,7 +143,7 @@ func (d *Datagrams) open(packet []byte) (from string, message []byte, ok bool) {
 	return "", nil, false
 }
 
-// decrypt returns the message of a packet that a node with one of the keys has made.
+// decrypt returns the message in a packet that was sealed with one of the keys.
 func (d *Datagrams) decrypt(packet []byte) ([]byte, bool) {
 	for _, key := range d.keys {
 		if message, err := unseal(key, d.plain[:0], packet); err == nil {

@@ -18,9 +18,9 @@ type Target struct {
 }
 
 // Dial opens a stream of that type, such as [StreamRequest], to the node with that id at
-// address, "ip:port". With the id "" it accepts any node there. The handshake takes 3
+// address, "ip:port". If id is "", it accepts any node there. The handshake takes 3
 // seconds at most. The error matches ErrRefused if the called node refuses this one or has
-// another id, and net.ErrClosed after [Port.Close].
+// a different id, and net.ErrClosed after [Port.Close].
 func (p *Port) Dial(ctx context.Context, stream, id, address string) (_ net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()

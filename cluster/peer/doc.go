@@ -9,7 +9,7 @@
 //
 // All connections use one TCP port. If the nodes share a secret, both ends first
 // authenticate each other with mutual TLS. Then the caller sends a [Preface], which names
-// the cluster, both nodes and the type of the stream. The called node answers with its id
+// the cluster, both nodes and the stream type. The called node answers with its id
 // or with the reason for a refusal. Nothing else is decoded before that.
 //
 // A stream of type [StreamRaft] belongs to hashicorp/raft from then on. A stream of type
@@ -17,5 +17,5 @@
 // [StreamBytes] carries one answer of any length.
 //
 // [Datagrams] exchanges short messages over UDP, on the same port number. datagramformat.go describes
-// their format, and the comment of session how they are protected against replays.
+// their format, and the comment on session explains how they are protected against replays.
 package peer

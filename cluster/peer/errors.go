@@ -4,11 +4,11 @@ import "errors"
 
 var (
 	// ErrRefused is returned when a node refuses a connection or a request. The error's
-	// text has the reason.
+	// text gives the reason.
 	ErrRefused = NewError("refused", "refused")
 	// ErrTooLarge is returned for a message that exceeds its limit.
 	ErrTooLarge = NewError("too-large", "too large")
-	// ErrNotSent is returned by [Client.Do] when the peer has certainly not received the
+	// ErrNotSent is returned by [Client.Do] when the peer has definitely not received the
 	// request.
 	ErrNotSent = errors.New("not sent")
 	// ErrStale is returned by a connection from [Streams] when the peer has closed it since
@@ -23,7 +23,7 @@ const codeFailed = "failed"
 // network: if a peer answers a request with an error that wraps it, the error that
 // [Client.Do] returns matches it too.
 //
-// The code must be unique. It must never change, because nodes of different versions
+// The code must be unique. It must never change, because nodes running different versions
 // exchange it.
 func NewError(code, text string) error { return &codedError{code, text} }
 

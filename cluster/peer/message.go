@@ -8,7 +8,7 @@ import (
 	"io"
 )
 
-// Limits of a request and its answer, in bytes.
+// Size limits for a request and its answer, in bytes.
 const (
 	MaxRequest = 320 << 10 // the body of a request
 	MaxAnswer  = 4 << 20   // the body of an answer; a node's status may list thousands of objects
@@ -35,8 +35,8 @@ type answerHeader struct {
 	Message string `json:"message,omitempty"`
 }
 
-// writeMessage sends header as JSON and then body, each after its length as four bytes (big
-// endian). The body may have limit bytes at most.
+// writeMessage sends header as JSON and then body, each preceded by its length as four bytes (big
+// endian). The body may be at most limit bytes long.
 func writeMessage(w io.Writer, header any, body []byte, limit int) error {
 	data, err := json.Marshal(header)
 	if err != nil {
@@ -66,7 +66,7 @@ func readMessage(r io.Reader, header any, limit int) (body []byte, err error) {
 }
 
 // readPart reads a length and that many bytes. It allocates memory only as the bytes arrive,
-// because the length may be a lie.
+// because the length is untrusted.
 func readPart(r io.Reader, limit int) ([]byte, error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {

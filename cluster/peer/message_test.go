@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestWireFormat guards the bytes that nodes of different versions exchange.
+// TestWireFormat guards the bytes that nodes running different versions exchange.
 func TestWireFormat(t *testing.T) {
 	preface := func(v any) func(io.Writer) error {
 		return func(w io.Writer) error { return writePreface(w, v) }

@@ -12,42 +12,42 @@ import (
 	"time"
 )
 
-// Limits of accepted connections. A member opens about ten to each other member.
+// Limits on accepted connections. A member opens about ten to each other member.
 const (
 	maxConns         = 512 // in total; known addresses may exceed it
 	maxConnsPerIP    = 64  // from an unknown address
 	maxConnsPerKnown = 384 // from a known address: each API client of that node may wait for an answer
 
 	handshakeTimeout = 3 * time.Second        // for TLS and preface, at both ends
-	acceptPause      = 100 * time.Millisecond // after an accept that failed
+	acceptPause      = 100 * time.Millisecond // after a failed accept
 )
 
 // A Port accepts connections from other nodes and opens connections to them.
 //
 // Set the exported fields before the first call and do not change them later. All but TLS
-// are required; a port that never runs needs no Refuse, Known and Serve. The functions are
+// are required; a port that never runs needs no Refuse, Known or Serve. The functions are
 // called from several goroutines at once.
 type Port struct {
 	// Address is the IP address and TCP port that the node listens on and that other nodes
 	// dial. Outgoing connections come from the same IP address.
 	Address netip.AddrPort
 	// TLS authenticates both ends of each connection and encrypts it. If it is nil, every
-	// caller is believed.
+	// caller is trusted.
 	TLS *tls.Config
 	// Self returns how this node introduces itself. To and Stream are ignored.
 	Self func() Preface
-	// Refuse returns why a caller is refused, in words for the caller's operator, or "" to
+	// Refuse returns why a caller is refused, worded for the caller's operator, or "" to
 	// admit it.
 	Refuse func(Preface) (reason string)
 	// Known reports whether another node of the cluster has this IP address. A flood of
 	// connections from other addresses does not lock it out.
 	Known func(netip.Addr) bool
 	// Serve serves an admitted connection, which is closed when Serve returns. The context
-	// ends with that of [Port.Run].
+	// ends when the context of [Port.Run] does.
 	Serve func(context.Context, net.Conn, Preface)
 	// Logger gets one warning for each peer and reason.
 	Logger *slog.Logger
-	// Datagrams has the same address. The port listens, receives and closes for it. Nil: none.
+	// Datagrams has the same address. The port listens, receives and closes on its behalf. Nil: none.
 	Datagrams *Datagrams
 
 	mu       sync.Mutex
@@ -83,7 +83,7 @@ func (p *Port) Listen() error {
 }
 
 // Run accepts and serves connections until ctx ends or the port is closed. Then it closes
-// the port and returns nil when all calls of Serve have returned. Call Listen first.
+// the port and returns nil when all calls to Serve have returned. Call Listen first.
 func (p *Port) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, p.Close)()
 	var wg sync.WaitGroup
@@ -120,7 +120,7 @@ func (p *Port) Run(ctx context.Context) error {
 }
 
 // Close closes the listener and all connections, outgoing ones included, and prevents new
-// ones. It does not wait for calls of Serve to return.
+// ones. It does not wait for calls to Serve to return.
 func (p *Port) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -160,7 +160,7 @@ func (p *Port) add(conn net.Conn) bool {
 	return true
 }
 
-// remove closes an accepted connection and frees its place.
+// remove closes an accepted connection and frees its slot.
 func (p *Port) remove(conn net.Conn) {
 	conn.Close()
 	p.mu.Lock()

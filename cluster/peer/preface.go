@@ -13,18 +13,18 @@ const magic = "IPVS-HA1"
 
 const maxPreface = 1 << 10 // bytes of JSON
 
-// The types of stream.
+// The stream types.
 const (
-	StreamRaft    = "raft"    // messages of hashicorp/raft, see [Streams]
+	StreamRaft    = "raft"    // hashicorp/raft messages; see [Streams]
 	StreamRequest = "request" // requests and answers, see [Client] and [ServeRequests]
 	StreamBytes   = "bytes"   // one answer of any length, see [Receive] and [ServeBytes]
 )
 
-// A Preface is the first message of a connection. The caller sends it. Its JSON form has at
+// A Preface is the first message of a connection. The caller sends it. Its JSON form is at
 // most 1024 bytes.
 type Preface struct {
 	Cluster   string `json:"cluster"`              // name of the caller's cluster
-	ClusterID string `json:"cluster_id,omitempty"` // "" if the caller belongs to no cluster yet
+	ClusterID string `json:"cluster_id,omitempty"` // "" if the caller does not belong to a cluster yet
 	ID        string `json:"id"`                   // of the caller
 	Address   string `json:"address"`              // "ip:port" where the caller listens
 	To        string `json:"to,omitempty"`         // id of the called node; "" for any

@@ -20,7 +20,7 @@ const (
 	rejectionTimeout = time.Second // for the peer to read the reason
 )
 
-// Reasons why two nodes cannot authenticate each other, as this node's operator reads them.
+// Reasons why two nodes cannot authenticate each other, worded for this node's operator.
 const (
 	differentSecret = "different cluster secret (cluster.secret_file)"
 	secretOnlyHere  = "the peer has no cluster secret, but this node has one (cluster.secret_file)"
@@ -52,8 +52,8 @@ type rejection struct {
 }
 
 // Rejected returns the peers that could not be authenticated in the last minute, or that have
-// another cluster name, each as "IP: reason". The list is sorted. Together with OtherClusters it
-// has at most 16 peers.
+// a different cluster name, each as "IP: reason". The list is sorted. Together with OtherClusters it
+// holds at most 16 peers.
 func (p *Port) Rejected() []string {
 	return p.listRejected(func(ip string, r rejection) string {
 		if r.reason == "" {
@@ -88,8 +88,8 @@ func (p *Port) listRejected(format func(ip string, r rejection) string) (list []
 	return list
 }
 
-// compareClusters records after a refusal that the peer at ip has another cluster than this node.
-// An earlier version does not tell its cluster when it refuses.
+// compareClusters records after a refusal that the peer at ip is in a different cluster from this node.
+// Earlier versions do not name their cluster in a refusal.
 func (p *Port) compareClusters(ip, cluster, clusterID string) {
 	switch self := p.Self(); {
 	case cluster == "":
@@ -140,8 +140,8 @@ func (p *Port) rejectCaller(raw net.Conn, err error) {
 	}
 }
 
-// handshakeError returns why the handshake with the node at address failed. The error err is
-// of crypto/tls.
+// handshakeError returns why the handshake with the node at address failed. err comes
+// from crypto/tls.
 func (p *Port) handshakeError(address string, err error) error {
 	reason, unauthenticated := rejectionReason(err)
 	if !unauthenticated {
@@ -154,8 +154,8 @@ func (p *Port) handshakeError(address string, err error) error {
 }
 
 // rejectionReason returns why a TLS handshake, or the first read after it, failed with err.
-// It reports unauthenticated if the peer does not share this node's secret, and not for
-// other failures, such as a connection that broke.
+// It reports unauthenticated if the peer does not share this node's secret, but not for
+// other failures, such as a broken connection.
 func rejectionReason(err error) (reason string, unauthenticated bool) {
 	var record tls.RecordHeaderError
 	var verification *tls.CertificateVerificationError
@@ -176,9 +176,9 @@ func isAlert(err error, alert tls.AlertError) bool {
 	return errors.As(err, &op) && op.Op == "remote error" && op.Err.Error() == alert.Error()
 }
 
-// sendRejection sends a last message and waits until the peer closes the connection, for a
+// sendRejection sends a final message and waits until the peer closes the connection, for a
 // second at most. Closing a connection with unread data resets it, and the peer may then
-// lose the message. So the data is read.
+// lose the message. The data is therefore drained.
 func sendRejection(conn net.Conn, message []byte) {
 	conn.SetDeadline(time.Now().Add(rejectionTimeout))
 	if _, err := conn.Write(message); err != nil {
@@ -204,8 +204,8 @@ func (p *Port) logRefusal(peer, reason string) {
 	p.Logger.Warn("cluster port: connection refused", "peer", peer, "reason", reason)
 }
 
-// withoutPorts returns err's text without the addresses of the connection. With its port
-// number each failure would be a new reason to log.
+// withoutPorts returns err's text without the connection's addresses. The port number
+// would make each failure a new reason to log.
 func withoutPorts(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {

@@ -15,10 +15,10 @@ const (
 )
 
 // ServeRequests answers the requests that arrive on a stream of type [StreamRequest], one
-// after the other. It returns when the stream ends or fails.
+// at a time. It returns when the stream ends or fails.
 //
-// The context of answer ends when the caller stops waiting, after 15 minutes at most. An
-// answer may have [MaxAnswer] bytes. Of an error, the caller gets the [Code] and the first
+// The context passed to answer ends when the caller stops waiting, or after 15 minutes at most. An
+// answer may be up to [MaxAnswer] bytes. On error, the caller gets the [Code] and the first
 // 8 KiB of the text.
 func ServeRequests(ctx context.Context, conn net.Conn, answer func(context.Context, Request) ([]byte, error)) {
 	for {
@@ -53,8 +53,8 @@ func answerTo(err error) answerHeader {
 	return answerHeader{cmp.Or(Code(err), codeFailed), text[:min(len(text), maxHeader/8)]} // a byte may need six in JSON
 }
 
-// readRequest waits for a minute until a request begins, and then for 10 seconds until it has
-// arrived.
+// readRequest waits up to a minute for a request to begin, and then up to 10 seconds for the
+// rest.
 func readRequest(conn net.Conn, header *requestHeader) ([]byte, error) {
 	conn.SetReadDeadline(time.Now().Add(nextTimeout))
 	return readMessage(&begunReader{conn: conn}, header, MaxRequest)

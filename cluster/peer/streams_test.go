@@ -54,7 +54,7 @@ func TestSpareStreams(t *testing.T) {
 	take()
 	expect("taken", spareStreams)
 	first.Close()
-	for isOpen(s.spares["a@127.0.0.1:2"][0]) { // its end arrives in a moment
+	for isOpen(s.spares["a@127.0.0.1:2"][0]) { // EOF arrives in a moment
 		time.Sleep(time.Millisecond)
 	}
 	take()

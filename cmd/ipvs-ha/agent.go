@@ -24,13 +24,13 @@ func agentCommand() *cobra.Command {
 	var dev, check bool
 	cmd := &cobra.Command{
 		Use:   "agent --config FILE | --dev",
-		Short: "Run the agent of this node",
-		Long: `Run the agent of this node until SIGTERM or SIGINT. The IPVS table, connections and
+		Short: "Run this node's agent",
+		Long: `Run this node's agent until SIGTERM or SIGINT. The IPVS table, connections and
 sync daemons stay in the kernel when the agent stops. To apply a changed configuration,
 restart the agent; it ignores SIGHUP.
 
 --dev runs a single director without a configuration file. If ip_vs is not available, or
-you lack the permission to use it, the table is kept in memory and no traffic is
+you lack permission to use it, the table is kept in memory and no traffic is
 balanced. The next --dev loads the same table again from a directory under /tmp. Several
 agents can run with --dev; each prints the address of its socket. With --dev, SIGHUP stops
 the agent.
@@ -100,7 +100,7 @@ const maxDev = 100
 
 // devConfig returns the configuration of --dev. Its socket and data are in a directory
 // with a fixed name, so that clients find the socket, and the next --dev finds the record
-// of the services that this one leaves in a real kernel. Each further agent that runs at
+// of the services that this one leaves in a real kernel. Each additional agent that runs at
 // the same time uses the next free directory. Closing lock frees the directory.
 func devConfig() (cfg configs.Config, lock io.Closer, err error) {
 	name := "ipvs-ha-dev"

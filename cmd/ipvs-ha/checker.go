@@ -15,13 +15,13 @@ func checkerCommand() *cobra.Command {
 	var file, level, format string
 	cmd := &cobra.Command{
 		Use:   "checker --config FILE",
-		Short: "Run the commands in the configuration for the agent of this host",
-		Long: `Run commands for the agent of this host, until SIGTERM or SIGINT. The agent asks for them
+		Short: "Run the commands in the configuration for this host's agent",
+		Long: `Run commands for this host's agent, until SIGTERM or SIGINT. The agent asks for them
 on a unix socket. The commands are those of checks.commands, track and hooks in the agent's
 configuration. To apply a changed configuration, restart the checker.
 
-Commands have the rights of the checker's user. The systemd unit ipvs-ha-checker runs it as
-a user without privileges. Run it as root only if a command needs that.`,
+Commands run as the checker's user. The systemd unit ipvs-ha-checker runs it as
+an unprivileged user. Run it as root only if a command needs that.`,
 		Example: "  ipvs-ha checker --config /etc/ipvs-ha/config.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,7 +37,7 @@ a user without privileges. Run it as root only if a command needs that.`,
 				return err
 			}
 			if os.Geteuid() == 0 {
-				log.Warn("all commands run as root, also those of health checks; start the checker as another user unless a command needs root")
+				log.Warn("all commands run as root, including health checks; start the checker as another user unless a command needs root")
 			}
 			commands := cfg.Commands()
 			log.Info("started", "commands", slices.Sorted(maps.Keys(commands)), "socket", cfg.Checks.Socket)

@@ -24,7 +24,7 @@ import (
 
 // clusters are the clusters that a user has logged in to.
 type clusters struct {
-	Current string             `yaml:"current,omitempty"` // the cluster of commands that name none
+	Current string             `yaml:"current,omitempty"` // used when a command names no cluster
 	ByName  map[string]account `yaml:"clusters"`
 }
 
@@ -97,18 +97,18 @@ func (c clusters) write() error {
 func (c clusters) find(name string) (account, error) {
 	a, ok := c.ByName[name]
 	if !ok {
-		return a, usagef("no cluster %q; known are: %s; add one with: ipvs-ha login", name, cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.ByName)), ", "), "none"))
+		return a, usagef("no cluster %q; known clusters: %s; add one with: ipvs-ha login", name, cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.ByName)), ", "), "none"))
 	}
 	return a, nil
 }
 
-// connect returns a client of the agent that the flags, the environment or the file of clusters names, in this
+// connect returns a client for the agent that the flags, the environment or the clusters file names, in that
 // order. It sets o.target unless the agent runs on this host.
 func (o *options) connect() (*api.Client, error) {
 	token := os.Getenv("IPVS_HA_TOKEN")
 	address, name := o.api, o.cluster
 	if address != "" && name != "" {
-		return nil, usagef("--api and --cluster exclude each other")
+		return nil, usagef("--api and --cluster are mutually exclusive")
 	}
 	if address == "" && name == "" {
 		address = os.Getenv("IPVS_HA_API")
@@ -150,7 +150,7 @@ func (o *options) connect() (*api.Client, error) {
 	return a.client()
 }
 
-// tokenClient returns a client for https://HOST:PORT, or several with commas in between.
+// tokenClient returns a client for https://HOST:PORT, or several separated by commas.
 func tokenClient(address, token string) (*api.Client, error) {
 	if token == "" {
 		return nil, usagef("--api %s needs a token in $IPVS_HA_TOKEN; or log in once, with: ipvs-ha login TOKEN", address)
@@ -176,11 +176,11 @@ func loginCommand() *cobra.Command {
 		Use:   "login TOKEN|ADDRESS",
 		Short: "Manage a cluster from this machine",
 		Long: `Manage a cluster from this machine: with a TOKEN, which ipvs-ha token create prints on a
-director, or by ssh, with an ADDRESS such as ssh://d1 or ssh://admin@d1,ssh://admin@d2.
+director, or over ssh, with an ADDRESS such as ssh://d1 or ssh://admin@d1,ssh://admin@d2.
 Instead of a TOKEN, - reads it from standard input.
 
 All commands then talk to this cluster, unless --cluster or --api names another. The file
-~/.config/ipvs-ha/clusters.yaml keeps the token.`,
+~/.config/ipvs-ha/clusters.yaml stores the token.`,
 		Example: `  ipvs-ha login ssh://d1,ssh://d2
   ssh d1 ipvs-ha token create anna --role operator | ipvs-ha login -`,
 		Args: namedArgs,
@@ -233,7 +233,7 @@ func login(cmd *cobra.Command, added account, name string) error {
 	}
 	known.Current, known.ByName[name] = name, added
 	if err := known.write(); err != nil {
-		return fmt.Errorf("keep the cluster %s: %w", name, err)
+		return fmt.Errorf("save the cluster %s: %w", name, err)
 	}
 	explainEnvironment(cmd)
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "logged in to %s as %s (%s)\n", name, who.Caller, access.Grant{Role: who.Role, Only: who.Only})
@@ -243,7 +243,7 @@ func login(cmd *cobra.Command, added account, name string) error {
 func clusterCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "cluster [NAME]",
-		Short: "List the clusters of this user, or switch to another",
+		Short: "List your clusters, or switch to another",
 		Example: `  ipvs-ha cluster
   ipvs-ha cluster staging`,
 		Args: namedArgs,
@@ -280,7 +280,7 @@ func explainEnvironment(cmd *cobra.Command) {
 	}
 }
 
-// relayCommand is what api.NewClient runs by ssh.
+// relayCommand is what api.NewClient runs over ssh.
 func relayCommand() *cobra.Command {
 	var address string
 	cmd := &cobra.Command{

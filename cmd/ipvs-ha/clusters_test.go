@@ -74,15 +74,15 @@ func TestLogin(t *testing.T) {
 	if out := c.must("", "get"); !strings.Contains(out, "tcp://10.9.0.100:80") {
 		t.Errorf("get: %s", out)
 	}
-	// The part of the token is all that plan and apply replace.
+	// plan and apply replace only the token's scope.
 	plan, _, code := c.run("services: [{service: \"tcp://10.9.0.65:80\", scheduler: rr, vip: false}]", "plan", "-f", "-", "--cluster", "other")
 	if code != exitOK || strings.Contains(plan, "\n-") || !strings.Contains(plan, "+  - service: tcp://10.9.0.65:80") {
 		t.Errorf("plan: exit %d\n%s", code, plan)
 	}
 	for _, tt := range []struct{ args, says string }{
 		{"transfer", "ipvs-ha: token ci (operator, only 10.9.0.64/27) may not POST /v1/transfer"},
-		{"get --cluster none", `no cluster "none"; known are: lb, other`},
-		{"get --cluster lb --api unix:///x", "exclude each other"},
+		{"get --cluster none", `no cluster "none"; known clusters: lb, other`},
+		{"get --cluster lb --api unix:///x", "are mutually exclusive"},
 		{"get --api https://d1:7402", "needs a token in $IPVS_HA_TOKEN"},
 		{"login iha1_x", "damaged"},
 		{"login x", "not a token"},
@@ -116,7 +116,7 @@ ci     operator  10.9.0.64/26,fwmark://7  `+created+`  ann  -
 		"create x":                                 "--role",
 		"create x --role root":                     "must be read, operator or admin",
 		"create X --role read":                     "must have 1 to 63",
-		"create x --role read --only 10.9.0.1":     "has no limits",
+		"create x --role read --only 10.9.0.1":     "cannot be limited",
 		"create x --role operator --only web":      "web",
 		"create x --role read --expires 5":         "12h or 90d",
 		"create x --role read --expires 99999999d": "12h or 90d",

@@ -7,13 +7,13 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Escape sequences of terminals.
+// Terminal escape sequences.
 const (
 	red, green, yellow = "\x1b[31m", "\x1b[32m", "\x1b[33m"
 	plain              = "\x1b[0m"
 )
 
-// colors has the parts of the output with a color: lines of a plan, faults, and states in a table, which
+// colors lists the colored parts of the output: lines of a plan, faults, and states in a table, which
 // have two spaces before them.
 var colors = []struct {
 	color string
@@ -24,12 +24,12 @@ var colors = []struct {
 	{yellow, regexp.MustCompile(`(?m)^attention:`)},
 }
 
-// colored reports whether the output of cmd has colors.
+// colored reports whether the output of cmd is colored.
 func (o *options) colored(cmd *cobra.Command) bool {
 	return o.color == "always" || o.color == "auto" && os.Getenv("NO_COLOR") == "" && isTerminal(cmd.OutOrStdout())
 }
 
-// paint adds the colors to text, if the output of cmd has colors.
+// paint adds the colors to text, if the output of cmd is colored.
 func (o *options) paint(cmd *cobra.Command, text string) string {
 	if !o.colored(cmd) {
 		return text

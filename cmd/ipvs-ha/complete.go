@@ -14,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// completionLimit is the time in which the agent must answer the shell's completion. After that, the
+// completionLimit is how long the agent has to answer a shell completion request. After that, the
 // completion is empty.
 var completionLimit = 200 * time.Millisecond
 
@@ -22,7 +22,7 @@ var completionLimit = 200 * time.Millisecond
 // a tab. args are the arguments before it, and typed is the beginning of the word.
 type source func(ctx context.Context, client *api.Client, cmd *cobra.Command, args []string, typed string) ([]string, error)
 
-// sources has the source for each placeholder in a usage line, such as SERVICE in "health [SERVICE]", and
+// sources holds the source for each placeholder in a usage line, such as SERVICE in "health [SERVICE]", and
 // for each placeholder of a flag's value, which is in lower case there.
 var sources = map[string]source{
 	"SERVICE":      completeServices,
@@ -33,7 +33,7 @@ var sources = map[string]source{
 	"REVISION":     completeRevisions,
 }
 
-// flagWords has the words of flags whose values are checked later. Flags of type choice have their own.
+// flagWords holds the completions for flags whose values are checked later. Flags of type choice have their own.
 var flagWords = map[string][]string{
 	"scheduler":       ipvs.Schedulers(),
 	"flags":           ipvs.FlagNames(),

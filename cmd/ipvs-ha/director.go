@@ -30,7 +30,7 @@ func drainCommand(o *options) *cobra.Command {
 director is active. NODE stays drained until undrain, even if it restarts. A drained
 director is active only while no other director is eligible.
 
-A director that has just started learns the connections first, which takes some seconds. The
+A director that has just started learns the connections first, which takes a few seconds. The
 command waits for that, so --timeout is 30 s unless you set it.
 
 The exit status is 4 if NODE is drained but still active, because no other director can

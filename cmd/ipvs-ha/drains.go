@@ -15,7 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// countInterval is the time between two counts of connections during destination drain --wait.
+// countInterval is the time between connection counts during destination drain --wait.
 var countInterval = time.Second
 
 // drainingError reports a committed drain whose end the command did not see.
@@ -31,7 +31,7 @@ func drainServerCommand(o *options) *cobra.Command {
 		Short: "Send no new connections to a real server, for maintenance",
 		Long: `Send no new connections to a real server, for maintenance. Open connections continue.
 
-Without a port, the drain is for every port of the server, and without --service, for
+Without a port, the drain applies to every port of the server, and without --service, to
 every virtual service. The name of a destination works too. The table stays as it is, and
 a new table does not end the drain: only undrain does.
 
@@ -69,7 +69,7 @@ func undrainServerCommand(o *options) *cobra.Command {
 	var service string
 	cmd := &cobra.Command{
 		Use:     "undrain ADDRESS[:PORT]",
-		Short:   "Give a drained real server its weight again",
+		Short:   "Restore the weight of a drained real server",
 		Example: "  ipvs-ha destination undrain 10.9.0.21",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -124,7 +124,7 @@ func inServices(services []ipvs.ServiceKey) string {
 	return joinFirst(services, len(services))
 }
 
-// drainServer commits a drain, and prints the services that it concerns.
+// drainServer commits a drain, and prints the services that it affects.
 func (o *options) drainServer(cmd *cobra.Command, d ipvs.Drain, wait bool) error {
 	target := d.Target()
 	var result api.DrainResult
@@ -147,8 +147,8 @@ func (o *options) drainServer(cmd *cobra.Command, d ipvs.Drain, wait bool) error
 	return nil
 }
 
-// awaitNoConnections prints the number of open connections of a drained server whenever it has
-// changed, and returns when there are none. A failed count is repeated, because a failover may be
+// awaitNoConnections prints the number of open connections of a drained server whenever it
+// changes, and returns when there are none. A failed count is retried, because a failover may be
 // the reason.
 func (o *options) awaitNoConnections(cmd *cobra.Command, t ipvs.Target) error {
 	client, ctx, cancel, err := o.client(cmd)
@@ -187,7 +187,7 @@ func (o *options) awaitNoConnections(cmd *cobra.Command, t ipvs.Target) error {
 }
 
 // countConnections returns a line about the open connections of t, and whether there are none and
-// none can come.
+// no new ones can arrive.
 func countConnections(ctx context.Context, client *api.Client, t ipvs.Target) (line string, done bool) {
 	c, err := client.Connections(ctx, t)
 	switch {

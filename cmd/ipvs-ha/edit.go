@@ -20,8 +20,8 @@ func editCommand(o *options) *cobra.Command {
 		Use:   "edit [SERVICE]",
 		Short: "Change the table, or one service, in your editor",
 		Long: `Change the table, or one service, in your editor: $VISUAL, $EDITOR or vi. After the editor
-ends, the command shows the changes and asks, as apply does. If the new text is refused, or
-if the table has changed in the meantime, the command names the file that keeps your text.`,
+exits, the command shows the changes and asks, as apply does. If the new text is refused, or
+if the table has changed in the meantime, the command names the file that holds your text.`,
 		Example: "  ipvs-ha edit web",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -27,11 +27,11 @@ duration of each step, real servers that fail their checks or return, VIPs and f
 another program removed, and other hosts that use a VIP. Timestamps come from the clock of
 the node that reports the event.
 
-Each node keeps its newest 1,000 events, also across restarts, and writes every event to
+Each node keeps its newest 1,000 events, even across restarts, and writes every event to
 its log.
 
---follow then prints new events as they happen, until you interrupt it. It connects again when
-the agent restarts, and misses no event. With -o json it prints one event per line.`,
+--follow then prints new events as they happen, until you interrupt it. It reconnects when
+the agent restarts, and misses no events. With -o json it prints one event per line.`,
 		Example: `  ipvs-ha events
   ipvs-ha events --follow
   ipvs-ha events --node d1 --limit 20`,

@@ -16,7 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// flagError turns an error of package pflag into a usage error that names the accepted
+// flagError turns a pflag error into a usage error that names the accepted
 // values instead of the Go function that failed.
 func flagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 { // the flag may belong to a mistyped subcommand
@@ -40,7 +40,7 @@ func flagError(cmd *cobra.Command, err error) error {
 }
 
 // similarFlags returns a question with the flags of cmd whose names resemble name, and "" if there are
-// none. It uses the search of package cobra for similar commands.
+// none. It uses cobra's search for similar commands.
 func similarFlags(cmd *cobra.Command, name string) string {
 	flags := &cobra.Command{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -157,7 +157,7 @@ func (c *confirmValue) Set(text string) error {
 }
 
 // hideDefaults removes the defaults from the help text of a command that leaves the
-// settings of missing flags unchanged.
+// settings of omitted flags unchanged.
 func hideDefaults(flags *pflag.FlagSet) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		f.DefValue = ""

@@ -11,11 +11,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// reconnectPause is the time before events --follow connects to the agent again.
+// reconnectPause is the delay before events --follow reconnects to the agent.
 var reconnectPause = time.Second
 
 // followEvents prints the events that query selects, and new ones until the command is interrupted or
-// --timeout ends.
+// --timeout expires.
 func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, asJSON bool) error {
 	client, ctx, cancel, err := o.client(cmd)
 	if err != nil {

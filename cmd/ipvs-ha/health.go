@@ -24,7 +24,7 @@ func healthCommand(o *options) *cobra.Command {
 		Long: `Show which real servers pass their health checks.
 
 Without SERVICE, health lists the servers that are not up: down, new, drained, or back and
-still starting slowly. With SERVICE, it lists all servers of that service.
+still in slow start. With SERVICE, it lists all servers of that service.
 
 The results are those of the active director, which decide who gets new connections. SERVING
 is the weight in the kernels, WEIGHT the one in the table.`,
@@ -82,7 +82,7 @@ func printHealth(out io.Writer, r api.HealthReport, now time.Time) error {
 	return w.Flush()
 }
 
-// errProbeFailed is the result of a check that does not pass. The reason is already printed.
+// errProbeFailed is the result of a check that does not pass. The reason has already been printed.
 var errProbeFailed = errors.New("the check does not pass")
 
 func checkCommand(o *options) *cobra.Command {
@@ -94,7 +94,7 @@ func checkCommand(o *options) *cobra.Command {
 		Long: `Probe a real server once, from the node that is asked, and show each step with its time. The
 result changes nothing.
 
-CHECK is a check of the cluster's table. With -f it is a check of a table file, so that you can
+CHECK names a check in the cluster's table. With -f it names one in a table file, so that you can
 try a check before you apply the file. The exit status is 1 if the check does not pass.`,
 		Example: `  ipvs-ha check tcp 10.9.0.21:80
   ipvs-ha check web 10.9.0.21:80 -f table.yaml`,

@@ -22,7 +22,7 @@ func historyCommand(o *options) *cobra.Command {
 	var f output
 	cmd := &cobra.Command{
 		Use:   "history [REVISION]",
-		Short: "Show the last changes of the table",
+		Short: "Show recent changes to the table",
 		Long: `Show the last 100 revisions of the table, oldest first, or what one revision changed, in
 the form of plan. After very large changes, the history is shorter.`,
 		Example: `  ipvs-ha history
@@ -52,11 +52,11 @@ func rollbackCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rollback [REVISION]",
 		Short: "Restore the table of an earlier revision",
-		Long: `Restore the table of an earlier revision, by default of the one before the last change, and
+		Long: `Restore the table of an earlier revision, by default the one before the last change, and
 print what that changes. A second rollback therefore undoes the first. History lists the
 revisions. Drained servers stay drained.
 
-With --only, the last change is the last one of these services.`,
+With --only, the last change is the last one to these services.`,
 		Example: `  ipvs-ha rollback
   ipvs-ha rollback 12 -m "new shop is broken"`,
 		Args: namedArgs,
@@ -96,7 +96,7 @@ With --only, the last change is the last one of these services.`,
 			})
 		},
 	}
-	onlyFlag(cmd, &only, "restore only these services, prefixes and services with commas (default: all that you may change)")
+	onlyFlag(cmd, &only, "restore only these services, given as comma-separated prefixes and services (default: all that you may change)")
 	numberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "number of services that a rollback to an empty table may delete")
 	writeFlags(cmd, o)
 	return cmd
@@ -115,7 +115,7 @@ func confirmCommand(o *options) *cobra.Command {
 					return err
 				}
 				if len(revisions) == 0 || revisions[len(revisions)-1].Confirm == 0 {
-					return errors.New("no change waits for its confirmation; see ipvs-ha history")
+					return errors.New("no change is awaiting confirmation; see ipvs-ha history")
 				}
 				newest := revisions[len(revisions)-1].Revision
 				if err := client.Confirm(ctx, newest); err != nil {
@@ -136,7 +136,7 @@ func parseRevision(text string) (uint64, error) {
 	return revision, nil
 }
 
-// lastChange returns the revision before the last change of a service in only, and the newest revision.
+// lastChange returns the revision before the last change to a service in only, and the newest revision.
 func lastChange(ctx context.Context, client *api.Client, only ipvs.Scope) (before uint64, newest *uint64, err error) {
 	revisions, err := client.History(ctx)
 	if err != nil {
@@ -154,7 +154,7 @@ func lastChange(ctx context.Context, client *api.Client, only ipvs.Scope) (befor
 			return revisions[i-1].Revision, &revisions[len(revisions)-1].Revision, nil
 		}
 	}
-	return 0, nil, errors.New("the history has no change that could be taken back")
+	return 0, nil, errors.New("the history has no change that can be undone")
 }
 
 func printHistory(out io.Writer, revisions []api.Revision) error {

@@ -44,7 +44,7 @@ func TestHistory(t *testing.T) {
 	if out := c.must("", "rollback", "1", "-o", "json"); !strings.HasPrefix(out, "{") || c.agent.writes[len(c.agent.writes)-1].IfRevision != nil {
 		t.Errorf("rollback to a given revision: %s", out)
 	}
-	if _, errOut, code := c.run("", "rollback", "--only", "10.9.1.0/24"); code != exitFailed || !strings.Contains(errOut, "no change that could be taken back") {
+	if _, errOut, code := c.run("", "rollback", "--only", "10.9.1.0/24"); code != exitFailed || !strings.Contains(errOut, "no change that can be undone") {
 		t.Errorf("rollback of services that have not changed: exit %d, %s", code, errOut)
 	}
 	c.agent.revision = 2
@@ -54,7 +54,7 @@ func TestHistory(t *testing.T) {
 	}
 	c.agent.history = c.agent.history[:2]
 	for args, says := range map[string]string{
-		"confirm":              "no change waits for its confirmation",
+		"confirm":              "no change is awaiting confirmation",
 		"history x":            "must be a whole number",
 		"rollback 01":          "leading zeros",
 		"rollback --confirm 5": "unknown flag",

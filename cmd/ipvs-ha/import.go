@@ -30,15 +30,15 @@ func importKeepalivedCommand() *cobra.Command {
 	var config bool
 	cmd := &cobra.Command{
 		Use:   "keepalived FILE",
-		Short: "Convert keepalived.conf to a table, and to configurations of agents",
-		Long: `Convert keepalived.conf to a table, and to configurations of agents.
+		Short: "Convert keepalived.conf to a table and agent configurations",
+		Long: `Convert keepalived.conf to a table and agent configurations.
 
 The command prints the table, in the form that apply reads. With --config, it prints the
 configuration of each agent instead. It needs neither an agent nor root, and changes
 nothing. It also reads the files that FILE includes.
 
-Standard error has notes: what is to be done by hand, what has no equivalent, which lines
-keepalived itself ignores, and what works differently. The table has what keepalived
+Notes go to standard error: what you must do by hand, what has no equivalent, which lines
+keepalived itself ignores, and what works differently. The table reflects what keepalived
 does, even where that is not what the file seems to say.
 
 With -o json, both the table and the notes are JSON. With -o ipvsadm, the command prints
@@ -101,7 +101,7 @@ func writeHealthy(out io.Writer, doc ipvs.Document) error {
 	return ipvsadm.Write(out, table)
 }
 
-// writeNodes writes the configurations of agents, separated as YAML documents.
+// writeNodes writes the agent configurations as separate YAML documents.
 func writeNodes(out io.Writer, nodes []keepalived.Node, format string) error {
 	if format == "json" {
 		return printJSON(out, nodes)
@@ -120,7 +120,7 @@ func writeNodes(out io.Writer, nodes []keepalived.Node, format string) error {
 	return nil
 }
 
-// noteJSON is the form of a note for programs.
+// noteJSON is the machine-readable form of a note.
 type noteJSON struct {
 	Kind    keepalived.Kind    `json:"kind"`
 	File    string             `json:"file"`

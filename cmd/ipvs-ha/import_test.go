@@ -140,7 +140,7 @@ func TestImportIpvsadmWithoutProbeServices(t *testing.T) {
 	if code != exitOK || strings.Count(out.String(), "fwmark") != 1 {
 		t.Errorf("exit %d\n%s%s", code, out.String(), notes.String())
 	}
-	if want := "standard input: left out: services that directors of ipvs-ha add themselves (1)\n"; notes.String() != want {
+	if want := "standard input: left out: services that ipvs-ha directors add themselves (1)\n"; notes.String() != want {
 		t.Errorf("notes %q, want %q", notes.String(), want)
 	}
 }

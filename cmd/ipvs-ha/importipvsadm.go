@@ -14,22 +14,22 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
-// kernelTimeouts are the connection timeouts of a kernel that nobody has changed.
+// kernelTimeouts are the kernel's default connection timeouts.
 var kernelTimeouts = ipvs.Timeouts{TCP: 900, TCPFin: 120, UDP: 300}
 
 func importIpvsadmCommand() *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "ipvsadm [FILE]",
-		Short: "Convert the rules of ipvsadm, or the services of this kernel, to a table",
-		Long: `Convert the rules of ipvsadm, or the services of this kernel, to a table.
+		Short: "Convert ipvsadm rules, or this kernel's services, to a table",
+		Long: `Convert ipvsadm rules, or this kernel's services, to a table.
 
-FILE has commands of ipvsadm, such as /etc/ipvsadm.rules, the output of ipvsadm -S, or a
+FILE contains ipvsadm commands, such as /etc/ipvsadm.rules, the output of ipvsadm -S, or a
 script; - reads standard input. Without FILE, the command reads the running kernel, which
 needs root.
 
 The command prints the table in the form that apply reads. It needs no agent, and changes
-nothing. Standard error lists the lines that the table does not have, with the reasons.`,
+nothing. Standard error lists the lines left out of the table, with the reasons.`,
 		Example: `  ipvs-ha import ipvsadm > table.yaml
   ipvs-ha import ipvsadm /etc/ipvsadm.rules | ipvs-ha apply -f -`,
 		Args: namedArgs,
@@ -55,7 +55,7 @@ nothing. Standard error lists the lines that the table does not have, with the r
 			before := len(doc.Services)
 			doc.Services = slices.DeleteFunc(doc.Services, func(s ipvs.Service) bool { return s.Key.IsInternal() })
 			if left := before - len(doc.Services); left > 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s: left out: services that directors of ipvs-ha add themselves (%d)\n", name, left)
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s: left out: services that ipvs-ha directors add themselves (%d)\n", name, left)
 			}
 			text, err := configs.FormatTable(doc, format)
 			if err == nil {
@@ -68,8 +68,8 @@ nothing. Standard error lists the lines that the table does not have, with the r
 	return cmd
 }
 
-// kernelRules returns the services, changed timeouts and sync daemons of this host's kernel as commands
-// of ipvsadm.
+// kernelRules returns the services, changed timeouts and sync daemons of this host's kernel as ipvsadm
+// commands.
 func kernelRules(ctx context.Context) ([]byte, error) {
 	k, err := kernel.Dial()
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 // commandLine returns the arguments of argv. A link to this program that is called ipvsadm runs the
-// command ipvsadm.
+// ipvsadm subcommand.
 func commandLine(argv []string) []string {
 	if len(argv) == 0 {
 		return nil
@@ -31,13 +31,13 @@ func commandLine(argv []string) []string {
 func ipvsadmCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "ipvsadm [ARGUMENT]...",
-		Short: "Accept the command lines of ipvsadm, and change the cluster's table",
-		Long: `Accept the command lines of ipvsadm, and change the cluster's table, so that old scripts
+		Short: "Accept ipvsadm command lines and change the cluster's table",
+		Long: `Accept ipvsadm command lines and change the cluster's table, so that old scripts
 keep working. A link to this program that is called ipvsadm does the same.
 
   -A -E -D -a -e -d --set  change the table of all directors. As in ipvsadm, an edit resets
                            the settings that it does not name.
-  -R                       makes all changes at once, or none after a mistake in a line.
+  -R                       makes all changes at once, or none if any line is invalid.
   -C                       asks on a terminal. In a script, it refuses to delete services.
   -L -S                    print what ipvsadm prints, from this host's kernel.
   -Z                       resets the counters of this host's kernel.
@@ -167,7 +167,7 @@ func (o *options) ipvsadmTimeouts(cmd *cobra.Command, c *ipvsadm.Command) error 
 	})
 }
 
-// writeSilently commits w and waits for all kernels. Like ipvsadm, it prints nothing after a success.
+// writeSilently commits w and waits for all kernels. Like ipvsadm, it prints nothing on success.
 func writeSilently(ctx context.Context, client *api.Client, w api.Write) error {
 	w.Wait, w.By = api.WaitAll, caller()
 	result, err := client.Write(ctx, w)

@@ -41,7 +41,7 @@ services:
       - {address: "10.9.0.22:8080", forward: masq, weight: 1}
 `, c.must("", "get"))
 
-	// An edit keeps the settings that ipvsadm does not know, also if another writer is faster.
+	// An edit keeps the settings that ipvsadm does not know, even if another writer is faster.
 	c.must("", "service", "set", "tcp://10.9.0.100:80", "--name", "web", "--vip=false")
 	c.must("", "destination", "set", "tcp://10.9.0.100:80", "10.9.0.21:80", "--comment", "rack 2")
 	c.agent.races = 2

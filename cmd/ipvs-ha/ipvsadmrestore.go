@@ -17,7 +17,7 @@ import (
 //
 // Old scripts begin with ipvsadm -C, at each boot, to set up one host. In a cluster, the same line would
 // interrupt all services on all directors whenever a standby restarts. After the refusal, the rest of such
-// a script adds what is missing, so that an unchanged script leads to the table that it describes. A first
+// a script adds what is missing, so that an unchanged script produces the table that it describes. A first
 // start works too, because there is nothing to delete.
 func (o *options) ipvsadmClear(cmd *cobra.Command) error {
 	view, err := o.table(cmd)
@@ -39,7 +39,7 @@ to replace the table, run: ipvs-ha import ipvsadm FILE | ipvs-ha apply -f - --al
 }
 
 // ipvsadmRestore makes the changes that standard input lists, all at once. Like ipvsadm, it continues
-// after a refused change, and returns the exit status of the last one. After a mistake in any line, it
+// after a refused change, and returns the exit status of the last one. If any line is invalid, it
 // changes nothing.
 func (o *options) ipvsadmRestore(cmd *cobra.Command) error {
 	data, name, err := readFile(cmd, "-")

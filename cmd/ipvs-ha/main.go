@@ -1,4 +1,4 @@
-// Command ipvs-ha is the agent of a node and its command line.
+// Command ipvs-ha is the node agent and its command-line client.
 package main
 
 import (

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 type fake struct {
 	api.Monitor // nil: the commands do not use it
 	table       ipvs.Table
-	former      ipvs.Table // at the revision before
+	former      ipvs.Table // at the previous revision
 	history     []api.Revision
 	revision    uint64
 	races       int // number of writes that another writer precedes
@@ -638,7 +638,7 @@ func TestWritesSayWhatChanged(t *testing.T) {
 	}
 }
 
-// TestSetMeetsOtherWriters checks that an edit is repeated if the table has changed since the read.
+// TestSetMeetsOtherWriters checks that an edit is retried if the table has changed since the read.
 func TestSetMeetsOtherWriters(t *testing.T) {
 	c := newCLI(t)
 	c.must(smallTable, "apply", "-f", "-")
@@ -898,7 +898,7 @@ func TestExitStatus(t *testing.T) {
 		{name: "status output", args: "status -o text", want: exitUsage, says: "table, wide, json, yaml or name"},
 		{name: "output of a write", args: "service delete fwmark://1 -o wide", want: exitUsage, says: "text, json or yaml"},
 		{name: "mistyped flag", args: "destination set " + service + " 10.9.0.21:80 --wieght 0", want: exitUsage, says: "unknown flag: --wieght; did you mean --weight?\n"},
-		{name: "watch a check", args: "status --check --watch", want: exitUsage, says: "exclude each other"},
+		{name: "watch a check", args: "status --check --watch", want: exitUsage, says: "are mutually exclusive"},
 		{name: "edit in a script", args: "edit", want: exitUsage, says: "needs a terminal"},
 		{name: "drain of a real server", args: "drain 10.9.0.21", err: api.NewProblem(api.NotFound, "no member is called 10.9.0.21"), want: exitFailed, says: "to drain a real server, run: ipvs-ha destination drain 10.9.0.21\n"},
 		{name: "lower limit without an upper one", args: "destination set " + service + " 10.9.0.22:80 --upper 0 --lower 5", want: exitFailed, says: "lower: needs upper"},

@@ -33,7 +33,7 @@ func membersCommand(o *options) *cobra.Command {
 	f.addWatch(cmd)
 	cmd.AddCommand(
 		memberAction(o, "remove", "Remove a node from the cluster for good", "is removed", (*api.Client).RemoveMember),
-		memberAction(o, "replace", "Replace a dead member with a new node of the same name that waits to join", "is replaced", (*api.Client).ReplaceMember),
+		memberAction(o, "replace", "Replace a dead member with a new node of the same name that is waiting to join", "is replaced", (*api.Client).ReplaceMember),
 	)
 	return cmd
 }
@@ -72,7 +72,7 @@ func transferCommand(o *options) *cobra.Command {
 		Long: `Move leadership and the VIPs to NODE or, without NODE, to the director that is next in
 line. Unlike drain, transfer does not keep the old leader from taking over again.
 
-A director that has just started learns the connections first, which takes some seconds. The
+A director that has just started learns the connections first, which takes a few seconds. The
 command waits for that, so --timeout is 30 s unless you set it.`,
 		Example: "  ipvs-ha transfer d2",
 		Args:    namedArgs,
@@ -97,7 +97,7 @@ command waits for that, so --timeout is 30 s unless you set it.`,
 				if node := awaitServing(ctx, client); node != "" {
 					fmt.Fprintf(cmd.OutOrStdout(), "%s serves, after %s\n", node, took)
 				} else {
-					fmt.Fprintln(cmd.OutOrStdout(), "the leader does not serve yet; see: ipvs-ha status")
+					fmt.Fprintln(cmd.OutOrStdout(), "the leader is not serving yet; see: ipvs-ha status")
 				}
 				return nil
 			})
@@ -105,7 +105,7 @@ command waits for that, so --timeout is 30 s unless you set it.`,
 	}
 }
 
-// awaitServing returns the name of the leader when it serves, which is some milliseconds after its
+// awaitServing returns the name of the leader once it is serving, a few milliseconds after its
 // election. It returns "" if that takes too long, because a leader without ip_vs never serves.
 func awaitServing(ctx context.Context, client *api.Client) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)

@@ -47,7 +47,7 @@ func findService(t ipvs.Table, text string) (*ipvs.Service, error) {
 	var found *ipvs.Service
 	var keys []ipvs.ServiceKey
 	for s := range t.Services() {
-		if s.Name == text && text != "" { // an empty variable of a script names no service
+		if s.Name == text && text != "" { // an empty variable in a script names no service
 			found, keys = s, append(keys, s.Key)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// namedTable has two services of one name, and destinations with names.
+// namedTable has two services with the same name, and destinations with names.
 const namedTable = `services:
   - service: tcp://10.9.0.100:80
     name: "web"
@@ -24,7 +24,7 @@ const namedTable = `services:
     scheduler: wlc
 `
 
-// TestNames checks that services and destinations can be named by their names.
+// TestNames checks that services and destinations can be referred to by name.
 func TestNames(t *testing.T) {
 	c := newCLI(t)
 	c.must(namedTable, "apply", "-f", "-")

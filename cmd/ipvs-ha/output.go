@@ -18,14 +18,14 @@ import (
 // watchInterval is the pause between two outputs with --watch.
 var watchInterval = 2 * time.Second
 
-// output has the flags --output and --watch of a command that reads something.
+// output holds the --output and --watch flags of a command that reads something.
 type output struct {
 	format string
 	watch  bool
 }
 
-// add adds --output to cmd. The first format is the default. json and yaml print the whole answer of
-// the agent, table and wide are for people, and name is for scripts: one name on each line.
+// add adds --output to cmd. The first format is the default. json and yaml print the agent's full
+// response, table and wide are for people, and name is for scripts: one name on each line.
 func (f *output) add(cmd *cobra.Command, formats ...string) {
 	formatFlag(cmd.Flags(), &f.format, formats...)
 }

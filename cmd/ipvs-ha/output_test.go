@@ -42,7 +42,7 @@ func TestReadingCommandsPrintEachFormat(t *testing.T) {
 	c.want("members -o name", "d1\nw\n", c.must("", "members", "-o", "name"))
 }
 
-// interrupter ends a command after some lines of output.
+// interrupter ends a command after a few lines of output.
 type interrupter struct {
 	bytes.Buffer
 	after     int

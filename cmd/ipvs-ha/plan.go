@@ -16,7 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// errChanges is the result of plan --exit-code with changes. The plan is already printed.
+// errChanges is the result of plan --exit-code with changes. The plan has already been printed.
 var errChanges = errors.New("apply would change the table")
 
 func planCommand(o *options) *cobra.Command {

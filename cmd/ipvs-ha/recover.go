@@ -26,8 +26,8 @@ func recoverCommand() *cobra.Command {
 only if a majority of the members is lost for good. If the lost nodes can still be
 started, start them instead.
 
---dead lists all lost members by name or id. You confirm that they are down and never
-start again with their old data directories. Otherwise both they and this node serve the
+--dead lists all lost members by name or id. You confirm that they are down and will
+never restart with their old data directories. Otherwise both they and this node serve the
 VIPs. The remaining members can join the new cluster once their data directories are
 emptied.
 
@@ -79,8 +79,8 @@ Without --yes, recover only prints what it would do.`,
 	return cmd
 }
 
-// becomeOwner gives up root for the owner of dir. The agent runs as that user, and could not use
-// files of root.
+// becomeOwner drops from root to the owner of dir. The agent runs as that user, and could not use
+// files owned by root.
 func becomeOwner(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil || os.Geteuid() != 0 {
@@ -103,7 +103,7 @@ func printRecovery(w io.Writer, name string, r *cluster.Recovery) {
 	fmt.Fprintf(w, "dead            %s\n", listMembers(r.Dead))
 	fmt.Fprintf(w, "members after   %s, with a new cluster id\n", r.Node.Name)
 	fmt.Fprint(w, "\nWrites that only the dead members have are lost, even acknowledged ones.\n")
-	fmt.Fprint(w, "If dead members still run, or start again with their old data directories, two clusters may serve the VIPs.\n")
+	fmt.Fprint(w, "If dead members are still running, or restart with their old data directories, two clusters may serve the VIPs.\n")
 	if len(r.Others) > 0 {
 		fmt.Fprintf(w, "Not in the new cluster: %s. Do not run recover there. Empty their data directories before they join.\n", listMembers(r.Others))
 	}

@@ -26,7 +26,7 @@ dead            d2 (a2); w1 (a3), witness
 members after   d1, with a new cluster id
 
 Writes that only the dead members have are lost, even acknowledged ones.
-If dead members still run, or start again with their old data directories, two clusters may serve the VIPs.
+If dead members are still running, or restart with their old data directories, two clusters may serve the VIPs.
 Not in the new cluster: a4, non-voter. Do not run recover there. Empty their data directories before they join.
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {

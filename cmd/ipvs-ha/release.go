@@ -20,8 +20,8 @@ it only while the agent is down. The systemd unit runs it each time the agent st
 
 The VIPs go first, then the fence. If a VIP may still be there, the fence stays, blocks
 all packets to the VIPs, and the command fails. The master sync daemon stops 3 s later,
-when it has sent its buffered connections. If this host still relays packets to the next
-active director, the command waits up to 2 s for the end. The IPVS table and a backup sync
+when it has sent its buffered connections. If this host is still relaying packets to the next
+active director, the command waits up to 2 s for that to end. The IPVS table and a backup sync
 daemon stay.
 If this host is a real server too, its VIPs on lo and the fence also stay.`,
 		Example: "  ipvs-ha release --config /etc/ipvs-ha/config.yaml",

@@ -80,7 +80,7 @@ func message(err error) string {
 	}
 	switch p.Kind {
 	case api.Unknown:
-		return "outcome unknown: " + p.Detail + "\nthe change may be committed, or still become so; check with: ipvs-ha get"
+		return "outcome unknown: " + p.Detail + "\nthe change may be committed, now or later; check with: ipvs-ha get"
 	case api.NoLeader:
 		return p.Detail + "\ncheck the nodes with: ipvs-ha status"
 	case api.Internal, api.Timeout:
@@ -99,12 +99,12 @@ func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(fo
 // options are the flags that client commands share.
 type options struct {
 	api     string
-	cluster string // a name in the file of clusters
+	cluster string // a name in the clusters file
 	target  string // the cluster or address in use; empty: the agent of this host
 	timeout time.Duration
 	color   string
 	wait    string
-	output  string // this and the next fields: of commands that change the table
+	output  string // this and the following fields are for commands that change the table
 	message string
 	confirm ipvs.Seconds // 0: no confirmation
 }
@@ -206,7 +206,7 @@ func commandPath(cmd *cobra.Command) string {
 	return path + ": "
 }
 
-// client returns a client of the agent and a context that expires after --timeout.
+// client returns a client for the agent and a context that expires after --timeout.
 func (o *options) client(cmd *cobra.Command) (*api.Client, context.Context, context.CancelFunc, error) {
 	client, err := o.connect()
 	if err != nil {
@@ -216,7 +216,7 @@ func (o *options) client(cmd *cobra.Command) (*api.Client, context.Context, cont
 	return client, ctx, func() { cancel(); client.Close() }, nil
 }
 
-// withClient calls do with a client of the agent.
+// withClient calls do with a client for the agent.
 func (o *options) withClient(cmd *cobra.Command, do func(context.Context, *api.Client) error) error {
 	client, ctx, cancel, err := o.client(cmd)
 	if err != nil {

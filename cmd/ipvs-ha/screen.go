@@ -8,31 +8,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A screen is a terminal that shows a view instead of the lines of former commands.
+// A screen is a terminal that shows a view instead of the output of earlier commands.
 type screen struct {
 	in, out *os.File
 	former  unix.Termios // settings of in, which close restores
 	keys    chan string  // "q", or an escape sequence such as "\x1b[A"; closed at the end of in
 }
 
-// openScreen takes the terminal over. The caller must call close.
+// openScreen takes over the terminal. The caller must call close.
 func openScreen(in, out *os.File) (*screen, error) {
 	former, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS)
 	if err != nil {
-		return nil, fmt.Errorf("read the settings of the terminal: %w", err)
+		return nil, fmt.Errorf("read the terminal settings: %w", err)
 	}
 	single := *former
-	single.Lflag &^= unix.ICANON | unix.ECHO // each key at once, not shown; Ctrl-C still works
+	single.Lflag &^= unix.ICANON | unix.ECHO // unbuffered input, no echo; Ctrl-C still works
 	if err := unix.IoctlSetTermios(int(in.Fd()), unix.TCSETS, &single); err != nil {
-		return nil, fmt.Errorf("change the settings of the terminal: %w", err)
+		return nil, fmt.Errorf("change the terminal settings: %w", err)
 	}
 	s := &screen{in: in, out: out, former: *former, keys: make(chan string)}
-	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // other buffer, no cursor
+	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // alternate screen, no cursor
 	go s.read()                             // a read from a terminal cannot be cancelled
 	return s, nil
 }
 
-// close gives the terminal back.
+// close restores the terminal.
 func (s *screen) close() {
 	fmt.Fprint(s.out, "\x1b[?25h\x1b[?1049l")
 	_ = unix.IoctlSetTermios(int(s.in.Fd()), unix.TCSETS, &s.former) // nobody can act on the error
@@ -58,8 +58,8 @@ func (s *screen) read() {
 	}
 }
 
-// draw shows head, and below it as many rows of table as fit, including the selected one. The first row has
-// the names of the columns.
+// draw shows head, and below it as many rows of table as fit, including the selected one. The first row holds
+// the column names.
 func (s *screen) draw(head, table []string, selected int) error {
 	width, height := 80, 24
 	if size, err := unix.IoctlGetWinsize(int(s.out.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 && size.Row > 0 {

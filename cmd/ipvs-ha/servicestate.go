@@ -15,7 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// freshTraffic is the age up to which counters of traffic are shown without their age.
+// freshTraffic is the age up to which traffic counters are shown without their age.
 const freshTraffic = 5 * time.Second
 
 func listServicesCommand(o *options) *cobra.Command {
@@ -30,7 +30,7 @@ TEXT, list only services that have it in their key or name.
 
 SERVERS is the number of destinations, and UP the number of those that get new connections
 and do not fail their checks. The traffic is that of the active director. With droute and
-tunnel, the answers to clients do not pass it, so OUT/S is 0.`,
+tunnel, replies to clients bypass it, so OUT/S is 0.`,
 		Example: `  ipvs-ha service list
   ipvs-ha service list shop --sort bytes -o wide`,
 		Args: namedArgs,
@@ -168,7 +168,7 @@ func sinceText(since, now time.Time) string {
 	return api.Age(int64(max(now.Sub(since), 0).Seconds()))
 }
 
-// bytesText formats a number of bytes for people: "999 B", "1.1 MB".
+// bytesText formats a number of bytes for display: "999 B", "1.1 MB".
 func bytesText(n uint64) string {
 	units := []string{"B", "kB", "MB", "GB", "TB"}
 	v, i := float64(n), 0

@@ -24,7 +24,7 @@ other one or only the network has failed. A witness is a third node that only vo
 on any machine that both directors can reach, and needs no ip_vs.
 `
 
-// setup has the answers to the questions of "ipvs-ha setup", and its other flags.
+// setup holds the answers to the questions of "ipvs-ha setup", and its other flags.
 type setup struct {
 	file    string
 	force   bool
@@ -35,7 +35,7 @@ type setup struct {
 	others  string // on the first node: the other nodes, or none
 	witness string // on the first node: the witness, or none
 
-	join      string // on the next nodes: all nodes
+	join      string // on the other nodes: all nodes
 	secret    string
 	isWitness bool
 }
@@ -49,7 +49,7 @@ func setupCommand() *cobra.Command {
 
 On the first node, the command asks at most five questions. It then prints the command
 line for the other nodes, which asks nothing. Each flag answers a question. Without a
-terminal, --others is required, and the other questions have their default answers.
+terminal, --others is required, and the other questions get their default answers.
 
 The secret is in the file "secret" next to the configuration. The command replaces no
 files unless you add --force. An existing secret is kept, unless --secret gives another.`,
@@ -69,7 +69,7 @@ files unless you add --force. An existing secret is kept, unless --secret gives 
 	flags.StringVar(&s.vip, "vip", "", "`interface` for virtual addresses, or none (default: the same interface)")
 	flags.StringVar(&s.others, "others", "", "on the first node: `addresses` of the other nodes, separated by commas, or none")
 	flags.StringVar(&s.witness, "witness-address", "", "on the first node of two directors: `address` of the witness, or none (default none)")
-	flags.StringVar(&s.join, "join", "", "on the next nodes: `addresses` of all nodes, separated by commas")
+	flags.StringVar(&s.join, "join", "", "on the other nodes: `addresses` of all nodes, separated by commas")
 	flags.StringVar(&s.secret, "secret", "", "the cluster's `secret`")
 	flags.BoolVar(&s.isWitness, "witness", false, "this node only votes")
 	return cmd
@@ -78,7 +78,7 @@ files unless you add --force. An existing secret is kept, unless --secret gives 
 func (s *setup) run(cmd *cobra.Command) error {
 	switch {
 	case s.join != "" && (s.others != "" || s.witness != ""):
-		return usagef("setup: --others and --witness-address are for the first node, --join is for the next ones")
+		return usagef("setup: --others and --witness-address are for the first node, --join is for the others")
 	case s.join != "" && (s.secret == "" || s.cluster == ""):
 		return usagef("setup: --join needs --cluster and --secret; the first node has printed the whole line")
 	case s.join == "" && s.isWitness:
@@ -119,7 +119,7 @@ func (s *setup) checkFiles() error {
 	}
 	if s.secret != "" {
 		if old, err := os.ReadFile(s.secretFile()); err == nil && strings.TrimSpace(string(old)) != s.secret {
-			return fmt.Errorf("%s has another secret; to replace it, add --force", s.secretFile())
+			return fmt.Errorf("%s contains a different secret; to replace it, add --force", s.secretFile())
 		}
 	}
 	return nil
@@ -242,7 +242,7 @@ func (s *setup) printNext(out io.Writer, n node, text string) {
 			vip = " --vip " + cmp.Or(n.vip, "none")
 		}
 		line := fmt.Sprintf("ipvs-ha setup --join %s --cluster %s --secret %s", joinAddresses(n.join), n.cluster, strings.Fields(text)[0])
-		fmt.Fprintf(out, "\nOn each other node, run this line as root. It has the cluster's secret:\n  %s%s\n", line, vip)
+		fmt.Fprintf(out, "\nOn every other node, run this line as root. It contains the cluster's secret:\n  %s%s\n", line, vip)
 		if len(n.witness) > 0 {
 			fmt.Fprintf(out, "On the witness, %s, run:\n  %s --witness\n", n.witness[0], line)
 		}
@@ -253,7 +253,7 @@ func (s *setup) printNext(out io.Writer, n node, text string) {
 	fmt.Fprintln(out, "\nStart each node, in any order, and look at the cluster:\n  systemctl enable --now ipvs-ha\n  ipvs-ha status")
 }
 
-// questions asks for values that the command line does not have.
+// questions asks for values that the command line does not provide.
 type questions struct {
 	ctx context.Context
 	in  *bufio.Reader // nil: nobody can answer
@@ -261,7 +261,7 @@ type questions struct {
 }
 
 // ask returns given if it is not empty. Otherwise it asks, and returns the answer, or standard if the
-// answer is empty or nobody can answer. After the end of ctx it returns standard.
+// answer is empty or nobody can answer. Once ctx is done, it returns standard.
 func (q *questions) ask(given, question, standard string) string {
 	if given != "" || q.in == nil || q.ctx.Err() != nil {
 		return cmp.Or(given, standard)

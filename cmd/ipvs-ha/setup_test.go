@@ -115,7 +115,7 @@ func TestSetupReplacesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	join := []string{"setup", "--config", filepath.Join(dir, "config.yaml"), "--join", "127.0.0.1,10.9.0.12", "--cluster", "lb", "--secret", strings.Repeat("s", 43)}
-	if _, errOut, code := c.run("", join...); code != exitFailed || !strings.Contains(errOut, "has another secret") {
+	if _, errOut, code := c.run("", join...); code != exitFailed || !strings.Contains(errOut, "contains a different secret") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 	c.want("secret", secret, read(t, dir, "secret"))
@@ -133,7 +133,7 @@ func TestSetupMistakes(t *testing.T) {
 		{"--others none --interface lo --node d_1", `node: "d_1" has a character other than`},
 		{"--others 10.9.0.12 --interface lo --witness-address 10.9.0.13,10.9.0.14", "want one address or none: there are several"},
 		{"--join 127.0.0.1", "--join needs --cluster and --secret"},
-		{"--join 127.0.0.1 --others none", "--join is for the next ones"},
+		{"--join 127.0.0.1 --others none", "--join is for the others"},
 		{"--join 127.0.0.1 --cluster lb --secret short", "secret 1 has 5 characters but needs at least 32"},
 		{"--witness --others none", "--witness needs --join"},
 		{"--witness --vip lo --join 127.0.0.1,10.9.0.12 --cluster lb" + secret, "a witness takes no virtual addresses"},

@@ -16,10 +16,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
-// agentUser is the agent's user in the systemd unit, who reads the secret.
+// agentUser is the agent's user in the systemd unit, which reads the secret.
 const agentUser = "ipvs-ha"
 
-// node has the values of a configuration that "ipvs-ha setup" writes.
+// node holds the values of a configuration that "ipvs-ha setup" writes.
 type node struct {
 	name      string
 	cluster   string
@@ -35,7 +35,7 @@ type node struct {
 // config returns the configuration file.
 func (n node) config(secretFile string) string {
 	var b strings.Builder
-	b.WriteString("# ipvs-ha setup has written this file. For all keys, see /usr/share/doc/ipvs-ha/examples/config.yaml.\n")
+	b.WriteString("# Written by ipvs-ha setup. For all keys, see /usr/share/doc/ipvs-ha/examples/config.yaml.\n")
 	fmt.Fprintf(&b, "node: %q\n", n.name)
 	if n.isWitness {
 		b.WriteString("role: witness\n")

@@ -18,7 +18,7 @@ type localInterface struct {
 type interfaces []localInterface
 
 // localInterfaces returns the interfaces that have an address which other hosts may reach. The loopback
-// interface is the last.
+// interface comes last.
 func localInterfaces() (interfaces, error) {
 	links, err := net.Interfaces()
 	if err != nil {

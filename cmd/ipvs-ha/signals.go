@@ -9,9 +9,9 @@ import (
 
 // ignoreSignals keeps the agent running on signals that do not request a stop. By default,
 // SIGHUP ends a Go process, and so does SIGPIPE after a write to a closed standard output or
-// error. Both would skip the handover to another director. Users of keepalived may also send
+// error. Both would skip the handover to another director. Keepalived users may also send
 // SIGUSR1 and SIGUSR2. The log names the command to use instead of the signal. With dev, SIGHUP
-// still ends the agent, because the end of its terminal should stop it. stop ends the logging.
+// still ends the agent, because closing its terminal should stop it. stop ends the logging.
 func ignoreSignals(log *slog.Logger, dev bool) (stop func()) {
 	signal.Ignore(syscall.SIGPIPE)
 	signals, done := make(chan os.Signal, 1), make(chan struct{})

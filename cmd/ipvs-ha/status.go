@@ -19,8 +19,8 @@ import (
 // takes less.
 var recheckDelay = 2 * time.Second
 
-// errAttention is the result of a status --check that found faults. They are already
-// printed.
+// errAttention is the result of a status --check that found faults. They have already
+// been printed.
 var errAttention = errors.New("something needs attention")
 
 func statusCommand(o *options) *cobra.Command {
@@ -32,7 +32,7 @@ func statusCommand(o *options) *cobra.Command {
 		Long: `Show the active director, faults and the state of every node.
 
 The first line names the active director, how long it has served and why it took over.
-If no director serves, the line gives the cause and its remedy. The other faults follow,
+If no director is serving, the line gives the cause and its remedy. The other faults follow,
 each with its nodes and remedy, and then a table of all nodes.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
@@ -45,7 +45,7 @@ as a failover, and planned states, such as a drained director.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if check {
 				if f.watch {
-					return usagef("status: --check and --watch exclude each other")
+					return usagef("status: --check and --watch are mutually exclusive")
 				}
 				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 					return o.checkStatus(ctx, cmd, client, f.format, api.Status.NeedsAttention)

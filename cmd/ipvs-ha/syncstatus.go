@@ -25,10 +25,10 @@ func syncStatusCommand(o *options) *cobra.Command {
 Connections survive a failover if the new active director knows them. Every few seconds,
 each standby compares its connections with those of the active director, and gives its
 kernel the ones that it lacks. KNOWS is the result. REPAIRED counts the connections that
-were not as on the active director, since the start of the agent:
+differed from the active director's since the agent started:
 
   missing    the kernel did not have them
-  elsewhere  they led to another real server
+  elsewhere  they led to a different real server
   expiring   the kernel was about to forget them
   stale      the active director no longer had them
 
@@ -40,7 +40,7 @@ with status 1 if there are any. It ignores problems that clear within 2 s.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if check {
 				if f.watch {
-					return usagef("status sync: --check and --watch exclude each other")
+					return usagef("status sync: --check and --watch are mutually exclusive")
 				}
 				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 					return o.checkStatus(ctx, cmd, client, f.format, unprovenStandbys)
@@ -132,7 +132,7 @@ func repairedText(r api.Repaired) string {
 	return orDash(strings.Join(parts, ", "))
 }
 
-// unprovenStandbys returns a fault for each reason why standbys may lack connections of the active director.
+// unprovenStandbys returns a fault for each reason why standbys may lack some of the active director's connections.
 func unprovenStandbys(s api.Status) []api.Fault {
 	list := []api.Fault{}
 	for _, n := range s.Nodes {
@@ -143,7 +143,7 @@ func unprovenStandbys(s api.Status) []api.Fault {
 		case n.State == api.StateUnreachable:
 			f.Message, f.Remedy = "cannot be reached", "see: ipvs-ha status"
 		case c == nil:
-			f.Message, f.Remedy = "does not tell which connections it knows", "upgrade its agent, and see: ipvs-ha status"
+			f.Message, f.Remedy = "does not report which connections it knows", "upgrade its agent, and see: ipvs-ha status"
 		case c.Known:
 			continue
 		default:
@@ -184,7 +184,7 @@ func syncFaults(s api.Status) (list []api.Fault) {
 			list = joinFault(list, api.Fault{
 				Code: "deaf", Severity: api.Attention, Nodes: []string{n.Name},
 				Message: "receives no sync messages, so the newest connections end in a failover" + differences(master, n.SyncDaemons),
-				Remedy:  "let multicast pass between the directors: look at firewalls, at sync.interface, and at the IGMP snooping of switches",
+				Remedy:  "allow multicast between the directors: check firewalls, sync.interface, and IGMP snooping on switches",
 			})
 		}
 	}

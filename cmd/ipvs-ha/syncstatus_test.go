@@ -61,7 +61,7 @@ attention: d1: so many connections slow down every packet: the kernel's hash tab
   remedy: write "options ip_vs conn_tab_bits=20" to /etc/modprobe.d/ip_vs.conf, and reboot
 
 attention: d2: receives no sync messages, so the newest connections end in a failover; the active director has interface eth0, this one eth1
-  remedy: let multicast pass between the directors: look at firewalls, at sync.interface, and at the IGMP snooping of switches
+  remedy: allow multicast between the directors: check firewalls, sync.interface, and IGMP snooping on switches
 `, c.must("", "status", "sync"))
 }
 
@@ -81,7 +81,7 @@ func TestStatusSyncCheck(t *testing.T) {
 			n[1].Connections, n[2].Connections = &api.ConnectionStatus{Problem: "no answer"}, &api.ConnectionStatus{Problem: "no answer"}
 		}, "lb: d2, d3: may lack connections: no answer\n"},
 		{"lost", func(n []api.NodeStatus) { n[1].State, n[1].Connections = api.StateUnreachable, nil }, "lb: d2: cannot be reached; see: ipvs-ha status\n"},
-		{"an older release", func(n []api.NodeStatus) { n[2].Connections = nil }, "lb: d3: does not tell which connections it knows; upgrade its agent, and see: ipvs-ha status\n"},
+		{"an older release", func(n []api.NodeStatus) { n[2].Connections = nil }, "lb: d3: does not report which connections it knows; upgrade its agent, and see: ipvs-ha status\n"},
 	} {
 		c.agent.status = synced()
 		tt.spoil(c.agent.status.Nodes)

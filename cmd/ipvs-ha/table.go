@@ -36,7 +36,7 @@ On a terminal, apply shows the changes, as plan does, and asks for confirmation.
 With --yes, or if standard input or output is not a terminal, apply does not ask. It then
 refuses a table that removes more than 3 services and more than 20 % of them, and a table
 without any service or destination that removes even one. Use --allow-deletes to set
-another limit. A service counts as removed if the new table lacks it, if it loses its last
+a different limit. A service counts as removed if the new table lacks it, if it loses its last
 destination, or if its address is no longer a VIP.
 
 The default timeout is 5 s longer for each MiB of the file.`,
@@ -80,7 +80,7 @@ The default timeout is 5 s longer for each MiB of the file.`,
 	return cmd
 }
 
-const replaceOnly = "replace only these services, prefixes and services with commas, and keep all else (default: all that you may change)"
+const replaceOnly = "replace only these services, given as comma-separated prefixes and services, and keep all else (default: all that you may change)"
 
 // scope returns the part of the table that a command replaces: the value of --only, or else everything
 // that the user may change.
@@ -151,7 +151,7 @@ func getCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get [SERVICE...]",
 		Short: "Print the table, or some of its services",
-		Long: `Print the table, or only the services that you name by key or by name. The output has every
+		Long: `Print the table, or only the services that you name by key or by name. The output includes every
 change committed so far. Any node can answer, as long as the cluster has a leader.
 
 --stale prints this node's own copy instead. It works without a leader, and reports the
@@ -239,7 +239,7 @@ func suggestStale(err error) error {
 // staleness describes the source and the age of a stale view.
 func staleness(view api.TableView) string {
 	if view.Age < 0 {
-		return fmt.Sprintf("copy of %s at revision %d; no contact with a leader since its start", view.Node, view.Revision)
+		return fmt.Sprintf("copy of %s at revision %d; no contact with a leader since startup", view.Node, view.Revision)
 	}
 	return fmt.Sprintf("copy of %s at revision %d; last contact with a leader %s ago", view.Node, view.Revision, view.Age.Round(time.Millisecond))
 }

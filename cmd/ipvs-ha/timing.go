@@ -27,11 +27,11 @@ func timingCheckCommand(o *options) *cobra.Command {
 	var f output
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Show which profiles the hosts and the network can keep",
-		Long: `Show which profiles (cluster.profile) the hosts and the network can keep, and what each
-node has measured: how late a timer was and how long the renewal of a lease took, both at
+		Short: "Show which profiles the hosts and the network can sustain",
+		Long: `Show which profiles (cluster.profile) the hosts and the network can sustain, and what each
+node has measured: how late a timer was and how long a lease renewal took, both at
 worst in the last ten minutes, and the average time of a write to the data directory. Run
-the command after some minutes of normal load.`,
+the command after a few minutes of normal load.`,
 		Example: "  ipvs-ha timing check",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -36,7 +36,7 @@ func createTokenCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a token and print it, once",
-		Long: `Create a token and print it. Nobody can read it again.
+		Long: `Create a token and print it. It cannot be shown again.
 
 The roles:
   read      sees everything
@@ -74,7 +74,7 @@ the directors.`,
 		},
 	}
 	cmd.Flags().StringVar(&role, "role", "", "`role`: read, operator or admin")
-	onlyFlag(cmd, &only, "the services that the operator may change: prefixes and services, with commas")
+	onlyFlag(cmd, &only, "the services that the operator may change: comma-separated prefixes and services")
 	cmd.Flags().Var(&expires, "expires", "how long the token is valid, such as 12h or 90d (default: until it is revoked)")
 	cmd.Flags().StringSliceVar(&addresses, "address", nil, "`HOST:PORT` of the API for the client (default: those of all nodes)")
 	return cmd
@@ -118,7 +118,7 @@ func printTokens(out io.Writer, tokens []access.Token) error {
 func revokeTokenCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:     "revoke NAME",
-		Short:   "Make a token invalid at once",
+		Short:   "Invalidate a token immediately",
 		Example: "  ipvs-ha token revoke ci-shop",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

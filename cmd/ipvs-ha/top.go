@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// topInterval is the time between two updates of top. The kernel updates its rates as often.
+// topInterval is the time between two updates of top. The kernel updates its rates at the same interval.
 const topInterval = 2 * time.Second
 
 func topCommand(o *options) *cobra.Command {
@@ -66,14 +66,14 @@ func look(ctx context.Context, client *api.Client, c focus) sight {
 		return s
 	}
 	selected := s.services.Services[s.find(c.selected)].Service.String()
-	if one, err := client.Services(ctx, api.ServicesQuery{Service: selected}); err == nil { // else it has just been deleted
+	if one, err := client.Services(ctx, api.ServicesQuery{Service: selected}); err == nil { // otherwise it has just been deleted
 		s.servers = one.Services[0].Destinations
 	}
 	return s
 }
 
 // run updates the screen until the user quits or ctx ends. It calls look in another goroutine, so that
-// keys work while a node does not answer.
+// keys work while a node is not responding.
 func (t *topView) run(ctx context.Context, s *screen, look func(focus) sight) error {
 	sights := make(chan sight, 1)
 	looking := false

@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// topFaults is the number of faults of the cluster that top shows.
+// topFaults is the number of cluster faults that top shows.
 const topFaults = 4
 
 // A focus is what the user of top wants to see.
@@ -72,7 +72,7 @@ func (t *topView) press(key string) (quit bool) {
 	return false
 }
 
-// lines returns the text of the view: its head, the rows of its table with the names of the columns first,
+// lines returns the text of the view: its head, the rows of its table with the column names first,
 // and the index of the selected service's row.
 func (t *topView) lines(now time.Time) (head, table []string, selected int) {
 	head = []string{t.status.Headline()}

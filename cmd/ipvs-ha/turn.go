@@ -18,12 +18,12 @@ import (
 
 const (
 	turnPause  = time.Second     // between two attempts to take a turn; a random time of the same length is added
-	returnTime = 2 * time.Minute // how long a restarted agent may take until it can be undrained
+	returnTime = 2 * time.Minute // how long a restarted agent may take before it can be undrained
 )
 
 // turn is the right to interrupt one node while no other node is interrupted. A director has its turn
 // while it is the only one that is drained. Each director drains itself before it looks at the others,
-// so of two directors that try at the same time, at least one sees the other and gives up.
+// so if two directors try at the same time, at least one sees the other and gives up.
 type turn struct {
 	client *api.Client
 	node   string // this node

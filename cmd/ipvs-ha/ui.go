@@ -31,7 +31,7 @@ func uiCommand(o *options) *cobra.Command {
 		Short: "Show the cluster in a browser",
 		Long: `Show the cluster in a browser: the active director, faults, services with their traffic,
 real servers, changes and events, as they happen. The page can drain directors and real
-servers, make a director active, and take back or confirm changes.
+servers, make a director active, and undo or confirm changes.
 
 The command serves the page on this machine until you interrupt it, and passes requests on
 to the agent. The link that it prints works once, in one browser.`,
@@ -54,7 +54,7 @@ to the agent. The link that it prints works once, in one browser.`,
 			return serveUI(cmd, client, listen, !noBrowser)
 		},
 	}
-	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "loopback `address` and port; port 0 is a free one")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "loopback `address` and port; port 0 picks a free one")
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "only print the link")
 	return cmd
 }
@@ -80,7 +80,7 @@ func serveUI(cmd *cobra.Command, client *api.Client, address string, browser boo
 }
 
 // ownPrograms is a loopback listener that refuses other users of this machine. They can see the link in the
-// list of processes while the browser starts. It does not refuse them if the kernel cannot tell the user.
+// process list while the browser starts. It does not refuse them if the kernel cannot identify the user.
 type ownPrograms struct{ net.Listener }
 
 // Accept implements net.Listener.

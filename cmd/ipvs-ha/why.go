@@ -16,14 +16,14 @@ func whyCommand(o *options) *cobra.Command {
 	var f output
 	cmd := &cobra.Command{
 		Use:   "why CLIENT [SERVICE]",
-		Short: "Say why the connections of a client work or fail",
-		Long: `Say why the connections of a client work or fail, and what helps.
+		Short: "Explain why a client's connections work or fail",
+		Long: `Explain why a client's connections work or fail, and what helps.
 
 CLIENT is the client's IP address as the directors see it: behind NAT, that of the NAT
-gateway. Run the command while the client tries to connect, or shortly after. Without
+gateway. Run the command while the client is trying to connect, or shortly after. Without
 SERVICE, why looks at the services that the client has connections with.
 
-The active director answers. It looks for the client in the connections of its kernel for at
+The active director answers. It looks for the client in its kernel's connections for at
 most 3 seconds, and says if that was not enough for all of them.`,
 		Example: `  ipvs-ha why 198.51.100.7 web
   ipvs-ha why 198.51.100.7`,

@@ -38,10 +38,10 @@ func writeFlags(cmd *cobra.Command, o *options) {
 	cmd.PersistentFlags().StringVarP(&o.message, "message", "m", "", "reason, shown in the history, at most 256 bytes")
 }
 
-// changeFlags adds writeFlags, and the flag for changes that the cluster takes back.
+// changeFlags adds writeFlags, and the flag for changes that the cluster undoes unless confirmed.
 func changeFlags(cmd *cobra.Command, o *options) {
 	writeFlags(cmd, o)
-	cmd.PersistentFlags().Var((*confirmValue)(&o.confirm), "confirm", "take the change back after this time, unless you run ipvs-ha confirm; 1s to 24h")
+	cmd.PersistentFlags().Var((*confirmValue)(&o.confirm), "confirm", "undo the change after this time, unless you run ipvs-ha confirm; 1s to 24h")
 }
 
 // write commits w and prints the outcome: detail or, if that is empty, the number of
@@ -52,7 +52,7 @@ func (o *options) write(cmd *cobra.Command, w api.Write, detail string) error {
 	})
 }
 
-// change commits a single change of the service that text names. The change does not depend on the
+// change commits a single change to the service that text names. The change does not depend on the
 // current table.
 func (o *options) change(cmd *cobra.Command, text string, c ipvs.Change) error {
 	return o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
@@ -146,7 +146,7 @@ func caller() string {
 	return ""
 }
 
-// editTries is how often an edit is tried when other writers change the table between its
+// editTries is how many times an edit is tried when other writers change the table between its
 // read and its write.
 const editTries = 5
 

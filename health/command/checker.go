@@ -16,8 +16,8 @@ import (
 
 // Limits of a Checker.
 const (
-	MaxRunning = 64               // commands at once; more wait
-	maxTime    = 15 * time.Minute // of one command; clients end earlier
+	MaxRunning = 64               // commands at once; the rest wait
+	maxTime    = 15 * time.Minute // per command; clients give up sooner
 
 	maxConnections = 4 * MaxRunning
 	maxRequest     = 64 << 10 // bytes
@@ -39,9 +39,9 @@ func NewChecker(commands map[string][]string, log *slog.Logger) *Checker {
 	return &Checker{commands: commands, log: log, running: make(chan struct{}, MaxRunning)}
 }
 
-// Run serves requests on a unix socket at path until ctx ends, then kills the commands that still run
+// Run serves requests on a unix socket at path until ctx ends, then kills the commands that are still running
 // and returns nil. Only root, the agent's user and the user of this process may use the socket. Run
-// fails when another process listens at path.
+// fails when another process is listening at path.
 func (c *Checker) Run(ctx context.Context, path string) error {
 	l, err := listen(path, c.log)
 	if err != nil {

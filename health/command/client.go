@@ -32,7 +32,7 @@ func NewClient(path string, noResult error) *Client {
 }
 
 // Run runs the named command from the administrator's configuration, and kills it when ctx is
-// done; the error then matches that of ctx. args follow the arguments of the configuration. The
+// done; the error then matches that of ctx. args follow the configured arguments. The
 // command finds the server in its environment, in IPVS_HA_ADDRESS and IPVS_HA_PORT. Run returns the
 // percentage of its weight that the server gets, 1 to 100. An error is a failure of the server, unless
 // it matches the error given to NewClient.
@@ -65,7 +65,7 @@ func (c *Client) mark(err error) error {
 	return err
 }
 
-// run returns how the command has ended.
+// run returns how the command ended.
 func (c *Client) run(ctx context.Context, q request) (end outcome, err error) {
 	body, err := json.Marshal(q)
 	if err != nil {
@@ -94,7 +94,7 @@ func (c *Client) run(ctx context.Context, q request) (end outcome, err error) {
 	return end, nil
 }
 
-// notStarted returns why a request has had no response.
+// notStarted returns why a request got no response.
 func notStarted(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):

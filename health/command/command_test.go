@@ -28,7 +28,7 @@ var (
 )
 
 // newClient starts a checker with a command "sh", which runs a shell script, and returns its client.
-// stop stops the checker and waits for its end.
+// stop stops the checker and waits for it to exit.
 func newClient(t *testing.T) (c *Client, stop func()) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "dir", "checker.sock")
@@ -74,7 +74,7 @@ func TestOutcomes(t *testing.T) {
 		{name: "reason", script: `printf 'disk\033[2J "full"\n'; exit 2`, says: `exit status 2: "disk\x1b[2J \"full\""`},
 		{name: "reason on standard error", script: "echo full >&2; exit 255", says: `exit status 255: "full"`},
 		{name: "long reason", script: "echo " + long + "; exit 1", says: `exit status 1: "` + long[:maxQuote] + `..."`},
-		{name: "signal", script: "kill -SEGV $$", says: "the command ended by a signal: segmentation fault"},
+		{name: "signal", script: "kill -SEGV $$", says: "the command was terminated by a signal: segmentation fault"},
 		{name: "killed", script: "kill -KILL $$", says: "something on this host killed the command", noResult: true},
 		{name: "flood", script: "yes | head -c 50000000; exit 3", says: `exit status 3: "y"`},
 		{name: "closed output", script: "exec >&- 2>&-; exit 4", says: "exit status 4"},
@@ -111,7 +111,7 @@ func TestCommandsThatCannotRun(t *testing.T) {
 	}
 }
 
-// fifo creates a named pipe. Reading it to its end waits for the last process that has it open.
+// fifo creates a named pipe. Reading it until EOF waits for the last process that has it open.
 func fifo(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "fifo")
@@ -121,7 +121,7 @@ func fifo(t *testing.T) string {
 	return path
 }
 
-// TestWholeGroupIsKilled ends a command in each way while a child and a grandchild of it run.
+// TestWholeGroupIsKilled ends a command in each way while a child and a grandchild are running.
 func TestWholeGroupIsKilled(t *testing.T) {
 	const family = "(sleep 1000 & exec sleep 1000) & echo ready; "
 	for _, tt := range []struct {
@@ -163,14 +163,14 @@ func TestWholeGroupIsKilled(t *testing.T) {
 			if err := <-done; !tt.check(err) {
 				t.Errorf("Run returned %v", err)
 			}
-			if _, err := io.ReadAll(family); err != nil { // returns when nobody is left
+			if _, err := io.ReadAll(family); err != nil { // returns when no process is left
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// TestRunningLimit starts one command more than a checker runs at once.
+// TestRunningLimit starts one more command than a checker runs at once.
 func TestRunningLimit(t *testing.T) {
 	c, _ := newClient(t)
 	started, gate := fifo(t), fifo(t)
@@ -265,12 +265,12 @@ func TestOnlyRootAndTheSameUserAreAllowed(t *testing.T) {
 	}
 }
 
-// TestOtherUserIsRefused connects from a thread that belongs to another user.
+// TestOtherUserIsRefused connects from a thread that belongs to a different user.
 func TestOtherUserIsRefused(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("only root can become another user")
 	}
-	dir, err := os.MkdirTemp("", "checker") // unlike t.TempDir, below no directory that only root can enter
+	dir, err := os.MkdirTemp("", "checker") // unlike t.TempDir, not under a directory that only root can enter
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,7 +298,7 @@ func TestOtherUserIsRefused(t *testing.T) {
 	read := func(user uintptr) string {
 		answer := make(chan string)
 		go func() {
-			runtime.LockOSThread() // without the end of the lock, so that the thread ends with the goroutine
+			runtime.LockOSThread() // never unlocked, so that the thread ends with the goroutine
 			if _, _, errno := syscall.RawSyscall(syscall.SYS_SETRESUID, user, user, user); errno != 0 {
 				answer <- errno.Error()
 				return

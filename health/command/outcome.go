@@ -31,10 +31,10 @@ func (q request) environment() []string {
 	return env
 }
 
-// outcome is the body of a response: how a command has ended.
+// outcome is the body of a response: how a command ended.
 type outcome struct {
 	Status int    `json:"status"`          // exit status
-	Signal int    `json:"signal,omitzero"` // that has ended the command
+	Signal int    `json:"signal,omitzero"` // that terminated the command
 	Output string `json:"output,omitzero"` // at most maxOutput bytes
 }
 
@@ -52,7 +52,7 @@ func hostErrorf(format string, args ...any) error {
 // Error implements error.
 func (e hostError) Error() string { return e.text }
 
-// Is implements the interface of errors.Is.
+// Is supports errors.Is.
 func (e hostError) Is(target error) bool { return target == e.is }
 
 // share returns the percentage of its weight that the server gets, 1 to 100. It returns a
@@ -77,14 +77,14 @@ func (o outcome) share() (uint8, error) {
 	return uint8(share), nil
 }
 
-// failure returns why a command has not succeeded.
+// failure returns why a command failed.
 func (o outcome) failure() error {
 	line := firstLine(o.Output)
 	switch signal := syscall.Signal(o.Signal); {
-	case signal == syscall.SIGKILL: // the kernel does so when memory is short
+	case signal == syscall.SIGKILL: // the kernel does so when it runs out of memory
 		return hostErrorf("something on this host killed the command")
 	case signal != 0:
-		return fmt.Errorf("the command ended by a signal: %v", signal)
+		return fmt.Errorf("the command was terminated by a signal: %v", signal)
 	case o.Status != 0 && line == "":
 		return fmt.Errorf("exit status %d", o.Status)
 	case o.Status != 0:

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// maxOutput is the number of bytes that the checker keeps of a command's output.
+	// maxOutput is the number of bytes of command output that the checker keeps.
 	maxOutput = 4 << 10
 	// searchPath is the PATH of commands.
 	searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -20,7 +20,7 @@ const (
 	pipeDelay = 100 * time.Millisecond
 )
 
-// process is a command that runs.
+// process is a running command.
 type process struct {
 	cmd    *exec.Cmd
 	output output
@@ -38,7 +38,7 @@ func start(args, env []string) (*process, error) {
 	return p, p.cmd.Start()
 }
 
-// wait returns when the program has ended or ctx is done. In both cases, it kills the process group.
+// wait returns when the program has exited or ctx is done. In both cases, it kills the process group.
 func (p *process) wait(ctx context.Context) outcome {
 	ended, joined := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -62,7 +62,7 @@ func (p *process) wait(ctx context.Context) outcome {
 	return o
 }
 
-// awaitEnd returns when the program has ended. The kernel keeps its process id, so that kill cannot
+// awaitEnd returns when the program has exited. The kernel keeps its process id, so that kill cannot
 // reach another group that got the same id.
 func (p *process) awaitEnd() {
 	for errors.Is(unix.Waitid(unix.P_PID, p.cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
@@ -71,7 +71,7 @@ func (p *process) awaitEnd() {
 
 func (p *process) kill() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
 
-// output keeps the first maxOutput bytes that a command writes. It accepts the rest too, because a
+// output keeps the first maxOutput bytes that a command writes. It accepts and discards the rest, because a
 // command that cannot write may fail.
 type output []byte
 

@@ -18,7 +18,7 @@ import (
 const agentUser = "ipvs-ha"
 
 // guarded is a unix listener that accepts only root, the agent's user and the user of this process.
-// The mode of the socket cannot do that: an unprivileged process cannot give the socket to another
+// The socket's file mode cannot do that: an unprivileged process cannot give the socket to another
 // user.
 type guarded struct {
 	*net.UnixListener
@@ -27,7 +27,7 @@ type guarded struct {
 	refused uint32 // the last refused user, who is reported only once
 }
 
-// listen creates the socket at path, and replaces the socket that a killed checker has left.
+// listen creates the socket at path, and replaces any socket left behind by a killed checker.
 func listen(path string, log *slog.Logger) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("create its directory: %w", err)
@@ -36,7 +36,7 @@ func listen(path string, log *slog.Logger) (net.Listener, error) {
 		conn, err := net.Dial("unix", path)
 		if err == nil {
 			conn.Close()
-			return nil, fmt.Errorf("another checker listens there: %w", unix.EADDRINUSE)
+			return nil, fmt.Errorf("another checker is listening there: %w", unix.EADDRINUSE)
 		}
 		if err := os.Remove(path); err != nil {
 			return nil, err

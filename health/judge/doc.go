@@ -1,8 +1,8 @@
 // Package judge turns the results of health checks into verdicts: the share of its weight that
 // each destination gets. It does no I/O and reads no clock.
 //
-// The share of a destination is the least of the shares that its checks give it. A new destination
-// gets no connections before its first result, unless no other one is known to serve.
+// The share of a destination is the smallest of the shares that its checks give it. A new destination
+// gets no connections before its first result, unless no other one is known to be serving.
 //
 // # Proven definitions
 //
@@ -13,7 +13,7 @@
 // its proof when no destination uses it any more.
 //
 // The proof is not replicated, because each director collects its own: standby directors probe,
-// too. A director has no proof of definitions that are older than its agent, and of checks that
+// too. A director has no proof of definitions that are older than its agent, or of checks that
 // only run on the active director. It trusts them: all definitions of the first table are proven,
 // and Adopt proves those that have no result yet. Otherwise a service whose only server dies
 // together with the active director would never use its backups. The price is that a restart of

@@ -10,7 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Judge turns results into verdicts. The zero value belongs to the empty table. It is not safe for
+// Judge turns results into verdicts. The zero value corresponds to the empty table. It is not safe for
 // concurrent use.
 type Judge struct {
 	table    ipvs.Table
@@ -51,7 +51,7 @@ func (j *Judge) SetTable(t ipvs.Table, d ipvs.Drains, now time.Time) {
 	for i, s := range edited {
 		former[i] = j.rebuild(s, t.Service(s.key), now)
 	}
-	for i, s := range edited { // after the last rebuild: a target that moves to another service keeps its result
+	for i, s := range edited { // after the last rebuild: a target that moves to a different service keeps its result
 		j.release(s, former[i])
 	}
 	if redefined { // the last use of a check may have ended together with its former definition
@@ -102,9 +102,9 @@ func (j *Judge) redefine(before, after ipvs.Checks, now time.Time) bool {
 	return replaced
 }
 
-// Adopt replaces the verdicts by those of the log. The caller calls it when this director becomes
+// Adopt replaces the verdicts with those in the log. Call it when this director becomes
 // active. A destination without a share in v stays without one until it passes its checks. The
-// other destinations keep their share until they have new results, except those that already fail
+// other destinations keep their share until they have new results, except those that are already failing
 // their checks on this director. If the log gives the failing destinations a share, this director may be
 // cut off: Question then has targets.
 //
@@ -126,7 +126,7 @@ func (j *Judge) Adopt(v ipvs.Verdicts, now time.Time) {
 }
 
 // Update processes new results. Results of unknown targets, and those of a definition that is not
-// in the table, have no effect. So SetTable must have a new table before the prober has it.
+// in the table, have no effect. So SetTable must receive a new table before the prober does.
 func (j *Judge) Update(results []health.Result, now time.Time) {
 	var dirty []*service
 	mark := func(t *target) {
@@ -167,7 +167,7 @@ func (j *Judge) Advance(now time.Time) {
 	j.decide(due, now)
 }
 
-// Next returns the time of the next call of Advance and Question. The zero time means that neither
+// Next returns when Advance and Question must next be called. The zero time means that neither
 // has anything to do before the next result or table.
 func (j *Judge) Next() time.Time {
 	next := j.losses.next()

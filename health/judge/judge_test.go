@@ -171,7 +171,7 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// TestDefinitions is about mistakes in the definition of a check.
+// TestDefinitions covers mistakes in the definition of a check.
 func TestDefinitions(t *testing.T) {
 	for name, test := range map[string]struct{ lines, withheld string }{
 		"has failed everywhere since it was changed": {`

@@ -8,19 +8,19 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/health"
 )
 
-// Limits of the questions to other directors.
+// Limits on questions to other directors.
 const (
 	questionInterval = time.Second
 	maxAsked         = 50 // lost targets, and as many reached ones
 	minFallen        = 3  // hosts
 )
 
-// losses detects failures whose cause may be this director instead of the servers.
+// losses detects failures whose cause may be this director rather than the servers.
 type losses struct {
-	probed map[netip.Addr]int       // number of targets of each host
+	probed map[netip.Addr]int       // number of targets per host
 	fallen map[netip.Addr]time.Time // hosts that have just stopped answering, and until when the failure counts as recent
 	wanted bool                     // there is a reason to ask other directors
-	asked  time.Time                // the newest question
+	asked  time.Time                // time of the latest question
 }
 
 // note compares a new result of t with the one before. It reports whether the target has just
@@ -45,7 +45,7 @@ func (l *losses) forget(host netip.Addr) {
 	}
 }
 
-// manyFell reports whether a large part of all hosts has failed recently.
+// manyFell reports whether a large fraction of all hosts has failed recently.
 func (l *losses) manyFell(now time.Time) bool {
 	maps.DeleteFunc(l.fallen, func(_ netip.Addr, until time.Time) bool { return now.After(until) })
 	return len(l.fallen) >= minFallen && len(l.fallen)*4 >= len(l.probed)
@@ -62,7 +62,7 @@ func (l *losses) next() time.Time {
 // Question returns the targets that all directors must probe now, because this one may be cut off: a
 // service has lost its last healthy destination, or a quarter of all probed hosts, and at least 3,
 // have failed within two intervals of their checks. At most 50 of the targets fail here, and at most
-// 50 pass. Each is on another host. Question returns nil when there is no reason to ask, and within a
+// 50 pass. Each is on a different host. Question returns nil when there is no reason to ask, and within a
 // second after it has returned targets.
 func (j *Judge) Question(now time.Time) []health.Target {
 	if !j.wanted || now.Before(j.losses.next()) {
@@ -94,8 +94,8 @@ func (j *Judge) Question(now time.Time) []health.Target {
 	return question
 }
 
-// oneOfEachHost returns a target of each host, in the order of the table, and one that fails if
-// there is any. Only targets with a result that counts are suitable. Commands are not, because only the
+// oneOfEachHost returns one target per host, in table order, choosing a failing one if
+// there is one. Only targets with a result that counts are suitable. Commands are not, because only the
 // active director runs them.
 func (j *Judge) oneOfEachHost() []*target {
 	list := make([]*target, 0, len(j.probed))
@@ -121,7 +121,7 @@ func (j *Judge) oneOfEachHost() []*target {
 	return list
 }
 
-// spread returns at most n targets, at equal distances in list.
+// spread returns at most n targets, evenly spaced in list.
 func spread(list []*target, n int) []*target {
 	if len(list) <= n {
 		return list
@@ -136,10 +136,10 @@ func spread(list []*target, n int) []*target {
 // CutOff compares two directors' answers to a question: for each target, whether a probe that was
 // made for the question has passed. If the other director reaches all that this one reaches, and
 // more, this director is cut off, and CutOff returns the number of targets that only the other one
-// reaches. Otherwise it returns 0. Of two directors at most one is therefore cut off, and the role
+// reaches. Otherwise it returns 0. So at most one of two directors is cut off, and the role
 // never moves back and forth between them.
 //
-// This director must probe for the question, too. With its earlier results, it would seem to be cut
+// This director must also probe in response to the question. With its earlier results, it would seem to be cut
 // off from servers that have just come back.
 func CutOff(mine, theirs []bool) int {
 	if len(mine) != len(theirs) {

@@ -15,7 +15,7 @@ import (
 )
 
 // The generators write lines of a script. They use few services and servers, so that the lines
-// often concern the same ones.
+// often affect the same ones.
 
 func drawService(t *rapid.T, checks ...string) string {
 	words := []string{"service", rapid.SampledFrom([]string{"0", "1", "2"}).Draw(t, "service")}
@@ -81,7 +81,7 @@ func settle(t *rapid.T, s *script) []health.Result {
 	return results
 }
 
-// TestIncrementally checks that the way to a table and its results has no influence on the verdicts
+// TestIncrementally checks that the path to a table and its results has no influence on the verdicts
 // once every target has a result, and that no change leaves a verdict or another object behind.
 func TestIncrementally(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -148,8 +148,8 @@ func checkTargets(t *rapid.T, s *script) {
 	}
 }
 
-// TestQuorum checks that only the weights of serving destinations decide about the quorum, whatever
-// results there are.
+// TestQuorum checks that only the weights of serving destinations determine the quorum, whatever
+// the results.
 func TestQuorum(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newScript()
@@ -171,7 +171,7 @@ func TestQuorum(t *testing.T) {
 	})
 }
 
-// TestKernelTable checks two promises for the kernels' table that the verdicts lead to: a service
+// TestKernelTable checks two guarantees for the kernels' table that the verdicts lead to: a service
 // in which a dead destination gets connections gives them to each healthy one, too; and when all
 // checks fail at once, each destination has its weight.
 func TestKernelTable(t *testing.T) {

@@ -7,14 +7,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// service is the state of a service of the table.
+// service is the state of a service in the table.
 type service struct {
 	key      ipvs.ServiceKey
 	source   *ipvs.Service // nil = not yet, or no longer, in the table
 	servers  []server      // in the order of source.Destinations
 	verdict  ipvs.Verdict
-	down     bool      // the latch of the quorum
-	failed   bool      // all destinations fail, except backups
+	down     bool      // the quorum latch
+	failed   bool      // all destinations are failing, except backups
 	reopened time.Time // when failed ended; zero = never
 	nextStep time.Time // next step of a slow start; zero = none
 	dirty    bool      // Update has noted that decide must visit the service
@@ -22,14 +22,14 @@ type service struct {
 
 // server is the state of a destination.
 type server struct {
-	slots    []slot    // its checks, in the order of their names
+	slots    []slot    // its checks, sorted by name
 	share    int8      // the newest verdict, 0 to 100
 	presumed bool      // it gets connections before its first result
-	starting bool      // its first results begin no slow start: the service is new, or this director has just become active
+	starting bool      // its first results trigger no slow start: the service is new, or this director has just become active
 	returned time.Time // start of the slow start; zero = none
 }
 
-// outdated reports whether a destination of s uses a former definition of a check.
+// outdated reports whether a destination of s uses an outdated check definition.
 func (s *service) outdated(checks map[string]*check) bool {
 	return slices.ContainsFunc(s.servers, func(one server) bool {
 		return slices.ContainsFunc(one.slots, func(c slot) bool { return checks[c.target.id.Check] != c.target.check })
@@ -118,7 +118,7 @@ func (v *server) without(names []string) int8 {
 	return share
 }
 
-// checked returns the least share of all checks, or unknown.
+// checked returns the smallest share of all checks, or unknown.
 func (v *server) checked() int8 {
 	share := int8(100)
 	for _, c := range v.slots {
@@ -127,7 +127,7 @@ func (v *server) checked() int8 {
 	return share
 }
 
-// adopt replaces the state by a verdict of the log. It reports whether a destination with a share in the
+// adopt replaces the state with a verdict from the log. It reports whether a destination with a share in the
 // log fails its checks here.
 func (s *service) adopt(v ipvs.Verdict) (lost bool) {
 	s.failed, s.reopened = false, time.Time{}
@@ -189,7 +189,7 @@ func (s *service) decide(drains ipvs.Drains, now time.Time) (lost bool) {
 // shares returns the share that the checks allow each destination, 0 to 100, and its weight, 0 for
 // a drained one.
 //
-// A new destination must not take connections from those that are known to serve. Without any, it
+// A new destination must not take connections from those that are known to be serving. If there are none, it
 // gets connections at once, and keeps them until its first result: a new service must not depend on
 // the order in which its destinations answer.
 func (s *service) shares(drains ipvs.Drains) (shares []int8, weights []int64) {

@@ -15,11 +15,11 @@ const (
 )
 
 // ramp returns the share that the destination d gets at the time now if its checks allow share.
-// healthy is the number of healthy destinations of its service, without backups.
+// healthy is the number of healthy destinations of its service, excluding backups.
 //
 // A destination starts slowly when it comes back, and when it is added to a running service. A slow
-// start has no use without other destinations that take the connections. It would do harm after a
-// failure of all destinations: the first one to come back would have the load of all for the whole
+// start is pointless without other destinations to take the connections. It would do harm after a
+// failure of all destinations: the first one to come back would carry the entire load for the whole
 // slow start of the others.
 func (s *service) ramp(one *server, d ipvs.Destination, share int8, healthy int, now time.Time) int8 {
 	length := s.source.Health.SlowStart.Duration()

@@ -9,15 +9,15 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Server is the state of a destination, for people.
+// Server is the state of a destination, for display.
 type Server struct {
 	Address  netip.AddrPort
 	Share    uint8     // percentage of its weight that it gets, 0 to 100
 	Check    string    // the check that decides; empty if the destination has no checks
 	New      bool      // Check has no result yet on this director, or none since its definition was changed
 	Since    time.Time // start of the state; zero if New
-	Reason   string    // of the newest failure of Check, also if that was before Since
-	Withheld bool      // Check fails, but its failures do not count; see Judge.Withheld
+	Reason   string    // why Check last failed, even if that was before Since
+	Withheld bool      // Check is failing, but its failures do not count; see Judge.Withheld
 	Flapping bool      // Check needs more successes than usual, because it has failed often
 	SlowEnd  time.Time // end of the slow start; zero = none
 }
@@ -43,7 +43,7 @@ func (j *Judge) Service(k ipvs.ServiceKey) []Server {
 	return list
 }
 
-// compare orders by importance to people: the least share first, then failures that do not count,
+// compare orders by importance to an operator: the smallest share first, then failures that do not count,
 // then targets without a result, then the newest state.
 func (c slot) compare(o slot) int {
 	if a, b := c.share(), o.share(); a != b {
@@ -86,11 +86,11 @@ type Withheld struct {
 	Check   string
 	Since   time.Time // when the table got the definition
 	Reason  string    // the most frequent one
-	Failing int       // number of targets that fail
-	Targets int       // number of all targets of the check
+	Failing int       // number of failing targets
+	Targets int       // total number of the check's targets
 }
 
-// Withheld returns the checks whose failures do not count now, in the order of their names.
+// Withheld returns the checks whose failures currently do not count, sorted by name.
 func (j *Judge) Withheld() []Withheld {
 	var list []Withheld
 	for name, c := range j.checks {

@@ -8,7 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// check is one definition of a check. Another definition with the same name is another check.
+// check is one definition of a check. A different definition with the same name is a different check.
 type check struct {
 	definition ipvs.Check
 	since      time.Time        // when the table got the definition
@@ -75,7 +75,7 @@ func (c slot) share() int8 {
 	return c.kept
 }
 
-// withheld reports whether the target fails and its failures do not count.
+// withheld reports whether the target is failing and its failures do not count.
 func (c slot) withheld() bool {
 	a := c.target.answer
 	return a != nil && !a.passing && !c.target.check.proven && c.kept != unknown
@@ -112,7 +112,7 @@ func (j *Judge) use(s *service, name string, d ipvs.Destination, now time.Time) 
 	return t
 }
 
-// release ends the use of targets by former destinations of s.
+// release releases the targets used by former destinations of s.
 func (j *Judge) release(s *service, former []server) {
 	for _, one := range former {
 		for _, c := range one.slots {
@@ -128,7 +128,7 @@ func (j *Judge) release(s *service, former []server) {
 
 // remove forgets a target without users.
 func (j *Judge) remove(t *target) {
-	if j.targets[t.id] == t { // else its check has another definition now
+	if j.targets[t.id] == t { // otherwise its check has been redefined
 		delete(j.targets, t.id)
 		j.list = nil
 		j.forget(t.id.Address.Addr())

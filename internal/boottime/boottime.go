@@ -1,4 +1,4 @@
-// Package boottime returns the time since this machine booted. The clock runs while the machine is
+// Package boottime returns the time since this machine booted. The clock keeps running while the machine is
 // suspended, and neither steps of the wall clock nor the rate corrections of an NTP client affect
 // it. A deadline in boot time therefore has the same length on each node, up to the accuracy of the
 // hardware clocks.
@@ -19,7 +19,7 @@ var slept atomic.Int64
 // Now returns the time since boot: CLOCK_MONOTONIC_RAW plus the time for which the machine was
 // suspended. CLOCK_BOOTTIME is not suitable, because it runs up to a tenth too fast or too slow
 // while an NTP client corrects the wall clock. Over time the two clocks drift apart. Code that
-// needs another clock in tests takes a func() time.Duration and uses Now by default.
+// needs a different clock in tests takes a func() time.Duration and uses Now by default.
 func Now() time.Duration {
 	// CLOCK_BOOTTIME runs during a suspend, CLOCK_MONOTONIC does not. A delay between the two reads
 	// makes the difference too small, never too large, so the largest difference is the right one.

@@ -4,88 +4,88 @@ package fault
 // monitoring relies on them.
 type Code string
 
-// Faults of the kernel's IPVS, from package reconcile.
+// Faults in the kernel's IPVS, from package reconcile.
 const (
 	NoIPVS      Code = "no-ipvs"      // the kernel has no IPVS
 	Kernel      Code = "kernel"       // the kernel's table cannot be read or written
 	NoScheduler Code = "no-scheduler" // the kernel lacks a scheduler or a persistence engine
-	Refused     Code = "refused"      // the kernel refuses a part of the table
-	Sync        Code = "sync"         // a sync daemon does not run as it should
+	Refused     Code = "refused"      // the kernel refuses part of the table
+	Sync        Code = "sync"         // a sync daemon is not running as it should
 	Sysctl      Code = "sysctl"       // a sysctl cannot be set
 	Disk        Code = "disk"         // the ownership record cannot be written
 	Record      Code = "record"       // a file in the data directory was damaged, and was replaced
 )
 
-// Faults of virtual addresses, from package vip.
+// Virtual address faults, from package vip.
 const (
-	VIP              Code = "vips"              // this host cannot have a VIP
-	VIPLink          Code = "vip-link"          // an interface of VIPs is missing, switched off or without carrier
-	VIPWithoutLink   Code = "vip-without-link"  // this host cannot have a VIP; its interface has a VIPLink fault
+	VIP              Code = "vips"              // this host cannot hold a VIP
+	VIPLink          Code = "vip-link"          // a VIP interface is missing, down or without carrier
+	VIPWithoutLink   Code = "vip-without-link"  // this host cannot hold a VIP; its interface has a VIPLink fault
 	VIPFence         Code = "vip-fence"         // the nftables fence cannot be read or written
 	VIPAddresses     Code = "vip-addresses"     // addresses cannot be read or changed
 	VIPAnnouncements Code = "vip-announcements" // VIPs cannot be announced
-	VIPRecord        Code = "vip-record"        // the ownership record of VIPs cannot be written
-	VIPRoutes        Code = "vip-routes"        // the routes of this host cannot be read
-	VIPServer        Code = "vip-server"        // the real server on this host does not get its packets
-	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for a VIP of another
+	VIPRecord        Code = "vip-record"        // the VIP ownership record cannot be written
+	VIPRoutes        Code = "vip-routes"        // this host's routes cannot be read
+	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
+	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for another interface's VIP
 )
 
-// Faults of tracked objects, from package track.
+// Faults in tracked objects, from package track.
 const (
-	TrackedInterface Code = "tracked-interface" // an interface is missing, switched off or without carrier
-	TrackedGateway   Code = "tracked-gateway"   // a gateway does not answer
-	TrackedProcess   Code = "tracked-process"   // a process or unit does not run
+	TrackedInterface Code = "tracked-interface" // an interface is missing, down or without carrier
+	TrackedGateway   Code = "tracked-gateway"   // a gateway is not responding
+	TrackedProcess   Code = "tracked-process"   // a process or unit is not running
 	TrackedFile      Code = "tracked-file"      // a file is missing, or exists but must not
-	TrackedCheck     Code = "tracked-check"     // a check of this host fails
-	TrackedUnknown   Code = "tracked-unknown"   // the state of an object cannot be found out
+	TrackedCheck     Code = "tracked-check"     // a check on this host is failing
+	TrackedUnknown   Code = "tracked-unknown"   // the state of an object cannot be determined
 )
 
-// Faults of a director, from package agent.
+// Director faults, from package agent.
 const (
-	CatchingUp         Code = "catching-up"         // the director has not caught up with the leader since its start
-	NotProgrammed      Code = "not-programmed"      // the kernel has not been programmed since the start
+	CatchingUp         Code = "catching-up"         // the director has not caught up with the leader since startup
+	NotProgrammed      Code = "not-programmed"      // the kernel has not been programmed since startup
 	NoVIPInterface     Code = "no-vip-interface"    // the configuration names no interface for VIPs
 	NoLease            Code = "no-lease"            // the director leads without a lease
 	Takeover           Code = "takeover"            // a director is about to serve
 	Drained            Code = "drained"             // an operator drained the director
 	NotSynced          Code = "cold"                // the kernel does not know the connections yet
-	Unproven           Code = "unproven"            // for minutes, nothing has proven that a standby knows the connections
-	ServersUnreachable Code = "servers-unreachable" // other directors reach real servers that this one does not reach
-	SyncID             Code = "sync-id"             // a master sync daemon of another cluster has the same sync id
+	Unproven           Code = "unproven"            // for several minutes, nothing has proven that a standby knows the connections
+	ServersUnreachable Code = "servers-unreachable" // other directors reach real servers that this one cannot
+	SyncID             Code = "sync-id"             // another cluster's master sync daemon has the same sync id
 	Foreign            Code = "foreign-services"    // the kernel has services that are not in the table
-	Hook               Code = "hook"                // the command for the last change of the role has failed
+	Hook               Code = "hook"                // the command for the last role change has failed
 )
 
-// Faults of real servers and of their health checks, from package agent.
+// Real server and health check faults, from package agent.
 const (
-	NoHealthyServer   Code = "no-healthy-server"   // no server of a service passes its checks
-	FewHealthyServers Code = "few-healthy-servers" // too few servers of a service pass their checks
-	ServersDown       Code = "servers-down"        // servers fail their checks, and their services have others
+	NoHealthyServer   Code = "no-healthy-server"   // none of a service's servers passes its checks
+	FewHealthyServers Code = "few-healthy-servers" // too few of a service's servers pass their checks
+	ServersDown       Code = "servers-down"        // servers are failing their checks, but their services have others
 	CheckIgnored      Code = "check-ignored"       // a check has failed everywhere since it was changed
 	NoCheckResult     Code = "no-check-result"     // checks have no result, because of this host
 	ChecksLate        Code = "checks-late"         // checks run less often than configured, because this host is overloaded
-	ServersMissed     Code = "servers-missed"      // a standby does not reach servers that the active director reaches
+	ServersMissed     Code = "servers-missed"      // a standby cannot reach servers that the active director can
 )
 
-// Faults of the cluster, from what package cluster reports.
+// Cluster faults, based on what package cluster reports.
 const (
 	CutOff       Code = "cut-off"       // this node may be the only one that is cut off
 	NoMajority   Code = "no-majority"   // most voters cannot be reached
 	Election     Code = "election"      // a leader is being elected
-	Unreachable  Code = "unreachable"   // a node does not answer
-	NotJoined    Code = "not-joined"    // a node waits to join
-	NotEligible  Code = "not-eligible"  // a director is not eligible, for a reason without a fault
+	Unreachable  Code = "unreachable"   // a node is not responding
+	NotJoined    Code = "not-joined"    // a node is waiting to join
+	NotEligible  Code = "not-eligible"  // a director is not eligible, for a reason other than a fault
 	Timings      Code = "timings"       // two nodes have different timings
 	Unpunctual   Code = "unpunctual"    // a node is too slow for the leases of its profile
 	OldRelease   Code = "old-release"   // a member's release does not understand all changes
 	Holding      Code = "holding"       // a director holds the VIPs without a quorum
 	OneDirector  Code = "one-director"  // there is no standby
-	TwoVoters    Code = "two-voters"    // the loss of one voter ends the majority
+	TwoVoters    Code = "two-voters"    // losing one voter means losing the majority
 	HoldIgnored  Code = "hold-ignored"  // cluster.on_quorum_loss: hold has no effect
-	RejectedPeer Code = "rejected-peer" // a peer failed authentication, or has another cluster name
-	OtherCluster Code = "other-cluster" // another cluster of the same name runs
-	NoDatagrams  Code = "no-datagrams"  // datagrams do not pass between two nodes
+	RejectedPeer Code = "rejected-peer" // a peer failed authentication, or has a different cluster name
+	OtherCluster Code = "other-cluster" // another cluster of the same name is running
+	NoDatagrams  Code = "no-datagrams"  // datagrams are not getting through between two nodes
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
-	Unconfirmed    Code = "unconfirmed"     // a change of the table waits for its confirmation
+	Unconfirmed    Code = "unconfirmed"     // a change to the table is awaiting confirmation
 )

@@ -9,19 +9,19 @@ import (
 	"time"
 )
 
-// Fault says why one object is not as it should be.
+// Fault describes what is wrong with one object.
 type Fault struct {
 	Code    Code
-	Object  string    // for people, named by the package that reports the fault
-	Message string    // for people
-	Remedy  string    // for people; empty: the remedy of the code
+	Object  string    // human-readable, named by the package that reports the fault
+	Message string    // human-readable
+	Remedy  string    // human-readable; empty: the code's default remedy
 	Since   time.Time // start of the fault; zero: long ago
 
-	// Lag is the time by which other directors may notice the same fault, or its end, later. See HeadStart.
+	// Lag is how much later other directors may notice the same fault or its end. See HeadStart.
 	Lag time.Duration
 }
 
-// Severity returns the severity of f at a time, on the active director or on a standby.
+// Severity returns the severity of f at the given time, on the active director or on a standby.
 func (f Fault) Severity(now time.Time, active bool) Severity {
 	rule := f.Code.Rule()
 	if !rule.AlertAfter.over(now.Sub(f.Since), active) {
@@ -30,15 +30,15 @@ func (f Fault) Severity(now time.Time, active bool) Severity {
 	return rule.Severity
 }
 
-// HeadStart returns by how much earlier a standby counts the start of f than the active director does.
-// The active director has the same advantage at the end of f. So a fault that all directors have causes no
-// failover, neither when it begins nor when it ends.
+// HeadStart returns how much earlier a standby counts the start of f than the active director does.
+// The active director has the same advantage at the end of f. So a fault that affects all directors causes no
+// failover, either when it begins or when it ends.
 func (f Fault) HeadStart() time.Duration {
 	after := f.Code.Rule().CountsAfter
 	return after.Active + f.Lag - after.Standby
 }
 
-// Class returns the effect of f on the eligibility of a director at a time, 0 for none.
+// Class returns the effect of f on a director's eligibility at the given time, or 0 for none.
 func (f Fault) Class(now time.Time, active bool) Class {
 	rule := f.Code.Rule()
 	rule.CountsAfter.Active += f.Lag
@@ -53,7 +53,7 @@ func (f Fault) Compare(o Fault) int {
 	return cmp.Or(cmp.Compare(f.Object, o.Object), cmp.Compare(f.Message, o.Message))
 }
 
-// Date sets Since of each fault in list. A fault whose code and object are in before keeps its time, so
+// Date sets Since on each fault in list. A fault whose code and object are in before keeps its time, so
 // that a changing message does not restart its grace period. The other faults get now. Date returns the
 // faults that are new or have a new message.
 func Date(list, before []Fault, now time.Time) (fresh []Fault) {
@@ -75,8 +75,8 @@ func Date(list, before []Fault, now time.Time) (fresh []Fault) {
 	return fresh
 }
 
-// Join returns an error with the first faults of list, at most limit, and the number of
-// the others. The number of all faults is count, which may exceed the length of list. Join
+// Join returns an error that names up to limit faults from the start of list and counts
+// the rest. The total number of faults is count, which may exceed the length of list. Join
 // returns nil when count is 0.
 func Join(list []Fault, limit, count int) error {
 	if count == 0 {

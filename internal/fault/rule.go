@@ -8,15 +8,15 @@ import (
 // Severity says how much a fault matters to an operator.
 type Severity string
 
-// The severities of single faults. A fault that leaves the cluster without service is an
-// outage, which only the state of all nodes can tell.
+// The severities of individual faults. A fault that leaves the cluster without service is an
+// outage, which only the state of all nodes can reveal.
 const (
 	Attention Severity = "attention" // an operator has to act
 	Note      Severity = "note"      // planned, temporary, or for information
 )
 
-// Class is the effect of faults on the eligibility of a director: 0 for none, else a sum of
-// the classes below. Each class is worse than all lesser ones together. The more of the
+// Class is the effect of faults on a director's eligibility: 0 for none, otherwise a sum of
+// the classes below. Each class is worse than all lesser ones combined. The more of the
 // service a director lacks, the higher its class: when no director is eligible, the one that
 // serves most becomes active. Nodes compare classes with each other, so the values never change.
 type Class int
@@ -24,9 +24,9 @@ type Class int
 // The classes, from least to most serious.
 const (
 	ClassNotSynced  Class = 1 << iota // the director serves, but knows few of the connections
-	ClassDrained                      // the director serves, but an operator wants another one to
-	ClassIncomplete                   // the kernel lacks a part of the table
-	ClassNoVIPs                       // the director cannot have, or announce, some of the VIPs
+	ClassDrained                      // the director serves, but an operator wants another to take over
+	ClassIncomplete                   // the kernel lacks part of the table
+	ClassNoVIPs                       // the director cannot hold or announce some of the VIPs
 	ClassIsolated                     // a tracked object is lost, or no connections reach the standbys
 	ClassLinkDown                     // no packets for VIPs reach the director
 	ClassNotServing                   // the director serves nothing
@@ -36,18 +36,18 @@ const (
 var Classes = []Class{ClassNotServing, ClassLinkDown, ClassIsolated, ClassNoVIPs, ClassIncomplete, ClassDrained, ClassNotSynced}
 
 // Grace is how long a fault may last before it counts. It is longer for the active director:
-// the standbys then report a fault that all directors have, such as a table that no kernel
+// the standbys then report a fault that affects all directors, such as a table that no kernel
 // accepts, before the active director does, and the fault causes no failover.
 type Grace struct{ Standby, Active time.Duration }
 
-// brief is the grace for faults that the next attempt may repair.
+// brief is the grace period for faults that the next attempt may repair.
 var brief = Grace{Standby: time.Second, Active: 3 * time.Second}
 
-// moment is the grace for faults of this host that the next attempt may not repair. In this time the
-// standbys report the same fault, and a service that is restarted comes back.
+// moment is the grace period for faults on this host that the next attempt may not repair. During this time the
+// standbys report the same fault, and a restarting service comes back.
 var moment = Grace{Active: 400 * time.Millisecond}
 
-// over reports whether a fault that has lasted for a time counts.
+// over reports whether a fault that has lasted for the given duration counts.
 func (g Grace) over(lasted time.Duration, active bool) bool {
 	if active {
 		return lasted >= g.Active
@@ -63,10 +63,10 @@ type Rule struct {
 	CountsAfter Grace  // how long the fault leaves the director eligible
 	Group       Code   // the code under which status lists the fault
 	Shared      bool   // the fault concerns the whole cluster, whichever node reports it
-	Remedy      string // for people; empty when there is nothing to do, or Message says it
+	Remedy      string // human-readable; empty when there is nothing to do, or Message says it
 }
 
-// Tracked is the group of the faults of tracked objects.
+// Tracked is the group for faults in tracked objects.
 const Tracked Code = "tracked"
 
 // Remedies that several codes share.
@@ -80,7 +80,7 @@ const (
 	seeRecover    = startAgents + "; when a majority is lost for good, see: ipvs-ha recover --help"
 )
 
-// rules has the rule of each code. An empty Group means the code itself.
+// rules holds the rule for each code. An empty Group means the code itself.
 var rules = map[Code]Rule{
 	NoIPVS:      {Severity: Attention, Class: ClassNotServing, CountsAfter: brief, Remedy: "run modprobe ip_vs"},
 	Kernel:      {Severity: Attention, AlertAfter: brief, Class: ClassNotServing, CountsAfter: brief, Remedy: "see the agent's log; the agent tries again"},
@@ -118,12 +118,12 @@ var rules = map[Code]Rule{
 	NotSynced:          {Severity: Note, Class: ClassNotSynced, Remedy: lookAgain},
 	Unproven:           {Severity: Note, Remedy: "see: ipvs-ha status sync"},
 	ServersUnreachable: {Severity: Attention, Class: ClassIsolated, Remedy: repairServers},
-	SyncID:             {Severity: Attention, Remedy: "set another sync.id in the table of one cluster"},
+	SyncID:             {Severity: Attention, Remedy: "set a different sync.id in the table of one cluster"},
 	Foreign:            {Severity: Note},
 	Hook:               {Severity: Attention},
 
-	// Backups are the last reserve, or a page that says sorry: clients already notice, or the next
-	// failure is an outage. So a service that needs them is worth a call at night.
+	// Backups are the last resort, or a sorry page: clients already notice, or the next
+	// failure is an outage. So a service that needs them is worth paging someone at night.
 	NoHealthyServer:   {Severity: Attention, Shared: true, Remedy: seeHealth},
 	FewHealthyServers: {Severity: Attention, Shared: true, Remedy: seeHealth},
 	ServersDown:       {Severity: Note, Shared: true, Remedy: seeHealth},
@@ -145,12 +145,12 @@ var rules = map[Code]Rule{
 	OneDirector:  {Severity: Note, Remedy: "add a second one, and a witness"},
 	TwoVoters:    {Severity: Note, Remedy: "add a director or a witness"},
 	HoldIgnored:  {Severity: Note, Remedy: "remove it"},
-	RejectedPeer: {Severity: Note, Remedy: "compare cluster.name and cluster.secret_file of both nodes"},
+	RejectedPeer: {Severity: Note, Remedy: "compare cluster.name and cluster.secret_file on both nodes"},
 	OtherCluster: {Severity: Attention, Remedy: "stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories"},
-	NoDatagrams:  {Severity: Note, Remedy: "let UDP to cluster.port pass between these nodes; older releases do not use it"},
+	NoDatagrams:  {Severity: Note, Remedy: "allow UDP to cluster.port between these nodes; older releases do not use it"},
 
 	DrainedServers: {Severity: Note, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
-	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to take it back now: ipvs-ha rollback"},
+	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to undo it now: ipvs-ha rollback"},
 }
 
 // Rule returns the rule for faults of code c. Group is always set. A code without a rule

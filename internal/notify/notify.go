@@ -1,4 +1,4 @@
-// Package notify lets goroutines wait for the next change of a value.
+// Package notify lets goroutines wait for a value to change.
 package notify
 
 import "sync"
@@ -8,10 +8,10 @@ import "sync"
 // use. Its methods may be called from any goroutine and do not block.
 type Change struct {
 	mu   sync.Mutex
-	next chan struct{} // nil while no goroutine waits
+	next chan struct{} // nil while no goroutine is waiting
 }
 
-// Next returns a channel that the next call of Tell closes. Call Next before reading the value,
+// Next returns a channel that the next call to Tell closes. Call Next before reading the value,
 // so that no change is missed in between.
 func (c *Change) Next() <-chan struct{} {
 	c.mu.Lock()
@@ -22,7 +22,7 @@ func (c *Change) Next() <-chan struct{} {
 	return c.next
 }
 
-// Tell wakes all goroutines that wait. Call Tell after the value has changed.
+// Tell wakes all waiting goroutines. Call Tell after the value has changed.
 func (c *Change) Tell() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -17,7 +17,7 @@ func closed(c <-chan struct{}) bool {
 
 func TestChange(t *testing.T) {
 	var c Change
-	c.Tell() // no goroutine waits
+	c.Tell() // no goroutine is waiting
 	first, second := c.Next(), c.Next()
 	if closed(first) || closed(second) {
 		t.Fatal("woken by an earlier change")

@@ -1,7 +1,7 @@
 package notify
 
 // Ping wakes one goroutine, which receives from it. Pings that arrive before the goroutine
-// receives merge into one.
+// receives are coalesced into one.
 type Ping chan struct{}
 
 // NewPing returns a Ping that is not pending.

@@ -16,15 +16,15 @@ import (
 	"net"
 )
 
-// APIName is a name in the certificate of every node's API, for clients that check names.
+// APIName is a name in every node's API certificate, for clients that check names.
 const APIName = "api.ipvs-ha"
 
-// API returns a configuration for the servers of the cluster's API, and the fingerprint of the authority
-// that clients trust. The authority's key is derived from the secret for this purpose only: a client or a
-// certificate of the API is worth nothing on the cluster port. hosts are the names and IP addresses of this
-// node. While the secret is being replaced, clients of both authorities can connect.
+// API returns a configuration for the cluster's API servers, and the fingerprint of the authority
+// that clients trust. The authority's key is derived from the secret for this purpose only: an API client
+// or certificate is not trusted on the cluster port. hosts are the names and IP addresses of this
+// node. While the secret is being rotated, clients of both authorities can connect.
 //
-// The keys are of the kind P-256, because browsers do not support Ed25519.
+// The keys use P-256, because browsers do not support Ed25519.
 func (s *Secret) API(hosts ...string) (*tls.Config, [sha256.Size]byte, error) {
 	var newest [sha256.Size]byte
 	seeds, err := s.derive("ipvs-ha 1 api authority", 48)
@@ -36,7 +36,7 @@ func (s *Secret) API(hosts ...string) (*tls.Config, [sha256.Size]byte, error) {
 	for i, seed := range seeds {
 		certificate, fingerprint, err := apiCertificate(seed, hosts)
 		if err != nil {
-			return nil, newest, fmt.Errorf("create the certificate of the API: %w", err)
+			return nil, newest, fmt.Errorf("create the API certificate: %w", err)
 		}
 		own[authorityName(fingerprint)] = certificate
 		if i == 0 {
@@ -54,13 +54,13 @@ func (s *Secret) API(hosts ...string) (*tls.Config, [sha256.Size]byte, error) {
 	}, newest, nil
 }
 
-// PinAPI returns a configuration for clients that trust only the authority with that fingerprint, whatever
-// the name of the server.
+// PinAPI returns a configuration for clients that trust only the authority with that fingerprint, regardless
+// of the server's name.
 func PinAPI(fingerprint [sha256.Size]byte) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		ServerName:         authorityName(fingerprint),
-		InsecureSkipVerify: true, // VerifyConnection does it
+		InsecureSkipVerify: true, // VerifyConnection verifies instead
 		VerifyConnection: func(state tls.ConnectionState) error {
 			chain := state.PeerCertificates
 			if len(chain) != 2 || fingerprintOf(chain[1]) != fingerprint {
@@ -80,8 +80,8 @@ func fingerprintOf(authority *x509.Certificate) [sha256.Size]byte {
 	return sha256.Sum256(authority.RawSubjectPublicKeyInfo)
 }
 
-// apiCertificate returns a certificate with a new key, signed by the authority that seed determines, and the
-// fingerprint of the authority.
+// apiCertificate returns a certificate with a new key, signed by the authority derived from seed, and the
+// authority's fingerprint.
 func apiCertificate(seed []byte, hosts []string) (*tls.Certificate, [sha256.Size]byte, error) {
 	fail := func(err error) (*tls.Certificate, [sha256.Size]byte, error) { return nil, [sha256.Size]byte{}, err }
 	key, err := keyFromSeed(seed)
@@ -117,7 +117,7 @@ func apiCertificate(seed []byte, hosts []string) (*tls.Certificate, [sha256.Size
 	return &tls.Certificate{Certificate: [][]byte{leaf.Raw, authority.Raw}, PrivateKey: private, Leaf: leaf}, fingerprintOf(authority), nil
 }
 
-// sign completes template. A nil parent is the certificate itself.
+// sign completes template. A nil parent makes the certificate self-signed.
 func sign(template, parent *x509.Certificate, public crypto.PublicKey, key *ecdsa.PrivateKey) (*x509.Certificate, error) {
 	template.NotBefore, template.NotAfter = notBefore, notAfter
 	if parent == nil {
@@ -130,7 +130,7 @@ func sign(template, parent *x509.Certificate, public crypto.PublicKey, key *ecds
 	return x509.ParseCertificate(der)
 }
 
-// keyFromSeed returns the P-256 key of a random seed of 48 bytes (FIPS 186-5, A.2.1).
+// keyFromSeed derives a P-256 key from a random 48-byte seed (FIPS 186-5, A.2.1).
 func keyFromSeed(seed []byte) (*ecdsa.PrivateKey, error) {
 	curve := elliptic.P256()
 	one := big.NewInt(1)

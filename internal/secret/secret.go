@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// MinLength is the shortest secret, in bytes.
+	// MinLength is the minimum length of a secret, in bytes.
 	MinLength = 32
 	// GossipKeyLength is the length of an AES-256 key, in bytes.
 	GossipKeyLength = 32
@@ -22,13 +22,13 @@ const (
 	maxSecrets = 2
 )
 
-// Secret is the shared secret of a cluster. While the secret is being replaced, it has two: nodes
+// Secret is the shared secret of a cluster. During rotation it holds two secrets: nodes
 // use the first and accept both.
 type Secret struct {
 	secrets [][]byte
 }
 
-// Read reads the secret from a file. The file has one or two lines of at least MinLength printable
+// Read reads the secret from a file. The file contains one or two lines of at least MinLength printable
 // ASCII characters. Read returns an error if users other than the owner and the group can read or
 // write the file.
 func Read(path string) (*Secret, error) {
@@ -94,13 +94,13 @@ func (s *Secret) GossipKeys() ([][]byte, error) {
 	return s.derive("ipvs-ha 1 gossip", GossipKeyLength)
 }
 
-// DatagramKeys returns one key of 32 bytes for each secret, for the datagrams between nodes. The first
+// DatagramKeys returns one 32-byte key for each secret, for the datagrams between nodes. The first
 // key is for sending.
 func (s *Secret) DatagramKeys() ([][]byte, error) {
 	return s.derive("ipvs-ha 1 datagrams", 32)
 }
 
-// derive returns a key of each secret for the given purpose.
+// derive derives a key from each secret for the given purpose.
 func (s *Secret) derive(purpose string, length int) ([][]byte, error) {
 	var keys [][]byte
 	for _, secret := range s.secrets {

@@ -30,7 +30,7 @@ func parse(t *testing.T, lines ...string) *Secret {
 	return s
 }
 
-// TestDerivedKeysStay checks that nodes of different versions derive the same keys.
+// TestDerivedKeysStay checks that nodes running different versions derive the same keys.
 func TestDerivedKeysStay(t *testing.T) {
 	s := parse(t, one, two)
 	gossip, err := s.GossipKeys()
@@ -124,7 +124,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// TestTLSWithoutTheSecret tries certificates of an attacker who knows everything except the secret.
+// TestTLSWithoutTheSecret tries certificates from an attacker who knows everything except the secret.
 func TestTLSWithoutTheSecret(t *testing.T) {
 	server, err := parse(t, one).TLS()
 	if err != nil {

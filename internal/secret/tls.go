@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// serverName is the name in the certificate of every node. Nodes authenticate each other as members
+// serverName is the name in every node's certificate. Nodes authenticate each other as members
 // of the cluster, not by name.
 const serverName = "member.ipvs-ha"
 
@@ -25,7 +25,7 @@ var (
 
 // TLS returns a configuration for mutual TLS 1.3 between nodes that have the secret, for both the
 // client and the server. Each secret is the key of a certificate authority that signs only
-// certificates of nodes. TLS creates this node's certificate with the first secret and keeps it
+// node certificates. TLS creates this node's certificate with the first secret and keeps it
 // only in memory.
 func (s *Secret) TLS() (*tls.Config, error) {
 	seeds, err := s.derive("ipvs-ha 1 certificate authority", ed25519.SeedSize)
@@ -45,7 +45,7 @@ func (s *Secret) TLS() (*tls.Config, error) {
 			continue
 		}
 		if own, err = newCertificate(authority, key); err != nil {
-			return nil, fmt.Errorf("create the certificate of this node: %w", err)
+			return nil, fmt.Errorf("create this node's certificate: %w", err)
 		}
 	}
 	return &tls.Config{

@@ -1,4 +1,4 @@
-// Package source names places in the files that operators write.
+// Package source identifies positions in the files that operators write.
 //
 // A reader of virtual service tables in another format returns the table and what it left out:
 //
@@ -18,15 +18,15 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// MaxErrors is the largest number of errors that Join lists.
+// MaxErrors is the maximum number of errors that Join lists.
 const MaxErrors = 20
 
-// An Error is a mistake at a place in a file, or a part of the file that a reader left out. It
+// An Error is a mistake at a position in a file, or a part of the file that a reader left out. It
 // matches ipvs.ErrInvalid.
 type Error struct {
 	File   string
-	Line   int    // from 1; 0 for the whole file
-	Column int    // from 1, in characters
+	Line   int    // 1-based; 0 for the whole file
+	Column int    // 1-based, in characters
 	Path   string // of the value, such as "services[2].destinations[0].weight"; empty for a syntax error
 	Reason string
 	Text   string // the whole line
@@ -66,7 +66,7 @@ func excerpt(line string, column int) (string, int) {
 	return string(text[start : start+width]), column - start
 }
 
-// Join returns one error that lists errs in the order of their places, and nil when errs is
+// Join returns one error that lists errs in order of position, or nil if errs is
 // empty. After MaxErrors it only says how many more there are. It sorts errs.
 func Join(errs []*Error) error {
 	slices.SortStableFunc(errs, func(a, b *Error) int {

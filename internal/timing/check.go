@@ -14,8 +14,8 @@ type Error struct {
 
 func (e *Error) Error() string { return "timing " + e.Key + ": " + e.Reason }
 
-// shortLeaderLease is a LeaderLease that is allowed with every lease. It lasts longer than TCP waits
-// before it repeats a lost message of raft, which is 200 ms.
+// shortLeaderLease is a LeaderLease that is allowed with every lease. It exceeds the 200 ms that TCP
+// waits before retransmitting a lost raft message.
 const shortLeaderLease = 350 * ms
 
 // FitsTick returns an error if p has leases that are too short for a kernel with that tick.

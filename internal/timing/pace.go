@@ -5,23 +5,23 @@ import (
 	"time"
 )
 
-// A Pace says how punctual a host, its disk and its network are. 0 means that a value is not known.
+// A Pace says how responsive a host, its disk and its network are. 0 means that a value is not known.
 type Pace struct {
 	Tick   time.Duration // of the kernel
-	Timers time.Duration // by how much a timer was late, at most
-	Grants time.Duration // how long a majority took to renew the lease of this node, at most
-	Write  time.Duration // how long it takes to write one entry of raft's log to disk, on average
+	Timers time.Duration // the worst timer delay
+	Grants time.Duration // the longest that a majority took to renew this node's lease
+	Write  time.Duration // how long it takes to write one raft log entry to disk, on average
 }
 
-// voteWrites is the number of writes, one after the other, that make a vote durable.
+// voteWrites is the number of sequential writes that make a vote durable.
 const voteWrites = 3
 
-// slack returns by how much a renewal may be late before the lease ends.
+// slack returns how late a renewal may be before the lease ends.
 func (p Profile) slack() time.Duration {
 	return p.Lease - p.CalmInterval() - FenceLateness
 }
 
-// Fits returns nil, or an error that says why a node with that pace cannot keep leases of p.
+// Fits returns nil, or an error that says why a node with that pace cannot sustain p's leases.
 func (p Profile) Fits(pace Pace) error {
 	if p.Lease == 0 {
 		return nil

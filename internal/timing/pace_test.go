@@ -10,7 +10,7 @@ func TestFits(t *testing.T) {
 	for _, tt := range []struct {
 		profile string
 		change  func(p *Pace)
-		want    string // of the error; "" = it fits
+		want    string // expected error text; "" = it fits
 	}{
 		{"rack", func(*Pace) {}, ""},
 		{"rack", func(p *Pace) { *p = Pace{} }, ""},

@@ -1,4 +1,4 @@
-// Package timing has the timings of elections and leases, and the rules that they must satisfy.
+// Package timing defines the election and lease timings, and the rules that they must satisfy.
 package timing
 
 import (
@@ -14,7 +14,7 @@ const (
 	// It covers the inaccuracy of hardware clocks: see package boottime.
 	Drift = 1000
 	// Slew is the largest error of the wall clock, timers and kernel ticks while an NTP client
-	// corrects them, as one part in Slew. It is the largest change of the tick that adjtimex(2)
+	// corrects them, as one part in Slew. It is the largest tick adjustment that adjtimex(2)
 	// accepts; chronyd changes it by at most one part in 12 (maxslewrate in chrony.conf(5)).
 	Slew = 10
 )
@@ -23,22 +23,22 @@ const (
 func Outlast(d time.Duration) time.Duration { return d + d/Slew }
 
 // FenceLateness is how long after the end of a lease the kernel may still let packets pass. Each
-// lease ends this much before the promises of the voters that it is based on. The fence compares the
+// lease ends this much before the voters' promises that it is based on. The fence compares the
 // wall clock with the end of the lease for each packet. So the only late packets are those that the
-// fence has just let pass. See package vip/fence for the case that the wall clock is set back.
+// fence has just let pass. See package vip/fence for what happens when the wall clock is set back.
 const FenceLateness = 2 * time.Millisecond
 
-// Limits of Profile.Lease. See also FitsTick.
+// Limits on Profile.Lease. See also FitsTick.
 const (
 	MinLease = 20 * time.Millisecond
 	MaxLease = 10 * time.Second
 )
 
-// MinTicks is the shortest lease in ticks of the kernel. The fence may shut up to a tick early, and
+// MinTicks is the shortest lease in kernel ticks. The fence may shut up to a tick early, and
 // timers may be late by a tick.
 const MinTicks = 6
 
-// MaxCommit is the limit of Profile.Commit.
+// MaxCommit is the upper limit for Profile.Commit.
 const MaxCommit = 10 * time.Second
 
 // Profile is a set of timings. All members of a cluster use the same profile.
@@ -55,25 +55,25 @@ type Profile struct {
 	// LeaderLease is raft's LeaderLeaseTimeout: how long a leader stays leader without replies from
 	// a majority.
 	LeaderLease time.Duration `json:"leader_lease"`
-	// Stagger is the delay between successors: how long the second in rank waits for the first. It
+	// Stagger is the delay between successors: how long the second in line waits for the first. It
 	// must be longer than an election takes.
 	Stagger time.Duration `json:"stagger"`
-	// Transport is the timeout of one raft message.
+	// Transport is the timeout for one raft message.
 	Transport time.Duration `json:"transport"`
-	// Commit is raft's CommitTimeout. An idle leader repeats the commit index to its followers at
-	// random intervals of one to two times Commit. Followers learn of each commit at once, so the
-	// repetition matters only if that message is lost.
+	// Commit is raft's CommitTimeout. An idle leader resends the commit index to its followers at
+	// random intervals of one to two times Commit. Followers learn of each commit at once, so resending matters
+	// only if that message is lost.
 	Commit time.Duration `json:"commit"`
 }
 
 const ms = time.Millisecond
 
-// Interval returns the time between two requests for the lease to a voter that does not answer.
+// Interval returns the time between lease requests to a voter that is not answering.
 func (p Profile) Interval() time.Duration { return p.Lease / Requests }
 
-// CalmInterval returns the time between two requests for the lease while all voters answer. A leader
-// with leases of 200 to 600 ms then sends fewer requests, to save CPU time. In a shorter lease, a pause
-// of the process for some milliseconds matters. In a longer one, the answers would tell the leader too
+// CalmInterval returns the time between lease requests while all voters answer. A leader
+// with leases of 200 to 600 ms then sends fewer requests, to save CPU time. With a shorter lease, a
+// process pause of a few milliseconds matters. With a longer one, the answers would tell the leader too
 // late how fit the other directors are.
 func (p Profile) CalmInterval() time.Duration {
 	interval := p.Interval()

@@ -39,7 +39,7 @@ func TestCheck(t *testing.T) {
 	tests := []struct {
 		name string
 		with Profile
-		want string // of the error, by key; "" = no error
+		want string // expected error text, by key; "" = no error
 	}{
 		{"a longer one", Profile{Lease: 500 * ms, Heartbeat: 1200 * ms, Election: 1200 * ms, LeaderLease: 500 * ms, Transport: 1200 * ms}, ""},
 		{"the shortest", Profile{Lease: MinLease, Stagger: MinLease, Heartbeat: 150 * ms, LeaderLease: 100 * ms}, ""},

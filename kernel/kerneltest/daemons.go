@@ -27,7 +27,7 @@ func wantDaemons(t *testing.T, k Kernel, want ...ipvs.Daemon) {
 	}
 }
 
-// start starts d. It waits while the kernel still checks the interface's address for duplicates.
+// start starts d. It waits while the kernel is still checking the interface's address for duplicates.
 func start(t *testing.T, k Kernel, d ipvs.Daemon) {
 	t.Helper()
 	deadline := time.Now().Add(10 * time.Second)
@@ -147,8 +147,8 @@ func daemonRefusals(t *testing.T, k Kernel) {
 	matches(t, "twice, no such interface", k.StartDaemon(ctx, ipvs.Daemon{State: ipvs.Backup, Interface: "nosuch0"}), syscall.ENODEV)
 }
 
-// daemonsComeAndGo stops daemons immediately after their start, which the kernel often does without
-// an answer.
+// daemonsComeAndGo stops daemons immediately after starting them, which the kernel often does without
+// a reply.
 func daemonsComeAndGo(t *testing.T, k Kernel) {
 	ctx := t.Context()
 	full := func(role ipvs.DaemonState, id uint32) ipvs.Daemon {

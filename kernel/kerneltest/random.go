@@ -67,7 +67,7 @@ var ops = []ipvs.Op{
 	ipvs.AddDestination, ipvs.AddDestination, ipvs.AddDestination, ipvs.SetDestination, ipvs.SetDestination, ipvs.DeleteDestination,
 }
 
-// randomChange returns a change of one of a few objects, so that changes often concern the same
+// randomChange returns a change to one of a few objects, so that changes often affect the same
 // object.
 func randomChange(rnd *rand.Rand) ipvs.Change {
 	keys := []ipvs.ServiceKey{

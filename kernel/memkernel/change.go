@@ -8,7 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
-// change executes a change of a service or destination. Its checks have the order of
+// change executes a change to a service or destination. Its checks follow the order of
 // net/netfilter/ipvs/ip_vs_ctl.c.
 func (k *Kernel) change(r kernel.Request) syscall.Errno {
 	s := k.services[r.Key]

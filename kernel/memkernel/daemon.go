@@ -31,7 +31,7 @@ func (k *Kernel) StartDaemon(ctx context.Context, d ipvs.Daemon) error {
 	return k.do(ctx, kernel.Request{Op: kernel.OpStartDaemon, Daemon: d}, k.start)
 }
 
-// start starts a sync daemon. Its checks have the order of net/netfilter/ipvs/ip_vs_sync.c.
+// start starts a sync daemon. Its checks follow the order of net/netfilter/ipvs/ip_vs_sync.c.
 func (k *Kernel) start(r kernel.Request) syscall.Errno {
 	d := r.Daemon
 	if d.Group.IsValid() && !d.Group.IsMulticast() || k.mixed() {
@@ -137,7 +137,7 @@ func (k *Kernel) SetTimeouts(ctx context.Context, t ipvs.Timeouts) error {
 	})
 }
 
-// Info returns the defaults of Linux.
+// Info returns the Linux defaults.
 func (k *Kernel) Info(ctx context.Context) (ipvs.Info, error) {
 	err := k.do(ctx, kernel.Request{Op: kernel.OpInfo}, func(kernel.Request) syscall.Errno { return 0 })
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package memkernel is a fake of the kernel's IPVS, in memory. A [Kernel] has the methods of
+// Package memkernel is an in-memory fake of the kernel's IPVS. A [Kernel] has the methods of
 // kernel.Client, the same defaults and the same errors. Package kerneltest checks that both
 // behave alike.
 //

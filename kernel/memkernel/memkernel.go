@@ -28,7 +28,7 @@ type state struct {
 	refuse     func(op, object string) error
 }
 
-// Interface has the properties of a network interface that matter to sync daemons.
+// Interface holds the properties of a network interface that matter to sync daemons.
 type Interface struct {
 	Name string
 	MTU  int // bytes; 0 = 1500

@@ -95,7 +95,7 @@ func (k *Kernel) Table(ctx context.Context, opts ...kernel.TableOption) (ipvs.Ta
 	return table, nil
 }
 
-// Apply carries out changes of services and destinations like kernel.Client.Apply.
+// Apply carries out changes to services and destinations like kernel.Client.Apply.
 func (k *Kernel) Apply(ctx context.Context, changes []ipvs.Change) []error {
 	var errs []error
 	for i, change := range changes {

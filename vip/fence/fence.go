@@ -16,7 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
-// MinPermit is the shortest permit: two ticks of the kernel. Some kernels treat a timeout below one
+// MinPermit is the shortest permit: two kernel ticks. Some kernels treat a timeout below one
 // tick as no timeout at all.
 var MinPermit = 2 * boottime.Tick()
 

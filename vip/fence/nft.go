@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// netlinkTimeout bounds the wait for a reply of the kernel.
+	// netlinkTimeout bounds the wait for a reply from the kernel.
 	netlinkTimeout = 2 * time.Second
 	// maxElements bounds the set elements in one message, whose attribute cannot exceed 64 KiB.
 	maxElements = 500
@@ -34,7 +34,7 @@ type NFT struct {
 	genSocket *netlink.Conn  // for reading the ruleset's generation; nil: not open
 	covered   int            // number of addresses in the sets
 	gen       uint32         // generation of the ruleset after the last transaction; 0 = unknown
-	receives  bool           // Receive was called, and Shut was not called since
+	receives  bool           // Receive was called, and Shut has not been called since
 }
 
 // open returns the connection for transactions, with a new deadline.
@@ -114,7 +114,7 @@ func (f *NFT) Covered() (_ []netip.Addr, err error) {
 	return addrs, nil
 }
 
-// Build replaces the fence by a new one that is shut, covers exactly these addresses and admits the
+// Build replaces the fence with a new one that is shut, covers exactly these addresses and admits the
 // packets that r describes, in one transaction.
 func (f *NFT) Build(addrs []netip.Addr, r RealServer) error {
 	err := f.commit(func(c *nftables.Conn) error {
@@ -243,7 +243,7 @@ func (f *NFT) tables() (_ []*nftables.Table, err error) {
 }
 
 // closeAfter closes the sockets after an error, to discard queued requests and late replies. If the
-// kernel has answered that the fence is missing, there are none, and the owner has no time to lose.
+// kernel has replied that the fence is missing, there are none, and the owner has no time to lose.
 func (f *NFT) closeAfter(err *error) {
 	if *err != nil && (!isGone(*err) || errors.Is(*err, os.ErrDeadlineExceeded)) {
 		f.Close()

@@ -88,12 +88,12 @@ var baseChains = []baseChain{
 			// A program on this host that connects to a VIP of its real server reaches this real server.
 			mark(ipv4, toLoopback(expr.CmpOpEq), marked(0), load(l3, 16, 4), inSet(served4)),
 			mark(ipv6, toLoopback(expr.CmpOpEq), marked(0), load(l3, 24, 16), inSet(served6)),
-			// IPVS may know an old connection of the same client port to another destination. A packet
+			// IPVS may know an old connection from the same client port to a different destination. A packet
 			// that it sent there could come back.
 			rule(marked(ForwardedMark), toLoopback(expr.CmpOpNeq), dropped),
 			jump(lease),
 			answered,
-			// Answers of the real server.
+			// Replies from the real server.
 			rule(family(ipv4), load(l3, 12, 4), inSet(served4), accept),
 			rule(family(ipv6), load(l3, 8, 16), inSet(served6), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), accept),
 			// Packets from a VIP. These include neighbour solicitations, from which neighbours

@@ -18,7 +18,7 @@ const ForwardedMark = ipvs.ForwardedMark
 
 // A RealServer says which packets to VIPs the fence admits on a host without a permit, because the
 // host is also a real server. These are the packets that another director has forwarded. Clients
-// and routers that take this host for the owner of a VIP send frames of their own, with their own
+// and routers that mistake this host for the owner of a VIP send frames of their own, with their own
 // hardware address as the source, and never encapsulate packets. So their packets stay out.
 //
 // The fence gives ForwardedMark to the admitted packets. IPVS on this host must have a service for
@@ -85,7 +85,7 @@ func (f *NFT) Admit(r RealServer) error {
 }
 
 // Admitted returns the RealServer of the last call of Build or Admit. It is empty if there is no fence,
-// or if an older release has built it.
+// or if an older release built it.
 func (f *NFT) Admitted() (r RealServer, err error) {
 	defer f.closeAfter(&err)
 	conn, err := f.open()

@@ -12,7 +12,7 @@ import (
 
 // A director that is about to take over the VIPs gets packets from the Relay of the former one before
 // it has the lease. Its fence admits them by their source, the hardware address of the former
-// director, and lets the answers pass. It still drops the packets that clients send to this host, and
+// director, and lets the replies pass. It still drops the packets that clients send to this host, and
 // ARP and neighbour discovery.
 var (
 	relays       = &nftables.Set{ID: 10, Table: inetTable, Name: "relays", KeyType: nftables.TypeEtherAddr, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
@@ -20,11 +20,11 @@ var (
 	arpReceiving = &nftables.Set{ID: 12, Table: arpTable, Name: "receiving", KeyType: nftables.TypeNFProto, HasTimeout: true}
 
 	relayed = rule(interfaceType(), equal(native16(unix.ARPHRD_ETHER)), load(l2, 6, 6), inSet(relays), accept)
-	// answered accepts the answers to relayed packets.
+	// answered accepts the replies to relayed packets.
 	answered = rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: register}}, inSet(receiving), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), accept)
 	// asked makes the host ask for the hardware address of a client without naming the VIP: the
 	// sender of the ARP request is 0.0.0.0, as in a probe (RFC 5227). If the fence dropped the
-	// request, the kernel would repeat it only after a second.
+	// request, the kernel would retransmit it only after a second.
 	asked = rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: register}}, inSet(arpReceiving),
 		load(l3, 6, 2), equal([]byte{0, 1}), load(l3, 14, 4), inSet(arpVIPs), []expr.Any{
 			&expr.Immediate{Register: register, Data: make([]byte, 4)},
@@ -32,7 +32,7 @@ var (
 		}, accept)
 )
 
-// Receive makes the fence admit packets that the former director relays, for the time d. It replaces
+// Receive makes the fence admit packets that the former director relays, for the duration d. It replaces
 // the hardware addresses of the last call.
 func (f *NFT) Receive(from []MAC, d time.Duration) error {
 	err := f.commit(func(c *nftables.Conn) error {
@@ -57,7 +57,7 @@ func (f *NFT) Receive(from []MAC, d time.Duration) error {
 	return nil
 }
 
-// stopReceiving makes the fence admit no relayed packets.
+// stopReceiving stops the fence from admitting relayed packets.
 func stopReceiving(c *nftables.Conn) {
 	for _, s := range []*nftables.Set{relays, receiving, arpReceiving} {
 		c.FlushSet(s)

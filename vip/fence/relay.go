@@ -15,16 +15,16 @@ import (
 
 // A Relay passes packets for VIPs on to the director that takes the VIPs over. The packets leave by
 // the interface on which they arrive, before this host's own stack and IPVS see them. So each packet
-// is taken either by this director or by the next one.
+// is handled either by this director or by the next one.
 //
-// The relay has a table of its own, in the family netdev. All its elements have a timeout, so the
+// The relay has a table of its own, in the netdev family. All its elements have a timeout, so the
 // kernel ends the relay even if this process is dead.
 type Relay struct {
 	VIPs  []netip.Addr
 	Ports []Port
 }
 
-// A Port is an interface of this host by which VIPs are reached.
+// A Port is an interface of this host through which VIPs are reached.
 type Port struct {
 	Interface string
 	Index     int
@@ -76,7 +76,7 @@ func movedSet(id uint32, name string, address nftables.SetDatatype) *nftables.Se
 func (r *relayFamily) rules(p Port) [][]expr.Any {
 	family := rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: register}}, equal([]byte{byte(r.etherType >> 8), byte(r.etherType)}))
 	// client loads the address and the port of a client. It is the source of a packet to a VIP, and
-	// the destination of the answer of a real server behind NAT.
+	// the destination of a reply from a real server behind NAT.
 	client := func(address []expr.Any, port uint32) []expr.Any {
 		return rule(address, []expr.Any{&expr.Payload{DestRegister: r.port, Base: l4, Offset: port, Len: 2}})
 	}
@@ -91,7 +91,7 @@ func (r *relayFamily) rules(p Port) [][]expr.Any {
 	}
 }
 
-// newConnection matches TCP packets with the flag SYN and without ACK.
+// newConnection matches TCP packets with SYN set and ACK clear.
 var newConnection = rule(protocol(expr.CmpOpEq, unix.IPPROTO_TCP), load(l4, 13, 1), []expr.Any{
 	&expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 1, Mask: []byte{0x12}, Xor: []byte{0}},
 }, equal([]byte{0x02}))
@@ -118,7 +118,7 @@ func (f *NFT) TryRelay() error {
 	return f.EndRelay()
 }
 
-// RelayNew replaces the relay, in one transaction. For the time d it sends new TCP connections to the
+// RelayNew replaces the relay, in one transaction. For the duration d, it sends new TCP connections to the
 // next director. All other packets stay here.
 func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 	err := f.commit(func(c *nftables.Conn) error {
@@ -137,7 +137,7 @@ func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 			ch := newBaseChain(relayTable, p.Interface, nftables.ChainHookIngress)
 			ch.Device = p.Interface
 			c.AddChain(ch)
-			// An interface in promiscuous mode receives packets for others too.
+			// An interface in promiscuous mode also receives packets for other hosts.
 			c.AddRule(&nftables.Rule{Table: relayTable, Chain: ch, Exprs: rule(
 				[]expr.Any{&expr.Meta{Key: expr.MetaKeyPKTTYPE, Register: register}, &expr.Cmp{Op: expr.CmpOpNeq, Register: register, Data: []byte{unix.PACKET_HOST}}},
 				[]expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}},
@@ -154,7 +154,7 @@ func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 	return nil
 }
 
-// RelayAll makes the relay send all packets to the VIPs to the next director, for the time d.
+// RelayAll makes the relay send all packets to the VIPs to the next director, for the duration d.
 func (f *NFT) RelayAll(vips []netip.Addr, d time.Duration) error {
 	err := f.commit(func(c *nftables.Conn) error {
 		return addTimed(c, vips, d, func(of *relayFamily) *nftables.Set { return of.all })
@@ -199,7 +199,7 @@ func (f *NFT) EndRelay() error {
 	return nil
 }
 
-// RelayEnds returns how long the relay of this process or of an earlier one still lasts; 0 = it has
+// RelayEnds returns how much longer the relay of this process or of an earlier one will last; 0 = it has
 // ended. exists is false if there is no relay.
 func (f *NFT) RelayEnds() (left time.Duration, exists bool, err error) {
 	defer f.closeAfter(&err)

@@ -21,8 +21,8 @@ var (
 )
 
 // A SyncGuard drops messages to this host's sync daemon unless they come from a member of the cluster
-// or from this host itself. The daemon cannot tell who has sent a message, and believes each one. The
-// guard compares only source addresses, which another host of the network segment can forge.
+// or from this host itself. The daemon cannot tell who sent a message, and trusts them all. The
+// guard compares only source addresses, which another host on the network segment can forge.
 //
 // The guard has a table of its own, in the network namespace of the calling thread. The zero value is
 // ready to use, by one goroutine at a time. Each call ends within a few seconds.
@@ -110,7 +110,7 @@ var fromAnotherHost = []expr.Any{
 	&expr.Cmp{Op: expr.CmpOpNeq, Register: register, Data: native32(unix.RTN_LOCAL)},
 }
 
-// between matches n ports from first on.
+// between matches n ports starting at first.
 func between(first uint16, n int) []expr.Any {
 	last := uint16(min(int(first)+n-1, 65535))
 	return []expr.Any{&expr.Range{
