@@ -29,7 +29,10 @@ with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=
 lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo
 
 # Describes the machine, to accompany the figures.
-host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/^ *//; s/ / x /')
+host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/^ *//; s/ / x /')$(if $(PACE), (PACE=$(PACE)))
+
+# A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
+export IPVS_HA_PACE := $(PACE)
 
 .NOTPARALLEL:
 .PHONY: help build package package-test install-test demo test lint unit kernel e2e bench bench-failover bench-native bench-vips bench-order bench-join bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
@@ -104,7 +107,7 @@ EVENT ?=
 bench-failover: build ## ipvs-ha compared with keepalived, in half an hour at most; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-failover RUNS=$(RUNS)$(if $(EVENT), EVENT=$(EVENT))' IPVS_HA_BENCH_HOST="$(host)" \
-	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 30m \
+	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
 		-exec "$(GUEST) --timeout 1800 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
 
 # PROFILE: rack, fast or lan, each also with _secret, or keepalived_1, keepalived_0.1 or keepalived_0.01.

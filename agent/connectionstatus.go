@@ -64,9 +64,9 @@ func (f knowledge) problem() (message, remedy string) {
 	case c.Failure != nil:
 		return strings.ReplaceAll(c.Failure.Error(), "\n", "; "), "" // the error includes the remedy
 	case c.Began == 0:
-		return "the connections have not been compared with those of the active director yet", "look again in a moment"
+		return "the connections have not been compared with those of the active director yet", "check again in a moment"
 	}
-	return "its kernel has not accepted all connections that it was given", "look again in a moment, then at the kernel's log of that host"
+	return "its kernel has not accepted all connections that it was given", "check again in a moment, then at the kernel's log of that host"
 }
 
 // fault returns the fault of a standby that has gone too long without proof that it knows the connections, or nil

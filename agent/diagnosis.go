@@ -163,7 +163,7 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 		case i < 0:
 			d.judgeDeleted(f, one)
 		case health.State == api.ServerDown:
-			f.cause(api.CauseDown, d.down(health)+", and the client has connections with it", "repair the server; new connections go to others")
+			f.cause(api.CauseDown, d.down(health)+", and the client has connections to it", "repair the server; new connections go to others")
 		case one.all("SYN_RECV"):
 			f.cause(api.CauseNoAnswer, fmt.Sprintf("the client gets no replies from %s: its connections stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"]),
 				d.wayBack(destination, health))
@@ -175,19 +175,19 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 		}
 	}
 	if len(working) > 0 {
-		f.fact("the client has connections with %s", someOf(working))
+		f.fact("the client has connections to %s", someOf(working))
 	}
 	return assigned
 }
 
 // judgeDeleted explains connections to a destination that the table lacks.
 func (d diagnosis) judgeDeleted(f *findings, one flow) {
-	message, remedy := fmt.Sprintf("the client has connections with %s, which is not in the table", one), "have the client reconnect"
+	message, remedy := fmt.Sprintf("the client has connections to %s, which is not in the table", one), "have the client reconnect"
 	if r := d.since(func(t ipvs.Table) bool {
 		s := t.Service(d.key)
 		return s == nil || !slices.ContainsFunc(s.Destinations, one.with)
 	}); r != nil {
-		message = fmt.Sprintf("the client has connections with %s, which was deleted %s", one, d.by(r))
+		message = fmt.Sprintf("the client has connections to %s, which was deleted %s", one, d.by(r))
 	}
 	if !d.sysctls.endsDeleted {
 		message += fmt.Sprintf("; the kernel drops their packets for up to %s", api.Age(int64(one.Expires)))
@@ -297,7 +297,7 @@ func (d diagnosis) judgeSilence(f *findings, s *ipvs.Service) {
 		return
 	}
 	if len(d.others) > 0 {
-		f.fact("the client has connections with %s", someOf(d.others))
+		f.fact("the client has connections to %s", someOf(d.others))
 	}
 	remedy := "run the command again while the client tries to connect; if nothing has changed, check the client's route and the firewalls on the way"
 	if d.key.FWMark != 0 {

@@ -65,13 +65,13 @@ func TestDiagnosis(t *testing.T) {
 	}{
 		{
 			name: "it works", table: table, flows: []flow{inState("10.1.0.21:443", "NONE", 1), inState("10.1.0.21:443", "ESTABLISHED", 3)},
-			facts: []string{open, "persistence keeps the client on 10.1.0.21:443 for 4 min more", "the client has connections with 10.1.0.21:443 (3 ESTABLISHED)"},
+			facts: []string{open, "persistence keeps the client on 10.1.0.21:443 for 4 min more", "the client has connections to 10.1.0.21:443 (3 ESTABLISHED)"},
 		},
 		{
 			name: "deleted server", table: shop(without22), flows: []flow{inState("10.1.0.22:443", "NONE", 1), inState("10.1.0.22:443", "ESTABLISHED", 2)},
 			facts:  []string{open, "persistence had assigned the client to 10.1.0.22:443; its next connection goes to another server"},
 			causes: []api.CauseCode{api.CauseDeleted}, remedy: "expire_nodest_conn=1",
-			message: "the client has connections with 10.1.0.22:443 (2 ESTABLISHED), which was deleted 3 min ago at revision 127 by anna; the kernel drops their packets for up to 4 min",
+			message: "the client has connections to 10.1.0.22:443 (2 ESTABLISHED), which was deleted 3 min ago at revision 127 by anna; the kernel drops their packets for up to 4 min",
 		},
 		{
 			name: "deleted server, with expire_nodest_conn", table: shop(without22), flows: []flow{inState("10.1.0.22:443", "ESTABLISHED", 2)},
@@ -146,18 +146,18 @@ func TestDiagnosis(t *testing.T) {
 		},
 		{
 			name: "every port", table: shop(func(s *ipvs.Service) { s.Destinations[0].Addr = netip.MustParseAddrPort("10.1.0.21:0") }), flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 2)},
-			facts: []string{open, "the client has connections with 10.1.0.21:443 (2 ESTABLISHED)"},
+			facts: []string{open, "the client has connections to 10.1.0.21:443 (2 ESTABLISHED)"},
 		},
 		{
 			name: "dead server with connections", table: table, flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 2)},
 			change: func(d *diagnosis) {
 				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Check: "tcp", Reason: "timeout"}}
 			},
-			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "(tcp: timeout), and the client has connections with it", remedy: "repair the server",
+			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "(tcp: timeout), and the client has connections to it", remedy: "repair the server",
 		},
 		{
 			name: "no packet", table: table, change: func(d *diagnosis) { d.others = []ipvs.ServiceKey{ipvs.ServiceMarked(ipvs.IPv4, 7)} },
-			facts: []string{open, "the client has connections with fwmark://7"}, causes: []api.CauseCode{api.CauseNoPacket}, message: "do not arrive", remedy: "route",
+			facts: []string{open, "the client has connections to fwmark://7"}, causes: []api.CauseCode{api.CauseNoPacket}, message: "do not arrive", remedy: "route",
 		},
 		{
 			name: "not all connections are known", table: table, change: func(d *diagnosis) { d.partial = true },

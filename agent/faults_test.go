@@ -61,8 +61,8 @@ no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or per
 			for i := range c.vips.Errors {
 				c.vips.Errors[i].Code = fault.VIPWithoutLink
 			}
-		}}, "!vip-link attention: the interface of VIPs is down: eth0; ip link set eth0 up, or repair its link"},
-		{"an interface of VIPs is missing, and tracked", []func(*condition){disallow, func(c *condition) {
+		}}, "!vip-link attention: the VIP interface is down: eth0; ip link set eth0 up, or repair its link"},
+		{"a VIP interface is missing, and tracked", []func(*condition){disallow, func(c *condition) {
 			c.vips.Down, c.vips.Missing = []string{"eth0"}, []string{"eth0"}
 			for i := range c.vips.Errors {
 				c.vips.Errors[i].Code = fault.VIPWithoutLink
@@ -71,23 +71,23 @@ no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or per
 		}}, "!vip-link attention: there is no interface eth0; repair it, or correct vip.interface, sync.interface or track in the configuration"},
 		{"one of two links down", []func(*condition){disallow, func(c *condition) {
 			c.vips.Down, c.vips.Errors[0].Code = []string{"eth1"}, fault.VIPWithoutLink
-		}}, `vip-link attention: the interface of VIPs is down: eth1; ip link set eth1 up, or repair its link
+		}}, `vip-link attention: the VIP interface is down: eth1; ip link set eth1 up, or repair its link
 !vips attention: vip 10.9.0.2/32@eth0: not allowed`},
 		{"active, and cannot announce its one VIP", []func(*condition){func(c *condition) {
 			c.leads, c.active, c.wanted = true, true, 1
 			c.vips.Errors = []fault.Fault{{Code: fault.VIPAnnouncements, Object: "announcements", Message: "not permitted", Since: long}}
 		}}, "vips attention: vip announcements: not permitted"},
 		{"active", []func(*condition){func(c *condition) { c.leads, c.active, c.synced = true, true, false }}, ""},
-		{"VIPs are on their way", []func(*condition){func(c *condition) { c.leads, c.active, c.vips.Owner = true, true, false }}, "!takeover note: this director is taking over the virtual addresses; look again in a moment"},
+		{"VIPs are on their way", []func(*condition){func(c *condition) { c.leads, c.active, c.vips.Owner = true, true, false }}, "!takeover note: this director is taking over the virtual addresses; check again in a moment"},
 		{"no fence", []func(*condition){func(c *condition) {
 			c.leads, c.active, c.vips.Owner = true, true, false
 			c.vips.Errors = []fault.Fault{{Code: fault.VIPFence, Object: "fence", Message: "no nftables", Since: long}}
 		}}, "!vips attention: vip fence: no nftables"},
-		{"no lease", []func(*condition){func(c *condition) { c.leads = true }}, "!no-lease attention: this director leads, but a majority of the voters does not grant the lease; look again in a moment, then at: ipvs-ha events"},
+		{"no lease", []func(*condition){func(c *condition) { c.leads = true }}, "!no-lease attention: this director leads, but a majority of the voters does not grant the lease; check again in a moment, then at: ipvs-ha events"},
 		{"just started", []func(*condition){func(c *condition) { c.caughtUp, c.synced, c.kernel.LastFull = false, false, time.Time{} }}, "!catching-up note: not yet caught up with the leader; the kernel is not programmed until then; after a minute, look for errors in the agent's log"},
 		{"started long ago", []func(*condition){func(c *condition) { c.caughtUp, c.running = false, time.Hour }}, "!catching-up attention: not yet caught up with the leader; the kernel is not programmed until then; after a minute, look for errors in the agent's log"},
-		{"not programmed yet", []func(*condition){func(c *condition) { c.kernel.LastFull = time.Time{} }}, "!kernel note: the kernel is being programmed; look again in a moment"},
-		{"cold", []func(*condition){func(c *condition) { c.synced = false }}, "cold note: connection table not yet synchronised; look again in a moment"},
+		{"not programmed yet", []func(*condition){func(c *condition) { c.kernel.LastFull = time.Time{} }}, "!kernel note: the kernel is being programmed; check again in a moment"},
+		{"cold", []func(*condition){func(c *condition) { c.synced = false }}, "cold note: connection table not yet synchronised; check again in a moment"},
 		{"drained", []func(*condition){func(c *condition) { c.set.Drained = true }}, "drained note: drained by the operator; when the work is done: ipvs-ha undrain NODE"},
 		{"tracked", []func(*condition){func(c *condition) {
 			c.tracked = []fault.Fault{{Code: fault.TrackedInterface, Message: "eth1 is down", Since: long}}

@@ -77,7 +77,7 @@ func (h eligibility) faults() []fault.Fault {
 		list = append(list, fault.Fault{Code: fault.NotProgrammed, Message: "the kernel is being programmed"})
 	}
 	for _, name := range h.vips.Down {
-		f := fault.Fault{Code: fault.VIPLink, Message: "the interface of VIPs is down: " + name, Remedy: "ip link set " + name + " up, or repair its link"}
+		f := fault.Fault{Code: fault.VIPLink, Message: "the VIP interface is down: " + name, Remedy: "ip link set " + name + " up, or repair its link"}
 		if slices.Contains(h.vips.Missing, name) {
 			f.Message, f.Remedy = "there is no interface "+name, ""
 		}

@@ -66,12 +66,12 @@ func TestFitness(t *testing.T) {
 		{"VIP without interface", []func(*eligibility){func(h *eligibility) {
 			h.unmapped = []fault.Fault{{Code: fault.VIP, Object: "vip 10.1.0.1/24", Message: "no network inside", Since: lasting(time.Second)}}
 		}}, fault.ClassNoVIPs, "vip 10.1.0.1/24: no network inside"},
-		{"link of VIPs down", []func(*eligibility){untaken(fault.VIPWithoutLink, "10.9.0.100/32@eth0", time.Hour), func(h *eligibility) { h.vips.Down = []string{"eth0"} }}, fault.ClassLinkDown, "the interface of VIPs is down: eth0"},
+		{"link of VIPs down", []func(*eligibility){untaken(fault.VIPWithoutLink, "10.9.0.100/32@eth0", time.Hour), func(h *eligibility) { h.vips.Down = []string{"eth0"} }}, fault.ClassLinkDown, "the VIP interface is down: eth0"},
 		{
 			"all at once",
 			[]func(*eligibility){unsynced, drain, refused(fault.Refused, "tcp://10.9.0.1:80", time.Hour), func(h *eligibility) { h.vips.Down = []string{"eth0"} }},
 			fault.ClassLinkDown | fault.ClassIncomplete | fault.ClassDrained | fault.ClassNotSynced,
-			"the interface of VIPs is down: eth0; the kernel refuses tcp://10.9.0.1:80: no module; drained by the operator; connection table not yet synchronised",
+			"the VIP interface is down: eth0; the kernel refuses tcp://10.9.0.1:80: no module; drained by the operator; connection table not yet synchronised",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -63,7 +63,7 @@ func (r *reporter) Status(ctx context.Context) (api.Status, error) {
 // memberStatus asks m for its status. A node that is waiting to join does not answer yet.
 func (r *reporter) memberStatus(ctx context.Context, m cluster.Member) api.NodeStatus {
 	if m.Waiting != "" && !m.Local {
-		return r.silent(m, "cluster", "waits to join: "+m.Waiting)
+		return r.silent(m, "cluster", "is waiting to join: "+m.Waiting)
 	}
 	answer, err := r.replica.node.Call(ctx, m.ID, methodStatus, nil)
 	var status api.NodeStatus

@@ -160,7 +160,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 	}
 	switch {
 	case m.Waiting != "":
-		f := listed(fault.NotJoined, "waits to join: "+m.Waiting)
+		f := listed(fault.NotJoined, "is waiting to join: "+m.Waiting)
 		f.Blocks = true
 		return []api.Fault{f}
 	case n.State == api.StateUnreachable && n.Drained:

@@ -156,9 +156,9 @@ attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 attention: d1 holds the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of d1 ends service; bring the other director back
 attention: d2: cannot be reached; start the agent there, or repair the network
 note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness`},
-		{"an election", cast("d1", "d2", "d3").headless(), 1, "lb: NOBODY SERVES: a leader is being elected; look again in a moment"},
+		{"an election", cast("d1", "d2", "d3").headless(), 1, "lb: NOBODY SERVES: a leader is being elected; check again in a moment"},
 		{"witnesses only", cast("w1", "w2", "w3", "d1", "d2").lose("d1", "d2"), 1, "lb: NOBODY SERVES: d1, d2: cannot be reached; start the agent there, or repair the network"},
-		{"a witness leads for a moment", cast("w1", "d1", "d2"), 1, "lb: NOBODY SERVES: w1 leads, and a director is taking over; look again in a moment"},
+		{"a witness leads for a moment", cast("w1", "d1", "d2"), 1, "lb: NOBODY SERVES: w1 leads, and a director is taking over; check again in a moment"},
 		{"not in a cluster", view{node: "d1", state: cluster.State{Waiting: "1 of 3 nodes are reachable"}, nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateStandby}}}, 0, "lb: NOBODY SERVES as far as this node can see: d1: not in a cluster yet: 1 of 3 nodes are reachable"},
 		{"recovered elsewhere", cast("d2", "d3", "d1").lose("d3").meet("10.9.0.13"), 1, `lb: d2 has been serving for 4 min: succeeded d9, whose lease ended
 attention: another cluster of the same name runs at 10.9.0.13, and both may serve the VIPs; stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories

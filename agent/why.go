@@ -151,7 +151,7 @@ func (d *director) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr)
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("the kernel has too many connections to list them within %s", listTime)
 	case err == nil && len(f.found) == maxFlows:
-		err = fmt.Errorf("the client has connections with more than %d real servers", maxFlows)
+		err = fmt.Errorf("the client has connections to more than %d real servers", maxFlows)
 	}
 	return f.byService(), err
 }

@@ -365,7 +365,7 @@ paths:
       description: The active director answers. It reads its kernel's connections for at most 3 seconds.
       parameters:
         - {name: client, in: query, required: true, description: "IP address of the client, as the directors see it.", schema: {type: string}}
-        - {name: service, in: query, description: "Virtual service. The default is the services that the client has connections with.", schema: {$ref: "#/components/schemas/ServiceKey"}}
+        - {name: service, in: query, description: "Virtual service. The default is the services that the client has connections to.", schema: {$ref: "#/components/schemas/ServiceKey"}}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "200":

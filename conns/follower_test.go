@@ -70,7 +70,7 @@ func TestFollower(t *testing.T) {
 		if s := f.Status(); s.Failure != nil || s.Began == 0 || s.Told != 3 {
 			t.Errorf("after the first round: %+v", s)
 		}
-		time.Sleep(3 * minPause)
+		time.Sleep(2*minPause + time.Second) // three rounds
 		synctest.Wait()
 		if diff := cmp.Diff(active.servers(), own.servers()); diff != "" {
 			t.Errorf("-active +standby\n%s", diff)

@@ -94,17 +94,17 @@ func TestLinkOfVIPsDown(t *testing.T) {
 	l.run("ip", "-n", first.ns, "link", "set", "eth1", "down")
 	second := l.node(p.awaitOwner(l, first.name))
 	p.check("link down")
-	l.awaitEligible(first, "the interface of VIPs is down: eth1")
+	l.awaitEligible(first, "the VIP interface is down: eth1")
 	var third *node
 	for _, n := range l.others(first) {
 		if n != second {
 			third = n
 		}
 	}
-	if out, code := second.ha("transfer", first.name); code != 1 || !strings.Contains(out, "the interface of VIPs is down: eth1") {
+	if out, code := second.ha("transfer", first.name); code != 1 || !strings.Contains(out, "the VIP interface is down: eth1") {
 		t.Errorf("transfer to it: exit %d, %s", code, out)
 	}
-	if out := second.mustHA("status"); !strings.Contains(out, "attention: "+first.name+": the interface of VIPs is down: eth1") {
+	if out := second.mustHA("status"); !strings.Contains(out, "attention: "+first.name+": the VIP interface is down: eth1") {
 		t.Errorf("status:\n%s", out)
 	}
 	second.mustHA("prefer", first.name, "100")

@@ -23,6 +23,7 @@ type node struct {
 	socket  string
 	expect  int
 	cluster string // additional keys of "cluster", each after a comma
+	sync    string // the same for "sync"
 	config  string // additional lines of the configuration
 	nice    int    // negative: the agent has priority over the rest of the lab
 	uid     uint32 // 0 = root
@@ -40,7 +41,7 @@ func (n *node) configure() {
 	config := fmt.Sprintf("node: %s\nrole: %s\ndata_dir: %s\ncluster: {name: lb, address: %s, join: [10.9.0.11, 10.9.0.12, 10.9.0.13], expect: %d%s}\napi: {socket: %s}\n%s",
 		n.name, role, n.dir, n.address, n.expect, n.cluster, n.socket, n.config)
 	if role == "director" && !n.lab.vipOnly {
-		config += "sync: {interface: eth0}\n"
+		config += "sync: {interface: eth0" + n.sync + "}\n"
 	}
 	if err := os.WriteFile(n.dir+".yaml", []byte(config), 0o644); err != nil {
 		n.lab.t.Fatal(err)

@@ -94,8 +94,8 @@ func TestConnectionSync(t *testing.T) {
 }
 
 // checkSlow fails the test if a standby forgets one of six connections in a minute. Each gets a
-// packet every 4 s.
-func (c cluster) checkSlow(t *testing.T, client string, owner *node) {
+// packet every 4 s. checkSlow returns the connections.
+func (c cluster) checkSlow(t *testing.T, client string, owner *node) []*os.File {
 	const (
 		rest    = 4 * time.Second
 		lasts   = time.Minute
@@ -124,6 +124,7 @@ func (c cluster) checkSlow(t *testing.T, client string, owner *node) {
 			}
 		}
 	}
+	return slow
 }
 
 // sendAsMaster sends sync messages without connections from a host, until the test ends.

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"net/netip"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,14 +29,17 @@ func TestUnnoticedMoves(t *testing.T) {
 }
 
 // TestUnnoticedMovesOfServices does the same with IPVS and services of each forwarding method.
+// Only a guest with PACE=0 is fast enough for the profile lan and 2,000 connections a second.
 func TestUnnoticedMovesOfServices(t *testing.T) {
-	w := newWarmLab(t)
-	w.d2.start()
-	w.awaitVoters(w.d1, "d1", "d2", "w1")
-	every := 50 * time.Millisecond
-	if _, campaign := runs(t); campaign {
+	profile, every := "wan", 50*time.Millisecond
+	if os.Getenv("IPVS_HA_PACE") == "0" {
+		profile, every = "lan", 450*time.Microsecond
+	} else if _, campaign := runs(t); campaign {
 		every = 10 * time.Millisecond
 	}
+	w := newWarmLab(t, func(n *node) { n.cluster = ", allow_two_voters: true, profile: " + profile })
+	w.d2.start()
+	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.moveUnnoticed(t, func() {
 		standby := w.d1
 		if w.awaitLeader() == w.d1 {

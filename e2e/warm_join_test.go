@@ -29,6 +29,30 @@ func TestWarmJoin(t *testing.T) {
 	}
 }
 
+// TestColdJoin is the control of TestWarmJoin. The active director cannot read its large table, so no idle
+// session survives. The standby reports the reason, and takes over nevertheless.
+func TestColdJoin(t *testing.T) {
+	w := newWarmLab(t, func(n *node) { n.sync = ", reader: proc" })
+	w.openIdle(20)
+	opened := time.Now()
+	w.d1.fill(100_000)
+	time.Sleep(mature - time.Since(opened)) // the master daemon reports younger sessions itself
+	w.d2.start()
+	w.awaitVoters(w.d1, "d1", "d2", "w1")
+	w.await("reason in status sync", func() error {
+		if out, code := w.d2.ha("status", "sync"); code == 0 || !strings.Contains(out, "sync.reader") {
+			return fmt.Errorf("exit code %d: %s", code, out)
+		}
+		return nil
+	})
+	w.d1.kill(syscall.SIGKILL)
+	w.awaitVIP(w.d2)
+	if lost, _ := dead(w.idle); len(lost) != len(w.idle) {
+		t.Errorf("only %d of %d idle sessions ended, so TestWarmJoin proves nothing", len(lost), len(w.idle))
+	}
+	w.open(w.client, persistentService)
+}
+
 // join starts d2, whose kernel knows no connection, and kills the active director as soon as d2 is
 // eligible. The idle sessions must survive among many other connections.
 func (w *warmLab) join(t *testing.T, others int) {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -45,12 +46,16 @@ type session struct {
 	conn   *os.File
 }
 
-func newWarmLab(t testing.TB) *warmLab {
+// newWarmLab starts d1 and the witness. The options change the configuration of each node.
+func newWarmLab(t testing.TB, options ...func(*node)) *warmLab {
 	t.Helper()
 	l := newLab(t, "d1", "w1", "d2")
 	w := &warmLab{cluster: cluster{l}, d1: l.node("d1"), d2: l.node("d2"), client: l.prefix + "c2"}
 	for _, n := range l.nodes {
 		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15
+		for _, option := range options {
+			option(n)
+		}
 	}
 	w.addHeldServers(w.d1, w.d2)
 	l.part(w.d1, l.node("w1")).startAll()
@@ -125,7 +130,8 @@ func TestWarmStandby(t *testing.T) {
 		return
 	}
 	w.comeBack(t)
-	w.movePlanned(t, 4, 25)
+	w.movePlanned(t, 3, 25)
+	w.d1.keepUDP(t, flows)
 }
 
 // comeBack starts the former active director, d1, whose kernel has entries that are now stale. It
@@ -320,7 +326,7 @@ func (o *opener) stop(count int) []session {
 }
 
 // TestWarmWithoutMulticast: the standbys get no messages from the active director's kernel, and still
-// know slow connections.
+// know slow connections. These survive a transfer and a failover.
 func TestWarmWithoutMulticast(t *testing.T) {
 	onlyInCampaign(t)
 	t.Parallel()
@@ -338,5 +344,19 @@ func TestWarmWithoutMulticast(t *testing.T) {
 	for _, standby := range c.others(owner) {
 		c.awaitWarm(standby)
 	}
-	c.checkSlow(t, client, owner)
+	slow := c.checkSlow(t, client, owner)
+	answer := func(after string) {
+		for _, conn := range slow {
+			if err := ping(conn, 0, patience); err != nil {
+				t.Fatalf("after %s: %v", after, err)
+			}
+		}
+	}
+	next := c.others(owner)[0]
+	owner.mustHA("transfer", next.name)
+	c.awaitVIP(next)
+	answer("a transfer")
+	next.kill(syscall.SIGKILL)
+	c.awaitVIP(c.part(c.others(next)...).awaitLeader())
+	answer("a failover")
 }

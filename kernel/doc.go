@@ -12,6 +12,6 @@
 // Every command, including reads, needs CAP_NET_ADMIN in the initial user namespace. Dial
 // loads the ip_vs module if modprobe can (Linux 5.15).
 //
-// Out of scope: deciding what a table should contain, the connection table, sysctls, and
+// Out of scope: deciding what a table should contain, copying connections, sysctls, and
 // the old setsockopt interface.
 package kernel

@@ -91,7 +91,7 @@ type Phase string
 
 // The phases; see the package comment.
 const (
-	Idle       Phase = "idle"       // this node has not led yet
+	Idle       Phase = "idle"       // this node does not lead
 	Preparing  Phase = "preparing"  // elected; the former leader serves until this node is ready
 	Requesting Phase = "requesting" // the voters have been asked, but no majority has granted the lease yet
 	Held       Phase = "held"       // a majority has granted the lease

@@ -17,7 +17,7 @@ const ms = time.Millisecond
 type world struct {
 	rng    *rand.Rand
 	now    time.Duration // true time
-	events []event // the next one is last
+	events []event       // the next one is last
 	nodes  []*host
 	cut    map[[2]string]time.Duration // by sender and receiver: nothing arrives until this time
 	lost   map[[2]string]time.Duration // the same for lease requests alone

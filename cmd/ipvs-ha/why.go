@@ -21,7 +21,7 @@ func whyCommand(o *options) *cobra.Command {
 
 CLIENT is the client's IP address as the directors see it: behind NAT, that of the NAT
 gateway. Run the command while the client is trying to connect, or shortly after. Without
-SERVICE, why looks at the services that the client has connections with.
+SERVICE, why looks at the services that the client has connections to.
 
 The active director answers. It looks for the client in its kernel's connections for at
 most 3 seconds, and says if that was not enough for all of them.`,

@@ -71,7 +71,7 @@ const Tracked Code = "tracked"
 
 // Remedies that several codes share.
 const (
-	lookAgain     = "look again in a moment"
+	lookAgain     = "check again in a moment"
 	repairTracked = "repair it, or correct vip.interface, sync.interface or track in the configuration"
 	startAgents   = "start the agent there, or repair the network"
 	repairServers = "repair the network between this director and the servers"
