@@ -26,8 +26,8 @@ type owner struct {
 	fitness func() cluster.Fitness // nil on a witness
 	record  func(cluster.Tenure)
 	// handOver gives the connections that the next owner does not know yet to the node with that
-	// id; nil when this host has none.
-	handOver func(ctx context.Context, next string)
+	// id, and reports whether it gave all of them within limit; nil when this host has none.
+	handOver func(ctx context.Context, next string, limit time.Duration) bool
 	// relay makes this host relay new connections to the node with that id, and all packets to the
 	// VIPs once this host has left them. It reports whether that succeeded.
 	relay  func(ctx context.Context, next string) bool
@@ -100,12 +100,19 @@ func (o *owner) Hold(until time.Duration) {
 // serves them until Release. If the next owner cannot receive relayed packets, Leave does nothing.
 func (o *owner) Leave(ctx context.Context, next string) {
 	o.handedOver.Store(false)
-	if o.keeper == nil || !o.fenced || !o.relay(ctx, next) {
+	if o.keeper == nil || !o.fenced || !o.relay(ctx, next) || o.handOver == nil {
 		return
 	}
-	if o.handOver != nil {
-		o.handOver(ctx, next)
-		o.handedOver.Store(true)
+	end, _ := ctx.Deadline()
+	limit := time.Until(end) * 3 / 4 // a busy host must still relay all packets before its lease ends
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	o.handedOver.Store(true)
+	if !o.handOver(ctx, next, limit) {
+		// The table is too large or too busy. This host gets no new connections any more, so waiting lets
+		// handshakes and short requests finish. A busy master daemon also sends the rest in that time,
+		// because it holds back only a message that is not full.
+		<-ctx.Done()
 	}
 }
 
@@ -120,7 +127,7 @@ func (o *owner) Release(ctx context.Context, next string) error {
 		return err
 	}
 	if next != "" && o.handOver != nil && !o.handedOver.Load() {
-		o.handOver(ctx, next)
+		o.handOver(ctx, next, o.length/3) // nobody is serving in the meantime
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ func TestOwnerHandsOverOnce(t *testing.T) {
 		o := &owner{
 			keeper: &fakeKeeper{}, fenced: true,
 			relay:    func(context.Context, string) bool { steps = append(steps, "relay"); return relays },
-			handOver: func(context.Context, string) { steps = append(steps, "hand-over") },
+			handOver: func(context.Context, string, time.Duration) bool { steps = append(steps, "hand-over"); return true },
 		}
 		for range 2 { // moves
 			steps = nil
@@ -121,5 +121,25 @@ func TestOwnerHandsOverOnce(t *testing.T) {
 				t.Errorf("with a relay: %t: %s, want %s", relays, got, want)
 			}
 		}
+	}
+}
+
+// TestOwnerLingers checks that an owner keeps serving its connections for most of its lease if it cannot
+// hand all of them over.
+func TestOwnerLingers(t *testing.T) {
+	for complete, want := range map[bool]time.Duration{true: 0, false: 150 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			o := &owner{
+				keeper: &fakeKeeper{}, fenced: true,
+				relay:    func(context.Context, string) bool { return true },
+				handOver: func(context.Context, string, time.Duration) bool { return complete },
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			defer cancel()
+			began := time.Now()
+			if o.Leave(ctx, "d2"); time.Since(began) != want {
+				t.Errorf("complete handover: %t: left after %v, want %v", complete, time.Since(began), want)
+			}
+		})
 	}
 }

@@ -89,26 +89,25 @@ func (a *Agent) stream(ctx context.Context, _, method string, w io.Writer) error
 	return conns.Write(ctx, w, a.director.table)
 }
 
-// handOver gives the newest connections to the node with the id next, which becomes active soon after handOver
-// returns. The standbys learn of all others in time. handOver returns by the deadline of ctx. Without a deadline,
-// no director serves in the meantime, and the limit is a third of a lease.
-func (d *director) handOver(ctx context.Context, next string) {
-	limit := d.owner.length / 3
-	if end, ok := ctx.Deadline(); ok {
-		limit = time.Until(end)
+// handOver gives the newest connections to the node with the id next, which is about to become active. The
+// standbys already know all others. handOver takes at most limit, and reports whether next lacks none.
+func (d *director) handOver(ctx context.Context, next string, limit time.Duration) (complete bool) {
+	if !synchronises(d.replica.machine.State().Table()) {
+		return true
 	}
-	if d.table.Cost() > limit || !synchronises(d.replica.machine.State().Table()) {
-		return // the table cannot be read in time
+	if d.table.Cost() > limit {
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	records, err := conns.Newest(ctx, d.table, newest, peer.MaxRequest)
+	records, complete, err := conns.Newest(ctx, d.table, newest, peer.MaxRequest)
 	if err == nil && len(records) > 0 {
 		_, err = d.replica.node.Call(ctx, next, methodTakeOver, records)
 	}
 	if err != nil {
 		d.replica.log.Debug("hand over the newest connections", "error", err)
 	}
+	return complete && err == nil
 }
 
 // takeOver gives this host's kernel the connections that the former active director hands over. The backup daemon

@@ -67,8 +67,8 @@ type Config struct {
 	// Level says which commands this node's FSM understands. A higher level understands more. The
 	// other members see it as Member.Level.
 	Level int
-	// MinLevel returns the lowest Level with which a node may join, because the log contains commands
-	// of that level. Nil: any level.
+	// MinLevel returns the lowest Level that a joining node needs to understand the commands
+	// in the log. Nil: any level.
 	MinLevel func() int
 	// MACs returns the hardware addresses of this host, separated by spaces. The other members see
 	// them as Member.MACs. Nil: none.
@@ -77,8 +77,8 @@ type Config struct {
 	// member. Handler is called concurrently and must return when ctx ends. Nil: all requests
 	// fail.
 	Handler func(ctx context.Context, from, method string, body []byte) ([]byte, error)
-	// Stream serves the streams that members open with Node.Stream. It writes the answer to w. An error
-	// reaches the caller of Node.Stream, or of Read if bytes were already sent. Stream is called
+	// Stream serves the streams that members open with Node.Stream. It writes the answer to w. Its error
+	// is returned by Node.Stream or, if bytes were already sent, by Read. Stream is called
 	// concurrently, but only one call runs at a time per member and method. It must return when ctx ends, which
 	// is soon after the caller has closed its stream. Nil: all streams fail.
 	Stream func(ctx context.Context, from, method string, w io.Writer) error

@@ -214,3 +214,20 @@ func TestReceiveInPieces(t *testing.T) {
 		t.Errorf("a table that ends inside a record: %v", err)
 	}
 }
+
+// TestNewest: only recently used connections are handed over, and the caller learns if some did not fit.
+func TestNewest(t *testing.T) {
+	entries := []Connection{tcp(0, serverA)} // idle for 100 s
+	for n := range 100 {
+		c := tcp(1+n, serverA)
+		c.Left = c.Timeout
+		entries = append(entries, c)
+	}
+	k := newKernel(t, entries...)
+	if records, complete, err := Newest(t.Context(), k, 5, 10_000); len(records) != 100*fixed4 || !complete || err != nil {
+		t.Errorf("with enough space: %d bytes, complete: %t, %v", len(records), complete, err)
+	}
+	if records, complete, err := Newest(t.Context(), k, 5, 2_000); len(records) > 2_000 || complete || err != nil {
+		t.Errorf("with too little space: %d bytes, complete: %t, %v", len(records), complete, err)
+	}
+}

@@ -65,7 +65,7 @@ func TestRecord(t *testing.T) {
 		c := tcp(1, serverA)
 		change(&c)
 		if b := appendRecord(nil, &c); len(b) > 0 {
-			t.Errorf("%s: the record %x, which the protocol does not allow", name, b)
+			t.Errorf("%s: got record %x, which the protocol does not allow", name, b)
 		}
 	}
 }

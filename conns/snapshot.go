@@ -88,19 +88,25 @@ func Write(ctx context.Context, w io.Writer, reader Reader) error {
 // Newest returns the connections that saw a packet in the last few seconds, in the format that
 // [Follower.Take] reads: as many as fit into limit bytes. TCP connections whose handshake is not
 // complete get at most a quarter of the space, so that a SYN flood does not displace the others.
-func Newest(ctx context.Context, reader Reader, seconds uint32, limit int) ([]byte, error) {
-	var records, opening []byte
-	err := reader.Each(ctx, func(c *Connection) error {
+// complete is false if a connection did not fit.
+func Newest(ctx context.Context, reader Reader, seconds uint32, limit int) (records []byte, complete bool, err error) {
+	var opening []byte
+	complete = true
+	err = reader.Each(ctx, func(c *Connection) error {
 		to, most := &records, limit*3/4
 		if c.opening() {
 			to, most = &opening, limit/4
 		}
-		if c.Left+seconds >= c.Timeout && len(*to)+maxRecord <= most {
+		switch {
+		case c.Left+seconds < c.Timeout:
+		case len(*to)+maxRecord > most:
+			complete = false
+		default:
 			*to = appendRecord(*to, c)
 		}
 		return nil
 	})
-	return append(records, opening...), err
+	return append(records, opening...), complete, err
 }
 
 // opening reports whether c is a TCP connection whose handshake is not complete.

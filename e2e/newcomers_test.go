@@ -18,6 +18,7 @@ type newcomers struct {
 	mu     sync.Mutex
 	served map[netip.AddrPort][]time.Time // start times of served connections
 	all    map[netip.AddrPort][]time.Time // start times of all connections
+	slow   map[netip.AddrPort][]time.Time // start times of those that took as long as a retransmitted SYN
 	failed []unserved
 }
 
@@ -38,6 +39,7 @@ func (l *lab) newcomers(ns string, every time.Duration, to ...netip.AddrPort) *n
 // newcomersWithin returns newcomers that count as served within the given time.
 func (l *lab) newcomersWithin(limit time.Duration, ns string, every time.Duration, to ...netip.AddrPort) *newcomers {
 	n := &newcomers{limit: limit, stop: make(chan struct{}), served: map[netip.AddrPort][]time.Time{}, all: map[netip.AddrPort][]time.Time{}}
+	n.slow = map[netip.AddrPort][]time.Time{}
 	n.done.Go(func() {
 		err := inNamespace(ns, func() error {
 			batch := max(1, 2*time.Millisecond/every) // Go's timers have a resolution of a millisecond
@@ -99,6 +101,9 @@ func (n *newcomers) come(to netip.AddrPort) {
 			return
 		}
 		note(n.served)
+		if time.Since(came) >= time.Second {
+			note(n.slow)
+		}
 	})
 }
 

@@ -37,7 +37,7 @@ func TestUnnoticedMovesOfServices(t *testing.T) {
 	} else if _, campaign := runs(t); campaign {
 		every = 10 * time.Millisecond
 	}
-	w := newWarmLab(t, func(n *node) { n.cluster = ", allow_two_voters: true, profile: " + profile })
+	w := newWarmLab(t, func(n *node) { n.cluster, n.nice = ", allow_two_voters: true, profile: "+profile, 0 })
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.moveUnnoticed(t, func() {
@@ -71,7 +71,10 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 		end := clients.awaitServed(c.lab, time.Now())
 		clients.close()
 		if n := c.repeatedHandshakes(client) - repeated; n > 0 {
-			t.Errorf("move %d, %s of %s: clients repeated %d packets of their handshakes", move+1, what, former.name, n)
+			t.Errorf("move %d, %s of %s: clients retransmitted %d SYNs", move+1, what, former.name, n)
+			for service, times := range clients.slow {
+				t.Logf("%s: %d slow clients, one of them at %s", service, len(times), times[0].Format(time.StampMicro))
+			}
 		}
 		if failures := clients.unserved(began, end); len(failures) > 0 {
 			t.Errorf("move %d, %s of %s: %d clients were not served, the first one at %v", move+1, what, former.name, len(failures), failures[0])
@@ -84,6 +87,7 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 		for _, times := range clients.served {
 			served += len(times)
 		}
+		t.Logf("move %d, %s of %s: %d clients in %v so far", move+1, what, former.name, served, lasted.Round(time.Second))
 	}
 	t.Logf("%d moves; all %d clients were served, %.0f a second, and none repeated a SYN", moves, served, float64(served)/lasted.Seconds())
 }

@@ -56,6 +56,24 @@ func (h host) uplink(vip Address) (link, bool) {
 	return l, len(l.MAC) == len(fence.MAC{})
 }
 
+// linkLocal returns a link-local IPv6 address that is not a VIP for each interface with an IPv6 VIP, by
+// interface index.
+func (h host) linkLocal(vips []Address) map[int]netip.Addr {
+	wanted, isVIP := map[int]bool{}, map[netip.Addr]bool{}
+	for _, v := range vips {
+		if v.Addr().Is6() {
+			wanted[h.links[v.Interface].Index], isVIP[v.Addr()] = true, true
+		}
+	}
+	found := map[int]netip.Addr{}
+	for _, own := range h.addresses {
+		if a := own.Prefix.Addr(); wanted[own.Index] && a.Is6() && a.IsLinkLocalUnicast() && !isVIP[a] {
+			found[own.Index] = a
+		}
+	}
+	return found
+}
+
 // changeKind is the operation of a change.
 type changeKind int
 

@@ -32,7 +32,7 @@ type relayer interface {
 	RelayAll(vips []netip.Addr, d time.Duration) error
 	RelayEnds() (left time.Duration, exists bool, err error)
 	EndRelay() error
-	Receive(from []fence.MAC, d time.Duration) error
+	Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error
 }
 
 var _ relayer = (*fence.NFT)(nil)
@@ -225,7 +225,7 @@ func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 	case left < fence.MinPermit: // the kernel might admit the packets forever
 		return nil, errors.New("this host is prepared to own the VIPs for too short a time")
 	}
-	if err := k.relay.kernel.Receive(macs, left); err != nil {
+	if err := k.relay.kernel.Receive(macs, k.host.linkLocal(r.all), left); err != nil {
 		return nil, err
 	}
 	k.relay.receives = true

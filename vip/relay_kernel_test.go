@@ -36,7 +36,7 @@ func newPair(t *testing.T) *pair {
 		b := &bench{t: t, director: ns, dir: t.TempDir(), stop: func() {}}
 		b.run("ip", "netns", "add", ns)
 		t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", ns).Run() })
-		b.in(ns, "ip link set lo up")
+		b.in(ns, "ip link set lo up; sysctl -qw net.ipv6.conf.default.accept_dad=0")
 		return b
 	}
 	add(p.client).in(p.client, "ip link add br0 type bridge; ip link set br0 up; ip addr add 10.9.0.200/24 dev br0; ip addr add 2001:db8::200/64 dev br0 nodad")
@@ -131,12 +131,6 @@ func TestKernelRelay(t *testing.T) {
 					t.Errorf("%s: %s answers a new connection, not %s", when, got, want)
 				}
 				return conn
-			}
-			if !v.Addr().Is4() { // a host solicits an IPv6 neighbour from the VIP, which the fence forbids
-				p.inside(p.next.director, func() error {
-					_, _ = net.DialTimeout("tcp", "[2001:db8::200]:80", time.Second) // refused
-					return nil
-				})
 			}
 			old := expect("before the move", "11")
 			p.next.k.Prepare(boottime.Now() + time.Minute)

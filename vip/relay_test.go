@@ -36,7 +36,7 @@ func (r fakeRelay) RelayEnds() (time.Duration, bool, error) {
 	return time.Second, r.runs, nil
 }
 
-func (r fakeRelay) Receive(from []fence.MAC, d time.Duration) error {
+func (r fakeRelay) Receive(from []fence.MAC, _ map[int]netip.Addr, d time.Duration) error {
 	return r.log("receive from %v for %s", from[0][5], d)
 }
 

@@ -59,7 +59,7 @@ func (p *Port) Dial(ctx context.Context, stream, id, address string) (_ net.Conn
 		if _, unauthenticated := rejectionReason(err); unauthenticated {
 			return nil, p.handshakeError(address, err)
 		}
-		return nil, fmt.Errorf("preface of %s: %w", address, err)
+		return nil, fmt.Errorf("preface from %s: %w", address, err)
 	}
 	if answer.Refused == refusedWithoutSecret && p.TLS == nil {
 		p.reject(remoteIP(conn).String(), secretOnlyThere)

@@ -176,7 +176,7 @@ func syncFaults(s api.Status) (list []api.Fault) {
 		if c.Buckets > 0 && c.Entries > crowded*c.Buckets {
 			list = joinFault(list, api.Fault{
 				Code: "buckets", Severity: api.Attention, Nodes: []string{n.Name},
-				Message: fmt.Sprintf("so many connections slow down every packet: the kernel's hash table has only %d buckets", c.Buckets),
+				Message: fmt.Sprintf("the high connection count slows every packet: the kernel's hash table has only %d buckets", c.Buckets),
 				Remedy:  `write "options ip_vs conn_tab_bits=20" to /etc/modprobe.d/ip_vs.conf, and reboot`,
 			})
 		}

@@ -57,7 +57,7 @@ d3    standby  61           not proven            -                          bac
 attention: d3: may lack connections: d1 cannot read its connections
   remedy: give it CAP_BPF
 
-attention: d1: so many connections slow down every packet: the kernel's hash table has only 4096 buckets
+attention: d1: the high connection count slows every packet: the kernel's hash table has only 4096 buckets
   remedy: write "options ip_vs conn_tab_bits=20" to /etc/modprobe.d/ip_vs.conf, and reboot
 
 attention: d2: receives no sync messages, so the newest connections end in a failover; the active director has interface eth0, this one eth1

@@ -39,7 +39,7 @@ func (p Profile) Check() error {
 		bad("leader_lease", p.LeaderLease, "must be at most heartbeat, %s, or an isolated leader is still leader when its successor is elected", p.Heartbeat)
 	}
 	if least := 2 * p.Heartbeat / 5; p.LeaderLease < least {
-		bad("leader_lease", p.LeaderLease, "must be at least 2/5 of heartbeat, %s, that is %s, or one late heartbeat deposes a leader", p.Heartbeat, least)
+		bad("leader_lease", p.LeaderLease, "must be at least 2/5 of heartbeat (%s), i.e. %s, or one late heartbeat deposes a leader", p.Heartbeat, least)
 	}
 	if p.Commit < ms || p.Commit > MaxCommit {
 		bad("commit", p.Commit, "must be from 1ms to %s", MaxCommit)
@@ -51,7 +51,7 @@ func (p Profile) Check() error {
 		bad("lease", p.Lease, "must be from %s to %s", MinLease, MaxLease)
 	}
 	if least := 23 * p.Lease / 10; p.Heartbeat < least {
-		bad("heartbeat", p.Heartbeat, "must be at least 2.3 times lease, %s, that is %s, or raft starts an election before the promises of the voters expire", p.Lease, least)
+		bad("heartbeat", p.Heartbeat, "must be at least 2.3 times lease (%s), i.e. %s, or raft starts an election before the promises of the voters expire", p.Lease, least)
 	}
 	if most := max(3*p.Lease/2, shortLeaderLease); p.LeaderLease > most {
 		bad("leader_lease", p.LeaderLease, "must be at most %s, the longer of 1.5 times lease and %s, or an isolated leader keeps leading long after its lease", most, shortLeaderLease)

@@ -132,6 +132,7 @@ func (f *NFT) Build(addrs []netip.Addr, r RealServer) error {
 			c.AddChain(p.lease)
 			c.AddRule(&nftables.Rule{Table: p.lease.Table, Chain: p.lease, Exprs: acceptUntil(p.permit, time.Unix(0, 0))})
 		}
+		c.AddChain(solicit)
 		for _, ch := range baseChains {
 			c.AddChain(ch.chain)
 			for _, exprs := range ch.rules {

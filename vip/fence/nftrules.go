@@ -93,6 +93,7 @@ var baseChains = []baseChain{
 			rule(marked(ForwardedMark), toLoopback(expr.CmpOpNeq), dropped),
 			jump(lease),
 			answered,
+			solicited,
 			// Replies from the real server.
 			rule(family(ipv4), load(l3, 12, 4), inSet(served4), accept),
 			rule(family(ipv6), load(l3, 8, 16), inSet(served6), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), accept),

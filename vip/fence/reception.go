@@ -2,6 +2,7 @@ package fence
 
 import (
 	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/google/nftables"
@@ -30,13 +31,36 @@ var (
 			&expr.Immediate{Register: register, Data: make([]byte, 4)},
 			&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: register, Base: l3, Offset: 14, Len: 4},
 		}, accept)
+
+	// solicited does the same for IPv6. It sends neighbour solicitations from a VIP to a chain that
+	// replaces their source; see solicitFrom.
+	solicited = rule(family(ipv6), inSet(receiving), protocol(expr.CmpOpEq, unix.IPPROTO_ICMPV6),
+		load(l4, 0, 1), equal([]byte{neighbourSolicitation}), load(l3, 8, 16), inSet(vips6), jump(solicit))
+	solicit = &nftables.Chain{Table: inetTable, Name: "solicit"}
 )
 
+const neighbourSolicitation = 135 // ICMPv6 type
+
+// solicitFrom returns a rule that sets the source of solicitations on the interface with that index, and accepts them.
+func solicitFrom(index int, source netip.Addr) []expr.Any {
+	return rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyOIF, Register: register}}, equal(native32(uint32(index))), []expr.Any{
+		&expr.Immediate{Register: register, Data: source.AsSlice()},
+		&expr.Payload{
+			OperationType: expr.PayloadWrite, SourceRegister: register, Base: l3, Offset: 8, Len: 16,
+			CsumType: expr.CsumTypeInet, CsumOffset: 40 + 2, // the ICMPv6 checksum; Linux adds no extension header
+		},
+	}, accept)
+}
+
 // Receive makes the fence admit packets that the former director relays, for the duration d. It replaces
-// the hardware addresses of the last call.
-func (f *NFT) Receive(from []MAC, d time.Duration) error {
+// the hardware addresses of the last call. linkLocal contains this host's own IPv6 addresses, by interface index.
+func (f *NFT) Receive(from []MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
 	err := f.commit(func(c *nftables.Conn) error {
 		stopReceiving(c)
+		c.FlushChain(solicit)
+		for index, source := range linkLocal {
+			c.AddRule(&nftables.Rule{Table: inetTable, Chain: solicit, Exprs: solicitFrom(index, source)})
+		}
 		elements := make([]nftables.SetElement, len(from))
 		for i, m := range from {
 			elements[i] = nftables.SetElement{Key: m[:], Timeout: d}
