@@ -6,6 +6,9 @@ import "encoding/binary"
 // standby expires it.
 const staleAfter = 3
 
+// matched replaces the offset of an entry that both tables contain.
+const matched = -1
+
 // A comparison determines which of the active director's entries a standby's kernel lacks.
 type comparison struct {
 	active, own *snapshot
@@ -14,12 +17,13 @@ type comparison struct {
 	// unknown counts the consecutive rounds in which the active director did not have an entry, although
 	// this kernel did.
 	unknown map[key]int
+	partial bool // active contains only the entries that the previous comparison found wrong
 }
 
 // A finding is the result of a comparison.
 type finding struct {
 	Counts
-	wrong   int         // entries that this kernel lacks, or has with a different server
+	wrong   snapshot    // entries that this kernel lacks, or has with a different server
 	unknown map[key]int // for the next comparison
 }
 
@@ -49,15 +53,21 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 				return nil
 			}
 			f.Missing++
-			f.wrong++
+			f.wrong.addRecord(r)
 			return teach(r)
 		}
-		delete(offsets, k)
+		if offset == matched { // the list in /proc repeats entries while others are added
+			return nil
+		}
 		own := c.own.at(offset)
+		if r.closing() && !own.sameServer(r) { // the client may have reused its port since the snapshot
+			return nil
+		}
+		offsets[k] = matched
 		switch {
 		case !own.sameServer(r):
 			f.Elsewhere++
-			f.wrong++
+			f.wrong.addRecord(r)
 			if r.template() || r.flags()&Inactive != 0 {
 				return end(own)
 			}
@@ -70,13 +80,16 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 		}
 		return nil
 	})
-	if err != nil {
+	if err != nil || c.partial {
 		return f, err
 	}
 	// The remaining entries exist only in this kernel. They get two more rounds: some are newer than the
 	// active director's snapshot, and the list in /proc skips entries while others expire. Entries that
 	// expire soon are left alone.
 	for k, offset := range offsets {
+		if offset == matched {
+			continue
+		}
 		own := c.own.at(offset)
 		switch {
 		case own.left() < 3*c.interval:

@@ -25,6 +25,7 @@ func TestComparison(t *testing.T) {
 		return func(c *Connection) { c.Left = seconds }
 	}
 	inactive := func(c *Connection) { c.Flags |= Inactive }
+	udp := func(c *Connection) { c.Protocol, c.Flags = 17, c.Flags|Inactive }
 	unassigned := func(c *Connection) { c.Unbound = true }
 	for _, tt := range []struct {
 		name        string
@@ -38,8 +39,14 @@ func TestComparison(t *testing.T) {
 		{name: "ended meanwhile", active: []Connection{with(tcp(1, serverA), left(3))}},
 		{name: "missing template", active: []Connection{template(1, serverA)}, want: Counts{Missing: 1}, timeout: 300, wrong: 1},
 		{name: "another server", active: []Connection{tcp(1, serverA)}, own: []Connection{tcp(1, serverB)}, want: Counts{Elsewhere: 1}, timeout: 800, wrong: 1},
+		{name: "listed twice", active: []Connection{tcp(1, serverA), tcp(1, serverA)}, own: []Connection{tcp(1, serverA)}},
+		{name: "port reused", active: []Connection{with(tcp(1, serverA), inactive)}, own: []Connection{tcp(1, serverB)}},
 		{
-			name: "another server, closing", active: []Connection{with(tcp(1, serverA), inactive)}, own: []Connection{tcp(1, serverB)},
+			name: "another server for rounds, closing", active: []Connection{with(tcp(2, serverA), inactive)}, own: []Connection{tcp(2, serverB)},
+			want: Counts{Stale: 1}, timeout: 1,
+		},
+		{
+			name: "another server, UDP", active: []Connection{with(tcp(1, serverA), udp)}, own: []Connection{with(tcp(1, serverB), udp)},
 			want: Counts{Elsewhere: 1}, timeout: 1, wrong: 1,
 		},
 		{name: "template of another server", active: []Connection{template(1, serverA)}, own: []Connection{template(1, serverB)}, want: Counts{Elsewhere: 1}, timeout: 1, wrong: 1},
@@ -58,8 +65,8 @@ func TestComparison(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if found.Counts != tt.want || found.wrong != tt.wrong {
-				t.Errorf("%+v, %d wrong; want %+v, %d", found.Counts, found.wrong, tt.want, tt.wrong)
+			if found.Counts != tt.want || found.wrong.count != tt.wrong {
+				t.Errorf("%+v, %d wrong; want %+v, %d", found.Counts, found.wrong.count, tt.want, tt.wrong)
 			}
 			var want []uint32
 			if tt.timeout > 0 {

@@ -180,7 +180,7 @@ func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapsho
 // repair gives the daemon the entries that c finds missing, and compares again until none are. It reports
 // whether the kernel then knew all connections, and sets the pause and the counts of s.
 func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison, began time.Duration) (proven bool, err error) {
-	for n := range comparisons {
+	for range comparisons {
 		cost, err := timed(func() error {
 			c.own, err = take(ctx, f.Table)
 			return err
@@ -199,12 +199,14 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 		if err != nil {
 			return false, err
 		}
-		if n == 0 {
-			f.unknown, c.unknown = found.unknown, nil // later comparisons do not expire entries
+		if !c.partial {
+			f.unknown, s.Told = found.unknown, c.active.count
 		}
-		if s.Told, s.Own = c.active.count, c.own.count; found.wrong == 0 {
+		if s.Own = c.own.count; found.wrong.count == 0 {
 			return true, nil
 		}
+		// A busy table changes all the time, so an entry that was right once is not compared again.
+		c.active, c.partial = &found.wrong, true
 	}
 	return false, nil
 }

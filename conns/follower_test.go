@@ -231,3 +231,33 @@ func TestNewest(t *testing.T) {
 		t.Errorf("with too little space: %d bytes, complete: %t, %v", len(records), complete, err)
 	}
 }
+
+// skipping is a table whose listing leaves out a different entry each time, as /proc does while entries expire.
+type skipping struct {
+	Reader
+	listings int
+}
+
+func (s *skipping) Each(ctx context.Context, each func(*Connection) error) error {
+	s.listings++
+	return s.Reader.Each(ctx, func(c *Connection) error {
+		if c.Client == tcp(s.listings, serverA).Client {
+			return nil
+		}
+		return each(c)
+	})
+}
+
+// TestFollowerWithABusyTable: a standby gets its proof although no listing of its table is complete.
+func TestFollowerWithABusyTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		entries := []Connection{tcp(1, serverA), tcp(2, serverA), tcp(3, serverA)}
+		f := follow(t, newKernel(t, entries...), newKernel(t, entries...))
+		f.Table = &skipping{Reader: f.Table}
+		f.Set(Target{"d1", backup})
+		synctest.Wait()
+		if s := f.Status(); s.Proven == 0 || s.Told != len(entries) {
+			t.Errorf("%+v", s)
+		}
+	})
+}

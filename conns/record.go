@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+
+	"golang.org/x/sys/unix"
 )
 
 // A record is a connection encoded in version 1 of the kernel's sync protocol
@@ -141,6 +143,11 @@ func (r record) fixed() int {
 func (r record) flags() Flag     { return Flag(binary.BigEndian.Uint32(r[4:])) }
 func (r record) template() bool  { return r.flags()&Template != 0 }
 func (r record) timeout() uint32 { return binary.BigEndian.Uint32(r[20:]) }
+
+// closing reports whether r is a TCP connection that is not established. [Write] leaves out handshakes.
+func (r record) closing() bool {
+	return r[1] == unix.IPPROTO_TCP && r.flags()&(Inactive|Template) == Inactive
+}
 
 // sameServer reports whether r and other, which have the same key, have the same server.
 func (r record) sameServer(other record) bool {

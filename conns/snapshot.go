@@ -34,6 +34,15 @@ func (s *snapshot) add(c *Connection) error {
 	return checkSize(len(s.records))
 }
 
+// addRecord appends a record of another snapshot.
+func (s *snapshot) addRecord(r record) {
+	s.records = append(s.records, r...)
+	for len(s.records)%4 != 0 {
+		s.records = append(s.records, 0)
+	}
+	s.count++
+}
+
 func checkSize(bytes int) error {
 	if bytes > maxSnapshot {
 		return fmt.Errorf("%w: more than %d MiB", ErrTooLarge, maxSnapshot>>20)
