@@ -16,6 +16,13 @@ import (
 // lease is left to expire.
 const releaseTimeout = time.Second
 
+const (
+	// maxHandOver limits the handover of connections. It is well below the 2 s after which a relay ends.
+	maxHandOver = time.Second
+	// maxLinger is how long an owner keeps serving its connections if it cannot hand all of them over.
+	maxLinger = 250 * time.Millisecond
+)
+
 // An owner implements cluster.Owner. It owns the VIPs while this node has the lease and its role
 // allows it.
 type owner struct {
@@ -104,15 +111,19 @@ func (o *owner) Leave(ctx context.Context, next string) {
 		return
 	}
 	end, _ := ctx.Deadline()
-	limit := time.Until(end) * 3 / 4 // a busy host must still relay all packets before its lease ends
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+	limit := min(time.Until(end)*3/4, maxHandOver) // a busy host must still relay all packets before its lease ends
+	lingered, resigned := time.After(min(limit, maxLinger)), o.keeper.Resigned()
 	o.handedOver.Store(true)
-	if !o.handOver(ctx, next, limit) {
-		// The table is too large or too busy. This host gets no new connections any more, so waiting lets
-		// handshakes and short requests finish. A busy master daemon also sends the rest in that time,
-		// because it holds back only a message that is not full.
-		<-ctx.Done()
+	if o.handOver(ctx, next, limit) {
+		return
+	}
+	// The table is too large or too busy. New TCP connections already go to the next owner, so waiting lets
+	// handshakes and short requests finish. A busy master daemon also sends the rest in that time, because
+	// it holds back only a message that is not full.
+	select {
+	case <-lingered:
+	case <-resigned:
+	case <-ctx.Done():
 	}
 }
 

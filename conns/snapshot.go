@@ -133,7 +133,10 @@ func (c *Connection) opening() bool {
 func receive(from io.Reader, arrived func(record) error) (*snapshot, error) {
 	s := &snapshot{}
 	for parsed, ended := 0, false; !ended; {
-		b := slices.Grow(s.records, maxRecord)
+		b := s.records
+		if len(b) == cap(b) { // append would copy a large table five times
+			b = slices.Grow(b, max(len(b), maxRecord))
+		}
 		n, err := from.Read(b[len(b):cap(b)])
 		s.records, ended = b[:len(b)+n], errors.Is(err, io.EOF)
 		if err == nil || ended {

@@ -92,7 +92,9 @@ func TestPackage(t *testing.T) {
 		active.fill(connections)
 		for _, n := range l.others(active) {
 			l.awaitWithin(comparing, "connections on "+n.name, func() error {
-				if has := n.filled(); has < connections {
+				kernel := n.watchKernel()
+				defer kernel.close()
+				if has := kernel.filled(); has < connections {
 					return fmt.Errorf("%d of %d", has, connections)
 				}
 				return nil

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
-	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
 // A record is an IPv4 connection, or a persistence template, in a message of the kernels' sync
@@ -156,8 +155,10 @@ func (n *node) fill(count int) time.Duration {
 		client := netip.AddrFrom4([4]byte{10, 8, 0, byte(i / ports)})
 		records[i] = record{netip.AddrPortFrom(client, uint16(10_000+i%ports)), netip.MustParseAddrPort("10.9.0.100:80"), servers[i%2], toldRoute, 900}
 	}
+	kernel := n.watchKernel()
+	defer kernel.close()
 	return n.tell(records, func() error {
-		if has := n.filled(); has < count {
+		if has := kernel.filled(); has < count {
 			return fmt.Errorf("%d of %d", has, count)
 		}
 		return nil
@@ -166,22 +167,15 @@ func (n *node) fill(count int) time.Duration {
 
 // filled returns how many connections of 10.9.0.100:80 the node's kernel has. It starts no program,
 // which would take a processor away from the kernel that is being filled.
-func (n *node) filled() (sum int) {
-	n.lab.t.Helper()
-	err := inNamespace(n.ns, func() error {
-		c, err := kernel.Dial()
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		destinations, err := c.Destinations(n.lab.t.Context(), ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")))
-		for _, d := range destinations {
-			sum += int(d.ActiveConnections + d.InactiveConnections)
-		}
-		return err
-	})
+func (w *kernelWatch) filled() (sum int) {
+	t := w.n.lab.t
+	t.Helper()
+	destinations, err := w.ipvs.Destinations(t.Context(), ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")))
 	if err != nil {
-		n.lab.t.Fatal(err)
+		t.Fatal(err)
+	}
+	for _, d := range destinations {
+		sum += int(d.ActiveConnections + d.InactiveConnections)
 	}
 	return sum
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"strconv"
 	"syscall"
 	"testing"
@@ -29,6 +30,8 @@ func BenchmarkJoin(b *testing.B) {
 
 	var told, joined []time.Duration
 	for range 5 {
+		w.d2.kill(syscall.SIGTERM)
+		w.d2.emptyHost()
 		told = append(told, w.tellAnother(count))
 		joined = append(joined, w.timeJoin(count))
 	}
@@ -58,15 +61,35 @@ func (w *warmLab) tellAnother(count int) time.Duration {
 		w.run("ip", "netns", "del", n.ns)
 	}()
 	w.run("sh", "-c", fmt.Sprintf("ip netns exec %s ipvsadm -Sn | ip netns exec %s ipvsadm -R", w.d1.ns, n.ns))
+	w.awaitIdle()
 	return n.fill(count)
 }
 
-// timeJoin restarts d2 with an empty kernel. It returns the time from the start of d2's backup daemon
+// awaitIdle waits until the processors are mostly idle for a second. The kernel frees the connections of a
+// deleted host in the background, which would slow down the next measurement.
+func (l *lab) awaitIdle() {
+	l.t.Helper()
+	read := func() (up, idle float64) {
+		if _, err := fmt.Sscan(fileText(l.t, "/proc/uptime"), &up, &idle); err != nil {
+			l.t.Fatal(err)
+		}
+		return up, idle / float64(runtime.NumCPU())
+	}
+	l.await("idle processors", func() error {
+		began, before := read()
+		time.Sleep(time.Second)
+		if now, idle := read(); idle-before < 0.7*(now-began) {
+			return fmt.Errorf("idle for %.2f of %.2f s", idle-before, now-began)
+		}
+		return nil
+	})
+}
+
+// timeJoin starts d2, whose kernel is empty. It returns the time from the start of d2's backup daemon
 // until its kernel knows that many connections.
 func (w *warmLab) timeJoin(count int) time.Duration {
 	w.t.Helper()
-	w.d2.kill(syscall.SIGTERM)
-	w.d2.emptyHost()
+	w.awaitIdle()
 	w.d2.start()
 	kernel := w.d2.watchKernel()
 	defer kernel.close()
@@ -77,10 +100,10 @@ func (w *warmLab) timeJoin(count int) time.Duration {
 		return nil
 	})
 	began := time.Now()
-	for w.d2.filled() < count {
+	for kernel.filled() < count {
 		if time.Since(began) > loading {
 			w.logs()
-			w.t.Fatalf("d2 knows %d of %d connections", w.d2.filled(), count)
+			w.t.Fatalf("d2 knows %d of %d connections", kernel.filled(), count)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
