@@ -93,7 +93,7 @@ no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or per
 			c.tracked = []fault.Fault{{Code: fault.TrackedInterface, Message: "eth1 is down", Since: long}}
 		}}, "tracked attention: eth1 is down; repair it, or correct vip.interface, sync.interface or track in the configuration"},
 		{"a full disk", []func(*condition){refuse(fault.Fault{Code: fault.Disk, Object: "ownership record", Message: "no space left"})}, "disk attention: cannot record the services of this cluster: no space left; make room on the disk of the data directory, or repair the disk"},
-		{"another cluster's master", []func(*condition){func(c *condition) { c.master = &otherMaster{from: netip.MustParseAddr("10.9.0.51"), id: 141} }}, "sync-id attention: 10.9.0.51 sends connections with this cluster's sync id, 141, and standbys of both clusters may take them; set a different sync.id in the table of one cluster; if 10.9.0.51 is a director of this cluster, run ipvs-ha release there"},
+		{"another cluster's master", []func(*condition){func(c *condition) { c.master = &otherMaster{from: netip.MustParseAddr("10.9.0.51"), id: 141} }}, "sync-id attention: 10.9.0.51 is sending sync messages with this cluster's sync id, 141, and standbys of both clusters may take them; set a different sync.id in the table of one cluster; if 10.9.0.51 is a director of this cluster, run ipvs-ha release there"},
 		{"an active director without VIPs that cannot announce", []func(*condition){func(c *condition) {
 			c.leads, c.active, c.vips.HeldCount = true, true, 0
 			c.vips.Errors = []fault.Fault{{Code: fault.VIPAnnouncements, Object: "announcements", Message: "not permitted", Since: long}}

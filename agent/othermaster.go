@@ -79,7 +79,7 @@ func (d *director) knownMaster() *otherMaster {
 }
 
 func (o *otherMaster) message() string {
-	return fmt.Sprintf("%s sends connections with this cluster's sync id, %d, and standbys of both clusters may take them", o.from, o.id)
+	return fmt.Sprintf("%s is sending sync messages with this cluster's sync id, %d, and standbys of both clusters may take them", o.from, o.id)
 }
 
 func (o *otherMaster) remedy() string {

@@ -80,7 +80,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		{"a name", ipvs.MaxName, " bytes"},
 		{"a comment", ipvs.MaxComment, " bytes"},
 		{"a network's name", ipvs.MaxNetwork, " characters"},
-		{"a table, as a file and as the request", ipvs.MaxDocument >> 20, " MiB"},
+		{"a table, as a file or as a request", ipvs.MaxDocument >> 20, " MiB"},
 		{"changes made at once, as a log entry", fsm.MaxCommandSize >> 10, " KiB"},
 		{"any other request", api.MaxRequest >> 20, " MiB"},
 	} {

@@ -72,7 +72,7 @@ cluster:
   # the lan values. The agent refuses timings that do not fit together, and
   # names the broken rule.
   timing:
-    # The length of a lease, which the leader renews three to six times in this time.
+    # The length of a lease, which the leader renews three to six times per period.
     # 20ms to 10s, and at least 6 kernel ticks.
     lease: 300ms
     # How long a follower waits for a heartbeat before raft itself calls an

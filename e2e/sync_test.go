@@ -71,7 +71,7 @@ func TestConnectionSync(t *testing.T) {
 				owner = now
 			}
 			s, err := owner.sees(owner)
-			if err == nil && !strings.Contains(fmt.Sprint(s.Faults), "10.9.0.51 sends connections with this cluster's sync id, 141") {
+			if err == nil && !strings.Contains(fmt.Sprint(s.Faults), "10.9.0.51 is sending sync messages with this cluster's sync id, 141") {
 				err = fmt.Errorf("%+v", s.Faults)
 			}
 			return err

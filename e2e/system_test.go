@@ -153,14 +153,14 @@ func (c cluster) heal(what event, n *node) {
 		c.awaitLeader().mustHA("undrain", n.name)
 	case diskHang:
 		n.disk("--unfreeze")
-		c.await(n.name+" with its disk", func() error {
-			if n.ended() { // as systemd does
-				n.kill(syscall.SIGKILL)
-				n.start()
+		c.await("exit of "+n.name, func() error {
+			if !n.ended() {
+				return errors.New("it is still running")
 			}
-			_, err := n.status()
-			return err
+			return nil
 		})
+		n.kill(syscall.SIGKILL)
+		n.start() // as systemd does
 	}
 }
 

@@ -35,7 +35,7 @@ func (l *lab) stepClock(by time.Duration) {
 	}
 }
 
-// frozenDisk blocks writes to the owner's data directory, and sends a write: a leader needs its
+// frozenDisk blocks writes to the owner's data directory, and submits a change: a leader needs its
 // disk only for changes. If the agent exits because of this, it is restarted.
 func frozenDisk(l *lab, owner *node) func() {
 	owner.disk("--freeze")
@@ -49,7 +49,7 @@ func frozenDisk(l *lab, owner *node) func() {
 		owner.disk("--unfreeze")
 		cancel()
 		writer.Wait()
-		l.await(owner.name+" with its disk", func() error {
+		l.await("response from "+owner.name+" after unfreezing its disk", func() error {
 			if owner.ended() { // as systemd does
 				owner.kill(syscall.SIGKILL)
 				owner.start()

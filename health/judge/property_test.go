@@ -105,7 +105,7 @@ func TestIncrementally(t *testing.T) {
 				t.Fatalf("%s\nDiff leads to %v, not %v", strings.Join(lines, "\n"), a, b)
 			}
 			if n := s.judge.Stale(); n > 0 {
-				t.Fatalf("%s\nleaves %d targets", strings.Join(lines, "\n"), n)
+				t.Fatalf("%s\nleaves %d stale targets behind", strings.Join(lines, "\n"), n)
 			}
 		}
 		results := settle(t, s)
@@ -115,7 +115,7 @@ func TestIncrementally(t *testing.T) {
 		fresh.SetTable(s.table, s.drains, s.now)
 		fresh.Update(results, s.now)
 		if diff := fresh.Verdicts().Difference(s.judge.Verdicts()); len(diff) > 0 {
-			t.Fatalf("%s\nthen %v\ndiffers from a start from scratch: %v", strings.Join(lines, "\n"), results, diff)
+			t.Fatalf("%s\nthen %v\ndiffers from a fresh judge: %v", strings.Join(lines, "\n"), results, diff)
 		}
 		for _, n := range []string{"0", "1", "2"} {
 			run("delete " + n)
