@@ -40,7 +40,7 @@ func TestColdJoin(t *testing.T) {
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.await("reason in status sync", func() error {
-		if out, code := w.d2.ha("status", "sync"); code == 0 || !strings.Contains(out, "sync.reader") {
+		if out, code := w.d2.ha("status", "sync", "--check"); code == 0 || !strings.Contains(out, "sync.reader") {
 			return fmt.Errorf("exit code %d: %s", code, out)
 		}
 		return nil
