@@ -185,7 +185,7 @@ func TestStream(t *testing.T) {
 		r, _, end = open(t, s, "/v1/stream?only=status", "")
 		expect(t, r, "event: status")
 		time.Sleep(time.Minute)
-		expect(t, r) // only its ages have changed
+		expect(t, r) // only the elapsed times in the status have changed
 		agent.mu.Lock()
 		agent.status.Serving = nil
 		agent.mu.Unlock()
@@ -205,8 +205,8 @@ func TestStream(t *testing.T) {
 	})
 }
 
-// TestStreamLimits checks that the agent does nothing for a client that does not read, drops it, and
-// refuses too many clients.
+// TestStreamLimits checks that the agent does no work for a client that stops reading, drops that
+// client, and limits the number of clients.
 func TestStreamLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		agent := &live{}

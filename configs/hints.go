@@ -40,14 +40,14 @@ var examples = map[string]string{
 
 var index = regexp.MustCompile(`\[\d+\]`)
 
-// The paths of a check and of its settings for one kind.
+// These match the path of a check and the path of its kind-specific settings.
 var (
 	checkInPath = regexp.MustCompile(`^checks\.[^.]+$`)
 	kindInPath  = regexp.MustCompile(`^checks\..+\.(tcp|tls|http|grpc|dns|udp|ping|smtp|exec)$`)
 )
 
-// anywhere returns path without the indexes of elements and the names of checks, as in required and
-// examples.
+// anywhere strips list indexes and check names from path, so that it can be looked up in the
+// "required" and "examples" maps.
 func (f *file) anywhere(path string) string {
 	switch {
 	case !f.isTable: // "checks" has other keys there

@@ -20,9 +20,9 @@ const (
 	maxRound    = time.Minute
 	comparisons = 3 // in a round, until the kernel has everything
 
-	// A pause is idleShare times longer than the CPU time that this host needs to read its table. The active
-	// director's table is the same size, so each standby costs it at most 2 % of a CPU.
-	idleShare = 50
+	// A pause is idleShare times as long as the CPU time that this host needs to read its table. The active
+	// director reads an equally large table and also sends it, so each standby costs it less than 2 % of a CPU.
+	idleShare = 80
 )
 
 // A Target says where a [Follower] copies connections from, and how it reaches its kernel.

@@ -37,7 +37,8 @@ func newLister(table, known ipvs.Table) *lister {
 	return l
 }
 
-// each calls each for the entries of a list in the format of listFile, including its header.
+// each calls the given function for every entry in list. The list has the format of listFile, and
+// starts with a header line.
 func (l *lister) each(list io.Reader, each func(*Connection) error) error {
 	var c Connection
 	lines := bufio.NewScanner(list)

@@ -46,7 +46,7 @@ func TestPackage(t *testing.T) {
 	client := l.prefix + "c1"
 	l.host(client, "10.9.0.50")
 	clients := l.newcomers(client, 10*time.Millisecond, netip.MustParseAddrPort("10.9.0.100:80"))
-	// step logs the longest time without a served connection during do. It fails the test if the VIP moves
+	// step calls do() and logs the longest gap between served connections. It fails the test if the VIP moves
 	// other than by a planned handover. The time is not checked: it also depends on the load of the machine.
 	step := func(name string, do func()) {
 		t.Helper()

@@ -118,13 +118,13 @@ func appendService(b []byte, s *ipvs.Service) []byte {
 		if s.Persistence.Timeout != 0 {
 			flags |= flagPersistent
 		}
-		// The mask covers all bits, so that a set also clears flags. The kernel protects
+		// The mask covers all bits, so that an update also clears flags. The kernel protects
 		// its own HASHED bit.
 		b = appendAttr(b, svcFlags, binary.NativeEndian.AppendUint32(binary.NativeEndian.AppendUint32(nil, flags), 0xffffffff)...)
 		b = appendUint32(b, svcTimeout, uint32(s.Persistence.Timeout))
 		b = appendAttr(b, svcNetmask, netmask(s)...)
 		if s.Persistence.Engine != "" {
-			b = appendString(b, svcPEName, s.Persistence.Engine) // a set without this attribute removes the engine
+			b = appendString(b, svcPEName, s.Persistence.Engine) // an update without this attribute removes the engine
 		}
 		return b
 	})

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// MaxListed bounds the lists of a Status.
+	// MaxListed is the maximum length of each list in a Status.
 	MaxListed = 1000
 
 	loggedObjects = 5 // faults per log line
