@@ -89,7 +89,7 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 		}
 		t.Logf("move %d, %s of %s: %d clients in %v so far", move+1, what, former.name, served, lasted.Round(time.Second))
 	}
-	t.Logf("%d moves; all %d clients were served, %.0f a second, and none repeated a SYN", moves, served, float64(served)/lasted.Seconds())
+	t.Logf("%d moves; all %d clients were served, %.0f a second, and none retransmitted a SYN", moves, served, float64(served)/lasted.Seconds())
 }
 
 // repeatedHandshakes returns how many SYN packets a host has retransmitted.
