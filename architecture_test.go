@@ -75,7 +75,7 @@ func TestImportsPointDown(t *testing.T) {
 			continue
 		}
 		if level[name] == 0 {
-			t.Errorf("ARCHITECTURE.md gives %s no level", name)
+			t.Errorf("ARCHITECTURE.md does not assign a level to %s", name)
 			continue
 		}
 		for _, i := range p.Imports {

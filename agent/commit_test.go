@@ -91,9 +91,9 @@ func TestPartsOutcome(t *testing.T) {
 		is      error
 		not     error
 	}{
-		{"no leader for ever", entries, func(int) string { return "no leader" }, cluster.ErrNoLeader, cluster.ErrUnknown},
-		{"parts get lost for ever", entries, func(int) string { return "lost" }, cluster.ErrNoLeader, cluster.ErrUnknown},
-		{"the commit gets lost for ever", entries, func(n int) string {
+		{"there is never a leader", entries, func(int) string { return "no leader" }, cluster.ErrNoLeader, cluster.ErrUnknown},
+		{"parts are always lost", entries, func(int) string { return "lost" }, cluster.ErrNoLeader, cluster.ErrUnknown},
+		{"the commit is always lost", entries, func(n int) string {
 			if n < last {
 				return ""
 			}

@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	toldName = "hooks"
+	hookStateFile = "hooks"
 	// lastHook is how long a stopping agent waits for its last command. Its host has no VIPs at that point. The
 	// next run of the agent repeats a command that has not finished.
 	lastHook = 5 * time.Second
 )
 
-// hooks runs the operator's commands when this director has become active or standby. It follows the
-// events, so nothing waits for a command.
+// hooks runs the operator's commands when this director has become active or standby. It reads the
+// event list in the background, so nothing waits for a command.
 //
 // One command runs at a time. When several role changes are pending, only the newest counts. A file in the data
 // directory names the last change whose command has finished, so that the next run of the agent resumes from there.
@@ -188,7 +188,7 @@ func (h *hooks) environment(e api.Event, role string) []string {
 
 // load reads the last change that a previous run of the agent handled. Without that record, the command runs again.
 func (h *hooks) load() {
-	h.path = filepath.Join(h.cfg.DataDir, toldName)
+	h.path = filepath.Join(h.cfg.DataDir, hookStateFile)
 	if id, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
 		h.boot = strings.TrimSpace(string(id))
 	}

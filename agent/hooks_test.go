@@ -152,7 +152,7 @@ func TestHooks(t *testing.T) {
 		h.expect("a command that the end of the agent has killed", "standby start")
 
 		// A file from a different boot.
-		if err := os.WriteFile(filepath.Join(dir, toldName), []byte(`{"event":"x","state":"standby","boot":"other"}`), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, hookStateFile), []byte(`{"event":"x","state":"standby","boot":"other"}`), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		h.stop()

@@ -198,7 +198,7 @@ func (w *roleWatch) wait(now time.Duration) time.Duration {
 	return max(w.dueLate-now, 0)
 }
 
-// finish returns the event of the phase, with the steps that are done.
+// finish returns the event that reports the current phase, listing the steps completed so far.
 func (w *roleWatch) finish(now time.Duration) []api.Event {
 	t := w.tenure
 	event := api.Event{Term: t.Term}

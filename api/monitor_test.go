@@ -132,16 +132,16 @@ func TestSlowReaders(t *testing.T) {
 		return response.StatusCode, size
 	}
 	if status, size := get("/metrics"); status != http.StatusOK || size != int64(len(agent.text)) {
-		t.Errorf("beside slow readers: status %d, %d bytes", status, size)
+		t.Errorf("with slow readers connected: status %d, %d bytes", status, size)
 	}
-	for s.monitoring.unread.TryAcquire(64 << 10) { // other clients have not read them
+	for s.monitoring.unread.TryAcquire(64 << 10) { // use up the limit on unread bytes, as slow clients would
 	}
 	if status, _ := get("/metrics?timeout=10ms"); status != http.StatusGatewayTimeout {
 		t.Errorf("with too many unread bytes: status %d", status)
 	}
 }
 
-// logged has an element for each line of a log.
+// logged is a writer that delivers each log line on a channel.
 type logged chan string
 
 func (l logged) Write(line []byte) (int, error) {

@@ -46,7 +46,7 @@ func TestLeaseMessages(t *testing.T) {
 	}
 }
 
-// TestLeaseMessageLimits: the longest message fits into a datagram, and others are refused.
+// TestLeaseMessageLimits: the longest valid message fits into a datagram; invalid ones are refused.
 func TestLeaseMessageLimits(t *testing.T) {
 	m := leaseMessage{kind: leaseRequest, request: lease.Request{Why: strings.Repeat("x", 1000), Fitness: map[string]lease.Fitness{}}}
 	for i := range maxLeaseFitness {

@@ -57,7 +57,7 @@ type Fence string
 // The fences.
 const (
 	NFT Fence = "nft" // nftables, in a separate table
-	Off Fence = "off" // none: two directors may accept packets for a moment
+	Off Fence = "off" // none: two directors may accept packets for a few seconds
 )
 
 // Reader says how a director may read its kernel's connection table.

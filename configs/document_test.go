@@ -81,7 +81,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		{"a comment", ipvs.MaxComment, " bytes"},
 		{"a network's name", ipvs.MaxNetwork, " characters"},
 		{"a table, as a file or as a request", ipvs.MaxDocument >> 20, " MiB"},
-		{"changes made at once, as a log entry", fsm.MaxCommandSize >> 10, " KiB"},
+		{"a batch of changes, as one log entry", fsm.MaxCommandSize >> 10, " KiB"},
 		{"any other request", api.MaxRequest >> 20, " MiB"},
 	} {
 		number := strconv.Itoa(l.limit)

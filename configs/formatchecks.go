@@ -115,7 +115,7 @@ func healthPairs(h ipvs.Health) pairs {
 	return p
 }
 
-// text adds a string that is not empty.
+// text adds a quoted string, unless it is empty.
 func (p *pairs) text(key, value string) { p.optional(key, value != "", strconv.Quote(value)) }
 
 func (p *pairs) tls(c *ipvs.TLSCheck) {

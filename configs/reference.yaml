@@ -94,9 +94,9 @@ cluster:
 
 sync:
   # The interface on which the kernel's sync daemons exchange connections. Without
-  # it (the default), this director runs no sync daemon. While the table has services
-  # and enables sync, as it does by default, the director then reports a fault and is
-  # not eligible. To run without connection sync, set sync: {enabled: false} in the
+  # it (the default), this director runs no sync daemon. It then reports a fault and
+  # is not eligible, as long as the table has services and sync is enabled (the
+  # default). To run without connection sync, set sync: {enabled: false} in the
   # table.
   interface: eth0
 
@@ -124,7 +124,7 @@ vip:
 
   # nft: nftables drops packets to virtual addresses while this director does not
   #      own them.
-  # off: no fence, so two directors may accept packets for a moment during a
+  # off: no fence, so two directors may accept packets for a few seconds during a
   #      failover.
   fence: nft
 

@@ -33,7 +33,7 @@ var faults = []fault{
 	{name: "cannot hear the others", strike: cutFromAll(true, false), moves: true},
 	{name: "cannot send to the others", strike: cutFromAll(false, true), moves: true},
 	{name: "cut off from one of the others", strike: cutFromOne(0), lasts: 1500 * time.Millisecond, stays: true},
-	{name: "cut off from the other one", strike: cutFromOne(1), lasts: 1500 * time.Millisecond, stays: true},
+	{name: "cut off from only the second of the other two", strike: cutFromOne(1), lasts: 1500 * time.Millisecond, stays: true},
 	{name: "each hears only one other", strike: cutRing, lasts: 1500 * time.Millisecond},
 	{name: "the disk hangs", strike: frozenDisk, moves: true},
 	{name: "nftables is blocked", strike: blockedNFT},

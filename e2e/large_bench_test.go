@@ -31,8 +31,8 @@ func measureLargeTable(b *testing.B, f *figureTable) {
 
 	committed, everywhere := c.replace(sizedTable(largeServices, largeEach))
 	f.add(b, "apply, committed", hundred, "%s", milliseconds(committed))
-	f.add(b, "apply, in all three kernels, which had a tenth of it", hundred, "%s", milliseconds(everywhere))
-	f.add(b, "memory of each agent, at once", hundred, "%s", c.memories())
+	f.add(b, "apply, in all three kernels, which already held a tenth of the table", hundred, "%s", milliseconds(everywhere))
+	f.add(b, "memory of each agent, right after apply", hundred, "%s", c.memories())
 	time.Sleep(settling)
 	f.add(b, "memory of each agent", hundred, "%s", c.memories())
 

@@ -127,7 +127,7 @@ func (c cluster) checkSlow(t *testing.T, client string, owner *node) []*os.File 
 	return slow
 }
 
-// sendAsMaster sends sync messages without connections from a host, until the test ends.
+// sendAsMaster makes a host send empty sync messages until the test ends.
 func (l *lab) sendAsMaster(ns string, id byte) {
 	l.t.Helper()
 	l.run("ip", "-n", ns, "route", "add", "224.0.0.0/4", "dev", "eth0")

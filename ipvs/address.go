@@ -15,8 +15,8 @@ func ParseAddrPort(s string) (netip.AddrPort, error) {
 	if err == nil {
 		return ap, nil
 	}
-	host, port, split := net.SplitHostPort(s)
-	if split != nil {
+	host, port, splitErr := net.SplitHostPort(s)
+	if splitErr != nil {
 		return netip.AddrPort{}, fmt.Errorf("%q is not ADDRESS:PORT or [IPv6]:PORT", s)
 	}
 	if _, err := netip.ParseAddr(host); err != nil {

@@ -132,7 +132,7 @@ func TestUnsharedAfterManyChanges(t *testing.T) {
 		for a, b := range ipvs.Unshared(from, to) {
 			key := cmp.Or(a, b).Key
 			if a != from.Service(key) || b != to.Service(key) || !want[key] {
-				t.Fatalf("%v is the same in both, or was there already", key)
+				t.Fatalf("%v is the same in both tables, or was yielded twice", key)
 			}
 			if last != nil && last.Compare(key) >= 0 {
 				t.Fatalf("%v comes after %v", key, *last)

@@ -191,7 +191,7 @@ func (s *Service) weights(drains Drains) []int32 {
 	return weights
 }
 
-// serving reports whether the backups serve, instead of the other destinations. shares returns the
+// serving reports whether the backups serve in place of the other destinations. shares returns the
 // percentage of its weight that a serving destination gets.
 func (s *Service) serving(v Verdict, weights []int32) (backups bool, shares func(Destination) uint8) {
 	var all, healthy, healthyBackups int64

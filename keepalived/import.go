@@ -57,7 +57,7 @@ func Read(data []byte, name string, o Options) (*Import, error) {
 	c.dropDuplicates(routers, "vrrp_instance", "vrrp_sync_group")
 	services := (&parser{lines: lines, notes: c.notes, skip: routerRoot, quiet: true}).parse(checkerRoot)
 	if len(services.all("virtual_server")) == 0 && len(routers.all("vrrp_instance")) == 0 {
-		return nil, fmt.Errorf("%s: there is no virtual_server and no vrrp_instance; is it a configuration of keepalived?", name)
+		return nil, fmt.Errorf("%s: there is no virtual_server and no vrrp_instance; is this a keepalived configuration?", name)
 	}
 	c.serviceCommands = commandsOf(services)
 	c.global(routers)

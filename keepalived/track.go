@@ -80,7 +80,7 @@ func (c agents) track(entry string) {
 	}
 }
 
-// trackDefinition adds a definition to "track", or a note with its equivalent.
+// trackDefinition adds a definition to "track", or adds a note that describes its equivalent.
 func (c agents) trackDefinition(s *statement) {
 	var yaml, text string
 	switch s.keyword() {

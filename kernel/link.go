@@ -237,8 +237,8 @@ func (l *link) attemptBatch(ctx context.Context, b *batch) {
 	}
 }
 
-// receive returns the next datagram, which is valid until the next call. It waits at most
-// wait, or until ctx ends. It returns available data without checking either: the kernel
+// receive returns the next datagram, which is valid until the next call. It blocks until wait
+// has elapsed or ctx ends. Data that is already available is returned regardless: the kernel
 // usually replies before Send returns, and such a reply must not be lost to a deadline.
 func (l *link) receive(ctx context.Context, wait time.Duration) ([]byte, error) {
 	n, err := l.sock.Receive(ctx, l.in, wait)

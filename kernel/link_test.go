@@ -67,13 +67,13 @@ func (s *fakeSocket) Send(b []byte) error {
 			return err
 		}
 		b = b[n:]
-		s.carry(m)
+		s.handle(m)
 	}
 	return nil
 }
 
-// carry queues the answer to m.
-func (s *fakeSocket) carry(m netlink.Message) {
+// handle queues the reply to m.
+func (s *fakeSocket) handle(m netlink.Message) {
 	if family := s.kernel.family; family == 0 || uint16(m.Header.Type) != family {
 		s.queue(m, netlink.Error, 0, code(syscall.ENOENT))
 		return

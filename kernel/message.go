@@ -81,7 +81,7 @@ func (m message) verdict() (syscall.Errno, error) {
 	}
 	code := int32(binary.NativeEndian.Uint32(m.data))
 	if code > 0 {
-		return 0, errors.New("the answer contains an invalid error number")
+		return 0, errors.New("the reply contains an invalid error number")
 	}
 	return syscall.Errno(-code), nil
 }

@@ -32,10 +32,10 @@ func NewRecorder() *Recorder {
 		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: "ipvs_ha_" + name, Help: help, Buckets: buckets})
 	}
 	return &Recorder{
-		roles:    counts("role_changes_total", "Times that this director has become active, or standby again.", "to", "active", "standby"),
+		roles:    counts("role_changes_total", "Number of times this director has become active or returned to standby.", "to", "active", "standby"),
 		writes:   counts("writes_total", "Table changes requested from this node. A refused one changes nothing.", "result", "committed", "refused", "unknown"),
-		posts:    counts("notifications_total", "Events posted to the URLs in notify. A failed one is posted again, a refused one is lost.", "result", string(Delivered), string(Refused), string(Failed)),
-		takeover: times("takeover_seconds", "Time from the end of the former lease, or from the beginning of the election, until this director has become active."),
+		posts:    counts("notifications_total", "Events posted to the URLs in notify. Failed posts are retried; refused ones are dropped.", "result", string(Delivered), string(Refused), string(Failed)),
+		takeover: times("takeover_seconds", "Time from the end of the former lease, or from the beginning of the election, until this director became active."),
 		grant:    times("lease_grant_seconds", "Time that a majority of the voters took to grant or renew this node's lease."),
 		disk:     times("disk_write_seconds", "Time that a write to the data directory took."),
 		change:   times("write_seconds", "Time that a table change took to reach the kernels."),

@@ -28,7 +28,7 @@ type applyResult struct {
 	stalled   bool              // the kernel stopped responding; some changes were not tried
 }
 
-// nameOf returns the name of the object of c, for Status.Errors.
+// nameOf returns the name of the object that c changes, for Status.Errors.
 func nameOf(c ipvs.Change) string {
 	name := c.Key.String()
 	if addr, ok := c.Target(); ok {

@@ -243,7 +243,7 @@ func (s *Syncer) confirm(ctx context.Context, want ipvs.Daemon, index int, statu
 	return nil
 }
 
-// stop stops the daemon of a state and checks that it is gone.
+// stop stops the daemon with the given state (master or backup) and checks that it is gone.
 func (s *Syncer) stop(ctx context.Context, state ipvs.DaemonState, status *Status) error {
 	if err := s.kernel.StopDaemon(ctx, state); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("stop the %s daemon: %w", state, err)

@@ -161,13 +161,13 @@ func TestWatch(t *testing.T) {
 		}
 		h.change(func() {
 			if h.looks > 25 {
-				t.Errorf("%d looks in a second at a process that changes all the time", h.looks)
+				t.Errorf("a constantly changing process was polled %d times in one second", h.looks)
 			}
 		})
 	})
 }
 
-// TestProbes checks the faults of objects that a prober probes: their messages, and when they clear.
+// TestProbes checks the faults of probed objects: their messages, and when they clear.
 func TestProbes(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

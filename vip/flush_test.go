@@ -58,8 +58,8 @@ func TestFlushBeforeAPermit(t *testing.T) {
 	})
 }
 
-// TestResignsAfterTheLastAddition checks that a host with an unreliable fence may serve, by its status,
-// while the kernel still adds an address. Otherwise the agent would release the lease too early.
+// TestResignsAfterTheLastAddition checks that a host with an unreliable fence still reports MayServe
+// while the kernel is adding an address. Otherwise the agent would release the lease too early.
 func TestResignsAfterTheLastAddition(t *testing.T) {
 	bubble(t, nil, func(h *fakeHost, k *Keeper) {
 		k.Set(addresses(vip4), 0)

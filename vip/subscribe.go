@@ -36,7 +36,7 @@ func subscribeRoutes(relevant func(netlink.Message) bool) (subscription, error) 
 	return subscribe(routeGroups, relevant, minRouteInterval, skipLocalRoutes)
 }
 
-// subscribe opens a socket that receives the notifications of groups that pass filter.
+// subscribe opens a socket that joins groups and receives the notifications that pass filter.
 func subscribe(groups uint32, relevant func(netlink.Message) bool, pause time.Duration, filter []bpf.Instruction) (subscription, error) {
 	conn, err := netlink.Dial(unix.NETLINK_ROUTE, &netlink.Config{Groups: groups})
 	if err == nil && filter != nil {
@@ -49,13 +49,13 @@ func subscribe(groups uint32, relevant func(netlink.Message) bool, pause time.Du
 		}
 	}
 	if err != nil {
-		return subscription{}, fmt.Errorf("subscribe to changes of interfaces and routes: %w", err)
+		return subscription{}, fmt.Errorf("subscribe to interface and route changes: %w", err)
 	}
 	return subscription{conn, relevant, pause}, nil
 }
 
-// skipLocalRoutes drops notifications for the routes in the local table. Each address of a host has
-// some, which adds up to hundreds when VIPs move, and none of them has a next hop.
+// skipLocalRoutes drops notifications for the routes in the local table. Every host address has
+// a few such routes, so hundreds change when VIPs move, and none of them has a next hop.
 var skipLocalRoutes = []bpf.Instruction{
 	bpf.LoadAbsolute{Off: 4, Size: 2}, // nlmsg_type
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: bpfValue(unix.RTM_NEWROUTE), SkipTrue: 1},

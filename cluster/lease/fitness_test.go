@@ -16,7 +16,7 @@ func TestFitnessOrder(t *testing.T) {
 		}
 	}
 	if !comesFirst(Fitness{}, "a", Fitness{}, "b") || comesFirst(Fitness{}, "b", Fitness{}, "a") {
-		t.Error("of equals the lower id comes first")
+		t.Error("with equal fitness, the lower id must come first")
 	}
 }
 

@@ -120,18 +120,18 @@ func TestYield(t *testing.T) {
 	}
 	v.now += length - timing.FenceLateness
 	if v.leaseBinds(v.now, "b") != 0 || !v.yield(v.now, "b") || v.grants("a", 1, "") || v.extend(v.now, "a", 1, length) {
-		t.Error("not yielded when the lease has ended, or renewed after that")
+		t.Error("the voter did not yield when the lease ended, or renewed the lease afterwards")
 	}
 	v.now += timing.FenceLateness
 	if !v.extend(v.now, "a", 1, length) {
-		t.Error("a promise that has ended cannot be renewed")
+		t.Error("failed to renew an expired promise")
 	}
 	if !v.grants("a", 1, "b") || !v.yield(v.now, "b") || !v.grants("a", 1, "b") {
-		t.Error("a transfer target that asks for votes ends the lease")
+		t.Error("the transfer target's vote request ended the lease, but must not")
 	}
 }
 
-// TestExtend: half of a pair extends its promise to itself as long as no other node may lead.
+// TestExtend: in a pair, a node extends the promise it made to itself as long as no other node may lead.
 func TestExtend(t *testing.T) {
 	for name, tt := range map[string]struct {
 		since func(*voting)

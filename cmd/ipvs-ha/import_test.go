@@ -122,7 +122,7 @@ func TestImportRefuses(t *testing.T) {
 		{[]string{"--config", "-o", "ipvsadm", "-"}, exitUsage, "is for the table"},
 		{nil, exitUsage, "FILE is missing"},
 		{[]string{"/nonexistent"}, exitFailed, "no such file"},
-		{[]string{os.DevNull}, exitFailed, "is it a configuration of keepalived?"},
+		{[]string{os.DevNull}, exitFailed, "is this a keepalived configuration?"},
 	} {
 		_, notes, code := runImport(t, test.args...)
 		if code != test.code || !strings.Contains(notes, test.want) {

@@ -35,7 +35,7 @@ func isGone(err error) bool { return errors.Is(err, os.ErrNotExist) }
 // distinguish the active director from the others.
 type None struct{}
 
-// Build removes the fence of an earlier process, because that fence is shut.
+// Build removes any fence left by an earlier process, because it is shut and would drop packets.
 func (None) Build([]netip.Addr, RealServer) error {
 	var f NFT
 	defer f.Close()
