@@ -38,10 +38,7 @@ func (m *messages) add(r record) error {
 	if len(m.buffer) == 0 {
 		m.buffer = append(m.buffer, 0, m.id, 0, 0, 0, 1, 0, 0) // 0, id, size, records, version, 0
 	}
-	for len(m.buffer)%4 != 0 {
-		m.buffer = append(m.buffer, 0)
-	}
-	m.buffer = append(m.buffer, r...)
+	m.buffer = append(pad(m.buffer), r...)
 	m.buffer[4]++
 	binary.BigEndian.PutUint16(m.buffer[2:], uint16(len(m.buffer)))
 	return nil

@@ -104,7 +104,12 @@ func appendRecord(b []byte, c *Connection) []byte {
 		b = binary.BigEndian.AppendUint32(b, c.Left)
 	}
 	binary.BigEndian.PutUint16(b[begin+2:], uint16(len(b)-begin))
-	for len(b)%4 != 0 { // every record begins at a multiple of four
+	return pad(b)
+}
+
+// pad appends zeros to b, so that the next record begins at a multiple of four bytes.
+func pad(b []byte) []byte {
+	for len(b)%4 != 0 {
 		b = append(b, 0)
 	}
 	return b

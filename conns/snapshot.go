@@ -36,10 +36,7 @@ func (s *snapshot) add(c *Connection) error {
 
 // addRecord appends a record of another snapshot.
 func (s *snapshot) addRecord(r record) {
-	s.records = append(s.records, r...)
-	for len(s.records)%4 != 0 {
-		s.records = append(s.records, 0)
-	}
+	s.records = pad(append(s.records, r...))
 	s.count++
 }
 

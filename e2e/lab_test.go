@@ -116,9 +116,7 @@ func (l *lab) namespace(ns string) {
 	l.t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", ns).Run() })
 	l.run("ip", "-n", ns, "link", "set", "lo", "up")
 	// A host resolves no neighbours for forwarded packets while its link-local address is tentative.
-	if err := inNamespace(ns, func() error { return os.WriteFile("/proc/sys/net/ipv6/conf/default/accept_dad", []byte("0"), 0) }); err != nil {
-		l.t.Fatal(err)
-	}
+	l.sysctl(ns, "net.ipv6.conf.default.accept_dad=0")
 }
 
 // link connects a namespace to a bridge.
