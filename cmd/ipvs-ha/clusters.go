@@ -3,104 +3,20 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/logins"
 )
-
-// clusters are the clusters that a user has logged in to.
-type clusters struct {
-	Current string             `yaml:"current,omitempty"` // used when a command names no cluster
-	ByName  map[string]account `yaml:"clusters"`
-}
-
-// account says how to reach a cluster. One field is set.
-type account struct {
-	Token string `yaml:"token,omitempty"` // see access.Credential
-	SSH   string `yaml:"ssh,omitempty"`   // see api.NewClient
-}
-
-func (a account) client() (*api.Client, error) {
-	if a.SSH != "" {
-		return api.NewClient(a.SSH), nil
-	}
-	credential, err := access.ParseCredential(a.Token)
-	if err != nil {
-		return nil, err
-	}
-	return api.NewTokenClient(credential), nil
-}
-
-func (a account) addresses() string {
-	credential, err := access.ParseCredential(a.Token)
-	if a.SSH != "" || err != nil {
-		return a.SSH
-	}
-	return strings.Join(credential.Addresses, ",")
-}
-
-func clustersFile() (string, error) {
-	dir, err := os.UserConfigDir()
-	return filepath.Join(dir, "ipvs-ha", "clusters.yaml"), err
-}
-
-// readClusters returns no clusters if the file is missing.
-func readClusters() (clusters, error) {
-	path, err := clustersFile()
-	if err != nil { // the user has no home, as in a service
-		return clusters{}, nil
-	}
-	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return clusters{}, nil
-	}
-	var c clusters
-	if err == nil {
-		err = yaml.Unmarshal(data, &c)
-	}
-	if err != nil {
-		return clusters{}, fmt.Errorf("read the clusters: %s: %w", path, err)
-	}
-	return c, nil
-}
-
-// write replaces the file, which only the user can read.
-func (c clusters) write() error {
-	path, err := clustersFile()
-	if err != nil {
-		return err
-	}
-	data, err := yaml.Marshal(c)
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(path), 0o700)
-	}
-	if err == nil {
-		err = durable.Replace(path, data)
-	}
-	return err
-}
-
-func (c clusters) find(name string) (account, error) {
-	a, ok := c.ByName[name]
-	if !ok {
-		return a, usagef("no cluster %q; known clusters: %s; add one with: ipvs-ha login", name, cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.ByName)), ", "), "none"))
-	}
-	return a, nil
-}
 
 // connect returns a client for the agent that the flags, the environment or the clusters file names, in that
 // order. It sets o.target unless the agent runs on this host.
@@ -121,7 +37,7 @@ func (o *options) connect() (*api.Client, error) {
 	}
 	if address == "" && name == "" && token != "" {
 		o.target = "of the token"
-		return account{Token: token}.client()
+		return logins.Account{Token: token}.Client()
 	}
 	if strings.HasPrefix(address, "https://") {
 		o.target = address
@@ -136,18 +52,18 @@ func (o *options) connect() (*api.Client, error) {
 		}
 		return api.NewClient(address), nil
 	}
-	known, err := readClusters()
+	known, err := logins.Read()
 	if err != nil {
 		return nil, err
 	}
 	if o.target = cmp.Or(name, known.Current); o.target == "" {
 		return api.NewClient(defaultAPI), nil
 	}
-	a, err := known.find(o.target)
+	a, err := known.Find(o.target)
 	if err != nil {
-		return nil, err
+		return nil, &usageError{err}
 	}
-	return a.client()
+	return a.Client()
 }
 
 // tokenClient returns a client for https://HOST:PORT, or several separated by commas.
@@ -193,9 +109,9 @@ All commands then talk to this cluster, unless --cluster or --api names another.
 				}
 				text = strings.TrimSpace(string(data))
 			}
-			added := account{Token: text}
+			added := logins.Account{Token: text}
 			if strings.HasPrefix(text, "ssh://") {
-				added = account{SSH: text}
+				added = logins.Account{SSH: text}
 			}
 			return login(cmd, added, name)
 		},
@@ -205,8 +121,8 @@ All commands then talk to this cluster, unless --cluster or --api names another.
 }
 
 // login checks that the cluster answers, and makes it the current one.
-func login(cmd *cobra.Command, added account, name string) error {
-	client, err := added.client()
+func login(cmd *cobra.Command, added logins.Account, name string) error {
+	client, err := added.Client()
 	if err != nil {
 		return err
 	}
@@ -224,15 +140,15 @@ func login(cmd *cobra.Command, added account, name string) error {
 		}
 		name = status.Cluster
 	}
-	known, err := readClusters()
+	known, err := logins.Read()
 	if err != nil {
 		return err
 	}
 	if known.ByName == nil {
-		known.ByName = map[string]account{}
+		known.ByName = map[string]logins.Account{}
 	}
 	known.Current, known.ByName[name] = name, added
-	if err := known.write(); err != nil {
+	if err := known.Write(); err != nil {
 		return fmt.Errorf("save the cluster %s: %w", name, err)
 	}
 	explainEnvironment(cmd)
@@ -248,22 +164,22 @@ func clusterCommand() *cobra.Command {
   ipvs-ha cluster staging`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			known, err := readClusters()
+			known, err := logins.Read()
 			if err != nil {
 				return err
 			}
 			if len(args) > 0 {
-				if _, err := known.find(args[0]); err != nil {
-					return err
+				if _, err := known.Find(args[0]); err != nil {
+					return &usageError{err}
 				}
 				explainEnvironment(cmd)
 				known.Current = args[0]
-				return known.write()
+				return known.Write()
 			}
 			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 			fmt.Fprintln(w, "CLUSTER\tCURRENT\tADDRESSES")
 			for _, name := range slices.Sorted(maps.Keys(known.ByName)) {
-				fmt.Fprintf(w, "%s\t%s\t%s\n", name, yesNo(name == known.Current), orDash(known.ByName[name].addresses()))
+				fmt.Fprintf(w, "%s\t%s\t%s\n", name, yesNo(name == known.Current), orDash(known.ByName[name].Addresses()))
 			}
 			return w.Flush()
 		},

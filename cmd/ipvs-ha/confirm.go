@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -125,7 +126,7 @@ func planQuestion(view api.TableView, want ipvs.Table, lost int) (plan, question
 		return "", ""
 	}
 	var b strings.Builder
-	difference := printPlan(&b, view.Table, want)
+	difference := tablediff.Print(&b, view.Table, want)
 	question = fmt.Sprintf("revision %d: %s\n", view.Revision, summary(difference))
 	if lost > 0 {
 		question += fmt.Sprintf("This removes %d of %d services. ", lost, view.Table.Len())

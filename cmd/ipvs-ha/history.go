@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -186,6 +187,6 @@ func printChange(out io.Writer, c api.TableChange) error {
 		}
 	}
 	buffered := bufio.NewWriter(out)
-	printPlan(buffered, tables[0], tables[1])
+	tablediff.Print(buffered, tables[0], tables[1])
 	return buffered.Flush()
 }

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -65,7 +63,7 @@ every kernel matches the table.`,
 			}
 			err = o.print(cmd, cmd.OutOrStdout(), f.format, p, func(out io.Writer) error {
 				if !short {
-					printPlan(out, view.Table, want)
+					tablediff.Print(out, view.Table, want)
 				}
 				if !fsm.DefaultLossLimit(doc).Allows(view.Table, want, only) {
 					fmt.Fprintf(out, "# apply refuses this in a script, unless you add --allow-deletes %d\n", view.Table.Losses(want).Total())
@@ -93,52 +91,4 @@ type plan struct {
 	Changed    bool            `json:"changed"`  // apply would change the table
 	Difference ipvs.Difference `json:"difference"`
 	*api.TableChange
-}
-
-// printPlan prints the lines in which the YAML forms of the two tables differ, and returns
-// the number of differences.
-func printPlan(out io.Writer, have, want ipvs.Table) ipvs.Difference {
-	printDifference(out, lines(have.Settings()), lines(want.Settings()))
-	for h, w := range ipvs.Unshared(have, want) {
-		if h != nil && w != nil {
-			if h.Equal(w) {
-				continue
-			}
-			fmt.Fprintf(out, "   - service: %s\n", w.Key)
-		}
-		printDifference(out, serviceLines(h), serviceLines(w))
-	}
-	return have.Difference(want)
-}
-
-// printDifference prints the lines that are only in have with -, and those only in want
-// with +.
-func printDifference(out io.Writer, have, want []string) {
-	for _, side := range []struct {
-		sign        string
-		these, lack []string
-	}{{"-", have, want}, {"+", want, have}} {
-		others := map[string]bool{}
-		for _, line := range side.lack {
-			others[line] = true
-		}
-		for _, line := range side.these {
-			if !others[line] {
-				fmt.Fprintf(out, "%s%s\n", side.sign, line)
-			}
-		}
-	}
-}
-
-// serviceLines returns the lines of s in a table file; none if s is nil.
-func serviceLines(s *ipvs.Service) []string {
-	if s == nil {
-		return nil
-	}
-	return slices.Delete(lines(ipvs.Document{Services: []ipvs.Service{*s}}), 0, 1) // "services:"
-}
-
-func lines(doc ipvs.Document) []string {
-	text, _ := configs.FormatTable(doc, "yaml") // fails only for unknown formats
-	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -124,7 +125,7 @@ SERVICE is a key, such as tcp://10.9.0.100:80, or the name of a service.`,
 
 func printService(out io.Writer, settings ipvs.Service, s api.ServiceState, now time.Time) error {
 	settings.Destinations = nil
-	for _, line := range serviceLines(&settings) {
+	for _, line := range tablediff.ServiceLines(&settings) {
 		fmt.Fprintln(out, strings.TrimLeft(line, " -"))
 	}
 	fmt.Fprintf(out, "\n%s\nopen connections: %d, new: %d/s, in: %s/s, out: %s/s\n", cmp.Or(s.Fault, "no faults"),

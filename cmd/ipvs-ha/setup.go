@@ -9,13 +9,13 @@ import (
 	"io"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/hostnet"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 )
 
 // witnessAdvice explains why a cluster of two directors should have a witness.
@@ -86,71 +86,34 @@ func (s *setup) run(cmd *cobra.Command) error {
 	case s.isWitness && s.vip != "":
 		return usagef("setup: --vip is for directors: a witness takes no virtual addresses")
 	}
-	if err := s.checkFiles(); err != nil {
-		return err
+	if !s.force {
+		if err := nodefiles.Check(s.file, s.secret); err != nil {
+			return err
+		}
 	}
 	node, err := s.node(cmd)
 	if err == nil {
-		node.name, err = hostName(s.name)
+		node.Name, err = hostName(s.name)
 	}
 	if err != nil {
 		return err
 	}
-	text, err := s.readSecret()
+	text, err := nodefiles.ReadSecret(s.file, s.secret)
 	if err != nil {
 		return err
 	}
-	if err := node.write(s.file, text); err != nil {
+	if err := node.Write(s.file, text); err != nil {
 		return err
 	}
 	s.printNext(cmd.OutOrStdout(), node, text)
 	return nil
 }
 
-func (s *setup) secretFile() string { return filepath.Join(filepath.Dir(s.file), "secret") }
-
-// checkFiles returns an error if the command would replace a file without --force.
-func (s *setup) checkFiles() error {
-	if s.force {
-		return nil
-	}
-	if _, err := os.Lstat(s.file); err == nil {
-		return fmt.Errorf("%s exists; to replace it, add --force", s.file)
-	}
-	if s.secret != "" {
-		if old, err := os.ReadFile(s.secretFile()); err == nil && strings.TrimSpace(string(old)) != s.secret {
-			return fmt.Errorf("%s contains a different secret; to replace it, add --force", s.secretFile())
-		}
-	}
-	return nil
-}
-
-// readSecret returns the content of the secret file: that of --secret, that of the existing file, or a
-// new one.
-func (s *setup) readSecret() (string, error) {
-	text := s.secret
-	if text == "" {
-		old, err := os.ReadFile(s.secretFile())
-		switch {
-		case err == nil:
-			text = strings.TrimSpace(string(old))
-		case errors.Is(err, os.ErrNotExist):
-			return newSecret(), nil
-		default:
-			return "", err
-		}
-	}
-	if _, err := secret.Parse([]byte(text)); err != nil {
-		return "", fmt.Errorf("the cluster's secret: %w", err)
-	}
-	return text, nil
-}
-
 // node asks for what the flags leave open, and returns the configuration.
-func (s *setup) node(cmd *cobra.Command) (node, error) {
-	hosts, err := localInterfaces()
+func (s *setup) node(cmd *cobra.Command) (nodefiles.Node, error) {
+	hosts, err := hostnet.List()
 	if err != nil {
-		return node{}, err
+		return nodefiles.Node{}, err
 	}
 	if s.join != "" {
 		return s.next(hosts)
@@ -159,25 +122,25 @@ func (s *setup) node(cmd *cobra.Command) (node, error) {
 	if canAsk(cmd) {
 		q.in = bufio.NewReader(cmd.InOrStdin())
 	} else if s.others == "" {
-		return node{}, usagef("setup: without a terminal, --others is required: the addresses of the other nodes, or none")
+		return nodefiles.Node{}, usagef("setup: without a terminal, --others is required: the addresses of the other nodes, or none")
 	}
 	return s.first(&q, hosts)
 }
 
 // first returns the configuration of the first node.
-func (s *setup) first(q *questions, hosts interfaces) (node, error) {
-	n := node{cluster: q.ask(s.cluster, "Name of the cluster", "lb")}
-	own, err := hosts.named(q.ask(s.iface, "Network interface to the other nodes", hosts.standard()))
+func (s *setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, error) {
+	n := nodefiles.Node{Cluster: q.ask(s.cluster, "Name of the cluster", "lb")}
+	own, err := hosts.Named(q.ask(s.iface, "Network interface to the other nodes", hosts.Standard()))
 	if err != nil {
-		return node{}, err
+		return nodefiles.Node{}, usagef("setup: %w", err)
 	}
-	n.address, n.sync = own.address, own.name
-	if n.vip, err = hosts.forVIPs(q.ask(s.vip, "Interface for the virtual addresses, or none", own.name)); err != nil {
-		return node{}, err
+	n.Address, n.Sync = own.Address, own.Name
+	if n.VIP, err = hostnet.ForVIPs(q.ask(s.vip, "Interface for the virtual addresses, or none", own.Name)); err != nil {
+		return nodefiles.Node{}, usagef("setup: %w", err)
 	}
-	others, err := parseAddresses(q.ask(s.others, "This node is "+own.address.String()+". Addresses of the other nodes, or none", "none"))
+	others, err := parseAddresses(q.ask(s.others, "This node is "+own.Address.String()+". Addresses of the other nodes, or none", "none"))
 	if err != nil {
-		return node{}, usagef("setup: the other nodes: %w", err)
+		return nodefiles.Node{}, usagef("setup: the other nodes: %w", err)
 	}
 	if s.witness != "" || len(others) == 1 {
 		if q.in != nil && s.witness == "" {
@@ -185,69 +148,71 @@ func (s *setup) first(q *questions, hosts interfaces) (node, error) {
 		}
 		witness, err := parseAddresses(q.ask(s.witness, "Address of the witness, or none", "none"))
 		if err != nil || len(witness) > 1 {
-			return node{}, usagef("setup: the witness: want one address or none: %w", cmp.Or(err, errors.New("there are several")))
+			return nodefiles.Node{}, usagef("setup: the witness: want one address or none: %w", cmp.Or(err, errors.New("there are several")))
 		}
-		n.witness = witness
+		n.Witness = witness
 		others = append(others, witness...)
 	}
-	n.join = append([]netip.Addr{own.address}, others...)
-	n.expect = len(n.join)
+	n.Join = append([]netip.Addr{own.Address}, others...)
+	n.Expect = len(n.Join)
 	if err := q.ctx.Err(); err != nil {
-		return node{}, errDeclined
+		return nodefiles.Node{}, errDeclined
 	}
-	return n, checkDifferent(n.join)
+	return n, checkDifferent(n.Join)
 }
 
 // next returns the configuration of a node other than the first, from the command line that the first
 // node has printed. A node whose address is not in --join only joins an existing cluster.
-func (s *setup) next(hosts interfaces) (node, error) {
+func (s *setup) next(hosts hostnet.Interfaces) (nodefiles.Node, error) {
 	join, err := parseAddresses(s.join)
 	if err == nil {
 		err = checkDifferent(join)
 	}
 	if err != nil {
-		return node{}, usagef("setup: --join: %w", err)
+		return nodefiles.Node{}, usagef("setup: --join: %w", err)
 	}
-	n := node{cluster: s.cluster, join: join, isWitness: s.isWitness}
-	own, listed := hosts.with(join)
+	n := nodefiles.Node{Cluster: s.cluster, Join: join, IsWitness: s.isWitness}
+	own, listed := hosts.With(join)
 	if listed {
-		n.expect = len(join)
+		n.Expect = len(join)
 	}
 	if s.iface != "" || !listed {
-		named, err := hosts.named(cmp.Or(s.iface, hosts.standard()))
+		named, err := hosts.Named(cmp.Or(s.iface, hosts.Standard()))
 		if err != nil {
-			return node{}, err
+			return nodefiles.Node{}, usagef("setup: %w", err)
 		}
 		if !listed {
 			own = named
-		} else if own.name != named.name {
-			return node{}, usagef("setup: --interface %s: %s, an address in --join, is on %s", named.name, own.address, own.name)
+		} else if own.Name != named.Name {
+			return nodefiles.Node{}, usagef("setup: --interface %s: %s, an address in --join, is on %s", named.Name, own.Address, own.Name)
 		}
 	}
-	n.address = own.address
-	if n.isWitness {
+	n.Address = own.Address
+	if n.IsWitness {
 		return n, nil
 	}
-	n.sync = own.name
-	n.vip, err = hosts.forVIPs(cmp.Or(s.vip, own.name))
-	return n, err
+	n.Sync = own.Name
+	if n.VIP, err = hostnet.ForVIPs(cmp.Or(s.vip, own.Name)); err != nil {
+		return nodefiles.Node{}, usagef("setup: %w", err)
+	}
+	return n, nil
 }
 
 // printNext prints what to do after the files are written.
-func (s *setup) printNext(out io.Writer, n node, text string) {
-	fmt.Fprintf(out, "wrote %s and %s\n", s.file, s.secretFile())
-	if s.join == "" && len(n.join) > 1 {
+func (s *setup) printNext(out io.Writer, n nodefiles.Node, text string) {
+	fmt.Fprintf(out, "wrote %s and %s\n", s.file, nodefiles.SecretFile(s.file))
+	if s.join == "" && len(n.Join) > 1 {
 		vip := ""
-		if n.vip != n.sync {
-			vip = " --vip " + cmp.Or(n.vip, "none")
+		if n.VIP != n.Sync {
+			vip = " --vip " + cmp.Or(n.VIP, "none")
 		}
-		line := fmt.Sprintf("ipvs-ha setup --join %s --cluster %s --secret %s", joinAddresses(n.join), n.cluster, strings.Fields(text)[0])
+		line := fmt.Sprintf("ipvs-ha setup --join %s --cluster %s --secret %s", n.JoinList(), n.Cluster, strings.Fields(text)[0])
 		fmt.Fprintf(out, "\nOn every other node, run this line as root. It contains the cluster's secret:\n  %s%s\n", line, vip)
-		if len(n.witness) > 0 {
-			fmt.Fprintf(out, "On the witness, %s, run:\n  %s --witness\n", n.witness[0], line)
+		if len(n.Witness) > 0 {
+			fmt.Fprintf(out, "On the witness, %s, run:\n  %s --witness\n", n.Witness[0], line)
 		}
 	}
-	if s.join == "" && len(n.join) == 2 {
+	if s.join == "" && len(n.Join) == 2 {
 		fmt.Fprintf(out, "\n%sTo add a witness later, run the line above on the witness, with --witness at the end.\n", witnessAdvice)
 	}
 	fmt.Fprintln(out, "\nStart each node, in any order, and look at the cluster:\n  systemctl enable --now ipvs-ha\n  ipvs-ha status")
@@ -309,10 +274,11 @@ func checkDifferent(list []netip.Addr) error {
 	return nil
 }
 
-func joinAddresses(list []netip.Addr) string {
-	words := make([]string, len(list))
-	for i, a := range list {
-		words[i] = a.String()
+// hostName returns name, or the host's name if name is empty.
+func hostName(name string) (string, error) {
+	host, err := os.Hostname()
+	if name == "" && err != nil {
+		return "", fmt.Errorf("read the host's name: %w", err)
 	}
-	return strings.Join(words, ",")
+	return cmp.Or(name, strings.ToLower(host)), nil
 }

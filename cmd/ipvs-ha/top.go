@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/screen"
 )
 
 // topInterval is the time between two updates of top. The kernel updates its rates at the same interval.
@@ -42,11 +43,11 @@ Keys:
 				_, err := io.WriteString(cmd.OutOrStdout(), strings.Join(append(head, table...), "\n")+"\n")
 				return err
 			}
-			s, err := openScreen(cmd.InOrStdin().(*os.File), cmd.OutOrStdout().(*os.File))
+			s, err := screen.Open(cmd.InOrStdin().(*os.File), cmd.OutOrStdout().(*os.File))
 			if err != nil {
 				return err
 			}
-			defer s.close()
+			defer s.Close()
 			return t.run(cmd.Context(), s, func(c focus) sight {
 				ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
 				defer cancel()
@@ -74,20 +75,20 @@ func look(ctx context.Context, client *api.Client, c focus) sight {
 
 // run updates the screen until the user quits or ctx ends. It calls look in another goroutine, so that
 // keys work while a node is not responding.
-func (t *topView) run(ctx context.Context, s *screen, look func(focus) sight) error {
+func (t *topView) run(ctx context.Context, s *screen.Screen, look func(focus) sight) error {
 	sights := make(chan sight, 1)
 	looking := false
 	refresh := time.NewTicker(topInterval)
 	defer refresh.Stop()
 	for {
-		if err := s.draw(t.lines(time.Now())); err != nil {
+		if err := s.Draw(t.lines(time.Now())); err != nil {
 			return err
 		}
 		due := true
 		select {
 		case <-ctx.Done():
 			return nil
-		case key, more := <-s.keys:
+		case key, more := <-s.Keys():
 			if !more || t.press(key) {
 				return nil
 			}

@@ -1,4 +1,5 @@
-package main
+// Package screen shows a scrolling table on a whole terminal, and reads single keys.
+package screen
 
 import (
 	"fmt"
@@ -8,15 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A screen is a terminal that shows a view instead of the output of earlier commands.
-type screen struct {
+// A Screen is a terminal that shows a view instead of the output of earlier commands.
+type Screen struct {
 	in, out *os.File
-	former  unix.Termios // settings of in, which close restores
+	former  unix.Termios // settings of in, which Close restores
 	keys    chan string  // "q", or an escape sequence such as "\x1b[A"; closed at the end of in
 }
 
-// openScreen takes over the terminal. The caller must call close.
-func openScreen(in, out *os.File) (*screen, error) {
+// Open takes over the terminal. The caller must call Close.
+func Open(in, out *os.File) (*Screen, error) {
 	former, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS)
 	if err != nil {
 		return nil, fmt.Errorf("read the terminal settings: %w", err)
@@ -26,20 +27,23 @@ func openScreen(in, out *os.File) (*screen, error) {
 	if err := unix.IoctlSetTermios(int(in.Fd()), unix.TCSETS, &single); err != nil {
 		return nil, fmt.Errorf("change the terminal settings: %w", err)
 	}
-	s := &screen{in: in, out: out, former: *former, keys: make(chan string)}
+	s := &Screen{in: in, out: out, former: *former, keys: make(chan string)}
 	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // alternate screen, no cursor
 	go s.read()                             // a read from a terminal cannot be cancelled
 	return s, nil
 }
 
-// close restores the terminal.
-func (s *screen) close() {
+// Close restores the terminal.
+func (s *Screen) Close() {
 	fmt.Fprint(s.out, "\x1b[?25h\x1b[?1049l")
 	_ = unix.IoctlSetTermios(int(s.in.Fd()), unix.TCSETS, &s.former) // nobody can act on the error
 }
 
+// Keys returns the keys that the user presses. The channel is closed at the end of the input.
+func (s *Screen) Keys() <-chan string { return s.keys }
+
 // read sends the keys that the user presses.
-func (s *screen) read() {
+func (s *Screen) read() {
 	defer close(s.keys)
 	var b [64]byte
 	for {
@@ -58,9 +62,9 @@ func (s *screen) read() {
 	}
 }
 
-// draw shows head, and below it as many rows of table as fit, including the selected one. The first row holds
+// Draw shows head, and below it as many rows of table as fit, including the selected one. The first row holds
 // the column names.
-func (s *screen) draw(head, table []string, selected int) error {
+func (s *Screen) Draw(head, table []string, selected int) error {
 	width, height := 80, 24
 	if size, err := unix.IoctlGetWinsize(int(s.out.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 && size.Row > 0 {
 		width, height = int(size.Col), int(size.Row)
@@ -74,7 +78,7 @@ func (s *screen) draw(head, table []string, selected int) error {
 	return err
 }
 
-// fit returns the lines that draw shows on a screen of the given size.
+// fit returns the lines that Draw shows on a screen of the given size.
 func fit(head, table []string, selected, width, height int) []string {
 	lines := append(wrap(head, width), table[0])
 	rows, room := table[1:], max(height-len(lines), 0)

@@ -1,0 +1,140 @@
+// Package turn lets the nodes of a cluster take turns at being interrupted, as in a rolling restart.
+package turn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+const (
+	turnPause  = time.Second     // between two attempts to take a turn; a random time of the same length is added
+	returnTime = 2 * time.Minute // how long a restarted agent may take before it can be undrained
+)
+
+// Cluster is the part of api.Client that a Turn uses.
+type Cluster interface {
+	Status(context.Context) (api.Status, error)
+	Configure(ctx context.Context, node string, s api.MemberSettings) (api.MemberConfigured, error)
+}
+
+// Turn is the right to interrupt one node while no other node is interrupted. A director has its turn
+// while it is the only one that is drained. Each director drains itself before it looks at the others,
+// so if two directors try at the same time, at least one sees the other and gives up.
+type Turn struct {
+	Client  Cluster
+	Node    string        // this node
+	By      string        // who drains it
+	Timeout time.Duration // of one attempt to take the turn
+
+	drains bool // this process has drained the node
+}
+
+// Await takes the turn, or returns an error with the obstacle if that takes longer than wait.
+func (t *Turn) Await(parent context.Context, wait time.Duration, progress io.Writer) error {
+	ctx, cancel := context.WithTimeout(parent, wait)
+	defer cancel()
+	said := ""
+	for {
+		obstacle := t.take(ctx)
+		if obstacle == nil {
+			return nil
+		}
+		if err := t.End(parent); err != nil {
+			return err
+		}
+		if ctx.Err() == nil && obstacle.Error() != said {
+			said = obstacle.Error()
+			fmt.Fprintf(progress, "waiting for the turn of %s: %s\n", t.Node, said)
+		}
+		select {
+		case <-time.After(turnPause + rand.N(turnPause)):
+		case <-ctx.Done():
+			return fmt.Errorf("%s got no turn in %v: %w", t.Node, wait, obstacle)
+		}
+	}
+}
+
+// take tries to take the turn. The error says why this node does not have it; it may be drained then.
+func (t *Turn) take(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	status, err := t.Client.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.othersAreHealthy(status); err != nil {
+		return err
+	}
+	// A witness cannot be drained. A single director has nobody to take turns with.
+	own := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name == t.Node })
+	switch {
+	case own < 0:
+		return fmt.Errorf("the cluster does not know %s", t.Node)
+	case status.Nodes[own].Role != api.RoleDirector, status.Nodes[own].Drained,
+		!slices.ContainsFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name != t.Node && n.Role == api.RoleDirector }):
+		return nil
+	}
+	t.drains = true // even if the answer is lost
+	drained := true
+	configured, err := t.Client.Configure(ctx, t.Node, api.MemberSettings{Drained: &drained, By: t.By})
+	if err != nil {
+		return err
+	}
+	if configured.StillActive != "" {
+		return errors.New("no other director can take over: " + configured.StillActive)
+	}
+	if status, err = t.Client.Status(ctx); err != nil {
+		return err
+	}
+	return t.othersAreHealthy(status)
+}
+
+// othersAreHealthy returns an error that names a node that cannot be reached or is not eligible.
+func (t *Turn) othersAreHealthy(status api.Status) error {
+	if status.Leader == "" {
+		return errors.New("the cluster has no leader")
+	}
+	for _, n := range status.Nodes {
+		switch {
+		case n.Name == t.Node:
+		case n.State == api.StateUnreachable:
+			return fmt.Errorf("%s cannot be reached", n.Name)
+		case n.Drained:
+			return fmt.Errorf("%s is drained", n.Name)
+		case n.Role == api.RoleDirector && !n.Eligible:
+			return fmt.Errorf("%s is not eligible: %s", n.Name, strings.Join(n.Obstacles, "; "))
+		}
+	}
+	return nil
+}
+
+// End undrains this node, if this process has drained it. It waits for an agent that has just started,
+// and also works after an interrupt.
+func (t *Turn) End(ctx context.Context) error {
+	if !t.drains {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnTime)
+	defer cancel()
+	for {
+		drained := false
+		_, err := t.Client.Configure(ctx, t.Node, api.MemberSettings{Drained: &drained, By: t.By})
+		if err == nil {
+			t.drains = false
+			return nil
+		}
+		select {
+		case <-time.After(turnPause):
+		case <-ctx.Done():
+			return fmt.Errorf("%s is still drained; run: ipvs-ha undrain %s: %w", t.Node, t.Node, err)
+		}
+	}
+}
