@@ -32,6 +32,9 @@ type State struct {
 	// OtherClusters lists the IP addresses of nodes that were in another cluster of the same name in
 	// the last minute. After Recovery.Run, this can be the old cluster.
 	OtherClusters []string
+	// Active is the id of the node that serves the clients or is about to, and ActiveName is its name; "" unknown.
+	// Questions about traffic go to this node, and writes go to Leader. It is the leader, or this node if it Holds.
+	Active, ActiveName string
 }
 
 // A Member is a member of the cluster, or a node that is waiting to join.
@@ -77,6 +80,10 @@ func (n *Node) State() State {
 	if !state.IsLeader {
 		state.Holds, state.Passes = readLease(n.lease, (*lease.Machine).Alone), readLease(n.lease, (*lease.Machine).HandsOver)
 		state.Stands = role == raft.Candidate && readLease(n.lease, (*lease.Machine).Stands)
+	}
+	state.Active, state.ActiveName = state.Leader, state.LeaderName
+	if state.Holds {
+		state.Active, state.ActiveName = n.id, n.cfg.Node
 	}
 	state.Raft = strings.ToLower(role.String())
 	if state.Raft == "shutdown" {
