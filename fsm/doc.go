@@ -18,7 +18,12 @@
 //     known to support it. For a member that is down, the release that it last ran counts.
 //   - The leader does not admit a new node whose release does not support the level: this node
 //     would refuse old log entries.
-//   - A snapshot names its level. An older release refuses the snapshot, and does not start if
-//     the snapshot is its own, instead of losing a part of the state. After a raise, therefore, no
-//     member can return to an older release.
+//   - A snapshot names its level, and an older release refuses it. After a raise, package cluster
+//     makes such a snapshot the only one, so no member can return to an older release.
+//   - A node stops before an entry that is not Readable.
+//
+// # Digests
+//
+// States can still differ, after a bug or because an early release has skipped entries. Members
+// therefore compare each other's Digest, and Machine.Adopt replaces a wrong state.
 package fsm

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -68,6 +69,29 @@ func (s State) checkLevel(need int) error {
 	return nil
 }
 
+// Readable returns an error that matches errors.ErrUnsupported if a log entry has a later format, or
+// raises the level above MaxLevel. A node must stop before such an entry: other replicas apply it.
+func Readable(entry []byte) error {
+	if bytes.HasPrefix(entry, []byte(`{"v":1,`)) && !bytes.Contains(entry, []byte(`"level"`)) {
+		return nil // nearly all entries, without decoding them
+	}
+	return checkRelease("command", entry)
+}
+
+// checkRelease reads only the version and the level of a command or of the head of a snapshot, since
+// the other fields may be unknown.
+func checkRelease(what string, data []byte) error {
+	var head struct{ V, Level int }
+	_ = json.Unmarshal(data, &head) // all releases reject malformed data alike
+	switch {
+	case head.V > Version:
+		return fmt.Errorf("the %s has format version %d, this node supports version %d: upgrade this node: %w", what, head.V, Version, errors.ErrUnsupported)
+	case head.Level > MaxLevel:
+		return fmt.Errorf("the %s has level %d, this node supports levels up to %d: upgrade this node: %w", what, head.Level, MaxLevel, errors.ErrUnsupported)
+	}
+	return nil
+}
+
 func anyUsesChecks(services []ipvs.Service) bool {
 	return slices.ContainsFunc(services, func(s ipvs.Service) bool { return usesChecks(&s) })
 }
@@ -84,8 +108,8 @@ var levelSection = section{
 	head:  func(s State, head *snapshotHead) { head.Level = s.level },
 	write: func(State, *json.Encoder) error { return nil },
 	read: func(s *State, head snapshotHead, _ *lineReader) error {
-		if head.Level < 0 || head.Level > MaxLevel {
-			return fmt.Errorf("the snapshot has level %d, this node supports levels up to %d: upgrade this node: %w", head.Level, MaxLevel, errors.ErrUnsupported)
+		if head.Level < 0 {
+			return fmt.Errorf("line 1: level %d", head.Level)
 		}
 		s.level = head.Level
 		return nil

@@ -10,12 +10,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Machine holds the current State and implements raft.FSM. Only raft changes the state;
-// State and Wait are safe for concurrent use.
+// Machine holds the current State and implements raft.FSM. Only raft and Adopt change the state.
+// All methods are safe for concurrent use.
 type Machine struct {
 	onApply func()
 	state   atomic.Pointer[State]
-	known   map[string]answer // state.answers by id; only raft's FSM goroutine uses it
+	raised  chan struct{} // size 1; see Raised
+	digests digester
+
+	applying sync.Mutex        // held while the state changes; guards known and passed
+	known    map[string]answer // state.answers by id
+	passed   checkpoints
 
 	mu       sync.Mutex
 	advanced chan struct{} // closed at the next change of state; nil if no call to Wait needs it
@@ -24,18 +29,21 @@ type Machine struct {
 var _ raft.BatchingFSM = (*Machine)(nil)
 
 // New returns a machine in the zero state. It calls onApply after each change of State, on
-// raft's goroutine; onApply must not block, and may be nil.
+// the goroutine that made it; onApply must not block, and may be nil.
 func New(onApply func()) *Machine {
 	if onApply == nil {
 		onApply = func() {}
 	}
-	m := &Machine{onApply: onApply, known: map[string]answer{}}
+	m := &Machine{onApply: onApply, known: map[string]answer{}, raised: make(chan struct{}, 1)}
 	m.state.Store(&State{})
 	return m
 }
 
 // State returns the current state.
 func (m *Machine) State() State { return *m.state.Load() }
+
+// Raised returns a channel, for one reader, that receives a value after the level has changed.
+func (m *Machine) Raised() <-chan struct{} { return m.raised }
 
 // Wait returns nil when State().Index() has reached index, or ctx's error. index must be the
 // index of a command: raft does not pass its own entries to the machine.
@@ -65,7 +73,12 @@ func (m *Machine) nextAdvance() <-chan struct{} {
 
 // publish makes s the current state, and wakes Wait and the owner of onApply.
 func (m *Machine) publish(s State) {
-	m.state.Store(&s)
+	if m.state.Swap(&s).level != s.level {
+		select {
+		case m.raised <- struct{}{}:
+		default:
+		}
+	}
 	m.mu.Lock()
 	if m.advanced != nil {
 		close(m.advanced)
@@ -81,12 +94,15 @@ func (m *Machine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log
 // ApplyBatch applies log entries in order and returns the encoded Result of each
 // command.
 func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
+	m.applying.Lock()
+	defer m.applying.Unlock()
 	responses := make([]any, len(logs))
 	s := m.State()
 	for i, log := range logs {
 		if log.Type != raft.LogCommand {
 			continue
 		}
+		m.passed.leave(s, log.Index)
 		var result Result
 		s, result = m.step(s, log)
 		responses[i] = result.Encode()
@@ -128,12 +144,44 @@ func (m *Machine) Restore(r io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("restore the snapshot: %w", err)
 	}
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	m.replace(s)
+	return nil
+}
+
+// Adopt replaces a wrong state with a snapshot from another replica, while raft keeps applying
+// entries. The index stays the same: Adopt waits until this machine has reached the snapshot, and
+// applies the entries since then once more. read returns them. On error, the state is unchanged.
+func (m *Machine) Adopt(ctx context.Context, snapshot io.Reader, read func(index uint64, entry *raft.Log) error) error {
+	other := New(nil)
+	if err := other.Restore(io.NopCloser(snapshot)); err != nil {
+		return err
+	}
+	if err := m.Wait(ctx, other.State().index); err != nil {
+		return err
+	}
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	for i := other.State().index + 1; i <= m.State().index; i++ {
+		var entry raft.Log
+		if err := read(i, &entry); err != nil {
+			return fmt.Errorf("read log entry %d, which the snapshot lacks: %w", i, err)
+		}
+		other.Apply(&entry)
+	}
+	m.replace(other.State())
+	return nil
+}
+
+// replace publishes a state that does not follow from the current one.
+func (m *Machine) replace(s State) {
+	m.passed.states, m.passed.replaced = nil, true
 	m.known = make(map[string]answer, len(s.answers))
 	for _, a := range s.answers {
 		m.known[a.id] = a
 	}
 	m.publish(s)
-	return nil
 }
 
 type snapshot struct{ state State }

@@ -172,12 +172,13 @@ func (l *lineReader) next(v any) error {
 func (l *lineReader) head() (snapshotHead, error) {
 	var head snapshotHead
 	err := l.next(&head)
-	var other struct{ V int }
-	if json.Unmarshal(l.scanner.Bytes(), &other) == nil && other.V != Version {
-		return head, fmt.Errorf("the snapshot has format version %d, this node supports version %d: upgrade this node: %w", other.V, Version, errors.ErrUnsupported)
+	if err := checkRelease("snapshot", l.scanner.Bytes()); err != nil {
+		return head, err
 	}
 	switch {
 	case err != nil:
+	case head.V != Version:
+		err = fmt.Errorf("line 1: format version %d: %w", head.V, errors.ErrUnsupported)
 	case head.Services < 0 || head.Services > ipvs.MaxServices:
 		err = fmt.Errorf("line 1: %d services, the limit is %d", head.Services, ipvs.MaxServices)
 	case head.Answers < 0 || head.Answers > maxAnswers:
