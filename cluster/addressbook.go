@@ -22,8 +22,9 @@ type entry struct {
 	Name    string `json:"name,omitempty"`
 	Address string `json:"address"` // ip:port
 	Witness bool   `json:"witness,omitempty"`
-	Level   int    `json:"level,omitempty"` // see Config.Level
-	MACs    string `json:"macs,omitempty"`  // see Config.MACs
+	Level   int    `json:"level,omitempty"`   // see Config.Level
+	MACs    string `json:"macs,omitempty"`    // see Config.MACs
+	Version string `json:"version,omitempty"` // see Config.Version
 }
 
 // An addressBook holds the newest known name, role, address and level of each member, so that

@@ -70,6 +70,13 @@ type Config struct {
 	// MinLevel returns the lowest Level that a joining node needs to understand the commands
 	// in the log. Nil: any level.
 	MinLevel func() int
+	// Replica lets the members compare and repair their states, and guards the data directory against
+	// releases that cannot read it. Nil: neither.
+	Replica Replica
+	// OnRepair is called after this node's state was replaced with that of the named member. May be nil.
+	OnRepair func(from string)
+	// Version names this node's release, for people. The other members see it as Member.Version.
+	Version string
 	// MACs returns the hardware addresses of this host, separated by spaces. The other members see
 	// them as Member.MACs. Nil: none.
 	MACs func() string
@@ -162,6 +169,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.OnChange == nil {
 		c.OnChange = func() {}
+	}
+	if c.OnRepair == nil {
+		c.OnRepair = func(string) {}
 	}
 	if c.OnGrant == nil {
 		c.OnGrant = func(time.Duration) {}

@@ -62,8 +62,13 @@ func newDisk(dir string, limit time.Duration) *disk {
 
 // fail records the first failure, as an error that matches ErrDiskStalled.
 func (d *disk) fail(what string, err error) {
+	d.stop(fmt.Errorf("data directory %s: %w: %s: %w", d.dir, ErrDiskStalled, what, err))
+}
+
+// stop records the first failure, which ends the node.
+func (d *disk) stop(err error) {
 	d.once.Do(func() {
-		d.err = fmt.Errorf("data directory %s: %w: %s: %w", d.dir, ErrDiskStalled, what, err)
+		d.err = err
 		close(d.failed)
 	})
 }

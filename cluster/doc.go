@@ -15,6 +15,8 @@
 //	proposer     what is committed?             propose.go
 //	forwarder    where is the leader?           forward.go
 //	leaseRunner  may this node serve?           leaserunner.go; the protocol is package lease
+//	auditor      is this node's state right?    audit.go, divergence.go
+//	saver        which snapshots may remain?    snapshots.go
 //	raftState    what does raft know?           raftstate.go
 //
 // Membership and leadership act only on the leader, in one goroutine (leaderloop.go).
@@ -37,4 +39,7 @@
 // entry has a checksum. raft.db and node.json each record the other's revision. node.json records
 // how far the log has advanced, and so do the other members while they run. A node that finds a file
 // missing, damaged or older than the others stops with [ErrDamaged], and can join as a new node.
+//
+// A node stops with [ErrTooOld] when node.json, a log entry or another member shows that the cluster has
+// a level that this release does not support.
 package cluster

@@ -26,6 +26,8 @@ var (
 	// ErrDamaged means that a file in the data directory is missing, damaged, or older than the
 	// others. Votes or acknowledged changes may be lost, so no node may run with the directory.
 	ErrDamaged = errors.New("damaged data directory")
+	// ErrTooOld means that the data directory or the cluster needs a later release. The directory is intact.
+	ErrTooOld = errors.New("this release is too old")
 	// ErrDiskStalled means that a write to the data directory failed or did not finish in time.
 	// Writes may still hang, so the process must exit.
 	ErrDiskStalled = errors.New("the disk is stalled or failing")
@@ -42,6 +44,14 @@ var (
 // NotFound returns a user-facing error for an unknown name or id. It matches ErrNotFound.
 func NotFound(nameOrID string) error {
 	return fmt.Errorf("%w %q; list the members with: ipvs-ha members", ErrNotFound, nameOrID)
+}
+
+// checkLevel returns an error that matches ErrTooOld if what needs a level above the supported one.
+func checkLevel(what string, needs, supported int) error {
+	if needs <= supported {
+		return nil
+	}
+	return fmt.Errorf("%w: %s has level %d, this node supports levels up to %d: upgrade this node", ErrTooOld, what, needs, supported)
 }
 
 // inUse returns the error for a data directory that another process has locked.

@@ -17,9 +17,10 @@ type hello struct {
 	ClusterID string         `json:"cluster_id,omitempty"`
 	Member    bool           `json:"member,omitempty"`
 	Fitness   Fitness        `json:"fitness"`
-	LastIndex uint64         `json:"last_index"` // of the node's log
-	Committed uint64         `json:"committed"`  // the node's commit index
-	Term      uint64         `json:"term"`       // the raft term
+	LastIndex uint64         `json:"last_index"`          // of the node's log
+	Committed uint64         `json:"committed"`           // the node's commit index
+	Term      uint64         `json:"term"`                // the raft term
+	MinLevel  int            `json:"min_level,omitempty"` // see Config.MinLevel
 	Timing    Profile        `json:"timing"`
 	Vote      *bootstrapVote `json:"pledge,omitempty"`
 	Leader    *entry         `json:"leader,omitempty"` // nil: unknown
@@ -37,6 +38,7 @@ func (n *Node) hello() hello {
 		Expect:    n.cfg.Expect,
 		ClusterID: rec.ClusterID,
 		Member:    n.wasMember(),
+		MinLevel:  n.cfg.MinLevel(),
 		Timing:    n.cfg.Profile,
 		Vote:      rec.BootstrapVote,
 	}

@@ -51,6 +51,8 @@ type record struct {
 	// Reached is an earlier position of raft's log. A log that ends before it has lost votes or
 	// acknowledged entries.
 	Reached position `json:"reached,omitzero"`
+	// Level is the lowest Config.Level that can read the directory. It has no snapshot of a lower level.
+	Level int `json:"level,omitempty"`
 }
 
 // A position is raft's term and the index of the newest committed entry.

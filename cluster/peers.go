@@ -43,6 +43,9 @@ func (n *Node) runPeers(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
+		if err := n.peers.checkLevels(answers); err != nil {
+			return err
+		}
 		n.peers.updateBook(answers)
 		n.peers.keepConnected(ctx, answers)
 		forced := n.joiner.forced.Swap(false)
@@ -189,6 +192,16 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 	p.bootstrap.seen.Store(seen)
 	p.book.answers.Store(&answers)
 	return answers
+}
+
+// checkLevels returns an error if another member has a level that this node does not support. The
+// leader may have dropped the entry that raised it, and would send an unreadable snapshot forever.
+func (p *peerMonitor) checkLevels(answers map[string]hello) error {
+	level := 0
+	for _, s := range p.raft.servers() {
+		level = max(level, answers[string(s.ID)].MinLevel)
+	}
+	return checkLevel("cluster "+p.cfg.Cluster, level, p.cfg.Level)
 }
 
 // updateBook stores the answers of members in the address book and deletes all other nodes.

@@ -29,6 +29,8 @@ const (
 	methodTransfer  = "transfer"   // name or id -> the new leader's id; to the leader
 	methodRemove    = "remove"     // name or id; to the leader
 	methodReplace   = "replace"    // name or id; to the leader
+	methodDigests   = "digests"    // -> []Digest
+	methodRepair    = "repair"     // name or id of the member whose state the node adopts
 	methodCall      = "call"       // to the Config.Handler of the node
 )
 
@@ -134,6 +136,10 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return n.lease.answerPoll(from.ID, request.Body)
 	case methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace:
 		return n.serveAsLeader(ctx, request.Method, request.Body)
+	case methodDigests:
+		return n.auditor.answerDigests()
+	case methodRepair:
+		return nil, n.auditor.answerRepair(ctx, string(request.Body))
 	case methodCall:
 		return n.cfg.Handler(ctx, from.ID, request.Agent, request.Body)
 	}

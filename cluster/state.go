@@ -48,6 +48,7 @@ type Member struct {
 	Local   bool   // this node
 	Level   int    // the member's Config.Level when it last answered; 0 if it never has, or its release has no levels
 	MACs    string // the member's Config.MACs when it last answered
+	Version string // the member's Config.Version when it last answered; "" if its release sends none
 	// Reachable reports whether the member answered the last hello, sent at most about two
 	// seconds ago.
 	Reachable bool
@@ -108,7 +109,7 @@ func (n *Node) State() State {
 			ID: e.ID, Name: cmp.Or(e.Name, e.ID), Address: e.Address,
 			Voter: s.Suffrage == raft.Voter, Witness: e.Witness,
 			Leader: e.ID == leader.ID, Local: e.ID == n.id,
-			Reachable: reachable || e.ID == n.id, Level: e.Level, MACs: e.MACs,
+			Reachable: reachable || e.ID == n.id, Level: e.Level, MACs: e.MACs, Version: e.Version,
 		}
 		if reachable && !m.Local {
 			m.OtherTimings = n.cfg.Profile.Differs(h.Timing)
@@ -125,7 +126,7 @@ func (n *Node) State() State {
 	for _, p := range pending {
 		if !slices.ContainsFunc(state.Members, func(m Member) bool { return m.ID == p.ID }) {
 			state.Members = append(state.Members, Member{
-				ID: p.ID, Name: p.Name, Address: p.Address, Witness: p.Witness, Local: p.ID == n.id, Level: p.Level, Waiting: p.Reason,
+				ID: p.ID, Name: p.Name, Address: p.Address, Witness: p.Witness, Local: p.ID == n.id, Level: p.Level, Version: p.Version, Waiting: p.Reason,
 			})
 		}
 	}

@@ -33,7 +33,8 @@ const (
 // See raft.md: store-errors.
 type store struct {
 	*raftboltdb.BoltStore
-	disk *disk
+	disk    *disk
+	replica Replica // nil: all commands are readable
 }
 
 var (
@@ -72,6 +73,17 @@ func (s *store) read(index uint64, log *raft.Log) error {
 		return errors.New("wrong checksum")
 	}
 	log.Extensions = nil
+	return nil
+}
+
+// readable returns an error that matches ErrTooOld if the state machine would skip the entry.
+func (s *store) readable(log *raft.Log) error {
+	if s.replica == nil || log.Type != raft.LogCommand {
+		return nil
+	}
+	if err := s.replica.Readable(log.Data); err != nil {
+		return fmt.Errorf("%w: log entry %d: %w", ErrTooOld, log.Index, err)
+	}
 	return nil
 }
 
@@ -138,6 +150,10 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	summed := make([]raft.Log, len(logs)) // copies, because raft still uses the originals
 	pointers := make([]*raft.Log, len(logs))
 	for i, l := range logs {
+		if err := s.readable(l); err != nil {
+			s.disk.stop(err)
+			runtime.Goexit()
+		}
 		size += len(l.Data)
 		summed[i] = *l
 		summed[i].Extensions = checksum(l)
@@ -207,13 +223,13 @@ func openStore(disk *disk, isNew bool) (*store, error) {
 	return nil, damaged(disk.dir, logName, "is damaged: "+err.Error())
 }
 
-// check reads the newest readable snapshot and the whole log, and returns the index of the
+// check reads the whole log, which follows snapshot if that is not nil, and returns the index of the
 // newest entry. Errors match ErrDamaged when an entry is missing or damaged, or when the log ends
 // before reached.
-func (s *store) check(snaps raft.SnapshotStore, reached position) (lastIndex uint64, err error) {
-	base, err := s.newestSnapshot(snaps)
-	if err != nil {
-		return 0, err
+func (s *store) check(snapshot *raft.SnapshotMeta, reached position) (lastIndex uint64, err error) {
+	var base position
+	if snapshot != nil {
+		base = position{Term: snapshot.Term, Index: snapshot.Index}
 	}
 	var first, last, term uint64
 	err = safely(func() (err error) {
@@ -242,6 +258,9 @@ func (s *store) check(snaps raft.SnapshotStore, reached position) (lastIndex uin
 		if err != nil && (i > base.Index || !errors.Is(err, raft.ErrLogNotFound)) {
 			return 0, damaged(s.disk.dir, logName, fmt.Sprintf("is damaged at entry %d: %v", i, err))
 		}
+		if err := s.readable(&entry); err != nil {
+			return 0, fmt.Errorf("data directory %s: %w", s.disk.dir, err)
+		}
 	}
 	last = max(last, base.Index)
 	if had := max(reached.Term, base.Term); term < had {
@@ -253,37 +272,35 @@ func (s *store) check(snaps raft.SnapshotStore, reached position) (lastIndex uin
 	return last, nil
 }
 
-// newestSnapshot returns the position of the newest readable snapshot, which raft will restore.
-// Without a snapshot it returns the zero position.
-func (s *store) newestSnapshot(snaps raft.SnapshotStore) (position, error) {
+// newestSnapshot returns the newest undamaged snapshot, which raft will restore, or nil.
+func (s *store) newestSnapshot(snaps raft.SnapshotStore) (*raft.SnapshotMeta, error) {
 	list, err := snaps.List() // newest first
 	if err != nil {
-		return position{}, fmt.Errorf("raft snapshots: %w", err)
+		return nil, fmt.Errorf("raft snapshots: %w", err)
 	}
 	for _, meta := range list {
 		_, content, openErr := snaps.Open(meta.ID)
 		if openErr == nil {
-			return position{Term: meta.Term, Index: meta.Index}, content.Close()
+			return meta, content.Close()
 		}
 		err = damaged(s.disk.dir, filepath.Join(snapshotsName, meta.ID), "is damaged: "+openErr.Error())
 	}
-	return position{}, err
+	return nil, err
 }
 
-// restoreError returns the error with which fsm rejects the newest snapshot. Raft only logs it.
+// restoreError returns the error with which fsm rejects a snapshot. Raft only logs it.
 // See raft.md: restore-error.
-func restoreError(fsm raft.FSM, snaps raft.SnapshotStore) error {
-	list, err := snaps.List()
-	if err != nil || len(list) == 0 {
-		return err
+func restoreError(fsm raft.FSM, snaps raft.SnapshotStore, meta *raft.SnapshotMeta) error {
+	if meta == nil {
+		return nil
 	}
-	_, content, err := snaps.Open(list[0].ID)
+	_, content, err := snaps.Open(meta.ID)
 	if err != nil {
 		return err
 	}
 	defer content.Close()
 	if err := fsm.Restore(content); err != nil {
-		return fmt.Errorf("snapshot %s: %w", list[0].ID, err)
+		return fmt.Errorf("snapshot %s: %w", meta.ID, err)
 	}
 	return nil
 }

@@ -49,6 +49,9 @@ func (n *Node) answerStream(ctx context.Context, from peer.Preface, method strin
 		return err
 	}
 	defer end()
+	if method == streamState {
+		return n.auditor.answerState(w)
+	}
 	return n.cfg.Stream(ctx, from.ID, method, w)
 }
 
