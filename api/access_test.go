@@ -113,6 +113,7 @@ func TestEveryRouteNeedsItsRole(t *testing.T) {
 		"POST /v1/transfer":                    "anna",
 		"POST /v1/reconcile":                   "anna",
 		"DELETE /v1/members/{node}":            "admin",
+		"POST /v1/members/{node}/repair":       "admin",
 		"POST /v1/members/{node}/replace":      "admin",
 		"GET /v1/tokens":                       "admin",
 		"POST /v1/tokens":                      "admin",

@@ -74,6 +74,12 @@ type Node interface {
 	FindToken(secret access.Secret) (access.Token, bool)
 }
 
+// Repairer is an Agent that can repair the replicated state of a member.
+type Repairer interface {
+	// RepairMember replaces the replicated state of node with that of from. Both are names or ids.
+	RepairMember(ctx context.Context, node, from string) error
+}
+
 // TableView is the table as one node returns it.
 type TableView struct {
 	Table    ipvs.Table
@@ -121,6 +127,7 @@ type WriteResult struct {
 	Repeated   bool             `json:"repeated,omitempty"`   // the result is that of an earlier write with this id
 	Pending    []PendingNode    `json:"pending"`              // directors whose kernels do not hold the write yet
 	Skipped    []string         `json:"skipped,omitempty"`    // unreachable directors, which the write did not wait for
+	Assumed    bool             `json:"assumed,omitempty"`    // set by Client: Changed is true only because an older agent does not tell
 }
 
 // PendingNode is a director whose kernel does not hold a write yet.
@@ -178,6 +185,7 @@ type NodeStatus struct {
 	Serving         *Serving          `json:"serving,omitempty"` // nil: the node is not serving
 	Pace            *Pace             `json:"pace,omitempty"`    // nil: an older release
 	Faults          []Fault           `json:"faults"`            // of this node; their Nodes is empty
+	Version         string            `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
 }
 
 // Pace describes how punctual a node is, in microseconds. Timers and Grants are the worst values of the last ten
@@ -219,4 +227,5 @@ type Member struct {
 	Leader    bool   `json:"leader"`
 	Reachable bool   `json:"reachable"`
 	Waiting   string `json:"waiting,omitempty"` // why the node is not a member yet; empty for members
+	Version   string `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
 }

@@ -39,6 +39,23 @@ func (c *Client) ReplaceMember(ctx context.Context, node string) error {
 	return c.act(ctx, http.MethodPost, "/v1/members/"+url.PathEscape(node)+"/replace")
 }
 
+func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error {
+	from := r.URL.Query().Get("from")
+	if from == "" {
+		return NewProblem(Malformed, "from is missing: name the member whose table is right")
+	}
+	agent, ok := rs.agent.(Repairer)
+	if !ok {
+		return NewProblem(Refused, "this agent cannot repair members")
+	}
+	return done(w, agent.RepairMember(r.Context(), r.PathValue("node"), from))
+}
+
+// RepairMember implements Repairer.
+func (c *Client) RepairMember(ctx context.Context, node, from string) error {
+	return c.act(ctx, http.MethodPost, "/v1/members/"+url.PathEscape(node)+"/repair?from="+url.QueryEscape(from))
+}
+
 func (rs *resources) patchMember(w http.ResponseWriter, r *http.Request) error {
 	var settings MemberSettings
 	if err := readJSON(r, &settings); err != nil {
@@ -58,8 +75,11 @@ func (rs *resources) patchMember(w http.ResponseWriter, r *http.Request) error {
 // Configure changes the settings of a director, by name or id. After a drain, it returns when the
 // director is no longer active, or when the request times out.
 func (c *Client) Configure(ctx context.Context, node string, s MemberSettings) (configured MemberConfigured, err error) {
-	_, err = c.do(ctx, http.MethodPatch, "/v1/members/"+url.PathEscape(node), nil, s, &configured)
-	return configured, err
+	configured.Changed = true // if an older agent does not tell
+	if _, err = c.do(ctx, http.MethodPatch, "/v1/members/"+url.PathEscape(node), nil, s, &configured); err != nil {
+		return MemberConfigured{}, err
+	}
+	return configured, nil
 }
 
 func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error {
@@ -107,6 +127,9 @@ func completeStatus(ctx context.Context, agent Agent) (Status, error) {
 // Status returns the state of the cluster and of each node.
 func (c *Client) Status(ctx context.Context) (status Status, err error) {
 	_, err = c.do(ctx, http.MethodGet, "/v1/status", nil, nil, &status)
+	if err == nil && status.Faults == nil {
+		err = c.completeOlder(ctx, &status)
+	}
 	return status, err
 }
 

@@ -303,6 +303,18 @@ paths:
       responses:
         "204": {description: "Done."}
         default: {$ref: "#/components/responses/problem"}
+  /v1/members/{node}/repair:
+    post:
+      operationId: repairMember
+      summary: Replace the replicated state of a node with that of another member
+      description: For the faults diverged and disputed. Changes that only the repaired node has are lost.
+      parameters:
+        - {$ref: "#/components/parameters/node"}
+        - {name: from, in: query, required: true, schema: {type: string}, description: "Name or id of the member whose state is right."}
+        - {$ref: "#/components/parameters/timeout"}
+      responses:
+        "204": {description: "Done."}
+        default: {$ref: "#/components/responses/problem"}
   /v1/drains:
     get:
       operationId: getDrains
@@ -774,6 +786,7 @@ components:
       properties:
         revision: {type: integer, description: "The table's revision after the write."}
         changed: {type: boolean, description: "False when the table already had this content."}
+        assumed: {type: boolean, description: "Never sent by an agent. The Go client and the command set it, and changed, when an older agent omits changed."}
         difference: {$ref: "#/components/schemas/Difference"}
         repeated: {type: boolean, description: "This is the result of an earlier write with the same id."}
         pending:
@@ -835,6 +848,7 @@ components:
       properties:
         name: {type: string}
         role: {type: string, enum: [director, witness]}
+        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
         state: {type: string, enum: [active, standby, witness, unreachable]}
         eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves."}
         obstacles: {type: array, items: {type: string}, description: "Why a director is not eligible, worst first."}
@@ -1130,7 +1144,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, address-restored, foreign-announcement, servers-down, servers-up, rolled-back. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, address-restored, foreign-announcement, servers-down, servers-up, rolled-back, repaired. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         from: {type: string, description: "The moment from which the first step is counted."}
@@ -1153,6 +1167,7 @@ components:
         voter: {type: boolean}
         leader: {type: boolean}
         reachable: {type: boolean}
+        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
         waiting: {type: string, description: "Why the node is not a member yet."}
     Problem:
       type: object

@@ -41,6 +41,7 @@ func (rs *resources) routes() map[string]route {
 		"PATCH /v1/members/{node}":             {operate, rs.patchMember},
 		"DELETE /v1/members/{node}":            {administer, rs.deleteMember},
 		"POST /v1/members/{node}/replace":      {administer, rs.replaceMember},
+		"POST /v1/members/{node}/repair":       {administer, rs.repairMember},
 		"GET /v1/drains":                       {read, rs.getDrains},
 		"POST /v1/drains":                      {change, rs.postDrain},
 		"DELETE /v1/drains":                    {change, rs.deleteDrain},

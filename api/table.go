@@ -220,6 +220,9 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	if w.ID == "" {
 		w.ID = NewID()
 	}
+	if err := c.checkUnderstood(ctx, w); err != nil {
+		return WriteResult{}, err
+	}
 	query := url.Values{}
 	if w.Wait != "" {
 		query.Set("wait", string(w.Wait))
@@ -236,7 +239,7 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	if w.AllowDeletes != nil {
 		query.Set(allowDeletes, strconv.Itoa(*w.AllowDeletes))
 	}
-	var result WriteResult
+	var result writeAnswer
 	var err error
 	switch {
 	case w.Rollback != nil:
@@ -255,7 +258,10 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	default:
 		_, err = c.do(ctx, http.MethodPost, "/v1/changes?"+query.Encode(), nil, w, &result)
 	}
-	return result, err
+	if err != nil {
+		return WriteResult{}, err
+	}
+	return result.result(w), nil
 }
 
 func etag(revision uint64) string { return fmt.Sprintf("%q", strconv.FormatUint(revision, 10)) }

@@ -75,7 +75,7 @@ Exit status:
 				fmt.Fprintf(cmd.OutOrStdout(), "export IPVS_HA_API=unix://%s\n", cfg.API.Socket)
 			}
 			defer ignoreSignals(log, dev)()
-			err = agent.Run(cmd.Context(), cfg, agent.Options{Logger: log, Version: version, Dev: dev})
+			err = agent.Run(cmd.Context(), cfg, agent.Options{Logger: log, Version: currentVersion(), Dev: dev})
 			if errors.Is(err, context.Canceled) {
 				return nil
 			}

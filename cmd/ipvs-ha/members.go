@@ -16,7 +16,7 @@ func membersCommand(o *options) *cobra.Command {
 	var f output
 	cmd := &cobra.Command{
 		Use:   "members",
-		Short: "List, remove or replace cluster members",
+		Short: "List, remove, replace or repair cluster members",
 		Example: `  ipvs-ha members
   ipvs-ha members remove d3`,
 		Args: cobra.NoArgs,
@@ -34,18 +34,44 @@ func membersCommand(o *options) *cobra.Command {
 	cmd.AddCommand(
 		memberAction(o, "remove", "Remove a node from the cluster for good", "is removed", (*api.Client).RemoveMember),
 		memberAction(o, "replace", "Replace a dead member with a new node of the same name that is waiting to join", "is replaced", (*api.Client).ReplaceMember),
+		repairCommand(o),
 	)
 	return cmd
 }
 
 func printMembers(out io.Writer, members []api.Member) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NODE\tID\tADDRESS\tROLE\tVOTER\tLEADER\tREACHABLE\tJOIN BLOCKED BY")
+	version := versionColumn(members, func(m api.Member) string { return m.Version })
+	fmt.Fprintln(w, "NODE\tID\tADDRESS\tROLE\tVOTER\tLEADER\tREACHABLE"+version("VERSION")+"\tJOIN BLOCKED BY")
 	for _, m := range members {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.ID, m.Address, m.Role,
-			yesNo(m.Voter), yesNo(m.Leader), yesNo(m.Reachable), orDash(m.Waiting))
+			yesNo(m.Voter), yesNo(m.Leader), yesNo(m.Reachable)+version(m.Version), orDash(m.Waiting))
 	}
-	return w.Flush()
+	err := w.Flush()
+	printFaults(out, api.MixedVersions(members))
+	return err
+}
+
+func repairCommand(o *options) *cobra.Command {
+	var from string
+	cmd := memberAction(o, "repair", "Replace a node's copy of the table with that of another member", "is repaired",
+		func(client *api.Client, ctx context.Context, node string) error {
+			return client.RepairMember(ctx, node, from)
+		})
+	cmd.Long = `Replace the table, history, drains and tokens of NODE with those of another member. Changes
+that only NODE has are lost: to keep a copy, run ipvs-ha get --stale there first.
+
+A node that differs from a majority of the voters repairs itself. Use this command when
+status reports different tables and no majority shows which one is right.`
+	cmd.Example = "  ipvs-ha members repair d2 --from d1"
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if from == "" {
+			return usagef("members repair: --from NODE is required: name the member whose table is right")
+		}
+		return nil
+	}
+	cmd.Flags().StringVar(&from, "from", "", "the `node` whose table is right")
+	return cmd
 }
 
 func memberAction(o *options, verb, short, done string, do func(*api.Client, context.Context, string) error) *cobra.Command {

@@ -138,10 +138,11 @@ func printFaults(out io.Writer, faults []api.Fault) {
 	}
 }
 
-// printNodes prints the table of nodes. It fits in 80 columns if no name is longer than
-// 20 characters.
+// printNodes prints the table of nodes. It fits in 80 columns if a name and a version together
+// are no longer than 24 characters.
 func printNodes(w io.Writer, s api.Status) {
-	fmt.Fprintln(w, "NODE\tSTATE\tELIGIBLE\tREVISION\tSYNC\tVIPS")
+	version := versionColumn(s.Nodes, func(n api.NodeStatus) string { return n.Version })
+	fmt.Fprintln(w, "NODE\tSTATE\tELIGIBLE\tREVISION\tSYNC\tVIPS"+version("VERSION"))
 	for _, n := range s.Nodes {
 		var daemons []string
 		for _, d := range n.SyncDaemons {
@@ -154,20 +155,21 @@ func printNodes(w io.Writer, s api.Status) {
 		if n.Fence == "" {
 			addresses = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, state(n), eligible(n), revision, orDash(strings.Join(daemons, "+")), addresses)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, state(n), eligible(n), revision, orDash(strings.Join(daemons, "+")), addresses+version(n.Version))
 	}
 }
 
 // printWide prints the table of nodes with all columns.
 func printWide(w io.Writer, s api.Status) {
-	fmt.Fprintln(w, "NODE\tROLE\tSTATE\tELIGIBLE\tPREFERENCE\tRAFT\tVOTER\tREVISION\tSYNC DAEMONS\tVIPS\tFOREIGN\tREPAIRED")
+	version := versionColumn(s.Nodes, func(n api.NodeStatus) string { return n.Version })
+	fmt.Fprintln(w, "NODE\tROLE\tSTATE\tELIGIBLE\tPREFERENCE\tRAFT\tVOTER\tREVISION\tSYNC DAEMONS\tVIPS\tFOREIGN\tREPAIRED"+version("VERSION"))
 	for _, n := range s.Nodes {
 		preference := fmt.Sprint(n.Preference)
 		if n.Role == api.RoleWitness {
 			preference = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\n", n.Name, n.Role, state(n), eligible(n), preference, orDash(n.Raft), yesNo(n.Voter),
-			n.AppliedRevision, orDash(daemonsText(n.SyncDaemons)), vips(n), n.Foreign, n.DriftRepaired)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d%s\n", n.Name, n.Role, state(n), eligible(n), preference, orDash(n.Raft), yesNo(n.Voter),
+			n.AppliedRevision, orDash(daemonsText(n.SyncDaemons)), vips(n), n.Foreign, n.DriftRepaired, version(n.Version))
 	}
 }
 

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime"
+	"runtime/debug"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
@@ -20,8 +23,30 @@ func versionCommand() *cobra.Command {
 	}
 }
 
+func currentVersion() string {
+	info, _ := debug.ReadBuildInfo()
+	return versionOf(version, info)
+}
+
+// versionOf prefers the version from the linker. go install sets none, but records that of the module.
+func versionOf(linked string, info *debug.BuildInfo) string {
+	if linked != "devel" || info == nil || info.Main.Version == "" || info.Main.Version == "(devel)" {
+		return linked
+	}
+	return info.Main.Version
+}
+
+// versionColumn returns a function that formats a cell of the column VERSION. An older agent reports
+// no versions, and the column is then left out.
+func versionColumn[T any](rows []T, of func(T) string) func(text string) string {
+	if !slices.ContainsFunc(rows, func(row T) bool { return of(row) != "" }) {
+		return func(string) string { return "" }
+	}
+	return func(text string) string { return "\t" + cmp.Or(text, "unknown") }
+}
+
 func versionText() string {
-	return fmt.Sprintf("ipvs-ha %s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("ipvs-ha %s %s %s/%s", currentVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 // manCommand generates the man pages from the help texts.
@@ -35,7 +60,7 @@ func manCommand(root *cobra.Command) *cobra.Command {
 				return err
 			}
 			root.DisableAutoGenTag = true
-			return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "ipvs-ha " + version}, args[0])
+			return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "ipvs-ha " + currentVersion()}, args[0])
 		},
 	}
 }

@@ -109,6 +109,8 @@ func (o *options) printResult(cmd *cobra.Command, v any, text string) error {
 // outcome returns one line about a committed write.
 func outcome(result api.WriteResult, detail string) string {
 	switch {
+	case result.Assumed:
+		return fmt.Sprintf("revision %d: committed; the agent's older release does not tell what has changed", result.Revision)
 	case !result.Changed:
 		return fmt.Sprintf("no change: revision %d", result.Revision)
 	case detail == "" && result.Difference != nil:

@@ -85,6 +85,10 @@ const (
 	RejectedPeer Code = "rejected-peer" // a peer failed authentication, or has a different cluster name
 	OtherCluster Code = "other-cluster" // another cluster of the same name is running
 	NoDatagrams  Code = "no-datagrams"  // datagrams are not getting through between two nodes
+	Diverged     Code = "diverged"      // a node's replicated state is wrong
+	Disputed     Code = "disputed"      // replicated states differ, and no majority shows which is right
+	Versions     Code = "versions"      // nodes run different versions
+	NodeError    Code = "node-error"    // an error from a release that has no codes
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
 	Unconfirmed    Code = "unconfirmed"     // a change to the table is awaiting confirmation

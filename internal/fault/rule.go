@@ -77,6 +77,7 @@ const (
 	repairServers = "repair the network between this director and the servers"
 	seeHealth     = "see: ipvs-ha health"
 	repairLocal   = "repair it, or correct track in the configuration"
+	chooseState   = "compare ipvs-ha get --stale on these nodes, then: ipvs-ha members repair WRONG --from RIGHT"
 	seeRecover    = startAgents + "; when a majority is lost for good, see: ipvs-ha recover --help"
 )
 
@@ -140,7 +141,7 @@ var rules = map[Code]Rule{
 	NotEligible:  {Severity: Note},
 	Timings:      {Severity: Note, Remedy: "set cluster.profile and cluster.timing the same on all nodes"},
 	Unpunctual:   {Severity: Note, Remedy: "use a slower cluster.profile on all nodes; see: ipvs-ha timing check"},
-	OldRelease:   {Severity: Attention, Remedy: "upgrade it: stop its agent, delete its data directory, and start the new release"},
+	OldRelease:   {Severity: Attention, Remedy: "upgrade it; the members then compare their tables"},
 	Holding:      {Severity: Attention, Remedy: "bring the other director back"},
 	OneDirector:  {Severity: Note, Remedy: "add a second one, and a witness"},
 	TwoVoters:    {Severity: Note, Remedy: "add a director or a witness"},
@@ -148,6 +149,10 @@ var rules = map[Code]Rule{
 	RejectedPeer: {Severity: Note, Remedy: "compare cluster.name and cluster.secret_file on both nodes"},
 	OtherCluster: {Severity: Attention, Remedy: "stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories"},
 	NoDatagrams:  {Severity: Note, Remedy: "allow UDP to cluster.port between these nodes; older releases do not use it"},
+	Diverged:     {Severity: Attention, Class: ClassIncomplete, Remedy: chooseState},
+	Disputed:     {Severity: Attention, Remedy: chooseState},
+	Versions:     {Severity: Note, Remedy: "finish the upgrade, one node at a time"},
+	NodeError:    {Severity: Attention},
 
 	DrainedServers: {Severity: Note, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
 	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to undo it now: ipvs-ha rollback"},

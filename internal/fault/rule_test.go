@@ -48,6 +48,7 @@ func TestCodesOfStatus(t *testing.T) {
 		NotSynced: "cold", Unproven: "unproven", Foreign: "foreign-services", Hook: "hook", CutOff: "cut-off", NoMajority: "no-majority", Election: "election",
 		Unreachable: "unreachable", NotJoined: "not-joined", NotEligible: "not-eligible", Timings: "timings", Unpunctual: "unpunctual", Holding: "holding",
 		OneDirector: "one-director", TwoVoters: "two-voters", HoldIgnored: "hold-ignored", RejectedPeer: "rejected-peer",
+		Diverged: "diverged", Disputed: "disputed", Versions: "versions", NodeError: "node-error",
 		OldRelease: "old-release", NoDatagrams: "no-datagrams", DrainedServers: "drained-servers",
 		NoHealthyServer: "no-healthy-server", FewHealthyServers: "few-healthy-servers", ServersDown: "servers-down", CheckIgnored: "check-ignored",
 		NoCheckResult: "no-check-result", ChecksLate: "checks-late", ServersUnreachable: "servers-unreachable", ServersMissed: "servers-unreachable",

@@ -1,0 +1,133 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// Agents of the first release send neither serving, faults nor changed. This file derives these fields,
+// because their zero values would report an outage, or deny a change.
+
+// Complete fills in Serving and Faults if n was decoded from a release that sends neither.
+func (n *NodeStatus) Complete() {
+	if n.Faults != nil {
+		return
+	}
+	n.Faults = []Fault{}
+	serves := n.State == StateActive && n.Fence != "shut" && n.Fence != "unknown"
+	for _, e := range n.Errors {
+		f := faultOf(fault.NodeError, e.Message)
+		if n.State == StateUnreachable {
+			f = faultOf(fault.Unreachable, e.Message)
+		}
+		if n.Drained && n.State != StateActive { // planned work
+			f.Severity = Note
+		}
+		f.Object, f.Blocks = e.Object, e.Object == "table" || e.Object == "kernel"
+		n.Faults, serves = append(n.Faults, f), serves && !f.Blocks
+	}
+	if serves {
+		n.Serving = &Serving{Node: n.Name}
+	}
+}
+
+// completeOlder fills in the status from an agent of the first release.
+func (c *Client) completeOlder(ctx context.Context, s *Status) error {
+	if s.Revision > 0 {
+		view, err := c.Table(ctx, true)
+		if err != nil {
+			return err
+		}
+		s.Services, s.VIPCount = view.Table.Len(), len(view.Table.VIPs())
+	}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		n.Complete()
+		if n.Serving != nil && (s.Serving == nil || n.Name == s.Leader) {
+			s.Serving = n.Serving
+		}
+		for _, f := range n.Faults {
+			f.Nodes = []string{n.Name}
+			s.Faults = append(s.Faults, f)
+		}
+	}
+	s.Faults = append(s.NeedsAttention(), slices.DeleteFunc(s.Faults, func(f Fault) bool { return f.Severity != Note })...)
+	if s.Serving == nil {
+		f := faultOf(fault.Takeover, s.Leader+" leads, but does not serve")
+		if s.Leader == "" {
+			f = faultOf(fault.CutOff, "there is no leader")
+		}
+		f.Severity, f.Blocks = Outage, true
+		s.Faults = slices.Insert(s.Faults, 0, f)
+	}
+	for _, text := range s.Warnings {
+		f := faultOf(fault.NodeError, text)
+		f.Severity = Note
+		s.Faults = append(s.Faults, f)
+	}
+	s.Faults = append(s.Faults, faultOf(fault.Versions, "the agent runs an older release than this client, and reports neither versions nor all faults"))
+	return nil
+}
+
+func faultOf(code fault.Code, message string) Fault {
+	rule := code.Rule()
+	return Fault{Code: string(code), Severity: Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy}
+}
+
+// writeAnswer is a WriteResult from any release.
+type writeAnswer struct {
+	WriteResult
+	Changed *bool `json:"changed"`
+}
+
+func (a writeAnswer) result(w Write) WriteResult {
+	r := a.WriteResult
+	switch {
+	case a.Changed != nil:
+		r.Changed = *a.Changed
+	case w.IfRevision != nil:
+		r.Changed = r.Revision != *w.IfRevision
+	default:
+		r.Changed, r.Assumed = true, true
+	}
+	return r
+}
+
+// checkUnderstood refuses a write with a safeguard that the first release would ignore.
+func (c *Client) checkUnderstood(ctx context.Context, w Write) error {
+	if w.Confirm == 0 && len(w.Only) == 0 {
+		return nil
+	}
+	_, err := c.Whoami(ctx) // as old as the safeguards, and open to every caller
+	if err != nil && KindOf(err) == NotFound {
+		return NewProblem(Refused, "nothing was changed: the agent runs an older release, which would ignore --confirm and --only; upgrade it")
+	}
+	return err
+}
+
+// MixedVersions returns a note if the members do not all run the same version.
+func MixedVersions(members []Member) []Fault {
+	names := map[string][]string{}
+	for _, m := range members {
+		if m.Version != "" || m.Reachable {
+			names[m.Version] = append(names[m.Version], m.Name)
+		}
+	}
+	if len(names) < 2 {
+		return nil
+	}
+	var parts []string
+	for _, version := range slices.Sorted(maps.Keys(names)) {
+		nodes := strings.Join(names[version], ", ")
+		if version == "" {
+			version = "an older release, whose table cannot be compared,"
+		}
+		parts = append(parts, fmt.Sprintf("%s on %s", version, nodes))
+	}
+	return []Fault{faultOf(fault.Versions, "the versions differ: "+strings.Join(parts, "; "))}
+}

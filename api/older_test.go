@@ -1,0 +1,72 @@
+package api
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// firstRelease returns a client of an agent that has only the given answers, by path.
+func firstRelease(t *testing.T, answers map[string]string) *Client {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		answer, ok := answers[r.URL.Path]
+		w.Header().Set("ETag", `"7"`)
+		if !ok {
+			w.WriteHeader(http.StatusNotFound)
+			answer = `{"type":"not-found","status":404,"detail":"no such route"}`
+		}
+		_, _ = io.WriteString(w, answer)
+	}))
+	t.Cleanup(server.Close)
+	return newClient("test", false, func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
+	})
+}
+
+func TestStatusOfFirstRelease(t *testing.T) {
+	for _, tt := range []struct {
+		nodes, headline string
+		attention       int
+	}{
+		{`"state":"active","fence":"open"`, "lb: d1 serves", 0},
+		{`"state":"active"},{"name":"d2","state":"unreachable","errors":[{"message":"no answer"}]`, "lb: d1 serves", 1},
+		{`"state":"active","fence":"shut"`, "lb: NOBODY SERVES", 1},
+		{`"state":"active","fence":"open","errors":[{"object":"table","message":"no ip_vs"}]`, "lb: NOBODY SERVES", 2},
+		{`"state":"standby"`, "lb: NOBODY SERVES", 1},
+	} {
+		s, err := firstRelease(t, map[string]string{
+			"/v1/status": `{"cluster":"lb","leader":"d1","revision":7,"nodes":[{"name":"d1",` + tt.nodes + `}]}`,
+			"/v1/table":  tableJSON,
+		}).Status(t.Context())
+		if err != nil || !strings.HasPrefix(s.Headline(), tt.headline) || len(s.NeedsAttention()) != tt.attention {
+			t.Errorf("%s: %q, %v, %v", tt.nodes, s.Headline(), s.Faults, err)
+		}
+	}
+}
+
+func TestWriteToFirstRelease(t *testing.T) {
+	client := firstRelease(t, map[string]string{"/v1/changes": `{"revision":7,"pending":[]}`})
+	for _, tt := range []struct {
+		write            Write
+		changed, assumed bool
+	}{
+		{Write{}, true, true},
+		{Write{IfRevision: new(uint64(6))}, true, false},
+		{Write{IfRevision: new(uint64(7))}, false, false},
+	} {
+		if r, err := client.Write(t.Context(), tt.write); err != nil || r.Revision != 7 || r.Changed != tt.changed || r.Assumed != tt.assumed {
+			t.Errorf("%+v: %+v, %v", tt, r, err)
+		}
+	}
+	for _, w := range []Write{{Confirm: 60}, {Only: make(ipvs.Scope, 1)}} {
+		if _, err := client.Write(t.Context(), w); KindOf(err) != Refused {
+			t.Errorf("%+v: %v, want a refusal", w, err)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"errors"
+	"runtime/debug"
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+func TestVersionOf(t *testing.T) {
+	for _, tt := range []struct{ linked, module, want string }{
+		{"v2.0.0", "v1.0.0", "v2.0.0"},
+		{"devel", "v1.0.0", "v1.0.0"},
+		{"devel", "(devel)", "devel"},
+		{"devel", "", "devel"},
+	} {
+		if have := versionOf(tt.linked, &debug.BuildInfo{Main: debug.Module{Version: tt.module}}); have != tt.want {
+			t.Errorf("%+v: %s", tt, have)
+		}
+	}
+}
+
+func TestVersionsAreShown(t *testing.T) {
+	for other, shown := range map[string]string{"v1": "v1", "v2": "v2", "": "unknown"} {
+		var narrow, wide, members strings.Builder
+		status := api.Status{Nodes: []api.NodeStatus{{Name: "d1", Version: "v1"}, {Name: "d2", Version: other}}}
+		if err := errors.Join(printStatus(&narrow, status, false), printStatus(&wide, status, true),
+			printMembers(&members, []api.Member{{Name: "d1", Version: "v1"}, {Name: "d2", Version: other, Reachable: true}})); err != nil {
+			t.Fatal(err)
+		}
+		for _, text := range []string{narrow.String(), wide.String(), members.String()} {
+			if !strings.Contains(text, "VERSION") || !strings.Contains(text, "  "+shown) {
+				t.Errorf("no version %s in\n%s", shown, text)
+			}
+		}
+		if strings.Contains(members.String(), "the versions differ") != (other != "v1") {
+			t.Errorf("the note about version %q:\n%s", other, &members)
+		}
+	}
+}
