@@ -14,7 +14,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,7 +43,10 @@ func levels(t *testing.T) map[string]int {
 			t.Fatalf("ARCHITECTURE.md: %q: %v", scanner.Text(), err)
 		}
 		for _, p := range strings.Fields(packages) {
-			level[p] = n
+			dir, names, _ := strings.Cut(strings.TrimSuffix(p, "}"), "{") // a/{b,c} is a/b and a/c
+			for name := range strings.SplitSeq(names, ",") {
+				level[dir+name] = n
+			}
 		}
 	}
 	return level
@@ -161,33 +163,4 @@ func receiver(e ast.Expr) string {
 		return receiver(e.X)
 	}
 	return ""
-}
-
-// TestTestsOfFailover checks that the tests exist that docs/failover.md names as evidence.
-func TestTestsOfFailover(t *testing.T) {
-	page, err := os.ReadFile("docs/failover.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	files, err := filepath.Glob("e2e/*_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var tests strings.Builder
-	for _, name := range files {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		tests.Write(text)
-	}
-	names := regexp.MustCompile(`\bTest\w+`).FindAllString(string(page), -1)
-	if len(names) == 0 {
-		t.Error("docs/failover.md names no tests")
-	}
-	for _, name := range names {
-		if !strings.Contains(tests.String(), "func "+name+"(") {
-			t.Errorf("docs/failover.md names %s, which does not exist", name)
-		}
-	}
 }

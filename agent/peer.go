@@ -3,92 +3,70 @@ package agent
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-)
+	"io"
 
-// Requests between agents, over the cluster port: parameters -> result.
-const (
-	methodApplied     = "applied"     // appliedRequest -> "", or why the kernel lacks the write
-	methodStatus      = "status"      // nothing -> api.NodeStatus
-	methodEvents      = "events"      // eventsRequest -> []api.Event
-	methodReconcile   = "reconcile"   // nothing -> nothing
-	methodHealth      = "health"      // api.HealthQuery -> api.HealthReport: the results of the director's checks
-	methodReach       = "reach"       // []health.Target -> []bool: does the director reach them now?
-	methodServices    = "services"    // api.ServicesQuery -> api.ServicesReport: the services as the director sees them
-	methodConnections = "connections" // ipvs.Target -> api.Connections; to the active director
-	methodWhy         = "why"         // api.WhyQuery -> api.Why; to the active director
-	methodTakeOver    = "take-over"   // connections -> nothing; to the node that gets the lease next
-	methodReceive     = "receive"     // []vip.Uplink of the owner of the VIPs -> []vip.Uplink; to the node that gets the lease next
-
-	methodSyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
 
 // handle serves a request from another agent.
 func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]byte, error) {
 	switch method {
-	case methodApplied:
-		var request appliedRequest
-		if err := json.Unmarshal(body, &request); err != nil {
-			return nil, fmt.Errorf("request %s: %w", method, err)
+	case peers.Applied:
+		var loop *reconcile.Loop
+		if a.balancer != nil {
+			loop = a.balancer.loop
 		}
-		return a.applied(ctx, request)
-	case methodStatus:
-		return json.Marshal(a.reporter.nodeStatus())
-	case methodEvents:
-		return a.journal.answerEvents(body)
-	case methodConnections:
-		return inspector{a.replica, a.director}.answerConnections(ctx, body)
-	case methodServices:
-		return inspector{a.replica, a.director}.answerServices(ctx, body)
-	case methodWhy:
-		return inspector{a.replica, a.director}.answerWhy(ctx, body)
-	case methodReconcile:
-		if a.director == nil {
-			return nil, errors.New("a witness has no kernel to reconcile")
-		}
-		return nil, a.director.loop.Now(ctx)
-	case methodTakeOver:
-		if a.director == nil {
-			return nil, errors.New("a witness has no connections")
-		}
-		return nil, a.director.takeOver(ctx, body)
-	case methodReceive:
-		if a.director == nil {
-			return nil, errors.New("a witness takes no VIPs")
-		}
-		return a.director.receiveRelayed(ctx, body)
-	case methodSyncAddresses:
-		if a.director == nil {
-			return nil, errors.New("a witness has no sync interface")
-		}
-		return a.director.answerSyncAddresses()
-	case methodReach, methodHealth:
-		if a.director == nil {
-			return nil, errors.New("a witness does not check real servers")
-		}
-		if method == methodHealth {
-			return a.director.checker.answerHealth(ctx, a.replica.name, body)
-		}
-		return a.director.checker.answerReach(ctx, body)
+		return a.replica.Applied(ctx, body, loop)
+	case peers.Status:
+		return json.Marshal(a.reporter.Own())
+	case peers.Events:
+		return peers.Answer(ctx, method, body, a.collector.Own)
 	}
-	return nil, fmt.Errorf("unknown request %q; is the peer a newer version?", method)
+	if a.balancer == nil {
+		return nil, refuseAsWitness(method)
+	}
+	return a.balancer.handle(ctx, method, body)
 }
 
-// applied waits until this host's kernel has applied the requested write. If the kernel
-// refuses an object, applied returns the reason as its result, not as an error.
-func (a *Agent) applied(ctx context.Context, request appliedRequest) ([]byte, error) {
-	if err := a.replica.machine.Wait(ctx, request.Index); err != nil {
-		return nil, err
+// handle serves a request that only a director can answer.
+func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]byte, error) {
+	switch method {
+	case peers.Connections:
+		return peers.Answer(ctx, method, body, b.meter.Connections)
+	case peers.Services:
+		return peers.Answer(ctx, method, body, b.meter.Services)
+	case peers.Why:
+		return peers.Answer(ctx, method, body, b.explainer.Explain)
+	case peers.Health:
+		return peers.Answer(ctx, method, body, b.checker.Health)
+	case peers.Reach:
+		return peers.Answer(ctx, method, body, b.checker.Reach)
+	case peers.Reconcile:
+		return nil, b.loop.Now(ctx)
+	case peers.TakeOver:
+		return nil, b.connections.TakeOver(ctx, body)
+	case peers.SyncAddresses:
+		return b.connections.Addresses()
+	case peers.Receive:
+		return b.director.ReceiveRelayed(ctx, body)
 	}
-	if a.director == nil {
-		return nil, nil
+	return nil, unknownRequest(method)
+}
+
+func unknownRequest(method string) error {
+	return fmt.Errorf("unknown request %q; is the peer a newer version?", method)
+}
+
+// stream answers another agent's request for a stream.
+func (a *Agent) stream(ctx context.Context, _, method string, w io.Writer) error {
+	if method != peers.ConnectionStream {
+		return fmt.Errorf("unknown stream %q; is the peer a newer version?", method)
 	}
-	if err := a.director.loop.WaitApplied(ctx, request.Revision, request.Services...); err != nil {
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-		return []byte(err.Error()), nil
+	if a.balancer == nil {
+		return connsync.ErrNoConnections
 	}
-	return nil, nil
+	return a.balancer.connections.Stream(ctx, w)
 }

@@ -3,7 +3,6 @@ package agent
 import (
 	"crypto/tls"
 	"fmt"
-	"net/netip"
 	"os"
 	"sync"
 	"time"
@@ -63,16 +62,4 @@ func (f *certificateFile) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("api.certificate: %w", err)
 	}
 	return f.loaded, nil
-}
-
-// remoteAddress returns the address at which other machines reach the API of this node, or "".
-func remoteAddress(cfg configs.Config) string {
-	listen := cfg.API.Listen
-	switch {
-	case !listen.IsValid():
-		return ""
-	case listen.Addr().IsUnspecified():
-		return netip.AddrPortFrom(cfg.Cluster.Address, listen.Port()).String()
-	}
-	return listen.String()
 }

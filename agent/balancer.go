@@ -1,0 +1,98 @@
+package agent
+
+import (
+	"context"
+	"errors"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/why"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/track"
+)
+
+// A balancer holds the parts that a director has and a witness lacks.
+type balancer struct {
+	kernel      hostKernel
+	loop        *reconcile.Loop
+	path        ingress.Path
+	tracker     *track.Tracker
+	hooks       *events.Hooks
+	tenure      *tenure.Watcher
+	checker     *servers.Checker
+	connections *connsync.Sync
+	director    *director.Director
+	meter       *traffic.Meter
+	explainer   *why.Explainer
+}
+
+// openBalancer opens this host's kernel, reads what a previous run recorded, and builds each part from earlier ones.
+func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node peers.Node, r *replica.Replica, e *events.Log) (*balancer, error) {
+	k, err := openKernel(ctx, opts)
+	if err != nil {
+		return nil, err
+	}
+	b, log := &balancer{kernel: k}, opts.Logger
+	b.loop, err = reconcile.New(reconcile.Config{
+		Kernel:        k.ipvs,
+		Sysctls:       k.sysctls(cfg),
+		DataDir:       cfg.DataDir,
+		Exclusive:     cfg.Ownership == configs.Exclusive,
+		DriftInterval: cfg.Reconcile.Interval,
+		Logger:        log.With("part", "reconcile"),
+	})
+	if err == nil {
+		b.path, err = openPath(cfg, opts, k, node)
+	}
+	if err != nil {
+		return nil, errors.Join(err, k.close())
+	}
+	current := &role.Current{}
+	b.tracker = newTracker(cfg, proberConfig(cfg, node.ID(), r), log)
+	b.hooks = events.NewHooks(cfg, e, log.With("part", "hooks"))
+	b.tenure = tenure.OfDirector(e, current, b.path)
+	b.checker = servers.NewChecker(servers.Config{
+		Name: cfg.Node, Node: node, Replica: r, Role: current, Events: e,
+		Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "health"),
+	})
+	b.connections = connsync.New(connsync.Config{
+		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
+	})
+	b.director = director.New(director.Config{
+		Settings: cfg, InMemory: k.inMemory,
+		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Hooks: b.hooks,
+		Role: current, Loop: b.loop, Path: b.path, Connections: b.connections, Events: e, Record: b.tenure.Record,
+	})
+	counter, _ := k.ipvs.(traffic.Counter)
+	b.meter = traffic.New(traffic.Config{
+		Name: cfg.Node, Replica: r, Role: current, Kernel: k.ipvs, Counter: counter, Loop: b.loop, Checker: b.checker,
+	})
+	b.explainer = why.New(why.Config{
+		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker,
+		Counter: counter, OnHost: k.onHost(), Blocked: b.director.Blocked, Logger: log,
+	})
+	return b, nil
+}
+
+// start starts the parts of the director in group. Those that manage the kernel and the VIPs run
+// until host ends, which is after the node has handed over leadership.
+func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.Group) {
+	group.Go(func() error { return b.loop.Run(host) })
+	group.Go(func() error { return b.tracker.Run(ctx) })
+	group.Go(func() error { return b.director.Run(host) })
+	b.checker.Start(ctx, host, group)
+	b.connections.Start(ctx, group)
+	group.Go(func() error { return b.path.Run(host) })
+	group.Go(func() error { return b.hooks.Run(recording, b.director.Standing) })
+}

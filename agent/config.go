@@ -1,0 +1,101 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/health/command"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/track"
+)
+
+// Check reads the files that a configuration refers to.
+func Check(cfg configs.Config) error {
+	_, err := readSecret(cfg)
+	return errors.Join(err, checkCertificate(cfg), checkTick(cfg))
+}
+
+// checkTick returns an error if the kernel's tick is too long for the leases.
+func checkTick(cfg configs.Config) error {
+	if err := cfg.Cluster.Timings().FitsTick(boottime.Tick()); err != nil {
+		return fmt.Errorf("cluster.profile: %w; use a slower profile, or a kernel with a higher CONFIG_HZ", err)
+	}
+	return nil
+}
+
+// readSecret returns the cluster's secret, or nil if none is configured.
+func readSecret(cfg configs.Config) (*secret.Secret, error) {
+	if cfg.Cluster.SecretFile == "" {
+		return nil, nil
+	}
+	s, err := secret.Read(cfg.Cluster.SecretFile)
+	if err != nil {
+		return nil, fmt.Errorf("cluster.secret_file: %w", err)
+	}
+	return s, nil
+}
+
+// clusterConfig returns the settings of cfg for the cluster. The caller adds the secret and the
+// parts of the agent that the cluster calls.
+func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) cluster.Config {
+	return cluster.Config{
+		Cluster:    cfg.Cluster.Name,
+		Node:       cfg.Node,
+		Witness:    cfg.Role == configs.Witness,
+		DataDir:    cfg.DataDir,
+		Address:    cfg.Cluster.Address,
+		Port:       cfg.Cluster.Port,
+		GossipPort: cfg.Cluster.GossipPort,
+		Join:       cfg.Cluster.Join,
+		Expect:     cfg.Cluster.Expect,
+		Profile:    cfg.Cluster.Timings(),
+		Hold:       cfg.Cluster.OnQuorumLoss == configs.Hold,
+		FSM:        machine,
+		MaxCommand: fsm.MaxCommandSize,
+		Applied:    func() uint64 { return machine.State().Index() },
+		Level:      fsm.MaxLevel,
+		MinLevel:   func() int { return machine.State().Level() },
+		Logger:     log.With("part", "cluster"),
+
+		NoSuccession: !cfg.Cluster.Succession,
+	}
+}
+
+// proberConfig returns the health check settings in cfg, for the node with that id.
+func proberConfig(cfg configs.Config, id string, r *replica.Replica) health.Config {
+	certificates := make(map[string]health.Certificate, len(cfg.Checks.Certificates))
+	for name, c := range cfg.Checks.Certificates {
+		certificates[name] = health.Certificate(c)
+	}
+	return health.Config{
+		Seed: id, Networks: cfg.VIP.Networks, CAs: cfg.Checks.CA, Certificates: certificates,
+		Commands: command.NewClient(cfg.Checks.Socket, health.ErrNoResult),
+		ServiceMark: func(service ipvs.ServiceKey, server netip.AddrPort) uint32 {
+			return r.State().Effective().ProbeMark(service, server)
+		},
+	}
+}
+
+// newTracker returns a tracker of the sync interface and of the objects in the configuration's
+// track list.
+func newTracker(cfg configs.Config, probes health.Config, log *slog.Logger) *track.Tracker {
+	var objects []track.Object
+	if cfg.Sync.Interface != "" {
+		objects = append(objects, track.Object{Interface: cfg.Sync.Interface})
+	}
+	for _, needed := range cfg.Track {
+		objects = append(objects, track.Object(needed))
+	}
+	return track.New(track.Config{
+		Objects: objects, Probes: probes, Logger: log.With("part", "track"),
+	})
+}

@@ -1,0 +1,70 @@
+package agent
+
+import (
+	"context"
+	"crypto/tls"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/members"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/why"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+)
+
+// endpoints implements api.Node: each part of an agent answers the requests for its resources.
+type endpoints struct {
+	*replica.Replica
+	replica.TokenStore
+	*status.Reporter
+	status.Monitor
+	*members.Manager
+	*events.Collector
+	servers.Inspector
+	node peers.Node
+}
+
+func (a *Agent) endpoints(version string, authority [32]byte) api.Node {
+	var checker *servers.Checker
+	if a.balancer != nil {
+		checker = a.balancer.checker
+	}
+	return endpoints{
+		Replica:    a.replica,
+		TokenStore: replica.NewTokenStore(a.replica, a.reporter.Status, authority),
+		Reporter:   a.reporter,
+		Monitor:    status.NewMonitor(a.reporter, a.recorder, version),
+		Manager:    members.New(a.node, a.replica, a.reporter),
+		Collector:  a.collector,
+		Inspector:  servers.NewInspector(a.node, a.replica, checker),
+		node:       a.node,
+	}
+}
+
+// Services implements api.Agent.
+func (e endpoints) Services(ctx context.Context, query api.ServicesQuery) (api.ServicesReport, error) {
+	return traffic.Ask(ctx, e.node, e.State().Table(), query)
+}
+
+// Why implements api.Agent.
+func (e endpoints) Why(ctx context.Context, query api.WhyQuery) (api.Why, error) {
+	return why.Ask(ctx, e.node, query)
+}
+
+// serve starts the listeners of the API in group.
+func serve(ctx context.Context, cfg configs.API, server *api.Server, remote *tls.Config, group *errgroup.Group) {
+	group.Go(func() error { return server.Run(ctx, cfg.Socket) })
+	group.Go(func() error { return server.RunRead(ctx, api.ReadSocket(cfg.Socket)) })
+	if cfg.Listen.IsValid() {
+		group.Go(func() error { return server.RunRemote(ctx, cfg.Listen, remote) })
+	}
+	if cfg.Metrics.IsValid() {
+		group.Go(func() error { return server.RunMonitor(ctx, cfg.Metrics) })
+	}
+}

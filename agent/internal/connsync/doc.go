@@ -1,0 +1,10 @@
+// Package connsync makes sure that this kernel knows the connections of the active director, and says whether it does.
+//
+// The kernel's sync daemons, which the converge loop runs, carry most connections. This package closes the gaps:
+//   - copy.go gives a standby the connections that the daemons have not delivered;
+//   - handover.go gives the newest ones to the next director in a planned move;
+//   - synced.go decides when a standby knows enough to be eligible;
+//   - guard.go is the only writer of the nftables table that says which hosts may send sync messages;
+//   - reception.go notices that no messages arrive, and othermaster.go that another cluster uses the same sync id;
+//   - status.go reports all this.
+package connsync

@@ -1,0 +1,118 @@
+package connsync
+
+import (
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+const (
+	// proofGrace is how long a proof remains valid, in addition to three comparisons and the pauses between them.
+	proofGrace = 15 * time.Second
+	// unprovenAfter is how long a standby may lack a proof before status lists a fault.
+	unprovenAfter = 10 * time.Minute
+)
+
+// A Report is what status shows about connection sync. A nil field has nothing to show.
+type Report struct {
+	Connections *api.ConnectionStatus
+	Unproven    *fault.Fault // of a standby that may lack connections
+	OtherMaster *fault.Fault // of another cluster with the same sync id
+}
+
+// Report returns the state of connection sync on a director in role r.
+func (s *Sync) Report(r role.Role) (report Report) {
+	if s.standby != nil {
+		f := s.knowledge(r)
+		report.Connections, report.Unproven = f.status(), f.fault()
+	}
+	if other := s.knownMaster(); other != nil {
+		report.OtherMaster = other.fault()
+	}
+	return report
+}
+
+// A knowledge is the input for the status of the connections that a director's kernel knows. Its times are since
+// boot.
+type knowledge struct {
+	now       time.Duration
+	since     time.Duration // start of the role or of the agent
+	active    bool
+	table     ipvs.Table
+	daemon    bool // a sync daemon runs
+	entries   int  // of the kernel's connection table at the last scan
+	compared  conns.Status
+	reception reception
+}
+
+// knowledge gathers the input for the connection status. s.standby must not be nil.
+func (s *Sync) knowledge(r role.Role) knowledge {
+	loop := s.loop.Status()
+	f := knowledge{
+		now: boottime.Now(), since: max(s.started, r.Since), active: r.Active, table: s.replica.State().Table(),
+		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: s.received(),
+	}
+	for _, t := range loop.Traffic {
+		f.entries += int(t.Entries)
+	}
+	return f
+}
+
+// known reports whether this kernel is proven to know all connections of the active director.
+func (f knowledge) known() bool {
+	c := f.compared
+	return f.active || f.table.Len() == 0 || c.Proven != 0 && f.now-c.Proven <= proofGrace+3*(c.Took+c.Pause)
+}
+
+// problem returns why this kernel is not proven to know the connections, and what an operator can do.
+func (f knowledge) problem() (message, remedy string) {
+	switch c := f.compared; {
+	case f.known():
+		return "", ""
+	case f.table.Sync().Disabled:
+		return "the table switches connection sync off", "remove sync.enabled from the table, unless a service and its destinations have different address families"
+	case f.table.LeavesVIPs():
+		return "the table lists no VIPs, so another load balancer may have the connections", ""
+	case !f.daemon:
+		return "the sync daemon is not running", "see: ipvs-ha status"
+	case c.Failure != nil:
+		return strings.ReplaceAll(c.Failure.Error(), "\n", "; "), "" // the error includes the remedy
+	case c.Began == 0:
+		return "the connections have not been compared with those of the active director yet", "check again in a moment"
+	}
+	return "its kernel has not accepted all connections that it was given", "check again in a moment, then at the kernel's log of that host"
+}
+
+// fault returns the fault of a standby that has gone too long without proof that it knows the connections, or nil
+// if there is none. A missing sync daemon or active director is a separate fault.
+func (f knowledge) fault() *fault.Fault {
+	lasted := f.now - max(f.since, f.compared.Proven)
+	if f.known() || f.table.Sync().Disabled || !f.daemon || f.compared.Active == "" || lasted < unprovenAfter {
+		return nil
+	}
+	message, remedy := f.problem()
+	return &fault.Fault{Code: fault.Unproven, Message: "may lack connections that the active director has: " + message, Remedy: remedy}
+}
+
+// status returns the connection status.
+func (f knowledge) status() *api.ConnectionStatus {
+	c := f.compared
+	s := &api.ConnectionStatus{
+		Entries: f.entries, Buckets: f.reception.buckets, Known: f.known(), Repaired: api.Repaired(c.Counts),
+		Dropped: f.reception.dropped, Deaf: !f.active && f.reception.deaf(f.now, c.Counts.Missing),
+	}
+	s.Problem, s.Remedy = f.problem()
+	if !f.active && c.Began != 0 {
+		s.Entries, s.Compared = c.Own, c.Told
+		if c.Proven != 0 {
+			s.KnownMS = max((f.now - c.Proven).Milliseconds(), 1)
+		}
+	}
+	return s
+}

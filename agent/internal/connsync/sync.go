@@ -1,0 +1,101 @@
+package connsync
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/track"
+)
+
+// ErrNoConnections refuses a request for the connections of a node without a real kernel.
+var ErrNoConnections = errors.New("this node has no connections")
+
+// Config holds what a Sync needs.
+type Config struct {
+	Settings configs.Config
+	Node     peers.Node
+	Replica  *replica.Replica
+	Role     role.Reader
+	Kernel   *kernel.Client  // nil = the kernel is a fake, and has no connections
+	Loop     *reconcile.Loop // runs the sync daemons
+	Tracker  *track.Tracker  // tracks the sync interface
+	Logger   *slog.Logger
+}
+
+// A Sync keeps this director's kernel informed of the connections. One goroutine calls Follow and Poll; the other
+// methods are safe for concurrent use.
+type Sync struct {
+	cfg     configs.Config
+	node    peers.Node
+	replica *replica.Replica
+	role    role.Reader
+	kernel  *kernel.Client
+	loop    *reconcile.Loop
+	tracker *track.Tracker
+	log     *slog.Logger
+	started time.Duration // when the agent started, as time since boot
+
+	standby *conns.Follower // copies the active director's connections; nil = this host's kernel is a fake
+	table   *conns.Table    // the connections of this host's kernel; nil = the kernel is a fake
+
+	source   conns.Target // where this director copies connections from; Follow writes it
+	progress progress     // whether the kernel knows the connections; Poll writes it
+
+	otherMaster atomic.Pointer[otherMaster] // the last sync master of another cluster; nil = none; findMasters writes it
+	reception   atomic.Pointer[reception]   // nil = not known yet; watchReception writes it
+}
+
+// New returns a Sync, which the caller must close.
+func New(c Config) *Sync {
+	s := &Sync{
+		cfg: c.Settings, node: c.Node, replica: c.Replica, role: c.Role, kernel: c.Kernel, loop: c.Loop, tracker: c.Tracker,
+		log: c.Logger, started: boottime.Now(),
+	}
+	if s.kernel != nil {
+		s.openConnections()
+	}
+	return s
+}
+
+// Start starts the goroutines of s in group. They run until ctx ends.
+func (s *Sync) Start(ctx context.Context, group *errgroup.Group) {
+	if s.kernel == nil {
+		return
+	}
+	group.Go(func() error { return s.findMasters(ctx) })
+	group.Go(func() error { return s.standby.Run(ctx) })
+	group.Go(func() error { return s.guardSync(ctx) })
+	group.Go(func() error { return s.watchReception(ctx) })
+}
+
+// Close releases what s needs to read the kernel's connections.
+func (s *Sync) Close() error {
+	if s.table == nil {
+		return nil
+	}
+	return s.table.Close()
+}
+
+// backup returns the backup daemon of this host, or a zero Daemon if none is running.
+func (s *Sync) backup() ipvs.Daemon {
+	for _, daemon := range s.loop.Status().Daemons {
+		if daemon.State == ipvs.Backup {
+			return daemon
+		}
+	}
+	return ipvs.Daemon{}
+}

@@ -1,0 +1,84 @@
+package connsync
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+)
+
+const (
+	// warmUp is how long a backup daemon must receive before its kernel knows the connections. The master's kernel
+	// resends the connections in use after SyncRefresh, and buffers messages for up to 3 s.
+	warmUp = reconcile.SyncRefresh + 3*time.Second
+	// proofTime is how long a director waits for the proof that its kernel knows all connections. A large table
+	// takes seconds. After that time it relies on the sync daemons alone.
+	proofTime = 30 * time.Second
+	// maxGap is how long a synchronised director may go without receiving anything. Connections that are younger
+	// than this may be lost in any failover.
+	maxGap = 3 * time.Second
+	// PollInterval is the time between checks of whether connections can be received.
+	PollInterval = 500 * time.Millisecond
+)
+
+// progress tracks whether a kernel knows the connections of the cluster. Times are
+// boot times.
+type progress struct {
+	last   time.Duration // last time that the kernel could receive connections; 0 = never
+	since  time.Duration // start of the reception, ignoring gaps of up to maxGap
+	synced bool          // the kernel knows the connections
+}
+
+// update records whether the kernel can receive connections at the time now. The kernel of the active director
+// knows all connections. update reports whether this kernel does: from the time proven or, without a proof, once it
+// has been receiving for the duration wait.
+func (s *progress) update(now time.Duration, receives, active bool, proven, wait time.Duration) bool {
+	if s.last == 0 || now-s.last > maxGap {
+		s.synced, s.since = false, now
+	}
+	if receives || active {
+		s.last = now
+		s.synced = s.synced || active || proven > s.since-maxGap || now-s.since >= wait
+	}
+	return s.synced
+}
+
+// synchronises reports whether the directors' kernels exchange the connections of a table.
+func synchronises(t ipvs.Table) bool { return t.Len() > 0 && !t.Sync().Disabled }
+
+// hears reports whether the kernel can receive connections: a sync daemon is running, its interface is up, and the
+// cluster has a leader, whose kernel sends them. Without services there are no connections to miss.
+func (s *Sync) hears() bool {
+	if s.replica.State().Table().Len() == 0 {
+		return true
+	}
+	down := slices.ContainsFunc(s.tracker.Faults(), func(f fault.Fault) bool { return f.Object == s.cfg.Sync.Interface })
+	return !down && len(s.loop.Status().Daemons) > 0 && s.node.State().Leader != ""
+}
+
+// proof returns the boot time at which this kernel was last proven to know all connections, and how
+// long the director receives connections without a proof before it counts as knowing them.
+func (s *Sync) proof() (proven, wait time.Duration) {
+	if s.standby == nil {
+		return 0, warmUp
+	}
+	c := s.standby.Status()
+	if c.Failure != nil || s.source == (conns.Target{}) {
+		return c.Proven, warmUp
+	}
+	return c.Proven, proofTime
+}
+
+// Poll checks whether the kernel knows the connections. It must be called every PollInterval.
+func (s *Sync) Poll() (synced bool) {
+	now := boottime.Now()
+	proven, wait := s.proof()
+	return s.progress.update(now, s.hears(), s.role.Lease() > now, proven, wait)
+}
+
+// Needed reports whether a standby must know the connections of t before it is eligible.
+func (s *Sync) Needed(t ipvs.Table) bool { return synchronises(t) && s.cfg.Sync.Interface != "" }

@@ -1,0 +1,119 @@
+package director
+
+import (
+	"context"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
+	"github.com/ipvs-ha/ipvs-ha/track"
+)
+
+// Servers is what a Director needs to know about the real servers. *servers.Checker implements it.
+type Servers interface {
+	Verdicts() *ipvs.Verdicts
+	Effective(state fsm.State) ipvs.Effective
+	CutOff() *fault.Fault
+	Faults(active bool) []fault.Fault
+	Changed() <-chan struct{}
+}
+
+// Connections is the part of *connsync.Sync that a Director uses.
+type Connections interface {
+	Follow(active string, daemons syncd.Role) (waits bool)
+	Poll() (synced bool)
+	Needed(t ipvs.Table) bool
+	HandOver(ctx context.Context, next string, limit time.Duration) (complete bool)
+	Report(r role.Role) connsync.Report
+}
+
+// Config holds what a Director needs.
+type Config struct {
+	Settings configs.Config
+	InMemory bool // the kernel is an in-memory fake, for --dev without ip_vs
+
+	// The Director reads these.
+	Node    peers.Node
+	Replica *replica.Replica
+	Servers Servers
+	Tracker *track.Tracker
+	Hooks   *events.Hooks
+
+	// The Director drives these.
+	Role        *role.Current
+	Loop        *reconcile.Loop
+	Path        ingress.Path
+	Connections Connections
+	Events      *events.Log
+	Record      func(cluster.Tenure) // see cluster.Owner
+}
+
+// A Director is the part of an agent that balances traffic: it makes this host's kernel and VIPs
+// follow the replicated table and the role of this node. A witness has none.
+type Director struct {
+	cfg         configs.Config
+	inMemory    bool
+	node        peers.Node
+	replica     *replica.Replica
+	servers     Servers
+	tracker     *track.Tracker
+	hooks       *events.Hooks
+	role        *role.Current // Run writes it
+	loop        *reconcile.Loop
+	path        ingress.Path
+	connections Connections
+	events      *events.Log
+
+	owner   *owner
+	wake    notify.Change // makes Run look again
+	started time.Duration // when the agent started, as time since boot
+}
+
+// New returns a Director.
+func New(c Config) *Director {
+	d := &Director{
+		cfg: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, hooks: c.Hooks,
+		role: c.Role, loop: c.Loop, path: c.Path, connections: c.Connections, events: c.Events, started: boottime.Now(),
+	}
+	d.owner = &owner{
+		path: c.Path, role: c.Role, length: c.Settings.Cluster.Timings().Lease,
+		fitness: d.Fitness, record: c.Record, handOver: c.Connections.HandOver, leased: d.wake.Tell,
+	}
+	return d
+}
+
+// Owner returns the part of d that the cluster tells about the lease.
+func (d *Director) Owner() cluster.Owner { return d.owner }
+
+// AwaitBackup waits, for a limited time, until a former active director runs its backup
+// daemon, which starts after the VIPs are gone. With a backup daemon, the kernel learns of
+// new connections even while no agent runs.
+func (d *Director) AwaitBackup() {
+	d.wake.Tell() // if no other node takes the role, no other event reports its end
+	patience := time.NewTimer(2 * syncd.BackupDelay)
+	defer patience.Stop()
+	for {
+		rounds := d.loop.Changed()
+		if daemons := d.loop.Status().Daemons; len(daemons) != 1 || daemons[0].State != ipvs.Master {
+			return
+		}
+		select {
+		case <-rounds:
+		case <-patience.C:
+			return
+		}
+	}
+}

@@ -1,0 +1,10 @@
+// Package director decides what this host must serve now, and whether it is fit to.
+//
+// One goroutine, the follow loop, combines the replicated state, the cluster's state and the health check verdicts into
+// a role.Role and a reconcile.Desired. It writes nothing to the host itself: the converge loop and the ingress.Path do.
+// The end of the lease bypasses the loop: owner.go passes it from the cluster to the path at once, and orders the steps
+// of a planned move.
+//
+// The other parts report faults. fitness.go combines them into the one value by which the cluster ranks the directors,
+// and faults.go lists the same faults for status.
+package director

@@ -1,0 +1,182 @@
+package director
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// A condition is the input for the faults that status lists for a director.
+type condition struct {
+	eligibility
+	leads     bool          // this node acts as the active director; eligibility.active: and it has the lease
+	follows   bool          // the cluster has a leader
+	inMemory  bool          // the table is in memory only, for development
+	services  int           // in the table
+	wanted    int           // virtual addresses in the table
+	keeps     bool          // this node takes VIPs
+	elsewhere bool          // this host has a VIP that ipvs-ha did not add
+	servers   []fault.Fault // of real servers and their health checks
+	master    *fault.Fault  // of another cluster with the same sync id; nil: none is known
+	hook      *fault.Fault  // of the last command for a role change; nil: none
+	unproven  *fault.Fault  // of a standby that may lack connections; nil: none
+}
+
+// faults lists the faults of a director for status. If the director is not serving, the first blocking
+// fault says why.
+func (c condition) faults() []api.Fault {
+	list := []api.Fault{}
+	add := func(f fault.Fault, blocks bool) { list = append(list, c.listed(f, blocks)) }
+
+	all := c.eligibility.faults()
+	if c.caughtUp {
+		list = append(list, c.kernelFaults(all)...)
+	} else if c.follows {
+		add(only(all, fault.CatchingUp)[0], true)
+	}
+	list = append(list, c.vipFaults(all)...)
+	for _, f := range c.tracked {
+		if reply.HasFault(list, fault.VIPLink) && slices.Contains(c.vips.Down, f.Object) {
+			continue // already listed, with what it means for the VIPs
+		}
+		f.Object = "" // the message names it
+		add(f, false)
+	}
+	if c.leads && !c.active {
+		add(fault.Fault{Code: fault.NoLease, Message: "this director leads, but a majority of the voters does not grant the lease"}, true)
+	}
+	for _, f := range only(all, fault.Drained) {
+		add(f, false)
+	}
+	if c.fitness().Class == int(fault.ClassNotSynced) { // otherwise the director has other reasons not to take over
+		add(only(all, fault.NotSynced)[0], false)
+	} else if c.unproven != nil {
+		add(*c.unproven, false)
+	}
+	if foreign := c.kernel.Foreign; len(foreign) > 0 && (c.services > 0 || c.wanted == 0) { // otherwise the cluster does not use IPVS
+		add(fault.Fault{Code: fault.Foreign, Object: reply.AndMore(foreign[0].String(), c.kernel.ForeignCount), Message: "in the kernel, but not in the table"}, false)
+	}
+	if c.master != nil {
+		add(*c.master, false)
+	}
+	if c.hook != nil {
+		add(*c.hook, false)
+	}
+	for _, f := range slices.Concat(c.servers, c.kernel.Warnings, c.vips.Warnings) {
+		add(f, false)
+	}
+	return list
+}
+
+// listed returns f as status lists it. A blocking fault keeps the director from serving.
+func (c condition) listed(f fault.Fault, blocks bool) api.Fault {
+	one := reply.Lasting(f, c.now, c.active)
+	one.Blocks = blocks
+	return one
+}
+
+// only returns the faults with the given code.
+func only(list []fault.Fault, code fault.Code) []fault.Fault {
+	return slices.DeleteFunc(slices.Clone(list), func(f fault.Fault) bool { return f.Code != code })
+}
+
+// A group is a number of similar faults, which status lists as one.
+type group struct {
+	fault.Fault // the first
+	count       int
+}
+
+// grouped groups faults that status lists under the same code and that cause describes alike.
+// The groups are in the order of their first faults.
+func grouped(list []fault.Fault, cause func(fault.Fault) string) []group {
+	type key struct {
+		code  fault.Code
+		cause string
+	}
+	var groups []group
+	index := map[key]int{}
+	for _, f := range list {
+		k := key{f.Code.Rule().Group, cause(f)}
+		i, there := index[k]
+		if !there {
+			i, index[k] = len(groups), len(groups)
+			groups = append(groups, group{Fault: f})
+		}
+		groups[i].count++
+	}
+	return groups
+}
+
+// kernelFaults lists the faults of the kernel's IPVS, most serious first.
+func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
+	if c.inMemory {
+		f := reply.Fault(fault.NoIPVS, "IPVS is not available to the agent: the table is in memory, and no traffic is balanced")
+		f.Blocks, f.Remedy = true, "run modprobe ip_vs, and start the agent as root"
+		return []api.Fault{f}
+	}
+	if list := only(all, fault.NoIPVS); len(list) > 0 { // the cause of all other faults
+		f := list[0]
+		f.Object, f.Message = "", "the kernel has no IPVS, and balances no traffic"
+		return []api.Fault{c.listed(f, true)}
+	}
+	groups := grouped(c.kernel.Errors, func(f fault.Fault) string {
+		switch f.Code {
+		case fault.NoScheduler:
+			return f.Remedy
+		case fault.Refused:
+			return "" // one entry for all
+		}
+		return f.Message
+	})
+	slices.SortStableFunc(groups, func(a, b group) int { return cmp.Compare(b.Code.Rule().Class, a.Code.Rule().Class) })
+	unread := only(all, fault.NotProgrammed)
+	absent := c.services > 0 && c.kernel.Absent >= c.services // the kernel has none of the table's services
+	for _, g := range groups {
+		f, blocks := g.Fault, false
+		switch f.Code {
+		case fault.NoScheduler:
+			f.Object, f.Message, blocks = reply.AndMore(f.Object, g.count), "the kernel lacks the scheduler or persistence engine", absent
+		case fault.Refused:
+			f.Object, f.Message, blocks = reply.AndMore(f.Object, g.count), "refused by the kernel: "+f.Message, absent
+		default:
+			f.Object, f.Message, blocks = "", sentence(f), f.Code == fault.Kernel && len(unread) > 0
+		}
+		list = append(list, c.listed(f, blocks))
+	}
+	if len(unread) > 0 && len(list) == 0 {
+		list = append(list, c.listed(unread[0], true))
+	}
+	return list
+}
+
+// vipFaults lists the faults that keep the director from holding virtual addresses.
+func (c condition) vipFaults(all []fault.Fault) (list []api.Fault) {
+	if c.wanted == 0 || c.inMemory || !c.keeps && c.elsewhere {
+		return nil
+	}
+	if !c.keeps {
+		return []api.Fault{c.listed(fault.Fault{Code: fault.NoVIPInterface, Message: "takes no virtual addresses: the configuration has no vip.interface"}, true)}
+	}
+	faults := c.eligibility.vipFaults()
+	cutOff := len(only(faults, fault.VIPWithoutLink))
+	lost := cutOff + len(only(faults, fault.VIP))
+	wanted := min(c.wanted, vip.MaxListed) // limits the length of the fault lists
+	idle := c.leads && c.active && !c.elsewhere && (!c.vips.MayServe() || c.vips.HeldCount == 0)
+	for _, f := range only(all, fault.VIPLink) {
+		list = append(list, c.listed(f, idle || cutOff >= wanted))
+	}
+	faults = slices.DeleteFunc(faults, func(f fault.Fault) bool { return f.Code == fault.VIPWithoutLink })
+	for _, g := range grouped(faults, func(f fault.Fault) string { return f.Message }) {
+		g.Object = reply.AndMore(g.Object, g.count)
+		blocks := !slices.Contains([]fault.Code{fault.VIPAnnouncements, fault.VIPAnswers, fault.VIPServer}, g.Code) // the host may have the VIPs anyway
+		list = append(list, c.listed(g.Fault, blocks && (idle || !c.active && lost >= wanted)))
+	}
+	if idle && len(list) == 0 {
+		list = append(list, c.listed(fault.Fault{Code: fault.Takeover, Message: "this director is taking over the virtual addresses"}, true))
+	}
+	return list
+}

@@ -1,0 +1,148 @@
+package director
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// eligibility is the input for the eligibility of a director.
+type eligibility struct {
+	now      time.Time
+	running  time.Duration // since the agent started
+	active   bool          // this node has the lease
+	set      fsm.Director
+	caughtUp bool // with the leader, since the agent started
+	synced   bool // the kernel knows the connections
+	kernel   reconcile.Status
+	vips     vip.Status    // zero when this node takes no VIPs
+	unmapped []fault.Fault // VIPs without an interface on this node
+	tracked  []fault.Fault
+}
+
+// Fitness returns the eligibility of this director. The cluster calls it many times a second.
+func (d *Director) Fitness() cluster.Fitness { return d.eligibility(d.role.Get()).fitness() }
+
+// Standing returns whether this director lacks something that it needs, and its preference.
+func (d *Director) Standing() (isolated bool, preference int) {
+	f := d.Fitness()
+	return fault.Class(f.Class)&(fault.ClassIsolated|fault.ClassLinkDown) != 0, f.Preference
+}
+
+// eligibility gathers the input for the eligibility of this director in role r.
+func (d *Director) eligibility(r role.Role) eligibility {
+	state, now := d.replica.State(), boottime.Now()
+	h := eligibility{
+		now:      time.Now(),
+		running:  now - d.started,
+		active:   d.role.Lease() > now,
+		set:      state.Director(d.cfg.Node),
+		caughtUp: r.CaughtUp,
+		kernel:   d.loop.Status(),
+		vips:     d.path.Status(),
+		tracked:  d.tracker.Faults(),
+	}
+	if f := d.servers.CutOff(); f != nil {
+		h.tracked = append(slices.Clone(h.tracked), *f)
+	}
+	h.synced = !d.connections.Needed(state.Table()) || r.Synced
+	if m := r.VIPs; m != nil && m.Unfit {
+		h.unmapped = m.Refused
+	}
+	return h
+}
+
+// faults returns the faults that may make this director ineligible.
+func (h eligibility) faults() []fault.Fault {
+	var list []fault.Fault
+	if !h.caughtUp {
+		list = append(list, fault.Fault{
+			Code: fault.CatchingUp, Since: h.now.Add(-h.running),
+			Message: "not yet caught up with the leader; the kernel is not programmed until then",
+		})
+	}
+	list = append(list, h.tracked...)
+	list = append(list, h.kernel.Errors...)
+	if h.kernel.LastFull.IsZero() {
+		list = append(list, fault.Fault{Code: fault.NotProgrammed, Message: "the kernel is being programmed"})
+	}
+	for _, name := range h.vips.Down {
+		f := fault.Fault{Code: fault.VIPLink, Message: "the VIP interface is down: " + name, Remedy: "ip link set " + name + " up, or repair its link"}
+		if slices.Contains(h.vips.Missing, name) {
+			f.Message, f.Remedy = "there is no interface "+name, ""
+		}
+		list = append(list, f)
+	}
+	list = append(list, h.vipFaults()...)
+	if h.set.Drained {
+		list = append(list, fault.Fault{Code: fault.Drained, Message: "drained by the operator"})
+	}
+	if !h.synced && !h.active { // the active director's kernel has all connections
+		list = append(list, fault.Fault{Code: fault.NotSynced, Message: "connection table not yet synchronised"})
+	}
+	return list
+}
+
+// vipFaults returns the VIP faults, excluding those of their interfaces.
+func (h eligibility) vipFaults() []fault.Fault {
+	list := slices.Clone(h.unmapped)
+	for _, f := range h.vips.Errors {
+		f.Object = "vip " + f.Object
+		list = append(list, f)
+	}
+	return list
+}
+
+// fitness combines the classes of all faults, and gives the reasons of the most serious first.
+func (h eligibility) fitness() cluster.Fitness {
+	f, faults := cluster.Fitness{Preference: h.set.Preference}, h.faults()
+	if len(faults) == 0 {
+		return f
+	}
+	reasons := map[fault.Class][]string{}
+	for _, one := range faults {
+		if class := one.Class(h.now, h.active); class != 0 {
+			f.Class |= int(class)
+			f.Settle = max(f.Settle, one.HeadStart())
+			reasons[class] = append(reasons[class], sentence(one))
+		}
+	}
+	for _, class := range fault.Classes {
+		switch list := reasons[class]; {
+		case len(list) == 0:
+		case class == fault.ClassNotServing: // the other faults follow from the first
+			f.Reasons = append(f.Reasons, list[0])
+		case class == fault.ClassIsolated:
+			f.Reasons = append(f.Reasons, list...)
+		default:
+			f.Reasons = append(f.Reasons, reply.AndMore(list[0], len(list)))
+		}
+	}
+	return f
+}
+
+// sentence describes f in one line.
+func sentence(f fault.Fault) string {
+	switch f.Code {
+	case fault.NoIPVS, fault.Kernel:
+		return "the kernel cannot be programmed: " + f.Message
+	case fault.Disk:
+		return "cannot record the services of this cluster: " + f.Message
+	case fault.Sync:
+		return "connections are not synchronised: " + f.Message
+	case fault.NoScheduler, fault.Refused:
+		return "the kernel refuses " + f.Object + ": " + f.Message
+	}
+	if f.Object == "" || f.Code.Rule().Group == fault.Tracked { // then the message names the object
+		return f.Message
+	}
+	return f.Object + ": " + f.Message
+}

@@ -1,0 +1,179 @@
+package director
+
+import (
+	"context"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
+)
+
+// Run is the follow loop.
+// It decides the role of this director, and gives the converge loop the newest table and role,
+// each time the state of the cluster or of this host may have changed. It is level-triggered: it
+// reads the current state and ignores which event woke it.
+//
+// The loop gets no table until this node has heard from a leader and has applied all
+// entries that were committed by then. Before that the node may hold the table of an old
+// snapshot, which would roll the running kernel back. Afterwards the table only moves
+// forward. A new leader therefore takes the role at once, although it may lack the last
+// writes of its predecessor: waiting for them would leave the VIPs without an owner.
+func (d *Director) Run(ctx context.Context) error {
+	caughtUp := make(chan bool, 1)
+	go func() { caughtUp <- d.replica.CatchUp(ctx) }()
+	poll := time.NewTicker(connsync.PollInterval)
+	defer poll.Stop()
+	f := follower{Director: d, due: time.NewTimer(0)}
+	defer f.due.Stop()
+	for waiting := true; waiting; {
+		f.listen()
+		d.role.Set(f.next)
+		select {
+		case ok := <-caughtUp: // false when ctx has ended
+			if !ok {
+				return nil
+			}
+			waiting = false
+		case <-poll.C:
+		}
+	}
+	for {
+		changed, rounds, owning, verdicts, woken := d.replica.Changed(), d.loop.Changed(), d.path.Changed(), d.servers.Changed(), d.wake.Next()
+		s := f.update()
+		awaitsBackup := !s.leads && f.waits
+		if s.leads == s.mayOwn() && !awaitsBackup { // nothing waits for the sync daemons
+			rounds = nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-rounds:
+		case <-owning:
+		case <-verdicts:
+		case <-woken:
+		case <-f.due.C:
+		case <-poll.C:
+			f.listen()
+		}
+	}
+}
+
+// A follower is the state of the follow loop.
+type follower struct {
+	*Director
+	next  role.Role         // the newest role, which Run publishes
+	given reconcile.Desired // the last value given to the converge loop
+	real  realServer        // the VIPs for which this director is also a real server
+	holds bool              // this node keeps the lease without a quorum
+
+	waits bool // this director copies no connections, perhaps for lack of a backup daemon
+
+	judged struct { // the last result of table with this director's own verdicts
+		index uint64
+		own   *ipvs.Verdicts
+		table ipvs.Table
+	}
+
+	number uint64      // of the first value with the role given; see reconcile.Loop.Set
+	dueBy  time.Time   // when the VIPs stop waiting for the sync daemons of that role
+	due    *time.Timer // fires at dueBy
+}
+
+// update brings the converge loop, the role and the path up to date.
+func (f *follower) update() roleState {
+	state := f.node.State()
+	s := roleState{owner: f.path.Status().MayServe()}
+	f.serveLocally(state)
+	s.leads = f.leads(state)
+	s.stands = state.Stands && f.Fitness().Class == 0 && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
+	if d := f.desired(s.role()); !f.next.CaughtUp || differ(d, f.given) {
+		asked := f.loop.Set(d)
+		if d.Role != f.given.Role {
+			wait := patience(syncd.Host{}.BackupOnly())
+			f.number, f.dueBy = asked, time.Now().Add(wait)
+			f.due.Reset(wait)
+		}
+		if !f.next.CaughtUp || !d.Table.SameVIPs(f.given.Table) {
+			f.next.VIPs = f.path.Place(d.Table, f.next.VIPs)
+		}
+		f.given, f.next.CaughtUp = d, true
+	}
+	s.daemons, s.overdue = f.loop.Status().Seen >= f.number, !time.Now().Before(f.dueBy)
+	f.next = f.next.In(s.mayOwn(), state.Term, boottime.Now())
+	f.next.Prepared = s.leads && s.daemons
+	f.role.Set(f.next)
+	f.owner.push()
+	f.waits = f.connections.Follow(state.Leader, s.role())
+	if state.Holds != f.holds {
+		f.holds = state.Holds
+		f.noteHold()
+	}
+	return s
+}
+
+// listen checks whether the kernel knows the connections.
+func (f *follower) listen() { f.next.Synced = f.connections.Poll() }
+
+// noteHold adds an event when this node starts or stops holding the lease without a quorum.
+func (f *follower) noteHold() {
+	if f.holds {
+		f.events.Add(api.Event{Kind: events.Holding, Cause: "the other voter is unreachable; this node holds the lease without a quorum (on_quorum_loss: hold)"})
+	} else {
+		f.events.Add(api.Event{Kind: events.Quorum, Cause: "this node no longer holds the lease without a quorum"})
+	}
+}
+
+// differ reports whether the loop must be told that d replaces given. The table can change without its revision
+// (see fsm.State.Effective), and the loop reports which revision it has applied even if the table is the same. The
+// check is cheap: no service is compared.
+func differ(d, given reconcile.Desired) bool {
+	return !d.Table.Same(given.Table) || d.Revision != given.Revision || d.Role != given.Role
+}
+
+// leads reports whether this node acts as the leader.
+//
+// An unfit leader may hand leadership over at once instead of requesting the lease, so it
+// stays in its role until it has the lease. A former leader stays active while it keeps the
+// lease without a quorum, since no other node can commit anything then, and during a
+// planned transfer until its successor is ready.
+func (f *follower) leads(state cluster.State) bool {
+	if state.IsLeader {
+		return f.given.Role == syncd.Active || !f.next.CaughtUp || f.role.Lease() != 0 || f.Fitness().Class == 0
+	}
+	return (state.Holds || state.Passes) && f.next.Active
+}
+
+// desired returns the state that this director's kernel must have in role.
+func (f *follower) desired(role syncd.Role) reconcile.Desired {
+	state := f.replica.State()
+	return reconcile.Desired{
+		Table:     f.real.withService(f.table(state)),
+		Revision:  state.Revision(),
+		Role:      role,
+		Interface: f.cfg.Sync.Interface,
+		Cluster:   f.cfg.Cluster.Name,
+	}
+}
+
+// table returns the table for the kernel: the operator's, changed by drains and by health check verdicts. The
+// active director uses its own verdicts, and the others use those in the log.
+func (f *follower) table(state fsm.State) ipvs.Table {
+	e, own := state.Effective(), f.servers.Verdicts()
+	if own == nil {
+		return e.Table()
+	}
+	if f.judged.index != state.Index() || f.judged.own != own { // equal tables must be the same object
+		f.judged.index, f.judged.own = state.Index(), own
+		f.judged.table = e.WithVerdicts(e.Verdicts().Difference(*own)...).Table()
+	}
+	return f.judged.table
+}

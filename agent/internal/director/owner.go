@@ -1,0 +1,189 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// releaseTimeout is how long a planned handover waits for the fence to shut. After that, the
+// lease is left to expire.
+const releaseTimeout = time.Second
+
+const (
+	// maxHandOver limits the handover of connections. It is well below the 2 s after which a relay ends.
+	maxHandOver = time.Second
+	// maxLinger is how long an owner keeps serving its connections if it cannot hand all of them over.
+	maxLinger = 250 * time.Millisecond
+)
+
+// An owner implements cluster.Owner. It owns the VIPs while this node has the lease and its role
+// allows it.
+type owner struct {
+	path    ingress.Path
+	role    *role.Current
+	length  time.Duration
+	fitness func() cluster.Fitness
+	record  func(cluster.Tenure)
+	// handOver gives the connections that the next owner does not know yet to the node with that
+	// id, and reports whether it gave all of them within limit.
+	handOver func(ctx context.Context, next string, limit time.Duration) bool
+	leased   func() // called when this node has acquired a lease; must not block
+
+	// handedOver means that the last Leave called handOver. If Leave is late, Release does not wait for it.
+	handedOver atomic.Bool
+	// receives means that this host accepts packets that the owner of the VIPs relays.
+	receives atomic.Bool
+	// pushing serializes push, so that the path gets the newest values last.
+	pushing sync.Mutex
+}
+
+var _ cluster.Owner = (*owner)(nil)
+
+// Fitness implements cluster.Owner.
+func (o *owner) Fitness() cluster.Fitness { return o.fitness() }
+
+// Prepare implements cluster.Owner. It adds the VIPs to the host behind the shut fence. Without
+// a lease, the path removes them after the duration of one lease.
+func (o *owner) Prepare() {
+	o.path.Prepare(boottime.Now() + o.length)
+}
+
+// AwaitReady implements cluster.Owner. It waits until the sync daemons match the active role, and
+// the VIPs are on the host behind the shut fence.
+func (o *owner) AwaitReady(ctx context.Context) {
+	for {
+		changed, owning := o.role.Changed(), o.path.Changed()
+		if o.role.Get().Prepared && o.path.Prepared() {
+			return
+		}
+		select {
+		case <-changed:
+		case <-owning:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Hold implements cluster.Owner.
+func (o *owner) Hold(until time.Duration) {
+	before := o.role.SetLease(until)
+	if until > 0 && before == 0 {
+		o.leased()
+	}
+	if o.receives.Swap(false) && until == 0 { // another node was elected before this one had the lease
+		o.path.Prepare(0)
+	}
+	o.push()
+}
+
+// Leave implements cluster.Owner. First it makes this host relay new connections to the next owner.
+// Then it tells the next owner about the connections that the next owner does not know yet. This host
+// serves them until Release. If the next owner cannot receive relayed packets, Leave does nothing.
+func (o *owner) Leave(ctx context.Context, next string) {
+	o.handedOver.Store(false)
+	if !o.path.Relay(ctx, next) {
+		return
+	}
+	end, _ := ctx.Deadline()
+	limit := min(time.Until(end)*3/4, maxHandOver) // a busy host must still relay all packets before its lease ends
+	lingered, resigned := time.After(min(limit, maxLinger)), o.path.Resigned()
+	o.handedOver.Store(true)
+	if o.handOver(ctx, next, limit) {
+		return
+	}
+	// The table is too large or too busy. New TCP connections already go to the next owner, so waiting lets
+	// handshakes and short requests finish. A busy master daemon also sends the rest in that time, because
+	// it holds back only a message that is not full.
+	select {
+	case <-lingered:
+	case <-resigned:
+	case <-ctx.Done():
+	}
+}
+
+// Release implements cluster.Owner. It waits until this host stops accepting packets for the VIPs. Then it gives
+// the newest connections to the next owner, unless Leave has done so.
+func (o *owner) Release(ctx context.Context, next string) error {
+	if !o.path.TakesVIPs() {
+		return nil
+	}
+	defer o.handedOver.Store(false)
+	if err := o.resign(ctx); err != nil {
+		return err
+	}
+	if next != "" && !o.handedOver.Load() {
+		o.handOver(ctx, next, o.length/3) // nobody is serving in the meantime
+	}
+	return nil
+}
+
+// resign waits until this host stops accepting packets for the VIPs.
+func (o *owner) resign(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	for {
+		resigned, changed, s := o.path.Resigned(), o.path.Changed(), o.path.Status()
+		if !s.MayServe() && (s.Fence == vip.FenceShut || s.HeldCount == 0) {
+			return nil
+		}
+		if s.MayServe() {
+			changed = nil
+		}
+		select {
+		case <-resigned:
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("this host still owns the VIPs after %s", releaseTimeout)
+		}
+	}
+}
+
+// Record implements cluster.Owner.
+func (o *owner) Record(t cluster.Tenure) { o.record(t) }
+
+// push passes the VIPs of the role to the path, with the time until which this node owns them.
+// It does not block.
+func (o *owner) push() {
+	o.pushing.Lock()
+	defer o.pushing.Unlock()
+	r := o.role.Get()
+	if r.VIPs == nil {
+		return
+	}
+	var until time.Duration
+	if r.Active {
+		until = o.role.Lease()
+	}
+	o.path.Serve(r.VIPs, until)
+}
+
+// ReceiveRelayed makes this host admit the packets that the owner of the VIPs relays to it.
+func (d *Director) ReceiveRelayed(ctx context.Context, body []byte) ([]byte, error) {
+	if !d.role.Get().Prepared {
+		return nil, errors.New("the sync daemons are not ready")
+	}
+	d.owner.receives.Store(true)
+	d.path.Prepare(boottime.Now() + d.owner.length) // it may take most of a lease before this node gets its own
+	own, err := d.path.Receive(ctx, body)
+	if err != nil {
+		return nil, err
+	}
+	if !d.owner.receives.Load() {
+		if d.role.Lease() == 0 {
+			d.path.Prepare(0)
+		}
+		return nil, errors.New("this node already has the lease, or no longer leads")
+	}
+	return own, nil
+}

@@ -1,0 +1,120 @@
+package director
+
+import (
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/metrics"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// maxLookups is the number of addresses that one status request looks for on the host.
+const maxLookups = 10
+
+// Report adds to status the role, the eligibility and the faults of this director. It reports whether the director
+// is serving.
+func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves bool) {
+	role := d.role.Get()
+	status.State = api.StateStandby
+	if role.Active {
+		status.State = api.StateActive
+	}
+	h := d.eligibility(role)
+	fitness := h.fitness()
+	status.Eligible, status.Obstacles = fitness.Class == 0, append(status.Obstacles, fitness.Reasons...)
+	status.Drained, status.Preference = h.set.Drained, h.set.Preference
+	loop := d.loop.Status()
+	status.AppliedRevision = loop.AppliedRevision
+	status.SyncDaemons = append(status.SyncDaemons, loop.Daemons...)
+	status.Foreign = loop.ForeignCount
+	status.ForeignServices = loop.Foreign
+	status.DriftRepaired = loop.DriftRepaired
+	d.vipStatus(status, role.VIPs)
+	if d.inMemory {
+		status.Errors = append(status.Errors, api.ObjectError{Object: "kernel", Message: "ip_vs is not available; the table is in memory and no traffic is balanced"})
+	}
+	status.Errors = append(status.Errors, objectErrors(loop.Warnings)...)
+	status.Errors = append(status.Errors, objectErrors(loop.Errors)...)
+	if !role.CaughtUp {
+		waits := "waiting for a leader"
+		if state.Leader != "" {
+			waits = "catching up with the leader"
+		}
+		status.Errors = append(status.Errors, api.ObjectError{Object: "table", Message: waits + "; the kernel is not programmed until then"})
+	}
+	c := d.condition(h, role, state)
+	synced := d.connections.Report(role)
+	status.Connections, c.unproven, c.master = synced.Connections, synced.Unproven, synced.OtherMaster
+	status.Faults = c.faults()
+	return c.leads && c.active && !slices.ContainsFunc(status.Faults, func(f api.Fault) bool { return f.Blocks })
+}
+
+// Blocked returns the first fault that keeps this director from serving, or "" if there is none.
+func (d *Director) Blocked() string {
+	var status api.NodeStatus
+	d.Report(&status, d.node.State())
+	if i := slices.IndexFunc(status.Faults, func(f api.Fault) bool { return f.Blocks }); i >= 0 {
+		return status.Faults[i].Message
+	}
+	return ""
+}
+
+// Sample returns the state of this director for its metrics. serves is the result of Report.
+func (d *Director) Sample(state fsm.State, serves bool) *metrics.Director {
+	return &metrics.Director{
+		Active: serves, Synced: d.role.Get().Synced, Effective: d.servers.Effective(state), Kernel: d.loop.Status(), VIPs: d.path.Status(),
+	}
+}
+
+// condition gathers the input for the faults of this director.
+func (d *Director) condition(h eligibility, role role.Role, state cluster.State) condition {
+	table := d.replica.State().Table()
+	c := condition{
+		eligibility: h, leads: role.Active, follows: state.Leader != "", inMemory: d.inMemory,
+		services: table.Len(), keeps: d.path.TakesVIPs(),
+	}
+	if m := role.VIPs; m != nil && c.keeps {
+		c.wanted = len(m.Addresses) + len(m.Refused)
+	}
+	c.hook, c.servers = d.hooks.Fault(), d.servers.Faults(role.Active)
+	vips := table.VIPs()
+	if !c.keeps {
+		c.wanted = len(vips)
+	}
+	if !c.keeps || c.leads && h.vips.HeldCount == 0 {
+		c.elsewhere = slices.ContainsFunc(vips[:min(len(vips), maxLookups)], func(v ipvs.VIP) bool {
+			local, err := vip.IsLocal(v.Prefix.Addr())
+			return err == nil && local && !slices.Contains(h.vips.Served, v.Prefix.Addr())
+		})
+	}
+	return c
+}
+
+// vipStatus adds to status the VIPs of this host and their faults. m is nil before the table is known.
+func (d *Director) vipStatus(status *api.NodeStatus, m *ingress.Placement) {
+	if m != nil {
+		status.Errors = append(status.Errors, objectErrors(m.Refused)...)
+	}
+	s := d.path.Status()
+	status.VIPs, status.VIPCount = append(status.VIPs, s.Held...), s.HeldCount
+	status.Fence = string(s.Fence)
+	status.Errors = append(status.Errors, objectErrors(s.Warnings)...)
+	for _, e := range s.Errors {
+		status.Errors = append(status.Errors, api.ObjectError{Object: "vip " + e.Object, Message: e.Message})
+	}
+}
+
+// objectErrors returns faults in the form of api.NodeStatus.Errors.
+func objectErrors(faults []fault.Fault) []api.ObjectError {
+	list := make([]api.ObjectError, len(faults))
+	for i, f := range faults {
+		list[i] = api.ObjectError{Object: f.Object, Message: f.Message}
+	}
+	return list
+}

@@ -1,0 +1,110 @@
+package events
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+)
+
+// eventsTimeout is how long the members may take to return their events.
+const eventsTimeout = time.Second
+
+// A Collector answers API requests for the events of all members.
+type Collector struct {
+	node   peers.Node
+	events *Log // of this node
+}
+
+// NewCollector returns the Collector of the node that has the events e.
+func NewCollector(node peers.Node, e *Log) *Collector { return &Collector{node: node, events: e} }
+
+// A Request asks a peer for its newest events.
+type Request struct {
+	After int64 `json:"after,omitempty"` // only events with a higher number
+	Limit int   `json:"limit"`
+}
+
+// Own handles the request peers.Events.
+func (c *Collector) Own(_ context.Context, request Request) ([]api.Event, error) {
+	return c.events.last(request.After, min(max(request.Limit, 0), maxEvents)), nil
+}
+
+// Events implements api.Agent. The events of all members are ordered by time. Since has no limit, so that
+// a reader misses none.
+func (c *Collector) Events(ctx context.Context, query api.EventQuery) (api.Events, error) {
+	members, err := c.eventSources(query.Node)
+	if err != nil {
+		return api.Events{}, err
+	}
+	if len(query.Since) > 0 {
+		query.Limit = len(members) * maxEvents
+	}
+	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
+	defer cancel()
+	var (
+		wg     sync.WaitGroup
+		mu     sync.Mutex
+		answer api.Events
+	)
+	for _, m := range members {
+		wg.Go(func() {
+			list, err := c.memberEvents(ctx, m, Request{After: query.Since.Of(m.Name), Limit: query.Limit})
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				answer.Silent = append(answer.Silent, api.SilentNode{Node: m.Name, Reason: err.Error()})
+			}
+			answer.Events = append(answer.Events, list...)
+		})
+	}
+	wg.Wait()
+	slices.SortFunc(answer.Silent, func(x, y api.SilentNode) int { return cmp.Compare(x.Node, y.Node) })
+	slices.SortStableFunc(answer.Events, func(x, y api.Event) int {
+		return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(x.Node, y.Node))
+	})
+	answer.Events = answer.Events[max(0, len(answer.Events)-query.Limit):]
+	return answer, nil
+}
+
+// eventSources returns the members to ask for events: the member with that name or id, or all members if node is "".
+func (c *Collector) eventSources(node string) ([]cluster.Member, error) {
+	members := slices.DeleteFunc(c.node.State().Members, func(m cluster.Member) bool {
+		return m.Waiting != "" && !m.Local || node != "" && m.Name != node && m.ID != node
+	})
+	local := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Local })
+	if !local && (node == "" || node == c.events.node || node == c.node.ID()) { // not a member yet
+		members = append(members, cluster.Member{Name: c.events.node, ID: c.node.ID(), Local: true})
+	}
+	if len(members) == 0 {
+		return nil, reply.Problem(cluster.NotFound(node))
+	}
+	return members, nil
+}
+
+func (c *Collector) memberEvents(ctx context.Context, m cluster.Member, ask Request) ([]api.Event, error) {
+	if m.Local {
+		return c.events.last(ask.After, ask.Limit), nil
+	}
+	request, err := json.Marshal(ask)
+	if err != nil {
+		return nil, err
+	}
+	body, err := c.node.Call(ctx, m.ID, peers.Events, request)
+	if err != nil {
+		return nil, err
+	}
+	var list []api.Event
+	if err := json.Unmarshal(body, &list); err != nil {
+		return nil, fmt.Errorf("events of %s: %w", m.Name, err)
+	}
+	return list, nil
+}

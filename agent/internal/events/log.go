@@ -1,0 +1,182 @@
+package events
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/metrics"
+)
+
+const (
+	maxEvents     = 1000    // that a node remembers
+	maxEventBytes = 1 << 20 // of all remembered events, as JSON
+	maxCause      = 1000    // bytes
+)
+
+// The kinds of event. Later versions may add kinds; programs must ignore unknown ones.
+const (
+	Started             = "started"
+	Stopping            = "stopping"
+	Active              = "active"
+	Standby             = "standby"
+	Leader              = "leader" // only on a witness, which is neither active nor standby
+	Follower            = "follower"
+	Holding             = "holding" // without a quorum
+	Quorum              = "quorum"  // the end of holding
+	FenceRebuilt        = "fence-rebuilt"
+	AddressRestored     = "address-restored"
+	ForeignAnnouncement = "foreign-announcement"
+
+	ServersDown = "servers-down" // only on the active director
+	ServersUp   = "servers-up"
+
+	RolledBack = "rolled-back" // a change to the table was not confirmed in time
+)
+
+// Log holds the newest events of this node, including those from previous runs of its agent. A File keeps
+// them on disk, and each event is also logged.
+//
+// Any number of readers can follow the events: since returns the events after a position, and added signals the
+// next one. A reader that falls behind by more than maxEvents misses the oldest. Nothing is queued for a reader,
+// and Add never waits for one.
+type Log struct {
+	node     string
+	log      *slog.Logger
+	recorder *metrics.Recorder // of role changes
+	added    notify.Change
+
+	mu     sync.Mutex
+	list   []event // oldest first, at most maxEvents and maxEventBytes
+	size   int     // bytes of their lines
+	newest int     // position of the last event in list, counted from 1 since the agent started
+	former int     // position of the last event of previous runs
+	number int64   // in the id of the last event in list
+}
+
+// NewLog returns the empty Log of the node with that name.
+func NewLog(node string, recorder *metrics.Recorder, log *slog.Logger) *Log {
+	return &Log{node: node, log: log, recorder: recorder}
+}
+
+// An event is an api.Event and its line in the File.
+type event struct {
+	api.Event
+	line []byte
+}
+
+// Add remembers an event and logs it. The caller sets Kind and Cause. Add sets Node and ID, and Time if
+// it is zero. It may be called from any goroutine and does not block.
+func (e *Log) Add(event api.Event) {
+	event.Node = e.node
+	if event.Time.IsZero() {
+		event.Time = time.Now()
+	}
+	event.Time = event.Time.UTC().Truncate(time.Millisecond)
+	if len(event.Cause) > maxCause {
+		event.Cause = strings.ToValidUTF8(event.Cause[:maxCause], "")
+	}
+	e.mu.Lock()
+	// The number increases even if the clock was set back, or the history was lost.
+	e.number = max(e.number+1, time.Now().UnixMicro())
+	event.ID = fmt.Sprintf("%s-%d", e.node, e.number)
+	e.remember(event)
+	e.mu.Unlock()
+	e.added.Tell()
+	switch event.Kind {
+	case Active:
+		e.recorder.Active(time.Duration(event.TotalMS) * time.Millisecond)
+	case Standby:
+		e.recorder.Standby()
+	}
+	args := []any{"event", event.Kind, "cause", event.Cause}
+	if event.Term != 0 {
+		args = append(args, "term", event.Term)
+	}
+	if len(event.Steps) > 0 {
+		args = append(args, "steps", event.StepsText(), "total", time.Duration(event.TotalMS)*time.Millisecond)
+	}
+	e.log.Info("event", args...)
+}
+
+// remember appends an event to the list and drops the oldest events beyond its limits. The
+// caller holds e.mu.
+func (e *Log) remember(added api.Event) {
+	line, err := json.Marshal(added)
+	if err != nil { // JSON has no times after the year 9999
+		e.log.Error("an event was lost", "event", added.Kind, "error", err)
+		return
+	}
+	e.list = append(e.list, event{added, append(line, '\n')})
+	e.newest++
+	e.size += len(line) + 1
+	for len(e.list) > maxEvents || e.size > maxEventBytes {
+		e.size -= len(e.list[0].line)
+		e.list = slices.Delete(e.list, 0, 1)
+	}
+}
+
+// restore adds the events from previous runs, oldest first. The list must be empty.
+func (e *Log) restore(list []api.Event) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, former := range list[max(0, len(list)-maxEvents):] {
+		e.remember(former)
+		e.number = max(e.number, api.EventNumber(former.ID))
+	}
+	e.former = e.newest
+}
+
+// StartCause returns the cause of the event Started. It says how the previous run ended if that run recorded
+// no shutdown event.
+func (e *Log) StartCause() string {
+	const started = "the agent was started"
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, former := range slices.Backward(e.list) {
+		switch former.Kind {
+		case Stopping:
+			return started
+		case Started:
+			if booted := time.Now().Add(-boottime.Now()); e.list[len(e.list)-1].Time.Before(booted) {
+				return started + "; its previous run ended without a clean stop: its host went down, or it was killed"
+			}
+			return started + "; its previous run ended without a clean stop: it was killed, or crashed"
+		}
+	}
+	return started
+}
+
+// last returns the newest events, at most limit, oldest first. If after is not 0, it is the number of an
+// earlier event, and last returns only later ones.
+func (e *Log) last(after int64, limit int) []api.Event {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	begin := slices.IndexFunc(e.list, func(one event) bool { return after == 0 || api.EventNumber(one.ID) > after })
+	if begin < 0 {
+		return []api.Event{}
+	}
+	newest := e.list[max(begin, len(e.list)-limit):]
+	list := make([]api.Event, len(newest))
+	for i := range newest {
+		list[i] = newest[i].Event
+	}
+	return list
+}
+
+// since returns the events after position that the list still holds, oldest first, and the
+// position of the last event. Position 0 is before all events. To wait for the next event,
+// call added.Next before since.
+func (e *Log) since(position int) (list []event, newest int) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	count := min(e.newest-position, len(e.list))
+	return slices.Clone(e.list[len(e.list)-count:]), e.newest
+}

@@ -1,0 +1,112 @@
+package ingress
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// Keeper is the part of *vip.Keeper that Layer2 uses.
+type Keeper interface {
+	Run(ctx context.Context) error
+	Set(all []vip.Address, until time.Duration)
+	SetRealServer(r vip.RealServer)
+	Prepare(soon time.Duration)
+	Uplinks() []vip.Uplink
+	Relay(ctx context.Context, to []vip.Uplink) error
+	Receive(ctx context.Context, from []vip.Uplink) ([]vip.Uplink, error)
+	Status() vip.Status
+	Changed() <-chan struct{}
+	Resigned() <-chan struct{}
+}
+
+// Layer2 is the Path of a host on the same link as its VIPs: it adds them to its interfaces, behind the fence, and
+// announces them to its neighbours.
+type Layer2 struct {
+	cfg    configs.VIP
+	keeper Keeper
+	node   peers.Node
+	log    *slog.Logger
+}
+
+// NewLayer2 returns the Path through the interfaces that cfg names.
+func NewLayer2(cfg configs.VIP, keeper Keeper, node peers.Node, log *slog.Logger) *Layer2 {
+	return &Layer2{cfg: cfg, keeper: keeper, node: node, log: log}
+}
+
+// Run implements Path.
+func (l *Layer2) Run(ctx context.Context) error { return l.keeper.Run(ctx) }
+
+// TakesVIPs implements Path.
+func (l *Layer2) TakesVIPs() bool { return true }
+
+// Place finds the interface of each virtual address.
+func (l *Layer2) Place(t ipvs.Table, last *Placement) *Placement {
+	p := Placement{Unfit: true}
+	for _, v := range t.VIPs() {
+		name := l.cfg.Interface
+		if v.Network != "" {
+			name = l.cfg.Networks[v.Network]
+		}
+		if name == "" {
+			p.Refused = append(p.Refused, fault.Fault{
+				Code:    fault.VIP,
+				Object:  "vip " + v.Prefix.String(),
+				Message: fmt.Sprintf("this node's configuration names no interface for network %s (vip.networks)", v.Network),
+			})
+			continue
+		}
+		p.Addresses = append(p.Addresses, vip.Address{Prefix: v.Prefix, Interface: name})
+	}
+	return p.dated(last)
+}
+
+// Serve implements Path.
+func (l *Layer2) Serve(p *Placement, until time.Duration) { l.keeper.Set(p.Addresses, until) }
+
+// ServeLocally implements Path.
+func (l *Layer2) ServeLocally(vips []netip.Addr, members []cluster.Member) {
+	r := vip.RealServer{VIPs: vips}
+	if len(vips) > 0 {
+		r.Directors = otherMACs(members)
+	}
+	l.keeper.SetRealServer(r)
+}
+
+// Prepare implements Path.
+func (l *Layer2) Prepare(until time.Duration) { l.keeper.Prepare(until) }
+
+// Prepared implements Path.
+func (l *Layer2) Prepared() bool {
+	s := l.keeper.Status()
+	return !l.fenced() || s.Prepared || s.MayServe()
+}
+
+// fenced reports whether the keeper adds VIPs behind the fence before this node has the lease.
+func (l *Layer2) fenced() bool { return l.cfg.Fence == configs.NFT }
+
+// Status implements Path.
+func (l *Layer2) Status() vip.Status { return l.keeper.Status() }
+
+// Changed implements Path.
+func (l *Layer2) Changed() <-chan struct{} { return l.keeper.Changed() }
+
+// Resigned implements Path.
+func (l *Layer2) Resigned() <-chan struct{} { return l.keeper.Resigned() }
+
+// Rival asks by ARP, and so finds none for an IPv6 address.
+func (l *Layer2) Rival(ctx context.Context, a vip.Address) (*vip.Rival, error) {
+	if !a.Prefix.Addr().Is4() {
+		return nil, nil
+	}
+	return vip.FindRival(ctx, a.Interface, a.Prefix.Addr())
+}

@@ -1,0 +1,50 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// None is the Path of a node that takes no VIPs.
+type None struct {
+	// Unconfigured means that the node would take them, but its configuration has no vip.interface.
+	Unconfigured bool
+}
+
+// Place places no address.
+func (n None) Place(t ipvs.Table, last *Placement) *Placement {
+	// With vips: auto, another program may own the addresses of the services.
+	p := Placement{Unfit: t.ListsVIPs()}
+	if vips := t.VIPs(); len(vips) > 0 && n.Unconfigured {
+		p.Refused = []fault.Fault{{Code: fault.NoVIPInterface, Object: "vips", Message: fmt.Sprintf(
+			"this node's configuration has no vip.interface: it takes none of the table's %d virtual addresses", len(vips))}}
+	}
+	return p.dated(last)
+}
+
+// Receive refuses.
+func (None) Receive(context.Context, []byte) ([]byte, error) {
+	return nil, errors.New("this director takes no VIPs")
+}
+
+// The other methods of Path have nothing to do.
+
+func (None) Run(context.Context) error                              { return nil }
+func (None) TakesVIPs() bool                                        { return false }
+func (None) Serve(*Placement, time.Duration)                        {}
+func (None) ServeLocally([]netip.Addr, []cluster.Member)            {}
+func (None) Prepare(time.Duration)                                  {}
+func (None) Prepared() bool                                         { return true }
+func (None) Relay(context.Context, string) bool                     { return false }
+func (None) Status() vip.Status                                     { return vip.Status{} }
+func (None) Changed() <-chan struct{}                               { return nil }
+func (None) Resigned() <-chan struct{}                              { return nil }
+func (None) Rival(context.Context, vip.Address) (*vip.Rival, error) { return nil, nil }

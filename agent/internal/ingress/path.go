@@ -1,0 +1,70 @@
+// Package ingress is how traffic finds this host.
+//
+// The director decides whether this host serves, and until when. A Path makes the network act on that decision. Layer2
+// does it with ARP and neighbour discovery, and None leaves it to other programs. Another way, such as a route or a
+// request to a cloud, is another Path; package agent chooses one.
+package ingress
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// A Path brings the traffic for the VIPs to this host. Its methods may be called from any goroutine, and only those
+// with a context may block. Times are since boot.
+type Path interface {
+	// Run does the work that the other methods ask for. It gives up the VIPs when ctx ends.
+	Run(ctx context.Context) error
+
+	// TakesVIPs reports whether this path ever attracts traffic.
+	TakesVIPs() bool
+	// Place returns which VIPs of a table can reach this host. last is the previous result, nil for none.
+	Place(t ipvs.Table, last *Placement) *Placement
+	// Serve attracts and accepts the traffic for p until the given time; 0 = not at all. The newest call wins.
+	Serve(p *Placement, until time.Duration)
+	// ServeLocally accepts the packets for vips that other members forward to this host as a real server.
+	ServeLocally(vips []netip.Addr, members []cluster.Member)
+
+	// Prepare does the slow part of Serve in advance, without attracting traffic, and undoes it at the given time.
+	Prepare(until time.Duration)
+	// Prepared reports whether there is nothing left to do in advance.
+	Prepared() bool
+	// Relay makes this host relay new connections to the node with the id next, and all packets to the
+	// VIPs once this host has left them. It reports whether that succeeded.
+	Relay(ctx context.Context, next string) bool
+	// Receive is the other end of Relay: it answers the request peers.Receive on a host that is prepared.
+	Receive(ctx context.Context, request []byte) (answer []byte, err error)
+
+	// Status returns the state of the VIPs on this host.
+	Status() vip.Status
+	// Changed returns a channel that is closed when Status changes. To miss no change, call it first.
+	Changed() <-chan struct{}
+	// Resigned is like Changed, but only for the moment at which Status().MayServe becomes false.
+	Resigned() <-chan struct{}
+	// Rival returns another host that attracts the traffic for a, or nil if none is found.
+	Rival(ctx context.Context, a vip.Address) (*vip.Rival, error)
+}
+
+// Placement holds the table's virtual addresses on this host: those with an interface, and those without one, with the
+// reason. It is immutable.
+type Placement struct {
+	Addresses []vip.Address
+	Refused   []fault.Fault
+	Unfit     bool // because of Refused
+}
+
+// dated returns p, with the time at which each of its faults began. last is the previous placement, nil for none.
+func (p Placement) dated(last *Placement) *Placement {
+	var before []fault.Fault
+	if last != nil {
+		before = last.Refused
+	}
+	fault.Date(p.Refused, before, time.Now())
+	return &p
+}

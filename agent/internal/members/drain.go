@@ -1,0 +1,94 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+)
+
+// drainPoll is the time between status checks of a director that is to hand over.
+const drainPoll = 50 * time.Millisecond
+
+// Configure implements api.Agent. It commits an operator's settings for a director. If they
+// drain the director, Configure waits until another director is active.
+func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSettings) (api.MemberConfigured, error) {
+	m, err := ms.director(node)
+	if err != nil {
+		return api.MemberConfigured{}, err
+	}
+	before := ms.replica.State().Director(m.Name)
+	_, _, err = ms.replica.Propose(ctx, fsm.Command{
+		V: fsm.Version, ID: api.NewID(), By: s.By,
+		Request: fsm.Configure{{Node: m.Name, Drained: s.Drained, Preference: s.Preference}},
+	})
+	if err != nil {
+		return api.MemberConfigured{}, err
+	}
+	configured := api.MemberConfigured{Changed: ms.replica.State().Director(m.Name) != before}
+	if s.Drained != nil && *s.Drained {
+		configured.StillActive = ms.awaitDrained(ctx, m)
+	}
+	return configured, nil
+}
+
+// director returns the director with this name or id.
+func (ms *Manager) director(node string) (cluster.Member, error) {
+	for _, m := range ms.node.State().Members {
+		if m.Waiting != "" || m.Name != node && m.ID != node {
+			continue
+		}
+		if m.Witness {
+			return m, api.NewProblem(api.Refused, fmt.Sprintf("%s is a witness and cannot become the active director", m.Name))
+		}
+		return m, nil
+	}
+	return cluster.Member{}, reply.Problem(cluster.NotFound(node))
+}
+
+// awaitDrained waits until another member leads and m is not active. If ctx ends first, it
+// returns the reason.
+func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member) (reason string) {
+	ctx, cancel := reply.InTime(ctx)
+	defer cancel()
+	for {
+		asked, cancel := context.WithTimeout(context.WithoutCancel(ctx), status.Timeout)
+		state := ms.node.State()
+		active := state.Leader == m.ID || state.Leader == "" || ms.reporter.Member(asked, m).State == api.StateActive
+		cancel()
+		if !active {
+			return ""
+		}
+		select {
+		case <-ctx.Done():
+			return ms.whyNotReplaced(m)
+		case <-time.After(drainPoll):
+		}
+	}
+}
+
+// whyNotReplaced returns the reasons why no other director has taken over from m, one line
+// for each.
+func (ms *Manager) whyNotReplaced(m cluster.Member) string {
+	ctx, cancel := context.WithTimeout(context.Background(), reply.Margin/2)
+	defer cancel()
+	var others []string
+	for _, o := range ms.node.State().Members {
+		if o.ID == m.ID || o.Witness || o.Waiting != "" {
+			continue
+		}
+		reason := "has not taken over yet"
+		if s := ms.reporter.Member(ctx, o); !s.Eligible {
+			reason = strings.Join(s.Obstacles, "; ")
+		}
+		others = append(others, o.Name+": "+reason)
+	}
+	return cmp.Or(strings.Join(others, "\n"), "there is no other director")
+}

@@ -1,0 +1,127 @@
+// Package members carries out an operator's requests about the members: it lists, removes, replaces and drains them,
+// moves the active role, and has their kernels repaired.
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// Node is the part of *cluster.Node that a Manager uses.
+type Node interface {
+	peers.Node
+	Transfer(ctx context.Context, nameOrID string) error
+	RemoveMember(ctx context.Context, nameOrID string) error
+	ReplaceMember(ctx context.Context, nameOrID string) error
+}
+
+// Reporter is the part of *status.Reporter that a Manager uses.
+type Reporter interface {
+	Member(ctx context.Context, m cluster.Member) api.NodeStatus
+}
+
+// A Manager answers API requests for the members of the cluster.
+type Manager struct {
+	node     Node
+	replica  *replica.Replica
+	reporter Reporter
+}
+
+// New returns a Manager.
+func New(node Node, r *replica.Replica, reporter Reporter) *Manager {
+	return &Manager{node: node, replica: r, reporter: reporter}
+}
+
+// Members implements api.Agent.
+func (ms *Manager) Members(context.Context) ([]api.Member, error) {
+	state := ms.node.State()
+	members := make([]api.Member, 0, len(state.Members))
+	for _, m := range state.Members {
+		members = append(members, api.Member{
+			ID: m.ID, Name: m.Name, Address: m.Address, Role: status.RoleName(m.Witness),
+			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting,
+		})
+	}
+	return members, nil
+}
+
+// RemoveMember implements api.Agent.
+func (ms *Manager) RemoveMember(ctx context.Context, node string) error {
+	return reply.Problem(ms.node.RemoveMember(ctx, node))
+}
+
+// ReplaceMember implements api.Agent.
+func (ms *Manager) ReplaceMember(ctx context.Context, node string) error {
+	return reply.Problem(ms.node.ReplaceMember(ctx, node))
+}
+
+// Transfer implements api.Agent. If the director is ineligible only because its kernel does not know the
+// connections yet, Transfer waits for it.
+func (ms *Manager) Transfer(ctx context.Context, node string) error {
+	for {
+		syncing := ms.isSyncing(ctx, node) // checked first: the sync may end during the transfer
+		err := ms.node.Transfer(ctx, node)
+		if !syncing || !errors.Is(err, cluster.ErrRefused) {
+			return reply.Problem(err)
+		}
+		select {
+		case <-ctx.Done():
+			return reply.Problem(err)
+		case <-time.After(drainPoll):
+		}
+	}
+}
+
+// isSyncing reports whether a director is ineligible only because its kernel does not know the connections yet.
+// node is its name or id, or "" for any director.
+func (ms *Manager) isSyncing(ctx context.Context, node string) bool {
+	ctx, cancel := context.WithTimeout(ctx, status.Timeout)
+	defer cancel()
+	return slices.ContainsFunc(ms.node.State().Members, func(m cluster.Member) bool {
+		return (node == "" || node == m.Name || node == m.ID) && m.Voter && reply.HasFault(ms.reporter.Member(ctx, m).Faults, fault.NotSynced)
+	})
+}
+
+// Reconcile implements api.Agent. It returns when every reachable director has compared its
+// whole kernel with the table and repaired the differences.
+func (ms *Manager) Reconcile(ctx context.Context) error {
+	var (
+		mu   sync.Mutex
+		errs []error
+		wg   sync.WaitGroup
+	)
+	asked := 0
+	for _, m := range ms.node.State().Members {
+		if m.Witness || m.Waiting != "" || !m.Reachable {
+			continue
+		}
+		asked++
+		wg.Go(func() {
+			if _, err := ms.node.Call(ctx, m.ID, peers.Reconcile, nil); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				errs = append(errs, fmt.Errorf("%s: %w", m.Name, err))
+			}
+		})
+	}
+	wg.Wait()
+	if asked == 0 {
+		return api.NewProblem(api.Refused, "no director is reachable from this node; check with: ipvs-ha status")
+	}
+	if err := errors.Join(errs...); err != nil {
+		return api.NewProblem(api.Refused, err.Error())
+	}
+	return nil
+}

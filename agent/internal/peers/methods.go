@@ -1,0 +1,22 @@
+package peers
+
+// Requests between agents, over the cluster port: parameters -> result.
+const (
+	Applied     = "applied"     // replica.appliedRequest -> "", or why the kernel lacks the write
+	Status      = "status"      // nothing -> api.NodeStatus
+	Events      = "events"      // events.Request -> []api.Event
+	Reconcile   = "reconcile"   // nothing -> nothing
+	Health      = "health"      // api.HealthQuery -> api.HealthReport: the results of the director's checks
+	Reach       = "reach"       // []health.Target -> []bool: does the director reach them now?
+	Services    = "services"    // api.ServicesQuery -> api.ServicesReport: the services as the director sees them
+	Connections = "connections" // ipvs.Target -> api.Connections; to the active director
+	Why         = "why"         // api.WhyQuery -> api.Why; to the active director
+	TakeOver    = "take-over"   // connections -> nothing; to the node that gets the lease next
+	Receive     = "receive"     // []vip.Uplink of the owner of the VIPs -> []vip.Uplink; to the node that gets the lease next
+
+	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
+)
+
+// ConnectionStream is the stream between agents that carries all connections of the active director. See
+// conns.Write.
+const ConnectionStream = "connections"

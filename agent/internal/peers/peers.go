@@ -1,0 +1,55 @@
+// Package peers is the protocol between agents: the names of the requests, and how they are sent and answered.
+// The members of a cluster may run different releases, so a request never changes its name or its meaning.
+package peers
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+)
+
+// A Node is this agent's view of the cluster, and its way to the other agents. *cluster.Node implements it.
+type Node interface {
+	ID() string
+	State() cluster.State
+	Call(ctx context.Context, id, method string, body []byte) ([]byte, error)
+	Stream(ctx context.Context, id, method string) (io.ReadCloser, error)
+}
+
+// AskActive sends a request to the active director, and decodes the answer into answer.
+func AskActive(ctx context.Context, node Node, method string, request, answer any) error {
+	state := node.State()
+	if state.Leader == "" {
+		return api.NewProblem(api.NoLeader, "no director is active, and only the active one knows the real servers and the clients")
+	}
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	if body, err = node.Call(ctx, state.Leader, method, body); err != nil {
+		return reply.Problem(err)
+	}
+	return json.Unmarshal(body, answer)
+}
+
+// ErrNotActive refuses a request that only the active director can answer.
+var ErrNotActive = errors.New("this node is not active")
+
+// Answer decodes a request, passes it to serve, and encodes the result.
+func Answer[Request, Result any](ctx context.Context, method string, body []byte, serve func(context.Context, Request) (Result, error)) ([]byte, error) {
+	var request Request
+	if err := json.Unmarshal(body, &request); err != nil {
+		return nil, fmt.Errorf("request %s: %w", method, err)
+	}
+	result, err := serve(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(result)
+}

@@ -1,0 +1,52 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+)
+
+// raiseLevel makes sure that the cluster has the level that c needs. Package fsm explains
+// levels. The error names the members that do not support the level.
+func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) error {
+	level := c.Level()
+	if r.machine.State().Level() >= level {
+		return nil
+	}
+	// The state and the list of members may be stale.
+	if err := r.tryCatchUp(ctx); err != nil {
+		return reply.Problem(err)
+	}
+	if r.machine.State().Level() >= level {
+		return nil
+	}
+	if old := tooOld(r.node.State().Members, level); len(old) > 0 {
+		return api.NewProblem(api.Refused, "nothing was changed: health checks, drained servers, rollbacks, tokens, --confirm and --only need a newer release on every member:\n"+strings.Join(old, "\n"))
+	}
+	_, _, err := r.commit(ctx, fsm.Command{ID: api.NewID(), By: c.By, Request: fsm.Raise(level)})
+	if err != nil {
+		return reply.Problem(err)
+	}
+	r.log.Info("the cluster has a new level: its members can no longer return to an older release", "level", level)
+	return nil
+}
+
+// tooOld returns a line with the remedy for each member that is not known to support level.
+func tooOld(members []cluster.Member, level int) []string {
+	var lines []string
+	for _, m := range members {
+		switch {
+		case m.Waiting != "" || m.Level >= level: // the leader does not admit a waiting node that is too old
+		case m.Reachable:
+			lines = append(lines, fmt.Sprintf("%s runs an older release: upgrade it", m.Name))
+		default:
+			lines = append(lines, fmt.Sprintf("%s does not answer, and is not known to have this release: start it with this release, or run ipvs-ha members remove %s", m.Name, m.Name))
+		}
+	}
+	return lines
+}

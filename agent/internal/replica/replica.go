@@ -1,0 +1,84 @@
+package replica
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/metrics"
+)
+
+const (
+	catchUpTimeout = 5 * time.Second        // for one attempt to reach the leader's index
+	catchUpRetry   = 200 * time.Millisecond // between attempts
+)
+
+// Node is the part of *cluster.Node that a Replica uses.
+type Node interface {
+	peers.Node
+	Propose(ctx context.Context, entry []byte) (index uint64, response []byte, err error)
+	ReadIndex(ctx context.Context) (uint64, error)
+}
+
+// Config holds what a Replica needs.
+type Config struct {
+	Name     string // of this node
+	Node     Node
+	Machine  *fsm.Machine      // to which Node applies the log
+	Changed  *notify.Change    // Machine and Node tell it about their changes
+	Recorder *metrics.Recorder // nil records nothing
+	Logger   *slog.Logger
+}
+
+// A Replica is this node's copy of the replicated state, with the means to read and change the state of the
+// cluster. It answers API requests for the table.
+type Replica struct {
+	name     string // of this node
+	log      *slog.Logger
+	recorder *metrics.Recorder // of Write
+	machine  *fsm.Machine
+	node     Node
+	changed  *notify.Change // the replicated state, or what this node knows of the cluster
+	staging  chan struct{}  // size 1: full while a large write is being proposed
+}
+
+// New returns a Replica.
+func New(c Config) *Replica {
+	return &Replica{
+		name: c.Name, log: c.Logger, recorder: c.Recorder, machine: c.Machine, node: c.Node, changed: c.Changed,
+		staging: make(chan struct{}, 1),
+	}
+}
+
+// State returns this node's copy of the state, which may be stale.
+func (r *Replica) State() fsm.State { return r.machine.State() }
+
+// Changed returns a channel that is closed when the state, or what this node knows of the cluster, may have changed.
+// To miss no change, call Changed first.
+func (r *Replica) Changed() <-chan struct{} { return r.changed.Next() }
+
+// CatchUp waits until this node has heard from a leader and has applied all entries that
+// were committed by then. It returns false if ctx ends first.
+func (r *Replica) CatchUp(ctx context.Context) bool {
+	for r.tryCatchUp(ctx) != nil {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(catchUpRetry):
+		}
+	}
+	return true
+}
+
+func (r *Replica) tryCatchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	index, err := r.node.ReadIndex(ctx)
+	if err != nil {
+		return err
+	}
+	return r.machine.Wait(ctx, index)
+}

@@ -1,0 +1,114 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Write implements api.Agent. It refuses an invalid write before it reaches the log, commits
+// a valid one, and waits for the kernels that w.Wait names.
+func (r *Replica) Write(ctx context.Context, w api.Write) (written api.WriteResult, err error) {
+	defer func(began time.Time) { r.recorder.Write(time.Since(began), err) }(time.Now())
+	command := fsm.Command{V: fsm.Version, ID: w.ID, By: w.By, IfRevision: w.IfRevision, Confirm: w.Confirm, Only: w.Only, Request: fsm.Edit(w.Changes)}
+	message := w.Message
+	switch {
+	case w.Rollback != nil:
+		if err := r.machine.State().CheckRollback(*w.Rollback, w.AllowDeletes); err != nil {
+			return api.WriteResult{}, reply.Problem(err)
+		}
+		command.Request, message = fsm.Rollback{To: *w.Rollback}, rollbackMessage(*w.Rollback, message)
+	case w.Replace != nil:
+		command.Request = fsm.Replace(*w.Replace)
+		limit := fsm.DefaultLossLimit(*w.Replace)
+		if w.AllowDeletes != nil {
+			limit = fsm.LossLimit{Services: *w.AllowDeletes}
+		}
+		command.Limit = &limit
+	}
+	result, index, err := r.Propose(ctx, r.withOrigin(command, message))
+	if err != nil {
+		return api.WriteResult{}, err
+	}
+	written = api.WriteResult{Revision: result.Revision, Changed: result.Changed(), Difference: result.Difference, Repeated: result.Repeated}
+	if w.Wait != api.WaitNone && w.Wait != api.WaitLeader {
+		for _, m := range r.node.State().Members {
+			if !m.Witness && m.Waiting == "" && !m.Reachable {
+				written.Skipped = append(written.Skipped, m.Name)
+			}
+		}
+	}
+	written.Pending = r.awaitKernels(ctx, w.Wait, appliedRequest{
+		Index: index, Revision: result.Revision, Services: touched(w.Changes),
+	})
+	return written, nil
+}
+
+// Propose checks and commits a command, and waits until this node has applied it. A state
+// machine that has reached index holds the result.
+func (r *Replica) Propose(ctx context.Context, command fsm.Command) (result fsm.Result, index uint64, err error) {
+	if err := r.check(ctx, command); err != nil {
+		return fsm.Result{}, 0, err
+	}
+	if err := r.raiseLevel(ctx, command); err != nil {
+		return fsm.Result{}, 0, err
+	}
+	index, result, err = r.commit(ctx, command)
+	if err != nil {
+		return fsm.Result{}, 0, reply.Problem(err)
+	}
+	index = max(index, result.Index)
+	if err := r.machine.Wait(ctx, index); err != nil {
+		r.log.Debug("a write is committed, but this node has not applied it yet", "revision", result.Revision, "error", err)
+	}
+	return result, index, nil
+}
+
+// Report commits health check verdicts, and waits until this node has applied them.
+func (r *Replica) Report(ctx context.Context, report fsm.Report) error {
+	entry, err := fsm.Command{ID: "verdicts", Request: report}.Encode()
+	if err != nil {
+		return err
+	}
+	index, _, err := r.proposeEntry(ctx, entry)
+	if err != nil {
+		return err
+	}
+	return r.machine.Wait(ctx, index)
+}
+
+// touched returns the services that changes edit, or nil if one of them edits a setting of
+// the whole table.
+func touched(changes []ipvs.Change) []ipvs.ServiceKey {
+	var keys []ipvs.ServiceKey
+	for _, c := range changes {
+		if c.Key == (ipvs.ServiceKey{}) {
+			return nil
+		}
+		keys = append(keys, c.Key)
+	}
+	slices.SortFunc(keys, ipvs.ServiceKey.Compare)
+	return slices.Compact(keys)
+}
+
+// check returns an error if the state machine would reject c at its level. The state of this node may be stale, so
+// check catches up with the leader before it reports a rejection.
+func (r *Replica) check(ctx context.Context, c fsm.Command) error {
+	err := r.machine.State().Check(c)
+	if err == nil || errors.Is(err, fsm.ErrLevel) {
+		return nil
+	}
+	if behind := r.tryCatchUp(ctx); behind != nil && !errors.Is(err, ipvs.ErrInvalid) {
+		return reply.Problem(behind)
+	}
+	if err = r.machine.State().Check(c); errors.Is(err, fsm.ErrLevel) {
+		return nil
+	}
+	return reply.Problem(err)
+}

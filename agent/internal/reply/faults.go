@@ -1,0 +1,30 @@
+package reply
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// Fault returns a fault as status lists it, with the severity and the remedy of its code.
+func Fault(code fault.Code, message string) api.Fault {
+	rule := code.Rule()
+	return api.Fault{Code: string(rule.Group), Severity: api.Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy}
+}
+
+// HasFault reports whether status lists a fault with the given code.
+func HasFault(list []api.Fault, code fault.Code) bool {
+	return slices.ContainsFunc(list, func(f api.Fault) bool { return f.Code == string(code) })
+}
+
+// Lasting is like Fault for a director's fault, whose severity depends on its age, and on whether the director is
+// active.
+func Lasting(f fault.Fault, now time.Time, active bool) api.Fault {
+	one := Fault(f.Code, f.Message)
+	one.Severity, one.Object = api.Severity(f.Severity(now, active)), f.Object
+	one.Remedy = cmp.Or(f.Remedy, one.Remedy)
+	return one
+}

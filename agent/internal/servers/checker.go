@@ -1,0 +1,198 @@
+package servers
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/health/judge"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// standbyPace is how many times slower a standby probes than the active director. Its probes reveal an unreachable
+// server before a failover.
+const standbyPace = 10
+
+// A Checker checks the real servers of the table from this director.
+//
+// The active director applies its verdicts to its own kernel at once. It also reports them to the
+// cluster's log. The other directors apply the reported verdicts, and the next active director
+// starts with them.
+type Checker struct {
+	name    string // of this node
+	node    peers.Node
+	replica *replica.Replica
+	role    role.Reader
+	log     *slog.Logger
+	prober  *health.Prober
+	events  *events.Log
+
+	verdicts  atomic.Pointer[ipvs.Verdicts] // of the active director; nil = this node is not active; run writes it
+	changed   notify.Change                 // of verdicts, blind and cutOff
+	compared  notify.Change                 // secondOpinion has a new answer
+	questions chan []health.Target          // size 1: for other directors; see secondOpinion
+	queries   chan func(*judge.Judge)       // run calls them
+	adopted   *ipvs.Verdicts                // at the start of the latest active role; nil = none; only run and its queries use it
+	newest    atomic.Pointer[survey]        // for status; nil = none yet; observe writes it
+	blind     atomic.Bool                   // other directors reach servers that this one cannot; secondOpinion writes it
+	cutOff    atomic.Pointer[fault.Fault]   // only this director cannot reach some servers; nil = unknown; secondOpinion writes it
+}
+
+// Config holds what a Checker needs.
+type Config struct {
+	Name    string // of this node
+	Node    peers.Node
+	Replica *replica.Replica
+	Role    role.Reader
+	Events  *events.Log
+	Probes  health.Config
+	Logger  *slog.Logger
+}
+
+// NewChecker returns a Checker.
+func NewChecker(c Config) *Checker {
+	c.Probes.Logger = c.Logger
+	return &Checker{
+		name: c.Name, node: c.Node, replica: c.Replica, role: c.Role, log: c.Logger, prober: health.New(c.Probes), events: c.Events,
+		questions: make(chan []health.Target, 1), queries: make(chan func(*judge.Judge)),
+	}
+}
+
+// Start starts the goroutines of c in group. The probes end with ctx. The verdicts follow the role until host ends.
+func (c *Checker) Start(ctx, host context.Context, group *errgroup.Group) {
+	group.Go(func() error { return c.prober.Run(ctx) })
+	group.Go(func() error { return c.run(host) })
+	group.Go(func() error { return c.report(ctx) })
+	group.Go(func() error { return c.secondOpinion(ctx) })
+	group.Go(func() error { return c.observe(ctx) })
+}
+
+// Verdicts returns this director's own verdicts, or nil if it is not active. The pointer changes only with them.
+func (c *Checker) Verdicts() *ipvs.Verdicts { return c.verdicts.Load() }
+
+// CutOff returns a fault if only this director cannot reach some servers, otherwise nil.
+func (c *Checker) CutOff() *fault.Fault { return c.cutOff.Load() }
+
+// Changed returns a channel that is closed when Verdicts or CutOff may have changed.
+func (c *Checker) Changed() <-chan struct{} { return c.changed.Next() }
+
+// Faults returns the faults of the real servers and their checks, unless they were found in the other role.
+func (c *Checker) Faults(active bool) []fault.Fault {
+	if s := c.newest.Load(); s != nil && s.active == active {
+		return s.faults
+	}
+	return nil
+}
+
+// Effective returns the table with the verdicts that this director follows: its own if it is active, otherwise
+// those in the log.
+func (c *Checker) Effective(state fsm.State) ipvs.Effective {
+	e := state.Effective()
+	if own := c.verdicts.Load(); own != nil {
+		return e.WithVerdicts(e.Verdicts().Difference(*own)...)
+	}
+	return e
+}
+
+// run judges the results of the probes until ctx ends. It is the only goroutine that uses the judge.
+func (c *Checker) run(ctx context.Context) error {
+	var j judge.Judge
+	var last uint64 // number of the newest result that j has
+	var active bool
+	var work health.Work
+	due := time.NewTimer(0)
+	defer due.Stop()
+	for {
+		changed, role, results := c.replica.Changed(), c.role.Changed(), c.prober.Changed()
+		if r := c.role.Get(); r.CaughtUp {
+			now, state := time.Now(), c.replica.State()
+			j.SetTable(state.Table(), state.Effective().Drains(), now)
+			var news []health.Result
+			news, last = c.prober.Results(last)
+			j.Update(news, now)
+			if r.Active && !active { // after Update: a standby's results are too old to replace those in the log
+				former := state.Effective().Verdicts()
+				j.Adopt(former, now)
+				c.adopted = &former
+				work.Again++
+			}
+			active = r.Active
+			work.Checks, work.Targets, work.Pace = state.Table().Checks(), j.Targets(), standbyPace
+			if active {
+				work.Pace = 1
+			}
+			c.prober.Set(work)
+			j.Advance(now)
+			c.publish(active, j.Verdicts())
+			if question := j.Question(now); active && question != nil {
+				select {
+				case c.questions <- question:
+				default: // the last one has not been answered yet
+				}
+			}
+			if next := j.Next(); !next.IsZero() {
+				due.Reset(time.Until(next))
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case query := <-c.queries:
+			query(&j)
+		case <-changed:
+		case <-role:
+		case <-results:
+		case <-due.C:
+		}
+	}
+}
+
+// publish sets the verdicts that this director's own kernel follows. A director that is not active
+// follows the log instead.
+func (c *Checker) publish(active bool, v ipvs.Verdicts) {
+	before := c.verdicts.Load()
+	switch {
+	case !active && before == nil, active && before != nil && before.Same(v):
+		return
+	case active:
+		c.verdicts.Store(&v)
+	default:
+		c.verdicts.Store(nil)
+	}
+	c.changed.Tell()
+}
+
+// pause waits for d. It returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-timer.C:
+		return true
+	}
+}
+
+// ask calls query with the judge, in the goroutine that owns it.
+func (c *Checker) ask(ctx context.Context, query func(*judge.Judge)) error {
+	done := make(chan struct{})
+	select {
+	case c.queries <- func(j *judge.Judge) { defer close(done); query(j) }:
+		<-done
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,79 @@
+package servers
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// drainPoll is the time between checks of whether the kernel has applied a drain.
+const drainPoll = 50 * time.Millisecond
+
+// Drains implements api.Agent.
+func (i Inspector) Drains(context.Context) ([]api.DrainedServer, error) {
+	state := i.replica.State()
+	var drains []api.DrainedServer
+	for _, d := range state.Effective().Drains().List() {
+		drains = append(drains, api.DrainedServer{Drain: d, Services: state.Table().Covered(d.Target())})
+	}
+	return drains, nil
+}
+
+// DrainServer implements api.Agent.
+func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResult, error) {
+	d.Since = time.Now().UTC().Truncate(time.Second)
+	result, err := i.changeDrains(ctx, d.By, d.Target(), fsm.DrainServers{Add: []ipvs.Drain{d}})
+	if err == nil {
+		result.Pending = i.awaitDrainApplied(ctx, d.Target())
+	}
+	return result, err
+}
+
+// UndrainServer implements api.Agent.
+func (i Inspector) UndrainServer(ctx context.Context, t ipvs.Target) (api.DrainResult, error) {
+	return i.changeDrains(ctx, "", t, fsm.DrainServers{Remove: []ipvs.Target{t}})
+}
+
+func (i Inspector) changeDrains(ctx context.Context, by string, t ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
+	_, before := i.replica.State().Effective().Drains().Find(t)
+	_, _, err := i.replica.Propose(ctx, fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request})
+	if err != nil {
+		return api.DrainResult{}, err
+	}
+	return api.DrainResult{Changed: before != (len(request.Add) > 0), Services: i.replica.State().Table().Covered(t)}, nil
+}
+
+// awaitDrainApplied waits until the active director sends no new connections to t. If ctx ends first, it returns
+// the reason. It asks the kernel, because a drain does not change the table's revision.
+func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target) (reason string) {
+	ctx, cancel := reply.InTime(ctx)
+	defer cancel()
+	for {
+		c, err := i.Connections(ctx, t)
+		switch {
+		case err == nil && c.Receiving == 0:
+			return ""
+		case err == nil:
+			reason = fmt.Sprintf("the kernel of %s still sends new connections to %d destinations", c.Node, c.Receiving)
+		case ctx.Err() == nil || reason == "":
+			reason = err.Error()
+		}
+		select {
+		case <-ctx.Done():
+			return reason
+		case <-time.After(drainPoll):
+		}
+	}
+}
+
+// Connections implements api.Agent.
+func (i Inspector) Connections(ctx context.Context, t ipvs.Target) (c api.Connections, err error) {
+	err = peers.AskActive(ctx, i.node, peers.Connections, t, &c)
+	return c, err
+}

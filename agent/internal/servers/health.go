@@ -1,0 +1,95 @@
+package servers
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/health/judge"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Health returns this director's results.
+func (c *Checker) Health(ctx context.Context, query api.HealthQuery) (api.HealthReport, error) {
+	h := api.HealthReport{Node: c.name, Servers: []api.ServerHealth{}}
+	if err := c.ask(ctx, func(j *judge.Judge) { c.inspect(j, query, &h) }); err != nil {
+		return api.HealthReport{}, err
+	}
+	return h, nil
+}
+
+// inspect adds the results of j to h.
+func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthReport) {
+	state := c.replica.State()
+	table, effective := state.Table(), state.Effective()
+	effective = effective.WithVerdicts(effective.Verdicts().Difference(j.Verdicts())...)
+	add := func(s *ipvs.Service) {
+		now := effective.Table().Service(s.Key)
+		if query.Service == nil && !s.Checked() && now == s { // nothing to report
+			return
+		}
+		h.Count.Services++
+		for _, server := range j.Service(s.Key) {
+			d, found := s.Destination(server.Address)
+			if !found { // j has an older table
+				continue
+			}
+			one := serverHealth(server, d, effective.Drains().Cover(s.Key, d.Addr))
+			if d, ok := now.Destination(d.Addr); ok {
+				one.Serving = d.Weight
+			}
+			one.Service = s.Key
+			switch one.State {
+			case api.ServerUp, api.ServerStarting:
+				h.Count.Up++
+			case api.ServerDown:
+				h.Count.Down++
+			default:
+				h.Count.Other++
+			}
+			if query.Service != nil || one.State != api.ServerUp && one.State != api.ServerUnchecked && len(h.Servers) < api.MaxUnhealthy {
+				h.Servers = append(h.Servers, one)
+			}
+		}
+	}
+	if query.Service == nil {
+		for s := range table.Services() {
+			add(s)
+		}
+	} else if s := table.Service(*query.Service); s != nil {
+		add(s)
+	}
+	for _, w := range j.Withheld() {
+		h.Warnings = append(h.Warnings, fmt.Sprintf("check %s has failed everywhere since it was changed %s ago (%d of %d: %s); its failures do not count until a server passes it",
+			w.Check, time.Since(w.Since).Round(time.Second), w.Failing, w.Targets, w.Reason))
+	}
+	status := c.prober.Status()
+	for _, m := range status.Missing {
+		h.Warnings = append(h.Warnings, fmt.Sprintf("no result for %d servers, such as %s: %s", m.Targets, m.Example.Address, m.Reason))
+	}
+	if status.Stretch > 1 {
+		h.Warnings = append(h.Warnings, fmt.Sprintf("this director is overloaded: health checks run %.1f times less often than configured", status.Stretch))
+	}
+}
+
+// serverHealth returns the state of destination d, which the judge describes as s.
+func serverHealth(s judge.Server, d ipvs.Destination, drained bool) api.ServerHealth {
+	h := api.ServerHealth{
+		Address: d.Addr, Name: d.Name, Since: s.Since, Check: s.Check, Reason: s.Reason,
+		Flapping: s.Flapping, Backup: d.Backup, Weight: d.Weight, State: api.ServerUp,
+	}
+	switch {
+	case drained:
+		h.State = api.ServerDrained
+	case s.Check == "":
+		h.State = api.ServerUnchecked
+	case s.New && s.Share == 0:
+		h.State = api.ServerNew
+	case s.Share == 0:
+		h.State = api.ServerDown
+	case !s.SlowEnd.IsZero():
+		h.State = api.ServerStarting
+	}
+	return h
+}

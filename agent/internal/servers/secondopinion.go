@@ -1,0 +1,159 @@
+package servers
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/health/judge"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+const (
+	// opinionTimeout bounds the probes for a second opinion, including the message to the other
+	// director. Checks with a longer timeout count as failures on both sides.
+	opinionTimeout = 2 * time.Second
+	// opinionRetry is the time between queries while this director is cut off.
+	opinionRetry = 5 * time.Second
+	// withdrawTimeout limits how long a director that is cut off keeps its role for withdraw.
+	withdrawTimeout = 500 * time.Millisecond
+)
+
+// secondOpinion asks the other directors about servers that this director has just lost, until ctx ends. If only
+// this director cannot reach them, it is cut off and hands over its role, as it does after losing a tracked
+// interface. It asks again until it reaches as many servers as the others. A fault persists while no other director
+// answers.
+func (c *Checker) secondOpinion(ctx context.Context) error {
+	var question []health.Target
+	retry := time.NewTimer(0)
+	defer retry.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case question = <-c.questions:
+		case <-retry.C:
+		}
+		if question == nil {
+			continue
+		}
+		node, missed, known := compare(c.reachFromAll(ctx, question))
+		switch {
+		case !known:
+			retry.Reset(opinionRetry)
+			continue
+		case missed == 0:
+			question = nil
+			c.blind.Store(false)
+			c.cutOff.Store(nil)
+		default:
+			if !c.blind.Swap(true) {
+				c.withdraw(ctx)
+			}
+			f := fault.Fault{Code: fault.ServersUnreachable, Since: time.Now(), Message: fmt.Sprintf("this director does not reach %s that %s reaches", servers(missed), node)}
+			if before := c.cutOff.Load(); before != nil {
+				f.Since = before.Since
+			}
+			c.cutOff.Store(&f)
+			retry.Reset(opinionRetry)
+		}
+		c.changed.Tell()
+		c.compared.Tell()
+	}
+}
+
+// withdraw removes the verdicts of this director, which is cut off, from the cluster's log before the
+// role moves.
+func (c *Checker) withdraw(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
+	defer cancel()
+	if err := c.propose(ctx); err != nil {
+		c.log.Warn("the next active director may start without some healthy servers", "error", err)
+	}
+}
+
+func servers(n int) string {
+	if n == 1 {
+		return "a real server"
+	}
+	return fmt.Sprintf("%d real servers", n)
+}
+
+// compare returns the director that reaches the most targets that this one cannot, and their number. known is false
+// if this director cannot reach some and no other one has answered: it may be cut off, and hands over as soon as
+// another one is back.
+func compare(mine []bool, others map[string][]bool) (node string, missed int, known bool) {
+	for name, theirs := range others {
+		if n := judge.CutOff(mine, theirs); n > missed || n == missed && n > 0 && name < node {
+			node, missed = name, n
+		}
+	}
+	return node, missed, len(others) > 0 || !slices.Contains(mine, false)
+}
+
+// reachFromAll probes the targets from this director and from the others at the same time. others holds the results
+// of those that answer, by name.
+func (c *Checker) reachFromAll(ctx context.Context, question []health.Target) (mine []bool, others map[string][]bool) {
+	ctx, cancel := context.WithTimeout(ctx, opinionTimeout)
+	defer cancel()
+	others = map[string][]bool{}
+	body, err := json.Marshal(question)
+	if err != nil {
+		return make([]bool, len(question)), others
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { mine = c.reach(ctx, question) })
+	var mu sync.Mutex
+	for _, m := range c.node.State().Members {
+		if m.Witness || m.Local || m.Waiting != "" || !m.Reachable {
+			continue
+		}
+		wg.Go(func() {
+			answer, err := c.node.Call(ctx, m.ID, peers.Reach, body)
+			var theirs []bool
+			if err != nil || json.Unmarshal(answer, &theirs) != nil || len(theirs) != len(question) {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			others[m.Name] = theirs
+		})
+	}
+	wg.Wait()
+	return mine, others
+}
+
+// maxReach is the maximum number of targets in one query.
+const maxReach = 200
+
+// reach probes the targets now, and reports for each whether it passes.
+func (c *Checker) reach(ctx context.Context, targets []health.Target) []bool {
+	ctx, cancel := context.WithTimeout(ctx, opinionTimeout*3/4) // so that the answer arrives in time
+	defer cancel()
+	checks := c.replica.State().Table().Checks()
+	passes := make([]bool, len(targets))
+	var wg sync.WaitGroup
+	for i, target := range targets {
+		if check, found := checks.Find(target.Check); found {
+			wg.Go(func() { passes[i] = c.prober.Once(ctx, check, target).Passing })
+		}
+	}
+	wg.Wait()
+	return passes
+}
+
+// Reach answers a query from another director.
+func (c *Checker) Reach(ctx context.Context, question []health.Target) ([]bool, error) {
+	if len(question) > maxReach {
+		return nil, fmt.Errorf("request %s: %d targets, the limit is %d", peers.Reach, len(question), maxReach)
+	}
+	if !c.role.Get().CaughtUp { // the checks may be missing here
+		return nil, fmt.Errorf("request %s: not yet caught up with the leader", peers.Reach)
+	}
+	return c.reach(ctx, question), nil
+}

@@ -1,0 +1,261 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// A view is the cluster as one node sees it.
+type view struct {
+	node  string // name of this node
+	hold  bool   // this node has cluster.on_quorum_loss: hold
+	state cluster.State
+	level int              // of the replicated state
+	nodes []api.NodeStatus // of state.Members, in the same order
+}
+
+// judge returns the serving director, or nil, and all faults, most serious first. Nodes with the same fault share
+// one entry. If no director is serving, the first fault is the reason.
+func (v view) judge() (*api.Serving, []api.Fault) {
+	serving := v.serving()
+	var list []api.Fault
+	if serving == nil && v.state.Leader == "" && !v.state.Holds {
+		list = append(list, v.leaderless())
+	}
+	list = append(list, v.clusterFaults()...)
+	for i, n := range v.nodes {
+		for _, f := range v.faultsOf(i, serving) {
+			f.Nodes = []string{n.Name}
+			if fault.Code(f.Code).Rule().Shared {
+				f.Nodes = nil
+			}
+			if f.Code == string(fault.Unreachable) && len(list) > 0 && list[0].Severity == api.Outage && slices.Contains(list[0].Nodes, n.Name) {
+				continue // the outage already names it
+			}
+			list = join(list, f)
+		}
+	}
+	if serving == nil && (len(list) == 0 || list[0].Severity != api.Outage) {
+		list = v.blame(list)
+	}
+	rank := map[api.Severity]int{api.Outage: 0, api.Attention: 1, api.Note: 2}
+	slices.SortStableFunc(list, func(a, b api.Fault) int { return cmp.Compare(rank[a.Severity], rank[b.Severity]) })
+	for i := range list {
+		list[i].Nodes = slices.Clip(list[i].Nodes)
+		if list[i].Nodes == nil {
+			list[i].Nodes = []string{}
+		}
+		if len(list[i].Nodes) == 1 {
+			list[i].Remedy = strings.ReplaceAll(list[i].Remedy, "NODE", list[i].Nodes[0])
+		}
+	}
+	return serving, list
+}
+
+// join adds f to list. If list contains the same fault for another node, join adds the node to that entry.
+func join(list []api.Fault, f api.Fault) []api.Fault {
+	for i, o := range list {
+		if o.Code == f.Code && o.Severity == f.Severity && o.Object == f.Object && o.Message == f.Message && o.Remedy == f.Remedy {
+			list[i].Nodes = append(o.Nodes, f.Nodes...)
+			list[i].Blocks = o.Blocks || f.Blocks
+			return list
+		}
+	}
+	return append(list, f)
+}
+
+// serving returns the serving director, or nil if there is none.
+func (v view) serving() *api.Serving {
+	var found *api.Serving
+	for i, n := range v.nodes {
+		s := n.Serving
+		leads := n.Name == v.state.LeaderName
+		if s == nil && leads && n.State == api.StateUnreachable && n.Role == api.RoleDirector && v.state.Members[i].Reachable {
+			s = &api.Serving{Node: n.Name, Cause: "leader; no status report in time, so this is not certain"}
+		}
+		if s != nil && (found == nil || leads) {
+			found = s
+		}
+	}
+	return found
+}
+
+// quorum returns the number of voters, and the names of the voters that cannot be reached.
+func (v view) quorum() (voters int, missing []string) {
+	for _, m := range v.state.Members {
+		if m.Voter && m.Waiting == "" {
+			voters++
+			if !m.Reachable {
+				missing = append(missing, m.Name)
+			}
+		}
+	}
+	return voters, missing
+}
+
+// leaderless returns the reason why there is no leader.
+func (v view) leaderless() api.Fault {
+	var f api.Fault
+	voters, missing := v.quorum()
+	switch {
+	case v.state.Waiting != "" || voters == 0:
+		f = reply.Fault(fault.CutOff, "not in a cluster yet: "+cmp.Or(v.state.Waiting, "starting"))
+		f.Nodes, f.Remedy = []string{v.node}, "" // Waiting includes the remedy
+	case 2*len(missing) > voters || 2*len(missing) == voters && v.hold && voters == 2:
+		f = reply.Fault(fault.CutOff, fmt.Sprintf("cannot be reached from %s; if they are running, they may be serving without it", v.node))
+		f.Nodes = missing
+	case 2*len(missing) == voters:
+		f = reply.Fault(fault.NoMajority, fmt.Sprintf("cannot be reached; without a majority of the %d voters no director may serve, and changes are refused", voters))
+		f.Nodes = missing
+	default:
+		f = reply.Fault(fault.Election, "a leader is being elected")
+	}
+	f.Severity, f.Blocks = api.Outage, true
+	return f
+}
+
+// blame turns one fault into an outage: the reason why no director is serving, although the cluster has a leader.
+func (v view) blame(list []api.Fault) []api.Fault {
+	best, leader := -1, v.state.LeaderName
+	if v.state.Holds {
+		leader = v.node
+	}
+	weight := func(f api.Fault) int {
+		w := len(f.Nodes)
+		if slices.Contains(f.Nodes, leader) {
+			w += 2 * len(v.nodes)
+		}
+		if f.Severity == api.Attention {
+			w += len(v.nodes)
+		}
+		return w
+	}
+	for i, f := range list {
+		if f.Blocks && (best < 0 || weight(f) > weight(list[best])) {
+			best = i
+		}
+	}
+	if best < 0 {
+		list = append(list, reply.Fault(fault.Takeover, leader+" leads, and a director is taking over"))
+		best = len(list) - 1
+		list[best].Blocks = true
+	}
+	list[best].Severity = api.Outage
+	return list
+}
+
+// faultsOf returns the faults of one node.
+func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
+	n := v.nodes[i]
+	var m cluster.Member
+	if i < len(v.state.Members) {
+		m = v.state.Members[i]
+	}
+	switch {
+	case m.Waiting != "":
+		f := reply.Fault(fault.NotJoined, "is waiting to join: "+m.Waiting)
+		f.Blocks = true
+		return []api.Fault{f}
+	case n.State == api.StateUnreachable && n.Drained:
+		f := reply.Fault(fault.Unreachable, "drained by the operator, and cannot be reached")
+		f.Severity, f.Blocks, f.Remedy = api.Note, true, "when the work is done, start its agent, then: ipvs-ha undrain NODE"
+		return []api.Fault{f}
+	case n.State == api.StateUnreachable:
+		f := reply.Fault(fault.Unreachable, "cannot be reached")
+		if v.isElsewhere(m) {
+			f.Message, f.Remedy = "is in another cluster", ""
+		}
+		f.Blocks = n.Role == api.RoleDirector
+		if voters, missing := v.quorum(); voters > 2 && m.Voter && serving != nil && voters-len(missing) == voters/2+1 {
+			f.Message += fmt.Sprintf("; with %d of %d voters left, losing one more stops traffic and blocks changes", voters-len(missing), voters)
+		}
+		return []api.Fault{f}
+	}
+	faults := slices.Clone(n.Faults)
+	if n.Drained && n.Serving == nil { // planned work
+		for i := range faults {
+			faults[i].Severity = api.Note
+		}
+	}
+	if serving != nil && serving.Node != n.Name && v.elsewhere(serving.Node) {
+		faults = slices.DeleteFunc(faults, func(f api.Fault) bool { return f.Code == string(fault.NoVIPInterface) })
+	}
+	if n.Role == api.RoleDirector && !n.Eligible && v.state.Leader != "" && len(faults) == 0 && len(n.Obstacles) > 0 {
+		faults = append(faults, reply.Fault(fault.NotEligible, strings.Join(n.Obstacles, "; ")))
+	}
+	return faults
+}
+
+// isElsewhere reports whether the node at the address of m belongs to another cluster.
+func (v view) isElsewhere(m cluster.Member) bool {
+	address, err := netip.ParseAddrPort(m.Address)
+	return err == nil && slices.Contains(v.state.OtherClusters, address.Addr().String())
+}
+
+// elsewhere reports whether another program moves the virtual addresses: the node serves, but its
+// agent takes no VIPs.
+func (v view) elsewhere(node string) bool {
+	return slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Serving != nil && n.Fence == "" })
+}
+
+// clusterFaults returns the faults of the cluster as a whole.
+func (v view) clusterFaults() (list []api.Fault) {
+	add := func(code fault.Code, format string, args ...any) {
+		list = append(list, reply.Fault(code, fmt.Sprintf(format, args...)))
+	}
+	voters, directors, witnesses := 0, 0, 0
+	for _, m := range v.state.Members {
+		if m.Waiting != "" {
+			continue
+		}
+		if m.Voter {
+			voters++
+		}
+		if !m.Witness {
+			directors++
+		} else if m.Voter {
+			witnesses++
+		}
+		if m.Reachable && m.Level < v.level {
+			add(fault.OldRelease, "%s runs an older release, which ignores some of the changes: its table may be wrong", m.Name)
+		}
+		if m.NoDatagrams {
+			add(fault.NoDatagrams, "%s does not answer UDP datagrams from %s: TCP carries the lease messages, which is slower", m.Name, v.node)
+		}
+		if m.OtherTimings != "" {
+			add(fault.Timings, "the timing settings of %s differ from those of %s: %s", m.Name, v.node, m.OtherTimings)
+		}
+	}
+	if v.state.Holds {
+		add(fault.Holding, "%[1]s holds the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of %[1]s ends service", v.node)
+	}
+	switch {
+	case directors == 1:
+		add(fault.OneDirector, "not highly available: there is one director")
+	case voters == 2:
+		add(fault.TwoVoters, "not highly available: with two voters the loss of either ends changes and failover")
+	}
+	if v.hold && (voters > 2 || voters == 2 && witnesses > 0) {
+		add(fault.HoldIgnored, "cluster.on_quorum_loss: hold is ignored: it needs exactly two voters, both directors, but %d of the %d voters are witnesses", witnesses, voters)
+	}
+	if v.state.Waiting != "" && v.state.Leader != "" { // without a leader, the outage says so
+		add(fault.NotJoined, "%s is not in the cluster: %s", v.node, v.state.Waiting)
+	}
+	if others := v.state.OtherClusters; len(others) > 0 {
+		add(fault.OtherCluster, "another cluster of the same name runs at %s, and both may serve the VIPs", strings.Join(others, ", "))
+	}
+	if v.state.Waiting == "" { // otherwise Waiting names the rejected peers
+		for _, peer := range v.state.Rejected {
+			add(fault.RejectedPeer, "rejected peer %s", peer)
+		}
+	}
+	return list
+}

@@ -1,0 +1,168 @@
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/metrics"
+)
+
+// Timeout is how long a peer may take to report its status. After that, status lists it as unreachable.
+const Timeout = time.Second
+
+// Director is the part of *director.Director that a Reporter uses.
+type Director interface {
+	Report(status *api.NodeStatus, state cluster.State) (serves bool)
+	Fitness() cluster.Fitness
+	Sample(state fsm.State, serves bool) *metrics.Director
+}
+
+// Config holds what a Reporter needs.
+type Config struct {
+	Settings configs.Config
+	Node     peers.Node
+	Replica  *replica.Replica
+	Director Director // nil on a witness
+	Tenure   *tenure.Watcher
+	Pace     *Pace
+}
+
+// A Reporter answers API requests for the status of the cluster, and judges it.
+type Reporter struct {
+	cfg      configs.Config
+	node     peers.Node
+	replica  *replica.Replica
+	director Director // nil on a witness
+	tenure   *tenure.Watcher
+	pace     *Pace
+}
+
+// New returns a Reporter.
+func New(c Config) *Reporter {
+	return &Reporter{cfg: c.Settings, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace}
+}
+
+// Status implements api.Agent. It asks every member for its status.
+func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
+	state := r.node.State()
+	replicated := r.replica.State()
+	status := api.Status{
+		Cluster:  r.cfg.Cluster.Name,
+		Leader:   state.LeaderName,
+		Revision: replicated.Revision(),
+		Services: replicated.Table().Len(),
+		VIPCount: len(replicated.Table().VIPs()),
+		Nodes:    make([]api.NodeStatus, len(state.Members)),
+	}
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i, m := range state.Members {
+		wg.Go(func() { status.Nodes[i] = r.Member(ctx, m) })
+	}
+	wg.Wait()
+	if len(state.Members) == 0 { // not a member of any cluster yet
+		status.Nodes = []api.NodeStatus{r.Own()}
+	}
+	status.Serving, status.Faults = view{node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: status.Nodes}.judge()
+	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
+	status.Faults = append(status.Faults, unconfirmed(replicated)...)
+	for _, f := range status.Faults {
+		if len(f.Nodes) == 0 {
+			status.Warnings = append(status.Warnings, f.String())
+		}
+	}
+	return status, nil
+}
+
+// Member asks m for its status. A node that is waiting to join does not answer yet.
+func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus {
+	if m.Waiting != "" && !m.Local {
+		return r.silent(m, "cluster", "is waiting to join: "+m.Waiting)
+	}
+	answer, err := r.node.Call(ctx, m.ID, peers.Status, nil)
+	var status api.NodeStatus
+	if err == nil {
+		err = json.Unmarshal(answer, &status)
+	}
+	if err != nil {
+		status = r.silent(m, "", err.Error())
+	}
+	status.Voter = m.Voter
+	if !m.Voter && !m.Witness && status.State != api.StateUnreachable {
+		status.Eligible, status.Obstacles = false, append(status.Obstacles, "not a voter yet")
+	}
+	return status
+}
+
+// silent returns the status of a member that does not report its own.
+func (r *Reporter) silent(m cluster.Member, object, message string) api.NodeStatus {
+	set := r.replica.State().Director(m.Name)
+	obstacles := []string{"cannot be reached"}
+	if m.Witness {
+		set, obstacles = fsm.Director{}, []string{}
+	}
+	return api.NodeStatus{
+		Name: m.Name, Role: RoleName(m.Witness), State: api.StateUnreachable,
+		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference,
+		SyncDaemons: []ipvs.Daemon{}, VIPs: []netip.Addr{}, Faults: []api.Fault{}, Errors: []api.ObjectError{{Object: object, Message: message}},
+	}
+}
+
+// Own returns the status of this node, excluding details that only the cluster knows.
+func (r *Reporter) Own() api.NodeStatus {
+	state := r.node.State()
+	status := api.NodeStatus{
+		Name:            r.cfg.Node,
+		Role:            RoleName(r.director == nil),
+		Raft:            state.Raft,
+		API:             remoteAddress(r.cfg),
+		State:           api.StateWitness,
+		AppliedRevision: r.replica.State().Revision(),
+		SyncDaemons:     []ipvs.Daemon{},
+		VIPs:            []netip.Addr{},
+		Errors:          []api.ObjectError{},
+		Obstacles:       []string{},
+		Faults:          []api.Fault{},
+	}
+	if state.Waiting != "" {
+		status.Errors = append(status.Errors, api.ObjectError{Object: "cluster", Message: state.Waiting})
+	}
+	if r.director != nil && r.director.Report(&status, state) {
+		lasted, cause := r.tenure.Serving()
+		status.Serving = &api.Serving{Node: r.cfg.Node, Seconds: int64(lasted / time.Second), Cause: cause}
+	}
+	r.pace.report(&status, r.cfg.Cluster.Timings())
+	return status
+}
+
+// RoleName returns the role of a member as the API names it.
+func RoleName(witness bool) string {
+	if witness {
+		return api.RoleWitness
+	}
+	return api.RoleDirector
+}
+
+// remoteAddress returns the address at which other machines reach the API of this node, or "".
+func remoteAddress(cfg configs.Config) string {
+	listen := cfg.API.Listen
+	switch {
+	case !listen.IsValid():
+		return ""
+	case listen.Addr().IsUnspecified():
+		return netip.AddrPortFrom(cfg.Cluster.Address, listen.Port()).String()
+	}
+	return listen.String()
+}

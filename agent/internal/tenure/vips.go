@@ -1,0 +1,51 @@
+package tenure
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// A vipWatch turns the keeper's counters into events: at most one of each kind per repeatLimit.
+type vipWatch struct {
+	fence, address, foreign counterWatch
+}
+
+type counterWatch struct {
+	told uint64
+	next time.Duration // earliest time of the next event
+	late bool          // an event is due then
+}
+
+// look returns the events for what the keeper has counted since the last call.
+func (w *vipWatch) look(now time.Duration, s vip.Status) (told []api.Event) {
+	note := func(c *counterWatch, count uint64, kind, format string, args ...any) {
+		fresh := count - c.told
+		if c.late = fresh > 0 && now < c.next; fresh == 0 || c.late {
+			return
+		}
+		c.told, c.next = count, now+repeatLimit
+		cause := fmt.Sprintf(format, args...)
+		if fresh > 1 {
+			cause += fmt.Sprintf(" (the last of %d)", fresh)
+		}
+		told = append(told, api.Event{Kind: kind, Cause: cause})
+	}
+	note(&w.fence, s.FenceRebuilt, events.FenceRebuilt, "another program changed the nftables fence; the fence was rebuilt")
+	note(&w.address, s.AddressesRepaired, events.AddressRestored, "another program removed the VIP %s; the VIP was restored", s.Repaired)
+	note(&w.foreign, s.ForeignAnnouncements, events.ForeignAnnouncement, "%s announced the VIP %s; this node announced the VIP again", s.Foreign.MAC, s.Foreign.Address)
+	return told
+}
+
+func (w *vipWatch) wait(now time.Duration) time.Duration {
+	wait := time.Hour
+	for _, c := range []counterWatch{w.fence, w.address, w.foreign} {
+		if c.late {
+			wait = min(wait, max(c.next-now, 0))
+		}
+	}
+	return wait
+}

@@ -1,0 +1,52 @@
+package traffic
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
+)
+
+// Connections reads the connections of t from this host's kernel.
+func (m *Meter) Connections(ctx context.Context, t ipvs.Target) (api.Connections, error) {
+	if !m.role.Get().Active {
+		return api.Connections{}, peers.ErrNotActive
+	}
+	if m.sampler.counter == nil {
+		return api.Connections{}, errors.New("this node has no kernel that counts connections")
+	}
+	c := api.Connections{Node: m.name}
+	for _, key := range m.replica.State().Table().Covered(t) {
+		entries, err := m.sampler.counter.Destinations(ctx, key)
+		if errors.Is(err, os.ErrNotExist) && !errors.Is(err, kernel.ErrNoModule) { // the kernel has refused the service
+			continue
+		}
+		if err != nil {
+			return api.Connections{}, err
+		}
+		for _, e := range entries {
+			if t.Covers(key, e.Addr) {
+				c.Open += openConnections(key, e.ActiveConnections, e.InactiveConnections)
+				if e.Weight > 0 {
+					c.Receiving++
+				}
+			}
+		}
+	}
+	return c, nil
+}
+
+// openConnections returns the number of connections that a client may still use. Inactive TCP and SCTP connections
+// are closed, and only wait for late packets. UDP has only inactive ones. Firewall-mark services may have both, so
+// all of theirs count.
+func openConnections(key ipvs.ServiceKey, active, inactive uint32) uint64 {
+	open := uint64(active)
+	if key.Protocol != ipvs.TCP && key.Protocol != ipvs.SCTP {
+		open += uint64(inactive)
+	}
+	return open
+}

@@ -1,0 +1,104 @@
+package traffic
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A load is the traffic of the services, and which of their destinations receive it.
+type load struct {
+	effective ipvs.Effective         // as this director follows it
+	traffic   ipvs.Traffic           // in this kernel
+	refused   map[string]fault.Fault // why the kernel refuses a service or one of its destinations, by the service's key
+}
+
+// refuse records the faults of the converge loop.
+func (l *load) refuse(faults []fault.Fault) {
+	l.refused = make(map[string]fault.Fault, len(faults))
+	for _, f := range faults {
+		service, _, _ := strings.Cut(f.Object, " ")
+		l.refused[service] = f
+	}
+}
+
+// list adds to report the services of t that query selects.
+func (l load) list(t ipvs.Table, query api.ServicesQuery, report *api.ServicesReport) {
+	match := strings.ToLower(query.Match)
+	var list []*api.ServiceState // pointers, because sorting moves them often
+	for s := range t.Services() {
+		if match != "" && !strings.Contains(s.Key.String(), match) && !strings.Contains(strings.ToLower(s.Name), match) {
+			continue
+		}
+		one := l.state(s)
+		report.Total++
+		if one.Fault != "" {
+			report.Trouble++
+		}
+		if one.Fault != "" || !query.Trouble {
+			list = append(list, &one)
+		}
+	}
+	if order := orders[query.Sort]; order != nil {
+		slices.SortStableFunc(list, order)
+	}
+	for _, one := range list[:min(len(list), cmp.Or(query.Limit, api.DefaultServices))] {
+		report.Services = append(report.Services, *one)
+	}
+}
+
+// orders holds the sort orders for services, other than table order.
+var orders = map[api.ServicesOrder]func(a, b *api.ServiceState) int{
+	api.OrderTrouble: func(a, b *api.ServiceState) int {
+		switch {
+		case a.Fault == "" && b.Fault == "":
+			return 0
+		case a.Fault == "":
+			return 1
+		case b.Fault == "":
+			return -1
+		}
+		return cmp.Compare(a.Up*max(b.Servers, 1), b.Up*max(a.Servers, 1))
+	},
+	api.OrderConnections: func(a, b *api.ServiceState) int {
+		return cmp.Compare(b.ConnectionsPerSecond, a.ConnectionsPerSecond)
+	},
+	api.OrderBytes: func(a, b *api.ServiceState) int {
+		return cmp.Compare(b.IncomingBytesPerSecond+b.OutgoingBytesPerSecond, a.IncomingBytesPerSecond+a.OutgoingBytesPerSecond)
+	},
+}
+
+// state returns the state of a service of the operator's table, without its destinations.
+func (l load) state(s *ipvs.Service) api.ServiceState {
+	traffic, verdict := l.traffic[s.Key], l.effective.Verdicts().Of(s.Key)
+	one := api.ServiceState{
+		Service: s.Key, Name: s.Name, Scheduler: s.Scheduler, Servers: len(s.Destinations),
+		ConnectionsPerSecond: traffic.Rates.Connections, IncomingBytesPerSecond: traffic.Rates.InBytes, OutgoingBytesPerSecond: traffic.Rates.OutBytes,
+	}
+	for _, d := range traffic.Destinations {
+		one.Open += openConnections(s.Key, d.ActiveConnections, d.InactiveConnections)
+	}
+	for _, d := range l.effective.Table().Service(s.Key).Destinations {
+		if d.Weight > 0 && verdict.Share(d.Addr) > 0 {
+			one.Up++
+		}
+	}
+	if one.Up == 0 || !verdict.Healthy() {
+		one.Fault = servers.Trouble(s, s.Standing(verdict, l.effective.Drains()), one.Up)
+	}
+	if len(l.refused) > 0 {
+		key := s.Key.String()
+		if f, refused := l.refused[key]; refused {
+			one.Fault = "the kernel refuses it: " + f.Message
+			if f.Object == key {
+				one.Up = 0
+			}
+		}
+	}
+	return one
+}

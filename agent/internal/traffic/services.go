@@ -1,0 +1,104 @@
+package traffic
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Ask asks the active director for the services of t that query selects.
+func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQuery) (report api.ServicesReport, err error) {
+	if query.Service != "" {
+		key, err := findService(t, query.Service)
+		if err != nil {
+			return report, err
+		}
+		query.Service = key.String()
+	}
+	err = peers.AskActive(ctx, node, peers.Services, query, &report)
+	return report, err
+}
+
+// findService returns the key of the service that text identifies by key or name.
+func findService(t ipvs.Table, text string) (ipvs.ServiceKey, error) {
+	if key, err := ipvs.ParseServiceKey(text); err == nil {
+		if t.Service(key) == nil {
+			return key, api.NewProblem(api.NotFound, fmt.Sprintf("no virtual service %s", key))
+		}
+		return key, nil
+	}
+	var found []string
+	var key ipvs.ServiceKey
+	for s := range t.Services() {
+		if s.Name == text {
+			key, found = s.Key, append(found, s.Key.String())
+		}
+	}
+	switch len(found) {
+	case 0:
+		return key, api.NewProblem(api.NotFound, fmt.Sprintf("no virtual service has the key or the name %q", text))
+	case 1:
+		return key, nil
+	}
+	return key, api.NewProblem(api.Refused, fmt.Sprintf("%d services are called %q: use one of the keys %s", len(found), text, reply.SomeOf(found)))
+}
+
+// Services serves peers.Services.
+func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.ServicesReport, error) {
+	state := m.replica.State()
+	scan := m.loop.Status()
+	l := load{effective: m.checker.Effective(state)}
+	l.refuse(scan.Errors)
+	report := api.ServicesReport{Node: m.name, Revision: state.Revision()}
+	if query.Service == "" {
+		l.traffic, report.Time = m.sampler.all(ctx, state.Table().Len()+state.Table().Destinations()+scan.ForeignCount, scan)
+		l.list(state.Table(), query, &report)
+		return report, nil
+	}
+	key, err := findService(state.Table(), query.Service)
+	if err != nil {
+		return api.ServicesReport{}, err
+	}
+	one, read, err := m.describe(ctx, state.Table().Service(key), l)
+	if err != nil {
+		return api.ServicesReport{}, err
+	}
+	report.Time, report.Total, report.Services = read, 1, []api.ServiceState{one}
+	if one.Fault != "" {
+		report.Trouble = 1
+	}
+	return report, nil
+}
+
+// describe returns the state of one service with its destinations, and the time at which their traffic
+// was read.
+func (m *Meter) describe(ctx context.Context, s *ipvs.Service, l load) (api.ServiceState, time.Time, error) {
+	health, err := m.checker.Health(ctx, api.HealthQuery{Service: &s.Key})
+	if err != nil {
+		return api.ServiceState{}, time.Time{}, err
+	}
+	entries, read := m.sampler.one(ctx, s.Key)
+	one := l.state(s)
+	for _, h := range health.Servers {
+		e := entries[h.Address]
+		d := api.DestinationState{
+			Address: h.Address, Name: h.Name, State: h.State, Reason: h.Cause(), Since: h.Since, Backup: h.Backup, Weight: h.Weight, Serving: h.Serving,
+			Active: e.ActiveConnections, Inactive: e.InactiveConnections,
+			ConnectionsPerSecond: e.Stats.Rates.Connections, IncomingBytesPerSecond: e.Stats.Rates.InBytes, OutgoingBytesPerSecond: e.Stats.Rates.OutBytes,
+		}
+		if drain, found := l.effective.Drains().Covering(s.Key, h.Address); found {
+			d.Reason, d.Since = drain.Reason, drain.Since
+		}
+		one.Destinations = append(one.Destinations, d)
+		one.Open += openConnections(s.Key, d.Active, d.Inactive)
+		one.ConnectionsPerSecond += d.ConnectionsPerSecond
+		one.IncomingBytesPerSecond += d.IncomingBytesPerSecond
+		one.OutgoingBytesPerSecond += d.OutgoingBytesPerSecond
+	}
+	return one, read, nil
+}

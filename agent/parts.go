@@ -1,0 +1,126 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/metrics"
+)
+
+// Agent is one node. It builds the parts, connects them, and serves requests from its peers.
+type Agent struct {
+	recorder  *metrics.Recorder
+	pace      *status.Pace
+	node      *cluster.Node
+	replica   *replica.Replica
+	events    *events.Log
+	file      *events.File
+	collector *events.Collector
+	tenure    *tenure.Watcher
+	reporter  *status.Reporter
+	balancer  *balancer // nil on a witness
+}
+
+// open builds the parts of the agent that cfg describes. It starts nothing.
+func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.Secret) (*Agent, error) {
+	a := &Agent{recorder: metrics.NewRecorder(), pace: &status.Pace{}}
+	// The node and its owner need each other. The node comes first, because it locks the data directory, and it
+	// calls nobody before it runs.
+	var owner struct{ cluster.Owner }
+	if err := a.openNode(cfg, shared, &owner, opts.Logger); err != nil {
+		return nil, err
+	}
+	a.events = events.NewLog(cfg.Node, a.recorder, opts.Logger.With("part", "events"))
+	a.file = a.events.OpenFile(cfg.DataDir)
+	a.collector = events.NewCollector(a.node, a.events)
+	var reported status.Director
+	if cfg.Role == configs.Director {
+		b, err := openBalancer(ctx, cfg, opts, a.node, a.replica, a.events)
+		if err != nil {
+			return nil, errors.Join(err, a.node.Close())
+		}
+		a.balancer, a.tenure, reported = b, b.tenure, b.director
+		owner.Owner = b.director.Owner()
+	} else {
+		a.tenure = tenure.OfWitness(a.events)
+		owner.Owner = witness{a.tenure}
+	}
+	a.reporter = status.New(status.Config{
+		Settings: cfg, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
+	})
+	return a, nil
+}
+
+// openNode builds the cluster node and the replica.
+func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluster.Owner, log *slog.Logger) (err error) {
+	changed := &notify.Change{}
+	machine := fsm.New(changed.Tell)
+	settings := clusterConfig(cfg, log, machine)
+	settings.Secret, settings.Owner = shared, owner
+	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
+	settings.OnGrant = func(took time.Duration) { a.recorder.Lease(took); a.pace.Granted(took) }
+	settings.OnWrite = func(took time.Duration) { a.recorder.Disk(took); a.pace.Wrote(took) }
+	if cfg.Role == configs.Director {
+		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }
+	}
+	if a.node, err = cluster.New(settings); err != nil {
+		return err
+	}
+	a.replica = replica.New(replica.Config{
+		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Logger: log,
+	})
+	return nil
+}
+
+// start starts the parts in group. When ctx ends, they stop in three stages: the node, those that manage the host,
+// and those that record events. The channel gets the node's error if its disk has stalled.
+func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.Group) <-chan error {
+	// The kernel and the VIPs are managed until the node has handed over leadership.
+	host, leave := context.WithCancel(context.WithoutCancel(ctx))
+	recording, recorded := context.WithCancel(context.WithoutCancel(ctx)) // ends after the last event
+	if a.balancer != nil {
+		a.balancer.start(ctx, host, recording, group)
+	}
+	stalled := make(chan error, 1)
+	group.Go(func() error {
+		defer leave()
+		err := a.node.Run(ctx)
+		if errors.Is(err, cluster.ErrDiskStalled) {
+			stalled <- err
+		}
+		if err == nil && a.balancer != nil {
+			a.balancer.director.AwaitBackup()
+		}
+		return err
+	})
+	group.Go(func() error { defer recorded(); return a.tenure.Run(ctx, host.Done()) })
+	group.Go(func() error { return a.file.Run(recording) })
+	group.Go(func() error { return a.pace.Run(ctx) })
+	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
+	for _, target := range cfg.Notify {
+		group.Go(func() error { return events.NewWebhook(target, cfg.DataDir, a.events).Run(recording) })
+	}
+	return stalled
+}
+
+// close closes this host's kernel. It is called after the last part has stopped.
+func (a *Agent) close() error {
+	if a.balancer == nil {
+		return nil
+	}
+	return errors.Join(a.balancer.connections.Close(), a.balancer.kernel.close())
+}
