@@ -51,13 +51,13 @@ func (s *progress) update(now time.Duration, receives, active bool, proven, wait
 func synchronises(t ipvs.Table) bool { return t.Len() > 0 && !t.Sync().Disabled }
 
 // hears reports whether the kernel can receive connections: a sync daemon is running, its interface is up, and the
-// cluster has a leader, whose kernel sends them. Without services there are no connections to miss.
+// cluster has an active director, whose kernel sends them. Without services there are no connections to miss.
 func (s *Sync) hears() bool {
 	if s.replica.State().Table().Len() == 0 {
 		return true
 	}
 	down := slices.ContainsFunc(s.tracker.Faults(), func(f fault.Fault) bool { return f.Object == s.cfg.Sync.Interface })
-	return !down && len(s.loop.Status().Daemons) > 0 && s.node.State().Leader != ""
+	return !down && len(s.loop.Status().Daemons) > 0 && s.node.State().Active != ""
 }
 
 // proof returns the boot time at which this kernel was last proven to know all connections, and how

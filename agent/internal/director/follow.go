@@ -16,8 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// Run is the follow loop.
-// It decides the role of this director, and gives the converge loop the newest table and role,
+// Run, the follow loop, decides the role of this director, and gives the converge loop the newest table and role,
 // each time the state of the cluster or of this host may have changed. It is level-triggered: it
 // reads the current state and ignores which event woke it.
 //
@@ -112,7 +111,7 @@ func (f *follower) update() roleState {
 	f.next.Prepared = s.leads && s.daemons
 	f.role.Set(f.next)
 	f.owner.push()
-	f.waits = f.connections.Follow(state.Leader, s.role())
+	f.waits = f.connections.Follow(state.Active, s.role())
 	if state.Holds != f.holds {
 		f.holds = state.Holds
 		f.noteHold()

@@ -53,7 +53,7 @@ func (ms *Manager) director(node string) (cluster.Member, error) {
 	return cluster.Member{}, reply.Problem(cluster.NotFound(node))
 }
 
-// awaitDrained waits until another member leads and m is not active. If ctx ends first, it
+// awaitDrained waits until another member serves and m is not active. If ctx ends first, it
 // returns the reason.
 func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member) (reason string) {
 	ctx, cancel := reply.InTime(ctx)
@@ -61,7 +61,7 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member) (reason s
 	for {
 		asked, cancel := context.WithTimeout(context.WithoutCancel(ctx), status.Timeout)
 		state := ms.node.State()
-		active := state.Leader == m.ID || state.Leader == "" || ms.reporter.Member(asked, m).State == api.StateActive
+		active := state.Active == m.ID || state.Active == "" || ms.reporter.Member(asked, m).State == api.StateActive
 		cancel()
 		if !active {
 			return ""

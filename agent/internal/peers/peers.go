@@ -22,17 +22,18 @@ type Node interface {
 	Stream(ctx context.Context, id, method string) (io.ReadCloser, error)
 }
 
-// AskActive sends a request to the active director, and decodes the answer into answer.
+// AskActive sends a request to the active director, and decodes the answer into answer. A director that holds
+// the lease without a quorum is not asked.
 func AskActive(ctx context.Context, node Node, method string, request, answer any) error {
 	state := node.State()
-	if state.Leader == "" {
+	if state.Active == "" || state.Holds {
 		return api.NewProblem(api.NoLeader, "no director is active, and only the active one knows the real servers and the clients")
 	}
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
-	if body, err = node.Call(ctx, state.Leader, method, body); err != nil {
+	if body, err = node.Call(ctx, state.Active, method, body); err != nil {
 		return reply.Problem(err)
 	}
 	return json.Unmarshal(body, answer)

@@ -108,7 +108,7 @@ func (c *Checker) missed(ctx context.Context, s *survey) []fault.Fault {
 	if len(suspects) == 0 || c.cutOff.Load() != nil { // status already lists the fault
 		return nil
 	}
-	active := c.node.State().LeaderName
+	active := c.node.State().ActiveName
 	mine, others := c.reachFromAll(ctx, question)
 	theirs := others[active]
 	var missed []netip.AddrPort

@@ -27,7 +27,7 @@ type view struct {
 func (v view) judge() (*api.Serving, []api.Fault) {
 	serving := v.serving()
 	var list []api.Fault
-	if serving == nil && v.state.Leader == "" && !v.state.Holds {
+	if serving == nil && v.state.Active == "" {
 		list = append(list, v.leaderless())
 	}
 	list = append(list, v.clusterFaults()...)
@@ -77,11 +77,11 @@ func (v view) serving() *api.Serving {
 	var found *api.Serving
 	for i, n := range v.nodes {
 		s := n.Serving
-		leads := n.Name == v.state.LeaderName
-		if s == nil && leads && n.State == api.StateUnreachable && n.Role == api.RoleDirector && v.state.Members[i].Reachable {
+		active := n.Name == v.state.ActiveName
+		if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && v.state.Members[i].Reachable {
 			s = &api.Serving{Node: n.Name, Cause: "leader; no status report in time, so this is not certain"}
 		}
-		if s != nil && (found == nil || leads) {
+		if s != nil && (found == nil || active) {
 			found = s
 		}
 	}
@@ -124,13 +124,10 @@ func (v view) leaderless() api.Fault {
 
 // blame turns one fault into an outage: the reason why no director is serving, although the cluster has a leader.
 func (v view) blame(list []api.Fault) []api.Fault {
-	best, leader := -1, v.state.LeaderName
-	if v.state.Holds {
-		leader = v.node
-	}
+	best, active := -1, v.state.ActiveName
 	weight := func(f api.Fault) int {
 		w := len(f.Nodes)
-		if slices.Contains(f.Nodes, leader) {
+		if slices.Contains(f.Nodes, active) {
 			w += 2 * len(v.nodes)
 		}
 		if f.Severity == api.Attention {
@@ -144,7 +141,7 @@ func (v view) blame(list []api.Fault) []api.Fault {
 		}
 	}
 	if best < 0 {
-		list = append(list, reply.Fault(fault.Takeover, leader+" leads, and a director is taking over"))
+		list = append(list, reply.Fault(fault.Takeover, active+" leads, and a director is taking over"))
 		best = len(list) - 1
 		list[best].Blocks = true
 	}

@@ -28,7 +28,7 @@ func told(v view, services int) string {
 // cast makes a view of healthy nodes, as d1 sees it. The first leads and serves; names that begin with w are
 // witnesses.
 func cast(names ...string) view {
-	v := view{node: "d1", state: cluster.State{Leader: names[0], LeaderName: names[0]}}
+	v := view{node: "d1", state: cluster.State{Leader: names[0], LeaderName: names[0], Active: names[0], ActiveName: names[0]}}
 	for i, name := range names {
 		witness := strings.HasPrefix(name, "w")
 		v.state.Members = append(v.state.Members, cluster.Member{ID: name, Name: name, Voter: true, Witness: witness, Reachable: true, Local: name == "d1"})
@@ -84,7 +84,7 @@ func (v view) meet(ip string) view {
 }
 
 func (v view) headless() view {
-	v.state.Leader, v.state.LeaderName = "", ""
+	v.state.Leader, v.state.LeaderName, v.state.Active, v.state.ActiveName = "", "", "", ""
 	for i := range v.nodes {
 		v.nodes[i].Serving = nil
 	}
@@ -92,7 +92,7 @@ func (v view) headless() view {
 }
 
 func (v view) holding() view {
-	v.hold, v.state.Holds = true, true
+	v.hold, v.state.Holds, v.state.Active, v.state.ActiveName = true, true, v.node, v.node
 	return v
 }
 
@@ -120,7 +120,7 @@ func TestJudge(t *testing.T) {
 	}{
 		{"all well", cast("d1", "d2", "d3"), 1, "lb: d1 has been serving for 4 min: succeeded d9, whose lease ended"},
 		{"a member went back to an older release", cast("d1", "d2", "d3").raised("d2"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
-attention: d2 runs an older release, which ignores some of the changes: its table may be wrong; upgrade it: stop its agent, delete its data directory, and start the new release`},
+attention: d2 runs an older release, which ignores some of the changes: its table may be wrong; upgrade it; the members then compare their tables`},
 		{"an empty table is no fault", cast("d1", "d2", "d3"), 0, "lb: nothing to serve: the table is empty; d1 is ready"},
 		{"a pair", cast("d1", "d2"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
 note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness`},
@@ -203,6 +203,18 @@ func TestABusyLeaderIsNoOutage(t *testing.T) {
 	v := cast("d2", "d1", "d3").lose("d2")
 	v.state.Members[0].Reachable = true
 	if got := told(v, 1); !strings.HasPrefix(got, "lb: d2 serves: leader; no status report in time, so this is not certain\n") {
+		t.Error(got)
+	}
+}
+
+// TestActiveIsNotTheLeader: the reason for an outage is the fault of the director that should serve, whoever leads.
+func TestActiveIsNotTheLeader(t *testing.T) {
+	v := cast("d1", "d2", "d3")
+	for _, name := range []string{"d1", "d2"} {
+		v = v.suffer(api.Fault{Code: "kernel", Severity: api.Attention, Blocks: true, Message: "fault of " + name}, name)
+	}
+	v.state.Active, v.state.ActiveName = "d2", "d2"
+	if got := told(v, 1); !strings.HasPrefix(got, "lb: NOBODY SERVES: d2: fault of d2\n") {
 		t.Error(got)
 	}
 }

@@ -86,8 +86,8 @@ func (p *Pace) note(now, late, took time.Duration) {
 }
 
 // last returns the worst values of the last few minutes.
-func (p *Pace) last() timing.Pace {
-	since := int64(boottime.Now()/time.Minute) - paceMinutes
+func (p *Pace) last(now time.Duration) timing.Pace {
+	since := int64(now/time.Minute) - paceMinutes
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	worst := timing.Pace{Tick: boottime.Tick(), Write: p.write}
@@ -102,7 +102,7 @@ func (p *Pace) last() timing.Pace {
 // report adds the pace to the status of this node, and a fault if the leases of its profile are too
 // short for it.
 func (p *Pace) report(status *api.NodeStatus, profile timing.Profile) {
-	last := p.last()
+	last := p.last(boottime.Now())
 	status.Pace = &api.Pace{
 		Lease: profile.Lease.Microseconds(), Tick: last.Tick.Microseconds(), Timers: last.Timers.Microseconds(),
 		Grants: last.Grants.Microseconds(), Write: last.Write.Microseconds(),

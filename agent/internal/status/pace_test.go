@@ -11,10 +11,10 @@ import (
 
 func TestPace(t *testing.T) {
 	var p Pace
-	now := boottime.Now() + time.Hour // the test's clock may have started a minute ago
+	now := boottime.Now()
 	p.note(now, 40*time.Millisecond, 0)
 	p.Granted(time.Second) // follows an election
-	if got := p.last(); got.Grants != 0 || got.Timers != 40*time.Millisecond {
+	if got := p.last(now); got.Grants != 0 || got.Timers != 40*time.Millisecond {
 		t.Errorf("%+v", got)
 	}
 	p.Wrote(time.Millisecond)
@@ -26,12 +26,7 @@ func TestPace(t *testing.T) {
 			t.Errorf("%s: %+v, faults %v", name, status.Pace, status.Faults)
 		}
 	}
-	p.minutes = [paceMinutes]struct {
-		minute         int64
-		timers, grants time.Duration
-	}{}
-	p.note(boottime.Now()-(paceMinutes+1)*time.Minute, time.Second, 0)
-	if got := p.last(); got.Timers != 0 {
+	if got := p.last(now + (paceMinutes+1)*time.Minute); got.Timers != 0 {
 		t.Errorf("an old value counts: %+v", got)
 	}
 }

@@ -1,0 +1,126 @@
+package director
+
+import (
+	"context"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
+	"github.com/ipvs-ha/ipvs-ha/track"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// A routedPath is a Path that knows nothing of links or fences. It announces a route to each VIP.
+type routedPath struct {
+	ingress.None
+	routes atomic.Int32
+}
+
+func (*routedPath) TakesVIPs() bool { return true }
+
+func (*routedPath) Place(t ipvs.Table, _ *ingress.Placement) *ingress.Placement {
+	p := &ingress.Placement{}
+	for _, v := range t.VIPs() {
+		p.Addresses = append(p.Addresses, vip.Address{Prefix: v.Prefix})
+	}
+	return p
+}
+
+func (r *routedPath) Serve(p *ingress.Placement, until time.Duration) {
+	if until == 0 {
+		p = &ingress.Placement{}
+	}
+	r.routes.Store(int32(len(p.Addresses)))
+}
+
+func (r *routedPath) Status() vip.Status {
+	n := int(r.routes.Load())
+	return vip.Status{Owner: n > 0, HeldCount: n}
+}
+
+// fakeConnections are always in sync, and record where they come from.
+type fakeConnections struct{ source atomic.Value }
+
+func (c *fakeConnections) Follow(active string, _ syncd.Role) bool {
+	c.source.Store(active)
+	return false
+}
+
+func (*fakeConnections) Poll() bool                                           { return true }
+func (*fakeConnections) Needed(ipvs.Table) bool                               { return true }
+func (*fakeConnections) HandOver(context.Context, string, time.Duration) bool { return true }
+func (*fakeConnections) Report(role.Role) connsync.Report                     { return connsync.Report{} }
+
+// TestFailoverOnAnotherPath takes a whole director through both roles. It attracts traffic only with the role and the
+// lease, and a standby copies the connections of the node that serves, whoever leads.
+func TestFailoverOnAnotherPath(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		node, path, connections := nodetest.New(nil), &routedPath{}, &fakeConnections{}
+		table := ipvs.Document{Services: []ipvs.Service{{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")), Scheduler: "rr"}}}
+		node.Elect("d2", "d3")
+		if _, err := node.Replica.Write(t.Context(), api.Write{ID: "a", Replace: &table, Wait: api.WaitNone}); err != nil {
+			t.Fatal(err)
+		}
+		loop, err := reconcile.New(reconcile.Config{Kernel: memkernel.New(), DataDir: dir})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := New(Config{
+			Settings: configs.Dev(dir), Node: node, Replica: node.Replica,
+			Servers: &servers.Checker{}, Tracker: track.New(track.Config{}), Hooks: &events.Hooks{},
+			Role: &role.Current{}, Loop: loop, Path: path, Connections: connections,
+		})
+		var group errgroup.Group
+		group.Go(func() error { return loop.Run(t.Context()) })
+		group.Go(func() error { return d.Run(t.Context()) })
+		t.Cleanup(func() {
+			if err := group.Wait(); err != nil {
+				t.Error(err)
+			}
+		})
+		expect := func(what string, want bool) {
+			t.Helper()
+			time.Sleep(time.Second)
+			synctest.Wait()
+			var status api.NodeStatus
+			if serves := d.Report(&status, node.State()); serves != want || path.Status().Owner != want {
+				t.Errorf("%s: serves: %t, with %d routes and the faults %v", what, serves, path.routes.Load(), status.Faults)
+			}
+		}
+		expect("standby", false)
+		if source := connections.source.Load(); source != "d3" {
+			t.Errorf("the standby copies the connections of %v", source)
+		}
+		node.Elect("d1", "d1")
+		expect("elected, without a lease", false)
+		d.Owner().Hold(boottime.Now() + time.Hour)
+		expect("with the lease", true)
+		if d.Owner().Release(t.Context(), "d2") == nil {
+			t.Error("the lease is released while the route is announced")
+		}
+		node.Elect("d2", "d2")
+		expect("deposed before the end of the lease", false)
+		d.Owner().Hold(0)
+		if err := d.Owner().Release(t.Context(), "d2"); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,97 @@
+// Package nodetest is a cluster without raft or a network, for the tests of an agent's parts.
+package nodetest
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+)
+
+// A Handler answers the request to the member with that id.
+type Handler func(id, method string, body []byte) ([]byte, error)
+
+// A Node is the member d1 of a cluster of the directors d1, d2 and d3. It commits each proposal at once.
+type Node struct {
+	Replica *replica.Replica
+
+	handler Handler
+	machine *fsm.Machine
+	changed notify.Change
+
+	mu    sync.Mutex
+	state cluster.State
+}
+
+// New returns a Node in a cluster where nobody leads or serves yet. handler may be nil if no member is called.
+func New(handler Handler) *Node {
+	n := &Node{handler: handler}
+	for _, name := range []string{"d1", "d2", "d3"} {
+		n.state.Members = append(n.state.Members, cluster.Member{
+			ID: name, Name: name, Local: name == n.ID(), Voter: true, Reachable: true, Level: fsm.MaxLevel,
+		})
+	}
+	n.machine = fsm.New(n.changed.Tell)
+	n.Replica = replica.New(replica.Config{
+		Name: n.ID(), Node: n, Machine: n.machine, Changed: &n.changed, Logger: slog.New(slog.DiscardHandler),
+	})
+	return n
+}
+
+// Elect begins a term in which leader leads and active serves. Either may be "".
+func (n *Node) Elect(leader, active string) {
+	defer n.changed.Tell()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.state.Term++
+	n.state.Leader, n.state.LeaderName, n.state.IsLeader = leader, leader, leader == n.ID()
+	n.state.Active, n.state.ActiveName = active, active
+}
+
+// ID implements peers.Node.
+func (n *Node) ID() string { return "d1" }
+
+// State implements peers.Node.
+func (n *Node) State() cluster.State {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	state := n.state
+	state.Members = slices.Clone(state.Members)
+	return state
+}
+
+// Call implements peers.Node.
+func (n *Node) Call(_ context.Context, id, method string, body []byte) ([]byte, error) {
+	return n.handler(id, method, body)
+}
+
+// Stream implements peers.Node.
+func (n *Node) Stream(_ context.Context, id, method string) (io.ReadCloser, error) {
+	answer, err := n.handler(id, method, nil)
+	return io.NopCloser(bytes.NewReader(answer)), err
+}
+
+// Propose implements replica.Node.
+func (n *Node) Propose(_ context.Context, entry []byte) (uint64, []byte, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	index := n.machine.State().Index() + 1
+	return index, n.machine.Apply(&raft.Log{Type: raft.LogCommand, Index: index, Data: entry}).([]byte), nil
+}
+
+// ReadIndex implements replica.Node.
+func (n *Node) ReadIndex(context.Context) (uint64, error) {
+	if n.State().Leader == "" {
+		return 0, cluster.ErrNoLeader
+	}
+	return n.machine.State().Index(), nil
+}
