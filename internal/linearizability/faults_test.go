@@ -1,0 +1,92 @@
+package linearizability
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// exitDisk is the exit status of an agent whose disk fails.
+const exitDisk = 6
+
+// Each fault starts with a whole cluster, waits for evidence that it has struck, and then removes its cause.
+var faults = []struct {
+	name   string
+	inject func(r *round, leader, a, b *node)
+}{
+	{"kill the leader", func(r *round, leader, a, _ *node) {
+		leader.signal(syscall.SIGKILL)
+		leader.awaitExit(-1)
+		r.write(a)
+		leader.start()
+	}},
+	{"kill all", func(r *round, _, _, _ *node) {
+		for _, n := range r.nodes {
+			n.signal(syscall.SIGKILL)
+		}
+		for _, n := range r.nodes {
+			n.awaitExit(-1)
+			n.start()
+		}
+	}},
+	{"stop the leader", func(r *round, leader, a, b *node) {
+		leader.signal(syscall.SIGSTOP)
+		r.await("another leader", func() bool { return a.sees(a, leading) || a.sees(b, leading) })
+		r.write(a)
+		// The node wakes up with a read in its socket, and still believes that it leads.
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		reading.Go(func() { r.try(leader, request{verb: read}) })
+		time.Sleep(beat)
+		leader.signal(syscall.SIGCONT)
+	}},
+	{"stop both followers", func(r *round, leader, a, b *node) {
+		a.signal(syscall.SIGSTOP)
+		b.signal(syscall.SIGSTOP)
+		r.await("a refused write", func() bool { return r.try(leader, request{verb: edit, id: r.clients.newID()}).outcome == refused })
+		a.signal(syscall.SIGCONT)
+		b.signal(syscall.SIGCONT)
+	}},
+	{"cut off the leader", func(r *round, leader, a, _ *node) { r.cutOff(leader, a) }},
+	{"cut off a follower", func(r *round, leader, a, _ *node) { r.cutOff(a, leader) }},
+	{"cut between the leader and a follower", func(r *round, leader, a, b *node) {
+		const isolate = "link set %s type bridge_slave isolated %s" // such ports do not reach each other
+		ip(r.t, isolate, leader.name, "on")
+		ip(r.t, isolate, a.name, "on")
+		r.await("the leader to miss its follower", func() bool { return leader.sees(a, unreachable) })
+		r.write(b)
+		ip(r.t, isolate, leader.name, "off")
+		ip(r.t, isolate, a.name, "off")
+	}},
+	{"transfer to each node", func(r *round, leader, a, b *node) {
+		for _, n := range []*node{a, b, leader} {
+			r.await("a transfer to "+n.name, func() bool { return a.api.Transfer(r.t.Context(), n.name) == nil && n.sees(n, leading) })
+			r.write(n)
+			r.clients.awaitBeat(r.dice)
+		}
+	}},
+	{"fill the leader's disk", func(r *round, leader, a, _ *node) {
+		ballast := filepath.Join(leader.disk, "ballast")
+		if err := os.WriteFile(ballast, make([]byte, diskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
+			r.t.Fatalf("the disk is not full: %v", err)
+		}
+		leader.awaitExit(exitDisk)
+		r.write(a)
+		must(r.t, os.Remove(ballast))
+		leader.start()
+	}},
+}
+
+// cutOff disconnects n, and reads from it when it has certainly missed a write.
+func (r *round) cutOff(n, other *node) {
+	ip(r.t, "link set %s nomaster", n.name)
+	revision := r.write(other)
+	r.try(n, request{verb: read})
+	if got := r.insist(n, request{verb: staleRead}).revision; got >= revision {
+		r.t.Fatalf("%s has revision %d, although it was cut off before revision %d", n.name, got, revision)
+	}
+	ip(r.t, "link set %s master switch", n.name)
+}
