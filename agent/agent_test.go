@@ -3,11 +3,13 @@ package agent_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,11 +19,16 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
 func TestMain(m *testing.M) {
+	// The parallel tests mostly wait, so more of them fit than there are processors. The command line overrides this.
+	if err := flag.Set("test.parallel", "10"); err != nil {
+		panic(err)
+	}
 	goleak.VerifyTestMain(m,
 		// Raft does not finish a transfer that is in progress at its shutdown.
 		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*deferError).Error"),
@@ -31,16 +38,17 @@ func TestMain(m *testing.M) {
 	)
 }
 
-const patience = 30 * time.Second
+const patience = time.Minute
 
 // node is an agent in a test cluster, with its kernel.
 type node struct {
-	name   string
-	kernel *memkernel.Kernel
-	open   *atomic.Uint32 // connections to each destination in the kernel
-	client *api.Client
-	socket string // of its API
-	stop   func()
+	name    string
+	address netip.Addr // of its cluster port
+	kernel  *memkernel.Kernel
+	open    *atomic.Uint32 // connections to each destination in the kernel
+	client  *api.Client
+	socket  string // of its API
+	stop    func()
 }
 
 // start starts the directors d1, d2, ... on loopback addresses, one for each kernel. A nil
@@ -53,49 +61,84 @@ func start(t testing.TB, kernels ...*memkernel.Kernel) []*node {
 // startConfigured is start with a change to each node's configuration.
 func startConfigured(t testing.TB, change func(*configs.Config), kernels ...*memkernel.Kernel) []*node {
 	t.Helper()
-	var join []string
-	for i := range kernels {
-		join = append(join, address(i))
-	}
 	var nodes []*node
-	for i, k := range kernels {
-		dir := t.TempDir()
-		cfg := configs.Dev(dir)
-		cfg.Node = fmt.Sprintf("d%d", i+1)
-		cfg.Cluster.Name = "test"
-		cfg.Cluster.Address = netip.MustParseAddr(join[i])
-		cfg.Cluster.Join, cfg.Cluster.Expect = join, len(kernels)
-		cfg.Cluster.Port, cfg.Cluster.GossipPort, cfg.Cluster.Profile = 17400, 17401, configs.LAN
+	for i, cfg := range configure(t, len(kernels)) {
 		change(&cfg)
-		opts := agent.Options{Logger: slog.New(slog.NewTextHandler(newTestLog(t), nil)).With("on", cfg.Node)}
+		var opts agent.Options
 		open := new(atomic.Uint32)
-		if k == nil {
+		if kernels[i] == nil {
 			cfg.Role = configs.Witness
 		} else {
-			opts.Kernel = busyKernel{k, open}
+			opts.Kernel = busyKernel{kernels[i], open}
 		}
-		ctx, cancel := context.WithCancel(context.Background())
-		ended := make(chan error, 1)
-		go func() { ended <- agent.Run(ctx, cfg, opts) }()
-		socket := filepath.Join(dir, "api.sock")
-		n := &node{name: cfg.Node, kernel: k, open: open, client: api.NewClient("unix://" + socket), socket: socket}
-		n.stop = func() {
-			cancel()
-			if err := <-ended; err != nil {
-				t.Errorf("%s ended with %v", cfg.Node, err)
-			}
-			ended <- nil
-		}
-		t.Cleanup(n.stop)
+		n := run(t, cfg, opts)
+		n.kernel, n.open = kernels[i], open
 		nodes = append(nodes, n)
 	}
 	for _, n := range nodes {
-		await(t, n.name+" to know a leader", func(ctx context.Context) error {
-			_, err := n.client.Table(ctx, false)
-			return err
-		})
+		await(t, n.name+" to know the whole cluster", func(ctx context.Context) error { return n.settled(ctx, len(nodes)) })
 	}
 	return nodes
+}
+
+// unhurried are timings with which a busy machine does not lose its leader in the middle of a test.
+var unhurried = timing.Profile{
+	Lease: time.Second, LeaderLease: time.Second, Heartbeat: 2300 * time.Millisecond, Election: 2300 * time.Millisecond, Transport: 2300 * time.Millisecond,
+}
+
+// defaultTimings is for startConfigured.
+func defaultTimings(cfg *configs.Config) { cfg.Cluster.Timing = timing.Profile{} }
+
+// configure returns the configurations of the directors d1, d2, ... of one cluster. configs.Dev gives each a loopback
+// address of its own, so tests can run at the same time. Single nodes and benchmarks have the default timings.
+func configure(t testing.TB, count int) []configs.Config {
+	list, join := make([]configs.Config, count), make([]string, count)
+	for i := range list {
+		cfg := configs.Dev(t.TempDir())
+		join[i] = cfg.Cluster.Address.String()
+		cfg.Node, cfg.Cluster.Name = fmt.Sprintf("d%d", i+1), "test"
+		cfg.Cluster.Join, cfg.Cluster.Expect = join, count
+		cfg.Cluster.Port, cfg.Cluster.GossipPort = 17400, 17401
+		if _, isTest := t.(*testing.T); isTest && count > 1 {
+			cfg.Cluster.Timing = unhurried
+		}
+		list[i] = cfg
+	}
+	return list
+}
+
+// run runs an agent until it is stopped or the test ends.
+func run(t testing.TB, cfg configs.Config, opts agent.Options) *node {
+	opts.Logger = slog.New(slog.NewTextHandler(newTestLog(t), nil)).With("on", cfg.Node)
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- agent.Run(ctx, cfg, opts) }()
+	n := &node{name: cfg.Node, address: cfg.Cluster.Address, client: api.NewClient("unix://" + cfg.API.Socket), socket: cfg.API.Socket}
+	n.stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-ended; err != nil {
+			t.Errorf("%s ended with %v", cfg.Node, err)
+		}
+	})
+	t.Cleanup(n.stop)
+	return n
+}
+
+// settled returns an error unless n has the table, reaches that many voters, and the leader has become active.
+func (n *node) settled(ctx context.Context, voters int) error {
+	if _, err := n.client.Table(ctx, false); err != nil {
+		return err
+	}
+	members, err := n.client.Members(ctx)
+	if err != nil || len(members) != voters || slices.ContainsFunc(members, func(m api.Member) bool { return !m.Voter || !m.Reachable }) {
+		return fmt.Errorf("members %+v, %v", members, err)
+	}
+	events, err := n.client.Events(ctx, api.EventQuery{})
+	leader := slices.IndexFunc(members, func(m api.Member) bool { return m.Leader })
+	if err != nil || leader < 0 || !slices.ContainsFunc(events.Events, func(e api.Event) bool { return e.Kind == "active" && e.Node == members[leader].Name }) {
+		return fmt.Errorf("members %+v, events %+v, %v", members, events.Events, err)
+	}
+	return nil
 }
 
 func await(t testing.TB, what string, check func(context.Context) error) {
@@ -132,6 +175,7 @@ func holds(t *testing.T, n *node, key ipvs.ServiceKey) bool {
 }
 
 func TestWriteIsInEveryKernel(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New())
 	for i, n := range nodes {
 		key := ipvs.ServiceMarked(ipvs.IPv4, uint32(i+1))
@@ -159,6 +203,7 @@ func TestWriteIsInEveryKernel(t *testing.T) {
 // TestOneNodeLacksAScheduler checks that the other nodes apply the write, and that both its
 // result and the status name the node and the object.
 func TestOneNodeLacksAScheduler(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New(memkernel.WithoutScheduler("mh")))
 	result, err := nodes[0].client.Write(t.Context(), add(web, "mh"))
 	if err != nil {
@@ -197,6 +242,7 @@ func TestOneNodeLacksAScheduler(t *testing.T) {
 }
 
 func TestRefusalsDoNotReachTheLog(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New())
 	n := nodes[0]
 	if _, err := n.client.Write(t.Context(), add(web, "rr")); err != nil {
@@ -233,6 +279,7 @@ func TestRefusalsDoNotReachTheLog(t *testing.T) {
 }
 
 func TestWitnessGivesLeadershipAway(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New(), nil)
 	await(t, "a director to lead", func(ctx context.Context) error {
 		status, err := nodes[2].client.Status(ctx)
@@ -257,6 +304,7 @@ func TestWitnessGivesLeadershipAway(t *testing.T) {
 
 // TestDrain drains the active director, and then the other one too.
 func TestDrain(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New(), nil)
 	byName := map[string]*node{}
 	for _, n := range nodes {
@@ -343,6 +391,7 @@ func TestDrain(t *testing.T) {
 // TestStopLeavesTheKernelAlone checks that the table and the master daemon survive the agent.
 // A backup daemon may run too, because the director has given up its role.
 func TestStopLeavesTheKernelAlone(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New())
 	n := nodes[0]
 	if _, err := n.client.Write(t.Context(), add(web, "rr")); err != nil {

@@ -32,6 +32,7 @@ func (k busyKernel) Destinations(ctx context.Context, key ipvs.ServiceKey) ([]ip
 
 // TestDrainServer drains a real server of two services, through a standby and the active director.
 func TestDrainServer(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New())
 	other := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:443"))
 	server := ipvs.Target{Address: netip.MustParseAddr("10.9.0.21")}

@@ -11,7 +11,8 @@ import (
 
 // TestFollowOtherNodes follows the events of a failover through the third node.
 func TestFollowOtherNodes(t *testing.T) {
-	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New())
+	t.Parallel()
+	nodes := startConfigured(t, defaultTimings, memkernel.New(), memkernel.New(), memkernel.New())
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	client, next := nodes[2].client, ""

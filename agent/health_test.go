@@ -39,6 +39,7 @@ func awaitWeights(t *testing.T, nodes []*node, want ...int32) {
 // TestDeadServer: a server that stops answering gets weight 0 in every kernel, while the operator's
 // table stays as it is. After a restart of all agents, no kernel gives it a client.
 func TestDeadServer(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New())
 	var servers []net.Listener
 	text := "checks: {tcp: {tcp: {}, interval: 200ms, timeout: 500ms}}\nservices:\n  - {service: \"tcp://10.9.0.100:80\", vip: false, scheduler: rr, checks: [tcp], destinations: ["

@@ -3,13 +3,12 @@ package agent_test
 import (
 	"context"
 	"fmt"
-	"net/netip"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -21,8 +20,8 @@ func withMember(t *testing.T, dir string, nodes []*node, level int) (stop func()
 	t.Helper()
 	machine := fsm.New(nil)
 	n, err := cluster.New(cluster.Config{
-		Cluster: "test", Node: "old", Witness: true, DataDir: dir, Level: level,
-		Address: netip.MustParseAddr(address(len(nodes))), Port: 17400, GossipPort: 17401, Join: []string{address(0)},
+		Cluster: "test", Node: "old", Witness: true, DataDir: dir, Level: level, Profile: configs.Cluster{Timing: unhurried}.Timings(),
+		Address: configs.Dev(dir).Cluster.Address, Port: 17400, GossipPort: 17401, Join: []string{nodes[0].address.String()},
 		FSM: machine, MaxCommand: fsm.MaxCommandSize, Applied: func() uint64 { return machine.State().Index() },
 	})
 	if err != nil {
@@ -59,6 +58,7 @@ func withMember(t *testing.T, dir string, nodes []*node, level int) (stop func()
 // TestLevelIsRaisedWhenAllSupportIt checks that a table with health checks is refused while a
 // member does not understand it, and that tables without them are not.
 func TestLevelIsRaisedWhenAllSupportIt(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New())
 	dir := t.TempDir()
 	stop := withMember(t, dir, nodes, 0)
@@ -99,10 +99,4 @@ func TestLevelIsRaisedWhenAllSupportIt(t *testing.T) {
 	if err != nil || view.Table.Service(web).Checks != "tcp" {
 		t.Errorf("%v, %v", view.Table.Document(), err)
 	}
-}
-
-// address returns the loopback address of the node with that index; it is unique to this test
-// process.
-func address(i int) string {
-	return fmt.Sprintf("127.%d.%d.%d", 64+os.Getpid()%128, os.Getpid()/128%256, i+1)
 }

@@ -34,6 +34,7 @@ func get(t testing.TB, n *node, path string) (status int, body string) {
 }
 
 func TestMonitor(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New(), nil)
 	if _, err := nodes[0].client.Write(t.Context(), add(web, "rr")); err != nil {
 		t.Fatal(err)
@@ -78,6 +79,7 @@ func calls(k *memkernel.Kernel) *atomic.Int64 {
 
 // TestMetricsDoNotReadTheKernel asks several times, because the agent occasionally scans its kernel.
 func TestMetricsDoNotReadTheKernel(t *testing.T) {
+	t.Parallel()
 	k := memkernel.New()
 	n, count := start(t, k)[0], calls(k)
 	for range 5 {

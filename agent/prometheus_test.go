@@ -116,7 +116,7 @@ scrape_configs: [{job_name: ipvs-ha, static_configs: [{targets: ["%s"]}]}]
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := &prometheus{address: address(9) + ":17490", client: http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	p := &prometheus{address: configs.Dev(dir).Cluster.Address.String() + ":17490", client: http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
 	ctx, stop := context.WithCancel(context.Background())
 	command := exec.CommandContext(ctx, program, "--config.file", config, "--storage.tsdb.path", dir, "--web.listen-address", p.address, "--log.level", "warn")
 	command.Stdout, command.Stderr = t.Output(), t.Output()

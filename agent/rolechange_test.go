@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -16,8 +12,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/agent"
-	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -26,8 +20,7 @@ import (
 // stage is a fake host that records each step of taking and leaving a role.
 type stage struct {
 	*memkernel.Kernel
-	masters chan error // result of starting a master daemon; nil: it starts
-	jammed  bool       // the fence shuts only when unjam is called
+	jammed bool // the fence shuts only when unjam is called
 
 	mu      sync.Mutex
 	steps   []string
@@ -66,14 +59,6 @@ func (s *stage) note(step string) {
 }
 
 func (s *stage) StartDaemon(ctx context.Context, d ipvs.Daemon) error {
-	if d.State == ipvs.Master && s.masters != nil {
-		s.note("start master")
-		if err := <-s.masters; err != nil {
-			return err
-		}
-		s.note("started")
-		return s.Kernel.StartDaemon(ctx, d)
-	}
 	s.note("start " + d.State.String())
 	return s.Kernel.StartDaemon(ctx, d)
 }
@@ -165,68 +150,17 @@ func (s *stage) Changed() <-chan struct{} {
 // play starts directors d1, d2, ... on stages.
 func play(t *testing.T, stages ...*stage) []*node {
 	t.Helper()
-	var join []string
-	for i := range stages {
-		join = append(join, fmt.Sprintf("127.%d.%d.%d", 64+os.Getpid()%128, os.Getpid()/128%256, 101+i))
-	}
 	var nodes []*node
-	for i, s := range stages {
-		dir := t.TempDir()
-		cfg := configs.Dev(dir)
-		cfg.Node = fmt.Sprintf("d%d", i+1)
-		cfg.Cluster.Name, cfg.Cluster.Address = "test", netip.MustParseAddr(join[i])
-		cfg.Cluster.Join, cfg.Cluster.Expect = join, len(stages)
-		cfg.Cluster.Port, cfg.Cluster.GossipPort = 17400, 17401
-		opts := agent.Options{Logger: slog.New(slog.NewTextHandler(newTestLog(t), nil)).With("on", cfg.Node), Kernel: s, VIPs: s}
-		ctx, cancel := context.WithCancel(context.Background())
-		ended := make(chan error, 1)
-		go func() { ended <- agent.Run(ctx, cfg, opts) }()
-		n := &node{name: cfg.Node, client: api.NewClient("unix://" + filepath.Join(dir, "api.sock"))}
-		n.stop = sync.OnceFunc(func() {
-			cancel()
-			if err := <-ended; err != nil {
-				t.Errorf("%s ended with %v", cfg.Node, err)
-			}
-		})
-		t.Cleanup(n.stop)
-		nodes = append(nodes, n)
+	for i, cfg := range configure(t, len(stages)) {
+		nodes = append(nodes, run(t, cfg, agent.Options{Kernel: stages[i], VIPs: stages[i]}))
 	}
 	return nodes
-}
-
-// TestDaemonsThenVIPs checks that a director takes the VIPs after its master daemon has
-// started, has failed to start, or is overdue.
-func TestDaemonsThenVIPs(t *testing.T) {
-	t.Run("starts", func(t *testing.T) {
-		s := newStage()
-		play(t, s)
-		s.await(t, "start master", "own")
-	})
-	t.Run("is refused", func(t *testing.T) {
-		s := newStage()
-		s.masters = make(chan error)
-		go func() {
-			defer close(s.masters)
-			s.masters <- errors.New("refused")
-		}()
-		play(t, s)
-		s.await(t, "start master", "own")
-	})
-	t.Run("hangs", func(t *testing.T) {
-		s := newStage()
-		s.masters = make(chan error)
-		play(t, s)
-		end := sync.OnceFunc(func() { close(s.masters) })
-		t.Cleanup(end)
-		s.await(t, "start master", "own")
-		end()
-		s.await(t, "started")
-	})
 }
 
 // TestVIPsThenDaemons checks that a director starts its backup daemon only after it has
 // stopped accepting packets for the VIPs.
 func TestVIPsThenDaemons(t *testing.T) {
+	t.Parallel()
 	stages := []*stage{newStage(), newStage()}
 	nodes := play(t, stages...)
 	leader := func() (at int) {

@@ -30,6 +30,7 @@ func (k busyKernel) Table(ctx context.Context, opts ...kernel.TableOption) (ipvs
 
 // TestServices asks every node, one of which is a witness, for the services as the active director sees them.
 func TestServices(t *testing.T) {
+	t.Parallel()
 	nodes := start(t, memkernel.New(), nil, memkernel.New())
 	other := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:443"))
 	doc := &ipvs.Document{}

@@ -13,6 +13,7 @@ import (
 // TestStatusWithoutIPVS: directors that vote and lead but balance nothing are not a healthy cluster until their
 // kernels have the module. An empty table does not need it.
 func TestStatusWithoutIPVS(t *testing.T) {
+	t.Parallel()
 	kernels := []*memkernel.Kernel{memkernel.New(), memkernel.New(), memkernel.New()}
 	for _, k := range kernels {
 		k.Refuse(func(string, string) error { return kernel.ErrNoModule })

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
@@ -31,7 +32,11 @@ func TestSteadyWrites(t *testing.T) {
 		}
 		demanding = true
 	}
-	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New())
+	nodes := startConfigured(t, func(cfg *configs.Config) {
+		if demanding {
+			defaultTimings(cfg)
+		}
+	}, memkernel.New(), memkernel.New(), memkernel.New())
 	doc := largeDocument(10_000, 1)
 	if _, err := nodes[0].client.Write(t.Context(), api.Write{Replace: doc}); err != nil {
 		t.Fatal(err)

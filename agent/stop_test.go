@@ -16,6 +16,7 @@ import (
 // TestFailureIsAnEvent checks that a failure at startup is recorded as the cause of the shutdown, so that the next
 // start does not report a crash.
 func TestFailureIsAnEvent(t *testing.T) {
+	t.Parallel()
 	cfg := configs.Dev(t.TempDir())
 	cfg.Cluster.Address = netip.MustParseAddr("192.0.2.1") // assigned to no host, RFC 5737
 	for range 2 {

@@ -33,6 +33,7 @@ func startRemote(t *testing.T, kernels ...*memkernel.Kernel) []*node {
 
 // TestTokenOnEveryNode creates, uses and revokes tokens through different nodes.
 func TestTokenOnEveryNode(t *testing.T) {
+	t.Parallel()
 	nodes := startRemote(t, memkernel.New(), memkernel.New(), memkernel.New())
 	if _, err := nodes[0].client.Write(t.Context(), add(web, "rr")); err != nil {
 		t.Fatal(err)

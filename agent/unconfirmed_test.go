@@ -21,6 +21,7 @@ import (
 // TestUnconfirmedChangeIsTakenBack stops the leader while a change is awaiting confirmation. The next leader must
 // undo the change within a second of its deadline. IPVS_HA_ROUNDS sets the number of rounds.
 func TestUnconfirmedChangeIsTakenBack(t *testing.T) {
+	t.Parallel()
 	rounds := 2
 	if text := os.Getenv("IPVS_HA_ROUNDS"); text != "" {
 		var err error
@@ -29,7 +30,10 @@ func TestUnconfirmedChangeIsTakenBack(t *testing.T) {
 		}
 	}
 	for round := range rounds {
-		t.Run(fmt.Sprint(round), func(t *testing.T) { takeBack(t) })
+		t.Run(fmt.Sprint(round), func(t *testing.T) {
+			t.Parallel()
+			takeBack(t)
+		})
 	}
 }
 
@@ -108,6 +112,7 @@ func takeBack(t *testing.T) {
 }
 
 func TestRollbackAndConfirm(t *testing.T) {
+	t.Parallel()
 	n := start(t, memkernel.New())[0]
 	var revisions []uint64
 	for i := range 3 {

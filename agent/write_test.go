@@ -14,6 +14,7 @@ import (
 // TestDeletesAreLimited checks that replacing the table removes many services only if the write
 // allows it.
 func TestDeletesAreLimited(t *testing.T) {
+	t.Parallel()
 	n := start(t, memkernel.New())[0]
 	services := func(number, destinations int) *ipvs.Document {
 		doc := &ipvs.Document{Services: []ipvs.Service{}}

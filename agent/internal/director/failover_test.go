@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -68,34 +69,41 @@ func (*fakeConnections) Needed(ipvs.Table) bool                               { 
 func (*fakeConnections) HandOver(context.Context, string, time.Duration) bool { return true }
 func (*fakeConnections) Report(role.Role) connsync.Report                     { return connsync.Report{} }
 
+// startStandby runs a director with one VIP until the test ends. d2 leads, and d3 serves.
+func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connections Connections) (*Director, *nodetest.Node) {
+	t.Helper()
+	node, dir := nodetest.New(nil), t.TempDir()
+	table := ipvs.Document{Services: []ipvs.Service{{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")), Scheduler: "rr"}}}
+	node.Elect("d2", "d3")
+	if _, err := node.Replica.Write(t.Context(), api.Write{ID: "a", Replace: &table, Wait: api.WaitNone}); err != nil {
+		t.Fatal(err)
+	}
+	loop, err := reconcile.New(reconcile.Config{Kernel: k, DataDir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := New(Config{
+		Settings: configs.Dev(dir), Node: node, Replica: node.Replica,
+		Servers: &servers.Checker{}, Tracker: track.New(track.Config{}), Hooks: &events.Hooks{},
+		Role: &role.Current{}, Loop: loop, Path: path, Connections: connections,
+	})
+	var group errgroup.Group
+	group.Go(func() error { return loop.Run(t.Context()) })
+	group.Go(func() error { return d.Run(t.Context()) })
+	t.Cleanup(func() {
+		if err := group.Wait(); err != nil {
+			t.Error(err)
+		}
+	})
+	return d, node
+}
+
 // TestFailoverOnAnotherPath takes a whole director through both roles. It attracts traffic only with the role and the
 // lease, and a standby copies the connections of the node that serves, whoever leads.
 func TestFailoverOnAnotherPath(t *testing.T) {
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		node, path, connections := nodetest.New(nil), &routedPath{}, &fakeConnections{}
-		table := ipvs.Document{Services: []ipvs.Service{{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")), Scheduler: "rr"}}}
-		node.Elect("d2", "d3")
-		if _, err := node.Replica.Write(t.Context(), api.Write{ID: "a", Replace: &table, Wait: api.WaitNone}); err != nil {
-			t.Fatal(err)
-		}
-		loop, err := reconcile.New(reconcile.Config{Kernel: memkernel.New(), DataDir: dir})
-		if err != nil {
-			t.Fatal(err)
-		}
-		d := New(Config{
-			Settings: configs.Dev(dir), Node: node, Replica: node.Replica,
-			Servers: &servers.Checker{}, Tracker: track.New(track.Config{}), Hooks: &events.Hooks{},
-			Role: &role.Current{}, Loop: loop, Path: path, Connections: connections,
-		})
-		var group errgroup.Group
-		group.Go(func() error { return loop.Run(t.Context()) })
-		group.Go(func() error { return d.Run(t.Context()) })
-		t.Cleanup(func() {
-			if err := group.Wait(); err != nil {
-				t.Error(err)
-			}
-		})
+		path, connections := &routedPath{}, &fakeConnections{}
+		d, node := startStandby(t, memkernel.New(), path, connections)
 		expect := func(what string, want bool) {
 			t.Helper()
 			time.Sleep(time.Second)
@@ -123,4 +131,50 @@ func TestFailoverOnAnotherPath(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// A slowKernel starts a master daemon only when it gets the result from masters.
+type slowKernel struct {
+	*memkernel.Kernel
+	masters chan error
+}
+
+func (k slowKernel) StartDaemon(ctx context.Context, d ipvs.Daemon) error {
+	if d.State == ipvs.Master {
+		if err := <-k.masters; err != nil {
+			return err
+		}
+	}
+	return k.Kernel.StartDaemon(ctx, d)
+}
+
+// TestDaemonsThenVIPs checks that a director takes the VIPs after its master daemon has
+// started, has failed to start, or is overdue.
+func TestDaemonsThenVIPs(t *testing.T) {
+	for name, proceed := range map[string]func(slowKernel){
+		"starts":     func(k slowKernel) { k.masters <- nil },
+		"is refused": func(k slowKernel) { k.masters <- errors.New("refused") },
+		"hangs":      func(slowKernel) { time.Sleep(time.Millisecond) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			k, path := slowKernel{memkernel.New(), make(chan error)}, &routedPath{}
+			d, node := startStandby(t, k, path, &fakeConnections{})
+			time.Sleep(time.Second)
+			node.Elect("d1", "d1")
+			d.Owner().Hold(boottime.Now() + time.Hour)
+			time.Sleep(daemonTimeout - time.Millisecond)
+			if path.Status().Owner {
+				t.Errorf("%s: the VIPs do not wait for the daemon", name)
+			}
+			proceed(k)
+			if synctest.Wait(); !path.Status().Owner {
+				t.Errorf("%s: the VIPs still wait", name)
+			}
+			close(k.masters)
+			time.Sleep(time.Minute)
+			if daemons, err := k.Daemons(t.Context()); err != nil || len(daemons) != 1 || daemons[0].State != ipvs.Master {
+				t.Errorf("%s: in the end the daemons are %v, %v", name, daemons, err)
+			}
+		})
+	}
 }
