@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -163,4 +164,23 @@ func receiver(e ast.Expr) string {
 		return receiver(e.X)
 	}
 	return ""
+}
+
+// TestArchitectureNamesRealFiles checks the files that ARCHITECTURE.md sends its readers to.
+func TestArchitectureNamesRealFiles(t *testing.T) {
+	page, err := os.ReadFile("ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := regexp.MustCompile(`[\w/-]+\.(go|md)\b`).FindAllString(string(page), -1)
+	if len(names) == 0 {
+		t.Error("ARCHITECTURE.md names no files")
+	}
+	for _, name := range names {
+		_, atTop := os.Stat(name)
+		_, inPart := os.Stat(filepath.Join("agent/internal", name))
+		if atTop != nil && inPart != nil {
+			t.Errorf("ARCHITECTURE.md names %s, which does not exist", name)
+		}
+	}
 }

@@ -14,4 +14,19 @@
 // a file in the data directory, lists them.
 //
 // Stopping the Loop leaves the kernel unchanged.
+//
+// # Order
+//
+// A large table never delays a role change. A scan runs in its own goroutine (scan.go), with its own
+// socket, and pauses often unless something is waiting for it. The repair skips any services that
+// changed during the scan. At startup, and after the kernel has stopped responding, the state of the
+// kernel is unknown, so the Loop waits for the scan before it writes the table. Changes are written in
+// batches, and the newest role is applied between batches. Each scan also returns the traffic
+// counters, which are part of Status.
+//
+// A service is written to the ownership record before it is added to the kernel.
+//
+// A connection that arrives by sync before its service exists is never assigned to a destination. The
+// Loop therefore writes the table before it starts the first backup daemon. If the table fits into one
+// batch, the Loop also writes it before starting any other daemon.
 package reconcile
