@@ -89,7 +89,8 @@ cluster:
     # The timeout of one raft message. Longer than lease.
     transport: 700ms
     # How long the leader waits before it tells its followers again which entries are
-    # committed, in case the first message was lost. 1ms to 10s.
+    # committed, in case the first message was lost. 1ms to 10s, or to heartbeat if
+    # that is longer.
     commit: 500ms
 
 sync:

@@ -17,3 +17,14 @@ const (
 	MaxDrains              = 1000      // drained real servers
 	MaxDocument            = 64 << 20  // bytes of a table in its document form
 )
+
+const (
+	// MaxCommand is the size limit of a log entry, in bytes.
+	//
+	// Deprecated: Use fsm.MaxCommandSize.
+	MaxCommand = 256 << 10
+	// MaxRequest is the size limit of an API request other than a whole table, in bytes.
+	//
+	// Deprecated: Use api.MaxRequest.
+	MaxRequest = 1 << 20
+)

@@ -41,8 +41,8 @@ func (p Profile) Check() error {
 	if least := 2 * p.Heartbeat / 5; p.LeaderLease < least {
 		bad("leader_lease", p.LeaderLease, "must be at least 2/5 of heartbeat (%s), i.e. %s, or one late heartbeat deposes a leader", p.Heartbeat, least)
 	}
-	if p.Commit < ms || p.Commit > MaxCommit {
-		bad("commit", p.Commit, "must be from 1ms to %s", MaxCommit)
+	if most := max(MaxCommit, p.Heartbeat); p.Commit < ms || p.Commit > most {
+		bad("commit", p.Commit, "must be from 1ms to %s, the longer of heartbeat and %s", most, MaxCommit)
 	}
 	if p.Lease == 0 {
 		return errors.Join(errs...)

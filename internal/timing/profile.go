@@ -38,7 +38,7 @@ const (
 // timers may be late by a tick.
 const MinTicks = 6
 
-// MaxCommit is the upper limit for Profile.Commit.
+// MaxCommit is the upper limit for Profile.Commit, unless Profile.Heartbeat is longer.
 const MaxCommit = 10 * time.Second
 
 // Profile is a set of timings. All members of a cluster use the same profile.

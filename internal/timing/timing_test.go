@@ -36,6 +36,7 @@ func TestLimitsKeepTheLeaseUseful(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
+	slow := Profile{Lease: MaxLease, Heartbeat: 30 * time.Second, Election: 30 * time.Second, LeaderLease: 12 * time.Second, Transport: 30 * time.Second}
 	tests := []struct {
 		name string
 		with Profile
@@ -54,6 +55,8 @@ func TestCheck(t *testing.T) {
 		{"transport", Profile{Transport: 300 * ms}, "timing transport: 300ms: must be above lease, 300ms"},
 		{"stagger", Profile{Stagger: 301 * ms}, "timing stagger: 301ms: must be above 0 and at most lease, 300ms"},
 		{"commit", Profile{Commit: MaxCommit + 1}, "timing commit: 10.000000001s: must be from 1ms to 10s"},
+		{"commit as long as heartbeat", slow.With(Profile{Commit: slow.Heartbeat}), ""},
+		{"commit above heartbeat", slow.With(Profile{Commit: slow.Heartbeat + ms}), "timing commit: 30.001s: must be from 1ms to 30s"},
 	}
 	lan, _ := ByName("lan")
 	for _, tt := range tests {
