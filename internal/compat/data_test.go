@@ -1,0 +1,100 @@
+package compat_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/access"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/compat"
+)
+
+// contents is what a release said about a data directory just before it was killed.
+type contents struct {
+	Answers map[string]any `json:"answers"`         // by request; only the fields that outlast a restart
+	Token   string         `json:"token,omitempty"` // valid only for this directory
+}
+
+// listen makes the node accept tokens.
+func (n *node) listen() {
+	n.cfg.Cluster.SecretFile = n.file("secret", "this-secret-is-for-tests-and-nothing-else\n")
+	n.cfg.API.Listen = netip.AddrPortFrom(n.cfg.Cluster.Address, 7402)
+}
+
+func TestCompatDataDirs(t *testing.T) {
+	t.Parallel()
+	compat.EachDataDir(t, func(t *testing.T, dir string) {
+		t.Parallel()
+		_, name, _ := strings.Cut(t.Name(), "/")
+		data, err := os.ReadFile(filepath.Join("testdata", strings.TrimSuffix(name, ".zip")+".json"))
+		must(t, err)
+		var want contents
+		must(t, json.Unmarshal(data, &want))
+		n := newNode(t)
+		n.cfg.DataDir = dir
+		n.listen()
+		n.start()
+		for request, answer := range want.Answers {
+			var got any
+			must(t, json.Unmarshal(n.ok(request), &got))
+			if err := covers(got, answer, ""); err != nil {
+				t.Errorf("%s: %v", request, err)
+			}
+		}
+		if want.Token != "" {
+			credential, err := access.ParseCredential(want.Token)
+			must(t, err)
+			credential.Addresses = []string{n.cfg.API.Listen.String()}
+			client := api.NewTokenClient(credential)
+			defer client.Close()
+			await(t, "access with the release's token", func() error { _, err := client.Whoami(t.Context()); return err })
+		}
+		must(t, n.answers(`POST /v1/changes {"changes": [{"op": "delete-service", "key": "fwmark://7"}]}`, `"changed":true`))
+		if damaged, _ := filepath.Glob(filepath.Join(dir, "*.damaged")); len(damaged) > 0 {
+			t.Errorf("set aside as damaged: %v", damaged)
+		}
+	})
+}
+
+// covers returns an error unless got equals want, apart from additional fields and additional events.
+func covers(got, want any, path string) error {
+	switch want := want.(type) {
+	case map[string]any:
+		object, _ := got.(map[string]any)
+		for key, inner := range want {
+			if err := covers(object[key], inner, path+"."+key); err != nil {
+				return err
+			}
+		}
+		if object != nil {
+			return nil
+		}
+	case []any:
+		list, _ := got.([]any)
+		if path == ".events" { // they are sorted by time, and this host's clock may be behind the recorder's
+			list = slices.DeleteFunc(list, func(e any) bool {
+				return !slices.ContainsFunc(want, func(old any) bool { return covers(e, old, "") == nil })
+			})
+		}
+		if len(list) != len(want) {
+			break
+		}
+		for i, inner := range want {
+			if err := covers(list[i], inner, fmt.Sprintf("%s[%d]", path, i)); err != nil {
+				return err
+			}
+		}
+		return nil
+	default:
+		if got == want {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s is %v, but the release had %v", path, got, want)
+}

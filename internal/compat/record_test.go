@@ -1,0 +1,168 @@
+//go:build record
+
+package compat_test
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/compat"
+)
+
+// TestRecordDataDirs lets the binary of a release write two data directories: one with only a log, and one with
+// a snapshot and later entries.
+func TestRecordDataDirs(t *testing.T) {
+	if compat.Recording() == "" || os.Getenv("IPVS_HA_NATIVE") == "" {
+		t.Fatal("this test changes the network; run it with internal/compat/record")
+	}
+	ip := exec.Command("ip", "-batch", "-")
+	ip.Stdin = strings.NewReader("link add eth0 type veth peer name peer0\naddress add 192.0.2.11/24 dev eth0\nlink set eth0 up\nlink set peer0 up\n")
+	must(t, ip.Run())
+	for _, name := range []string{"log", "snapshot"} {
+		t.Run(name, func(t *testing.T) {
+			r := recorder{node: newNode(t), contents: contents{Answers: map[string]any{}}}
+			r.cfg = configs.Dev(filepath.Join(r.dir, "ipvs-ha-dev"))
+			r.takeVIP()
+			kill := r.agent("--dev") // which records its services even if this host has no ip_vs
+			r.fill(name == "snapshot")
+			kill()
+			r.store(filepath.Join(compat.Recording(), name))
+		})
+	}
+}
+
+type recorder struct {
+	*node
+	contents
+}
+
+func (r *recorder) agent(args ...string) (kill func()) {
+	cmd := exec.Command(os.Getenv("IPVS_HA_BIN"), append([]string{"agent", "--log-level=warn"}, args...)...)
+	cmd.Env = []string{"TMPDIR=" + r.dir}
+	kill = background(r.t, cmd)
+	r.await("GET /v1/table", "services")
+	return kill
+}
+
+// has reports whether the release has a command.
+func has(command string) bool {
+	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "--help").Output()
+	return bytes.Contains(out, []byte("\n  "+command+" "))
+}
+
+// takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP and creates a token.
+func (r *recorder) takeVIP() {
+	r.listen()
+	listen := ""
+	if has("token") {
+		listen = fmt.Sprintf(", listen: %q", r.cfg.API.Listen)
+	}
+	must(r.t, os.MkdirAll(r.cfg.DataDir, 0o700))
+	defer r.agent("--config", r.file("config.yaml", fmt.Sprintf(
+		"{node: dev, data_dir: %q, vip: {interface: eth0}, api: {socket: %q%s}, cluster: {name: dev, address: %s, expect: 1, secret_file: %q}}",
+		r.cfg.DataDir, r.cfg.API.Socket, listen, r.cfg.Cluster.Address, r.cfg.Cluster.SecretFile)))()
+	r.ok(`PUT /v1/table?wait=none {"sync": {"enabled": false}, "vips": [{"address": "192.0.2.100"}], "services": []}`)
+	await(r.t, "the record of the VIP", func() error {
+		if data, err := os.ReadFile(filepath.Join(r.cfg.DataDir, "vips")); !bytes.Contains(data, []byte("192.0.2.100")) {
+			return fmt.Errorf("%q, %v", data, err)
+		}
+		return nil
+	})
+	if has("token") {
+		must(r.t, json.Unmarshal(r.ok(`POST /v1/tokens {"name": "ci", "role": "operator", "only": ["192.0.2.0/24"]}`), &r.contents))
+	}
+}
+
+const storedTable = `PUT /v1/table {"sync": {"id": 7}, "timeouts": {"tcp": "15m"}, "services": [
+	{"service": "tcp://192.0.2.100:80", "name": "web", "scheduler": "wrr", "persistence": {"timeout": "5m"}, "destinations": [
+		{"address": "127.77.0.1:9", "forward": "masq", "weight": 3, "upper": 20, "lower": 10},
+		{"address": "192.0.2.22:80", "forward": "tunnel", "tunnel": {"type": "gue", "port": 6080}}]},
+	{"service": "udp://[2001:db8::100]:53", "vip": false, "flags": ["one-packet"], "destinations": [{"address": "[2001:db8::21]:53"}]},
+	{"service": "fwmark://7", "comment": "marked"},
+	{"service": "fwmark://8"}]}`
+
+func (r *recorder) fill(snapshot bool) {
+	const (
+		early = `POST /v1/changes {"id": "early", "changes": [{"op": "delete-service", "key": "fwmark://8"}]}`
+		late  = `POST /v1/changes {"id": "late", "changes": [{"op": "set-timeouts", "timeouts": {"udp": "1m"}}]}`
+	)
+	r.ok(storedTable)
+	r.ok(early)
+	if has("health") {
+		r.ok(`POST /v1/changes?message=checks {"changes": [{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1}}},
+			{"op": "add-destination", "key": "tcp://192.0.2.100:80", "destination": {"address": "127.77.0.2:9", "forward": "masq", "checks": ["web"]}}]}`)
+		r.await("GET /v1/events", "127.77.0.2:9")
+		r.ok(`POST /v1/drains {"address": "192.0.2.22", "reason": "new disk"}`)
+	}
+	r.ok(`PATCH /v1/members/dev {"drained": true, "preference": 70}`)
+	if snapshot {
+		for i := range 1024 { // raft's threshold
+			r.ok(fmt.Sprintf(`POST /v1/changes?wait=none {"id": "%d", "changes": [{"op": "set-timeouts", "timeouts": {"tcp": "10m"}}]}`, i))
+		}
+		await(r.t, "a snapshot", func() error {
+			if found, _ := filepath.Glob(filepath.Join(r.cfg.DataDir, "snapshots/*[0-9]")); len(found) == 0 {
+				return errors.New("none")
+			}
+			return nil
+		})
+	}
+	r.ok(late)
+
+	r.note(early, "revision", "repeated")
+	r.note(late, "revision", "repeated")
+	r.note("GET /v1/table")
+	r.note("GET /v1/members", "id", "name", "role", "voter")
+	r.note("GET /v1/status", "cluster", "revision", "nodes", "name", "drained", "preference")
+	if has("history") {
+		for _, path := range []string{"history", "history/" + r.revision(), "drains", "tokens", "events"} {
+			r.note("GET /v1/" + path)
+		}
+		await(r.t, "the events on disk", func() error {
+			events := r.Answers["GET /v1/events"].(map[string]any)["events"].([]any)
+			if data, err := os.ReadFile(filepath.Join(r.cfg.DataDir, "events")); bytes.Count(data, []byte("\n")) < len(events) {
+				return fmt.Errorf("%q, %v", data, err)
+			}
+			return nil
+		})
+	}
+}
+
+// note stores the response to a request: the fields with these names, or all.
+func (r *recorder) note(request string, fields ...string) {
+	var prune func(v any)
+	prune = func(v any) {
+		list, _ := v.([]any)
+		if object, ok := v.(map[string]any); ok && fields != nil {
+			maps.DeleteFunc(object, func(key string, _ any) bool { return !slices.Contains(fields, key) })
+			list = slices.Collect(maps.Values(object))
+		}
+		for _, inner := range list {
+			prune(inner)
+		}
+	}
+	var v any
+	must(r.t, json.Unmarshal(r.ok(request), &v))
+	prune(v)
+	r.Answers[request] = v
+}
+
+func (r *recorder) store(path string) {
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	must(r.t, errors.Join(w.AddFS(os.DirFS(r.cfg.DataDir)), w.Close()))
+	must(r.t, os.WriteFile(path+".zip", archive.Bytes(), 0o644))
+	text, err := json.MarshalIndent(r.contents, "", "  ")
+	must(r.t, err)
+	must(r.t, os.WriteFile(path+".json", append(text, '\n'), 0o644))
+}
