@@ -69,6 +69,7 @@ func TestWatch(t *testing.T) {
 		t.Errorf("exit %d, %s", code, errOut.String())
 	}
 	c.want("status --watch", strings.Repeat("d1\ndirector2.example\nw\n", 2), out.String())
+	c = newCLI(t) // the first agent may still be answering the interrupted command
 	c.agent.err = api.NewProblem(api.NoLeader, "no leader")
 	if _, _, code := c.run("", "members", "--watch"); code != exitFailed {
 		t.Errorf("exit %d if the first request fails, want %d", code, exitFailed)

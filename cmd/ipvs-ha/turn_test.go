@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -46,7 +47,11 @@ func TestTurn(t *testing.T) {
 			c := newCLI(t)
 			c.agent.status, c.agent.then, c.agent.still = tt.first, &tt.then, tt.still
 			file := c.file("node: d1\ncluster: {name: lb, address: 10.9.0.11, expect: 1}\napi: {socket: " + c.socket + "}\n")
-			out, errOut, code := c.run("", "turn", "--config", file, "--wait", "500ms", "--", "echo", "restarted")
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			stdout, stderr := &strings.Builder{}, &interrupter{after: 1, interrupt: cancel} // at the first obstacle
+			code := run(ctx, []string{"turn", "--config", file, "--wait", "1m", "--", "echo", "restarted"}, strings.NewReader(""), stdout, stderr)
+			out, errOut := stdout.String(), stderr.String()
 			if ran := out == "restarted\n"; ran != (tt.says == "") || ran != (code == exitOK) || !strings.Contains(errOut, tt.says) {
 				t.Errorf("exit %d, output %q, %q; want %q", code, out, errOut, tt.says)
 			}
@@ -54,6 +59,15 @@ func TestTurn(t *testing.T) {
 				t.Errorf("requests (-want +got)\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestTurnGivesUp(t *testing.T) {
+	c := newCLI(t) // without a leader
+	file := c.file("node: d1\ncluster: {name: lb, address: 10.9.0.11, expect: 1}\napi: {socket: " + c.socket + "}\n")
+	out, errOut, code := c.run("", "turn", "--config", file, "--wait", "10ms", "--", "echo", "restarted")
+	if out != "" || code != exitFailed {
+		t.Errorf("exit %d, output %q, %q", code, out, errOut)
 	}
 }
 
