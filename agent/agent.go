@@ -26,7 +26,7 @@ const stalledTimeout = 3 * time.Second
 // Options are settings from the command line, in addition to the configuration.
 type Options struct {
 	Logger  *slog.Logger // nil discards
-	Version string       // logged at startup
+	Version string       // logged at startup, and shown in status
 	Dev     bool         // without ip_vs, use an in-memory kernel
 
 	// Kernel and VIPs replace this host's kernel and keeper in tests.

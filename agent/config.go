@@ -60,6 +60,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		Profile:    cfg.Cluster.Timings(),
 		Hold:       cfg.Cluster.OnQuorumLoss == configs.Hold,
 		FSM:        machine,
+		Replica:    replica.Compared{Machine: machine},
 		MaxCommand: fsm.MaxCommandSize,
 		Applied:    func() uint64 { return machine.State().Index() },
 		Level:      fsm.MaxLevel,

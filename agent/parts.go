@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -13,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -41,7 +41,7 @@ func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.
 	// The node and its owner need each other. The node comes first, because it locks the data directory, and it
 	// calls nobody before it runs.
 	var owner struct{ cluster.Owner }
-	if err := a.openNode(cfg, shared, &owner, opts.Logger); err != nil {
+	if err := a.openNode(cfg, shared, &owner, opts); err != nil {
 		return nil, err
 	}
 	a.events = events.NewLog(cfg.Node, a.recorder, opts.Logger.With("part", "events"))
@@ -60,17 +60,20 @@ func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.
 		owner.Owner = witness{a.tenure}
 	}
 	a.reporter = status.New(status.Config{
-		Settings: cfg, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
+		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
 	})
 	return a, nil
 }
 
 // openNode builds the cluster node and the replica.
-func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluster.Owner, log *slog.Logger) (err error) {
+func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluster.Owner, opts Options) (err error) {
 	changed := &notify.Change{}
 	machine := fsm.New(changed.Tell)
-	settings := clusterConfig(cfg, log, machine)
-	settings.Secret, settings.Owner = shared, owner
+	settings := clusterConfig(cfg, opts.Logger, machine)
+	settings.Secret, settings.Owner, settings.Version = shared, owner, opts.Version
+	settings.OnRepair = func(from string) {
+		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})
+	}
 	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
 	settings.OnGrant = func(took time.Duration) { a.recorder.Lease(took); a.pace.Granted(took) }
 	settings.OnWrite = func(took time.Duration) { a.recorder.Disk(took); a.pace.Wrote(took) }
@@ -81,7 +84,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		return err
 	}
 	a.replica = replica.New(replica.Config{
-		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Logger: log,
+		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Logger: opts.Logger,
 	})
 	return nil
 }

@@ -26,6 +26,7 @@ type eligibility struct {
 	vips     vip.Status    // zero when this node takes no VIPs
 	unmapped []fault.Fault // VIPs without an interface on this node
 	tracked  []fault.Fault
+	replica  *fault.Fault // nil: none
 }
 
 // Fitness returns the eligibility of this director. The cluster calls it many times a second.
@@ -49,6 +50,7 @@ func (d *Director) eligibility(r role.Role) eligibility {
 		kernel:   d.loop.Status(),
 		vips:     d.path.Status(),
 		tracked:  d.tracker.Faults(),
+		replica:  d.replica.Fault(),
 	}
 	if f := d.servers.CutOff(); f != nil {
 		h.tracked = append(slices.Clone(h.tracked), *f)
@@ -68,6 +70,9 @@ func (h eligibility) faults() []fault.Fault {
 			Code: fault.CatchingUp, Since: h.now.Add(-h.running),
 			Message: "not yet caught up with the leader; the kernel is not programmed until then",
 		})
+	}
+	if h.replica != nil {
+		list = append(list, *h.replica)
 	}
 	list = append(list, h.tracked...)
 	list = append(list, h.kernel.Errors...)

@@ -78,6 +78,7 @@ type follower struct {
 
 	judged struct { // the last result of table with this director's own verdicts
 		index uint64
+		from  ipvs.Table // a repair replaces it at the same index
 		own   *ipvs.Verdicts
 		table ipvs.Table
 	}
@@ -170,8 +171,8 @@ func (f *follower) table(state fsm.State) ipvs.Table {
 	if own == nil {
 		return e.Table()
 	}
-	if f.judged.index != state.Index() || f.judged.own != own { // equal tables must be the same object
-		f.judged.index, f.judged.own = state.Index(), own
+	if f.judged.index != state.Index() || !f.judged.from.Same(state.Table()) || f.judged.own != own { // equal tables must be the same object
+		f.judged.index, f.judged.from, f.judged.own = state.Index(), state.Table(), own
 		f.judged.table = e.WithVerdicts(e.Verdicts().Difference(*own)...).Table()
 	}
 	return f.judged.table

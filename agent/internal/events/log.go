@@ -39,6 +39,7 @@ const (
 	ServersUp   = "servers-up"
 
 	RolledBack = "rolled-back" // a change to the table was not confirmed in time
+	Repaired   = "repaired"    // this node's replicated state was replaced
 )
 
 // Log holds the newest events of this node, including those from previous runs of its agent. A File keeps

@@ -23,6 +23,7 @@ import (
 type Node interface {
 	peers.Node
 	Transfer(ctx context.Context, nameOrID string) error
+	Repair(ctx context.Context, nameOrID, from string) error
 	RemoveMember(ctx context.Context, nameOrID string) error
 	ReplaceMember(ctx context.Context, nameOrID string) error
 }
@@ -46,15 +47,12 @@ func New(node Node, r *replica.Replica, reporter Reporter) *Manager {
 
 // Members implements api.Agent.
 func (ms *Manager) Members(context.Context) ([]api.Member, error) {
-	state := ms.node.State()
-	members := make([]api.Member, 0, len(state.Members))
-	for _, m := range state.Members {
-		members = append(members, api.Member{
-			ID: m.ID, Name: m.Name, Address: m.Address, Role: status.RoleName(m.Witness),
-			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting,
-		})
-	}
-	return members, nil
+	return status.Members(ms.node.State()), nil
+}
+
+// RepairMember implements api.Repairer.
+func (ms *Manager) RepairMember(ctx context.Context, node, from string) error {
+	return reply.Problem(ms.node.Repair(ctx, node, from))
 }
 
 // RemoveMember implements api.Agent.

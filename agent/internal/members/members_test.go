@@ -20,8 +20,9 @@ type fakeCluster struct {
 	warm time.Time
 }
 
-func (c fakeCluster) RemoveMember(context.Context, string) error  { return errors.ErrUnsupported }
-func (c fakeCluster) ReplaceMember(context.Context, string) error { return errors.ErrUnsupported }
+func (c fakeCluster) RemoveMember(context.Context, string) error   { return errors.ErrUnsupported }
+func (c fakeCluster) ReplaceMember(context.Context, string) error  { return errors.ErrUnsupported }
+func (c fakeCluster) Repair(context.Context, string, string) error { return errors.ErrUnsupported }
 
 func (c fakeCluster) Transfer(_ context.Context, to string) error {
 	if time.Now().Before(c.warm) {

@@ -95,3 +95,9 @@ func (n *Node) ReadIndex(context.Context) (uint64, error) {
 	}
 	return n.machine.State().Index(), nil
 }
+
+// Divergence implements replica.Node.
+func (n *Node) Divergence() *cluster.Divergence { return nil }
+
+// Rewound implements replica.Node.
+func (n *Node) Rewound() bool { return false }

@@ -36,6 +36,20 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) error {
 	return nil
 }
 
+// settleLimit enforces the limit of lost services here, and leaves it out of c, while a member may run
+// the first release. That release skips a command with a limit, although the field has no level.
+func (r *Replica) settleLimit(ctx context.Context, c fsm.Command) (fsm.Command, error) {
+	if c.Limit == nil || c.Level() > 0 || r.machine.State().Level() > 0 {
+		return c, nil
+	}
+	if err := r.tryCatchUp(ctx); err != nil {
+		return c, reply.Problem(err)
+	}
+	err := r.machine.State().Check(c)
+	c.Limit = nil
+	return c, reply.Problem(err)
+}
+
 // tooOld returns a line with the remedy for each member that is not known to support level.
 func tooOld(members []cluster.Member, level int) []string {
 	var lines []string

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
@@ -21,6 +22,8 @@ type Node interface {
 	peers.Node
 	Propose(ctx context.Context, entry []byte) (index uint64, response []byte, err error)
 	ReadIndex(ctx context.Context) (uint64, error)
+	Divergence() *cluster.Divergence
+	Rewound() bool
 }
 
 // Config holds what a Replica needs.

@@ -32,7 +32,10 @@ func (r *Replica) Write(ctx context.Context, w api.Write) (written api.WriteResu
 		}
 		command.Limit = &limit
 	}
-	result, index, err := r.Propose(ctx, r.withOrigin(command, message))
+	if command, err = r.settleLimit(ctx, r.withOrigin(command, message)); err != nil {
+		return api.WriteResult{}, err
+	}
+	result, index, err := r.Propose(ctx, command)
 	if err != nil {
 		return api.WriteResult{}, err
 	}

@@ -179,7 +179,9 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 	faults := slices.Clone(n.Faults)
 	if n.Drained && n.Serving == nil { // planned work
 		for i := range faults {
-			faults[i].Severity = api.Note
+			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed { // no planned work explains these
+				faults[i].Severity = api.Note
+			}
 		}
 	}
 	if serving != nil && serving.Node != n.Name && v.elsewhere(serving.Node) {

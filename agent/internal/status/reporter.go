@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
@@ -31,6 +32,7 @@ type Director interface {
 // Config holds what a Reporter needs.
 type Config struct {
 	Settings configs.Config
+	Version  string
 	Node     peers.Node
 	Replica  *replica.Replica
 	Director Director // nil on a witness
@@ -41,6 +43,7 @@ type Config struct {
 // A Reporter answers API requests for the status of the cluster, and judges it.
 type Reporter struct {
 	cfg      configs.Config
+	version  string
 	node     peers.Node
 	replica  *replica.Replica
 	director Director // nil on a witness
@@ -50,7 +53,7 @@ type Reporter struct {
 
 // New returns a Reporter.
 func New(c Config) *Reporter {
-	return &Reporter{cfg: c.Settings, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace}
+	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace}
 }
 
 // Status implements api.Agent. It asks every member for its status.
@@ -78,6 +81,7 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 	status.Serving, status.Faults = view{node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: status.Nodes}.judge()
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
+	status.Faults = append(status.Faults, api.MixedVersions(Members(state))...)
 	for _, f := range status.Faults {
 		if len(f.Nodes) == 0 {
 			status.Warnings = append(status.Warnings, f.String())
@@ -99,6 +103,7 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	if err != nil {
 		status = r.silent(m, "", err.Error())
 	}
+	status.Complete()
 	status.Voter = m.Voter
 	if !m.Voter && !m.Witness && status.State != api.StateUnreachable {
 		status.Eligible, status.Obstacles = false, append(status.Obstacles, "not a voter yet")
@@ -114,7 +119,7 @@ func (r *Reporter) silent(m cluster.Member, object, message string) api.NodeStat
 		set, obstacles = fsm.Director{}, []string{}
 	}
 	return api.NodeStatus{
-		Name: m.Name, Role: RoleName(m.Witness), State: api.StateUnreachable,
+		Name: m.Name, Version: m.Version, Role: RoleName(m.Witness), State: api.StateUnreachable,
 		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference,
 		SyncDaemons: []ipvs.Daemon{}, VIPs: []netip.Addr{}, Faults: []api.Fault{}, Errors: []api.ObjectError{{Object: object, Message: message}},
 	}
@@ -126,6 +131,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	status := api.NodeStatus{
 		Name:            r.cfg.Node,
 		Role:            RoleName(r.director == nil),
+		Version:         r.version,
 		Raft:            state.Raft,
 		API:             remoteAddress(r.cfg),
 		State:           api.StateWitness,
@@ -143,8 +149,23 @@ func (r *Reporter) Own() api.NodeStatus {
 		lasted, cause := r.tenure.Serving()
 		status.Serving = &api.Serving{Node: r.cfg.Node, Seconds: int64(lasted / time.Second), Cause: cause}
 	}
+	if f := r.replica.Fault(); f != nil {
+		status.Faults = append(status.Faults, reply.Lasting(*f, time.Now(), status.Serving != nil))
+	}
 	r.pace.report(&status, r.cfg.Cluster.Timings())
 	return status
+}
+
+// Members returns the members as the API lists them.
+func Members(state cluster.State) []api.Member {
+	members := make([]api.Member, 0, len(state.Members))
+	for _, m := range state.Members {
+		members = append(members, api.Member{
+			ID: m.ID, Name: m.Name, Address: m.Address, Role: RoleName(m.Witness),
+			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: m.Version,
+		})
+	}
+	return members
 }
 
 // RoleName returns the role of a member as the API names it.

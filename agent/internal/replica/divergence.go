@@ -1,0 +1,45 @@
+package replica
+
+import (
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// Compared implements cluster.Replica.
+type Compared struct{ *fsm.Machine }
+
+// Readable implements cluster.Replica.
+func (Compared) Readable(command []byte) error { return fsm.Readable(command) }
+
+// Digests implements cluster.Replica.
+func (c Compared) Digests() (list []cluster.Digest) {
+	for _, d := range c.Machine.Digests() {
+		list = append(list, cluster.Digest(d))
+	}
+	return list
+}
+
+// Fault returns nil unless this node's copy of the state is wrong or in doubt. It is cheap.
+func (r *Replica) Fault() *fault.Fault {
+	d := r.node.Divergence()
+	if d == nil {
+		return nil
+	}
+	f := &fault.Fault{Code: fault.Diverged, Message: "the table or other replicated state differs from that of " + strings.Join(d.Others, ", ")}
+	switch {
+	case d.Source != "":
+		f.Remedy = "the node repairs itself; to try at once: ipvs-ha members repair " + r.name + " --from " + d.Source
+		if d.Failure != "" {
+			f.Message += "; the last repair failed: " + d.Failure
+		}
+	case d.Wrong:
+		f.Message += "; this node has skipped changes"
+	default:
+		f.Code = fault.Disputed
+		f.Message += "; no majority shows which is right"
+	}
+	return f
+}
