@@ -130,6 +130,7 @@ func (c *Client) Status(ctx context.Context) (status Status, err error) {
 	if err == nil && status.Faults == nil {
 		err = c.completeOlder(ctx, &status)
 	}
+	status.correctOutage()
 	return status, err
 }
 

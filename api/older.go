@@ -74,6 +74,26 @@ func (c *Client) completeOlder(ctx context.Context, s *Status) error {
 	return nil
 }
 
+// correctOutage withdraws the outage that an agent of the second release reports while a director of
+// the first one serves. Only such a director is active without a Pace.
+func (s *Status) correctOutage() {
+	i := slices.IndexFunc(s.Nodes, func(n NodeStatus) bool { return n.Name == s.Leader && n.Pace == nil && len(n.Faults) == 0 })
+	outage := s.Outage()
+	if i < 0 || outage == nil || slices.Contains(outage.Nodes, s.Leader) {
+		return
+	}
+	n := s.Nodes[i]
+	n.Faults = nil
+	if n.Complete(); n.Serving == nil {
+		return
+	}
+	s.Nodes[i], s.Serving, outage.Severity = n, n.Serving, Attention
+	if outage.Code == string(fault.Takeover) {
+		s.Warnings = slices.DeleteFunc(s.Warnings, func(text string) bool { return text == outage.String() })
+		s.Faults = s.Faults[1:]
+	}
+}
+
 func faultOf(code fault.Code, message string) Fault {
 	rule := code.Rule()
 	return Fault{Code: string(code), Severity: Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy}

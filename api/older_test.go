@@ -70,3 +70,14 @@ func TestWriteToFirstRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstReleaseSeenThroughTheSecond(t *testing.T) {
+	for node, serves := range map[string]bool{`"fence":"open"`: true, `"fence":"shut"`: false, `"fence":"open","pace":{}`: false} {
+		s, err := firstRelease(t, map[string]string{
+			"/v1/status": `{"leader":"d1","faults":[{"code":"takeover","severity":"outage"}],"nodes":[{"name":"d1","state":"active","faults":[],` + node + `}]}`,
+		}).Status(t.Context())
+		if err != nil || (s.Serving != nil) != serves || (len(s.NeedsAttention()) == 0) != serves {
+			t.Errorf("%s: %+v, %v", node, s, err)
+		}
+	}
+}
