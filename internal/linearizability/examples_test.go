@@ -75,3 +75,20 @@ func TestModel(t *testing.T) {
 		}
 	}
 }
+
+func TestWritesWithoutChangeCommute(t *testing.T) {
+	first := &state{id: "a", changed: true, revision: 1, value: "a", former: &state{}}
+	after := func(ids ...string) *state {
+		s := first
+		for _, id := range ids {
+			_, s = s.step(request{rollback, id, 1}, answer{outcome: done, revision: 1})
+		}
+		return s
+	}
+	if !after("x", "y", "z").equal(after("z", "x", "y")) {
+		t.Error("their order matters")
+	}
+	if s := after("z", "x"); s.byID("x") == nil || s.byID("z") == nil || s.equal(after("z", "y")) {
+		t.Error("an id is forgotten")
+	}
+}

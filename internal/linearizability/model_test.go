@@ -86,6 +86,17 @@ func (s *state) at(revision uint64) (_ *state, age int) {
 	return s, age
 }
 
+// remember adds a write that changed nothing. Such writes are sorted by id, because the search would otherwise
+// go through the rest of the history once for each of their orders.
+func (s *state) remember(id string) *state {
+	if s.changed || s.id < id {
+		return &state{id: id, revision: s.revision, value: s.value, former: s}
+	}
+	newest := *s
+	newest.former = s.former.remember(id)
+	return &newest
+}
+
 func (s *state) equal(o *state) bool {
 	for s != o && s != nil && o != nil && s.id == o.id && s.revision == o.revision {
 		s, o = s.former, o.former
@@ -120,7 +131,7 @@ func (s *state) step(in request, out answer) (bool, *state) {
 	case out.outcome != done && out.outcome != inferred:
 		return false, s
 	case next.value == s.value:
-		return !out.changed && out.revision == s.revision, next
+		return !out.changed && out.revision == s.revision, s.remember(in.id)
 	}
 	return out.changed && out.revision > s.revision, next // revisions are log indexes, so they have gaps
 }
