@@ -16,7 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// Run, the follow loop, decides the role of this director, and gives the converge loop the newest table and role,
+// Run is the follow loop. It decides the role of this director, and gives the converge loop the newest table and role,
 // each time the state of the cluster or of this host may have changed. It is level-triggered: it
 // reads the current state and ignores which event woke it.
 //
