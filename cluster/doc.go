@@ -21,6 +21,15 @@
 //
 // Membership and leadership act only on the leader, in one goroutine (leaderloop.go).
 //
+// # Goroutines
+//
+// The peer loop asks all peers for their state about once a second, and is the only writer of the address
+// book, and of the bootstrap vote and the membership in node.json. The lease goroutine advances the lease
+// machine when it is due, and calls the Owner. An observer wakes these two and the leader loop when raft's
+// state changes. The transport holds back a vote request while a granted lease prevents this node from
+// voting, and sends followers the commit index at once. Each write to the data directory is timed, and a
+// slow one stops the node.
+//
 // # Ports
 //
 // Raft and the requests between nodes share one TCP port. Package peer describes the protocol;
