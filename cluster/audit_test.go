@@ -100,6 +100,10 @@ func spoil(r *running) {
 	r.fsm.cmds = []string{"wrong"}
 }
 
+// StoreConfiguration lets raft take a snapshot when a configuration is the last entry, as it does for a
+// raft.BatchingFSM.
+func (*list) StoreConfiguration(uint64, raft.Configuration) {}
+
 func takeSnapshot(t *testing.T, r *running) {
 	t.Helper()
 	eventually(t, "a snapshot", func() bool { return r.raft.Load().Snapshot().Error() == nil })
