@@ -67,7 +67,7 @@ func TestUpgrade(t *testing.T) {
 	activate := func(n *node, version string) {
 		t.Helper()
 		former := p.awaitOwner(c.lab, "nobody")
-		n.mustHA("transfer", n.name)
+		c.node(former).mustHA("transfer", n.name, "--timeout", patience.String()) // it waits until n knows the connections
 		if owner := p.awaitOwner(c.lab, former); owner != n.name {
 			t.Fatalf("%s is active after a transfer to %s", owner, n.name)
 		}
