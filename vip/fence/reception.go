@@ -47,7 +47,9 @@ func solicitFrom(index int, source netip.Addr) []expr.Any {
 		&expr.Immediate{Register: register, Data: source.AsSlice()},
 		&expr.Payload{
 			OperationType: expr.PayloadWrite, SourceRegister: register, Base: l3, Offset: 8, Len: 16,
-			CsumType: expr.CsumTypeInet, CsumOffset: 40 + 2, // the ICMPv6 checksum; Linux adds no extension header
+			// The flag updates the ICMPv6 checksum. The library sends it only with a header checksum, which
+			// IPv6 lacks. Newer kernels skip that one; older ones put it where the new address overwrites it.
+			CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR, CsumType: expr.CsumTypeInet, CsumOffset: 10,
 		},
 	}, accept)
 }
