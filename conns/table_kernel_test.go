@@ -266,8 +266,11 @@ func TestKernelUnprivileged(t *testing.T) {
 	if err := unix.Unmount(types, 0); err != nil {
 		t.Fatal(err)
 	}
-	teach(t, d, many(large))
-	n, err := count(t, conns.NewTable(conns.Proc, func() ipvs.Table { return ipvs.Table{} }))
+	n := 0
+	for size := large; err == nil && size <= 8*large; size *= 2 { // the limit is in CPU time
+		teach(t, d, many(size))
+		n, err = count(t, conns.NewTable(conns.Proc, func() ipvs.Table { return ipvs.Table{} }))
+	}
 	if !errors.Is(err, conns.ErrTooLarge) || !strings.Contains(err.Error(), "sync.reader") {
 		t.Errorf("%d connections, %v", n, err)
 	}

@@ -24,8 +24,8 @@ func needNamespace(t *testing.T) {
 	needPrivilege(t)
 }
 
-// TestHostUnreachable checks that a UDP server fails when a router reports that its host is gone.
-func TestHostUnreachable(t *testing.T) {
+// TestKernelHostUnreachable checks that a UDP server fails when a router reports that its host is gone.
+func TestKernelHostUnreachable(t *testing.T) {
 	needNamespace(t)
 	server := servePackets(t, func(string) string { return "" })
 	rules := fmt.Sprintf(`table ip router { chain input { type filter hook input priority 0
@@ -40,9 +40,9 @@ func TestHostUnreachable(t *testing.T) {
 	probeCase{"router", ipvs.Check{UDP: &ipvs.UDPCheck{Send: "x"}}, server, "no route to host"}.run(t, New(Config{}))
 }
 
-// TestRoutes probes an address that only marked packets reach, on a real kernel. All probes work in
+// TestKernelRoutes probes an address that only marked packets reach, on a real kernel. All probes work in
 // the network namespace of the process, so the test needs one of its own.
-func TestRoutes(t *testing.T) {
+func TestKernelRoutes(t *testing.T) {
 	needNamespace(t)
 	const mark = 7
 	hideUnmarked(t, "10.99.0.1/24", mark)

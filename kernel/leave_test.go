@@ -19,8 +19,12 @@ import (
 // balanced returns a virtual service with three destinations.
 func balanced(protocol ipvs.Protocol, scheduler string) ipvs.Service {
 	s := ipvs.Service{Key: ipvs.ServiceAt(protocol, virtual), Scheduler: scheduler, Checks: "tcp"}
+	weight := int32(10)
+	if scheduler == "ovf" { // its weight limits the open connections
+		weight = 100
+	}
 	for _, addr := range servers {
-		s.Destinations = append(s.Destinations, ipvs.Destination{Addr: addr, Forward: ipvs.DRoute, Weight: 10})
+		s.Destinations = append(s.Destinations, ipvs.Destination{Addr: addr, Forward: ipvs.DRoute, Weight: weight})
 	}
 	return s
 }

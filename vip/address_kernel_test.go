@@ -17,6 +17,7 @@ import (
 )
 
 func TestKernelAddresses(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	all := addresses(vip4, vip6)
 	b.keep(Config{Fence: true})
@@ -71,12 +72,13 @@ func TestKernelForeignAddresses(t *testing.T) {
 // lifetime, which would belong to another program. The kernel removes addresses up to a second
 // late, so a few of many are seen with no time left.
 func TestKernelLastSecond(t *testing.T) {
+	t.Parallel()
 	for _, format := range []string{"10.9.1.%d/32", "2001:db8::1:%d/128"} {
 		b := newBench(t)
 		b.network(func(n *rtnetlink, h host) error {
 			ours := map[netip.Prefix]bool{}
 			shortest := addressLifetime
-			for begun := boottime.Now(); boottime.Now()-begun < 5*time.Second; {
+			for begun := boottime.Now(); boottime.Now()-begun < 5*time.Second; time.Sleep(5 * time.Millisecond) {
 				if i := len(ours); i < 40 {
 					prefix := netip.MustParsePrefix(fmt.Sprintf(format, i+1))
 					ours[prefix] = true
@@ -217,6 +219,7 @@ func TestKernelRelease(t *testing.T) {
 }
 
 func TestKernelAnnouncements(t *testing.T) {
+	t.Parallel()
 	for _, text := range both {
 		t.Run(text, func(t *testing.T) {
 			b := newBench(t)
@@ -374,6 +377,7 @@ func TestKernelAnnouncementsUnprivileged(t *testing.T) {
 // TestKernelOthersAnswer checks that another interface in a VIP's subnet is reported until
 // arp_ignore keeps it from answering ARP for the VIP.
 func TestKernelOthersAnswer(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.in(b.director, "ip link add eth1 type veth peer name eth2; ip link set eth2 up; ip link set eth1 up; ip addr add 10.9.0.12/24 dev eth1")
 	b.keep(Config{Fence: true})

@@ -19,6 +19,7 @@ import (
 var both = []string{vip4, vip6}
 
 func TestKernelOwnerOnly(t *testing.T) {
+	t.Parallel()
 	for _, text := range both {
 		t.Run(text, func(t *testing.T) {
 			b := newBench(t)
@@ -87,6 +88,9 @@ func (b *bench) passesUntil(v Address, until, late time.Duration, done <-chan st
 			if first == 0 {
 				first = at
 			}
+		}
+		if until-at > 50*time.Millisecond { // only the end needs packets without a pause
+			time.Sleep(5 * time.Millisecond)
 		}
 		select {
 		case <-done:
@@ -166,6 +170,7 @@ func TestKernelRenewalLosesNothing(t *testing.T) {
 
 // TestKernelBeforeIPVS counts the packets that reach IPVS.
 func TestKernelBeforeIPVS(t *testing.T) {
+	onlyInGuest(t)
 	b := newBench(t)
 	v := address(vip4)
 	b.in(b.director, "ipvsadm -A -u 10.9.0.100:7788; ipvsadm -a -u 10.9.0.100:7788 -r 10.9.0.200:7788 -g")
@@ -203,6 +208,7 @@ func TestKernelBeforeIPVS(t *testing.T) {
 }
 
 func TestKernelFlushedRuleset(t *testing.T) {
+	t.Parallel()
 	for _, command := range []string{
 		"nft flush ruleset",
 		"nft flush chain inet ipvs-ha input",
@@ -314,6 +320,7 @@ func shutBench(t *testing.T) *bench {
 // TestKernelTimeout finds the last packet that the timeout of a permit lets pass. The timeout counts
 // if the wall clock is set back.
 func TestKernelTimeout(t *testing.T) {
+	onlyInGuest(t)
 	b := newBench(t)
 	v := address(vip4)
 	b.in(b.director, "ip addr add 10.9.0.100/32 dev eth0")

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,23 +41,40 @@ type bench struct {
 	mac      net.HardwareAddr // of the director
 	probe    *packet.Conn     // the client's end of the wire
 	socket   *net.UDPConn     // of the director, for any address
+	probes   uint16           // the number of the last packet of accepts
 	dir      string
 	wrap     func(packetFence) packetFence // wraps the fence of the next keeper; may be nil
 	k        *Keeper
 	stop     func()
 }
 
-var benches int
+var benches atomic.Int32
+
+// nextBench returns a number for the names of a test's namespaces.
+func nextBench(t *testing.T) int32 {
+	t.Helper()
+	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
+		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
+	}
+	return benches.Add(1)
+}
+
+// onlyInGuest skips a test that needs ip_vs, sets the clock, or depends on the kernel's ticks. A virtual
+// machine on a busy host misses ticks, which extends a permit if the clock is set back as well. A guest
+// with a constant speed misses none.
+func onlyInGuest(t *testing.T) {
+	t.Helper()
+	if os.Getenv("IPVS_HA_GUEST") == "" {
+		t.Skip("needs the guest: make kernel")
+	}
+}
 
 // newBench creates the director with addresses 10.9.0.11 and 2001:db8::11, and the client with
 // 10.9.0.200 and 2001:db8::200.
 func newBench(t *testing.T) *bench {
 	t.Helper()
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
-	benches++
-	b := &bench{t: t, director: fmt.Sprintf("d%d", benches), client: fmt.Sprintf("c%d", benches), dir: t.TempDir()}
+	number := nextBench(t)
+	b := &bench{t: t, director: fmt.Sprintf("d%d", number), client: fmt.Sprintf("c%d", number), dir: t.TempDir()}
 	for _, ns := range []string{b.director, b.client} {
 		b.run("ip", "netns", "add", ns)
 		t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", ns).Run() })
@@ -66,6 +84,7 @@ func newBench(t *testing.T) *bench {
 	for ns, last := range map[string]string{b.director: "11", b.client: "200"} {
 		b.in(ns, "ip link set eth0 up; ip addr add 10.9.0."+last+"/24 dev eth0; ip addr add 2001:db8::"+last+"/64 dev eth0 nodad")
 	}
+	b.awaitLinks(b.director, b.client)
 	b.mac = b.macOf(b.director)
 	here := b.macOf(b.client)
 	b.inside(b.client, func() error {
@@ -85,6 +104,22 @@ func newBench(t *testing.T) *bench {
 	t.Cleanup(func() { _ = b.socket.Close() })
 	b.stop = func() {}
 	return b
+}
+
+// awaitLinks waits until all interfaces are in operation. The kernel notices a new carrier up to a second
+// late. Until then a keeper announces nothing, and IPv6 has no link-local address.
+func (b *bench) awaitLinks(namespaces ...string) {
+	b.t.Helper()
+	for _, ns := range namespaces {
+		b.await("links of "+ns, func() error {
+			for line := range strings.Lines(b.run("ip", "-n", ns, "-brief", "addr")) {
+				if !strings.HasPrefix(line, "lo ") && !strings.Contains(line, "@NONE") && !strings.Contains(line, " fe80:") {
+					return errors.New(line)
+				}
+			}
+			return nil
+		})
+	}
 }
 
 // keep starts a keeper that runs until the test ends.
@@ -332,8 +367,6 @@ func (b *bench) hear(d time.Duration, match func(frame []byte) bool) bool {
 	}
 }
 
-var probes uint16
-
 // accepts reports whether a packet to a reaches a socket on the director. It does not wait for a
 // reply, which the fence would drop by other rules.
 func (b *bench) accepts(a netip.Addr) bool {
@@ -343,8 +376,8 @@ func (b *bench) accepts(a netip.Addr) bool {
 
 func (b *bench) acceptsWithin(a netip.Addr, d time.Duration) bool {
 	b.t.Helper()
-	probes++
-	b.send(a, probes)
+	b.probes++
+	b.send(a, b.probes)
 	if err := b.socket.SetReadDeadline(time.Now().Add(d)); err != nil {
 		b.t.Fatal(err)
 	}
@@ -354,7 +387,7 @@ func (b *bench) acceptsWithin(a netip.Addr, d time.Duration) bool {
 		if err != nil {
 			return false
 		}
-		if n == 2 && binary.BigEndian.Uint16(buffer) == probes {
+		if n == 2 && binary.BigEndian.Uint16(buffer) == b.probes {
 			return true
 		}
 	}

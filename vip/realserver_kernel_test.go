@@ -12,6 +12,7 @@ import (
 
 // TestKernelRealServer checks which packets to a VIP are accepted by a standby that is also a real server.
 func TestKernelRealServer(t *testing.T) {
+	t.Parallel()
 	for _, text := range both {
 		t.Run(text, func(t *testing.T) {
 			b := newBench(t)

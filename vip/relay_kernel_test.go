@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -27,11 +26,8 @@ type pair struct {
 
 func newPair(t *testing.T) *pair {
 	t.Helper()
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
-	benches++
-	p := &pair{client: fmt.Sprintf("c%d", benches)}
+	number := nextBench(t)
+	p := &pair{client: fmt.Sprintf("c%d", number)}
 	add := func(ns string) *bench {
 		b := &bench{t: t, director: ns, dir: t.TempDir(), stop: func() {}}
 		b.run("ip", "netns", "add", ns)
@@ -41,7 +37,7 @@ func newPair(t *testing.T) *pair {
 	}
 	add(p.client).in(p.client, "ip link add br0 type bridge; ip link set br0 up; ip addr add 10.9.0.200/24 dev br0; ip addr add 2001:db8::200/64 dev br0 nodad")
 	for i, last := range []string{"11", "12"} {
-		b := add(fmt.Sprintf("d%d-%d", benches, i+1))
+		b := add(fmt.Sprintf("d%d-%d", number, i+1))
 		b.run("ip", "link", "add", "eth0", "netns", b.director, "type", "veth", "peer", "name", "port"+last, "netns", p.client)
 		b.in(p.client, "ip link set port"+last+" master br0 up")
 		b.in(b.director, "ip link set eth0 up; ip addr add 10.9.0."+last+"/24 dev eth0; ip addr add 2001:db8::"+last+"/64 dev eth0 nodad")
@@ -61,6 +57,7 @@ func newPair(t *testing.T) *pair {
 			p.next = b
 		}
 	}
+	p.awaitLinks(p.client, p.director, p.next.director)
 	return p
 }
 

@@ -53,6 +53,7 @@ func TestKernelNextHops(t *testing.T) {
 // TestKernelRouteThroughAVIP adds and removes routes through a VIP while this host may add the VIP,
 // in the main table and in another one.
 func TestKernelRouteThroughAVIP(t *testing.T) {
+	t.Parallel()
 	for _, table := range []string{"main", "100"} {
 		t.Run(table, func(t *testing.T) {
 			b := newBench(t)

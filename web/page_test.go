@@ -186,7 +186,6 @@ func TestScreenshots(t *testing.T) {
 	for _, s := range shots {
 		s.tab.picture(filepath.Join(dir, s.name+".png"))
 	}
-	// The picture in docs/operations.md is the upper part of light.png.
 	shots[0].tab.click("Drain 10.1.4.22:443")
 	shots[0].tab.picture(filepath.Join(dir, "question.png"))
 	c.fail()
