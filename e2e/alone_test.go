@@ -14,7 +14,7 @@ func TestAloneServesThroughAStall(t *testing.T) {
 	only := l.nodes[0]
 	only.expect, only.config = 1, "vip: {interface: eth0}\n"
 	l.startAll()
-	l.awaitLeader().mustApply(vipTable, "apply", "-f", "-")
+	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	p := l.newProbe("10.9.0.100")
 	p.awaitOwner(l, "nobody")
 	goOn := stopped(l, only)

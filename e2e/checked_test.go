@@ -57,6 +57,12 @@ func (c *checkedLab) begin() {
 	c.t.Helper()
 	c.host(c.client(), "10.9.0.51")
 	c.start()
+	c.connect()
+}
+
+// connect starts the client.
+func (c *checkedLab) connect() {
+	c.t.Helper()
 	c.come = c.newcomersWithin(comeLimit, c.client(), comeEvery, netip.AddrPortFrom(c.vip, 80))
 	c.come.awaitServed(c.lab, time.Now())
 }

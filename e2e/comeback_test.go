@@ -307,6 +307,7 @@ func (l *lab) addService(ctx context.Context, i, writer int) bool {
 		if err == nil {
 			return true
 		}
+		time.Sleep(10 * time.Millisecond) // leave the processor to the election
 	}
 	return false
 }

@@ -2,7 +2,7 @@ package e2e_test
 
 import (
 	"fmt"
-	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -193,13 +193,23 @@ func (l *lab) repaired(n *node) int {
 	return 0
 }
 
-// TestMissingScheduler runs on a kernel without the mh scheduler. It needs its own guest: modules
-// belong to the kernel, not to a network namespace, so all directors lack the scheduler.
+// withoutModule takes a module away from the guest until the test ends. Modules belong to the kernel,
+// not to a network namespace, so the test must not run in parallel.
+func (l *lab) withoutModule(name string) {
+	l.t.Helper()
+	onlyInGuest(l.t)
+	file := strings.TrimSpace(l.run("modinfo", "--filename", name))
+	l.await("unloading of "+name, func() error { // the kernel frees earlier labs in the background
+		return exec.Command("sh", "-c", `[ ! -e "/sys/module/$0" ] || rmmod "$0"`, name).Run()
+	})
+	l.run("mv", file, file+".away")
+	l.t.Cleanup(func() { l.run("mv", file+".away", file) })
+}
+
+// TestMissingScheduler runs on a kernel without the mh scheduler.
 func TestMissingScheduler(t *testing.T) {
-	if os.Getenv("IPVS_HA_WITHOUT") != "mh" {
-		t.Skip("runs in a guest without ip_vs_mh, see make e2e")
-	}
 	l := newLab(t, "d1", "d2", "d3")
+	l.withoutModule("ip_vs_mh")
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply("vips: []\n"+smallTable, "apply", "-f", "-")

@@ -27,7 +27,7 @@ func fitnessLab(t *testing.T, config, obstacle string) (*lab, *probe) {
 		n.config = "vip: {interface: eth1, allow: [10.9.0.0/24]}\n" + config
 	}
 	l.startAll()
-	l.awaitLeader().mustApply(vipTable, "apply", "-f", "-")
+	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	p := l.newProbeAt("10.9.0.100", "eth1")
 	p.awaitOwner(l, "nobody")
 	for _, n := range l.nodes {

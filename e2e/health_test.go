@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // The echo server has to answer, because the kernel accepts connections even for a hung program.
@@ -32,7 +34,17 @@ services:
 func startChecked(t *testing.T) (checkedLab, cluster) {
 	t.Helper()
 	directors := newCluster(t, checkedTable, "wan")
-	return newCheckedLab(directors, "10.9.0.100"), directors
+	c := newCheckedLab(directors, "10.9.0.100")
+	service := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(c.vip, 80))
+	c.await("a passed check of each server", func() error { // the failures of a check that has never passed do not count
+		report, err := c.nodes[0].client().Health(t.Context(), api.HealthQuery{Service: &service})
+		unchecked := func(s api.ServerHealth) bool { return s.Since.IsZero() || s.Reason != "" }
+		if err == nil && (report.Count.Up != len(c.servers) || slices.ContainsFunc(report.Servers, unchecked)) {
+			err = fmt.Errorf("%+v", report)
+		}
+		return err
+	})
+	return c, directors
 }
 
 // TestHealthChecks: however a server fails, no client is sent to it once it is known to be dead, by
@@ -53,6 +65,14 @@ func TestHealthChecks(t *testing.T) {
 		c.awaitWeights(c.without(nil), c.nodes...)
 	}
 	c.flap(c.servers[0], owner)
+	c.come.close() // the server must now pass for a minute, which an idle guest skips
+	c.awaitWithin(2*patience, "return of the flapping server", func() error {
+		if got := owner.weights(c.vip); got != c.without(nil) {
+			return errors.New(got)
+		}
+		return nil
+	})
+	c.connect()
 	c.drain(c.servers[2], owner)
 
 	dead := c.servers[1]
@@ -96,7 +116,7 @@ func (c checkedLab) flap(server *checkedServer, owner *node) {
 			started = time.Now()
 			server.start()
 		}
-		for end := time.Now().Add(phase); time.Now().Before(end); {
+		for end := time.Now().Add(phase); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 			looked := time.Now()
 			if owner.weights(c.vip) != c.without(server) {
 				out = time.Time{}

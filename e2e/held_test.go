@@ -103,7 +103,7 @@ func (l *lab) realServer(name, address string, vips ...string) *backend {
 
 func (l *lab) sysctl(ns string, settings ...string) {
 	l.t.Helper()
-	l.run("ip", append([]string{"netns", "exec", ns, "sysctl", "-qw"}, settings...)...)
+	l.runIn(ns, "sysctl", append([]string{"-qw"}, settings...)...)
 }
 
 // TestHeldConnections moves the VIPs in several ways, and in a campaign in every way, while a client holds 200 connections. All
@@ -157,7 +157,7 @@ func (l *lab) awaitOther(former *node) {
 	l.t.Helper()
 	l.await("owner other than "+former.name, func() error {
 		for _, n := range l.others(former) {
-			if strings.Contains(l.run("ip", "-n", n.ns, "addr", "show", "eth0"), "10.9.0.100/32") {
+			if strings.Contains(l.runIn(n.ns, "ip", "addr", "show", "eth0"), "10.9.0.100/32") {
 				return nil
 			}
 		}

@@ -18,7 +18,7 @@ func TestPairHoldsItsVIPs(t *testing.T) {
 		n.config = "vip: {interface: eth0}\n"
 	}
 	l.startAll()
-	l.awaitLeader().mustApply(vipTable, "apply", "-f", "-")
+	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	p := l.newProbe("10.9.0.100")
 	owner := l.node(p.awaitOwner(l, "nobody"))
 	other := l.others(owner)[0]
@@ -35,7 +35,7 @@ func TestPairHoldsItsVIPs(t *testing.T) {
 	} {
 		heal := strike()
 		l.await("word that it holds the VIPs", holds)
-		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); { // the duration of many leases
+		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) { // the duration of many leases
 			if now := p.owner(); now != owner.name && now != "" {
 				t.Fatalf("%s: %s is the owner", name, now)
 			}

@@ -176,7 +176,7 @@ func (k keepalived) owner() *node {
 }
 
 func (k keepalived) has(n *node) bool {
-	return strings.Contains(k.run("ip", "-n", n.ns, "addr", "show", "eth0"), " 10.9.0.100/32")
+	return strings.Contains(k.runIn(n.ns, "ip", "addr", "show", "eth0"), " 10.9.0.100/32")
 }
 
 func (k keepalived) strike(what event, n *node) {

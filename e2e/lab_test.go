@@ -60,7 +60,7 @@ var labs atomic.Int32
 func newLab(t testing.TB, names ...string) *lab {
 	t.Helper()
 	number := labs.Add(1)
-	l := &lab{t: t, dir: t.TempDir(), bridge: fmt.Sprintf("br%d", number), prefix: fmt.Sprintf("l%d", number)}
+	l := &lab{t: t, dir: t.TempDir(), bridge: fmt.Sprintf("br%d", number), prefix: fmt.Sprintf("l%d", number), vipOnly: native}
 	for dir := l.dir; dir != os.TempDir(); dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o777); err != nil { // agents may run without root
 			t.Fatal(err)
@@ -161,6 +161,21 @@ func (l *lab) run(name string, args ...string) string {
 	return string(out)
 }
 
+// runIn runs a program in a network namespace. That is much quicker in an emulator than "ip netns exec",
+// but /sys stays that of the lab.
+func (l *lab) runIn(ns, name string, args ...string) string {
+	l.t.Helper()
+	var out []byte
+	err := inNamespace(ns, func() (err error) {
+		out, err = exec.Command(name, args...).CombinedOutput()
+		return err
+	})
+	if err != nil {
+		l.t.Fatalf("%s %s on %s: %v\n%s", name, strings.Join(args, " "), ns, err, out)
+	}
+	return string(out)
+}
+
 // startAll starts all nodes at the same time.
 func (l *lab) startAll() {
 	l.t.Helper()
@@ -234,7 +249,7 @@ func (l *lab) awaitWithin(limit time.Duration, what string, check func() error) 
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	for {
+	for pause := 50 * time.Millisecond; ; pause = min(pause+pause/8, 500*time.Millisecond) { // leave the processor to the agents
 		err := check()
 		if err == nil {
 			return
@@ -243,7 +258,7 @@ func (l *lab) awaitWithin(limit time.Duration, what string, check func() error) 
 		case <-ctx.Done():
 			l.logs()
 			l.t.Fatalf("no %s within %s: %v", what, limit, err)
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(pause):
 		}
 	}
 }

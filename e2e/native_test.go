@@ -8,21 +8,27 @@ import (
 	"time"
 )
 
-// native means that the lab runs on this machine's own kernel, without emulation.
+// native means that the lab runs on this machine's own kernel, without emulation. Its directors
+// then have no services, because that kernel may lack ip_vs.
 var native = os.Getenv("IPVS_HA_NATIVE") != ""
 
 // profiles are the timings for one network.
 var profiles = []string{"rack", "fast", "lan"}
 
-// newVIPCluster returns three directors that own the VIPs but have no services, so that they need no
-// ip_vs. It skips the test if the agent refuses the profile.
-func newVIPCluster(t testing.TB, profile string, vips ...string) cluster {
-	t.Helper()
+// tableOfVIPs returns a table without services.
+func tableOfVIPs(vips ...string) string {
 	table := "services: []\nvips:\n"
 	for _, vip := range vips {
 		table += fmt.Sprintf("  - {address: %q}\n", vip)
 	}
-	c := newCluster(t, table, profile)
+	return table
+}
+
+// newVIPCluster returns three directors that own the VIPs but have no services, so that they need no
+// ip_vs. It skips the test if the agent refuses the profile.
+func newVIPCluster(t testing.TB, profile string, vips ...string) cluster {
+	t.Helper()
+	c := newCluster(t, tableOfVIPs(vips...), profile)
 	c.vipOnly = true
 	c.addIPv6()
 	if err := c.nodes[0].accepts(); err != nil {

@@ -169,7 +169,7 @@ func (n *node) mustApply(input string, args ...string) string {
 // ipvsadm runs ipvsadm in the node's namespace.
 func (n *node) ipvsadm(args ...string) string {
 	n.lab.t.Helper()
-	return n.lab.run("ip", append([]string{"netns", "exec", n.ns, "ipvsadm"}, args...)...)
+	return n.lab.runIn(n.ns, "ipvsadm", args...)
 }
 
 // awaitKernel waits until the node's kernel has the table want.

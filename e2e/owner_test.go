@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -34,10 +35,34 @@ func onlyInCampaign(t *testing.T) {
 	}
 }
 
-// TestOneOwner injects every fault on the owner, and checks that no two directors ever accept
+// onlyInGuest skips a test that would disturb other programs on its machine.
+func onlyInGuest(t testing.TB) {
+	t.Helper()
+	if os.Getenv("IPVS_HA_GUEST") == "" {
+		t.Skip("affects the whole machine, and so runs only in the guest")
+	}
+}
+
+// alongside runs a test in parallel, unless it needs all of an emulator's speed.
+func alongside(t *testing.T) {
+	if native {
+		t.Parallel()
+	}
+}
+
+// TestOneOwner injects the faults of one host on the owner, and checks that no two directors ever accept
 // packets at the same time.
 func TestOneOwner(t *testing.T) {
-	oneOwner(t, "", faults, func(t *testing.T) *lab { return ownerLab(t) })
+	alongside(t)
+	own := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.shared })
+	oneOwner(t, "", own, func(t *testing.T) *lab { return ownerLab(t) })
+}
+
+// TestOneOwnerInMachineFaults does the same with the faults that affect the whole machine.
+func TestOneOwnerInMachineFaults(t *testing.T) {
+	onlyInGuest(t)
+	shared := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !f.shared })
+	oneOwner(t, "", shared, func(t *testing.T) *lab { return ownerLab(t) })
 }
 
 // oneOwner injects the faults on the owner of labs that start creates. A campaign injects the long ones
@@ -80,7 +105,11 @@ func ownerLab(t *testing.T, cluster ...func(*lab) string) *lab {
 		l.addIPv6()
 		return ""
 	})...)
-	l.awaitLeader().mustHA("service", "add", "tcp://[2001:db8::100]:80")
+	if l.vipOnly {
+		l.awaitLeader().mustApply(tableOfVIPs("10.9.0.100", "2001:db8::100"), "apply", "-f", "-")
+	} else {
+		l.awaitLeader().mustHA("service", "add", "tcp://[2001:db8::100]:80")
+	}
 	l.probe6 = l.newProbeEvery(5*probeInterval, 2, "2001:db8::100", "eth0")
 	l.probe6.awaitOwner(l, "nobody")
 	return l
@@ -89,6 +118,7 @@ func ownerLab(t *testing.T, cluster ...func(*lab) string) *lab {
 // TestProbeSeesTwoOwners checks that the probe detects two owners: without the fence, an owner
 // keeps its address when its agent is dead or stopped.
 func TestProbeSeesTwoOwners(t *testing.T) {
+	alongside(t)
 	n := 1
 	_, campaign := runs(t)
 	if campaign {

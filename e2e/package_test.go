@@ -41,7 +41,7 @@ func TestPackage(t *testing.T) {
 		n.sh("systemctl start ipvs-ha && ipvs-ha status")                         // status succeeds at once
 		t.Log(n.sh("systemd-analyze security --no-pager --threshold=30 ipvs-ha | tail -n 1"))
 	})
-	l.awaitLeader().mustApply(vipTable, "apply", "-f", "-")
+	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 
 	client := l.prefix + "c1"
 	l.host(client, "10.9.0.50")

@@ -57,7 +57,7 @@ func (r *table) add(name string, o tally) {
 
 // print writes the table, with notes that explain the figures.
 func (r *table) print(w io.Writer) {
-	if len(r.rows) == 0 {
+	if len(r.rows) == 0 || os.Getenv("IPVS_HA_BENCH_COMMAND") == "" {
 		return
 	}
 	kernel := "unknown kernel"

@@ -24,6 +24,7 @@ import (
 // TestReturningStandbyMovesNothing repeatedly cuts a standby off for a while. The role must not
 // move, because the other nodes always form a majority.
 func TestReturningStandbyMovesNothing(t *testing.T) {
+	alongside(t)
 	times, timing, election := 5, unhurried, 2100*time.Millisecond
 	if _, campaign := runs(t); campaign {
 		times, timing, election = 30, "", 700*time.Millisecond
@@ -57,28 +58,27 @@ func TestReturningStandbyMovesNothing(t *testing.T) {
 	l.checkUnmoved(owner, terms)
 }
 
-// TestNoNeedlessMove watches two clusters under adverse conditions for half a minute, or for ten
-// minutes in a campaign of 50 runs.
-func TestNoNeedlessMove(t *testing.T) {
-	lasts, lan := 30*time.Second, unhurried
-	if n, campaign := runs(t); campaign {
-		lasts, lan = max(lasts, time.Duration(n)*12*time.Second), ""
+func TestNoNeedlessMoveWhenBusy(t *testing.T) {
+	timing := unhurried
+	if _, campaign := runs(t); campaign {
+		timing = ""
 	}
-	for _, test := range []struct {
-		name, timing string
-		trouble      func(*lab) func()
-	}{{"lan", lan, busy}, {"wan", ", profile: wan", lossy}} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			l, _ := vipLab(t, "", func(l *lab) string {
-				for _, n := range l.nodes {
-					n.nice = -10 // as in the systemd unit
-				}
-				return test.timing
-			})
-			l.staysIn(test.trouble, lasts)
-		})
-	}
+	noNeedlessMove(t, timing, busy)
+}
+
+func TestNoNeedlessMoveWithLoss(t *testing.T) { noNeedlessMove(t, ", profile: wan", lossy) }
+
+// noNeedlessMove watches a cluster under adverse conditions for half a minute, or for ten minutes in a
+// campaign of 50 runs.
+func noNeedlessMove(t *testing.T, timing string, trouble func(*lab) func()) {
+	n, _ := runs(t)
+	l, _ := vipLab(t, "", func(l *lab) string {
+		for _, n := range l.nodes {
+			n.nice = -10 // as in the systemd unit
+		}
+		return timing
+	})
+	l.staysIn(trouble, max(30*time.Second, time.Duration(n)*12*time.Second))
 }
 
 // staysIn fails the test if the role moves during the trouble, or if any node starts an election.

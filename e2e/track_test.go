@@ -79,6 +79,7 @@ func (p *probe) first(director string) (sent time.Time) {
 // a director whose process has died, and stays where it is when the process has died everywhere. Both
 // directors run their hooks once for the move.
 func TestTrackedProcess(t *testing.T) {
+	alongside(t)
 	c := newCluster(t, vipsOnly, "lan")
 	kill := map[string]func(){}
 	for _, n := range c.nodes {

@@ -2,9 +2,11 @@ package e2e_test
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -50,10 +52,20 @@ func TestTurns(t *testing.T) {
 			ended <- cmd.Wait()
 		}()
 	}
-	for range upgraded {
+	for i := range upgraded {
 		now := <-turns
 		for _, other := range l.others(now.node) {
 			seen, err := now.node.sees(other)
+			if i == 0 && slices.Contains(upgraded, other) {
+				// The other candidate drains itself to ask for the turn, and must then give way.
+				l.await("retreat of "+other.name, func() error {
+					if err == nil && slices.Equal(seen.Obstacles, []string{"drained by the operator"}) {
+						seen, err = now.node.sees(other)
+						return errors.New("it is drained")
+					}
+					return nil
+				})
+			}
 			if err != nil || !seen.Eligible || seen.Drained {
 				t.Errorf("%s has the turn while %s is %s, obstacles %q, %v", now.node.name, other.name, seen.State, seen.Obstacles, err)
 			}

@@ -9,12 +9,14 @@ import (
 	"time"
 )
 
-// TestUnnoticedMoves moves a VIP while clients connect continuously: at least 2,000 a second without
-// emulation. It needs no ip_vs. In its place, an nftables rule in the same hook forwards packets to one
+// TestUnnoticedMoves moves a VIP while clients connect continuously: at least 2,000 a second in a
+// native campaign. It needs no ip_vs. In its place, an nftables rule in the same hook forwards packets to one
 // real server.
 func TestUnnoticedMoves(t *testing.T) {
 	profile, every := "wan", 10*time.Millisecond // a move must end within one lease
-	if native {
+	if _, campaign := runs(t); !campaign {
+		alongside(t)
+	} else if native {
 		profile, every = "lan", 450*time.Microsecond // a late client leaves out some connections
 	}
 	c := newVIPCluster(t, profile, "10.9.0.100")

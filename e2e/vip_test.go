@@ -17,6 +17,14 @@ services:
       - {address: "10.9.0.21:80", forward: droute}
 `
 
+// vipTable returns a table with the VIP 10.9.0.100, and with a service on it if the lab has ip_vs.
+func (l *lab) vipTable() string {
+	if l.vipOnly {
+		return vipsOnly
+	}
+	return vipTable
+}
+
 // vipLab starts a cluster of three whose leader owns 10.9.0.100, and a probe of this address. The
 // configuration has additional keys for vip, and the result of the function cluster has additional
 // keys for cluster.
@@ -33,7 +41,7 @@ func vipLab(t testing.TB, config string, cluster ...func(*lab) string) (*lab, *p
 	}
 	l.startAll()
 	leader := l.awaitLeader()
-	leader.mustApply(vipTable, "apply", "-f", "-")
+	leader.mustApply(l.vipTable(), "apply", "-f", "-")
 	l.probe = l.newProbe("10.9.0.100")
 	l.settle()
 	return l, l.probe
@@ -50,9 +58,10 @@ func (p *probe) check(what string) {
 }
 
 func TestVIPFollowsTheLeader(t *testing.T) {
+	alongside(t)
 	l, p := vipLab(t, "")
 	for _, n := range l.nodes {
-		has := strings.Contains(l.run("ip", "-n", n.ns, "addr", "show", "eth0"), "10.9.0.100/32")
+		has := strings.Contains(l.runIn(n.ns, "ip", "addr", "show", "eth0"), "10.9.0.100/32")
 		if owner := p.owner() == n.name; has != owner {
 			t.Errorf("%s has the address: %t, it is the owner: %t", n.name, has, owner)
 		}
@@ -91,7 +100,7 @@ func TestReleaseWithoutAnAgent(t *testing.T) {
 	for range 2 { // release succeeds if there is nothing to release
 		l.run("ip", "netns", "exec", n.ns, os.Getenv("IPVS_HA_BIN"), "release", "--config", n.dir+".yaml")
 	}
-	if out := l.run("ip", "-n", n.ns, "addr", "show", "eth0"); strings.Contains(out, "10.9.0.100") {
+	if out := l.runIn(n.ns, "ip", "addr", "show", "eth0"); strings.Contains(out, "10.9.0.100") {
 		t.Errorf("the address is still there:\n%s", out)
 	}
 	if out := l.run("ip", "netns", "exec", n.ns, "nft", "list", "tables"); strings.Contains(out, "ipvs-ha") {
@@ -107,6 +116,7 @@ func TestReleaseWithoutAnAgent(t *testing.T) {
 
 // TestFenceIsRebuilt flushes the owner's ruleset, and checks that the fence is restored.
 func TestFenceIsRebuilt(t *testing.T) {
+	alongside(t)
 	l, p := vipLab(t, "")
 	owner := l.node(p.awaitOwner(l, "nobody"))
 	l.run("ip", "netns", "exec", owner.ns, "nft", "flush", "ruleset")

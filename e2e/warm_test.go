@@ -72,7 +72,7 @@ func newWarmLab(t testing.TB, options ...func(*node)) *warmLab {
 func (l *lab) awaitVIP(n *node) {
 	l.t.Helper()
 	l.await("virtual addresses on "+n.name, func() error {
-		if !strings.Contains(l.run("ip", "-n", n.ns, "addr", "show", "eth0"), "10.9.0.100/32") {
+		if !strings.Contains(l.runIn(n.ns, "ip", "addr", "show", "eth0"), "10.9.0.100/32") {
 			return errors.New("none")
 		}
 		return nil
