@@ -13,15 +13,18 @@ SELECT  := $(if $(RUN),-run '$(RUN)' -v)
 STATICCHECK := go tool -modfile=tools/staticcheck/go.mod staticcheck
 GOFUMPT     := go tool -modfile=tools/gofumpt/go.mod gofumpt
 BENCHSTAT   := go tool -modfile=tools/benchstat/go.mod benchstat
-# Runs go test. Clusters have deadlines, which a busy machine may miss. A test that fails is therefore run once
-# more, alone, and named at the end. If it fails again, or if more than ten fail, the target fails.
-GOTESTSUM   := go tool -modfile=tools/gotestsum/go.mod gotestsum --format $(if $(RUN),standard-verbose,pkgname) --rerun-fails=1 --rerun-fails-max-failures=10
+
+# The same settings as in the build, so that the compiled packages are shared.
+export CGO_ENABLED := 0
+export GOFLAGS     := $(shell go env GOFLAGS) -trimpath
+
+# $(call report,FORMAT) COMMAND... prints the results of a command like go test -json, and keeps them for
+# the summary of make test. No test is run again: a second try would hide a rare second owner or lost write.
+report = go tool -modfile=tools/gotestsum/go.mod gotestsum --format $(if $(RUN),standard-verbose,$(1)) --format-hide-empty-pkg \
+	--hide-summary skipped $(if $(RESULTS),--jsonfile $(RESULTS)) --ignore-non-json-output-lines --raw-command --
 
 # The tests on a real kernel fail, rather than skip, when there is none.
-on-kernel = CGO_ENABLED=0 IPVS_HA_REAL_KERNEL=required go test -count=1 -p 1 $(SELECT)
-
-# Like on-kernel, with GOTESTSUM: $(call kernel-tests,PACKAGES) FLAG...
-kernel-tests = CGO_ENABLED=0 IPVS_HA_REAL_KERNEL=required $(GOTESTSUM) --packages '$(1)' -- -count=1 -p 1 $(SELECT)
+on-kernel = IPVS_HA_REAL_KERNEL=required go test -count=1 -p 1 $(SELECT)
 
 on-lab    = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(on-kernel)
 # Comparisons with keepalived need its binary, in the guest too.
@@ -32,16 +35,19 @@ lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo
 host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/^ *//; s/ / x /')$(if $(PACE), (PACE=$(PACE)))
 
 # A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
-export IPVS_HA_PACE := $(PACE)
+export IPVS_HA_PACE = $(PACE)
+# The guest's version of Linux, if not the distribution's default: make e2e KERNEL=6.12
+export IPVS_HA_KERNEL = $(KERNEL)
 
 .NOTPARALLEL:
-.PHONY: help build package package-test install-test demo test lint unit kernel e2e bench bench-failover bench-native bench-vips bench-order bench-join bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
+.PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long
+.PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-vips bench-order bench-join bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' Makefile
 
 build: ## bin/ipvs-ha, static
-	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ipvs-ha ./cmd/ipvs-ha
+	go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ipvs-ha ./cmd/ipvs-ha
 
 package: build ## deb, rpm and the container image for witnesses, for amd64 and arm64, in bin/packages
 	packaging/build '$(VERSION)' amd64 arm64
@@ -49,24 +55,32 @@ package: build ## deb, rpm and the container image for witnesses, for amd64 and 
 demo: build guest ## three directors on a real kernel, from bootstrap to failover
 	$(GUEST) --file bin/ipvs-ha --file e2e/demo -- e2e/demo
 
-test: lint unit package-test kernel e2e ## everything below
-	@echo "passed: lint, unit, package-test, kernel, e2e"
+KERNELS ?= default 6.12
+test: ## everything that CI runs, with a summary; the kernel tests run on each of KERNELS
+	@tools/test $(KERNELS)
 
-lint: ## go vet, staticcheck, gofumpt, and whether THIRD_PARTY_LICENSES is current
+lint: ## the linters for Go, shell and JavaScript, and whether THIRD_PARTY_LICENSES is current
 	go vet ./...
 	$(STATICCHECK) ./...
+	go vet -tags record ./internal/compat
+	go -C tools/apidiff vet .
 	go -C bench vet ./...
+	tools/lint-scripts
 	@files=$$($(GOFUMPT) -l .); [ -z "$$files" ] || { echo "not formatted (make fmt):" $$files; exit 1; }
 	@tools/licenses | cmp -s - THIRD_PARTY_LICENSES || { echo "THIRD_PARTY_LICENSES does not fit the linked modules: make licenses"; exit 1; }
 
-unit: ## all tests that need no privilege, with the race detector
+browser:
 	@command -v gcc >/dev/null && command -v chromium-headless-shell google-chrome >/dev/null || e2e/guest/install chromium-headless-shell:chromium-headless-shell
-	CGO_ENABLED=1 IPVS_HA_BROWSER=required $(GOTESTSUM) --packages ./... -- -race $(SELECT)
-	$(if $(RUN),,$(MAKE) --no-print-directory steady MINUTES=0.5)
+
+# If this user may create namespaces, each package has a network of its own, and so all ports to itself.
+isolated = $(shell unshare --net --mount true 2>/dev/null && echo "-exec '$(GUEST) --native --timeout 3600 --'")
+unit: browser ## all tests that need no privilege, with the race detector; not the simulation, which has no goroutines
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 IPVS_HA_BROWSER=required $(call report,pkgname) \
+		go test -json -count=1 -race -vet=off -parallel 4 $(isolated) $(or $(SELECT),-skip '^TestSimulation') ./...
 
 package-test: build guest ## the files in the packages, the container image, and the dashboard with a real Prometheus
 	packaging/test
-	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus go test -count=1 -timeout 2m -run TestPrometheus ./agent
+	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus $(call report,pkgname) go test -json -count=1 -vet=off $(isolated) -timeout 2m -run TestPrometheus ./agent
 
 # Contains a Debian root, which stays until make clean, and two versions of the package.
 install := $(CURDIR)/bin/install-test
@@ -79,14 +93,57 @@ install-test: build guest ## the deb on three Debian hosts with systemd: install
 	done
 	IPVS_HA_PACKAGES=$(install) $(on-lab) -v -run 'TestPackage$$' -timeout 20m -exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(install) --' ./e2e
 
-kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel
-	$(call kernel-tests,./kernel/... ./reconcile ./health ./ipvsadm ./conns) -timeout 10m -exec '$(GUEST) --timeout 600 --'
-	$(call kernel-tests,./vip) -timeout 10m -exec '$(GUEST) --guest --timeout 600 --' # it sets the clock
+# The e2e tests that need no ip_vs. make native runs them, and make e2e runs all others.
+WITHOUT_IPVS := OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|AloneServesThroughAStall|Secret|Turns
+WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|UnnoticedMoves|NoNeedlessMoveWhenBusy
+WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved)$$
 
-e2e: build guest ## whole clusters on a real kernel
-	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call kernel-tests,./e2e) -parallel 2 -timeout 45m \
-		-exec "$(GUEST) --guest --timeout 2730 $(lab-files) --file $$IPVS_HA_KEEPALIVED --"
-	IPVS_HA_WITHOUT=mh $(on-lab) -timeout 5m -run TestMissingScheduler -exec '$(GUEST) --timeout 300 $(lab-files) --without ip_vs_mh --' ./e2e
+native: build guest ## the VIPs and clusters without services, in namespaces of this host
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --timeout 900 -- ./vip ./e2e \
+		-test.parallel=6 '-test.run=$(or $(RUN),^TestKernel|$(WITHOUT_IPVS))'
+
+# A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
+# only waits. For two processors and the real clock: make e2e PACE=
+kernel e2e upgrade-test: PACE = 1
+KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./vip
+kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
+	$(call report,pkgname) e2e/guest/test --guest --timeout 600 -- $(KERNEL_PACKAGES) \
+		-test.timeout=10m '-test.run=$(or $(RUN),^Test(Real|Kernel))'
+
+# Fills the build cache, so that make test does not compile at a high priority while other tests run.
+precompile:
+	go list -export -test $(KERNEL_PACKAGES) ./e2e >/dev/null
+
+e2e: build guest ## whole clusters with IPVS, in the guest
+	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) \
+		e2e/guest/test --guest --timeout 2730 $(lab-files) --file $$IPVS_HA_KEEPALIVED -- ./e2e \
+		-test.timeout=45m '$(if $(RUN),-test.run=$(RUN),-test.skip=$(WITHOUT_IPVS))'
+
+linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_SEED=$(SEED) IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
+	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults
+linearizability: build guest ## reads and writes on three agents under faults, judged by porcupine
+	$(call linearizable,600)
+
+linearizability-long: ROUNDS = 20
+linearizability-long: build guest ## the same in ROUNDS longer rounds, of over a minute each
+	$(call linearizable,18000)
+
+apidiff: ## whether the exported Go API still has all that the releases had
+	go -C tools/apidiff test .
+	go -C tools/apidiff run . $(CURDIR) $(CURDIR)/internal/compat/testdata/*/go.txt
+
+compat: apidiff ## all comparisons with the releases; they are also part of test
+	go test $(isolated) -run TestCompat ./internal/compat ./cmd/ipvs-ha ./reconcile ./vip
+
+FROM ?= 0d464c9
+old  := $(CURDIR)/bin/_release
+upgrade-test: build guest ## a rolling upgrade from the release FROM, under traffic; needs the git history
+	rm -rf $(old) && mkdir -p $(old)/source
+	git archive $(FROM) | tar -x -C $(old)/source
+	$(MAKE) -C $(old)/source build VERSION=$(FROM)
+	mv $(old)/source/bin/ipvs-ha $(old)/ && rm -rf $(old)/source
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
+		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$'
 
 # Only machine-independent figures are compared. To compare times too, on the machine that produced the stored figures:
 # go tool -modfile=tools/benchstat/go.mod benchstat -table pkg -ignore .config,/gomaxprocs bench/stored.txt bench/new.txt
@@ -96,7 +153,7 @@ bench: guest ## package kernel against a bare netlink loop, other libraries and 
 	@printf 'date: %s\ncommit: %s\nhost: %s\n' "$$(LC_ALL=C date -u '+%-d %B %Y')" '$(VERSION)' "$(host)" >bench/new.txt
 	go test -run '^$$' -bench . -benchtime 0.2s -count $(COUNT) ./kernel ./reconcile | tee -a bench/new.txt
 	for i in $$(seq $(COUNT)); do \
-		CGO_ENABLED=0 go -C bench test -count 1 -run '^$$' -bench . -benchtime 1x -timeout 10m -exec '$(GUEST) --timeout 600 --' . || exit; \
+		go -C bench test -count 1 -run '^$$' -bench . -benchtime 1x -timeout 10m -exec '$(GUEST) --timeout 600 --' . || exit; \
 	done | tee -a bench/new.txt
 	@$(BENCHSTAT) -table pkg -ignore .config,/gomaxprocs -filter '.unit:(x-raw OR B/op OR allocs/op)' stored=bench/stored.txt new=bench/new.txt
 
@@ -142,7 +199,7 @@ bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and wh
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine
-	IPVS_HA_STEADY=$(MINUTES)m go test -count=1 -v -run TestSteadyWrites ./agent | grep -v level=
+	IPVS_HA_STEADY=$(MINUTES)m go test -count=1 -vet=off $(isolated) -v -run TestSteadyWrites ./agent | grep -v level=
 
 # One of its parts, changes, large or writes: make bench-agent PART=writes
 PART ?=
@@ -164,9 +221,9 @@ bench-health: build guest ## health checks compared with keepalived, and 10,000 
 	} | awk '/^[|]/ { rows = rows $$0 "\n"; next } { print; fflush() } END { printf "\n%s", rows }'
 
 # Tests that take longer in a campaign, or run only there.
-CAMPAIGN := ^(TestOneOwner|TestProbeSeesTwoOwners|TestNoNeedlessMove|TestAllStartAtOnce|TestFarBehind|TestHeldConnections|TestReturningStandbyMovesNothing|TestDemo|TestTakeoverByNewHosts|TestTakeoverOnTheSameHosts|TestManyVIPs|TestRollingRestart|TestDirectorsAreRealServers|TestStandbyMissesAServer|TestFourStartAtOnce|TestWipedNodeComesBack|TestWipedMajorityFoundsNoSecondCluster|TestRemovedNodeComesBackOnlyAsANewOne|TestAddressChangesWithoutCeremony|TestWarm.*|TestColdJoin|TestUnnoticed.*)$$
+CAMPAIGN := ^(TestOneOwner|TestOneOwnerInMachineFaults|TestProbeSeesTwoOwners|TestNoNeedlessMoveWhenBusy|TestNoNeedlessMoveWithLoss|TestAllStartAtOnce|TestFarBehind|TestHeldConnections|TestReturningStandbyMovesNothing|TestDemo|TestTakeoverByNewHosts|TestTakeoverOnTheSameHosts|TestManyVIPs|TestRollingRestart|TestDirectorsAreRealServers|TestStandbyMissesAServer|TestFourStartAtOnce|TestWipedNodeComesBack|TestWipedMajorityFoundsNoSecondCluster|TestRemovedNodeComesBackOnlyAsANewOne|TestAddressChangesWithoutCeremony|TestWarm.*|TestColdJoin|TestUnnoticed.*)$$
 campaign: RUNS = 50
-campaign: build ## every fault RUNS times, in nearly an hour; prints a table
+campaign: build ## every fault RUNS times, in about an hour; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make campaign RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_RUNS=$(RUNS) $(on-lab) -v -parallel 4 -timeout 2h $(if $(RUN),,-run '$(CAMPAIGN)') \
@@ -181,8 +238,8 @@ campaign-native: build ## faults that do not affect the whole host, RUNS times i
 		-exec "$(GUEST) --native --timeout 18000 --" ./e2e
 
 simulation: SCHEDULES = 10000000
-simulation: ## SCHEDULES fault schedules against the lease protocol, in simulated time; 10,000 of them are in unit
-	LEASE_SCHEDULES=$(SCHEDULES) go test -count=1 -v -run 'TestSimulation$$' -timeout 5h ./cluster/lease
+simulation: ## SCHEDULES fault schedules against the lease protocol, in simulated time; 10,000 of them are in test
+	LEASE_SCHEDULES=$(SCHEDULES) $(call report,testname) go test -json -count=1 -run '^TestSimulation' -timeout 5h ./cluster/lease
 
 guest: ## what the tests need from the distribution
 	e2e/guest/install

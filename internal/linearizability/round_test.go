@@ -24,8 +24,8 @@ const (
 )
 
 func TestUnderFaults(t *testing.T) {
-	if os.Getenv("IPVS_HA_NATIVE") == "" {
-		t.Skip("needs root and namespaces of its own: make linearizability")
+	if os.Getenv("IPVS_HA_NATIVE") == "" || os.Getenv("IPVS_HA_BIN") == "" {
+		t.Skip("needs namespaces on a real kernel: make linearizability")
 	}
 	if !filepath.IsAbs(os.Getenv("IPVS_HA_BIN")) {
 		t.Fatal("IPVS_HA_BIN must be the absolute path of ipvs-ha")

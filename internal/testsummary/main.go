@@ -1,0 +1,145 @@
+// Command testsummary prints the last lines of make test, and decides its exit status.
+//
+//	testsummary DIRECTORY SECONDS
+//
+// The directory has a file "stages", with the name, the exit status and the seconds of one stage in each
+// line. STAGE.json is the output of go test -json, if the stage has any.
+//
+// A test that is skipped for lack of a real kernel must run in another stage. The stages select tests by
+// name, and would otherwise leave out a misnamed one unnoticed.
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+func main() {
+	log.SetFlags(0)
+	if len(os.Args) != 3 {
+		log.Fatal("usage: testsummary DIRECTORY SECONDS")
+	}
+	took, err := time.ParseDuration(os.Args[2] + "s")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := summarize(os.Stdout, os.DirFS(os.Args[1]), took); err != nil {
+		log.Fatalf("%v; the output of each stage is in %s", err, os.Args[1])
+	}
+}
+
+var (
+	logLine     = regexp.MustCompile(`\.go:\d+: (.*)`)
+	needsKernel = regexp.MustCompile(`real kernel|the guest`)
+)
+
+// outcome is what all stages together did with one test.
+type outcome struct {
+	passed bool
+	failed []string // stages
+	logged string   // the last message
+	excuse string   // a reason for skipping that no stage can remove
+}
+
+type outcomes map[string]outcome
+
+// summarize prints the summary, and returns an error unless everything has passed.
+func summarize(w io.Writer, results fs.FS, took time.Duration) error {
+	stages, err := fs.ReadFile(results, "stages")
+	if err != nil {
+		return err
+	}
+	tests, ok := outcomes{}, true
+	fmt.Fprintf(w, "\nmake test took %s; some stages ran at the same time\n", took)
+	for line := range strings.Lines(string(stages)) {
+		var stage string
+		var status, seconds int
+		if _, err := fmt.Sscan(line, &stage, &status, &seconds); err != nil {
+			return fmt.Errorf("stage %q: %w", line, err)
+		}
+		word := "ok"
+		if status != 0 {
+			word, ok = "FAILED", false
+		}
+		fmt.Fprintf(w, "  %-16s %-6s %6s\n", stage, word, time.Duration(seconds)*time.Second)
+		if err := tests.read(results, stage); err != nil {
+			return fmt.Errorf("results of %s: %w", stage, err)
+		}
+	}
+	if failed := tests.print(w); failed > 0 || !ok {
+		return errors.New("make test has failed")
+	}
+	return nil
+}
+
+// read adds the results of a stage. Subtests count as part of their test.
+func (all outcomes) read(results fs.FS, stage string) error {
+	data, err := fs.ReadFile(results, stage+".json")
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for decoder := json.NewDecoder(bytes.NewReader(data)); decoder.More(); {
+		var e struct{ Action, Package, Test, Output string }
+		if err := decoder.Decode(&e); err != nil {
+			return err
+		}
+		if e.Test == "" || strings.Contains(e.Test, "/") {
+			continue
+		}
+		name := strings.TrimPrefix(e.Package, "github.com/ipvs-ha/ipvs-ha/") + "." + e.Test
+		o := all[name]
+		switch e.Action {
+		case "pass":
+			o.passed = true
+		case "fail":
+			o.failed = append(o.failed, stage)
+		case "output":
+			if m := logLine.FindStringSubmatch(e.Output); m != nil {
+				o.logged = m[1]
+			}
+		case "skip":
+			if !needsKernel.MatchString(o.logged) {
+				o.excuse = o.logged
+			}
+		}
+		all[name] = o
+	}
+	return nil
+}
+
+// print names the tests that failed or did not run, counts the others, and returns the number of failures.
+func (all outcomes) print(w io.Writer) (failed int) {
+	passed, left := 0, map[string]int{}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		switch o := all[name]; {
+		case len(o.failed) > 0:
+			failed++
+			fmt.Fprintf(w, "FAILED in %s: %s\n", strings.Join(o.failed, ", "), name)
+		case o.passed:
+			passed++
+		case o.excuse != "":
+			left[o.excuse]++
+		default:
+			failed++
+			fmt.Fprintf(w, "FAILED, skipped or unfinished in every stage: %s\n", name)
+		}
+	}
+	for _, excuse := range slices.Sorted(maps.Keys(left)) {
+		fmt.Fprintf(w, "skipped %d: %s\n", left[excuse], excuse)
+	}
+	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", passed, failed, len(all)-passed-failed)
+	return failed
+}
