@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 // testProfile has the shortest timings that work on two busy cores.
 var testProfile = Profile{
 	Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond,
-	LeaderLease: 150 * time.Millisecond, Commit: 5 * time.Millisecond, Transport: 500 * time.Millisecond,
+	LeaderLease: 150 * time.Millisecond, Commit: 20 * time.Millisecond, Transport: 500 * time.Millisecond,
 }
 
 const patience = time.Minute // the machine may be busy

@@ -16,8 +16,8 @@ import (
 
 // leaseProfile has short timings that still allow for two busy cores.
 var leaseProfile = Profile{
-	Heartbeat: 700 * time.Millisecond, Election: 700 * time.Millisecond, LeaderLease: 300 * time.Millisecond,
-	Lease: 300 * time.Millisecond, Stagger: 50 * time.Millisecond, Commit: 5 * time.Millisecond, Transport: 700 * time.Millisecond,
+	Heartbeat: 1400 * time.Millisecond, Election: 1400 * time.Millisecond, LeaderLease: 600 * time.Millisecond,
+	Lease: 600 * time.Millisecond, Stagger: 100 * time.Millisecond, Commit: 20 * time.Millisecond, Transport: 1400 * time.Millisecond,
 }
 
 // A watch records all leases of a cluster, and fails the test when two overlap.
@@ -410,16 +410,16 @@ func TestOtherTimingsAreReported(t *testing.T) {
 	t.Parallel()
 	var log lockedBuffer
 	short := leaseProfile
-	short.Lease, short.LeaderLease, short.Heartbeat = 200*time.Millisecond, 290*time.Millisecond, 650*time.Millisecond
+	short.Lease, short.LeaderLease, short.Heartbeat = 400*time.Millisecond, 590*time.Millisecond, 1300*time.Millisecond
 	_, _, nodes := leased(t, func(c *Config) {
 		if c.Node == "d2" {
 			c.Profile, c.Logger = short, slog.New(slog.NewTextHandler(&log, nil))
 		}
 	})
 	for _, r := range nodes {
-		words := map[string]string{"d2": "lease 200ms, not 300ms, heartbeat 650ms, not 700ms, leader_lease 290ms, not 300ms"}
+		words := map[string]string{"d2": "lease 400ms, not 600ms, heartbeat 1.3s, not 1.4s, leader_lease 590ms, not 600ms"}
 		if r.cfg.Node == "d2" {
-			other := "lease 300ms, not 200ms, heartbeat 700ms, not 650ms, leader_lease 300ms, not 290ms"
+			other := "lease 600ms, not 400ms, heartbeat 1.4s, not 1.3s, leader_lease 600ms, not 590ms"
 			words = map[string]string{"d1": other, "d3": other}
 		}
 		eventually(t, "the reason for waiting", func() bool {

@@ -50,7 +50,7 @@ func TestRecover(t *testing.T) {
 	if len(r.Members) != 3 || len(r.Dead) != 2 || len(r.Others) != 0 || r.Node.Name != "d1" || r.LastIndex == 0 || r.LastTerm == 0 {
 		t.Errorf("%+v", r)
 	}
-	const promised = 3 * time.Second // longer than an election of a single node
+	const promised = 6 * time.Second // longer than an election of a single node
 	if _, err := r.node.identity.update(func(rec *record) error { rec.Promised = promised; return nil }); err != nil {
 		t.Fatal(err)
 	}

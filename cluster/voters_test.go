@@ -174,7 +174,7 @@ func TestOneChangeOfVotersALease(t *testing.T) {
 func TestALeaderWithALongerLease(t *testing.T) {
 	t.Parallel()
 	long := leaseProfile
-	long.Lease, long.LeaderLease, long.Heartbeat, long.Election, long.Transport = 600*time.Millisecond, 600*time.Millisecond, 1400*time.Millisecond, 1400*time.Millisecond, 1400*time.Millisecond
+	long.Lease, long.LeaderLease, long.Heartbeat, long.Election, long.Transport = 2*long.Lease, 2*long.LeaderLease, 2*long.Heartbeat, 2*long.Election, 2*long.Transport
 	_, w, nodes := leased(t, func(c *Config) {
 		if c.Node == "d1" {
 			c.Profile = long
@@ -207,7 +207,7 @@ func TestAFormerPromiseIsForgotten(t *testing.T) {
 	cfg.Profile = leaseProfile
 	began := boottime.Now()
 	r := b.run(cfg, func(n *Node) {
-		if _, err := n.identity.update(func(r *record) error { r.Promised = time.Second; return nil }); err != nil {
+		if _, err := n.identity.update(func(r *record) error { r.Promised = 2 * time.Second; return nil }); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -215,7 +215,7 @@ func TestAFormerPromiseIsForgotten(t *testing.T) {
 		rec := r.identity.get()
 		return rec.Promised == leaseProfile.Lease && rec.FormerPromised == 0
 	}, r)
-	if took := boottime.Now() - began; took < time.Second {
+	if took := boottime.Now() - began; took < 2*time.Second {
 		t.Errorf("forgotten after %v", took)
 	}
 }
