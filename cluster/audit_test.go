@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -186,6 +188,45 @@ func TestNewLevelLeavesOneSnapshot(t *testing.T) {
 	if _, err := New(cfg); !errors.Is(err, ErrTooOld) {
 		t.Errorf("an older release: %v", err)
 	}
+}
+
+func TestWrongLeaderTakesNoWrite(t *testing.T) {
+	t.Parallel()
+	_, nodes := three(t, nil)
+	for _, r := range nodes { // whichever leads
+		r.auditor.publish(&Divergence{Wrong: true})
+	}
+	for _, r := range nodes {
+		eventually(t, "a refusal with the reason", func() bool {
+			_, _, err := r.Propose(t.Context(), []byte("refused"))
+			if err == nil {
+				t.Fatalf("%s acknowledges a write", r.cfg.Node)
+			}
+			return errors.Is(err, ErrNoLeader) && strings.Contains(err.Error(), "its table is wrong")
+		}, nodes...)
+	}
+}
+
+func TestCompleteLogReplacesDamagedSnapshot(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, 1)
+	cfg := b.config(1, 1)
+	cfg.Level, cfg.MinLevel = 1, func() int { return 1 }
+	for range 3 { // each run leaves one snapshot, and the next finds it damaged
+		r := b.run(cfg, withReplica)
+		formed(t, r)
+		propose(t, r, "x")
+		r.stop()
+		list, err := r.saver.snaps.List()
+		if err != nil || len(list) == 0 || intact(r.saver.snaps, list[0]) != nil {
+			t.Fatalf("snapshots %+v, %v; want an intact one", list, err)
+		}
+		if err := os.Truncate(filepath.Join(cfg.DataDir, snapshotsName, list[0].ID, "state.bin"), 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := b.run(cfg, withReplica)
+	eventually(t, "the commands of all runs", func() bool { return len(r.fsm.get()) >= 3 }, r)
 }
 
 func TestRewound(t *testing.T) {

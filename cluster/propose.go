@@ -48,6 +48,7 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 type proposer struct {
 	*base
 	notifier     *commitNotifier
+	divergence   func() *Divergence
 	blockedSince atomic.Pointer[time.Time] // when a leadership transfer began blocking writes; nil: not blocked
 	barrierTerm  atomic.Uint64             // the last term in which readIndex has waited for a barrier
 }
@@ -59,6 +60,9 @@ func (p *proposer) propose(ctx context.Context, cmd []byte) (index uint64, respo
 	}
 	if !p.raft.isLeader() {
 		return 0, nil, errAgain
+	}
+	if d := p.divergence(); d != nil && d.Wrong { // its answer might not be what the other members do
+		return 0, nil, fmt.Errorf("%w: %s leads, but its table is wrong; see ipvs-ha status", ErrNoLeader, p.cfg.Node)
 	}
 	r := p.raft.Load()
 	future, err := await(ctx, func() (raft.ApplyFuture, error) {

@@ -18,28 +18,17 @@ const (
 	saveRetry     = 5 * time.Second // after a snapshot has failed
 )
 
-// withoutFallback hides the snapshots before the one from which the node starts. Raft would restore
+// withoutFallback hides the snapshots other than the one from which the node starts. Raft would restore
 // one of them if the state machine rejected that one. See raft.md: older-snapshot.
 type withoutFallback struct {
 	raft.SnapshotStore
-	older []string // ids
+	unused []string // ids
 }
 
 // List implements raft.SnapshotStore.
 func (s withoutFallback) List() ([]*raft.SnapshotMeta, error) {
 	list, err := s.SnapshotStore.List()
-	return slices.DeleteFunc(list, func(m *raft.SnapshotMeta) bool { return slices.Contains(s.older, m.ID) }), err
-}
-
-// olderSnapshots returns the ids of the snapshots that are not newer than kept, which may be nil.
-func olderSnapshots(snaps raft.SnapshotStore, kept *raft.SnapshotMeta) (ids []string, _ error) {
-	list, err := snaps.List()
-	for _, m := range list {
-		if kept != nil && m.ID != kept.ID && m.Index <= kept.Index {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids, err
+	return slices.DeleteFunc(list, func(m *raft.SnapshotMeta) bool { return slices.Contains(s.unused, m.ID) }), err
 }
 
 // A saver makes a snapshot of the current state the only one in the data directory. After a repair,
@@ -53,7 +42,8 @@ type saver struct {
 	restored  *raft.SnapshotMeta // at startup; nil: none
 	replaced  atomic.Uint64      // counts repairs
 
-	turn  chan struct{} // size 1: full during save; guards saved
+	turn  chan struct{} // size 1: full during save; guards saved and level
+	level int           // of the snapshots on disk
 	saved uint64        // repairs that are on disk
 }
 
@@ -84,7 +74,7 @@ func (s *saver) save(ctx context.Context) error {
 		return ctx.Err()
 	}
 	level, replaced := s.cfg.MinLevel(), s.replaced.Load()
-	if level <= s.identity.get().Level && replaced == s.saved {
+	if level <= s.level && replaced == s.saved {
 		return nil
 	}
 	kept, err := s.snapshot(ctx)
@@ -94,8 +84,9 @@ func (s *saver) save(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
-	s.saved = replaced
-	_, err = s.identity.update(func(r *record) error { r.Level = level; return nil })
+	if _, err = s.identity.update(func(r *record) error { r.Level = level; return nil }); err == nil {
+		s.saved, s.level = replaced, level
+	}
 	return err
 }
 
@@ -131,11 +122,14 @@ func (s *saver) snapshot(ctx context.Context) (*raft.SnapshotMeta, error) {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	meta.ID = sink.ID()
-	return &meta, sink.Close()
+	if err := sink.Close(); err != nil {
+		return nil, err
+	}
+	return &meta, intact(s.snaps, &meta) // raft deletes it at once if two others seem to be newer
 }
 
 func (s *saver) deleteBefore(kept *raft.SnapshotMeta) error {
-	older, err := olderSnapshots(s.snaps, kept)
+	list, err := s.snaps.List()
 	if err != nil {
 		return err
 	}
@@ -143,8 +137,10 @@ func (s *saver) deleteBefore(kept *raft.SnapshotMeta) error {
 	if err != nil {
 		return err
 	}
-	for _, id := range older {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(dir.Name(), id)))
+	for _, m := range list {
+		if m.ID != kept.ID && m.Index <= kept.Index {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir.Name(), m.ID)))
+		}
 	}
 	return errors.Join(err, dir.Sync(), dir.Close())
 }

@@ -272,20 +272,37 @@ func (s *store) check(snapshot *raft.SnapshotMeta, reached position) (lastIndex 
 	return last, nil
 }
 
-// newestSnapshot returns the newest undamaged snapshot, which raft will restore, or nil.
-func (s *store) newestSnapshot(snaps raft.SnapshotStore) (*raft.SnapshotMeta, error) {
+// chooseSnapshot returns the newest undamaged snapshot, which raft will restore, and the ids of all others.
+// It returns no snapshot if none is undamaged and the log has all their entries.
+func (s *store) chooseSnapshot(snaps raft.SnapshotStore) (chosen *raft.SnapshotMeta, unused []string, err error) {
 	list, err := snaps.List() // newest first
 	if err != nil {
-		return nil, fmt.Errorf("raft snapshots: %w", err)
+		return nil, nil, fmt.Errorf("raft snapshots: %w", err)
 	}
 	for _, meta := range list {
-		_, content, openErr := snaps.Open(meta.ID)
-		if openErr == nil {
-			return meta, content.Close()
+		if chosen == nil {
+			if err = intact(snaps, meta); err == nil {
+				chosen = meta
+				continue
+			}
+			err = damaged(s.disk.dir, filepath.Join(snapshotsName, meta.ID), "is damaged: "+err.Error())
 		}
-		err = damaged(s.disk.dir, filepath.Join(snapshotsName, meta.ID), "is damaged: "+openErr.Error())
+		unused = append(unused, meta.ID)
 	}
-	return nil, err
+	var entry raft.Log
+	if err != nil && s.read(1, &entry) == nil && s.read(list[0].Index, &entry) == nil && entry.Term == list[0].Term {
+		err = nil
+	}
+	return chosen, unused, err
+}
+
+// intact returns nil if the snapshot exists and has the right checksum.
+func intact(snaps raft.SnapshotStore, meta *raft.SnapshotMeta) error {
+	_, content, err := snaps.Open(meta.ID)
+	if err != nil {
+		return err
+	}
+	return content.Close()
 }
 
 // restoreError returns the error with which fsm rejects a snapshot. Raft only logs it.
