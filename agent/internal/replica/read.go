@@ -14,16 +14,12 @@ func (r *Replica) Table(ctx context.Context, stale bool) (api.TableView, error) 
 		if d := r.node.Divergence(); d != nil && d.Wrong {
 			return api.TableView{}, api.NewProblem(api.Refused, "the table on "+r.name+" is wrong: ask another node, and see ipvs-ha status; --stale shows it anyway")
 		}
-		index, err := r.node.ReadIndex(ctx)
-		if err != nil {
-			return api.TableView{}, reply.Problem(err)
-		}
-		if err := r.machine.Wait(ctx, index); err != nil {
+		if err := r.awaitCommitted(ctx); err != nil {
 			return api.TableView{}, reply.Problem(err)
 		}
 	}
-	state := r.machine.State()
-	if stale && (state.Index() == 0 || r.node.Rewound()) {
+	state := r.State()
+	if stale && state.Index() == 0 {
 		// The table is unknown, not empty: only a leader can tell which entries of this
 		// node's log are committed.
 		return api.TableView{}, api.NewProblem(api.NoLeader, "this node has no table yet: it has not caught up with a leader since it started, or nothing was ever written")

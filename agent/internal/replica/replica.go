@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
@@ -46,6 +47,7 @@ type Replica struct {
 	node     Node
 	changed  *notify.Change // the replicated state, or what this node knows of the cluster
 	staging  chan struct{}  // size 1: full while a large write is being proposed
+	caughtUp atomic.Bool    // with a leader, at some time since the start
 }
 
 // New returns a Replica.
@@ -56,8 +58,14 @@ func New(c Config) *Replica {
 	}
 }
 
-// State returns this node's copy of the state, which may be stale.
-func (r *Replica) State() fsm.State { return r.machine.State() }
+// State returns this node's copy of the state, which may be stale. A restarted node that has only an early
+// snapshot, with drains and tokens of long ago, returns an empty state until it has caught up.
+func (r *Replica) State() fsm.State {
+	if !r.caughtUp.Load() && r.node.Rewound() {
+		return fsm.State{}
+	}
+	return r.machine.State()
+}
 
 // Changed returns a channel that is closed when the state, or what this node knows of the cluster, may have changed.
 // To miss no change, call Changed first.
@@ -79,9 +87,17 @@ func (r *Replica) CatchUp(ctx context.Context) bool {
 func (r *Replica) tryCatchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
+	return r.awaitCommitted(ctx)
+}
+
+// awaitCommitted waits until the state has every write that was committed before the call.
+func (r *Replica) awaitCommitted(ctx context.Context) error {
 	index, err := r.node.ReadIndex(ctx)
-	if err != nil {
-		return err
+	if err == nil {
+		err = r.machine.Wait(ctx, index)
 	}
-	return r.machine.Wait(ctx, index)
+	if err == nil {
+		r.caughtUp.Store(true)
+	}
+	return err
 }

@@ -72,9 +72,6 @@ func (ts TokenStore) change(ctx context.Context, by string, request fsm.ChangeTo
 
 // FindToken implements api.Node.
 func (ts TokenStore) FindToken(secret access.Secret) (access.Token, bool) {
-	if ts.replica.node.Rewound() { // the token may have been revoked long ago
-		return access.Token{}, false
-	}
 	sum := secret.Sum()
 	text := hex.EncodeToString(sum[:])
 	for _, t := range ts.replica.State().Tokens() {
