@@ -73,10 +73,11 @@ browser:
 	@command -v gcc >/dev/null && command -v chromium-headless-shell google-chrome >/dev/null || e2e/guest/install chromium-headless-shell:chromium-headless-shell
 
 # If this user may create namespaces, each package has a network of its own, and so all ports to itself.
-isolated = $(shell unshare --net --mount true 2>/dev/null && echo "-exec '$(GUEST) --native --timeout 3600 --'")
+# Its files are in memory, because a write that waits behind those of the compiler costs a leader its role.
+isolated = $(shell unshare --net --mount true 2>/dev/null && echo "-exec '$(GUEST) --native --tmpfs --timeout 3600 --'")
 unit: browser ## all tests that need no privilege, with the race detector; not the simulation, which has no goroutines
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 IPVS_HA_BROWSER=required $(call report,pkgname) \
-		go test -json -count=1 -race -vet=off -parallel 4 $(isolated) $(or $(SELECT),-skip '^TestSimulation') ./...
+		go test -json -count=1 -race -vet=off -p 1 -parallel 3 $(isolated) $(or $(SELECT),-skip '^TestSimulation') ./...
 
 package-test: build guest ## the files in the packages, the container image, and the dashboard with a real Prometheus
 	packaging/test
@@ -99,7 +100,7 @@ WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|Trac
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
-	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --timeout 900 -- ./vip ./e2e \
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- ./vip ./e2e \
 		-test.parallel=6 '-test.run=$(or $(RUN),^TestKernel|$(WITHOUT_IPVS))'
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
