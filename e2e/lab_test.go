@@ -15,7 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
@@ -114,7 +116,7 @@ func (l *lab) namespace(ns string) {
 	l.t.Helper()
 	l.run("ip", "netns", "add", ns)
 	l.t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", ns).Run() })
-	l.run("ip", "-n", ns, "link", "set", "lo", "up")
+	l.configure(ns, "lo", netlink.LinkSetUp)
 	// A host resolves no neighbours for forwarded packets while its link-local address is tentative.
 	l.sysctl(ns, "net.ipv6.conf.default.accept_dad=0")
 }
@@ -123,16 +125,36 @@ func (l *lab) namespace(ns string) {
 func (l *lab) link(bridge, ns, device string, addresses ...string) {
 	l.t.Helper()
 	far := ns + strings.TrimPrefix(device, "eth0")
-	l.run("ip", "link", "add", far, "type", "veth", "peer", "name", device, "netns", ns)
-	l.run("ip", "link", "set", far, "master", bridge, "up")
-	l.run("ip", "-n", ns, "link", "set", device, "up")
+	l.run("ip", "link", "add", far, "master", bridge, "up", "type", "veth", "peer", "name", device, "netns", ns)
+	l.configure(ns, device, netlink.LinkSetUp)
 	l.address(ns, device, addresses...)
 }
 
 func (l *lab) address(ns, device string, addresses ...string) {
 	l.t.Helper()
 	for _, address := range addresses {
-		l.run("ip", "-n", ns, "addr", "add", address, "dev", device, "nodad")
+		l.configure(ns, device, func(link netlink.Link) error {
+			prefix, err := netlink.ParseIPNet(address)
+			if err != nil {
+				return err
+			}
+			return netlink.AddrAdd(link, &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD})
+		})
+	}
+}
+
+// configure changes an interface without starting a program, which is slow in an emulator.
+func (l *lab) configure(ns, device string, change func(netlink.Link) error) {
+	l.t.Helper()
+	err := inNamespace(ns, func() error {
+		link, err := netlink.LinkByName(device)
+		if err != nil {
+			return err
+		}
+		return change(link)
+	})
+	if err != nil {
+		l.t.Fatalf("%s on %s: %v", device, ns, err)
 	}
 }
 

@@ -78,7 +78,7 @@ func TestKernelLastSecond(t *testing.T) {
 		b.network(func(n *rtnetlink, h host) error {
 			ours := map[netip.Prefix]bool{}
 			shortest := addressLifetime
-			for begun := boottime.Now(); boottime.Now()-begun < 5*time.Second; time.Sleep(5 * time.Millisecond) {
+			for begun := boottime.Now(); boottime.Now()-begun < 5*time.Second; time.Sleep(20 * time.Millisecond) {
 				if i := len(ours); i < 40 {
 					prefix := netip.MustParsePrefix(fmt.Sprintf(format, i+1))
 					ours[prefix] = true
