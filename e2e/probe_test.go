@@ -170,13 +170,14 @@ func (l *lab) macOf(ns, device string) net.HardwareAddr {
 }
 
 func (p *probe) send() {
-	tick := time.NewTicker(p.every)
+	tick := time.NewTimer(p.every)
 	defer tick.Stop()
 	for seq := uint16(0); ; seq++ {
+		var due time.Time
 		select {
 		case <-p.stop:
 			return
-		case <-tick.C:
+		case due = <-tick.C:
 		}
 		for i, name := range p.names {
 			p.mu.Lock()
@@ -184,6 +185,9 @@ func (p *probe) send() {
 			p.mu.Unlock()
 			_, _ = unix.Write(p.fd, p.frame(p.to[name], uint16(i), seq)) // a full queue drops a packet
 		}
+		// movesOf takes closer requests for one round. A ticker would follow a late round too soon, and a
+		// whole planned move can fit between the two.
+		tick.Reset(max(p.every-time.Since(due), probeInterval/2))
 	}
 }
 
