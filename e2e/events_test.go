@@ -53,7 +53,7 @@ func checkSteps(t *testing.T, e api.Event, want ...string) {
 	}
 	slices.Sort(names) // some steps may come in any order
 	slices.Sort(want)
-	if !slices.Equal(names, want) || sum != e.TotalMS || e.From == "" || e.TotalMS == 0 {
+	if !slices.Equal(names, want) || sum != e.TotalMS || e.From == "" {
 		t.Errorf("steps %q from %q, %d ms of %d; want %q", names, e.From, sum, e.TotalMS, want)
 	}
 }
@@ -114,7 +114,10 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 	_ = owner.cmd.Process.Signal(syscall.SIGSTOP)
 	third := l.node(p.awaitOwner(l, former))
 	_ = owner.cmd.Process.Signal(syscall.SIGCONT)
-	third.awaitEvent(former, "standby", "did not request the lease in time")
+	// Only here must the steps take time: on a fast host, the others are done within a millisecond.
+	if e = third.awaitEvent(former, "standby", "did not request the lease in time"); e.TotalMS == 0 {
+		t.Errorf("%s was stopped beyond the end of its lease, but its steps took no time: %+v", former, e)
+	}
 	l.awaitEligible(owner, "") // after this time its connection table counts as not synchronised
 
 	third.kill(syscall.SIGTERM)
