@@ -199,7 +199,7 @@ func commandOf(args []string) (yaml string, ok bool) {
 
 // noteChecker notes what the commands in the agent's configuration need.
 func (c agents) noteChecker(at line) {
-	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges; if they need root, see \"Privileged commands\" in docs/tracking.md")
+	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges; if they need root, see \"Privileged commands\" in docs/hooks.md")
 }
 
 // trackProcess returns a vrrp_track_process as an entry of "track".
