@@ -12,7 +12,7 @@ import (
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelTokens
+const MaxLevel = levelExtended
 
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
@@ -23,6 +23,9 @@ const (
 	levelHistory = 2
 	// levelTokens allows API tokens, and changes that are limited to a part of the table.
 	levelTokens = 3
+	// levelExtended allows restores, the routes, rules and labels of VIPs, and further fields of
+	// checks. Only a request that uses one of them may need it: other clusters can still downgrade.
+	levelExtended = 4
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower

@@ -129,11 +129,11 @@ func TestLevelStays(t *testing.T) {
 	apply(t, m, 1, encode(t, Command{ID: "a", Request: Raise(1)}))
 	apply(t, m, 2, encode(t, Command{ID: "a", Request: Raise(1)}))
 	apply(t, m, 3, encode(t, Command{ID: "b", Request: Replace{}}))
-	r := apply(t, m, 4, []byte(`{"v":1,"id":"c","level":4}`))
+	r := apply(t, m, 4, []byte(`{"v":1,"id":"c","level":99}`))
 	if r.Rejected == nil || !strings.Contains(r.Rejected.Message, "upgrade this node") || m.State().Level() != 1 {
 		t.Errorf("level %d, answer %v", m.State().Level(), r.Rejected)
 	}
-	const newer = `{"v":1,"revision":0,"index":1,"services":0,"answers":0,"level":4}` + "\n"
+	const newer = `{"v":1,"revision":0,"index":1,"services":0,"answers":0,"level":99}` + "\n"
 	if err := m.Restore(io.NopCloser(strings.NewReader(newer))); !errors.Is(err, errors.ErrUnsupported) || m.State().Level() != 1 {
 		t.Errorf("a snapshot of a newer release: %v", err)
 	}

@@ -26,7 +26,7 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) error {
 		return nil
 	}
 	if old := tooOld(r.node.State().Members, level); len(old) > 0 {
-		return api.NewProblem(api.Refused, "nothing was changed: health checks, drained servers, rollbacks, tokens, --confirm and --only need a newer release on every member:\n"+strings.Join(old, "\n"))
+		return api.NewProblem(api.Refused, "nothing was changed: this change uses features that need a newer release on every member:\n"+strings.Join(old, "\n"))
 	}
 	_, _, err := r.commit(ctx, fsm.Command{ID: api.NewID(), By: c.By, Request: fsm.Raise(level)})
 	if err != nil {
