@@ -147,6 +147,8 @@ type Tracked struct {
 	// applies to processes, units and files too. It has no name.
 	Check   ipvs.Check
 	Address netip.AddrPort // that Check probes; the port is 0 for ping
+
+	Primary bool // only a node on which the object passes may have the VIPs
 }
 
 // Reconcile says how the agent keeps the kernel equal to the table.

@@ -45,6 +45,7 @@ func (c *Config) tracked(i int) reader {
 			{name: "exec", read: t.exec()},
 			{name: "file", read: text(&t.File, checkPath)},
 			{name: "absent", read: boolean(&t.Absent)},
+			{name: "primary", read: boolean(&t.Primary)},
 			{name: "status", read: statusRanges(&status)},
 			{name: "interval", read: unmarshal(&t.Check.Interval)},
 			{name: "timeout", read: unmarshal(&t.Check.Timeout)},
@@ -93,10 +94,20 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 	f.addFieldErrors(path, timed.Validate())
 }
 
+// checkTracked allows a zone, since only this host uses the address.
+func checkTracked(a netip.Addr) error {
+	if a.Zone() != "" {
+		if err := checkInterface(a.Zone()); err != nil {
+			return err
+		}
+	}
+	return checkUnicast(a.WithZone(""))
+}
+
 func (t *Tracked) gateway() reader {
 	return func(f *file, path string, n *yaml.Node) {
 		var a netip.Addr
-		address(&a, checkUnicast)(f, path, n)
+		address(&a, checkTracked)(f, path, n)
 		t.Check.Ping, t.Address = &ipvs.PingCheck{}, netip.AddrPortFrom(a, 0)
 	}
 }
@@ -114,6 +125,9 @@ func (t *Tracked) tcp() reader {
 // http reads a URL. Its host is an address, because a name could resolve to a different host, and DNS could fail.
 func (t *Tracked) http(text string) error {
 	u, err := url.Parse(text)
+	if err != nil && strings.Contains(text, "://[") { // like curl, accept a zone without the escape
+		u, err = url.Parse(strings.Replace(text, "%", "%25", 1))
+	}
 	ports := map[string]string{"http": "80", "https": "443"}
 	if err != nil || ports[u.Scheme] == "" || u.Host == "" || u.User != nil || u.Fragment != "" {
 		return fmt.Errorf("%q is not a URL like http://127.0.0.1:8080/health", text)
@@ -131,7 +145,7 @@ func (t *Tracked) http(text string) error {
 		return fmt.Errorf("%q has a host name; want an address, or localhost", text)
 	}
 	t.Address, err = ipvs.ParseAddrPort(net.JoinHostPort(host, cmp.Or(u.Port(), ports[u.Scheme])))
-	return errors.Join(err, checkUnicast(a))
+	return errors.Join(err, checkTracked(a))
 }
 
 func (t *Tracked) exec() reader {

@@ -24,6 +24,8 @@ type Config struct {
 	// result. Any goroutine may call it.
 	ServiceMark func(service ipvs.ServiceKey, server netip.AddrPort) uint32
 	Logger      *slog.Logger // nil discards messages
+	// Undamped: a target that fails often still needs only Rise successes. It suits checks of a role.
+	Undamped bool
 }
 
 // Certificate names the PEM files of a client certificate. Probes use a renewed file within a

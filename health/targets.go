@@ -104,6 +104,9 @@ func (l *loop) period(p *probe) time.Duration {
 }
 
 func (l *loop) thresholds(p *probe) thresholds {
+	if l.prober.config.Undamped {
+		return thresholds{p.def.check.Rise, p.def.check.Fall, maxDamping} // at this interval, Rise is the limit
+	}
 	return thresholds{p.def.check.Rise, p.def.check.Fall, l.period(p)}
 }
 

@@ -2,16 +2,16 @@ package track
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/mdlayher/netlink"
+	rtnetlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -23,13 +23,20 @@ const (
 	listPause = 100 * time.Millisecond
 )
 
-// interfaceLister returns the interfaces of a host.
-type interfaceLister func() ([]net.Interface, error)
-
-var listInterfaces interfaceLister = net.Interfaces
+// interfaceFlags returns whether an interface is up and running. The kernel looks the name up, so that
+// alternative names work.
+func interfaceFlags(name string) (flags net.Flags, exists bool, err error) {
+	link, err := rtnetlink.LinkByName(name)
+	if errors.As(err, new(rtnetlink.LinkNotFoundError)) {
+		return 0, false, nil
+	} else if err != nil {
+		return 0, false, err
+	}
+	return link.Attrs().Flags, true, nil
+}
 
 // watchInterfaces lists the interfaces when one has changed, and every listEvery.
-func (t *Tracker) watchInterfaces(ctx context.Context) {
+func (t *Tracker) watchInterfaces(ctx context.Context, entries []*entry) {
 	changed := notify.NewPing()
 	var subscribed sync.WaitGroup
 	defer subscribed.Wait()
@@ -40,14 +47,12 @@ func (t *Tracker) watchInterfaces(ctx context.Context) {
 	})
 	tick := time.NewTicker(listEvery)
 	defer tick.Stop()
-	for failed := false; ; {
-		interfaces, err := t.list()
-		if err != nil && !failed {
-			t.log.Warn("cannot list the network interfaces", "error", err)
-		}
-		if failed = err != nil; !failed {
-			for _, name := range t.interfaces {
-				t.set(key{object: name}, fault.Fault{Code: fault.TrackedInterface, Message: problem(interfaces, name)})
+	for {
+		for _, e := range entries {
+			if flags, exists, err := t.flags(e.Interface); err != nil {
+				t.setUnknown(e, err.Error())
+			} else {
+				t.set(e, problem(e.Interface, flags, exists), 0)
 			}
 		}
 		select {
@@ -85,14 +90,13 @@ func subscribeInterfaces(ctx context.Context, changed notify.Ping) error {
 }
 
 // problem describes the fault of the named interface, or returns "" if there is none.
-func problem(interfaces []net.Interface, name string) string {
-	i := slices.IndexFunc(interfaces, func(i net.Interface) bool { return i.Name == name })
+func problem(name string, flags net.Flags, exists bool) string {
 	switch {
-	case i < 0:
+	case !exists:
 		return "there is no interface " + name
-	case interfaces[i].Flags&net.FlagUp == 0:
+	case flags&net.FlagUp == 0:
 		return "interface " + name + " is switched off"
-	case interfaces[i].Flags&net.FlagRunning == 0:
+	case flags&net.FlagRunning == 0:
 		return "interface " + name + " has no carrier"
 	}
 	return ""

@@ -23,12 +23,16 @@ type Object struct {
 	// processes, units and files too. Its name is ignored.
 	Check   ipvs.Check
 	Address netip.AddrPort // that Check probes; the port is 0 for ping
+
+	Primary bool // only a node on which the object passes may have the VIPs
 }
 
 // Default timings of objects. A gateway has its own, because the network may lose pings.
 const (
 	interval     = ipvs.Duration(time.Second)
 	fileInterval = ipvs.Duration(250 * time.Millisecond)
+	// A switchover takes one interval and the retries on the old primary, and one interval on the new one.
+	primaryInterval = ipvs.Duration(500 * time.Millisecond)
 
 	pingInterval = ipvs.Duration(time.Second)
 	pingFall     = 3
@@ -41,6 +45,9 @@ func (o Object) probed() bool { return o.Check.Kind() != "" }
 // do not fail spuriously, so the first failure counts.
 func (o Object) withDefaults() Object {
 	c := &o.Check
+	if o.Primary && o.File == "" {
+		c.Interval, c.Rise = cmp.Or(c.Interval, primaryInterval), cmp.Or(c.Rise, 1)
+	}
 	switch {
 	case c.Ping != nil:
 		c.Interval, c.Timeout, c.Retry = cmp.Or(c.Interval, pingInterval), cmp.Or(c.Timeout, pingInterval), cmp.Or(c.Retry, c.Interval, pingInterval)
@@ -60,6 +67,10 @@ func (o Object) withDefaults() Object {
 // code returns the code of the fault that o may have.
 func (o Object) code() fault.Code {
 	switch {
+	case o.Primary:
+		return fault.NotPrimary
+	case o.Interface != "":
+		return fault.TrackedInterface
 	case o.Process != "", o.Unit != "":
 		return fault.TrackedProcess
 	case o.File != "":
@@ -70,11 +81,16 @@ func (o Object) code() fault.Code {
 	return fault.TrackedCheck
 }
 
-// lag returns how much later another director may notice the same fault. The exit of a process
-// or unit is noticed at once.
+// instant reports whether the exit of o is noticed at once, and is a fault at once.
+func (o Object) instant() bool { return (o.Process != "" || o.Unit != "") && o.Check.Fall == 1 }
+
+// lag returns how much later another director may notice the same fault, or this one its end.
 func (o Object) lag() time.Duration {
-	if (o.Process != "" || o.Unit != "") && o.Check.Fall == 1 {
+	switch {
+	case o.Interface != "":
 		return 0
+	case o.instant():
+		return minPause
 	}
 	return time.Duration(o.Check.Interval)
 }
@@ -107,8 +123,17 @@ func (o Object) String() string {
 
 // failure returns the fault message for o, whose probe failed for the given reason.
 func (o Object) failure(reason string) string {
+	message := o.String() + " fails: " + reason
 	if o.Check.Ping != nil {
-		return o.String() + " does not answer"
+		message = o.String() + " does not answer"
 	}
-	return o.String() + " fails: " + reason
+	if a := o.Address.Addr(); a.Is6() && a.IsLinkLocalUnicast() && a.Zone() == "" {
+		message += "; a link-local address needs its interface, as in " + a.WithZone("eth1").String()
+	}
+	return message
+}
+
+// uncertainty returns the fault message for o, which has no result for the given reason.
+func (o Object) uncertainty(reason string) string {
+	return "the state of " + o.String() + " is unknown: " + reason
 }

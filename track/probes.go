@@ -2,45 +2,45 @@ package track
 
 import (
 	"context"
-	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/health"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// missingEvery is the interval at which the tracker looks for probes without a result.
-const missingEvery = time.Second
-
-// watchProbes turns the results of the prober into faults.
-func (t *Tracker) watchProbes(ctx context.Context) {
-	var work health.Work
-	objects := map[health.Target]Object{}
-	for i, o := range t.probed {
-		check := o.Check
-		check.Name = fmt.Sprintf("track%02d", i)
-		target := health.TargetOf(check, ipvs.ServiceKey{}, o.Address)
-		objects[target] = o
-		work.Checks, work.Targets = append(work.Checks, check), append(work.Targets, target)
+// newProber returns a prober for o alone, and its work.
+func newProber(c health.Config, o Object) (*health.Prober, health.Work) {
+	check, address := o.Check, o.Address.Addr()
+	check.Name, c.Undamped = "track", o.Primary
+	if zone := address.Zone(); zone != "" {
+		check.Network, c.Networks = "zone", map[string]string{"zone": zone}
 	}
-	t.prober.Set(work)
-	tick := time.NewTicker(missingEvery)
+	target := health.TargetOf(check, ipvs.ServiceKey{}, netip.AddrPortFrom(address.WithZone(""), o.Address.Port()))
+	return health.New(c), health.Work{Checks: ipvs.Checks{check}, Targets: []health.Target{target}}
+}
+
+// watchProbes turns the results of a prober into faults.
+func (t *Tracker) watchProbes(ctx context.Context, e *entry, prober *health.Prober, work health.Work) {
+	tick := time.NewTicker(min(time.Duration(e.Check.Interval), time.Second)) // nothing signals a missing result
 	defer tick.Stop()
-	missing := map[string]bool{} // objects
+	prober.Set(work)
 	for last := uint64(0); ; {
-		changed := t.prober.Changed()
+		changed := prober.Changed()
 		var results []health.Result
-		results, last = t.prober.Results(last)
+		results, last = prober.Results(last)
 		for _, r := range results {
-			o := objects[r.Target]
-			f := fault.Fault{Code: o.code(), Lag: o.lag()}
-			if !r.Passing {
-				f.Message = o.failure(r.Reason)
+			if r.Passing {
+				t.set(e, "", 0)
+			} else {
+				t.set(e, e.failure(r.Reason), 0)
 			}
-			t.set(key{object: o.String()}, f)
 		}
-		missing = t.noteMissing(objects, missing)
+		for _, m := range prober.Status().Missing {
+			t.setUnknown(e, m.Reason)
+			work.Again++ // the old result counts again only when a probe confirms it
+			prober.Set(work)
+		}
 		select {
 		case <-ctx.Done():
 			return
@@ -48,21 +48,4 @@ func (t *Tracker) watchProbes(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
-}
-
-// noteMissing reports one object for each reason why probes have no result. before holds the objects that
-// the last call returned.
-func (t *Tracker) noteMissing(objects map[health.Target]Object, before map[string]bool) (now map[string]bool) {
-	now = map[string]bool{}
-	for _, m := range t.prober.Status().Missing {
-		o := objects[m.Example].String()
-		now[o] = true
-		t.set(key{o, true}, fault.Fault{Code: fault.TrackedUnknown, Message: "the state of " + o + " is unknown: " + m.Reason})
-	}
-	for o := range before {
-		if !now[o] {
-			t.set(key{o, true}, fault.Fault{})
-		}
-	}
-	return now
 }

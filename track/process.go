@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -20,16 +20,17 @@ import (
 type process struct {
 	name string
 	wake notify.Ping
+	open func(pid, flags int) (pidfd int, err error)
 
-	pid   int
-	watch *os.File // pidfd of pid; nil = none is watched
+	pid     int
+	unwatch func() // nil = no process is watched
 }
 
 // maxComm is the length to which the kernel truncates process names.
 const maxComm = 15
 
 func (p *process) look(context.Context) (string, error) {
-	if p.watch != nil && p.matches(p.pid) {
+	if p.unwatch != nil && p.matches(p.pid) {
 		return "", nil
 	}
 	p.close()
@@ -41,12 +42,14 @@ func (p *process) look(context.Context) (string, error) {
 		if pid == 0 {
 			return "no process " + p.name + " runs", nil
 		}
-		switch err := p.follow(pid); {
-		case err == nil:
-			return "", nil
-		case !errors.Is(err, unix.ESRCH):
-			return "", fmt.Errorf("watch process %d: %w", pid, err)
+		err = p.follow(pid)
+		if errors.Is(err, unix.ESRCH) {
+			continue
 		}
+		if err != nil { // an old kernel, or a filter of system calls
+			p.poll(pid)
+		}
+		return "", nil
 	}
 	return "", errors.New("it keeps being replaced")
 }
@@ -76,7 +79,7 @@ func (p *process) oldest() (pid int, err error) {
 }
 
 // matches reports whether a process has the name. The kernel truncates process names, so a long name is
-// compared with the name of the program.
+// compared with the command line.
 func (p *process) matches(pid int) bool {
 	name, _, alive := stat(pid)
 	if !alive || name != p.name[:min(len(p.name), maxComm)] {
@@ -86,14 +89,28 @@ func (p *process) matches(pid int) bool {
 		return true
 	}
 	line, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
-	program, _, _ := bytes.Cut(line, []byte{0})
-	return err == nil && path.Base(string(program)) == p.name
+	return err == nil && !namesAnother(string(line), p.name)
+}
+
+// namesAnother reports whether a command line shows that a process has another name that begins like the
+// given one. A script is named after its interpreter and options. A daemon may have rewritten the line.
+func namesAnother(line, name string) bool {
+	for word := range strings.SplitSeq(line, "\x00") {
+		_, rest, found := strings.Cut("/"+word, "/"+name)
+		if found && (rest == "" || rest[0] == ' ' || rest[0] == ':') {
+			return false
+		}
+		if strings.HasPrefix(path.Base(word), name[:maxComm]) {
+			return true
+		}
+	}
+	return false
 }
 
 // stat returns the name of a process, and its start time in clock ticks since boot. alive is false if there
 // is no such process, or if it is a zombie.
 func stat(pid int) (name string, started uint64, alive bool) {
-	const state, start = 0, 19 // fields after the name, which proc(5) counts as 3 and 22
+	const state, threads, start = 0, 17, 19 // fields after the name, which proc(5) counts as 3, 20 and 22
 	line, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
 	open, end := bytes.IndexByte(line, '('), bytes.LastIndexByte(line, ')')
 	if err != nil || open < 0 || end < open {
@@ -104,13 +121,15 @@ func stat(pid int) (name string, started uint64, alive bool) {
 		return "", 0, false
 	}
 	started, err = strconv.ParseUint(string(fields[start]), 10, 64)
-	return string(line[open+1 : end]), started, err == nil && !bytes.ContainsAny(fields[state], "ZXx")
+	// A process whose main thread has ended looks like a zombie, but has other threads.
+	count, _ := strconv.Atoi(string(fields[threads]))
+	return string(line[open+1 : end]), started, err == nil && (count > 1 || !bytes.ContainsAny(fields[state], "ZXx"))
 }
 
 // follow arranges to wake the tracker when a process exits. The error matches unix.ESRCH if the process has
 // exited or has a different name.
 func (p *process) follow(pid int) error {
-	fd, err := unix.PidfdOpen(pid, 0)
+	fd, err := p.open(pid, 0)
 	if err != nil {
 		return err
 	}
@@ -128,13 +147,27 @@ func (p *process) follow(pid int) error {
 		_ = watch.Close()
 		return err
 	}
-	p.pid, p.watch = pid, watch
+	p.pid, p.unwatch = pid, func() { _ = watch.Close() }
 	go func() { // ends with the process, or with close
 		if raw.Read(hasEnded) == nil {
 			p.wake.Send()
 		}
 	}()
 	return nil
+}
+
+// poll does what follow does, without a pidfd.
+func (p *process) poll(pid int) {
+	ctx, cancel := context.WithCancel(context.Background())
+	p.pid, p.unwatch = pid, cancel
+	go func() {
+		for sleep(ctx, minPause) {
+			if !p.matches(pid) {
+				p.wake.Send()
+				return
+			}
+		}
+	}()
 }
 
 // hasEnded reports whether the process of a pidfd has exited.
@@ -148,8 +181,8 @@ func hasEnded(pidfd uintptr) bool {
 }
 
 func (p *process) close() {
-	if p.watch != nil {
-		_ = p.watch.Close()
-		p.watch = nil
+	if p.unwatch != nil {
+		p.unwatch()
+		p.unwatch = nil
 	}
 }

@@ -55,7 +55,7 @@ func TestProcess(t *testing.T) {
 		launch(t, program(t, "tracked-with-another-name"))
 		tracker := New(Config{Objects: []Object{{Process: name, Check: ipvs.Check{Interval: ipvs.Duration(time.Hour)}}}})
 		wake := notify.NewPing()
-		p := newLooker(tracker.local[0], wake)
+		p := newLooker(tracker.entries[0].Object, wake)
 		expect := func(what, want string) {
 			t.Helper()
 			if got, err := p.look(t.Context()); got != want || err != nil {

@@ -5,8 +5,10 @@
 package track
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -28,61 +30,64 @@ type Config struct {
 
 // Tracker watches objects while Run is running. Faults is safe for concurrent use and never blocks.
 type Tracker struct {
-	interfaces []string
-	local      []Object // processes, units and files
-	probed     []Object
-	prober     *health.Prober
-	log        *slog.Logger
-	list       interfaceLister
-	subscribe  func(ctx context.Context, changed notify.Ping) error
-	look       func(o Object, wake notify.Ping) looker
+	entries   []*entry
+	probes    health.Config
+	log       *slog.Logger
+	flags     func(name string) (flags net.Flags, exists bool, err error)
+	subscribe func(ctx context.Context, changed notify.Ping) error
+	look      func(o Object, wake notify.Ping) looker
 
-	mu     sync.Mutex
-	faults map[key]fault.Fault
+	mu sync.Mutex // guards the faults of the entries
 }
 
-// key identifies a fault.
-type key struct {
-	object  string
-	unknown bool // the state of the object is unknown
+// An entry is an object and its faults. A fault without a message is none.
+type entry struct {
+	Object
+	failing fault.Fault // by the last result
+	unknown fault.Fault // why there is no current result
 }
 
-// New returns a tracker of the objects in c.
+// New returns a tracker of the objects in c. Their state is unknown until Run has checked them.
 func New(c Config) *Tracker {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	t := &Tracker{log: c.Logger, list: listInterfaces, subscribe: subscribeInterfaces, look: newLooker, faults: map[key]fault.Fault{}}
-	for _, o := range c.Objects {
-		switch {
-		case o.Interface != "":
-			t.interfaces = append(t.interfaces, o.Interface)
-		case o.probed():
-			t.probed = append(t.probed, o.withDefaults())
-		default:
-			t.local = append(t.local, o.withDefaults())
+	c.Probes.Logger = c.Logger
+	t := &Tracker{probes: c.Probes, log: c.Logger, flags: interfaceFlags, subscribe: subscribeInterfaces, look: newLooker}
+	for i, o := range c.Objects {
+		if slices.Contains(c.Objects[:i], o) {
+			continue
 		}
-	}
-	slices.Sort(t.interfaces)
-	t.interfaces = slices.Compact(t.interfaces)
-	if len(t.probed) > 0 {
-		c.Probes.Logger = c.Logger
-		t.prober = health.New(c.Probes)
+		o = o.withDefaults()
+		e := &entry{
+			Object:  o,
+			failing: fault.Fault{Code: o.code(), Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
+		}
+		e.unknown = fault.Fault{
+			Code: fault.TrackedUnknown, Object: e.failing.Object, Lag: o.lag(),
+			Message: o.uncertainty("it has no result yet"), Since: time.Now(),
+		}
+		if o.Primary {
+			e.unknown.Code = fault.PrimaryUnknown
+		}
+		t.entries = append(t.entries, e)
 	}
 	return t
 }
 
 // Faults returns the current faults, sorted by message. The object of a fault is the name of
-// an interface, or names another object, such as "process haproxy".
+// an interface, or names another object, such as "process haproxy". An object whose state is
+// unknown also keeps the fault of its last result.
 func (t *Tracker) Faults() []fault.Fault {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.faults) == 0 {
-		return nil
-	}
-	list := make([]fault.Fault, 0, len(t.faults))
-	for _, f := range t.faults {
-		list = append(list, f)
+	var list []fault.Fault
+	for _, e := range t.entries {
+		for _, f := range []fault.Fault{e.failing, e.unknown} {
+			if f.Message != "" {
+				list = append(list, f)
+			}
+		}
 	}
 	slices.SortFunc(list, func(a, b fault.Fault) int { return strings.Compare(a.Message, b.Message) })
 	return list
@@ -92,35 +97,55 @@ func (t *Tracker) Faults() []fault.Fault {
 // process and may be called once.
 func (t *Tracker) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	if len(t.interfaces) > 0 {
-		group.Go(func() error { t.watchInterfaces(ctx); return nil })
+	var interfaces []*entry
+	for _, e := range t.entries {
+		switch {
+		case e.Interface != "":
+			interfaces = append(interfaces, e)
+		case e.probed():
+			prober, work := newProber(t.probes, e.Object)
+			group.Go(func() error { return prober.Run(ctx) })
+			group.Go(func() error { t.watchProbes(ctx, e, prober, work); return nil })
+		default:
+			group.Go(func() error { t.watch(ctx, e); return nil })
+		}
 	}
-	for _, o := range t.local {
-		group.Go(func() error { t.watch(ctx, o); return nil })
-	}
-	if t.prober != nil {
-		group.Go(func() error { return t.prober.Run(ctx) })
-		group.Go(func() error { t.watchProbes(ctx); return nil })
+	if len(interfaces) > 0 {
+		group.Go(func() error { t.watchInterfaces(ctx, interfaces); return nil })
 	}
 	return group.Wait()
 }
 
-// set sets the fault of an object. An empty message clears the fault; a changed message keeps the fault's
-// start time.
-func (t *Tracker) set(k key, f fault.Fault) {
+// set records a result: what is wrong with the object, or "". A new fault counts as having lasted for
+// the given time already.
+func (t *Tracker) set(e *entry, problem string, lasted time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	before, had := t.faults[k]
+	e.unknown.Message = ""
+	t.update(&e.failing, problem, lasted)
+}
+
+// setUnknown records why a check has no result.
+func (t *Tracker) setUnknown(e *entry, reason string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.update(&e.unknown, e.uncertainty(reason), 0)
+}
+
+// update changes the message of f. A fault that continues keeps its start time.
+func (t *Tracker) update(f *fault.Fault, message string, lasted time.Duration) {
 	switch {
-	case f.Message == "" && had:
-		delete(t.faults, k)
-		t.log.Info("tracked: the fault has ended", "object", k.object)
-	case f.Message != before.Message:
-		f.Object, f.Since = k.object, before.Since
-		if !had {
-			f.Since = time.Now()
-		}
-		t.faults[k] = f
-		t.log.Warn("tracked: " + f.Message)
+	case message == f.Message:
+		return
+	case message == "":
+		t.log.Info("tracked: the fault has ended", "object", f.Object)
+	case f.Code == fault.NotPrimary:
+		t.log.Info("tracked: this node is not the primary: " + message)
+	default:
+		t.log.Warn("tracked: " + message)
 	}
+	if f.Message == "" {
+		f.Since = time.Now().Add(-lasted)
+	}
+	f.Message = message
 }

@@ -31,10 +31,15 @@ type host struct {
 	changed notify.Ping // nil = no goroutine has subscribed to link changes
 }
 
-func (h *host) list() ([]net.Interface, error) {
+func (h *host) flags(name string) (net.Flags, bool, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.links, h.err
+	for _, link := range h.links {
+		if link.Name == name {
+			return link.Flags, true, h.err
+		}
+	}
+	return 0, false, h.err
 }
 
 func (h *host) subscribe(_ context.Context, changed notify.Ping) error {
@@ -91,7 +96,7 @@ func TestInterfaces(t *testing.T) {
 		const well = net.FlagUp | net.FlagRunning
 		h := &host{links: []net.Interface{{Name: "eth0", Flags: well}, {Name: "eth1", Flags: well}}}
 		tracker := New(Config{Objects: []Object{{Interface: "eth1"}, {Interface: "eth0"}, {Interface: "eth1"}}})
-		tracker.list, tracker.subscribe = h.list, h.subscribe
+		tracker.flags, tracker.subscribe = h.flags, h.subscribe
 		expect := run(t, tracker)
 		expect("at first", "")
 		h.change(func() { h.links[1].Flags = net.FlagUp })
@@ -112,7 +117,8 @@ func TestInterfaces(t *testing.T) {
 		h.change(func() { h.err = errors.New("no") })
 		h.changed.Send()
 		time.Sleep(listPause)
-		expect("interfaces cannot be listed", "interface eth1 is switched off; there is no interface eth0")
+		expect("interfaces cannot be listed", "interface eth1 is switched off; "+
+			"the state of interface eth0 is unknown: no; the state of interface eth1 is unknown: no; there is no interface eth0")
 		h.change(func() { h.err, h.links[1].Flags, h.links[0].Name = nil, well, "eth0" })
 		h.changed.Send()
 		time.Sleep(listPause)
@@ -136,9 +142,10 @@ func TestWatch(t *testing.T) {
 		expect("not looked yet", "")
 		h.wake.Send()
 		expect("a death", "gone")
-		if f := tracker.Faults()[0]; f.Code != fault.TrackedProcess || f.Lag != 0 || f.Object != "process haproxy" {
+		if f := tracker.Faults()[0]; f.Code != fault.TrackedProcess || f.Lag != minPause || f.Object != "process haproxy" {
 			t.Errorf("%+v is not a fault of a process", f)
 		}
+		time.Sleep(time.Second) // longer than a restart
 		h.change(func() { h.problem = "" })
 		time.Sleep(time.Second)
 		expect("one success", "gone")
@@ -147,8 +154,8 @@ func TestWatch(t *testing.T) {
 		h.change(func() { h.err = errors.New("no /proc") })
 		time.Sleep(time.Second)
 		expect("unknown", "the state of process haproxy is unknown: no /proc")
-		if f := tracker.Faults()[0]; f.Class(time.Now().Add(time.Hour), true) != 0 {
-			t.Error("an unknown state counts")
+		if f := tracker.Faults()[0]; f.Code != fault.TrackedUnknown {
+			t.Errorf("%+v is not an unknown state", f)
 		}
 		h.change(func() { h.err = nil })
 		time.Sleep(time.Second)

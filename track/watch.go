@@ -8,7 +8,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"golang.org/x/sys/unix"
+
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -27,58 +28,67 @@ type looker interface {
 func newLooker(o Object, wake notify.Ping) looker {
 	switch {
 	case o.Process != "":
-		return &process{name: o.Process, wake: wake}
+		return &process{name: o.Process, wake: wake, open: unix.PidfdOpen}
 	case o.Unit != "":
 		return &unit{name: o.Unit, wake: wake}
 	}
 	return file{o.File, o.Absent}
 }
 
-// watch checks o at its interval, and whenever o may have changed. The first result counts at once.
-func (t *Tracker) watch(ctx context.Context, o Object) {
+// watch checks an object at its interval, and whenever it may have changed.
+func (t *Tracker) watch(ctx context.Context, e *entry) {
 	wake := notify.NewPing()
-	looker := t.look(o, wake)
+	looker := t.look(e.Object, wake)
 	defer looker.close()
-	tick := time.NewTicker(time.Duration(o.Check.Interval))
+	tick := time.NewTicker(time.Duration(e.Check.Interval))
 	defer tick.Stop()
-	need := map[bool]int{false: o.Check.Rise, true: o.Check.Fall}
-	decided, failing, contrary := false, false, 0
-	for {
-		problem, err := look(ctx, looker, time.Duration(o.Check.Timeout))
+	for v := (verdict{object: e.Object}); ; {
+		problem, err := t.lookAt(ctx, e, looker)
 		if ctx.Err() != nil {
 			return
 		}
-		unknown := fault.Fault{Code: fault.TrackedUnknown}
+		now := time.Now()
 		if err != nil {
-			unknown.Message = fmt.Sprintf("the state of %s is unknown: %v", o, err)
-		}
-		t.set(key{o.String(), true}, unknown)
-		if bad := problem != ""; err == nil {
-			if bad == failing && decided {
-				contrary = 0
-			} else if contrary++; !decided || contrary >= need[bad] {
-				decided, failing, contrary = true, bad, 0
-			}
-			if bad == failing {
-				t.set(key{object: o.String()}, fault.Fault{Code: o.code(), Message: problem, Lag: o.lag()})
-			}
+			v = verdict{object: e.Object}
+			t.setUnknown(e, err.Error())
+		} else if v.count(problem != "", now) {
+			t.set(e, problem, v.outage(now))
 		}
 		if !sleep(ctx, minPause) {
 			return
 		}
+		if v.restarting(now) { // nothing signals that a process has started
+			continue
+		}
+		signals := wake
+		if v.contrary > 0 { // rise and fall count intervals, not the signals of one restart
+			tick.Reset(time.Duration(e.Check.Interval))
+			signals = nil
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-wake:
+		case <-signals:
 		case <-tick.C:
 		}
 	}
 }
 
-func look(ctx context.Context, l looker, timeout time.Duration) (problem string, err error) {
+// lookAt looks once. The state is unknown while a look hangs, as on a file system whose server is gone.
+func (t *Tracker) lookAt(ctx context.Context, e *entry, l looker) (problem string, err error) {
+	timeout := time.Duration(e.Check.Timeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return l.look(ctx)
+	reported := make(chan struct{})
+	hangs := time.AfterFunc(timeout+minPause, func() {
+		t.setUnknown(e, fmt.Sprintf("no answer within %s", timeout))
+		close(reported)
+	})
+	problem, err = l.look(ctx)
+	if !hangs.Stop() {
+		<-reported
+	}
+	return problem, err
 }
 
 // sleep waits for d. It returns false if ctx ends first.
@@ -101,7 +111,7 @@ type file struct {
 
 func (f file) look(context.Context) (string, error) {
 	_, err := os.Lstat(f.path)
-	missing := errors.Is(err, fs.ErrNotExist)
+	missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR)
 	switch {
 	case err != nil && !missing:
 		return "", err

@@ -38,6 +38,8 @@ const (
 	TrackedFile      Code = "tracked-file"      // a file is missing, or exists but must not
 	TrackedCheck     Code = "tracked-check"     // a check on this host is failing
 	TrackedUnknown   Code = "tracked-unknown"   // the state of an object cannot be determined
+	NotPrimary       Code = "not-primary"       // an object with "primary" fails, as it does on every replica
+	PrimaryUnknown   Code = "primary-unknown"   // the state of such an object cannot be determined
 )
 
 // Director faults, from package agent.

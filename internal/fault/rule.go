@@ -109,6 +109,8 @@ var rules = map[Code]Rule{
 	TrackedFile:      {Severity: Attention, Class: ClassIsolated, CountsAfter: moment, Group: Tracked, Remedy: repairLocal},
 	TrackedCheck:     {Severity: Attention, Class: ClassIsolated, CountsAfter: moment, Group: Tracked, Remedy: repairLocal},
 	TrackedUnknown:   {Severity: Attention, AlertAfter: brief, Group: Tracked},
+	NotPrimary:       {Severity: Note, Class: ClassIsolated, Group: Tracked},
+	PrimaryUnknown:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Group: Tracked},
 
 	CatchingUp:         {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Class: ClassNotServing, Remedy: "after a minute, look for errors in the agent's log"},
 	NotProgrammed:      {Severity: Note, Class: ClassNotServing, Group: Kernel, Remedy: lookAgain},
