@@ -186,6 +186,14 @@ type NodeStatus struct {
 	Pace            *Pace             `json:"pace,omitempty"`    // nil: an older release
 	Faults          []Fault           `json:"faults"`            // of this node; their Nodes is empty
 	Version         string            `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
+	Track           []Tracked         `json:"track,omitzero"`    // nil: a witness, an unreachable node or an older release
+}
+
+// Tracked is an entry of "track" in a director's configuration.
+type Tracked struct {
+	Kind    string `json:"kind"` // its key, such as process or http
+	Name    string `json:"name"` // without arguments and queries
+	Primary bool   `json:"primary,omitempty"`
 }
 
 // Pace describes how punctual a node is, in microseconds. Timers and Grants are the worst values of the last ten

@@ -2,6 +2,7 @@ package track
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"strings"
 	"time"
@@ -119,6 +120,32 @@ func (o Object) String() string {
 		return "command " + strings.Trim(c.Exec.Run, "[]")
 	}
 	return c.Kind() + " " + o.Address.String()
+}
+
+// Summary returns the key of o in a configuration, and a name by which hosts can compare it. The name
+// leaves out the host's own address, and arguments and queries, which may contain passwords.
+func (o Object) Summary(own netip.Addr) (kind, name string) {
+	c, host := o.Check, o.Address.Addr().WithZone("")
+	address := netip.AddrPortFrom(host, o.Address.Port()).String()
+	if host == own {
+		address = fmt.Sprintf("OWN-ADDRESS:%d", o.Address.Port())
+	}
+	switch {
+	case c.Ping != nil:
+		return "gateway", host.String()
+	case c.TCP != nil:
+		return "tcp", address
+	case c.HTTP != nil:
+		path, _, _ := strings.Cut(c.HTTP.Path, "?")
+		return "http", address + path
+	case c.Exec != nil:
+		program, _, _ := strings.Cut(strings.TrimPrefix(c.Exec.Run, `["`), `"`)
+		return "exec", program
+	case o.Absent:
+		return "file", o.File + " (absent)"
+	}
+	kind, name, _ = strings.Cut(o.String(), " ")
+	return kind, name
 }
 
 // failure returns the fault message for o, whose probe failed for the given reason.

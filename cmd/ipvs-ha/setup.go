@@ -34,6 +34,7 @@ type setup struct {
 	vip     string // for virtual addresses, or none
 	others  string // on the first node: the other nodes, or none
 	witness string // on the first node: the witness, or none
+	track   []string
 
 	join      string // on the other nodes: all nodes
 	secret    string
@@ -54,7 +55,7 @@ terminal, --others is required, and the other questions get their default answer
 The secret is in the file "secret" next to the configuration. The command replaces no
 files unless you add --force. An existing secret is kept, unless --secret gives another.`,
 		Example: `  ipvs-ha setup
-  ipvs-ha setup --interface eth0 --others 10.9.0.12,10.9.0.13
+  ipvs-ha setup --interface eth0 --others 10.9.0.12,10.9.0.13 --track process=haproxy
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET --witness`,
 		Args: cobra.NoArgs,
@@ -71,6 +72,7 @@ files unless you add --force. An existing secret is kept, unless --secret gives 
 	flags.StringVar(&s.witness, "witness-address", "", "on the first node of two directors: `address` of the witness, or none (default none)")
 	flags.StringVar(&s.join, "join", "", "on the other nodes: `addresses` of all nodes, separated by commas")
 	flags.StringVar(&s.secret, "secret", "", "the cluster's `secret`")
+	flags.StringArrayVar(&s.track, "track", nil, "an `entry` of track, which a director needs: process=haproxy, or YAML such as '{process: haproxy, fall: 3}'; may be repeated")
 	flags.BoolVar(&s.isWitness, "witness", false, "this node only votes")
 	return cmd
 }
@@ -97,6 +99,11 @@ func (s *setup) run(cmd *cobra.Command) error {
 	}
 	if err != nil {
 		return err
+	}
+	if s.isWitness && len(s.track) > 0 { // the directors' line, with --witness added
+		fmt.Fprintln(cmd.OutOrStdout(), "--track is left out: a witness tracks nothing")
+	} else if err := node.SetTrack(s.track); err != nil {
+		return usagef("setup: --track: %w", err)
 	}
 	text, err := nodefiles.ReadSecret(s.file, s.secret)
 	if err != nil {
@@ -201,13 +208,16 @@ func (s *setup) next(hosts hostnet.Interfaces) (nodefiles.Node, error) {
 // printNext prints what to do after the files are written.
 func (s *setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 	fmt.Fprintf(out, "wrote %s and %s\n", s.file, nodefiles.SecretFile(s.file))
+	for _, entry := range n.Track {
+		fmt.Fprintf(out, "this director tracks %s\n", entry)
+	}
 	if s.join == "" && len(n.Join) > 1 {
 		vip := ""
 		if n.VIP != n.Sync {
 			vip = " --vip " + cmp.Or(n.VIP, "none")
 		}
 		line := fmt.Sprintf("ipvs-ha setup --join %s --cluster %s --secret %s", n.JoinList(), n.Cluster, strings.Fields(text)[0])
-		fmt.Fprintf(out, "\nOn every other node, run this line as root. It contains the cluster's secret:\n  %s%s\n", line, vip)
+		fmt.Fprintf(out, "\nOn every other node, run this line as root. It contains the cluster's secret:\n  %s%s%s\n", line, n.TrackFlags(), vip)
 		if len(n.Witness) > 0 {
 			fmt.Fprintf(out, "On the witness, %s, run:\n  %s --witness\n", n.Witness[0], line)
 		}

@@ -78,6 +78,7 @@ const (
 	NotJoined    Code = "not-joined"    // a node is waiting to join
 	NotEligible  Code = "not-eligible"  // a director is not eligible, for a reason other than a fault
 	Timings      Code = "timings"       // two nodes have different timings
+	TrackDiffers Code = "track-differs" // two directors track different objects
 	Unpunctual   Code = "unpunctual"    // a node is too slow for the leases of its profile
 	OldRelease   Code = "old-release"   // a member's release does not understand all changes
 	Holding      Code = "holding"       // a director holds the VIPs without a quorum

@@ -78,6 +78,7 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 	if len(state.Members) == 0 { // not a member of any cluster yet
 		status.Nodes = []api.NodeStatus{r.Own()}
 	}
+	compareTracks(status.Nodes)
 	status.Serving, status.Faults = view{node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: status.Nodes}.judge()
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
@@ -133,6 +134,7 @@ func (r *Reporter) Own() api.NodeStatus {
 		Role:            RoleName(r.director == nil),
 		Version:         r.version,
 		Raft:            state.Raft,
+		Track:           tracked(r.cfg),
 		API:             remoteAddress(r.cfg),
 		State:           api.StateWitness,
 		AppliedRevision: r.replica.State().Revision(),

@@ -29,8 +29,9 @@ type Node struct {
 	Expect    int          // 0: the node only joins
 	Witness   []netip.Addr // at most one; only the first node knows it
 	IsWitness bool
-	Sync      string // interface; empty on a witness
-	VIP       string // interface; empty: none
+	Sync      string   // interface; empty on a witness
+	VIP       string   // interface; empty: none
+	Track     []string // entries, as YAML
 }
 
 // config returns the configuration file.
@@ -57,6 +58,9 @@ func (n Node) config(secretFile string) string {
 	}
 	if n.VIP != "" {
 		fmt.Fprintf(&b, "vip: {interface: %q}\n", n.VIP)
+	}
+	if len(n.Track) > 0 {
+		fmt.Fprintf(&b, "track:\n  - %s\n", strings.Join(n.Track, "\n  - "))
 	}
 	return b.String()
 }

@@ -1,0 +1,79 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/track"
+)
+
+// tracked returns what a director tracks, in the form in which directors are compared.
+func tracked(cfg configs.Config) []api.Tracked {
+	if cfg.Role == configs.Witness {
+		return nil
+	}
+	list := []api.Tracked{}
+	for _, t := range cfg.Track {
+		kind, name := track.Object(t).Summary(cfg.Cluster.Address)
+		list = append(list, api.Tracked{Kind: kind, Name: name, Primary: t.Primary})
+	}
+	return list
+}
+
+// compareTracks adds to each director's faults how its track differs.
+func compareTracks(nodes []api.NodeStatus) {
+	for i, n := range nodes {
+		nodes[i].Faults = append(n.Faults, trackFaults(n, nodes)...)
+	}
+}
+
+// trackFaults compares what n tracks with the other directors. If it has fewer objects of a kind, it may
+// take the VIPs without the application. Other names for as many objects are often intended.
+func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
+	if n.Track == nil { // a witness, or an older release
+		return nil
+	}
+	var lacks, differs []string
+	for _, other := range nodes {
+		for _, t := range other.Track {
+			text := t.Kind + " " + t.Name
+			if t.Primary {
+				text += " with primary: true"
+			}
+			switch {
+			case slices.Contains(n.Track, t):
+			case countLike(n.Track, t) < countLike(other.Track, t):
+				lacks = append(lacks, text)
+			case t.Kind != "interface": // each host has its own names
+				differs = append(differs, text)
+			}
+		}
+	}
+	report := func(list []string, format string) api.Fault {
+		slices.Sort(list)
+		return reply.Fault(fault.TrackDiffers, fmt.Sprintf(format, strings.Join(slices.Compact(list), ", ")))
+	}
+	if len(lacks) > 0 {
+		return []api.Fault{report(lacks, "does not track %s, as another director does, and so may take the VIPs without it")}
+	}
+	if len(differs) > 0 {
+		f := report(differs, "tracks something else where another director tracks %s")
+		f.Severity = api.Note
+		return []api.Fault{f}
+	}
+	return nil
+}
+
+func countLike(list []api.Tracked, like api.Tracked) (count int) {
+	for _, t := range list {
+		if t.Kind == like.Kind && t.Primary == like.Primary {
+			count++
+		}
+	}
+	return count
+}

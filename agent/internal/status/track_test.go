@@ -1,0 +1,47 @@
+package status
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+)
+
+func TestTrackDiffers(t *testing.T) {
+	const older = "older"
+	for _, c := range []struct{ d1, d2, want string }{
+		{"{process: haproxy}", "", "attention: d2: does not track process haproxy, as another"},
+		{"{process: a}", "{process: a}, {process: b}", "attention: d1: does not track process b,"},
+		{"{file: /run/p, primary: true}", "{file: /run/p}", "attention: d2: does not track file /run/p with primary: true,"},
+		{"{exec: [/bin/check, secret]}, {http: 'http://127.0.0.1/h?secret'}", "", "d2: does not track exec /bin/check, http 127.0.0.1:80/h, as"},
+		{"{process: haproxy}", "{process: nginx}", "note: d2: tracks something else where another director tracks process haproxy"},
+		{"{file: /run/p, absent: true}", "{file: /run/p}", "note: d2: tracks something else where another director tracks file /run/p (absent)"},
+		{"{process: a}, {process: b}", "{process: b, fall: 3}, {process: a}", ""},
+		{"{tcp: '10.9.0.1:80'}, {interface: eth1}, {gateway: 'fe80::1%eth1'}", "{tcp: '10.9.0.2:80'}, {interface: ens3}, {gateway: 'fe80::1%ens3'}", ""},
+		{"{process: haproxy}", older, ""},
+	} {
+		v := cast("d1", "d2", "w")
+		for i, text := range []string{c.d1, c.d2} {
+			if text == older {
+				continue
+			}
+			cfg, err := configs.Parse(fmt.Appendf(nil, "node: d\ncluster: {name: lb, address: 10.9.0.%d, expect: 1}\ntrack: [%s]", i+1, text), "c.yaml")
+			if err != nil {
+				t.Fatal(err)
+			}
+			var received api.NodeStatus
+			sent, _ := json.Marshal(api.NodeStatus{Track: tracked(cfg)})
+			if err := json.Unmarshal(sent, &received); err != nil {
+				t.Fatal(err)
+			}
+			v.nodes[i].Track = received.Track
+		}
+		compareTracks(v.nodes)
+		if _, got, _ := strings.Cut(told(v, 0), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("[%s] and [%s]: %q, want %q", c.d1, c.d2, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package nodefiles
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+var shortEntry = regexp.MustCompile(`^([a-z]+)[=:](\S+)$`)
+
+// SetTrack sets the entries of "track". Each text is KEY=VALUE, or YAML for an entry or a list of entries.
+//
+// The same texts are given to all nodes, so the address of any node in a tcp or http check stands for
+// this node. Otherwise all directors would check the first one.
+func (n *Node) SetTrack(texts []string) error {
+	for _, text := range texts {
+		source := text
+		if m := shortEntry.FindStringSubmatch(text); m != nil && m[1] == "exec" {
+			source = fmt.Sprintf("exec: [%q]", m[2])
+		} else if m != nil {
+			source = fmt.Sprintf("%s: %q", m[1], m[2])
+		}
+		var doc yaml.Node
+		err := yaml.Unmarshal([]byte(source), &doc)
+		wrong := fmt.Errorf("%q is not an entry of track; write it like process=haproxy or '{process: haproxy, fall: 3}'", text)
+		if err != nil || len(doc.Content) == 0 {
+			return wrong
+		}
+		entries := doc.Content
+		if entries[0].Kind == yaml.SequenceNode {
+			entries = entries[0].Content
+		}
+		for _, entry := range entries {
+			if entry.Kind != yaml.MappingNode {
+				return wrong
+			}
+			n.localize(entry)
+			entry.Style = yaml.FlowStyle
+			line, err := yaml.Marshal(entry)
+			if err != nil {
+				return wrong
+			}
+			n.Track = append(n.Track, strings.TrimSpace(string(line)))
+		}
+	}
+	return nil
+}
+
+func (n *Node) localize(entry *yaml.Node) {
+	for i := 0; i < len(entry.Content); i += 2 {
+		key, value := entry.Content[i].Value, entry.Content[i+1]
+		if key != "tcp" && key != "http" {
+			continue
+		}
+		for _, a := range n.Join {
+			host := regexp.MustCompile(`^((?:https?://)?\[?)` + regexp.QuoteMeta(a.String()) + `(\]|:\d+(?:$|[/?])|[/?]|$)`)
+			value.Value = host.ReplaceAllString(value.Value, "${1}"+n.Address.String()+"${2}")
+		}
+	}
+}
+
+// TrackFlags returns the flags that give the entries of "track" to another node, quoted for a shell.
+func (n Node) TrackFlags() (flags string) {
+	for _, entry := range n.Track {
+		flags += " --track '" + strings.ReplaceAll(entry, "'", `'\''`) + "'"
+	}
+	return flags
+}
