@@ -49,8 +49,12 @@ type outcome struct {
 	passed bool
 	failed []string // stages
 	logged string   // the last message
+	told   []string // the last messages up to the first failure, with those of subtests
 	excuse string   // a reason for skipping that no stage can remove
 }
+
+// maxTold is the number of messages shown for a failed test. A CI service may keep only the end of the output.
+const maxTold = 12
 
 type outcomes map[string]outcome
 
@@ -96,11 +100,18 @@ func (all outcomes) read(results fs.FS, stage string) error {
 		if err := decoder.Decode(&e); err != nil {
 			return err
 		}
-		if e.Test == "" || strings.Contains(e.Test, "/") {
+		if e.Test == "" {
 			continue
 		}
-		name := strings.TrimPrefix(e.Package, "github.com/ipvs-ha/ipvs-ha/") + "." + e.Test
+		test, subtest, _ := strings.Cut(e.Test, "/")
+		name := strings.TrimPrefix(e.Package, "github.com/ipvs-ha/ipvs-ha/") + "." + test
 		o := all[name]
+		if len(o.failed) == 0 && logLine.MatchString(e.Output) {
+			o.told = append(o.told[max(0, len(o.told)+1-maxTold):], strings.TrimSpace(e.Output))
+		}
+		if all[name] = o; subtest != "" {
+			continue
+		}
 		switch e.Action {
 		case "pass":
 			o.passed = true
@@ -128,6 +139,9 @@ func (all outcomes) print(w io.Writer) (failed int) {
 		case len(o.failed) > 0:
 			failed++
 			fmt.Fprintf(w, "FAILED in %s: %s\n", strings.Join(o.failed, ", "), name)
+			for _, line := range o.told {
+				fmt.Fprintf(w, "    %.300s\n", line)
+			}
 		case o.passed:
 			passed++
 		case o.excuse != "":

@@ -25,6 +25,7 @@ func TestSummary(t *testing.T) {
 		{"another target runs it", green, skip, campaign, true, "skipped 1: only in make campaign\n0 passed, 0 failed, 1 skipped"},
 		{"no stage runs it", green, skip, skip, false, "in every stage: vip.TestFence"},
 		{"it passes in another stage", green, fail, pass, false, "FAILED in unit: vip.TestFence"},
+		{"the failure is explained", green, test + `"output", "Output": "  a_test.go:2: two owners\n"}` + fail, skip, false, "vip.TestFence\n    a_test.go:2: two owners\n0 passed"},
 		{"it passes on a second try", green, "", fail + pass, false, "0 passed, 1 failed"},
 		{"a stage without tests fails", green + "lint 2 5\n", pass, pass, false, "lint             FAILED"},
 		{"results are cut short", green, pass, test, false, "1m1s"},
