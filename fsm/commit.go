@@ -24,18 +24,9 @@ func (m commit) level() int { return Replace{Checks: m.Checks}.level() }
 // apply removes the stage and replaces the table. With an error that matches ErrNotStaged
 // it changes nothing, and result.Staged is the number of parts that are present.
 func (m commit) apply(s State, c Command, result *Result) (State, error) {
-	at := s.findStage(c.ID, m.stageName)
-	if at < 0 {
-		return s, reject(NotStaged, errors.New("no part of the new table is present: the parts were lost, or dropped to make room"))
-	}
-	g := s.stages[at]
-	if len(g.pieces) < g.Parts {
-		result.Staged = len(g.pieces)
-		return s, reject(NotStaged, fmt.Errorf("%d of %d parts of the new table are present", len(g.pieces), g.Parts))
-	}
-	s.stages = s.without(at)
-	if g.sum.String() != g.Sum {
-		return s, errors.New("the parts of the new table do not match the checksum of the commit")
+	s, g, err := s.endStage(c.ID, m.stageName, result)
+	if err != nil {
+		return s, err
 	}
 	doc, err := g.document()
 	if err != nil {
@@ -44,6 +35,24 @@ func (m commit) apply(s State, c Command, result *Result) (State, error) {
 	doc.Sync, doc.Timeouts, doc.VIPs, doc.Checks = m.Sync, m.Timeouts, m.VIPs, m.Checks
 	c.Request = doc
 	return s.after(c, result)
+}
+
+// endStage removes a complete stage from s, and returns it.
+func (s State) endStage(id string, name stageName, result *Result) (State, stage, error) {
+	at := s.findStage(id, name)
+	if at < 0 {
+		return s, stage{}, reject(NotStaged, errors.New("no part of the new table is present: the parts were lost, or dropped to make room"))
+	}
+	g := s.stages[at]
+	if len(g.pieces) < g.Parts {
+		result.Staged = len(g.pieces)
+		return s, stage{}, reject(NotStaged, fmt.Errorf("%d of %d parts of the new table are present", len(g.pieces), g.Parts))
+	}
+	s.stages = s.without(at)
+	if g.sum.String() != g.Sum {
+		return s, stage{}, errors.New("the parts of the new table do not match the checksum of the commit")
+	}
+	return s, g, nil
 }
 
 // document joins the pieces.

@@ -115,7 +115,8 @@ func (d *digester) of(s State) Digest {
 		Drains    []ipvs.Drain  `json:"drains,omitempty"`
 		History   [][2]uint64   `json:"history,omitempty"`
 		Tokens    []Token       `json:"tokens,omitempty"`
-	}{d.objects.String(), s.table.Settings(), s.revision, s.level, s.term, s.directors, s.effective.Drains().List(), history, s.tokens})
+		Ahead     uint64        `json:"ahead,omitempty"`
+	}{d.objects.String(), s.table.Settings(), s.revision, s.level, s.term, s.directors, s.effective.Drains().List(), history, s.tokens, s.ahead})
 	progress := uint64(s.level + len(s.answers))
 	if len(s.answers) == maxAnswers {
 		progress += s.answers[0].result.Index

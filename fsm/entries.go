@@ -11,11 +11,14 @@ import (
 const maxEnvelope = 1 << 10
 
 // Entries returns c as one or more log entries. Propose them in order, each after the
-// previous one is committed. Only a new table can have several: parts, and a last entry that
+// previous one is committed. Only a new table or a restore can have several: parts, and a last entry that
 // commits them. The error is a *Rejection.
 func (c Command) Entries() ([][]byte, error) { return c.entries(MaxCommandSize) }
 
 func (c Command) entries(limit int) ([][]byte, error) {
+	if r, ok := c.Request.(restore); ok && r.backup != nil {
+		return r.entries(c, limit)
+	}
 	table, ok := c.Request.(Replace)
 	if !ok {
 		entry, err := c.encode(limit)
@@ -36,7 +39,25 @@ func (c Command) entries(limit int) ([][]byte, error) {
 			return [][]byte{entry}, nil
 		}
 	}
-	name, size := stageName{Parts: len(parts)}, 0
+	entries, name, err := c.encodeParts(parts, limit)
+	if err != nil {
+		return nil, err
+	}
+	size := 0
+	for _, entry := range entries {
+		size += len(entry)
+	}
+	if len(parts) > maxParts || size > maxStaged {
+		return nil, reject(Invalid, fmt.Errorf("%w: the new table has %d bytes in %d log entries, the limits are %d and %d", ErrTooLarge, size, len(parts), maxStaged, maxParts))
+	}
+	c.Request = commit{stageName: name, Sync: table.Sync, Timeouts: table.Timeouts, VIPs: table.VIPs, Checks: table.Checks}
+	last, err := c.marshal(limit)
+	return append(entries, last), err
+}
+
+// encodeParts names and numbers the parts of c, and returns their log entries.
+func (c Command) encodeParts(parts []*part, limit int) ([][]byte, stageName, error) {
+	name := stageName{Parts: len(parts)}
 	var sum digest
 	for _, p := range parts {
 		sum = p.chain(sum)
@@ -45,19 +66,13 @@ func (c Command) entries(limit int) ([][]byte, error) {
 	var entries [][]byte
 	for i, p := range parts {
 		p.stageName, p.Number = name, i
-		entry, err := Command{V: c.V, ID: c.ID, By: c.By, Request: *p}.marshal(limit)
+		entry, err := Command{V: Version, ID: c.ID, By: c.By, Request: *p}.marshal(limit)
 		if err != nil {
-			return nil, err
+			return nil, name, err
 		}
-		size += len(entry)
 		entries = append(entries, entry)
 	}
-	if len(parts) > maxParts || size > maxStaged {
-		return nil, reject(Invalid, fmt.Errorf("%w: the new table has %d bytes in %d log entries, the limits are %d and %d", ErrTooLarge, size, len(parts), maxStaged, maxParts))
-	}
-	c.Request = commit{stageName: name, Sync: table.Sync, Timeouts: table.Timeouts, VIPs: table.VIPs, Checks: table.Checks}
-	last, err := c.marshal(limit)
-	return append(entries, last), err
+	return entries, name, nil
 }
 
 // split encodes services as one or more parts of at most limit bytes.

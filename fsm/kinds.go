@@ -33,6 +33,7 @@ var kinds = []kind{
 	row[Rollback](kind{name: "the rollback", field: func(e *envelope) *json.RawMessage { return &e.Rollback }, digest: 5, remembered: true, limited: true}),
 	row[Confirm](kind{name: "the confirmation", field: func(e *envelope) *json.RawMessage { return &e.Confirmed }, digest: 6, remembered: true}),
 	row[ChangeTokens](kind{name: "the tokens", field: func(e *envelope) *json.RawMessage { return &e.Tokens }, digest: 7, remembered: true}),
+	row[restore](kind{name: "the restore", field: func(e *envelope) *json.RawMessage { return &e.Restore }, digest: 8, remembered: true, replaces: true, staged: true}),
 	row[Report](kind{name: "the verdicts", field: func(e *envelope) *json.RawMessage { return &e.Report }}),
 	row[Raise](kind{name: "the level", field: func(e *envelope) *json.RawMessage { return &e.Level }}),
 }
@@ -99,6 +100,7 @@ type envelope struct {
 	Rollback   json.RawMessage `json:"rollback,omitempty"`
 	Confirmed  json.RawMessage `json:"confirmed,omitempty"` // a Confirm
 	Tokens     json.RawMessage `json:"tokens,omitempty"`
+	Restore    json.RawMessage `json:"restore,omitempty"`
 
 	Time    time.Time    `json:"time,omitzero"`
 	Node    string       `json:"node,omitempty"`

@@ -20,11 +20,12 @@ type Result struct {
 	// Difference counts the changes to the table. It is nil if the command did not change the
 	// table, or was repeated.
 	Difference *ipvs.Difference `json:"difference,omitempty"`
+	Ahead      uint64           `json:"ahead,omitempty"` // how far revisions are ahead of indexes; see State.Revision
 }
 
 // Changed reports whether the command changed the table. For a repeated command it reports
 // whether the first occurrence did.
-func (r Result) Changed() bool { return r.Rejected == nil && r.Revision == r.Index }
+func (r Result) Changed() bool { return r.Rejected == nil && r.Revision == r.Index+r.Ahead }
 
 // Encode returns r in the form that DecodeResult reads.
 func (r Result) Encode() []byte {

@@ -48,6 +48,7 @@ type snapshotHead struct {
 	Drains    int        `json:"drains,omitempty"`   // drained servers
 	History   int        `json:"history,omitempty"`  // revisions
 	Tokens    int        `json:"tokens,omitempty"`
+	Ahead     uint64     `json:"ahead,omitempty"` // see State.Revision
 }
 
 type snapshotAnswer struct {
@@ -77,7 +78,7 @@ func (s State) encode(w io.Writer) error {
 	enc := json.NewEncoder(w)
 	doc := s.table.Settings()
 	head := snapshotHead{
-		V: Version, Revision: s.revision, Index: s.index, Services: s.table.Len(), Answers: len(s.answers),
+		V: Version, Revision: s.revision, Index: s.index, Ahead: s.ahead, Services: s.table.Len(), Answers: len(s.answers),
 		Sync: doc.Sync, Timeouts: doc.Timeouts, VIPs: doc.VIPs, Checks: doc.Checks,
 	}
 	for _, section := range sections {
@@ -120,7 +121,7 @@ func readSnapshot(r io.Reader) (State, error) {
 		}
 		doc.Services = append(doc.Services, s)
 	}
-	state := State{index: head.Index}
+	state := State{index: head.Index, ahead: head.Ahead}
 	for range head.Answers {
 		a, err := lines.answer()
 		if err != nil {
@@ -183,7 +184,7 @@ func (l *lineReader) head() (snapshotHead, error) {
 		err = fmt.Errorf("line 1: %d services, the limit is %d", head.Services, ipvs.MaxServices)
 	case head.Answers < 0 || head.Answers > maxAnswers:
 		err = fmt.Errorf("line 1: %d answers, the limit is %d", head.Answers, maxAnswers)
-	case head.Revision > head.Index:
+	case head.Revision > head.Index+head.Ahead:
 		err = fmt.Errorf("line 1: revision %d is above index %d", head.Revision, head.Index)
 	}
 	return head, err

@@ -14,7 +14,7 @@ import (
 // A new table that is too large for one log entry is proposed as several parts and a
 // commit. The state collects the parts in a stage, which users do not see. The commit then
 // replaces the table at once, or changes nothing. Each part is decoded when it is applied,
-// which keeps the commit fast.
+// which keeps the commit fast. A backup travels in the same way, as parts with Data and a restore.
 //
 // Applying a part twice changes nothing, so a client that does not know whether a part was
 // committed proposes the part again. Unfinished stages are dropped: the least recently used
@@ -23,7 +23,7 @@ import (
 // Limits of stages.
 const (
 	maxStages = 4
-	maxStaged = ipvs.MaxDocument // bytes of log entries, of all stages
+	maxStaged = ipvs.MaxDocument // bytes of log entries, of all stages; only a backup may be larger, and is then alone
 	maxParts  = 1024             // of one stage
 	stageLife = 10_000           // log indexes since the last use of a stage
 )
@@ -50,6 +50,7 @@ type part struct {
 	Number    int             `json:"number"`              // from 0
 	Continues bool            `json:"continues,omitempty"` // the first service continues the last service of the previous part
 	Services  json.RawMessage `json:"services"`
+	Data      []byte          `json:"data,omitempty"` // of a backup file
 }
 
 // chain returns the sum over p and all parts before it. sum is the sum over the parts
@@ -62,7 +63,11 @@ func (p *part) chain(sum digest) digest {
 		continues[0] = 1
 	}
 	h.Write(continues)
-	h.Write(p.Services)
+	if len(p.Data) > 0 {
+		h.Write(p.Data)
+	} else {
+		h.Write(p.Services)
+	}
 	return digest(h.Sum(nil))
 }
 
@@ -81,6 +86,7 @@ type stage struct {
 type piece struct {
 	Continues bool           `json:"continues,omitempty"`
 	Services  []ipvs.Service `json:"services"`
+	Data      []byte         `json:"data,omitempty"`
 }
 
 func (p part) check(c Command) error {
@@ -94,8 +100,13 @@ func (p part) check(c Command) error {
 	return errors.Join(errs...)
 }
 
-// level returns 0: apply checks the services once they are decoded.
-func (p part) level() int { return 0 }
+// level ignores the services: apply checks them once they are decoded.
+func (p part) level() int {
+	if p.Data != nil {
+		return levelExtended
+	}
+	return 0
+}
 
 // apply adds p to its stage. result.Staged is then the number of parts in the stage.
 func (p part) apply(s State, c Command, result *Result) (State, error) {
@@ -114,14 +125,14 @@ func (p part) apply(s State, c Command, result *Result) (State, error) {
 	case p.Number > len(g.pieces):
 		return s, reject(NotStaged, fmt.Errorf("part %d of the table arrived, but only %d parts are present: earlier parts were lost, or dropped to make room", p.Number, len(g.pieces)))
 	case p.Number == len(g.pieces):
-		next := piece{Continues: p.Continues}
+		next := piece{Continues: p.Continues, Data: p.Data}
 		if err := strictJSON(p.Services, &next.Services); err != nil {
 			return s, fmt.Errorf("decode part %d of the table: %w", p.Number, err)
 		}
 		if err := s.checkLevel(Replace{Services: next.Services}.level()); err != nil {
 			return s, err
 		}
-		if g.size += c.size; g.size > maxStaged {
+		if g.size += c.size; g.size > maxStaged && len(p.Data) == 0 {
 			return s, fmt.Errorf("the log entries of the new table have more than %d bytes, which is the limit", maxStaged)
 		}
 		g.pieces, g.sum = append(g.pieces, next), p.chain(g.sum)
@@ -144,7 +155,7 @@ func makeRoom(stages []stage, g stage) []stage {
 	for _, other := range stages {
 		size += other.size
 	}
-	for len(stages) >= maxStages || size > maxStaged {
+	for len(stages) >= maxStages || len(stages) > 0 && size > maxStaged {
 		size -= stages[0].size
 		stages = stages[1:]
 	}
@@ -216,7 +227,7 @@ func readStage(lines *lineReader, index uint64) (stage, error) {
 	if err := g.check(); err != nil {
 		return stage{}, fmt.Errorf("line %d: %w", lines.number, err)
 	}
-	if written.Pieces > g.Parts || g.size < 0 || g.size > maxStaged || g.used > index {
+	if written.Pieces > g.Parts || g.size < 0 || g.size > maxParts*MaxCommandSize || g.used > index {
 		return stage{}, fmt.Errorf("line %d: %d of %d parts, %d bytes, used at index %d", lines.number, written.Pieces, g.Parts, g.size, g.used)
 	}
 	var err error

@@ -15,6 +15,7 @@ type State struct {
 	effective ipvs.Effective // for the kernels; see withTable
 	revision  uint64
 	index     uint64
+	ahead     uint64     // see Revision
 	level     int        // see MaxLevel
 	term      uint64     // of the newest Report
 	directors []Director // by name; without those at their defaults
@@ -25,7 +26,8 @@ type State struct {
 }
 
 // Revision returns the log index of the last command that changed the operator's table, or
-// 0 before the first. Other commands keep the revision.
+// 0 before the first. Other commands keep the revision. After the restore of a backup with a higher
+// revision, all revisions are ahead of their indexes by the same amount.
 func (s State) Revision() uint64 { return s.revision }
 
 // Index returns the log index of the last command that was applied. Raft's own entries
@@ -79,7 +81,7 @@ func (s State) after(c Command, result *Result) (State, error) {
 func (s State) apply(index uint64, data []byte, known map[string]answer) (State, Result) {
 	s.index = index
 	s = s.expire(index)
-	result := Result{Revision: s.revision, Index: index}
+	result := Result{Revision: s.revision, Index: index, Ahead: s.ahead}
 	c, sum, err := decode(data)
 	if err == nil {
 		err = s.checkLevel(c.Level())
@@ -105,7 +107,7 @@ func (s State) apply(index uint64, data []byte, known map[string]answer) (State,
 	if !remembered || errors.Is(err, ErrNotStaged) {
 		return next, result
 	}
-	result.Revision = next.revision
+	result.Revision, result.Ahead = next.revision, next.ahead
 	next.answers = remember(next.answers, answer{id: c.ID, sum: sum, result: result})
 	if next.revision != s.revision {
 		difference := s.table.Difference(next.table)

@@ -1,0 +1,160 @@
+package fsm
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A backup file begins with the line "ipvs-ha backup VERSION SUM". SUM is the SHA-256 of the rest,
+// which is compressed with gzip: a line with the BackupOrigin, and a snapshot.
+const (
+	backupMagic   = "ipvs-ha backup "
+	backupVersion = 1
+
+	// MaxBackup bounds a backup file, in bytes.
+	MaxBackup   = 128 << 20
+	maxUnpacked = 4 * MaxBackup
+	maxRestored = 1 << 52 // revision; JSON numbers are exact up to twice that
+)
+
+// BackupOrigin says where and when a backup was made.
+type BackupOrigin struct {
+	Cluster   string    `json:"cluster"`
+	ClusterID string    `json:"cluster_id"`
+	Node      string    `json:"node"`
+	Time      time.Time `json:"time"`
+	// Unconfirmed is a revision that the backup leaves out, because it was awaiting confirmation.
+	Unconfirmed uint64 `json:"unconfirmed,omitempty"`
+}
+
+// Backup is a decoded backup file. It must not be modified.
+type Backup struct {
+	BackupOrigin
+	State State
+	file  []byte
+}
+
+// Backup returns a file with all that operators have set. Verdicts and remembered answers mean
+// nothing at another time, and are left out. So is a change that may yet be undone.
+func (s State) Backup(origin BackupOrigin) ([]byte, error) {
+	saved := State{
+		table: s.table, revision: s.revision, index: s.revision, level: s.level, history: s.history,
+		directors: s.directors, tokens: s.tokens, effective: ipvs.Effective{}.WithDrains(s.effective.Drains()),
+	}
+	if s.Unconfirmed() != nil {
+		saved.history = s.history[:len(s.history)-1]
+		last := saved.history[len(saved.history)-1]
+		origin.Unconfirmed, saved.table, saved.revision = s.revision, last.Table, last.Number
+	}
+	var packed bytes.Buffer
+	zip := gzip.NewWriter(&packed)
+	if err := errors.Join(json.NewEncoder(zip).Encode(origin), writeSnapshot(zip, saved), zip.Close()); err != nil {
+		return nil, fmt.Errorf("encode the backup: %w", err)
+	}
+	return append(backupLine(packed.Bytes()), packed.Bytes()...), nil
+}
+
+func backupLine(packed []byte) []byte {
+	return fmt.Appendf(nil, "%s%d %x\n", backupMagic, backupVersion, sha256.Sum256(packed))
+}
+
+// IsBackup reports whether file begins like a backup of any version.
+func IsBackup(file []byte) bool { return bytes.HasPrefix(file, []byte(backupMagic)) }
+
+// ReadBackup checks and decodes a backup file, which must not be modified afterwards. The error matches
+// errors.ErrUnsupported if the file needs a later release.
+func ReadBackup(file []byte) (*Backup, error) {
+	switch {
+	case len(file) == 0:
+		return nil, errors.New("the file is empty")
+	case !IsBackup(file):
+		return nil, errors.New("not a file that ipvs-ha backup has written")
+	case len(file) > MaxBackup:
+		return nil, fmt.Errorf("the backup is larger than the limit of %d MiB", MaxBackup>>20)
+	}
+	line, packed, _ := bytes.Cut(file[len(backupMagic):], []byte("\n"))
+	word, _, _ := bytes.Cut(line, []byte(" "))
+	if v, err := strconv.Atoi(string(word)); err == nil && v > backupVersion {
+		return nil, fmt.Errorf("the backup has format version %d, this release supports version %d: upgrade ipvs-ha: %w", v, backupVersion, errors.ErrUnsupported)
+	}
+	if !bytes.HasPrefix(file, backupLine(packed)) {
+		return nil, errors.New("the checksum does not match: the backup is damaged, truncated or was copied as text")
+	}
+	b := &Backup{file: file}
+	if err := b.unpack(packed); errors.Is(err, errors.ErrUnsupported) {
+		return nil, fmt.Errorf("the backup is from a later release: %w", err)
+	} else if err != nil {
+		return nil, fmt.Errorf("the backup is not valid: %w", err)
+	}
+	return b, nil
+}
+
+func (b *Backup) unpack(packed []byte) error {
+	zip, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		return err
+	}
+	content := bufio.NewReader(io.LimitReader(zip, maxUnpacked))
+	line, err := content.ReadSlice('\n')
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(line, &b.BackupOrigin); err != nil {
+		return err
+	}
+	if b.State, err = readSnapshot(content); err != nil {
+		return err
+	}
+	// Unlike a snapshot, the file comes from outside.
+	s := b.State
+	history := s.revisions()
+	if last := history[len(history)-1]; s.revision > maxRestored || last.Number != s.revision || !last.Table.Equal(s.table) {
+		return fmt.Errorf("revision %d is too high, or not the last of the history", s.revision)
+	}
+	for i, r := range history {
+		if r.Confirm != 0 || i > 0 && history[i-1].Number >= r.Number {
+			return fmt.Errorf("revision %d is out of order, or not confirmed", r.Number)
+		}
+	}
+	for _, t := range s.tokens {
+		if err := t.check(); err != nil {
+			return fmt.Errorf("token %q: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// Continues reports whether b is a later state of the cluster of earlier, or of a cluster that was
+// restored or recovered from it.
+func (b *Backup) Continues(earlier *Backup) bool {
+	if b.ClusterID == earlier.ClusterID {
+		return b.State.revision >= earlier.State.revision
+	}
+	history := earlier.State.revisions()
+	last := history[len(history)-1]
+	return last.Number > 0 && slices.ContainsFunc(b.State.history, func(r *Revision) bool {
+		return r.Number == last.Number && r.Time.Equal(last.Time) && r.Table.Equal(last.Table)
+	})
+}
+
+// Directors returns the settings that differ from the defaults, sorted by name. They must not be modified.
+func (s State) Directors() []Director { return s.directors }
+
+// revisions returns the history or, if none is kept, the current table alone.
+func (s State) revisions() []*Revision {
+	if len(s.history) == 0 {
+		return []*Revision{{Number: s.revision, Table: s.table}}
+	}
+	return s.history
+}
