@@ -140,18 +140,21 @@ func (d *disk) age() bool {
 	return len(d.writes) > 0
 }
 
-// test returns once the disk has completed a few writes in a row, each within the limit. It
+// test returns once prepare has succeeded and the disk has then completed a few writes in a row, each within the limit. It
 // estimates how long an election takes on this disk from the median write. After each
 // failure it calls waiting with the reason and tries again. If ctx ends first, it returns ctx's
 // error.
-func (d *disk) test(ctx context.Context, waiting func(error)) (election time.Duration, err error) {
+func (d *disk) test(ctx context.Context, prepare func() error, waiting func(error)) (election time.Duration, err error) {
 	path := filepath.Join(d.dir, "probe")
 	result := make(chan error, 1)
 	retry := probeRetry
-	var took []time.Duration // of the writes that succeeded since the last failure
-	for len(took) < probes {
-		began := time.Now()
-		go func() { result <- probe(path) }()
+	var took []time.Duration // of prepare and the writes that succeeded since the last failure
+	for len(took) <= probes {
+		began, step := time.Now(), prepare
+		if len(took) > 0 {
+			step = func() error { return probe(path) }
+		}
+		go func() { result <- step() }()
 		late := time.NewTimer(d.limit)
 		select {
 		case <-ctx.Done():
@@ -181,10 +184,13 @@ func (d *disk) test(ctx context.Context, waiting func(error)) (election time.Dur
 		select {
 		case <-ctx.Done():
 			return 0, ctx.Err()
+		case <-d.failed:
+			return 0, d.err
 		case <-time.After(retry):
 		}
 		retry = min(2*retry, maxProbeRetry)
 	}
+	took = took[1:]
 	slices.Sort(took)
 	d.commit = took[probes/2]
 	return electionProbes * d.commit, nil

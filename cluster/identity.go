@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -72,10 +73,11 @@ type stamp struct {
 
 // An identity is the record of a data directory and the lock on that directory.
 type identity struct {
-	dir  string
-	disk *disk
-	lock *os.File
-	log  *store // raft.db, which holds the stamp; nil until bind
+	dir     string
+	disk    *disk
+	lock    atomic.Pointer[os.File] // nil only while unsaved
+	unsaved bool                    // the record is new, and not on disk yet; see create
+	log     *store                  // raft.db, which holds the stamp; nil until bind
 
 	writing sync.Mutex // guards sum; update holds it while it writes
 	sum     uint32     // of node.json
@@ -89,33 +91,25 @@ type identity struct {
 // and with ErrRemoved or ErrCopied when the node must not run again.
 func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 	dir := disk.dir
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
+	i := &identity{dir: dir, disk: disk}
 	defer func() {
 		if err != nil {
-			lock.Close()
+			i.close()
 		}
 	}()
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, inUse(dir)
-		}
-		return nil, fmt.Errorf("lock the data directory %s: %w", dir, err)
-	}
-	i := &identity{dir: dir, disk: disk, lock: lock}
+	unlocked := i.takeLock()
 	data, err := os.ReadFile(i.path())
+	if unlocked != nil && (!unwritable(unlocked) || !errors.Is(err, fs.ErrNotExist)) {
+		return nil, unlocked
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		// With a new id for an old log, the cluster could count this node twice.
 		if hasLog(dir) {
 			return nil, damaged(dir, identityName, "is missing")
 		}
-		if err := i.save(record{ID: randomID(), Cluster: cluster}); err != nil {
+		i.rec, i.unsaved = record{ID: randomID(), Cluster: cluster}, true
+		if err := i.create(); err != nil && !unwritable(err) { // Run waits for the disk
 			return nil, err
 		}
 	case err != nil:
@@ -139,6 +133,50 @@ func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 		return nil, fmt.Errorf("data directory %s: %w; to join as a new node, run ipvsadm -C and delete the directory", dir, ErrRemoved)
 	}
 	return i, nil
+}
+
+// takeLock creates and locks the directory, unless it has done so before.
+func (i *identity) takeLock() error {
+	if i.lock.Load() != nil {
+		return nil
+	}
+	if err := os.MkdirAll(i.dir, 0o700); err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	path := filepath.Join(i.dir, "lock")
+	lock, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if errors.Is(err, unix.EROFS) { // only NFS needs a writable file for a lock
+		lock, err = os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		lock.Close()
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			return inUse(i.dir)
+		}
+		return fmt.Errorf("lock the data directory %s: %w", i.dir, err)
+	}
+	i.lock.Store(lock)
+	return nil
+}
+
+// create saves the record of a new node, unless it is on disk.
+func (i *identity) create() error {
+	if !i.unsaved {
+		return nil
+	}
+	if err := i.takeLock(); err != nil {
+		return err
+	}
+	if _, err := os.Stat(i.path()); err == nil || hasLog(i.dir) { // for example, a disk was mounted here
+		i.disk.fail("create "+identityName, errors.New("a node's files have appeared meanwhile; start the agent again"))
+		return i.disk.failure()
+	}
+	err := i.save(i.get())
+	i.unsaved = err != nil
+	return err
 }
 
 func (i *identity) path() string { return filepath.Join(i.dir, identityName) }
@@ -179,7 +217,7 @@ func (i *identity) update(f func(*record) error) (record, error) {
 	return next, i.writeStamp()
 }
 
-// save replaces the record, first on disk and then in memory. Only openIdentity and update
+// save replaces the record, first on disk and then in memory. Only create and update
 // call it.
 func (i *identity) save(r record) error {
 	data, err := encode(r)
@@ -248,7 +286,12 @@ func (i *identity) writeStamp() error {
 	return nil
 }
 
-func (i *identity) close() error { return i.lock.Close() }
+func (i *identity) close() error {
+	if lock := i.lock.Load(); lock != nil {
+		return lock.Close()
+	}
+	return nil
+}
 
 // encode returns v as indented JSON, for a file.
 func encode(v any) ([]byte, error) {

@@ -15,14 +15,31 @@ func Replace(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(data)
+	return finish(file, path, data)
+}
+
+// ReplaceShared is Replace for a directory that others write to. Its temporary file is always a new one, so the
+// result has mode 0600, but a crash may leave that file behind.
+func ReplaceShared(path string, data []byte) error {
+	file, err := os.CreateTemp(filepath.Dir(path), ".ipvs-ha-*.new")
+	if err != nil {
+		return err
+	}
+	return finish(file, path, data)
+}
+
+// finish writes and closes file, and renames it to path.
+func finish(file *os.File, path string, data []byte) error {
+	_, err := file.Write(data)
 	if err == nil {
 		err = file.Sync()
 	}
 	if err := errors.Join(err, file.Close()); err != nil {
+		_ = os.Remove(file.Name()) // it would keep a full disk full
 		return err
 	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := os.Rename(file.Name(), path); err != nil {
+		_ = os.Remove(file.Name())
 		return err
 	}
 	dir, err := os.Open(filepath.Dir(path))

@@ -2,8 +2,10 @@ package linearizability
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -75,8 +77,13 @@ var faults = []struct {
 		}
 		leader.awaitExit(exitDisk)
 		r.write(a)
-		must(r.t, os.Remove(ballast))
 		leader.start()
+		r.await(leader.name+" to wait for its disk", func() bool {
+			status, err := leader.api.Status(r.t.Context())
+			return err == nil && strings.Contains(fmt.Sprint(status.Faults), "does not accept writes")
+		})
+		r.write(a)
+		must(r.t, os.Remove(ballast))
 	}},
 }
 
