@@ -28,6 +28,19 @@ type hello struct {
 	Pending   []pendingNode  `json:"waiters,omitempty"` // set by the leader
 	// MemberCommitted is the highest Committed that each member has reported, by id.
 	MemberCommitted map[string]uint64 `json:"heard,omitempty"`
+	// Weighs means that the node's release knows Fitness.Weights.
+	Weighs bool `json:"weighs,omitempty"`
+}
+
+// forAll returns as much of f as all members that answer understand. Directors that rank each other
+// by different rules could pass leadership round in a circle.
+func forAll(f Fitness, answers map[string]hello) Fitness {
+	for _, h := range answers {
+		if !h.Weighs {
+			clear(f.Weights[:])
+		}
+	}
+	return f
 }
 
 // hello returns this node's answer to methodHello.
@@ -41,6 +54,7 @@ func (n *Node) hello() hello {
 		MinLevel:  n.cfg.MinLevel(),
 		Timing:    n.cfg.Profile,
 		Vote:      rec.BootstrapVote,
+		Weighs:    true,
 	}
 	if n.cfg.MACs != nil {
 		h.MACs = n.cfg.MACs()

@@ -21,9 +21,9 @@ const byOperator = "an operator asked for it"
 // the leader loop calls its methods.
 type leadership struct {
 	*base
-	lease      *leaseRunner
-	retryAfter time.Time // no automatic transfer is attempted before this time
-	failures   int       // automatic transfers that have failed in a row
+	lease    *leaseRunner
+	failed   time.Time // when an automatic transfer last failed
+	failures int       // automatic transfers that have failed in a row
 }
 
 // shortReason returns the most serious reason, and how many others there are. The full list could
@@ -47,7 +47,7 @@ func (l *leadership) transferToFitter() {
 		return
 	}
 	best, ok := l.fitter(own)
-	if !ok || time.Now().Before(l.retryAfter) {
+	if !ok || time.Since(l.failed) < l.pause(own) {
 		return
 	}
 	l.lease.do(func(m *lease.Machine) { m.LeaveUntil(l.cfg.Now() + l.cfg.Profile.Lease) })
@@ -55,21 +55,30 @@ func (l *leadership) transferToFitter() {
 	l.log.Info("transferring leadership to a fitter director", "node", best.Name, "reason", own.Why())
 	if err := l.transferTo(best, l.cfg.Node+": "+shortReason(own.Reasons)); err != nil {
 		l.log.Warn("leadership transfer failed; this node stays leader", "fitter", best.Name, "reason", own.Why(), "error", err)
-		l.retryAfter = time.Now().Add(stuckTimeout << min(l.failures, 4)) // raft may still be working on this one
+		l.failed = time.Now()
 		l.failures++
 		return
 	}
 	l.failures = 0
 }
 
+// pause returns the time between a failed transfer, on which raft may still be working, and the next
+// attempt. It stays short for a barred leader or a witness, because nobody serves in the meantime.
+func (l *leadership) pause(own Fitness) time.Duration {
+	if own.Class == lease.WitnessClass {
+		return l.cfg.Profile.Election
+	}
+	return stuckTimeout << min(max(l.failures-1, 0), 4)
+}
+
 // fitter returns the director that should lead instead of this node. That director must answer, have
-// caught up, and be in a better class than own. Preference only decides between such directors.
+// caught up, and be fitter than own. Preference only decides between such directors.
 func (l *leadership) fitter(own Fitness) (best entry, ok bool) {
 	var found Fitness
 	others, _ := l.raft.otherVoters()
 	for _, s := range others {
 		report, fresh := l.report(string(s.ID))
-		if !fresh || report.Class >= own.Class || !l.raft.caughtUp(report.LastIndex) {
+		if !fresh || !report.Fitter(own) || !l.raft.caughtUp(report.LastIndex) {
 			continue
 		}
 		if e := l.raft.member(s); !ok || cmp.Or(report.Compare(found), cmp.Compare(e.ID, best.ID)) < 0 {
@@ -142,7 +151,7 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string) ([]byte, err
 	case err != nil:
 		return nil, err
 	case e.ID == l.id:
-		return []byte(l.id), nil
+		return []byte(l.id), checkFitness(hello{entry: e, Fitness: own}, own)
 	case s.Suffrage != raft.Voter:
 		return nil, fmt.Errorf("%w: %s is not a voter yet", ErrRefused, e.Name)
 	case e.Witness && (someDirector || !l.cfg.Witness):
@@ -163,10 +172,13 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string) ([]byte, err
 	return []byte(e.ID), l.transferTo(e, byOperator)
 }
 
-// checkFitness refuses a director in a worse class than the leader: it would transfer
+// checkFitness refuses a barred director, and one that is less fit than the leader: it would transfer
 // leadership back at once.
 func checkFitness(h hello, leader Fitness) error {
-	if h.Fitness.Class > leader.Class {
+	if h.Fitness.Barred {
+		return fmt.Errorf("%w: %s must not be the active director: %s", ErrRefused, h.Name, h.Fitness.Why())
+	}
+	if leader.Fitter(h.Fitness) {
 		return fmt.Errorf("%w: %s is less fit to be the active director: %s", ErrRefused, h.Name, h.Fitness.Why())
 	}
 	return nil

@@ -20,7 +20,7 @@ func (l *leaseRunner) hear(from string, datagram []byte) {
 	if _, ok := l.raft.server(from); !ok { // removed a moment ago
 		return
 	}
-	after := l.locked(l.fitness(), func(m *lease.Machine) { l.handle(m, from, &message) })
+	after := l.locked(func(m *lease.Machine) { l.handle(m, from, &message) })
 	if len(after) == 0 {
 		return
 	}

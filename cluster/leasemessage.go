@@ -19,6 +19,7 @@ import (
 // nanoseconds. A fitness is class and preference, 1 byte each. An id is the number that its 16
 // hexadecimal digits stand for, and 0 for none. A string is its length (1 byte) and that many bytes.
 // The fitness of others is a count (1 byte), then the id and fitness of each, sorted by id.
+// If a preference has the bit hasWeights, the weights follow it, 2 bytes each.
 type leaseMessage struct {
 	kind   leaseKind
 	number uint64 // of a request or poll, chosen by its sender; the answer echoes it
@@ -48,6 +49,10 @@ const (
 	maxLeaseText    = math.MaxUint8
 	maxLeaseFitness = 32
 )
+
+// hasWeights marks a fitness with weights. Older releases ignore such a datagram, and get the message over
+// TCP. See forAll for how that is avoided.
+const hasWeights = 0x80
 
 var errLeaseMessage = errors.New("not a lease message of this release")
 
@@ -130,6 +135,12 @@ func (e *leaseEncoder) bool(v bool) {
 
 func (e *leaseEncoder) fitness(f lease.Fitness) {
 	e.b = append(e.b, byte(min(max(f.Class, 0), lease.WitnessClass)), byte(min(max(f.Preference, 0), lease.MaxPreference)))
+	if f.Weights != (lease.Weights{}) {
+		e.b[len(e.b)-1] |= hasWeights
+		for _, w := range f.Weights {
+			e.b = binary.BigEndian.AppendUint16(e.b, w)
+		}
+	}
 }
 
 func (e *leaseEncoder) id(id string) {
@@ -198,6 +209,13 @@ func (d *leaseDecoder) bool() bool {
 
 func (d *leaseDecoder) fitness() lease.Fitness {
 	f := lease.Fitness{Class: int(d.byte()), Preference: int(d.byte())}
+	if f.Preference&hasWeights != 0 {
+		f.Preference &^= hasWeights
+		for i := range f.Weights {
+			f.Weights[i] = binary.BigEndian.Uint16(d.take(2))
+		}
+		d.check(f.Weights != lease.Weights{})
+	}
 	d.check(f.Class <= lease.WitnessClass && f.Preference <= lease.MaxPreference)
 	return f
 }

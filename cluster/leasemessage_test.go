@@ -26,6 +26,9 @@ var leaseMessages = []struct {
 	{leaseMessage{kind: leaseGrant, number: 1, report: lease.Report{
 		Fitness: lease.Fitness{Class: 5, Preference: 6}, LastIndex: 7, HandedOver: true, Why: "hi", ReleasedByID: "000000000000000a",
 	}}, "02 0000000000000001 05 06 0000000000000007 01 02 6869 000000000000000a"},
+	{leaseMessage{kind: leaseGrant, number: 1, report: lease.Report{
+		Fitness: lease.Fitness{Class: 5, Preference: 6, Weights: lease.Weights{1, 0, 258}}, LastIndex: 7,
+	}}, "02 0000000000000001 05 86 0001 0000 0102 0000 0000 0000 0000 0000000000000007 00 00 0000000000000000"},
 	{leaseMessage{kind: leaseRefusal, number: 1}, "03 0000000000000001"},
 	{leaseMessage{kind: leasePoll, number: 1, poll: lease.PollRequest{
 		Term: 2, LastIndex: 3, LastTerm: 4, Fitness: lease.Fitness{Class: 5, Preference: 6},
@@ -50,7 +53,7 @@ func TestLeaseMessages(t *testing.T) {
 func TestLeaseMessageLimits(t *testing.T) {
 	m := leaseMessage{kind: leaseRequest, request: lease.Request{Why: strings.Repeat("x", 1000), Fitness: map[string]lease.Fitness{}}}
 	for i := range maxLeaseFitness {
-		m.request.Fitness[fmt.Sprintf("%016x", i+1)] = lease.Fitness{}
+		m.request.Fitness[fmt.Sprintf("%016x", i+1)] = lease.Fitness{Class: 1, Weights: lease.Weights{1}}
 	}
 	if b, ok := m.append(nil); !ok || len(b) > peer.MaxDatagram {
 		t.Errorf("%d bytes, at most %d; encoded: %t", len(b), peer.MaxDatagram, ok)
@@ -80,4 +83,15 @@ func FuzzLeaseMessage(f *testing.F) {
 			t.Errorf("%x is read as %+v, which is %x", b, m, again)
 		}
 	})
+}
+
+// TestNoWeightsBesideAnOlderRelease: it could not read the datagrams, and would rank by another rule.
+func TestNoWeightsBesideAnOlderRelease(t *testing.T) {
+	f := Fitness{Class: 1, Weights: lease.Weights{2}}
+	if got := forAll(f, map[string]hello{"a": {Weighs: true}}); got.Weights != f.Weights {
+		t.Errorf("without an older release: %+v", got)
+	}
+	if got := forAll(f, map[string]hello{"a": {Weighs: true}, "b": {}}); got.Weights != (lease.Weights{}) || got.Class != 1 {
+		t.Errorf("beside one: %+v", got)
+	}
 }

@@ -21,6 +21,8 @@ type leaseRunner struct {
 	early     chan struct{}                        // wakes run: Advance is due earlier than planned
 	datagram  func(to string, message []byte) bool // peer.Datagrams.Send; tests wrap it
 
+	judging sync.Mutex // keeps an older fitness from overtaking a newer one, which would lift a bar
+
 	mu       sync.Mutex
 	machine  *lease.Machine
 	planned  time.Duration  // the next call to Advance, since boot
@@ -44,15 +46,17 @@ func newLeaseRunner(b *base, t *transport, datagram func(to string, message []by
 
 // do calls f with the machine locked, and then carries out the actions that the machine requested.
 func (l *leaseRunner) do(f func(*lease.Machine)) {
-	fitness := l.fitness() // before mu is locked: the agent takes its own locks
-	for _, f := range l.locked(fitness, f) {
+	for _, f := range l.locked(f) {
 		f()
 	}
 }
 
 // locked calls f with the machine locked, and returns the calls that must follow without the lock.
-func (l *leaseRunner) locked(fitness Fitness, f func(*lease.Machine)) (after []func()) {
+func (l *leaseRunner) locked(f func(*lease.Machine)) (after []func()) {
+	l.judging.Lock()
+	fitness := l.fitness() // before mu is locked: the agent takes its own locks
 	l.mu.Lock()
+	l.judging.Unlock()
 	defer l.mu.Unlock()
 	l.machine.SetFitness(fitness)
 	f(l.machine)

@@ -39,8 +39,7 @@ func (m *Machine) extendAlone(now time.Duration) bool {
 	m.wake(now + m.interval())
 	if until := now + length - length/timing.Drift - timing.FenceLateness; until > m.until {
 		m.until = until
-		m.tenures.leased(now)
-		m.hold(until)
+		m.serve(now)
 	}
 	return true
 }

@@ -37,6 +37,9 @@
 // neither can be elected without the other's vote, so the one that has the lease extends it
 // on its own.
 //
+// A barred director ([Fitness.Barred]) votes and leads like any other, so that the cluster can
+// still be changed, but it leaves its lease unused.
+//
 // # Structure
 //
 // A [Machine] is the whole protocol of one node. It does no I/O, starts no goroutine and

@@ -14,15 +14,25 @@ const (
 	maxReason     = 256 // bytes
 )
 
-// WitnessClass is the class of nodes that must not become the active director: witnesses, and
-// nodes that are about to stop.
+// WitnessClass is the class of nodes that must not become the active director: witnesses, barred
+// directors, and nodes that are about to stop.
 const WitnessClass = MaxClass + 1
+
+// Weights says for each bit of a class, the lowest first, how much is wrong: the more faults, the higher.
+type Weights [7]uint16
 
 // A Fitness says how well a director could serve as the active one.
 type Fitness struct {
 	Class      int      `json:"class,omitempty"`      // 0: eligible; higher is worse, at most MaxClass
 	Preference int      `json:"preference,omitempty"` // 0 to MaxPreference; within a class, higher comes first
 	Reasons    []string `json:"reasons,omitempty"`    // human-readable reasons why Class is not 0
+
+	// Weights refines Class, so that a fault that two directors share hides no other fault of the same
+	// bit. The zero value means that only Class is known.
+	Weights Weights `json:"weights,omitzero"`
+	// Barred means that this director must not serve, even if no other can. It may lead, but its Owner
+	// gets no lease. The other nodes see it in WitnessClass.
+	Barred bool `json:"barred,omitempty"`
 
 	// Settle is how much longer than usual the next improvement must last before the others hear
 	// of it. It gives the active director time to notice the end of a fault that affected all directors.
@@ -32,12 +42,31 @@ type Fitness struct {
 // Compare returns a negative number if a director with fitness f should be preferred to one with
 // fitness o.
 func (f Fitness) Compare(o Fitness) int {
-	return cmp.Or(cmp.Compare(f.Class, o.Class), cmp.Compare(o.Preference, f.Preference))
+	return cmp.Or(f.compareFaults(o), cmp.Compare(o.Preference, f.Preference))
+}
+
+// Fitter reports whether a leader with fitness o should hand over to a director with fitness f.
+// Preference does not count.
+func (f Fitness) Fitter(o Fitness) bool { return f.compareFaults(o) < 0 }
+
+// compareFaults compares the most serious faults first.
+func (f Fitness) compareFaults(o Fitness) int {
+	if f.Weights != (Weights{}) && o.Weights != (Weights{}) {
+		for bit := len(f.Weights) - 1; bit >= 0; bit-- {
+			if c := cmp.Compare(f.Weights[bit], o.Weights[bit]); c != 0 {
+				return c
+			}
+		}
+	}
+	return cmp.Compare(f.Class, o.Class)
 }
 
 // Bounded returns f clamped to its limits.
 func (f Fitness) Bounded() Fitness {
 	f.Class = min(max(f.Class, 0), WitnessClass)
+	if f.Barred || f.Class == WitnessClass {
+		f.Class, f.Weights = WitnessClass, Weights{}
+	}
 	f.Preference = min(max(f.Preference, 0), MaxPreference)
 	var reasons []string
 	for _, r := range f.Reasons[:min(len(f.Reasons), maxReasons)] {
@@ -66,7 +95,8 @@ const steadyTime = 3 * time.Second
 
 // A damper decides which fitness a node reports to the others. It reports a lower fitness at once,
 // and a higher fitness after steadyTime and Fitness.Settle. A node that has just started reports the
-// lowest fitness, because it does not know all its faults yet.
+// lowest fitness, because it does not know all its faults yet. The end of a bar is reported at once,
+// because probably nobody is serving.
 type damper struct {
 	seen bool
 	now  Fitness       // the current fitness
@@ -74,13 +104,13 @@ type damper struct {
 	last time.Duration // when now was last no better than told
 }
 
-// set sets the current fitness, and reports whether the class has changed.
+// set sets the current fitness, and reports whether its rank has changed.
 func (d *damper) set(now time.Duration, f Fitness) (changed bool) {
-	changed = d.seen && f.Class != d.now.Class
+	changed = d.seen && f.compareFaults(d.now) != 0
 	if !d.seen {
 		d.told, d.last = Fitness{Class: MaxClass}, now
 	}
-	if f.Class >= d.told.Class || now-d.last >= steadyTime+d.told.Settle {
+	if !f.Fitter(d.told) || d.told.Barred || now-d.last >= steadyTime+d.told.Settle {
 		d.told, d.last = f, now
 	}
 	d.seen, d.now = true, f

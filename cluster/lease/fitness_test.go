@@ -70,3 +70,37 @@ func TestDamper(t *testing.T) {
 		}
 	}
 }
+
+func TestWeightsRefineTheClass(t *testing.T) {
+	best := []Fitness{
+		{},
+		{Class: 2, Weights: Weights{1: 900}},
+		{Class: 16, Weights: Weights{4: 1}},
+		{Class: 18, Weights: Weights{1: 1, 4: 1}},
+		{Class: 16, Weights: Weights{4: 2}, Preference: 100},
+		{Class: 64, Weights: Weights{6: 2}},
+		{Class: MaxClass}, // just started
+		{Class: 1, Weights: Weights{1}, Barred: true},
+	}
+	for i, a := range best {
+		for j, b := range best {
+			if got := a.Bounded().Fitter(b.Bounded()); got != (i < j) {
+				t.Errorf("%+v is fitter than %+v: %t", a, b, got)
+			}
+		}
+	}
+	if old := (Fitness{Class: 16}); old.Fitter(best[4]) || best[4].Fitter(old) {
+		t.Error("a release without weights is not compared by class alone")
+	}
+}
+
+func TestDamperDelaysLowerWeights(t *testing.T) {
+	one, two := Fitness{Class: 1, Weights: Weights{1}}, Fitness{Class: 1, Weights: Weights{2}}
+	d := damper{seen: true, now: one, told: one}
+	if !d.set(time.Second, two) || d.told.Weights != two.Weights {
+		t.Errorf("a second fault: told %+v", d.told)
+	}
+	if d.set(2*time.Second, one); d.told.Weights != two.Weights {
+		t.Errorf("a moment after its end: told %+v", d.told)
+	}
+}

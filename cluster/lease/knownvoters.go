@@ -112,13 +112,13 @@ func (k knownVoters) fitness(since time.Duration) map[string]Fitness {
 	fitness := map[string]Fitness{}
 	for id := range k.byID {
 		if r, ok := k.report(id, since); ok {
-			fitness[id] = Fitness{Class: r.Class, Preference: r.Preference}
+			fitness[id] = Fitness{Class: r.Class, Preference: r.Preference, Weights: r.Weights}
 		}
 	}
 	return fitness
 }
 
-// hasFitter reports whether another member is in a better class than own, the leader's fitness.
+// hasFitter reports whether another member is fitter than own, the leader's fitness.
 // For members that have not answered, it uses the fitness in earlier.
 func (k knownVoters) hasFitter(members []Voter, own Fitness, earlier map[string]Fitness) bool {
 	return own.Class > 0 && slices.ContainsFunc(members, func(v Voter) bool {
@@ -126,7 +126,7 @@ func (k knownVoters) hasFitter(members []Voter, own Fitness, earlier map[string]
 		if k.granted(v.ID) != 0 {
 			f, known = k.byID[v.ID].report.Fitness, true
 		}
-		return v.ID != k.self && known && f.Class < own.Class
+		return v.ID != k.self && known && f.Fitter(own)
 	})
 }
 

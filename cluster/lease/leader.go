@@ -71,7 +71,7 @@ func (m *Machine) beginTerm(now time.Duration, term uint64) {
 	m.tenures.elected(term, now, 2*m.cfg.Timing.Election)
 	// A promise to the former leader means that the former leader may still be serving. Its lease can be
 	// shorter than this node's.
-	if left := m.promise.binds(now, m.cfg.ID); left > timing.FenceLateness {
+	if left := m.promise.binds(now, m.cfg.ID); left > timing.FenceLateness && !m.fitness.now.Barred {
 		m.phase = Preparing
 		m.cfg.Node.Prepare(term, min(left, m.cfg.Timing.Lease)*2/3)
 	}
@@ -137,6 +137,9 @@ func (m *Machine) Granted(id string, r Request, report Report, err error) {
 		return
 	}
 	if r.Sent >= v.granted { // answers may arrive out of order
+		if m.fitness.now.Barred && report.Fitter(v.report.Fitness) { // nobody serves until the transfer
+			m.cfg.Node.Reconsider()
+		}
 		v.granted, v.report = r.Sent, report
 		if !v.learn(r.Target, m.transfer) {
 			m.round = now
@@ -178,8 +181,7 @@ func (m *Machine) renew(now time.Duration) {
 		m.noteEnd(now)
 	}
 	m.phase, m.until = Held, until
-	m.tenures.leased(now)
-	m.hold(until)
+	m.serve(now)
 	m.cfg.Node.Backed(now - m.voters.backedSince(voters))
 }
 

@@ -228,9 +228,19 @@ func (m *Machine) Close() {
 }
 
 // SetFitness sets this node's fitness. The next messages report it to the other nodes.
-func (c *core) SetFitness(f Fitness) {
-	if c.fitness.set(c.cfg.Now(), f) {
-		c.cfg.Node.Reconsider()
+// A barred node stops serving at once.
+func (m *Machine) SetFitness(f Fitness) {
+	now := m.cfg.Now()
+	if f.Barred {
+		f = f.Bounded()
+	}
+	if f.Barred && !m.fitness.now.Barred {
+		m.tenures.lost(now, Tenure{Fall: Barred, Why: bounded(f.Why())})
+		m.hold(0)
+		m.wake(0)
+	}
+	if m.fitness.set(now, f) {
+		m.cfg.Node.Reconsider()
 	}
 }
 
@@ -239,6 +249,17 @@ func (c *core) told() Fitness {
 	f := c.fitness.told
 	f.Reasons = nil
 	return f
+}
+
+// serve passes the lease, which has just been extended, to the node. A barred leader keeps the lease
+// unused: its requests tell it when another director can serve, and let the voters notice its loss.
+func (m *Machine) serve(now time.Duration) {
+	if m.fitness.now.Barred {
+		m.tenures.withheld = true
+		return
+	}
+	m.tenures.leased(now)
+	m.hold(m.until)
 }
 
 // hold calls Node.Hold.

@@ -23,6 +23,7 @@ type scenario struct {
 	profile    string // "": lan
 	profiles   bool   // the timings change at restarts
 	spare      bool   // faults strike only the last host, which is not serving
+	primary    bool   // directors are barred, and in the end all but one
 }
 
 var scenarios = []scenario{
@@ -35,6 +36,8 @@ var scenarios = []scenario{
 	{name: "one that grows", nodes: 3, voters: 1, membership: true},
 	{name: "changing voters that hold", nodes: 4, voters: 2, membership: true, hold: true},
 	{name: "short leases", nodes: 3, voters: 3, profile: "rack"},
+	{name: "following a primary", nodes: 3, voters: 3, primary: true},
+	{name: "pair that holds for a primary", nodes: 2, voters: 2, hold: true, primary: true},
 }
 
 // calm is how soon after the last fault a node must be serving.
@@ -79,9 +82,20 @@ func (s scenario) play(seed uint64, seeded fault, trace *strings.Builder) *world
 		w.strike()
 	}
 	w.strike = nil
+	if s.primary {
+		w.run(w.now + 2*ms) // the last strike that was tempted
+		w.promote(w.nodes[w.rng.IntN(len(w.nodes))])
+	}
 	w.run(w.now + 1200*ms)
 	w.loss, w.late = 0, 0
 	return w
+}
+
+// promote bars all hosts but primary, which may be nil.
+func (w *world) promote(primary *host) {
+	for _, h := range w.nodes {
+		h.fitness.Barred = h != primary
+	}
 }
 
 // revealedBy lists the kinds of faults that reveal a rare seeded fault most often.
@@ -102,6 +116,11 @@ func (s scenario) strike(w *world) {
 		if !h.up {
 			h.start()
 		}
+	}
+	if s.primary && w.rng.IntN(2) == 0 {
+		w.log("%s is barred: %t", h.id, !h.fitness.Barred)
+		h.fitness.Barred = !h.fitness.Barred
+		return
 	}
 	kinds := 9
 	if s.membership {
@@ -202,6 +221,27 @@ func TestSimulationMovesNothingWithoutNeed(t *testing.T) {
 			var trace strings.Builder
 			s.play(seed, "", &trace)
 			t.Fatalf("seed %d: owners %q, two at once: %q\n%s", seed, w.owners, w.bad, trace.String())
+		}
+	}
+}
+
+// TestSimulationFollowsThePrimary: each switchover is as quick as the first, whatever other faults
+// the primary has, and nobody serves without a primary.
+func TestSimulationFollowsThePrimary(t *testing.T) {
+	for seed := uint64(1); seed <= 50; seed++ {
+		w := scenario{nodes: 3, voters: 3, spare: true}.play(seed, "", nil)
+		w.run(w.now + time.Second)
+		for round := range 12 {
+			var primary *host
+			if i := w.rng.IntN(4); i < len(w.nodes) {
+				primary = w.nodes[i]
+				primary.fitness.Class = w.rng.IntN(MaxClass + 1)
+			}
+			w.promote(primary)
+			w.run(w.now + time.Second)
+			if w.owner() != primary || len(w.bad) > 0 {
+				t.Fatalf("seed %d, switchover %d: the owner is not the primary; owners %q; %q", seed, round, w.owners, w.bad)
+			}
 		}
 	}
 }

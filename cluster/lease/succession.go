@@ -86,7 +86,7 @@ func (s *successor) turn(former string) time.Duration {
 		if comesFirst(f, v.ID, own, s.cfg.ID) {
 			wait += s.cfg.Timing.Stagger
 		}
-		fitter = fitter || f.Class < own.Class
+		fitter = fitter || f.Fitter(own)
 	}
 	if fitter { // their promises may end a little later, and they may need a second attempt
 		wait += s.cfg.Timing.Lease / 2

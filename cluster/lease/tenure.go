@@ -20,7 +20,7 @@ type Tenure struct {
 	Ended  time.Duration
 	Fall   Fall
 	Heir   string        // for Given: name of the transfer target
-	Why    string        // for Given: the reason
+	Why    string        // for Given and Barred: the reason
 	Silent []string      // for Unheard: names of the voters that did not grant
 	Since  time.Duration // for Unheard: when the last of them had granted; for Stalled: when this node last asked
 }
@@ -34,6 +34,7 @@ const (
 	Handover   Rise = "handover"   // the former leader transferred leadership to this node
 	Timers     Rise = "timers"     // raft's own timers started the election
 	Resumption Rise = "resumption" // the lease was lost or released, and granted again in the same term
+	Unbarred   Rise = "unbarred"   // this node was already leading when its bar ended; see Fitness.Barred
 )
 
 // A Fall is a way to lose the lease.
@@ -46,6 +47,7 @@ const (
 	Stalled Fall = "stalled" // this node sent no request in time: it was suspended, or too busy
 	Deposed Fall = "deposed" // a later term began
 	Stopped Fall = "stopped" // this node stopped without a transfer
+	Barred  Fall = "barred"  // this node must not serve any more; see Fitness.Barred
 )
 
 // tenures records this node's tenures and reports each twice: when this node gets the lease, and
@@ -54,6 +56,8 @@ type tenures struct {
 	tell    func(Tenure) // must not block
 	next    Tenure       // how this node came to stand for election
 	current Tenure       // Term 0 = none yet
+
+	withheld bool // this leader has a lease that it does not use, because it is barred
 }
 
 // leads records that the node with that name leads.
@@ -100,7 +104,7 @@ func (t *tenures) elected(term uint64, now, recent time.Duration) {
 	if t.next.Stood == 0 || t.next.Stood < now-recent {
 		t.next = Tenure{Rise: Timers, Former: t.next.Former}
 	}
-	t.current, t.next = t.next, Tenure{}
+	t.current, t.next, t.withheld = t.next, Tenure{}, false
 	t.current.Term, t.current.Elected = term, now
 }
 
@@ -109,6 +113,8 @@ func (t *tenures) leased(now time.Duration) {
 	switch {
 	case t.current.Term == 0 || t.current.Ended == 0 && t.current.Leased != 0:
 		return
+	case t.withheld || t.current.Fall == Barred:
+		t.current, t.withheld = Tenure{Term: t.current.Term, Rise: Unbarred}, false
 	case t.current.Ended != 0:
 		t.current = Tenure{Term: t.current.Term, Rise: Resumption, Freed: t.current.Ended}
 	}

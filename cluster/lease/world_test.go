@@ -141,6 +141,12 @@ func (h *host) do(f func()) {
 	if h.w.seeded == extendAlways && h.machine.phase == Held {
 		h.machine.promise.leader, h.machine.promise.floor = h.id, 0
 	}
+	if h.fitness.Barred != h.machine.fitness.now.Barred {
+		h.machine.SetFitness(h.fitness)
+	}
+	if h.fitness.Barred && h.machine.served != 0 {
+		h.w.bad = append(h.w.bad, h.id+" keeps serving although it is barred")
+	}
 	f()
 	h.arm()
 }
@@ -299,6 +305,9 @@ func (h *host) Hold(until time.Duration) {
 		}
 		return
 	}
+	if h.fitness.Barred {
+		w.bad = append(w.bad, h.id+" serves although it is barred")
+	}
 	lateness := timing.FenceLateness
 	if w.seeded == lateFence {
 		lateness *= 10
@@ -393,7 +402,11 @@ func (h *host) Stand() { h.after(0, func() { h.raft.stand(true) }) }
 func (h *host) Reconsider() { h.after(0, h.raft.giveAway) }
 
 // Tenure implements Node.
-func (h *host) Tenure(Tenure) {}
+func (h *host) Tenure(t Tenure) {
+	if h.fitness.Barred && t.Ended == 0 {
+		h.w.bad = append(h.w.bad, h.id+" begins a tenure although it is barred")
+	}
+}
 
 // Name implements Node.
 func (h *host) Name(id string) string { return id }

@@ -21,6 +21,8 @@ func riseCause(t cluster.Tenure) string {
 			cause += ": " + t.Reason
 		}
 		return cause
+	case lease.Unbarred:
+		return "became the primary; this node was already the leader"
 	case lease.Resumption:
 		return "the lease was granted again; no other node had led in between"
 	}
@@ -41,6 +43,8 @@ func servingCause(t cluster.Tenure) string {
 			cause += ": " + t.Reason
 		}
 		return cause
+	case lease.Unbarred:
+		return "became the primary"
 	case lease.Resumption:
 		return "its lease had expired and was granted again"
 	}
@@ -65,6 +69,8 @@ func fallCause(t cluster.Tenure) string {
 		return cause
 	case lease.Stalled:
 		return "lease not renewed: this node did not request the lease in time; the process was stopped, or the host too busy"
+	case lease.Barred:
+		return "gave up the VIPs: " + t.Why
 	case lease.Stopped:
 		return "shut down without a handover"
 	}

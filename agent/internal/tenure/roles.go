@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
 // An observation is the state of this node's role.
@@ -107,6 +108,8 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		}
 		from := mark{"elected", t.Elected}
 		switch {
+		case t.Rise == lease.Unbarred:
+			from = mark{"lease granted", t.Leased}
 		case t.Freed != 0 && (t.Stood == 0 || t.Freed <= t.Stood):
 			from = mark{"lease ended", t.Freed}
 		case t.Stood != 0:
