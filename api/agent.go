@@ -165,11 +165,12 @@ type NodeStatus struct {
 	Name            string            `json:"name"`
 	Role            string            `json:"role"`
 	State           string            `json:"state"`
-	Eligible        bool              `json:"eligible"`   // can become the active director
-	Obstacles       []string          `json:"obstacles"`  // why a director is not eligible
-	Drained         bool              `json:"drained"`    // by the operator
-	Preference      int               `json:"preference"` // 0 to 100; among equally healthy directors, the highest takes over. 0 for a witness
-	Raft            string            `json:"raft"`       // leader, follower, candidate, non-voter or stopped
+	Eligible        bool              `json:"eligible"`          // can become the active director
+	Obstacles       []string          `json:"obstacles"`         // why a director is not eligible
+	Primary         string            `json:"primary,omitempty"` // PrimaryYes, PrimaryNo or PrimaryUnknown; empty: it tracks no primary
+	Drained         bool              `json:"drained"`           // by the operator
+	Preference      int               `json:"preference"`        // 0 to 100; among equally healthy directors, the highest takes over. 0 for a witness
+	Raft            string            `json:"raft"`              // leader, follower, candidate, non-voter or stopped
 	Voter           bool              `json:"voter"`
 	AppliedRevision uint64            `json:"applied_revision"` // of the table in its kernel; for a witness, in its log
 	SyncDaemons     []ipvs.Daemon     `json:"sync_daemons"`

@@ -850,7 +850,8 @@ components:
         role: {type: string, enum: [director, witness]}
         version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
         state: {type: string, enum: [active, standby, witness, unreachable]}
-        eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves."}
+        eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves, unless its primary is no or unknown."}
+        primary: {type: string, enum: ["yes", "no", unknown], description: "Whether the tracked objects that mark the primary pass. Absent if the director has none."}
         obstacles: {type: array, items: {type: string}, description: "Why a director is not eligible, worst first."}
         drained: {type: boolean, description: "Set by the operator."}
         preference: {type: integer, minimum: 0, maximum: 100, description: "Set by the operator; 0 for a witness."}

@@ -65,7 +65,8 @@ func ofDirector() []metric {
 	return []metric{
 		series(gauge, "active", "1 if this director is active: it has the lease, and may own the virtual addresses.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
-		series(gauge, "eligible", "1 if this director can be the active one.", func(s *Sample) bool { return s.Status.Eligible }),
+		series(gauge, "eligible", "1 if this director can be the active one, or is a replica that can as soon as it is the primary.", func(s *Sample) bool { return s.Status.Fit() }),
+		series(gauge, "primary", "1 if this director tracks a primary, and is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
 		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
 		series(gauge, "connections_synced", "1 if this director's kernel knows the connections of the cluster.", func(s *Sample) bool { return s.Director.Synced }),
 		series(gauge, "connections", "Entries of the kernel's connection table: connections and persistence templates.", func(s *Sample) int { return s.connections().Entries }),

@@ -137,7 +137,7 @@ func (m *Machine) Granted(id string, r Request, report Report, err error) {
 		return
 	}
 	if r.Sent >= v.granted { // answers may arrive out of order
-		if m.fitness.now.Barred && report.Fitter(v.report.Fitness) { // nobody serves until the transfer
+		if m.fitness.now.Barred && report.Fitter(m.fitness.now) { // nobody serves until the transfer
 			m.cfg.Node.Reconsider()
 		}
 		v.granted, v.report = r.Sent, report

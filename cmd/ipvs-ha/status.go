@@ -190,11 +190,14 @@ func state(n api.NodeStatus) string {
 	return n.State
 }
 
-// eligible reports whether a node can become the active director: "yes", "no", or "-" for
-// a witness.
+// eligible reports whether a node can become the active director: "yes", "no", "replica" if it
+// can as soon as it is the primary, or "-" for a witness.
 func eligible(n api.NodeStatus) string {
 	if n.Role == api.RoleWitness {
 		return "-"
+	}
+	if !n.Eligible && n.Fit() {
+		return "replica"
 	}
 	return yesNo(n.Eligible)
 }

@@ -76,6 +76,8 @@ const (
 	Election     Code = "election"      // a leader is being elected
 	Unreachable  Code = "unreachable"   // a node is not responding
 	NotJoined    Code = "not-joined"    // a node is waiting to join
+	NoPrimary    Code = "no-primary"    // the VIPs follow a primary, and there is none
+	TwoPrimaries Code = "two-primaries" // more than one director says that it is the primary
 	NotEligible  Code = "not-eligible"  // a director is not eligible, for a reason other than a fault
 	Timings      Code = "timings"       // two nodes have different timings
 	TrackDiffers Code = "track-differs" // two directors track different objects

@@ -47,6 +47,10 @@ var brief = Grace{Standby: time.Second, Active: 3 * time.Second}
 // standbys report the same fault, and a restarting service comes back.
 var moment = Grace{Active: 400 * time.Millisecond}
 
+// silence is the grace period for a check without a result. It outlasts a restart of the checker, for which
+// systemd waits 2 s after a crash.
+var silence = Grace{Active: 5 * time.Second}
+
 // over reports whether a fault that has lasted for the given duration counts.
 func (g Grace) over(lasted time.Duration, active bool) bool {
 	if active {
@@ -60,6 +64,8 @@ type Rule struct {
 	Severity    Severity
 	AlertAfter  Grace  // how long the fault is only a Note
 	Class       Class  // 0: the fault leaves the director eligible
+	Whole       bool   // the fault concerns all VIPs or the whole table, and outweighs those of single objects
+	Bars        bool   // the director must not serve, even if no other can; there is no grace period
 	CountsAfter Grace  // how long the fault leaves the director eligible
 	Group       Code   // the code under which status lists the fault
 	Shared      bool   // the fault concerns the whole cluster, whichever node reports it
@@ -95,9 +101,9 @@ var rules = map[Code]Rule{
 	VIP:              {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
 	VIPLink:          {Severity: Attention, Class: ClassLinkDown, Remedy: repairTracked},
 	VIPWithoutLink:   {Severity: Attention, Group: VIPLink}, // its VIPLink fault counts
-	VIPFence:         {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief, Group: VIP},
-	VIPAddresses:     {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief, Group: VIP},
-	VIPAnnouncements: {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief, Group: VIP},
+	VIPFence:         {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
+	VIPAddresses:     {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
+	VIPAnnouncements: {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
 	VIPRecord:        {Severity: Attention, AlertAfter: brief, Group: VIP},
 	VIPRoutes:        {Severity: Attention, AlertAfter: brief, Group: VIP},
 	VIPServer:        {Severity: Attention, AlertAfter: brief, Group: VIP},
@@ -108,13 +114,13 @@ var rules = map[Code]Rule{
 	TrackedProcess:   {Severity: Attention, Class: ClassIsolated, CountsAfter: moment, Group: Tracked, Remedy: "start it, or correct track in the configuration"},
 	TrackedFile:      {Severity: Attention, Class: ClassIsolated, CountsAfter: moment, Group: Tracked, Remedy: repairLocal},
 	TrackedCheck:     {Severity: Attention, Class: ClassIsolated, CountsAfter: moment, Group: Tracked, Remedy: repairLocal},
-	TrackedUnknown:   {Severity: Attention, AlertAfter: brief, Group: Tracked},
-	NotPrimary:       {Severity: Note, Class: ClassIsolated, Group: Tracked},
-	PrimaryUnknown:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Group: Tracked},
+	TrackedUnknown:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: silence, Group: Tracked},
+	NotPrimary:       {Severity: Note, Bars: true, Group: Tracked},
+	PrimaryUnknown:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Bars: true, Group: Tracked},
 
 	CatchingUp:         {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Class: ClassNotServing, Remedy: "after a minute, look for errors in the agent's log"},
 	NotProgrammed:      {Severity: Note, Class: ClassNotServing, Group: Kernel, Remedy: lookAgain},
-	NoVIPInterface:     {Severity: Attention, Class: ClassNoVIPs, CountsAfter: brief, Remedy: "set it; if another program moves the addresses, set vips: [] in the table"},
+	NoVIPInterface:     {Severity: Attention, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Remedy: "set it; if another program moves the addresses, set vips: [] in the table"},
 	NoLease:            {Severity: Attention, Remedy: lookAgain + ", then at: ipvs-ha events"},
 	Takeover:           {Severity: Note, Remedy: lookAgain},
 	Drained:            {Severity: Note, Class: ClassDrained, Remedy: "when the work is done: ipvs-ha undrain NODE"},
@@ -140,6 +146,8 @@ var rules = map[Code]Rule{
 	Election:     {Severity: Attention, Remedy: lookAgain},
 	Unreachable:  {Severity: Attention, Remedy: startAgents},
 	NotJoined:    {Severity: Attention},
+	NoPrimary:    {Severity: Attention, Remedy: "promote a node, start the agent on the primary, or correct track in the configuration"},
+	TwoPrimaries: {Severity: Attention, Remedy: "demote all but one, or correct track in the configuration"},
 	NotEligible:  {Severity: Note},
 	TrackDiffers: {Severity: Attention, Remedy: "give all directors the same track, and restart their agents"},
 	Timings:      {Severity: Note, Remedy: "set cluster.profile and cluster.timing the same on all nodes"},
@@ -152,7 +160,7 @@ var rules = map[Code]Rule{
 	RejectedPeer: {Severity: Note, Remedy: "compare cluster.name and cluster.secret_file on both nodes"},
 	OtherCluster: {Severity: Attention, Remedy: "stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories"},
 	NoDatagrams:  {Severity: Note, Remedy: "allow UDP to cluster.port between these nodes; older releases do not use it"},
-	Diverged:     {Severity: Attention, Class: ClassIncomplete, Remedy: chooseState},
+	Diverged:     {Severity: Attention, Class: ClassIncomplete, Whole: true, Remedy: chooseState},
 	Disputed:     {Severity: Attention, Remedy: chooseState},
 	Versions:     {Severity: Note, Remedy: "finish the upgrade, one node at a time"},
 	NodeError:    {Severity: Attention},

@@ -20,6 +20,13 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: {{ $value }} directors are active"
           description: "Two clusters probably have the same name. Compare ipvs-ha members on the active directors, and stop the cluster that should not run."
+      - alert: IpvsHaTwoPrimaries
+        expr: sum by (cluster) (ipvs_ha_primary) > 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $value }} directors are the primary"
+          description: "ipvs-ha status names them. Demote all but one."
       - alert: IpvsHaServiceUnavailable
         expr: >
           ipvs_ha_service_destinations_available == 0 and ipvs_ha_service_destinations > 0

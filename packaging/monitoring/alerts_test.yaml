@@ -140,3 +140,18 @@ tests:
             exp_annotations:
               summary: "lb: the disk of d1 is slow"
               description: "Some writes to the data directory take 950ms. Give the agent a faster disk, or remove other load from it."
+
+  - name: a switchover, and later two primaries
+    interval: 15s
+    input_series:
+      - {series: 'ipvs_ha_primary{cluster="db",node="d1"}', values: '1x8 0x10 1x20'}
+      - {series: 'ipvs_ha_primary{cluster="db",node="d2"}', values: '0x7 1x32'}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: IpvsHaTwoPrimaries}
+      - eval_time: 8m
+        alertname: IpvsHaTwoPrimaries
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: db}
+            exp_annotations:
+              summary: "db: 2 directors are the primary"
+              description: "ipvs-ha status names them. Demote all but one."

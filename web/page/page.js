@@ -67,7 +67,9 @@ function drawNodes() {
     if (n.state === "unreachable") lines.push(["answer", n.errors[0]?.message ?? "none"]);
     else if (n.role === "witness") lines.push(["task", "votes; takes no traffic"]);
     else {
-      if (n.state !== "active") lines.push(["can take over", n.eligible ? el("span", { class: "good" }, "yes") : el("span", { class: "bad" }, "no: " + n.obstacles.join("; "))]);
+      if (n.primary) lines.push(["primary", n.primary]);
+      if (n.primary === "no" && n.obstacles.length === 1) lines.push(["can take over", "when it is the primary"]);
+      else if (n.state !== "active") lines.push(["can take over", n.eligible ? el("span", { class: "good" }, "yes") : el("span", { class: "bad" }, "no: " + n.obstacles.join("; "))]);
       lines.push(["table", n.applied_revision >= revision ? `revision ${n.applied_revision}` : el("span", { class: "warn" }, `revision ${n.applied_revision}, not yet ${revision}`)]);
       lines.push(["addresses", String(n.vip_count)], ["connection sync", n.sync_daemons.map((d) => d.state).join(" and ") || "off"]);
     }

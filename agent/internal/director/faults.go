@@ -40,13 +40,16 @@ func (c condition) faults() []api.Fault {
 	}
 	list = append(list, c.vipFaults(all)...)
 	for _, f := range c.tracked {
+		if f.Code == fault.NotPrimary {
+			continue // a replica is no fault
+		}
 		if reply.HasFault(list, fault.VIPLink) && slices.Contains(c.vips.Down, f.Object) {
 			continue // already listed, with what it means for the VIPs
 		}
 		f.Object = "" // the message names it
 		add(f, false)
 	}
-	if c.leads && !c.active {
+	if c.leads && !c.active && c.bar() == nil {
 		add(fault.Fault{Code: fault.NoLease, Message: "this director leads, but a majority of the voters does not grant the lease"}, true)
 	}
 	for _, f := range only(all, fault.Drained) {

@@ -1,6 +1,8 @@
 package director
 
 import (
+	"math"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -32,11 +34,20 @@ type eligibility struct {
 // Fitness returns the eligibility of this director. The cluster calls it many times a second.
 func (d *Director) Fitness() cluster.Fitness { return d.eligibility(d.role.Get()).fitness() }
 
-// Standing returns whether this director lacks something that it needs, and its preference.
+// Standing returns whether this director lacks something that it needs, and its preference. A result
+// that has been missing for a short time, as at every start, is no such lack.
 func (d *Director) Standing() (isolated bool, preference int) {
-	f := d.Fitness()
+	h := d.eligibility(d.role.Get())
+	h.tracked = slices.DeleteFunc(h.tracked, func(f fault.Fault) bool {
+		missing := f.Code == fault.TrackedUnknown || f.Code == fault.PrimaryUnknown
+		return missing && h.now.Sub(f.Since) < fault.TrackedUnknown.Rule().CountsAfter.Active+f.Lag
+	})
+	f := h.fitness()
 	return fault.Class(f.Class)&(fault.ClassIsolated|fault.ClassLinkDown) != 0, f.Preference
 }
+
+// eligible reports whether nothing speaks against a director with fitness f.
+func eligible(f cluster.Fitness) bool { return f.Class == 0 && !f.Barred }
 
 // eligibility gathers the input for the eligibility of this director in role r.
 func (d *Director) eligibility(r role.Role) eligibility {
@@ -112,11 +123,20 @@ func (h eligibility) fitness() cluster.Fitness {
 	if len(faults) == 0 {
 		return f
 	}
+	if bar := h.bar(); bar != nil {
+		f.Barred, f.Reasons = true, []string{sentence(*bar)}
+	}
 	reasons := map[fault.Class][]string{}
-	for _, one := range faults {
-		if class := one.Class(h.now, h.active); class != 0 {
-			f.Class |= int(class)
-			f.Settle = max(f.Settle, one.HeadStart())
+	for i, one := range faults {
+		class := one.Class(h.now, h.active)
+		if class == 0 {
+			continue
+		}
+		f.Class |= int(class)
+		f.Settle = max(f.Settle, one.HeadStart())
+		sum := &f.Weights[bits.TrailingZeros(uint(class))]
+		*sum = uint16(min(int(*sum)+h.weight(one, faults[:i]), math.MaxUint16))
+		if !one.Code.Rule().Bars {
 			reasons[class] = append(reasons[class], sentence(one))
 		}
 	}
@@ -134,11 +154,42 @@ func (h eligibility) fitness() cluster.Fitness {
 	return f
 }
 
+// wholeWeight exceeds the number of single objects whose faults are listed.
+const wholeWeight = 4 * max(vip.MaxListed, reconcile.MaxListed)
+
+// weight returns how much f adds to the faults of its class, after those in before.
+func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
+	fails := func(o fault.Fault) bool {
+		return o.Object == f.Object && o.Code != f.Code && o.Class(h.now, h.active) != 0
+	}
+	switch rule := f.Code.Rule(); {
+	case f.Code == fault.TrackedUnknown && slices.ContainsFunc(h.tracked, fails): // its last result counts already
+		return 0
+	case rule.Class == fault.ClassNotServing && slices.ContainsFunc(before, func(o fault.Fault) bool { return o.Code == f.Code && o.Class(h.now, h.active) != 0 }):
+		return 0 // one cause, reported for many objects
+	case rule.Whole:
+		return wholeWeight
+	}
+	return 1
+}
+
+// bar returns the fault that forbids this director to serve, or nil. A missing result comes first.
+func (h eligibility) bar() (found *fault.Fault) {
+	for i, f := range h.tracked {
+		if f.Code.Rule().Bars && (found == nil || f.Code == fault.PrimaryUnknown) {
+			found = &h.tracked[i]
+		}
+	}
+	return found
+}
+
 // sentence describes f in one line.
 func sentence(f fault.Fault) string {
 	switch f.Code {
 	case fault.NoIPVS, fault.Kernel:
 		return "the kernel cannot be programmed: " + f.Message
+	case fault.NotPrimary:
+		return "not the primary: " + f.Message
 	case fault.Disk:
 		return "cannot record the services of this cluster: " + f.Message
 	case fault.Sync:

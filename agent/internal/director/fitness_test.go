@@ -106,3 +106,59 @@ func TestSettle(t *testing.T) {
 		t.Errorf("without connections: class %d, %v, want 0s", f.Class, f.Settle)
 	}
 }
+
+// having returns a director whose only faults are the given ones.
+func having(faults ...fault.Fault) eligibility {
+	now := time.Unix(1_000_000, 0)
+	return eligibility{now: now, caughtUp: true, synced: true, kernel: reconcile.Status{LastFull: now}, tracked: faults}
+}
+
+func TestSharedFaultHidesNoOther(t *testing.T) {
+	codes := []fault.Code{
+		fault.TrackedGateway, fault.TrackedProcess, fault.TrackedCheck, fault.TrackedUnknown, fault.Sync, fault.ServersUnreachable,
+		fault.VIP, fault.VIPAnnouncements, fault.VIPLink, fault.Refused, fault.Diverged, fault.Drained,
+	}
+	for _, shared := range append(codes, fault.NoIPVS) {
+		for _, own := range append(codes, fault.CatchingUp) {
+			both := fault.Fault{Code: shared, Object: "a"}
+			if !having(both).fitness().Fitter(having(both, fault.Fault{Code: own, Object: "b"}).fitness()) {
+				t.Errorf("%s everywhere hides %s", shared, own)
+			}
+		}
+	}
+	some := having(fault.Fault{Code: fault.VIP, Object: "a"}, fault.Fault{Code: fault.VIP, Object: "b"})
+	if !some.fitness().Fitter(having(fault.Fault{Code: fault.NoVIPInterface}).fitness()) {
+		t.Error("a director that takes no VIP does not rank below one that lacks two")
+	}
+}
+
+func TestNoResultRanksAsAFailure(t *testing.T) {
+	unknown := fault.Fault{Code: fault.TrackedUnknown, Object: "a", Since: having().now}
+	h := having(unknown)
+	if !having().fitness().Fitter(h.fitness()) {
+		t.Error("a standby without a result is as fit as one that passes")
+	}
+	if h.active, h.now = true, h.now.Add(4*time.Second); !eligible(h.fitness()) {
+		t.Error("a restart of the checker counts against the active director")
+	}
+	if h.now = h.now.Add(time.Second); eligible(h.fitness()) {
+		t.Error("the active director stays eligible without a result")
+	}
+	failed := fault.Fault{Code: fault.TrackedCheck, Object: "a"}
+	if having(failed).fitness().Compare(having(failed, unknown).fitness()) != 0 {
+		t.Error("one object counts twice")
+	}
+}
+
+func TestOnlyThePrimaryMayServe(t *testing.T) {
+	for code, listed := range map[fault.Code]int{fault.NotPrimary: 0, fault.PrimaryUnknown: 1} {
+		h := having(fault.Fault{Code: code, Since: having().now, Lag: time.Second})
+		h.active = true
+		if f := h.fitness(); !f.Barred || len(f.Reasons) != 1 {
+			t.Errorf("%s: %+v", code, f)
+		}
+		if faults := (condition{eligibility: h}).faults(); len(faults) != listed {
+			t.Errorf("%s: status lists %v", code, faults)
+		}
+	}
+}

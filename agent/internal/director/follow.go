@@ -94,7 +94,7 @@ func (f *follower) update() roleState {
 	s := roleState{owner: f.path.Status().MayServe()}
 	f.serveLocally(state)
 	s.leads = f.leads(state)
-	s.stands = state.Stands && f.Fitness().Class == 0 && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
+	s.stands = state.Stands && eligible(f.Fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
 	if d := f.desired(s.role()); !f.next.CaughtUp || differ(d, f.given) {
 		asked := f.loop.Set(d)
 		if d.Role != f.given.Role {
@@ -144,12 +144,16 @@ func differ(d, given reconcile.Desired) bool {
 // An unfit leader may hand leadership over at once instead of requesting the lease, so it
 // stays in its role until it has the lease. A former leader stays active while it keeps the
 // lease without a quorum, since no other node can commit anything then, and during a
-// planned transfer until its successor is ready.
+// planned transfer until its successor is ready. A barred director is a standby in all these cases.
 func (f *follower) leads(state cluster.State) bool {
-	if state.IsLeader {
-		return f.given.Role == syncd.Active || !f.next.CaughtUp || f.role.Lease() != 0 || f.Fitness().Class == 0
+	fitness := f.Fitness()
+	if fitness.Barred {
+		return false
 	}
-	return (state.Holds || state.Passes) && f.next.Active
+	if state.IsLeader {
+		return f.given.Role == syncd.Active || !f.next.CaughtUp || f.role.Lease() != 0 || eligible(fitness)
+	}
+	return (state.Holds || state.Passes) && f.next.Active || state.Holds && f.role.Lease() != 0
 }
 
 // desired returns the state that this director's kernel must have in role.

@@ -37,7 +37,7 @@ type owner struct {
 	// handOver gives the connections that the next owner does not know yet to the node with that
 	// id, and reports whether it gave all of them within limit.
 	handOver func(ctx context.Context, next string, limit time.Duration) bool
-	leased   func() // called when this node has acquired a lease; must not block
+	leased   func() // called when this node has acquired or lost a lease; must not block
 
 	// handedOver means that the last Leave called handOver. If Leave is late, Release does not wait for it.
 	handedOver atomic.Bool
@@ -55,7 +55,9 @@ func (o *owner) Fitness() cluster.Fitness { return o.fitness() }
 // Prepare implements cluster.Owner. It adds the VIPs to the host behind the shut fence. Without
 // a lease, the path removes them after the duration of one lease.
 func (o *owner) Prepare() {
-	o.path.Prepare(boottime.Now() + o.length)
+	if !o.fitness().Barred {
+		o.path.Prepare(boottime.Now() + o.length)
+	}
 }
 
 // AwaitReady implements cluster.Owner. It waits until the sync daemons match the active role, and
@@ -78,7 +80,7 @@ func (o *owner) AwaitReady(ctx context.Context) {
 // Hold implements cluster.Owner.
 func (o *owner) Hold(until time.Duration) {
 	before := o.role.SetLease(until)
-	if until > 0 && before == 0 {
+	if (until > 0) != (before > 0) {
 		o.leased()
 	}
 	if o.receives.Swap(false) && until == 0 { // another node was elected before this one had the lease
@@ -170,6 +172,9 @@ func (o *owner) push() {
 
 // ReceiveRelayed makes this host admit the packets that the owner of the VIPs relays to it.
 func (d *Director) ReceiveRelayed(ctx context.Context, body []byte) ([]byte, error) {
+	if f := d.Fitness(); f.Barred {
+		return nil, errors.New(f.Why())
+	}
 	if !d.role.Get().Prepared {
 		return nil, errors.New("the sync daemons are not ready")
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -27,8 +28,9 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	}
 	h := d.eligibility(role)
 	fitness := h.fitness()
-	status.Eligible, status.Obstacles = fitness.Class == 0, append(status.Obstacles, fitness.Reasons...)
+	status.Eligible, status.Obstacles = eligible(fitness), append(status.Obstacles, fitness.Reasons...)
 	status.Drained, status.Preference = h.set.Drained, h.set.Preference
+	status.Primary = d.primary(h)
 	loop := d.loop.Status()
 	status.AppliedRevision = loop.AppliedRevision
 	status.SyncDaemons = append(status.SyncDaemons, loop.Daemons...)
@@ -52,7 +54,20 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	synced := d.connections.Report(role)
 	status.Connections, c.unproven, c.master = synced.Connections, synced.Unproven, synced.OtherMaster
 	status.Faults = c.faults()
-	return c.leads && c.active && !slices.ContainsFunc(status.Faults, func(f api.Fault) bool { return f.Blocks })
+	return c.leads && c.active && !fitness.Barred && !slices.ContainsFunc(status.Faults, func(f api.Fault) bool { return f.Blocks })
+}
+
+// primary returns the value of api.NodeStatus.Primary.
+func (d *Director) primary(h eligibility) string {
+	switch bar := h.bar(); {
+	case bar != nil && bar.Code == fault.NotPrimary:
+		return api.PrimaryNo
+	case bar != nil:
+		return api.PrimaryUnknown
+	case slices.ContainsFunc(d.cfg.Track, func(t configs.Tracked) bool { return t.Primary }):
+		return api.PrimaryYes
+	}
+	return ""
 }
 
 // Blocked returns the first fault that keeps this director from serving, or "" if there is none.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,17 +54,22 @@ func (ms *Manager) director(node string) (cluster.Member, error) {
 	return cluster.Member{}, reply.Problem(cluster.NotFound(node))
 }
 
-// awaitDrained waits until another member serves and m is not active. If ctx ends first, it
-// returns the reason.
+// awaitDrained waits until another member serves and m is not active. If ctx ends first, or m is the
+// only primary, it returns the reason.
 func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member) (reason string) {
 	ctx, cancel := reply.InTime(ctx)
 	defer cancel()
 	for {
 		asked, cancel := context.WithTimeout(context.WithoutCancel(ctx), status.Timeout)
 		state := ms.node.State()
-		active := state.Active == m.ID || state.Active == "" || ms.reporter.Member(asked, m).State == api.StateActive
+		own := ms.reporter.Member(asked, m)
+		active := own.State == api.StateActive || !own.Barred() && (state.Active == m.ID || state.Active == "")
+		stays := own.Primary == api.PrimaryYes && ms.othersAreBarred(asked, m)
 		cancel()
-		if !active {
+		switch {
+		case stays:
+			return ms.whyNotReplaced(m)
+		case !active:
 			return ""
 		}
 		select {
@@ -72,6 +78,13 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member) (reason s
 		case <-time.After(drainPoll):
 		}
 	}
+}
+
+// othersAreBarred reports whether no director but m may serve.
+func (ms *Manager) othersAreBarred(ctx context.Context, m cluster.Member) bool {
+	return !slices.ContainsFunc(ms.node.State().Members, func(o cluster.Member) bool {
+		return o.ID != m.ID && !o.Witness && o.Waiting == "" && !ms.reporter.Member(ctx, o).Barred()
+	})
 }
 
 // whyNotReplaced returns the reasons why no other director has taken over from m, one line

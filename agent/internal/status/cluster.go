@@ -30,6 +30,7 @@ func (v view) judge() (*api.Serving, []api.Fault) {
 	if serving == nil && v.state.Active == "" {
 		list = append(list, v.leaderless())
 	}
+	list = append(list, v.primaryFaults(serving)...)
 	list = append(list, v.clusterFaults()...)
 	for i, n := range v.nodes {
 		for _, f := range v.faultsOf(i, serving) {
@@ -187,7 +188,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 	if serving != nil && serving.Node != n.Name && v.elsewhere(serving.Node) {
 		faults = slices.DeleteFunc(faults, func(f api.Fault) bool { return f.Code == string(fault.NoVIPInterface) })
 	}
-	if n.Role == api.RoleDirector && !n.Eligible && v.state.Leader != "" && len(faults) == 0 && len(n.Obstacles) > 0 {
+	if n.Role == api.RoleDirector && !n.Fit() && v.state.Leader != "" && len(faults) == 0 && len(n.Obstacles) > 0 {
 		faults = append(faults, reply.Fault(fault.NotEligible, strings.Join(n.Obstacles, "; ")))
 	}
 	return faults
@@ -233,7 +234,9 @@ func (v view) clusterFaults() (list []api.Fault) {
 			add(fault.Timings, "the timing settings of %s differ from those of %s: %s", m.Name, v.node, m.OtherTimings)
 		}
 	}
-	if v.state.Holds {
+	if v.state.Holds && slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == v.node && n.Barred() }) {
+		add(fault.Holding, "%s has no quorum: changes are refused, and no other director can take the VIPs", v.node)
+	} else if v.state.Holds {
 		add(fault.Holding, "%[1]s holds the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of %[1]s ends service", v.node)
 	}
 	switch {

@@ -88,7 +88,7 @@ func (t *Turn) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if configured.StillActive != "" {
+	if configured.StillActive != "" && status.Nodes[own].Primary != api.PrimaryYes { // no replica may take over from a primary
 		return errors.New("no other director can take over: " + configured.StillActive)
 	}
 	if status, err = t.Client.Status(ctx); err != nil {
@@ -98,6 +98,7 @@ func (t *Turn) take(ctx context.Context) error {
 }
 
 // othersAreHealthy returns an error that names a node that cannot be reached or is not eligible.
+// Being a replica is no obstacle.
 func (t *Turn) othersAreHealthy(status api.Status) error {
 	if status.Leader == "" {
 		return errors.New("the cluster has no leader")
@@ -109,7 +110,7 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 			return fmt.Errorf("%s cannot be reached", n.Name)
 		case n.Drained:
 			return fmt.Errorf("%s is drained", n.Name)
-		case n.Role == api.RoleDirector && !n.Eligible:
+		case n.Role == api.RoleDirector && !n.Fit():
 			return fmt.Errorf("%s is not eligible: %s", n.Name, strings.Join(n.Obstacles, "; "))
 		}
 	}

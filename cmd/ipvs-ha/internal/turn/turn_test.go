@@ -91,3 +91,20 @@ func TestEndWaitsForTheAgent(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAFitReplicaIsNoObstacle(t *testing.T) {
+	for _, tt := range []struct {
+		primary   string
+		obstacles []string
+		healthy   bool
+	}{
+		{api.PrimaryNo, []string{"not the primary"}, true},
+		{api.PrimaryNo, []string{"not the primary", "not yet caught up"}, false},
+		{api.PrimaryUnknown, []string{"no result"}, false},
+	} {
+		other := api.NodeStatus{Name: "d2", Role: api.RoleDirector, Primary: tt.primary, Obstacles: tt.obstacles}
+		if err := (&Turn{Node: "d1"}).othersAreHealthy(api.Status{Leader: "d1", Nodes: []api.NodeStatus{other}}); (err == nil) != tt.healthy {
+			t.Errorf("%q: %v", tt.obstacles, err)
+		}
+	}
+}
