@@ -574,6 +574,31 @@ components:
       properties:
         address: {type: string, description: "ADDRESS or ADDRESS/LENGTH; the default length is 32 or 128. Each address may be listed once."}
         network: {type: string, pattern: "^[a-z0-9-]{1,15}$", description: "Each node maps the name to an interface. The default is the node's interface for virtual addresses."}
+        label: {type: string, maxLength: 15, description: "The label of an IPv4 address, such as eth0:web."}
+        routes: {type: array, items: {$ref: "#/components/schemas/Route"}}
+        rules: {type: array, items: {$ref: "#/components/schemas/Rule"}}
+    Route:
+      type: object
+      description: A route that moves with its VIP. A table may have 1024 routes and rules.
+      additionalProperties: false
+      required: [to]
+      properties:
+        to: {type: string, description: "default, ADDRESS or ADDRESS/LENGTH."}
+        via: {type: string, description: "The next hop. Without it, the destination is on the link."}
+        metric: {type: integer, format: int64, minimum: 0, maximum: 4294967295}
+        table: {type: integer, format: int64, minimum: 0, maximum: 4294967295, description: "The default is the main table, 254."}
+        source: {type: string, description: "A VIP, the source of connections that the director opens."}
+    Rule:
+      type: object
+      description: A policy routing rule that moves with its VIP. It needs from, to or fwmark.
+      additionalProperties: false
+      required: [table]
+      properties:
+        from: {type: string, description: "all, ADDRESS or ADDRESS/LENGTH."}
+        to: {type: string, description: "all, ADDRESS or ADDRESS/LENGTH."}
+        fwmark: {type: integer, format: int64, minimum: 0, maximum: 4294967295}
+        table: {type: integer, format: int64, minimum: 0, maximum: 4294967295}
+        priority: {type: integer, format: int64, minimum: 0, maximum: 4294967295, description: "The default is 32000."}
     Seconds: {type: [string, integer], description: "Whole seconds: a number, or text like 90s, 15m or 1h."}
     ServiceKey: {type: string, description: "tcp://ADDRESS:PORT, udp://, sctp:// ([IPv6]:PORT too), fwmark://MARK or fwmark6://MARK."}
     Service:

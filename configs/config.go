@@ -404,8 +404,8 @@ func checkAllowed(p netip.Prefix) error {
 }
 
 func checkInterface(s string) error {
-	if s == "" || len(s) > 15 || s == "." || s == ".." || strings.ContainsAny(s, "/: \t") {
-		return fmt.Errorf("%q is not the name of a network interface (1 to 15 characters)", s)
+	if s == "" || len(s) > 127 || s == "." || s == ".." || strings.ContainsAny(s, "/: \t") {
+		return fmt.Errorf("%q is not the name of a network interface (1 to 15 characters, or up to 127 for an alternative name)", s)
 	}
 	return nil
 }

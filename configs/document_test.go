@@ -35,6 +35,8 @@ func TestTableDocument(t *testing.T) {
 	for prefix, keys := range map[string][]key{
 		"sync.":            syncKeys(&ipvs.Sync{}, new(bool)),
 		"vips[].":          vipKeys(&ipvs.VIP{}),
+		"vips[].routes[].": routeKeys(&ipvs.Route{}),
+		"vips[].rules[].":  ruleKeys(&ipvs.Rule{}),
 		"timeouts.":        timeoutKeys(&ipvs.Timeouts{}),
 		"checks.NAME.":     checkKeys(&ipvs.Check{}),
 		".tcp.":            tcpKeys(&ipvs.TCPCheck{}),

@@ -114,23 +114,6 @@ func formatYAML(doc ipvs.Document) []byte {
 	return b.Bytes()
 }
 
-func writeVIPs(b *bytes.Buffer, v ipvs.VIPs) {
-	switch {
-	case !v.Listed:
-		b.WriteString("vips: auto\n")
-	case len(v.List) == 0:
-		b.WriteString("vips: []\n")
-	default:
-		b.WriteString("vips:\n")
-	}
-	for _, vip := range v.List {
-		var p pairs
-		p.add("address", strconv.Quote(vip.Prefix.String()))
-		p.optional("network", vip.Network != "", strconv.Quote(vip.Network))
-		fmt.Fprintf(b, "  - %s\n", inline(p))
-	}
-}
-
 func syncPairs(s ipvs.Sync) pairs {
 	var p pairs
 	p.add("enabled", !s.Disabled)

@@ -28,6 +28,8 @@ var examples = map[string]string{
 	"hooks":                            "{active: [/usr/local/bin/announce, up]}",
 	"reconcile":                        "{interval: 10s}",
 	"timeouts":                         "{tcp: 15m}",
+	"vips[].routes[]":                  "{to: default, via: 10.9.0.1}",
+	"vips[].rules[]":                   "{from: 10.9.0.100, table: 100}",
 	"vips[]":                           "{address: 10.9.0.100}",
 	"checks.TABLE":                     "{web: {http: {path: /healthz}}}",
 	"checks.NAME":                      "{http: {path: /healthz}}",

@@ -90,13 +90,6 @@ func timeoutKeys(t *ipvs.Timeouts) []key {
 	}
 }
 
-func vipKeys(v *ipvs.VIP) []key {
-	return []key{
-		{name: "address", read: prefix(&v.Prefix, nil)},
-		{name: "network", read: text(&v.Network, ipvs.CheckNetwork)},
-	}
-}
-
 func serviceKeys(s *ipvs.Service) []key {
 	keys := []key{
 		{name: "service", read: unmarshal(&s.Key)},

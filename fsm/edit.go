@@ -14,6 +14,11 @@ func (e Edit) check(Command) error {
 
 func (e Edit) level() int {
 	for _, c := range e {
+		if extendsVIPs(c.VIPs) {
+			return levelExtended
+		}
+	}
+	for _, c := range e {
 		if c.Checks != nil || c.Service != nil && usesChecks(c.Service) || c.Destination != nil && hasChecks(*c.Destination) {
 			return levelChecks
 		}

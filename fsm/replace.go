@@ -14,6 +14,9 @@ type Replace ipvs.Document
 func (r Replace) check(Command) error { return nil }
 
 func (r Replace) level() int {
+	if extendsVIPs(r.VIPs) {
+		return levelExtended
+	}
 	if len(r.Checks) > 0 || anyUsesChecks(r.Services) {
 		return levelChecks
 	}

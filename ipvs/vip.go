@@ -14,13 +14,19 @@ import (
 type VIP struct {
 	Prefix  netip.Prefix `json:"address"`           // the unmasked address with the prefix length of its subnet
 	Network string       `json:"network,omitempty"` // each node maps the network to an interface; empty = the node's vip.interface
+	Label   string       `json:"label,omitempty"`   // of an IPv4 address, such as eth0:web
+	Routes  List[Route]  `json:"routes,omitzero"`
+	Rules   List[Rule]   `json:"rules,omitzero"`
 }
 
 // UnmarshalJSON reads a VIP. Its address may omit the prefix length. Unknown fields are errors.
 func (v *VIP) UnmarshalJSON(b []byte) error {
 	var doc struct {
-		Address string `json:"address"`
-		Network string `json:"network"`
+		Address string      `json:"address"`
+		Network string      `json:"network"`
+		Label   string      `json:"label"`
+		Routes  List[Route] `json:"routes"`
+		Rules   List[Rule]  `json:"rules"`
 	}
 	if err := strictJSON(b, &doc); err != nil {
 		return err
@@ -29,7 +35,7 @@ func (v *VIP) UnmarshalJSON(b []byte) error {
 	if err != nil {
 		return err
 	}
-	*v = VIP{Prefix: prefix, Network: doc.Network}
+	*v = VIP{Prefix: prefix, Network: doc.Network, Label: doc.Label, Routes: doc.Routes, Rules: doc.Rules}
 	return nil
 }
 
@@ -58,6 +64,17 @@ func checkVIP(p netip.Prefix) error {
 		return fmt.Errorf("%s is the subnet itself, not an address in it", p)
 	case a.Is4() && a == lastAddr(p):
 		return fmt.Errorf("%s is the broadcast address of its subnet", p)
+	}
+	return nil
+}
+
+func (v VIP) checkLabel() error {
+	const maxLabel = 15 // like the name of an interface
+	switch {
+	case v.Label != "" && v.Prefix.Addr().Is6():
+		return errors.New("the kernel has labels only for IPv4 addresses")
+	case len(v.Label) > maxLabel, strings.ContainsFunc(v.Label, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return fmt.Errorf("%q is not a label: at most %d ASCII characters without spaces, such as eth0:web", v.Label, maxLabel)
 	}
 	return nil
 }
@@ -147,12 +164,16 @@ func (v VIPs) Validate() error {
 		if vip.Network != "" {
 			f.add(path+".network", CheckNetwork(vip.Network))
 		}
+		f.add(path+".label", vip.checkLabel())
 		addr := vip.Prefix.Addr()
 		if first, twice := seen[addr]; twice && addr.IsValid() {
 			f.addf(path+".address", "duplicate: %s is also vips[%d]", addr, first)
 			continue
 		}
 		seen[addr] = i
+	}
+	if f.errs == nil {
+		validateRouting(&f, v.List, seen)
 	}
 	return f.err()
 }

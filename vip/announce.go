@@ -3,6 +3,7 @@ package vip
 import (
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
@@ -31,6 +32,28 @@ func (k *Keeper) trackForeign() {
 		k.foreign, k.foreignSeen = map[netip.Addr]net.HardwareAddr{}, 0
 	}
 	k.mu.Unlock()
+}
+
+// announceRewired announces the VIPs again whose interface is wired differently than before.
+func (k *Keeper) announceRewired(before host) {
+	if !k.owner {
+		return
+	}
+	rewired := map[string]bool{}
+	for a, on := range k.held {
+		name := on.Interface
+		if _, known := rewired[name]; !known {
+			l := k.host.links[name]
+			rewired[name] = l.Carrier && !slices.Equal(k.host.wiring(l), before.wiring(before.links[name]))
+			if rewired[name] {
+				k.log.Info("the link of a VIP interface has changed; announcing its VIPs", "interface", name, "mac", l.MAC.String())
+				k.trackForeign() // an echo from the new address is not foreign
+			}
+		}
+		if rewired[name] {
+			k.schedule.restart(a, k.now())
+		}
+	}
 }
 
 // defend repeats the announcement of each VIP that another host has announced, so that neighbours

@@ -68,8 +68,11 @@ func (s schedule) start(a netip.Addr, now time.Duration, timing Announce) {
 	if t, ok := s[a]; ok && t.announcements < timing.Count {
 		return
 	}
-	s[a] = nextFrame{at: now}
+	s.restart(a, now)
 }
+
+// restart begins to announce a at once, because earlier announcements no longer hold.
+func (s schedule) restart(a netip.Addr, now time.Duration) { s[a] = nextFrame{at: now} }
 
 // frameSent records that a frame for a was sent at now.
 func (s schedule) frameSent(a netip.Addr, now time.Duration, timing Announce) {

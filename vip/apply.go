@@ -56,7 +56,7 @@ func (k *Keeper) apply(p plan) {
 	for _, step := range []struct {
 		kind      changeKind
 		addresses []Address
-	}{{addAddress, p.add}, {renewAddress, p.renew}, {removeAddress, p.remove}, {addSubnetRoute, p.subnetRoutes}} {
+	}{{addAddress, p.add}, {renewAddress, p.renew}, {relabelAddress, p.relabel}, {removeAddress, p.remove}, {addSubnetRoute, p.subnetRoutes}} {
 		for batch := range slices.Chunk(step.addresses, maxBatch) {
 			if step.kind != removeAddress && k.now() >= k.newestRequest().end() {
 				break // the next round removes the addresses
@@ -71,6 +71,7 @@ func (k *Keeper) apply(p plan) {
 		}
 	}
 	k.failures.set(fault.VIPAddresses, oneLine(errs))
+	k.route()
 	k.trackForeign()
 }
 
@@ -78,11 +79,17 @@ func (k *Keeper) apply(p plan) {
 func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Addr]bool) []error {
 	changes := make([]change, len(batch))
 	for i, a := range batch {
-		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.links[a.Interface].Index, lifetime: addressLifetime}
+		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.links[a.Interface].Index, lifetime: addressLifetime, label: k.plan.labels[a.Addr()]}
 	}
 	var results []error
-	k.hostCurrent, k.adding = false, kind == addAddress
-	k.runBlocking(func() { results = k.network.Apply(changes) })
+	k.hostCurrent, k.adding = false, kind == addAddress || kind == relabelAddress
+	k.runBlocking(func() {
+		if kind == relabelAddress {
+			results = relabel(k.network, changes)
+		} else {
+			results = k.network.Apply(changes)
+		}
+	})
 	k.adding = false
 	var errs []error
 	for i, a := range batch {
@@ -105,7 +112,7 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 		}
 		k.held[a.Addr()] = a
 		if kind == addAddress && k.owner {
-			k.schedule.start(a.Addr(), k.now(), k.timing)
+			k.schedule.restart(a.Addr(), k.now())
 		}
 		if kind == addAddress && lost[a.Addr()] {
 			k.repaired++
@@ -116,6 +123,19 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 	return errs
 }
 
+// relabel removes and adds each address in one system call, and returns the errors of the additions.
+func relabel(n network, changes []change) []error {
+	errs := make([]error, len(changes))
+	for i, c := range changes {
+		pair := []change{c, c}
+		pair[0].kind, pair[1].kind = removeAddress, addAddress
+		if results := n.Apply(pair); results != nil {
+			errs[i] = results[1]
+		}
+	}
+	return errs
+}
+
 func changeError(kind changeKind, a Address, err error) error {
-	return fmt.Errorf("%s %s: %w", [...]string{"add", "renew", "remove", "add a route to the subnet of"}[kind], a, err)
+	return fmt.Errorf("%s %s: %w", [...]string{"add", "renew", "remove", "add a route to the subnet of", "change the label of"}[kind], a, err)
 }

@@ -20,12 +20,13 @@
 // packets that another director has forwarded: see RealServer.
 //
 // The Keeper never takes over or removes an address that another program configured. The ownership
-// record, a file that is written before an address is added, lists the Keeper's addresses.
+// record, a file that is written before an address is added, lists the Keeper's addresses. The same holds
+// for the routes and rules of the VIPs, which carry a protocol number of their own.
 //
 // # Structure
 //
-// The goroutine of Keeper.Run is the only writer of the fence, the relay, the VIPs, their announcements
+// The goroutine of Keeper.Run is the only writer of the fence, the relay, the VIPs, their routes, their announcements
 // and the ARP sysctls of a real server. It reads the clock before and after each write: permit.go decides
 // when the fence opens and shuts, and fence.go acts. Other goroutines write the ownership record, read
-// the gateways, and read each netlink or packet socket. They wake the Keeper, which never waits for them.
+// the gateways and conflicting routes, and read each netlink or packet socket. They wake the Keeper, which never waits for them.
 package vip

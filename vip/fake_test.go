@@ -426,7 +426,7 @@ func (h *fakeHost) keeper(t *testing.T, dir string) (k *Keeper, stop func()) {
 	k.open = func(hd onAnnouncement) (backend, error) {
 		h.heard = hd
 		return backend{
-			fence: h, relays: h.relays, network: h, routes: h, announcer: h, close: func() {},
+			fence: h, relays: h.relays, network: h, routes: h, routeWriter: &fakeRoutes{}, announcer: h, close: func() {},
 			watchLinks:  func(ctx context.Context, changed func()) { h.changed = changed; <-ctx.Done() },
 			watchRoutes: func(ctx context.Context, read func()) { h.reroute = read; <-ctx.Done() },
 		}, nil

@@ -22,6 +22,11 @@ type link struct {
 	Carrier          bool             // operational (IFF_RUNNING)
 	NoARP            bool             // neighbours do not resolve addresses here: loopback, point-to-point or IFF_NOARP
 	AnswersForOthers bool             // has an IPv4 subnet, and answers ARP for addresses of other interfaces
+	AltNames         []string
+	CarrierChanges   uint32 // reveals a loss of the carrier between two scans
+	ActivePort       int    // index of a bond's active port
+	Parent           int    // index of the interface below a VLAN or the like
+	Master           int    // index of its bond or bridge; 0 for the bridge ports of guests, which come and go
 }
 
 // hostAddress is an address configured on the host.
@@ -29,6 +34,7 @@ type hostAddress struct {
 	Prefix   netip.Prefix
 	Index    int           // of its link
 	Lifetime time.Duration // remaining valid lifetime in whole seconds, or forever
+	Label    string        // empty if it is the name of the link
 }
 
 // host is a snapshot of the interfaces and addresses of this host.
@@ -62,7 +68,7 @@ func (h host) linkLocal(vips []Address) map[int]netip.Addr {
 	wanted, isVIP := map[int]bool{}, map[netip.Addr]bool{}
 	for _, v := range vips {
 		if v.Addr().Is6() {
-			wanted[h.links[v.Interface].Index], isVIP[v.Addr()] = true, true
+			wanted[h.named(v.Interface).Index], isVIP[v.Addr()] = true, true
 		}
 	}
 	found := map[int]netip.Addr{}
@@ -82,6 +88,7 @@ const (
 	renewAddress                     // resets the lifetime of the address
 	removeAddress                    // fails with an error that matches isGone if the host lacks the address
 	addSubnetRoute                   // adds a route to the subnet of the address, until the address is removed or the lifetime ends
+	relabelAddress                   // removes and adds the address, since the kernel cannot change a label; not for network.Apply
 )
 
 // change is one change to the addresses of the host.
@@ -90,6 +97,7 @@ type change struct {
 	prefix   netip.Prefix
 	index    int // of the link
 	lifetime time.Duration
+	label    string
 }
 
 // network reads and changes the addresses of the host. Each call ends within a few seconds.

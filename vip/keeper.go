@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -14,12 +15,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
 
 // Config configures a Keeper.
 type Config struct {
 	Fence    bool                 // drop packets to VIPs unless this host is the owner
-	Allow    []netip.Prefix       // networks that VIPs may be in; empty = the subnets of each VIP's interface
+	Allow    []netip.Prefix       // networks that VIPs and further next hops may be in; empty = the subnets of each VIP's interface
 	DataDir  string               // directory of the ownership record; must exist
 	Now      func() time.Duration // clock of the deadlines; nil = boottime.Now
 	Logger   *slog.Logger         // nil = discard
@@ -30,22 +32,24 @@ type Config struct {
 // of the VIPs on this host and of their announcements. The other methods are safe for concurrent
 // use. Only Relay and Receive block, until Run has carried them out.
 type Keeper struct {
-	allow    []netip.Prefix
-	now      func() time.Duration
-	log      *slog.Logger
-	timing   Announce
-	wake     notify.Ping
-	orders   orders // calls that Run makes
-	recorder *recorder
-	gateways *gateways
-	warnings []fault.Fault
-	open     func(onAnnouncement) (backend, error) // called by Run, in its network namespace
+	allow     []netip.Prefix
+	now       func() time.Duration
+	log       *slog.Logger
+	timing    Announce
+	wake      notify.Ping
+	orders    orders // calls that Run makes
+	recorder  *recorder
+	gateways  *gateways
+	conflicts conflicts
+	warnings  []fault.Fault
+	open      func(onAnnouncement) (backend, error) // called by Run, in its network namespace
 
 	// The fields up to mu belong to Run.
 	backend
 	ownerState
-	guard          guard         // of the fence
-	relay          relay         // to the next owner
+	guard          guard // of the fence
+	relay          relay // to the next owner
+	routing        routing
 	releasedLease  time.Duration // end of the last lease that was released early; 0 = none
 	plan           plan          // result of the last scan
 	host           host          // as of the last scan
@@ -87,14 +91,16 @@ func (r request) end() time.Duration { return max(r.leaseEnd, r.prepareUntil) }
 
 // backend is the Keeper's access to the kernel.
 type backend struct {
-	fence       packetFence
-	relays      relayer // nil: the fence is off
-	network     network
-	routes      routes
-	announcer   announcer
-	watchLinks  func(ctx context.Context, changed func()) // calls changed when interfaces or addresses change, until ctx is done
-	watchRoutes func(ctx context.Context, changed func()) // calls changed when routes change, until ctx is done
-	close       func()
+	fence         packetFence
+	relays        relayer // nil: the fence is off
+	network       network
+	routes        routes
+	routeWriter   routeWriter
+	foreignRoutes foreignRoutes
+	announcer     announcer
+	watchLinks    func(ctx context.Context, changed func()) // calls changed when interfaces or addresses change, until ctx is done
+	watchRoutes   func(ctx context.Context, changed func()) // calls changed when routes change, until ctx is done
+	close         func()
 }
 
 // New reads the ownership record and returns a Keeper. It changes nothing on the host. A damaged
@@ -125,6 +131,7 @@ func New(c Config) (*Keeper, error) {
 	}
 	k.relay = relay{now: c.Now, log: c.Logger}
 	k.recorder.changed, k.gateways.changed = k.scanSoon, k.scanSoon
+	k.conflicts.wake, k.conflicts.changed = notify.NewPing(), k.scanSoon
 	if warning != nil {
 		c.Logger.Error("the ownership record of VIPs is damaged", "error", warning)
 		k.warnings = []fault.Fault{{Code: fault.Record, Object: "ownership record of VIPs", Message: warning.Error(), Since: time.Now()}}
@@ -157,14 +164,22 @@ func openBackend(fenced bool, h onAnnouncement) (backend, error) {
 		linkChanges.close()
 		return backend{}, err
 	}
+	var writer, reader fib.Conn
 	b := backend{
+		routeWriter: &writer, foreignRoutes: reader.Foreign,
 		fence: fence.None{}, network: keeperNet, routes: routesNet, announcer: newARPSockets(h), watchLinks: linkChanges.run, watchRoutes: routeChanges.run,
 	}
 	if fenced {
 		f := &fence.NFT{}
 		b.fence, b.relays = f, f
 	}
-	b.close = func() { keeperNet.close(); routesNet.close(); b.fence.Close() }
+	b.close = func() { keeperNet.close(); routesNet.close(); writer.Close(); reader.Close(); b.fence.Close() }
+	if err := cmp.Or(writer.Open(), reader.Open()); err != nil {
+		b.close()
+		linkChanges.close()
+		routeChanges.close()
+		return backend{}, err
+	}
 	return b, nil
 }
 
@@ -277,6 +292,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	watchers.Go(func() { b.watchLinks(ctx, k.scanSoon) })
 	watchers.Go(func() { b.watchRoutes(ctx, k.gateways.refresh) })
 	watchers.Go(func() { k.gateways.run(ctx) })
+	watchers.Go(func() { k.conflicts.run(ctx, b.foreignRoutes) })
 	recording := make(chan struct{})
 	go func() { defer close(recording); k.recorder.run(ctx) }()
 	defer func() {

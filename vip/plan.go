@@ -30,9 +30,11 @@ type plan struct {
 	add          []Address
 	renew        []Address
 	remove       []Address
-	subnetRoutes []Address // VIPs with a subnet that the host has no other address in
-	held         []Address // wanted VIPs that the host has
-	ours         []Address // addresses on the host that ipvs-ha added
+	relabel      []Address
+	labels       map[netip.Addr]string // of the wanted VIPs
+	subnetRoutes []Address             // VIPs with a subnet that the host has no other address in
+	held         []Address             // wanted VIPs that the host has
+	ours         []Address             // addresses on the host that ipvs-ha added
 	foreign      map[netip.Addr]bool
 	served       map[netip.Addr]bool // VIPs on the loopback interface, for the real server on this host
 	own          []netip.Addr        // see Status.Addresses
@@ -45,12 +47,12 @@ type plan struct {
 // makePlan compares the addresses of the host with the VIPs. Only an owner wants them on the host.
 // A standby gets the same list of problems, so that an operator can fix them before a failover.
 func makePlan(h host, all []Address, owner bool, r policy) plan {
-	p := plan{foreign: map[netip.Addr]bool{}, served: map[netip.Addr]bool{}}
+	p := plan{foreign: map[netip.Addr]bool{}, served: map[netip.Addr]bool{}, labels: map[netip.Addr]string{}}
 	names := map[int]string{}
 	for _, l := range h.links {
 		names[l.Index] = l.Name
 	}
-	left := make(map[Address]time.Duration, len(h.addresses)) // remaining lifetimes of the addresses in p.ours
+	present := make(map[Address]hostAddress, len(h.addresses)) // the addresses in p.ours
 	others := map[netip.Addr]Address{}
 	for _, ha := range h.addresses {
 		a := Address{Prefix: ha.Prefix, Interface: names[ha.Index]}
@@ -60,7 +62,7 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 		}
 		// An address with a longer lifetime was not added by ipvs-ha, even if the record has it.
 		if r.recorded[a] && ha.Lifetime <= addressLifetime {
-			left[a] = ha.Lifetime
+			present[a] = ha
 			p.ours = append(p.ours, a)
 			continue
 		}
@@ -83,7 +85,7 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 				p.missing = append(p.missing, a.Interface)
 			}
 		}
-		valid, held := left[a]
+		have, held := present[a]
 		reason := obstacle(h, a, others, r)
 		if reason != "" {
 			p.problem(a, reason)
@@ -97,10 +99,15 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 			continue
 		}
 		wanted[a] = true
+		if v.Label != "" && v.Label != a.Interface {
+			p.labels[a.Addr()] = v.Label
+		}
 		switch {
 		case !held:
 			p.add = append(p.add, a)
-		case valid <= addressLifetime/2:
+		case have.Label != p.labels[a.Addr()]:
+			p.relabel = append(p.relabel, a)
+		case have.Lifetime <= addressLifetime/2:
 			p.renew = append(p.renew, a)
 		}
 		if held {

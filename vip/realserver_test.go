@@ -40,7 +40,7 @@ func TestReleaseLeavesTheRealServer(t *testing.T) {
 	local := onLoopback(address(vip4).Addr())
 	h, dir := released(t, address(vip4), local)
 	h.byHand(local.String()) // without a lifetime
-	if err := release(dir, backend{fence: h, network: h}); err != nil {
+	if err := release(dir, backend{fence: h, network: h, routeWriter: &fakeRoutes{}}); err != nil {
 		t.Fatal(err)
 	}
 	if h.has(vip4) || !h.has(local.String()) || h.covered == nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
-// Release removes the VIPs from this host without a Keeper, for use after a crash. It shuts the
+// Release removes the VIPs, with their routes and rules, without a Keeper, for use after a crash. It shuts the
 // fence, removes the addresses that ipvs-ha added according to the ownership record in dataDir, and
 // then removes the fence, so that another program can use the VIPs. The fence stays, shut, if an
 // address may be left, or if this host is also a real server: see RealServer. No Keeper may be running, or it
@@ -23,6 +23,15 @@ func Release(dataDir string) error {
 }
 
 func release(dataDir string, b backend) error {
+	err := releaseAddresses(dataDir, b)
+	_, _, left := convergeRoutes(b.routeWriter, nil)
+	if err == nil && isForbidden(left) {
+		return nil // this user cannot have added them
+	}
+	return errors.Join(err, left)
+}
+
+func releaseAddresses(dataDir string, b backend) error {
 	shut := b.fence.Shut()
 	if isGone(shut) || fence.IsUnsupported(shut) {
 		shut = nil // without a fence there is no permit to end

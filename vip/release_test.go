@@ -36,7 +36,7 @@ func TestReleaseRemovesOnlyOurs(t *testing.T) {
 	h, dir := released(t, all...)
 	h.byHand(vip6) // in the record, but without a lifetime, so not added by ipvs-ha
 	for range 2 {
-		if err := release(dir, backend{fence: h, network: h}); err != nil {
+		if err := release(dir, backend{fence: h, network: h, routeWriter: &fakeRoutes{}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -71,7 +71,7 @@ func TestReleaseThatFails(t *testing.T) {
 			if err := tc.prepare(h, dir); err != nil {
 				t.Fatal(err)
 			}
-			err := release(dir, backend{fence: h, network: h})
+			err := release(dir, backend{fence: h, network: h, routeWriter: &fakeRoutes{}})
 			if err == nil || !strings.Contains(err.Error(), tc.message) {
 				t.Errorf("error %v, want %q", err, tc.message)
 			}
@@ -87,7 +87,7 @@ func TestReleaseWithoutNFTables(t *testing.T) {
 	for _, errno := range []error{unix.EPROTONOSUPPORT, errors.Join(unix.EOPNOTSUPP, os.ErrDeadlineExceeded), os.ErrNotExist} {
 		h, dir := released(t, addresses(vip4)...)
 		h.covered, h.refuse["shut"] = nil, errno
-		if err := release(dir, backend{fence: h, network: h}); err != nil || h.has(vip4) {
+		if err := release(dir, backend{fence: h, network: h, routeWriter: &fakeRoutes{}}); err != nil || h.has(vip4) {
 			t.Errorf("%v: error %v; left: %v", errno, err, h.addresses)
 		}
 	}
@@ -99,7 +99,7 @@ func TestReleaseWithoutPrivileges(t *testing.T) {
 	h, dir := newHost(), t.TempDir()
 	h.covered = map[netip.Addr]bool{}
 	h.refuse["shut"], h.refuse["unfence"] = os.NewSyscallError("send", unix.EPERM), unix.EPERM
-	p := backend{fence: h, network: h}
+	p := backend{fence: h, network: h, routeWriter: &fakeRoutes{}}
 	if err := release(dir, p); err != nil {
 		t.Error(err)
 	}

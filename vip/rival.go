@@ -12,6 +12,8 @@ import (
 	vlink "github.com/vishvananda/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/netif"
 )
 
 // FindRival asks several times, because a frame can get lost.
@@ -38,7 +40,7 @@ func FindRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 }
 
 func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error) {
-	link, err := net.InterfaceByName(device)
+	link, err := netif.ByName(device)
 	if err != nil {
 		return nil, err
 	}

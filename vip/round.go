@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"runtime"
@@ -154,6 +155,7 @@ func (k *Keeper) standby(r request) {
 		}
 	}
 	if current && k.guard.built && k.guard.enabled {
+		k.route()
 		k.scannedActive, k.ready = false, false
 		k.nextScan = min(k.nextScan, k.now()+minScanInterval)
 	}
@@ -286,11 +288,14 @@ func (k *Keeper) reconcile(r request, active bool) {
 		return
 	}
 	h := k.host
+	r.all = h.withPrimaryNames(r.all)
 	recorded, _ := k.recorder.current()
-	hops, err := k.gateways.current()
-	k.failures.set(fault.VIPRoutes, err)
+	hops, hopsErr := k.gateways.current()
 	allowed := policy{allow: k.allow, recorded: recorded, admitted: k.guard.admitted.VIPs, hops: hops}
 	p := makePlan(h, r.all, active, allowed)
+	accepted, refused := planRouting(h, r.all, k.allow)
+	blocked, conflictsErr := k.conflicts.check(accepted)
+	k.routing.accepted, p.problems = accepted, slices.Concat(p.problems, refused, blocked)
 	covered := k.guard.cover(r, p)
 	if !covered { // no address without a covering fence
 		p.add = slices.DeleteFunc(p.add, func(a Address) bool { return !k.owner || !k.guard.covered[a.Addr()] })
@@ -307,6 +312,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 		k.promote()
 	}
 	k.apply(p)
+	k.failures.set(fault.VIPRoutes, cmp.Or(hopsErr, k.routing.err, conflictsErr))
 	if len(k.failures) == 0 {
 		k.nextScan = k.lastScan + maxScanInterval
 	}
@@ -322,7 +328,9 @@ func (k *Keeper) scan() bool {
 	k.failures.set(fault.VIPAddresses, err)
 	k.hostCurrent = err == nil
 	if k.hostCurrent {
+		before := k.host
 		k.host = h
+		k.announceRewired(before)
 	}
 	return k.hostCurrent
 }

@@ -27,7 +27,7 @@ const (
 // opened in.
 type rtnetlink struct {
 	handle *vlink.Handle // for reading; used by one goroutine
-	conn   *netlink.Conn // for writing; nil: not open
+	conn   *netlink.Conn // for writing, and for what handle cannot read; nil: not open
 }
 
 var (
@@ -94,18 +94,12 @@ func dump[T any](what string, list func() ([]T, error)) ([]T, error) {
 // Read implements network.
 func (n *rtnetlink) Read() (host, error) {
 	h := host{links: map[string]link{}}
-	links, err := dump("network interfaces", n.handle.LinkList)
+	links, err := dump("network interfaces", n.listLinks)
 	if err != nil {
 		return host{}, err
 	}
 	for _, l := range links {
-		a := l.Attrs()
-		h.links[a.Name] = link{
-			Name: a.Name, Index: a.Index, MAC: a.HardwareAddr,
-			Up:      a.RawFlags&unix.IFF_UP != 0,
-			Carrier: a.RawFlags&unix.IFF_RUNNING != 0,
-			NoARP:   a.RawFlags&(unix.IFF_LOOPBACK|unix.IFF_NOARP|unix.IFF_POINTOPOINT) != 0 || len(a.HardwareAddr) != 6,
-		}
+		h.links[l.Name] = l
 	}
 	addresses, err := dump("addresses", func() ([]vlink.Addr, error) { return n.handle.AddrList(nil, vlink.FAMILY_ALL) })
 	if err != nil {
@@ -128,7 +122,10 @@ func (n *rtnetlink) Read() (host, error) {
 		if uint32(a.ValidLft) == infiniteLifetime { // 0 means less than a second
 			valid = forever
 		}
-		h.addresses = append(h.addresses, hostAddress{Prefix: netip.PrefixFrom(addr, ones), Index: a.LinkIndex, Lifetime: valid})
+		if h.links[a.Label].Index == a.LinkIndex {
+			a.Label = ""
+		}
+		h.addresses = append(h.addresses, hostAddress{Prefix: netip.PrefixFrom(addr, ones), Index: a.LinkIndex, Lifetime: valid, Label: a.Label})
 	}
 	if !arpIgnore("all") {
 		for name, l := range h.links {
@@ -282,6 +279,9 @@ func (c change) message() netlink.Message {
 	e.Bytes(unix.IFA_LOCAL, c.prefix.Addr().AsSlice())
 	e.Bytes(unix.IFA_ADDRESS, c.prefix.Addr().AsSlice())
 	if c.kind != removeAddress {
+		if c.label != "" {
+			e.String(unix.IFA_LABEL, c.label)
+		}
 		e.Uint32(unix.IFA_FLAGS, flags)
 		life := binary.NativeEndian.AppendUint32(nil, preferred)
 		life = binary.NativeEndian.AppendUint32(life, valid)

@@ -65,7 +65,7 @@ func (l *Layer2) Place(t ipvs.Table, last *Placement) *Placement {
 			})
 			continue
 		}
-		p.Addresses = append(p.Addresses, vip.Address{Prefix: v.Prefix, Interface: name})
+		p.Addresses = append(p.Addresses, vip.Address{Prefix: v.Prefix, Interface: name, Label: v.Label, Routes: v.Routes, Rules: v.Rules})
 	}
 	return p.dated(last)
 }

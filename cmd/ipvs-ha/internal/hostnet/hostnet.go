@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/netif"
 )
 
 // Interface is a network interface of this host that is up, with its first unicast address.
@@ -87,11 +89,11 @@ func (list Interfaces) With(addresses []netip.Addr) (Interface, bool) {
 	return Interface{}, false
 }
 
-// Named returns the interface with that name.
+// Named returns the interface with that name or alternative name.
 func (list Interfaces) Named(name string) (Interface, error) {
-	names := make([]string, len(list))
+	names, primary := make([]string, len(list)), netif.Primary(name)
 	for n, i := range list {
-		if i.Name == name {
+		if i.Name == primary {
 			return i, nil
 		}
 		names[n] = i.Name
@@ -105,7 +107,7 @@ func ForVIPs(name string) (string, error) {
 	if name == "none" {
 		return "", nil
 	}
-	if _, err := net.InterfaceByName(name); err != nil {
+	if _, err := netif.ByName(name); err != nil {
 		return "", fmt.Errorf("no interface %q for virtual addresses", name)
 	}
 	return name, nil

@@ -1,0 +1,113 @@
+package configs
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func vipKeys(v *ipvs.VIP) []key {
+	return []key{
+		{name: "address", read: prefix(&v.Prefix, nil)},
+		{name: "network", read: text(&v.Network, ipvs.CheckNetwork)},
+		{name: "label", read: text(&v.Label, nil)},
+		{name: "routes", read: listOf(&v.Routes, "to", routeKeys)},
+		{name: "rules", read: listOf(&v.Rules, "table", ruleKeys)},
+	}
+}
+
+func routeKeys(r *ipvs.Route) []key {
+	return []key{
+		{name: "to", read: text(&r.To, nil)},
+		{name: "via", read: address(&r.Via, nil)},
+		{name: "metric", read: number(&r.Metric, 0, math.MaxUint32)},
+		{name: "table", read: routingTable(&r.Table)},
+		{name: "source", read: address(&r.Source, nil)},
+	}
+}
+
+func ruleKeys(r *ipvs.Rule) []key {
+	return []key{
+		{name: "from", read: text(&r.From, nil)},
+		{name: "to", read: text(&r.To, nil)},
+		{name: "fwmark", read: number(&r.FWMark, 1, math.MaxUint32)},
+		{name: "table", read: routingTable(&r.Table)},
+		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32)},
+	}
+}
+
+// routingTable reads a number or "main". Other names may differ from host to host.
+func routingTable(to *uint32) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		if plain(n, yaml.ScalarNode) && n.Value == "main" {
+			*to = ipvs.MainTable
+			return
+		}
+		number(to, 1, math.MaxUint32)(f, path, n)
+	}
+}
+
+// listOf is mappings for an ipvs.List.
+func listOf[T ipvs.Route | ipvs.Rule](to *ipvs.List[T], required string, keys func(*T) []key) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		var items []T
+		var fresh T
+		mappings(&items, fresh, required, keys)(f, path, n)
+		*to = ipvs.ListOf(items...)
+	}
+}
+
+// writeVIPs writes one line for each VIP, so that a difference of lines shows whose route has changed.
+func writeVIPs(b *bytes.Buffer, v ipvs.VIPs) {
+	switch {
+	case !v.Listed:
+		b.WriteString("vips: auto\n")
+	case len(v.List) == 0:
+		b.WriteString("vips: []\n")
+	default:
+		b.WriteString("vips:\n")
+	}
+	for _, vip := range v.List {
+		var p pairs
+		p.add("address", strconv.Quote(vip.Prefix.String()))
+		p.optional("network", vip.Network != "", strconv.Quote(vip.Network))
+		p.optional("label", vip.Label != "", strconv.Quote(vip.Label))
+		p.optional("routes", !vip.Routes.IsZero(), inlineEach(vip.Routes.Items(), routePairs))
+		p.optional("rules", !vip.Rules.IsZero(), inlineEach(vip.Rules.Items(), rulePairs))
+		fmt.Fprintf(b, "  - %s\n", inline(p))
+	}
+}
+
+func inlineEach[T any](items []T, pairsOf func(T) pairs) string {
+	all := make([]string, len(items))
+	for i, item := range items {
+		all[i] = inline(pairsOf(item))
+	}
+	return "[" + strings.Join(all, ", ") + "]"
+}
+
+func routePairs(r ipvs.Route) pairs {
+	var p pairs
+	p.add("to", strconv.Quote(r.To))
+	p.optional("via", r.Via.IsValid(), strconv.Quote(r.Via.String()))
+	p.optional("metric", r.Metric != 0, r.Metric)
+	p.optional("table", r.Table != 0, r.Table)
+	p.optional("source", r.Source.IsValid(), strconv.Quote(r.Source.String()))
+	return p
+}
+
+func rulePairs(r ipvs.Rule) pairs {
+	var p pairs
+	p.optional("from", r.From != "", strconv.Quote(r.From))
+	p.optional("to", r.To != "", strconv.Quote(r.To))
+	p.optional("fwmark", r.FWMark != 0, r.FWMark)
+	p.add("table", r.Table)
+	p.optional("priority", r.Priority != 0, r.Priority)
+	return p
+}

@@ -1,0 +1,150 @@
+package fib
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	changeTimeout = 2 * time.Second
+	listTimeout   = time.Minute // a million routes take seconds
+)
+
+// Conn is a connection to the kernel, for one goroutine at a time. The zero value connects on first use.
+type Conn struct{ conn *netlink.Conn }
+
+// Open connects in the network namespace of the calling thread, unless c is connected.
+func (c *Conn) Open() error {
+	if c.conn != nil {
+		return nil
+	}
+	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
+	if err != nil {
+		return fmt.Errorf("open a netlink socket: %w", err)
+	}
+	// Without these options, errors are less clear and Own is slower.
+	_ = conn.SetOption(netlink.ExtendedAcknowledge, true)
+	_ = conn.SetOption(netlink.GetStrictCheck, true)
+	c.conn = conn
+	return nil
+}
+
+// Close disconnects.
+func (c *Conn) Close() {
+	if c.conn != nil {
+		_ = c.conn.Close()
+		c.conn = nil
+	}
+}
+
+// Own returns the entries that any process has added with Add.
+func (c *Conn) Own() ([]Entry, error) {
+	var own []Entry
+	err := c.list(context.Background(), Protocol, func(e Entry, ours bool) {
+		if ours {
+			own = append(own, e)
+		}
+	})
+	return own, err
+}
+
+// Foreign calls visit for the entries of other programs.
+func (c *Conn) Foreign(ctx context.Context, visit func(Entry)) error {
+	return c.list(ctx, 0, func(e Entry, ours bool) {
+		if !ours {
+			visit(e)
+		}
+	})
+}
+
+// list visits all rules, and at least the routes of a protocol; 0 = all.
+func (c *Conn) list(ctx context.Context, protocol byte, visit func(Entry, bool)) error {
+	for _, kind := range []netlink.HeaderType{unix.RTM_GETRULE, unix.RTM_GETROUTE} {
+		for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+			head := make([]byte, unix.SizeofRtMsg)
+			head[atFamily] = family
+			if kind == unix.RTM_GETROUTE {
+				head[atProtocol] = protocol
+			}
+			err := c.dump(ctx, kind, head, visit)
+			// A kernel may lack IPv6 or policy routing.
+			if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) && !errors.Is(err, unix.EOPNOTSUPP) {
+				c.Close()
+				return fmt.Errorf("list the routes and rules: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Conn) dump(ctx context.Context, kind netlink.HeaderType, head []byte, visit func(Entry, bool)) error {
+	if err := c.send(kind, netlink.Dump, head, listTimeout); err != nil {
+		return err
+	}
+	for m, err := range c.conn.ReceiveIter() {
+		if err == nil && len(m.Data) >= len(head) && m.Data[atFamily] == head[atFamily] {
+			err = decode(m, visit)
+		}
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Add adds e, and replaces nothing. The error matches os.ErrExist if a route has the same slot.
+func (c *Conn) Add(e Entry) error {
+	if e.Rule { // with Excl, the kernel would take a narrower rule for a duplicate
+		return c.change(unix.RTM_NEWRULE, netlink.Create, e)
+	}
+	return c.change(unix.RTM_NEWROUTE, netlink.Create|netlink.Excl, e)
+}
+
+// Remove removes an entry of Own, if it is still there. Instead of a rule, the kernel may remove an
+// earlier one of Own that differs only by further selectors.
+func (c *Conn) Remove(e Entry) error {
+	kind := netlink.HeaderType(unix.RTM_DELROUTE)
+	if e.Rule {
+		kind = unix.RTM_DELRULE
+	}
+	err := c.change(kind, 0, e)
+	if errors.Is(err, unix.ESRCH) || errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	return err
+}
+
+func (c *Conn) change(kind netlink.HeaderType, flags netlink.HeaderFlags, e Entry) error {
+	body, err := e.encode()
+	if err != nil {
+		return err
+	}
+	if err := c.send(kind, flags|netlink.Acknowledge, body, changeTimeout); err != nil {
+		return err
+	}
+	_, err = c.conn.Receive()
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.Close() // a late reply must not pass for the next one
+	}
+	if refusal, ok := errors.AsType[*netlink.OpError](err); ok && refusal.Message != "" {
+		return fmt.Errorf("%w (%s)", refusal.Err, refusal.Message)
+	}
+	return err
+}
+
+func (c *Conn) send(kind netlink.HeaderType, flags netlink.HeaderFlags, body []byte, timeout time.Duration) error {
+	if err := c.Open(); err != nil {
+		return err
+	}
+	if err := c.conn.SetDeadline(time.Now().Add(timeout)); err != nil {
+		return err
+	}
+	_, err := c.conn.Send(netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | flags}, Data: body})
+	return err
+}

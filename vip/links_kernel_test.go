@@ -1,0 +1,99 @@
+package vip
+
+import (
+	"bytes"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// once makes a keeper announce only when it has a reason.
+var once = Announce{Count: 1, Again: time.Hour}
+
+// awaitAnnounced waits for announcements of vip4 and vip6 with b.mac.
+func (b *bench) awaitAnnounced(when string) {
+	b.t.Helper()
+	all, heard := addresses(vip4, vip6), map[netip.Addr]int{}
+	if !b.hear(patience, func(f []byte) bool {
+		if a, mac, ok := parseAnnouncement(f); ok && bytes.Equal(mac, b.mac) {
+			heard[a]++
+		}
+		return heard[all[0].Addr()] >= 2 && heard[all[1].Addr()] >= 1
+	}) {
+		b.t.Fatalf("%s: announced %v", when, heard)
+	}
+}
+
+func TestKernelNewHardwareAddress(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.keep(Config{Fence: true, Announce: once})
+	b.own(time.Hour, addresses(vip4, vip6)...)
+	b.awaitAnnounced("at first")
+	b.in(b.director, "ip link set eth0 address 02:00:00:00:00:77")
+	b.mac = b.macOf(b.director)
+	b.awaitAnnounced("with a new address")
+}
+
+func TestKernelWiring(t *testing.T) {
+	t.Parallel()
+	changes := func(b *bench, name, ns, command string) {
+		b.t.Helper()
+		wiring := func() (s string) {
+			b.network(func(_ *rtnetlink, h host) error { s = strings.Join(h.wiring(h.links[name]), ","); return nil })
+			return s
+		}
+		before := wiring()
+		b.in(ns, command)
+		if wiring() == before {
+			b.t.Errorf("%s is not noticed: %s", command, before)
+		}
+	}
+	t.Run("carrier", func(t *testing.T) {
+		b := newBench(t)
+		changes(b, "eth0", b.client, "ip link set eth0 down; ip link set eth0 up")
+	})
+	t.Run("bond", func(t *testing.T) {
+		onlyInGuest(t)
+		b := newBench(t)
+		b.in(b.director, `ip link add b0 up type bond mode active-backup
+			for n in 1 2; do ip link add far$n up type veth peer name port$n; ip link set port$n master b0; done
+			ip link add top link b0 up type macvlan`)
+		b.network(func(n *rtnetlink, _ host) error {
+			for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+				if h, err := n.Read(); err != nil || h.links["top"].Carrier && h.links["b0"].Carrier && h.links["port1"].Carrier && h.links["port2"].Carrier {
+					return err
+				}
+			}
+			return os.ErrDeadlineExceeded
+		})
+		changes(b, "top", b.director, "ip link set b0 type bond active_slave port2")
+	})
+}
+
+func TestKernelAlternativeNames(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	all := addresses(vip4, vip6)
+	all[0].Interface, all[1].Interface = "lan0", "a-name-of-more-than-15-bytes"
+	for _, a := range all {
+		b.in(b.director, "ip link property add dev eth0 altname "+a.Interface)
+	}
+	b.keep(Config{Fence: true})
+	b.standby(all...)
+	b.own(time.Hour, all...)
+	b.awaitAnnounced("with alternative names")
+	for _, a := range all {
+		b.awaitAccepted(a.Addr())
+		b.inside(b.director, func() error {
+			_, err := FindRival(t.Context(), a.Interface, b.from(all[0].Addr()))
+			return err
+		})
+	}
+	b.stop()
+	if got := b.in(b.director, "ip addr"); strings.Contains(got, "100/") {
+		t.Errorf("VIPs are left:\n%s", got)
+	}
+}
