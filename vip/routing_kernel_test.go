@@ -115,7 +115,7 @@ func TestKernelForeignRoutesStay(t *testing.T) {
 	conflicts := func(n int) {
 		t.Helper()
 		b.status(fmt.Sprint(n, " conflicts"), func(s Status) bool {
-			return s.ErrorCount == n && !slices.ContainsFunc(s.Errors, func(f fault.Fault) bool { return f.Code != fault.VIPRoutes })
+			return s.ErrorCount == n && !slices.ContainsFunc(s.Errors, func(f fault.Fault) bool { return f.Code != fault.VIPRouting })
 		})
 	}
 	b.keep(Config{Fence: true}).Set(all, 0)

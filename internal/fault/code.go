@@ -25,7 +25,8 @@ const (
 	VIPAddresses     Code = "vip-addresses"     // addresses cannot be read or changed
 	VIPAnnouncements Code = "vip-announcements" // VIPs cannot be announced
 	VIPRecord        Code = "vip-record"        // the VIP ownership record cannot be written
-	VIPRoutes        Code = "vip-routes"        // this host's routes cannot be read
+	VIPRoutes        Code = "vip-routes"        // this host's routes cannot be read or changed
+	VIPRouting       Code = "vip-routing"       // this host cannot have a route or rule of a VIP
 	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
 	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for another interface's VIP
 )

@@ -106,6 +106,7 @@ var rules = map[Code]Rule{
 	VIPAnnouncements: {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
 	VIPRecord:        {Severity: Attention, AlertAfter: brief, Group: VIP},
 	VIPRoutes:        {Severity: Attention, AlertAfter: brief, Group: VIP},
+	VIPRouting:       {Severity: Attention, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
 	VIPServer:        {Severity: Attention, AlertAfter: brief, Group: VIP},
 	VIPAnswers:       {Severity: Attention, AlertAfter: brief, Group: VIP},
 

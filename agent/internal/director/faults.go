@@ -175,7 +175,7 @@ func (c condition) vipFaults(all []fault.Fault) (list []api.Fault) {
 	faults = slices.DeleteFunc(faults, func(f fault.Fault) bool { return f.Code == fault.VIPWithoutLink })
 	for _, g := range grouped(faults, func(f fault.Fault) string { return f.Message }) {
 		g.Object = reply.AndMore(g.Object, g.count)
-		blocks := !slices.Contains([]fault.Code{fault.VIPAnnouncements, fault.VIPAnswers, fault.VIPServer}, g.Code) // the host may have the VIPs anyway
+		blocks := !slices.Contains([]fault.Code{fault.VIPAnnouncements, fault.VIPAnswers, fault.VIPServer, fault.VIPRouting}, g.Code) // the host may have the VIPs anyway
 		list = append(list, c.listed(g.Fault, blocks && (idle || !c.active && lost >= wanted)))
 	}
 	if idle && len(list) == 0 {

@@ -23,6 +23,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -130,7 +131,7 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 	status := e.cfg.Path.Status()
 	to.address = address{managed: true, serves: status.MayServe(), fence: status.Fence}
 	for _, f := range status.Errors {
-		if strings.HasPrefix(f.Object, a.String()+"/") {
+		if strings.HasPrefix(f.Object, a.String()+"/") && f.Code != fault.VIPRouting { // that fault leaves the address
 			to.address.fault = f.Message
 		}
 	}
