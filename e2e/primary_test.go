@@ -1,0 +1,123 @@
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// mark creates or removes a file that the node tracks.
+func (n *node) mark(name string, exists bool) {
+	n.lab.t.Helper()
+	var err error
+	if exists {
+		err = os.WriteFile(n.dir+"."+name, nil, 0o644)
+	} else {
+		err = os.Remove(n.dir + "." + name)
+	}
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+}
+
+// awaitAnswer waits until a command exits with that status, and prints the words.
+func (n *node) awaitAnswer(status int, words string, args ...string) {
+	n.lab.t.Helper()
+	n.lab.await(fmt.Sprintf("exit status %d and %q from %v", status, words, args), func() error {
+		if out, code := n.ha(args...); code != status || !strings.Contains(out, words) {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+// TestTrackedPrimary checks that only the primary has the VIP, and that replicas are no fault.
+func TestTrackedPrimary(t *testing.T) {
+	alongside(t)
+	began := time.Now()
+	c := newCluster(t, vipsOnly, "lan")
+	for _, n := range c.nodes {
+		n.cluster = unhurried
+		n.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", n.dir)
+	}
+	d1, d2, d3 := c.nodes[0], c.nodes[1], c.nodes[2]
+	c.startAll()
+	c.awaitLeader()
+	d3.awaitAnswer(0, "", "apply", "-f", c.table()) // without a primary
+	d3.awaitAnswer(0, "", "prefer", "d3", "100")
+	p := c.newProbe("10.9.0.100")
+	d3.awaitAnswer(1, "NOBODY SERVES: no director is the primary", "status", "--check")
+	p.never(began, c.nodes...)
+
+	d1.mark("primary", true)
+	p.awaitOwner(c.lab, "nobody")
+	d3.awaitAnswer(0, "", "status", "--check")
+	d1.awaitAnswer(1, "d3 must not be the active director", "transfer", "d3")
+	d1.awaitAnswer(4, "not the primary", "drain", "d1")
+	d1.awaitAnswer(0, "", "undrain", "d1")
+	for _, n := range []*node{d1, d2} {
+		if out, err := exec.Command(os.Getenv("IPVS_HA_BIN"), "turn", "--wait", "1m", "--config", n.dir+".yaml", "--", "true").CombinedOutput(); err != nil {
+			t.Fatalf("turn of %s: %v: %s", n.name, err, out)
+		}
+	}
+	d1.kill(syscall.SIGTERM)
+	d3.awaitAnswer(0, "no reachable director is the primary", "status")
+	d1.start()
+	d3.awaitAnswer(0, "lb: d1 ", "status")
+	p.never(began, d2, d3)
+
+	d2.mark("primary", true)
+	d3.awaitAnswer(0, "attention: d1, d2: more than one director is the primary", "status")
+	d1.mark("primary", false)
+	p.awaitOwner(c.lab, "d1")
+	d2.mark("primary", false)
+	d2.awaitEvent("d2", "standby", "gave up the VIPs: not the primary")
+	c.await("no VIP on the demoted node", func() error {
+		if out := c.runIn(d2.ns, "ip", "addr", "show", "eth0"); strings.Contains(out, "10.9.0.100") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	d2.mark("primary", true)
+	d3.awaitAnswer(0, "lb: d2 ", "status")
+	p.never(began, d3)
+	p.check("switchovers")
+	told, err := d3.events()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range told.Events {
+		if e.Node == "d3" && e.Kind == "active" {
+			t.Errorf("an event of a replica: %+v", e)
+		}
+	}
+}
+
+// TestTrackedBesideASharedFault checks that the VIP goes where the application works, although another
+// object fails everywhere, and not to the preferred director, whose check has no result.
+func TestTrackedBesideASharedFault(t *testing.T) {
+	alongside(t)
+	c := newCluster(t, vipsOnly, "lan")
+	for _, n := range c.nodes {
+		n.cluster = unhurried
+		n.config += fmt.Sprintf("track: [{file: %[1]s.never}, {file: %[1]s.works}, {exec: [/bin/true], interval: 1s, timeout: 1s}]\nchecks: {socket: %[1]s.checker}\n", n.dir)
+	}
+	d1, d2, d3 := c.nodes[0], c.nodes[1], c.nodes[2]
+	d1.mark("works", true)
+	d3.mark("works", true)
+	c.startAll()
+	d1.checker()
+	d2.checker()
+	c.awaitLeader()
+	d3.awaitAnswer(0, "", "apply", "-f", c.table())
+	d3.awaitAnswer(0, "", "prefer", "d3", "100")
+	d3.awaitAnswer(0, "lb: d1 ", "status")
+	d2.mark("works", true)
+	d1.mark("works", false)
+	d3.awaitAnswer(0, "lb: d2 ", "status")
+}
