@@ -2,6 +2,9 @@ module github.com/ipvs-ha/ipvs-ha
 
 go 1.26.0
 
+// Health checks must reach servers with such certificates.
+godebug x509negativeserial=1
+
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/cilium/ebpf v0.22.0

@@ -2,9 +2,9 @@ package health
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"syscall"
@@ -102,6 +102,20 @@ type attempt struct {
 	share  uint8 // result of a probe that has passed
 	pings  *pings
 	trace  *Trace // nil: no trace is recorded
+	doubt  error  // the outcome if a UDP server is silent; see refuser.doubt
+
+	// For Prober.hangUp:
+	conn    *conn     // nil without a TCP connection
+	tls     *tls.Conn // on top of conn, or nil
+	goodbye func()    // ends the dialogue, or nil
+}
+
+// stream returns the TCP connection, with TLS if it has any.
+func (a *attempt) stream() net.Conn {
+	if a.tls != nil {
+		return a.tls
+	}
+	return a.conn
 }
 
 // note adds a step to the trace, if there is one.
@@ -118,9 +132,10 @@ const maxAnswer = 256 << 10
 // conn is a connection whose reads have a limit and end with a context.
 type conn struct {
 	net.Conn
-	left   int // bytes that may still be read
-	stop   func() bool
-	failed error // of the last read
+	left    int // bytes that may still be read
+	stop    func() bool
+	failed  error // of the last read
+	expired bool  // the context has ended before the question
 }
 
 func (c *conn) Read(b []byte) (n int, err error) {
@@ -131,15 +146,6 @@ func (c *conn) Read(b []byte) (n int, err error) {
 	n, c.failed = c.Conn.Read(b[:min(len(b), c.left)])
 	c.left -= n
 	return n, c.failed
-}
-
-// cause returns the cause of err, a parser error. After a failed read, parsers often report a
-// syntax error instead of the read error.
-func (c *conn) cause(err error) error {
-	if err != nil && c.failed != nil && !errors.Is(c.failed, io.EOF) {
-		return c.failed
-	}
-	return err
 }
 
 func (c *conn) Close() error {
@@ -156,8 +162,7 @@ func bind(ctx context.Context, c net.Conn) *conn {
 	return &conn{Conn: c, left: maxAnswer, stop: stop}
 }
 
-// dialTCP connects to the server. Close resets the connection, so that neither side keeps a
-// TIME_WAIT.
+// dialTCP connects to the server. The question leaves the connection open for Prober.hangUp.
 func (a *attempt) dialTCP(ctx context.Context) (*conn, error) {
 	a.noteRoute()
 	d := net.Dialer{KeepAlive: -1, Control: a.control}
@@ -165,9 +170,9 @@ func (a *attempt) dialTCP(ctx context.Context) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = c.SetLinger(0)
 	a.note("connected from %s", c.LocalAddr())
-	return bind(ctx, c), nil
+	a.conn = bind(ctx, c)
+	return a.conn, nil
 }
 
 func (a *attempt) dialUDP(ctx context.Context) (*conn, error) {

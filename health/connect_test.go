@@ -101,8 +101,8 @@ func TestNoTimeWait(t *testing.T) {
 	waits := serveAt(t, "127.0.0.81", func(c net.Conn) { reply(answer)(c); stall(c) })
 	for _, check := range []ipvs.Check{{HTTP: &ipvs.HTTPCheck{}}, {TCP: &ipvs.TCPCheck{Send: "x", Expect: "HTTP"}}, {TCP: &ipvs.TCPCheck{}}} {
 		for _, server := range []netip.AddrPort{closes, waits} {
-			if trace := New(Config{}).Once(t.Context(), check, Target{Address: server}); !trace.Passing {
-				t.Errorf("%s: %s", check.Kind(), trace.Reason)
+			if err := probeAndHangUp(t, check, server); err != nil {
+				t.Errorf("%s: %s", check.Kind(), err)
 			}
 		}
 	}

@@ -30,7 +30,9 @@ func askDNS(c *ipvs.DNSCheck) question {
 		if err != nil {
 			return err
 		}
-		defer conn.Close()
+		if c.Over != "tcp" {
+			defer conn.Close()
+		}
 		stream := &dns.Conn{Conn: conn.Conn, UDPSize: dns.DefaultMsgSize}
 		query := new(dns.Msg).SetQuestion(name, number)
 		if err := stream.WriteMsg(query); err != nil {
@@ -39,6 +41,9 @@ func askDNS(c *ipvs.DNSCheck) question {
 		a.note("sent a query for %s %s", name, kind)
 		for range maxStray {
 			answer, err := stream.ReadMsg()
+			if answer != nil && answer.Truncated && answer.Id == query.Id {
+				err = nil // it may end inside a record (RFC 1035, 4.2.1)
+			}
 			if _, malformed := errors.AsType[*dns.Error](err); malformed {
 				return errors.New("the answer is not a DNS message")
 			}

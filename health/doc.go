@@ -8,5 +8,6 @@
 // connections of TCP checks that neither send nor expect anything. The kernel resets these as soon as
 // the server's kernel has answered: they show that the server is listening, not that its program works.
 // Every other probe has a goroutine of its own, in which a question asks the server. There is one file
-// for each kind of question.
+// for each kind of question. The goroutine reports the outcome first, and then ends the connection in a
+// way that leaves no error in the server's log.
 package health

@@ -2,13 +2,14 @@ package health
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -17,44 +18,23 @@ import (
 // request, and both messages have one field.
 func askGRPC(c *ipvs.GRPCCheck, client *tlsClient) question {
 	call := grpcFrame(c.Service)
+	var name string
+	if client != nil {
+		name = c.TLS.ServerName
+		client.check.ALPN = append([]string{"h2"}, slices.DeleteFunc(slices.Clone(c.TLS.ALPN), func(p string) bool { return p == "h2" || p == "http/1.1" })...)
+	}
 	return func(ctx context.Context, a *attempt) error {
-		var conn *conn
-		transport := &http.Transport{
-			DialContext: func(ctx context.Context, _, _ string) (_ net.Conn, err error) {
-				conn, err = a.dialTCP(ctx)
-				return conn, err
-			},
-			DisableCompression: true, DisableKeepAlives: true, MaxResponseHeaderBytes: maxBody, Protocols: new(http.Protocols),
-		}
-		defer transport.CloseIdleConnections()
-		scheme := "http"
-		if client == nil {
-			transport.Protocols.SetUnencryptedHTTP2(true)
-		} else {
-			scheme = "https"
-			transport.Protocols.SetHTTP2(true)
-			config, err := client.clientConfig(hostOf(a.target.Address))
-			if err != nil {
-				return err
-			}
-			transport.TLSClientConfig = config
-		}
-		request, err := http.NewRequestWithContext(ctx, http.MethodPost,
-			scheme+"://"+a.target.Address.String()+"/grpc.health.v1.Health/Check", bytes.NewReader(call))
+		address := hostOf(a.target.Address)
+		request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+"/grpc.health.v1.Health/Check", bytes.NewReader(call))
 		if err != nil {
 			return err
 		}
+		request.Host = cmp.Or(name, address)
 		request.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "User-Agent": {userAgent}}
-		answer, err := transport.RoundTrip(request)
-		if err != nil {
+		if err := a.dialTLS(ctx, client, request.Host); err != nil {
 			return err
 		}
-		defer answer.Body.Close()
-		if answer.TLS != nil {
-			a.noteTLS(*answer.TLS)
-		}
-		a.note("answer %s", quote(answer.Proto+" "+answer.Status))
-		return readServingStatus(answer)
+		return a.overHTTP2(request, readServingStatus)
 	}
 }
 

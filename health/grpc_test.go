@@ -28,6 +28,10 @@ func healthService(w http.ResponseWriter, r *http.Request) {
 		answer = "\x00\x00\x00\x00\x02\x08\x02"
 	case "\x00\x00\x00\x00\x05\x0a\x03odd":
 		answer = "\x00\x00\x00\x00\x09odd"
+	case "\x00\x00\x00\x00\x07\x0a\x05vhost":
+		if answer = "\x00\x00\x00\x00\x02\x08\x01"; r.Host != "api.example.org" {
+			status = "12"
+		}
 	default:
 		status = "5"
 	}
@@ -59,6 +63,8 @@ func TestGRPC(t *testing.T) {
 	for _, c := range []probeCase{
 		{"serves", check(""), plain, ""},
 		{"serves with TLS", ipvs.Check{GRPC: &ipvs.GRPCCheck{TLS: &ipvs.TLSCheck{}}}, grpcServer(t, true), ""},
+		{"virtual host", ipvs.Check{GRPC: &ipvs.GRPCCheck{Service: "vhost", TLS: &ipvs.TLSCheck{ServerName: "api.example.org"}}}, grpcServer(t, true), ""},
+		{"no virtual host", check("vhost"), plain, "the server has no gRPC health service"},
 		{"does not serve", check("down"), plain, "gRPC health status NOT_SERVING, want SERVING"},
 		{"does not know the service", check("none"), plain, "the gRPC health service does not know this service"},
 		{"answers something else", check("odd"), plain, "the answer does not come from a gRPC health service"},

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -9,8 +8,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -29,95 +28,110 @@ const userAgent = "ipvs-ha"
 // askHTTP reads the response directly from the connection: http.Client costs twice as much, and would
 // follow redirects, decompress and use proxies.
 func askHTTP(c *ipvs.HTTPCheck, client *tlsClient) question {
-	status := c.Status
-	if len(status) == 0 {
-		status = []ipvs.StatusRange{{Low: 200, High: 299}}
-	}
-	body, notBody, method := patternOf(c.Body), patternOf(c.NotBody), cmp.Or(c.Method, http.MethodGet)
-	headers := headersOf(c)
+	judge, method, path := judgeOf(c), cmp.Or(c.Method, http.MethodGet), cmp.Or(c.Path, "/")
+	header := headerOf(c)
+	name := cmp.Or(c.Host, header.Get("Host"))
+	header.Del("Host")
+	var lines strings.Builder
+	_ = header.Write(&lines) // writes to a strings.Builder never fail
 	return func(ctx context.Context, a *attempt) error {
-		host := cmp.Or(c.Host, a.target.Address.String())
-		conn, err := a.dialHTTP(ctx, client, host)
+		host := cmp.Or(name, hostOf(a.target.Address))
+		if err := a.dialTLS(ctx, client, host, "http/1.1"); err != nil {
+			return err
+		}
+		if c.MD5 != "" {
+			a.conn.left = maxDigest + maxAnswer
+		}
+		if a.tls != nil && a.tls.ConnectionState().NegotiatedProtocol == "h2" {
+			request, err := http.NewRequestWithContext(ctx, method, "https://"+host+path, nil)
+			if err != nil {
+				return err
+			}
+			request.Header = header.Clone()
+			request.Header.Del("Connection")
+			a.conn.left += maxHangUpBytes // net/http reads ahead
+			return a.overHTTP2(request, func(r *http.Response) error { return judge(r.StatusCode, r.Body) })
+		}
+		// If the write fails, the server may still have answered without waiting for it.
+		_, unsent := fmt.Fprintf(a.stream(), "%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\n", method, path, host, lines.String())
+		if unsent == nil {
+			a.note("sent %s %s", method, path)
+		}
+		answer, err := readResponse(a.stream(), method)
+		if err != nil {
+			return cmp.Or(unsent, err)
+		}
+		a.note("answer %s", quote(answer.line))
+		a.goodbye = func() { _, _ = io.Copy(io.Discard, answer.body) }
+		return judge(answer.status, answer.body)
+	}
+}
+
+// judgeOf returns a function that applies all conditions of a check to a response.
+func judgeOf(c *ipvs.HTTPCheck) func(status int, body io.Reader) error {
+	ranges := c.Status
+	if len(ranges) == 0 {
+		ranges = []ipvs.StatusRange{{Low: 200, High: 299}}
+	}
+	wanted, unwanted := patternOf(c.Body), patternOf(c.NotBody)
+	return func(status int, body io.Reader) error {
+		if !accepts(ranges, status) {
+			return fmt.Errorf("status %d, want %s", status, rangesText(ranges))
+		}
+		if wanted == nil && unwanted == nil && c.MD5 == "" {
+			return nil
+		}
+		if unwanted == nil && c.MD5 == "" && !wanted.needsEnd {
+			return awaitMatch(body, wanted)
+		}
+		text, err := io.ReadAll(io.LimitReader(body, maxBody))
 		if err != nil {
 			return err
 		}
-		defer conn.Close()
-		if c.MD5 != "" {
-			conn.left = maxDigest + maxAnswer
+		if wanted != nil && !wanted.matches(text) {
+			return wanted.mismatch("body", text)
 		}
-		request := fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\n", method, cmp.Or(c.Path, "/"), host, headers)
-		if _, err := conn.stream.Write(request); err != nil {
-			return err
+		if unwanted != nil {
+			if match, found := unwanted.forbids(text); found {
+				return fmt.Errorf("the body contains %s", quote(match))
+			}
 		}
-		a.note("sent %s %s", method, cmp.Or(c.Path, "/"))
-		answer, err := readResponse(conn.stream, method)
-		if err != nil {
-			return conn.cause(err)
+		if c.MD5 == "" {
+			return nil
 		}
-		a.note("answer %s", quote(answer.Proto+" "+answer.Status))
-		if !accepts(status, answer.StatusCode) {
-			return fmt.Errorf("status %d, want %s", answer.StatusCode, rangesText(status))
-		}
-		if c.MD5 != "" {
-			return checkDigest(answer.Body, c.MD5)
-		}
-		text, err := io.ReadAll(io.LimitReader(answer.Body, maxBody))
+		return checkDigest(io.MultiReader(bytes.NewReader(text), body), c.MD5)
+	}
+}
+
+// awaitMatch reads a body until it matches. The rest may be missing, or never end.
+func awaitMatch(body io.Reader, wanted *pattern) error {
+	const maxTries = 16 // before the end; each one searches all that has arrived
+	body = io.LimitReader(body, maxBody)
+	var text []byte
+	for tries := 0; ; tries++ {
+		text = slices.Grow(text, max(512, len(text)))
+		n, err := body.Read(text[len(text):cap(text)])
+		text = text[:len(text)+n]
 		switch {
+		case (tries < maxTries || err != nil) && wanted.matches(text):
+			return nil
+		case err == io.EOF:
+			return wanted.mismatch("body", text)
 		case err != nil:
 			return err
-		case body != nil && !body.Match(text):
-			return fmt.Errorf("the body does not match: %s", quote(text))
-		case notBody != nil && notBody.Match(text):
-			return fmt.Errorf("the body contains %s", quote(notBody.Find(text)))
 		}
-		return nil
 	}
 }
 
-// httpConn is a connection with or without TLS.
-type httpConn struct {
-	*conn
-	stream io.ReadWriter
-}
-
-func (a *attempt) dialHTTP(ctx context.Context, client *tlsClient, host string) (*httpConn, error) {
-	if client == nil {
-		c, err := a.dialTCP(ctx)
-		return &httpConn{c, c}, err
-	}
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	c, err := a.dialTLS(ctx, client, strings.Trim(host, "[]"), "http/1.1")
-	if err != nil {
-		return nil, err
-	}
-	return &httpConn{c.NetConn().(*conn), c}, nil
-}
-
-// headersOf returns the lines of all headers except Host.
-func headersOf(c *ipvs.HTTPCheck) string {
+func headerOf(c *ipvs.HTTPCheck) http.Header {
 	header := http.Header{"User-Agent": {userAgent}, "Accept": {"*/*"}, "Connection": {"close"}}
+	if c.Method == http.MethodPost || c.Method == http.MethodPut || c.Method == http.MethodPatch {
+		header.Set("Content-Length", "0") // some servers answer 411 without it
+	}
 	for name, value := range c.Headers {
 		header.Set(name, value)
 	}
-	header.Del("Host")
-	var lines bytes.Buffer
-	_ = header.Write(&lines) // writes to a bytes.Buffer never fail
-	return lines.String()
-}
-
-// readResponse returns the first response that is not informational.
-func readResponse(r io.Reader, method string) (*http.Response, error) {
-	const maxInformational = 5
-	reader, request := bufio.NewReader(r), &http.Request{Method: method}
-	for range maxInformational {
-		response, err := http.ReadResponse(reader, request)
-		if err != nil || response.StatusCode >= 200 || response.StatusCode == http.StatusSwitchingProtocols {
-			return response, err
-		}
-	}
-	return nil, fmt.Errorf("more than %d informational answers", maxInformational-1)
+	return header
 }
 
 func accepts(ranges []ipvs.StatusRange, status int) bool {

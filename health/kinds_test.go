@@ -89,6 +89,16 @@ func TestDNS(t *testing.T) {
 			_, _ = conn.Write([]byte(answer(string(packet[:n]))))
 		}
 	}
+	cut := func(truncated bool) func(string) string {
+		return func(packet string) string {
+			text := []byte(answer(packet) + "\x00\x00\x01\x00\x01\x00\x00\x00\x09\x00\x04\x0a")
+			text[7] = 1 // the number of records
+			if truncated {
+				text[2] |= 2
+			}
+			return string(text)
+		}
+	}
 	foreign := func(packet string) string { return "xx" + answer(packet)[2:] }
 	garbage := func(string) string { return strings.Repeat("\xc0", 100) }
 	udp := ipvs.Check{DNS: &ipvs.DNSCheck{}}
@@ -98,6 +108,9 @@ func TestDNS(t *testing.T) {
 	for _, c := range []probeCase{
 		{"answers", udp, servePackets(t, answer), ""},
 		{"answers over TCP", tcp, serve(t, overTCP), ""},
+		{"is truncated inside a record", udp, servePackets(t, cut(true)), ""},
+		{"is cut without saying so", udp, servePackets(t, cut(false)), "the answer is not a DNS message"},
+		{"is truncated and fails", name, servePackets(t, cut(true)), "the answer is NXDOMAIN"},
 		{"does not know the name", name, servePackets(t, answer), "the answer is NXDOMAIN"},
 		{"stalls", within(udp), servePackets(t, func(string) string { return "" }), "timeout after 200ms"},
 		{"stalls over TCP", within(tcp), serve(t, stall), "timeout after 200ms"},
@@ -125,6 +138,7 @@ func TestSMTP(t *testing.T) {
 	for _, c := range []probeCase{
 		{"answers", check, serve(t, dialog("220 mx\r\n", "250-mx\r\n250 SIZE\r\n", "221 bye\r\n")), ""},
 		{"knows only HELO", check, serve(t, dialog("220 mx\r\n", "502 what?\r\n", "250 mx\r\n", "221 bye\r\n")), ""},
+		{"sends no texts", check, serve(t, dialog("220\r\n", "250-mx\r\n250\r\n", "221\r\n")), ""},
 		{"is busy", check, serve(t, dialog("421 too busy\r\n")), `status 421 "too busy", want 220`},
 		{"refuses the name", check, serve(t, dialog("220 mx\r\n", "550 no\r\n", "550 no\r\n")), `status 550 "no", want 250`},
 		{"stalls", quick, serve(t, stall), "timeout after 200ms"},

@@ -100,7 +100,7 @@ func newLoop(p *Prober) (*loop, error) {
 	return &loop{
 		prober: p, epoch: time.Now(), connector: c, load: load{stretch: 1},
 		definitions: map[string]*definition{}, probes: map[Target]*probe{},
-		// Together at most 80 % of the descriptors.
+		// Together at most 80 % of the descriptors; hangUpLimit adds 5 %.
 		connections: gate{limit: most / 2},
 		questions:   gate{limit: max(1, min(maxQuestions, most/4))},
 		commands:    gate{limit: max(1, min(maxCommands, most/20))},
@@ -211,9 +211,11 @@ func (l *loop) start(ctx context.Context, p *probe) {
 		l.group.Go(func() {
 			// A question takes several steps, and each will be as late as this one.
 			patience := min(maxSteps*max(lag, l.now()-began), timeout)
-			share, err := l.prober.ask(ctx, def, p.target, timeout+patience, &l.pings, nil)
+			a := &attempt{target: p.target, pings: &l.pings}
+			defer l.prober.hangUp(ctx, a, &def.check)
+			err := l.prober.ask(ctx, def, a, timeout+patience)
 			l.answers.Lock()
-			l.answers.new = append(l.answers.new, answer{p, share, err})
+			l.answers.new = append(l.answers.new, answer{p, a.share, err})
 			l.answers.Unlock()
 			l.prober.wake.Send()
 		})

@@ -109,13 +109,26 @@ func listenPing(r route) (*pingSocket, error) {
 	}
 	config := net.ListenConfig{Control: func(network, address string, c syscall.RawConn) error {
 		var err error
-		return errors.Join(r.control(network, address, c), c.Control(func(fd uintptr) { err = filter(int(fd)) }), err)
+		return errors.Join(r.control(network, address, c), c.Control(func(fd uintptr) { err = errors.Join(filter(int(fd)), enlarge(int(fd))) }), err)
 	}}
 	var err error
 	if s.conn, err = config.ListenPacket(context.Background(), network, ""); err != nil {
 		return nil, noResult{fmt.Errorf("open a socket for echo requests: %w", err)}
 	}
 	return s, nil
+}
+
+// enlarge makes room for some 30,000 requests: those to dead neighbours occupy the send buffer while
+// they wait for ARP. Without CAP_NET_ADMIN, the host's limits apply.
+func enlarge(fd int) error {
+	const size = 16 << 20
+	set := func(forced, limited int) error {
+		if unix.SetsockoptInt(fd, unix.SOL_SOCKET, forced, size) == nil {
+			return nil
+		}
+		return unix.SetsockoptInt(fd, unix.SOL_SOCKET, limited, size)
+	}
+	return errors.Join(set(unix.SO_SNDBUFFORCE, unix.SO_SNDBUF), set(unix.SO_RCVBUFFORCE, unix.SO_RCVBUF))
 }
 
 // The filters make the kernel discard everything but echo replies.

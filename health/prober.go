@@ -42,6 +42,9 @@ type Runner interface {
 
 // Prober probes real servers while Run is running. Its methods are safe for concurrent use.
 type Prober struct {
+	hangUps  chan struct{} // an element for each connection that has outlived its probe
+	refusals refusals
+
 	config  Config
 	log     *slog.Logger
 	setting sync.Mutex
@@ -57,7 +60,7 @@ func New(c Config) *Prober {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Prober{config: c, log: c.Logger, wake: notify.NewPing(), results: newResults()}
+	return &Prober{hangUps: make(chan struct{}, hangUpLimit()), config: c, log: c.Logger, wake: notify.NewPing(), results: newResults()}
 }
 
 // Work says what a Prober probes, and how often. The prober keeps it; callers never modify it.

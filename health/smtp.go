@@ -1,40 +1,65 @@
 package health
 
 import (
+	"bufio"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net/smtp"
-	"net/textproto"
+	"io"
+	"strconv"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// askSMTP does without net/smtp, which refuses replies without text, and hangs up without QUIT after
+// a greeting that turns it away.
 func askSMTP(c *ipvs.SMTPCheck) question {
+	name := cmp.Or(c.Helo, "ipvs-ha")
 	return func(ctx context.Context, a *attempt) error {
 		conn, err := a.dialTCP(ctx)
 		if err != nil {
 			return err
 		}
-		defer conn.Close()
-		client, err := smtp.NewClient(conn, "")
-		if err != nil {
-			return smtpError(conn.cause(err), "220")
+		replies := bufio.NewReader(conn)
+		command := func(line string, want int) error {
+			if _, err := io.WriteString(conn, line+"\r\n"); err != nil {
+				return err
+			}
+			return readReply(replies, want)
+		}
+		a.goodbye = func() { _ = command("QUIT", 221) }
+		if err := readReply(replies, 220); err != nil {
+			return err
 		}
 		a.note("greeted")
-		if err := client.Hello(cmp.Or(c.Helo, "ipvs-ha")); err != nil {
-			return smtpError(conn.cause(err), "250")
+		if err = command("EHLO "+name, 250); err == nil {
+			a.note("EHLO accepted")
+		} else if conn.failed == nil && command("HELO "+name, 250) == nil {
+			a.note("HELO accepted")
+			return nil
 		}
-		a.note("EHLO accepted")
-		_ = client.Quit() // polite; the server has already passed
-		return nil
+		return err
 	}
 }
 
-func smtpError(err error, want string) error {
-	if answer, ok := errors.AsType[*textproto.Error](err); ok {
-		return fmt.Errorf("status %d %s, want %s", answer.Code, quote(answer.Msg), want)
+// readReply reads all lines of a reply, and returns an error unless it has the wanted status.
+func readReply(r *bufio.Reader, want int) error {
+	for continued := false; ; continued = true {
+		line, err := readLine(r)
+		if err != nil {
+			return err
+		}
+		status, _ := strconv.Atoi(line[:min(len(line), 3)])
+		switch {
+		case status < 100 || len(line) > 3 && line[3] != ' ' && line[3] != '-':
+			if !continued { // some banners have lines without a status
+				return fmt.Errorf("the server does not speak SMTP: %s", quote(line))
+			}
+		case len(line) > 3 && line[3] == '-':
+		case status != want:
+			return fmt.Errorf("status %d %s, want %d", status, quote(line[min(len(line), 4):]), want)
+		default:
+			return nil
+		}
 	}
-	return err
 }

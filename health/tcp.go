@@ -2,8 +2,6 @@ package health
 
 import (
 	"context"
-	"fmt"
-	"regexp"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -18,7 +16,6 @@ func askTCP(c *ipvs.TCPCheck) question {
 		if err != nil {
 			return err
 		}
-		defer conn.Close()
 		if len(payload) > 0 {
 			if _, err := conn.Write(payload); err != nil {
 				return err
@@ -33,7 +30,7 @@ func askTCP(c *ipvs.TCPCheck) question {
 }
 
 // expect reads until the received bytes match the pattern.
-func (a *attempt) expect(conn *conn, pattern *regexp.Regexp) error {
+func (a *attempt) expect(conn *conn, pattern *pattern) error {
 	answer := make([]byte, 0, maxExpect)
 	for {
 		n, err := conn.Read(answer[len(answer):cap(answer)])
@@ -42,12 +39,12 @@ func (a *attempt) expect(conn *conn, pattern *regexp.Regexp) error {
 		}
 		answer = answer[:len(answer)+n]
 		switch {
-		case n > 0 && pattern.Match(answer):
+		case n > 0 && pattern.matches(answer):
 			return nil
 		case len(answer) == cap(answer):
-			return fmt.Errorf("the answer does not match: %s", quote(answer))
+			return pattern.mismatch("answer", answer)
 		case err != nil && len(answer) > 0 && !isLocal(err):
-			return fmt.Errorf("the answer does not match: %s", quote(answer))
+			return pattern.mismatch("answer", answer)
 		case err != nil:
 			return err
 		}
@@ -58,16 +55,4 @@ func (a *attempt) expect(conn *conn, pattern *regexp.Regexp) error {
 func payloadOf(p ipvs.Payload) []byte {
 	data, _ := p.Bytes()
 	return data
-}
-
-// patternOf returns nil for an empty pattern, and for one that ipvs.Check.Validate refuses.
-func patternOf(pattern string) *regexp.Regexp {
-	if pattern == "" {
-		return nil
-	}
-	compiled, err := regexp.Compile(pattern)
-	if err != nil {
-		return nil
-	}
-	return compiled
 }

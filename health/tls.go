@@ -4,9 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -60,6 +63,13 @@ func (c *tlsClient) load() (*tls.Config, error) {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12, ServerName: c.check.ServerName,
 		InsecureSkipVerify: !c.check.Verify, NextProtos: c.check.ALPN,
+		Renegotiation: tls.RenegotiateFreelyAsClient, // some servers ask for a client certificate in this way
+	}
+	if !c.check.Verify { // the probe trusts anybody, so strong encryption would protect nothing
+		config.MinVersion = tls.VersionTLS10
+		for _, suite := range append(tls.CipherSuites(), tls.InsecureCipherSuites()...) {
+			config.CipherSuites = append(config.CipherSuites, suite.ID)
+		}
 	}
 	if c.check.CA != "" {
 		path := c.config.CAs[c.check.CA]
@@ -84,28 +94,54 @@ func (c *tlsClient) load() (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		config.Certificates = []tls.Certificate{certificate}
+		// Like curl, send it even if the server names other authorities.
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &certificate, nil }
 	}
 	return config, nil
 }
 
 // dialTLS connects and performs the TLS handshake, using the host's name if the check specifies none.
-func (a *attempt) dialTLS(ctx context.Context, c *tlsClient, host string, protocols ...string) (*tls.Conn, error) {
-	config, err := c.clientConfig(host, protocols...)
+// Without a client, it only connects.
+func (a *attempt) dialTLS(ctx context.Context, c *tlsClient, host string, protocols ...string) error {
+	if c == nil {
+		_, err := a.dialTCP(ctx)
+		return err
+	}
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	config, err := c.clientConfig(strings.Trim(host, "[]"), protocols...)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	raw, err := a.dialTCP(ctx)
-	if err != nil {
-		return nil, err
+	// A post-quantum key makes the ClientHello longer than a packet, which some servers cannot read. So only
+	// servers that refuse the others get one.
+	for _, curves := range [][]tls.CurveID{{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}, nil} {
+		if a.conn != nil {
+			a.conn.release()
+			a.conn, a.tls, config = nil, nil, config.Clone()
+		}
+		if _, err := a.dialTCP(ctx); err != nil {
+			return err
+		}
+		config.CurvePreferences = curves
+		a.tls = tls.Client(a.conn, config)
+		if err = a.tls.Handshake(); err == nil {
+			a.noteTLS(a.tls.ConnectionState())
+			return nil
+		}
+		if !isHandshakeFailure(err) || a.tls.ConnectionState().CipherSuite != 0 {
+			return err
+		}
 	}
-	conn := tls.Client(raw, config)
-	if err := conn.HandshakeContext(ctx); err != nil {
-		_ = raw.Close()
-		return nil, err
-	}
-	a.noteTLS(conn.ConnectionState())
-	return conn, nil
+	return fmt.Errorf("%w (no common cipher, or a wrong server_name)", err)
+}
+
+// isHandshakeFailure reports whether the server has sent an alert that it accepts none of our offers.
+func isHandshakeFailure(err error) bool {
+	const handshakeFailure, insufficientSecurity = tls.AlertError(40), tls.AlertError(71)
+	remote, ok := errors.AsType[*net.OpError](err) // the type of received alerts is not exported
+	return ok && (remote.Err.Error() == handshakeFailure.Error() || remote.Err.Error() == insufficientSecurity.Error())
 }
 
 func (a *attempt) noteTLS(state tls.ConnectionState) {
@@ -119,12 +155,11 @@ func (a *attempt) noteTLS(state tls.ConnectionState) {
 
 func askTLS(c *tlsClient) question {
 	return func(ctx context.Context, a *attempt) error {
-		conn, err := a.dialTLS(ctx, c, hostOf(a.target.Address))
-		if err != nil {
-			return err
-		}
-		return conn.NetConn().Close()
+		return a.dialTLS(ctx, c, hostOf(a.target.Address))
 	}
 }
 
-func hostOf(a netip.AddrPort) string { return a.Addr().String() }
+// hostOf returns an address as in a Host header. A zone means nothing to the server.
+func hostOf(a netip.AddrPort) string {
+	return netip.AddrPortFrom(a.Addr().WithZone(""), a.Port()).String()
+}

@@ -68,6 +68,8 @@ func TestTLS(t *testing.T) {
 		CAs:          map[string]string{"valid": validFiles.Certificate, "expired": expiredFiles.Certificate, "lost": "/nonexistent"},
 		Certificates: map[string]Certificate{"client": validFiles},
 	})
+	others := x509.NewCertPool()
+	others.AddCert(&x509.Certificate{RawSubject: []byte("other")})
 	known := x509.NewCertPool()
 	known.AppendCertsFromPEM(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: valid.Certificate[0]}))
 	good := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{valid}, NextProtos: []string{"http/1.1"}}, reply("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
@@ -86,7 +88,12 @@ func TestTLS(t *testing.T) {
 		{"unknown authority", check(ipvs.TLSCheck{Verify: true, CA: "expired"}), good, "certificate is signed by an unknown authority"},
 		{"unknown CA", check(ipvs.TLSCheck{Verify: true, CA: "none"}), good, `this director has no CA "none": name it in the agent's configuration`},
 		{"lost CA", check(ipvs.TLSCheck{Verify: true, CA: "lost"}), good, "open /nonexistent: no such file or directory"},
-		{"old version", check(ipvs.TLSCheck{}), old, "remote error: tls: protocol version not supported"},
+		{"old version", check(ipvs.TLSCheck{}), old, ""},
+		{"post-quantum only", check(ipvs.TLSCheck{}), serveTLS(t, &tls.Config{Certificates: []tls.Certificate{valid}, CurvePreferences: []tls.CurveID{tls.X25519MLKEM768}}, stall), ""},
+		{"client certificate of an unnamed authority", check(ipvs.TLSCheck{Cert: "client"}), serveTLS(t, &tls.Config{
+			Certificates: []tls.Certificate{valid}, ClientAuth: tls.RequireAnyClientCert, ClientCAs: others, MaxVersion: tls.VersionTLS12,
+		}, stall), ""},
+		{"old version with verify", check(ipvs.TLSCheck{Verify: true, CA: "valid"}), old, "remote error: tls: protocol version not supported"},
 		{"client certificate", check(ipvs.TLSCheck{Cert: "client"}), strict, ""},
 		{"no client certificate", check(ipvs.TLSCheck{}), strict, "remote error: tls: handshake failure"},
 		{"ALPN", check(ipvs.TLSCheck{ALPN: []string{"h2"}}), good, "remote error: tls: no application protocol"},

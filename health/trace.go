@@ -33,25 +33,28 @@ func (t *Trace) add(format string, args ...any) {
 }
 
 // Once probes a target now, whether or not Run is running, and changes no result. TargetOf returns the
-// target for a server.
+// target for a server. The probe's connection may stay open for two more seconds.
 func (p *Prober) Once(ctx context.Context, check ipvs.Check, target Target) Trace {
 	d := p.define(check)
 	t := Trace{start: time.Now()}
 	var sockets pings
 	defer sockets.close()
-	share, err := p.ask(ctx, d, target, time.Duration(d.check.Timeout), &sockets, &t)
+	a := &attempt{target: target, pings: &sockets, trace: &t}
+	err := p.ask(ctx, d, a, time.Duration(d.check.Timeout))
+	go p.hangUp(context.WithoutCancel(ctx), a, &d.check)
 	t.Took = time.Since(t.start)
 	if err != nil {
 		t.Reason, t.Missing = reasonOf(err, time.Duration(d.check.Timeout)), isLocal(err)
 		return t
 	}
-	t.Passing, t.Share = true, share
+	t.Passing, t.Share = true, a.share
 	return t
 }
 
 // ask probes a target in the calling goroutine. A panic is a failure of the server, because an
-// answer has caused it.
-func (p *Prober) ask(ctx context.Context, d *definition, target Target, timeout time.Duration, sockets *pings, trace *Trace) (share uint8, err error) {
+// answer has caused it. The caller must call hangUp afterwards.
+func (p *Prober) ask(ctx context.Context, d *definition, a *attempt, timeout time.Duration) (err error) {
+	target := a.target
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("a bug in ipvs-ha: the answer caused a panic: %v", cause)
@@ -61,13 +64,22 @@ func (p *Prober) ask(ctx context.Context, d *definition, target Target, timeout 
 			}
 		}
 	}()
-	route, err := p.routeOf(&d.check, target)
-	if err != nil {
-		return 0, err
+	if a.route, err = p.routeOf(&d.check, target); err != nil {
+		return err
+	}
+	if host := p.refusals.of(d, target.Address.Addr()); host != nil {
+		if a.trace == nil { // callers of Once cannot wait
+			host.await(ctx)
+		}
+		a.doubt = host.doubt(target.Address.Port())
+		defer func() { host.record(target.Address.Port(), err) }()
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	a := &attempt{route: route, target: target, share: 100, pings: sockets, trace: trace}
+	a.share = 100
 	err = d.ask(ctx, a)
-	return a.share, err
+	if a.conn != nil {
+		a.conn.expired = !a.conn.stop()
+	}
+	return err
 }
