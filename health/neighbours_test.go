@@ -68,7 +68,7 @@ func TestKernelSilentUDP(t *testing.T) {
 // TestKernelClosedUDPPorts probes more closed ports than their host sends ICMP errors for.
 func TestKernelClosedUDPPorts(t *testing.T) {
 	addNeighbour(t)
-	check := ipvs.Check{Name: "udp", UDP: &ipvs.UDPCheck{}}
+	check := ipvs.Check{Name: "udp", UDP: &ipvs.UDPCheck{}, Rise: 1, Fall: 1}
 	work := Work{Checks: ipvs.Checks{check}}
 	for port := range uint16(9) {
 		work.Targets = append(work.Targets, TargetOf(check, ipvs.ServiceKey{}, netip.AddrPortFrom(netip.MustParseAddr("10.98.0.2"), 514+port)))
@@ -77,9 +77,9 @@ func TestKernelClosedUDPPorts(t *testing.T) {
 	p.Set(work)
 	wrong := func(r Result) bool { return r.Passing != (r.Target.Address.Port() == 514) }
 	await(t, p, func(all []Result) bool { return len(all) == len(work.Targets) && !slices.ContainsFunc(all, wrong) })
-	for range 3 {
+	for range 10 {
 		before := p.Status().Probes
-		all := await(t, p, func([]Result) bool { return p.Status().Probes > before+6 })
+		all := await(t, p, func([]Result) bool { return p.Status().Probes > before })
 		if i := slices.IndexFunc(all, wrong); i >= 0 {
 			t.Fatalf("%v: passing is %v", all[i].Target, all[i].Passing)
 		}

@@ -52,7 +52,7 @@ func (r *refusals) of(d *definition, host netip.Addr) *refuser {
 		r.swept = now
 		maps.DeleteFunc(r.hosts, func(_ netip.Addr, h *refuser) bool { return now.Sub(h.used) > forgetHost })
 	}
-	if d.check.UDP != nil && d.check.UDP.Expect == "" {
+	if d.passesSilence() {
 		if r.hosts == nil {
 			r.hosts = map[netip.Addr]*refuser{}
 		}
@@ -64,11 +64,17 @@ func (r *refusals) of(d *definition, host netip.Addr) *refuser {
 	return r.hosts[host]
 }
 
+func (d *definition) passesSilence() bool { return d.check.UDP != nil && d.check.UDP.Expect == "" }
+
+// rations reports whether a probe must wait for its turn: it depends on an ICMP error, or is likely to use one up.
+func (h *refuser) rations(d *definition, port uint16) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return time.Since(h.last) < refusalMemory && (d.passesSilence() || h.closed[port] != nil)
+}
+
 // await returns when the host can send an ICMP error again, or ctx is done.
 func (h *refuser) await(ctx context.Context) {
-	if h.quiet() > refusalMemory {
-		return
-	}
 	select {
 	case h.turn <- struct{}{}:
 	case <-ctx.Done():

@@ -67,17 +67,31 @@ func (p *Prober) ask(ctx context.Context, d *definition, a *attempt, timeout tim
 	if a.route, err = p.routeOf(&d.check, target); err != nil {
 		return err
 	}
-	if host := p.refusals.of(d, target.Address.Addr()); host != nil {
-		if a.trace == nil { // callers of Once cannot wait
+	host, port := p.refusals.of(d, target.Address.Addr()), target.Address.Port()
+	if host == nil {
+		return a.run(ctx, d, timeout)
+	}
+	waits := func() bool { return a.trace == nil && host.rations(d, port) } // callers of Once cannot wait
+	for {
+		waited := waits()
+		if waited {
 			host.await(ctx)
 		}
-		a.doubt = host.doubt(target.Address.Port())
-		defer func() { host.record(target.Address.Port(), err) }()
+		a.doubt = host.doubt(port)
+		err = a.run(ctx, d, timeout)
+		host.record(port, err)
+		if err != nil || waited || !waits() { // otherwise other probes have just used up the host's errors
+			return err
+		}
 	}
+}
+
+// run asks the question once.
+func (a *attempt) run(ctx context.Context, d *definition, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	a.share = 100
-	err = d.ask(ctx, a)
+	err := d.ask(ctx, a)
 	if a.conn != nil {
 		a.conn.expired = !a.conn.stop()
 	}
