@@ -69,7 +69,7 @@ func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node) (
 		return ingress.NewLayer2(cfg.VIP, opts.VIPs, node, opts.Logger), nil
 	}
 	if cfg.VIP.Interface == "" || !k.onHost() {
-		return ingress.None{Unconfigured: cfg.VIP.Interface == "" && !k.inMemory}, nil
+		return ingress.None{Unconfigured: cfg.VIP.Interface == "" && !k.inMemory, Trial: opts.Dev || !k.onHost()}, nil
 	}
 	keeper, err := vip.New(vip.Config{
 		Fence:   cfg.VIP.Fence == configs.NFT,

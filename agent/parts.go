@@ -114,6 +114,7 @@ func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.G
 	group.Go(func() error { return a.file.Run(recording) })
 	group.Go(func() error { return a.pace.Run(ctx) })
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
+	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })
 	for _, target := range cfg.Notify {
 		group.Go(func() error { return events.NewWebhook(target, cfg.DataDir, a.events).Run(recording) })
 	}

@@ -42,6 +42,8 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 		return peers.Answer(ctx, method, body, b.explainer.Explain)
 	case peers.Health:
 		return peers.Answer(ctx, method, body, b.checker.Health)
+	case peers.Examine:
+		return peers.Answer(ctx, method, body, b.path.Examine)
 	case peers.Reach:
 		return peers.Answer(ctx, method, body, b.checker.Reach)
 	case peers.Reconcile:

@@ -37,7 +37,7 @@ func refuseAsWitness(method string) error {
 		return errors.New("a witness has no connections")
 	case peers.SyncAddresses:
 		return errors.New("a witness has no sync interface")
-	case peers.Receive:
+	case peers.Receive, peers.Examine:
 		return errors.New("a witness takes no VIPs")
 	}
 	return unknownRequest(method)

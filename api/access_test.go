@@ -103,6 +103,7 @@ func awaitPort(t *testing.T, address netip.AddrPort) {
 func TestEveryRouteNeedsItsRole(t *testing.T) {
 	needs := map[string]string{
 		"PUT /v1/table":                        "shop",
+		"POST /v1/plan":                        "shop",
 		"POST /v1/changes":                     "shop",
 		"POST /v1/history/{revision}/rollback": "shop",
 		"POST /v1/history/{revision}/confirm":  "shop",

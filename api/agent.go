@@ -115,8 +115,9 @@ type Write struct {
 	Only    ipvs.Scope   `json:"-"` // the part of the table that the write may change; Replace and Rollback keep the rest; query parameter
 	// AllowDeletes is the maximum number of services that Replace may take away from clients; see ipvs.Losses. It
 	// is 0 or more. nil means 3 services or 20 % of them, whichever is more, and 0 if no service of the new table
-	// has a destination.
+	// has a destination. A removed VIP without services counts as one service.
 	AllowDeletes *int `json:"-"` // query parameter
+	Force        bool `json:"-"` // make the change in spite of a Warning that blocks it; query parameter
 }
 
 // WriteResult is the result of a committed write.
@@ -128,6 +129,8 @@ type WriteResult struct {
 	Pending    []PendingNode    `json:"pending"`              // directors whose kernels do not hold the write yet
 	Skipped    []string         `json:"skipped,omitempty"`    // unreachable directors, which the write did not wait for
 	Assumed    bool             `json:"assumed,omitempty"`    // set by Client: Changed is true only because an older agent does not tell
+	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil when the addresses stay the same, and when Repeated is set
+	Warnings   []Warning        `json:"warnings,omitempty"`
 }
 
 // PendingNode is a director whose kernel does not hold a write yet.

@@ -21,6 +21,7 @@ type DrainResult struct {
 	Changed  bool              `json:"changed"`           // false: the server was already drained
 	Services []ipvs.ServiceKey `json:"services"`          // in the table, with a destination that the drain covers
 	Pending  string            `json:"pending,omitempty"` // why the active director may still send new connections; empty: it sends none
+	Warnings []Warning         `json:"warnings,omitempty"`
 }
 
 // Connections counts the connections of a real server.

@@ -20,6 +20,7 @@ type Revision struct {
 	Message    string           `json:"message,omitempty"`
 	Difference *ipvs.Difference `json:"difference,omitempty"` // from the previous revision; nil if that was not kept
 	Confirm    ipvs.Seconds     `json:"confirm,omitempty"`    // the time within which the change must be confirmed, counted from Time; 0: it no longer needs confirmation
+	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil: the same addresses as in the previous revision
 }
 
 // TableChange is the difference between two tables: their settings, and the services that differ.

@@ -48,8 +48,10 @@ paths:
             The largest number of services that the write may take away from clients: deleted services, services that lose their last
             destination, and services whose address stops being a virtual address. The write is refused when there are more. The default
             is 3 services or 20 % of the services, whichever is more, and 0 when no service of the new table has a destination.
+            A removed virtual address without services counts as one service.
           schema: {type: integer, minimum: 0, maximum: 2147483647}
         - {$ref: "#/components/parameters/only"}
+        - {$ref: "#/components/parameters/force"}
         - {$ref: "#/components/parameters/message"}
         - {$ref: "#/components/parameters/confirm"}
         - {$ref: "#/components/parameters/wait"}
@@ -86,6 +88,7 @@ paths:
         - {$ref: "#/components/parameters/id"}
         - {name: If-Match, in: header, description: "A revision in quotes, with the meaning of if_revision in the body.", schema: {type: string}}
         - {$ref: "#/components/parameters/only"}
+        - {$ref: "#/components/parameters/force"}
         - {$ref: "#/components/parameters/message"}
         - {$ref: "#/components/parameters/confirm"}
         - {$ref: "#/components/parameters/wait"}
@@ -96,6 +99,24 @@ paths:
           application/json: {schema: {$ref: "#/components/schemas/Write"}}
       responses:
         "200": {$ref: "#/components/responses/written"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/plan:
+    post:
+      operationId: plan
+      summary: What a change would do to traffic
+      description: Changes nothing. The directors ask their neighbours for new virtual addresses, so this needs the role operator.
+      parameters:
+        - {$ref: "#/components/parameters/only"}
+        - {$ref: "#/components/parameters/timeout"}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/Proposal"}}
+      responses:
+        "200":
+          description: The plan.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Plan"}}
         default: {$ref: "#/components/responses/problem"}
   /v1/history:
     get:
@@ -131,9 +152,10 @@ paths:
         - {$ref: "#/components/parameters/revision"}
         - name: allow_deletes
           in: query
-          description: The number of services that a rollback to a table without services may delete. The default is 0; other rollbacks have no limit.
+          description: The number of services, and of virtual addresses without services, that a rollback may delete if it deletes all of either. The default is 0.
           schema: {type: integer, minimum: 0, maximum: 2147483647}
         - {$ref: "#/components/parameters/only"}
+        - {$ref: "#/components/parameters/force"}
         - {$ref: "#/components/parameters/message"}
         - {$ref: "#/components/parameters/wait"}
         - {$ref: "#/components/parameters/timeout"}
@@ -500,6 +522,7 @@ paths:
         "503": {$ref: "#/components/responses/no"}
 components:
   parameters:
+    force: {name: force, in: query, description: "Make the change in spite of a warning that blocks it.", schema: {type: boolean}}
     timeout: {name: timeout, in: query, description: "The time within which the agent must respond, such as 10s; at most 10m.", schema: {type: string, default: 10s}}
     since: {name: since, in: query, description: "Ids of events, separated by commas, at most one of each node. Only events after these are returned, as long as the nodes remember them.", schema: {type: string}}
     wait: {name: wait, in: query, description: "Which kernels must hold the write before the response: those of all reachable directors, the leader's, or none.", schema: {type: string, enum: [all, leader, none], default: all}}
@@ -784,6 +807,7 @@ components:
         message: {type: string, description: "The reason."}
         difference: {$ref: "#/components/schemas/Difference"}
         confirm: {$ref: "#/components/schemas/Seconds", description: "The time in which the change must be confirmed, counted from time. Missing if it needs no confirmation any more."}
+        vips: {$ref: "#/components/schemas/VIPChange"}
     TableChange:
       type: object
       description: Two tables, with their settings, and the services that are not the same in both.
@@ -819,6 +843,37 @@ components:
           description: Directors whose kernels do not hold the write yet.
           items: {$ref: "#/components/schemas/PendingNode"}
         skipped: {type: array, items: {type: string}, description: "Unreachable directors, which the write did not wait for."}
+        vips: {$ref: "#/components/schemas/VIPChange"}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
+    Proposal:
+      type: object
+      additionalProperties: false
+      minProperties: 1
+      maxProperties: 1
+      properties:
+        changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
+        replace: {$ref: "#/components/schemas/Table"}
+        rollback: {type: integer, description: "A revision in the history."}
+        drain: {$ref: "#/components/schemas/Drain"}
+    Plan:
+      type: object
+      properties:
+        vips: {$ref: "#/components/schemas/VIPChange"}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
+    VIPChange:
+      type: object
+      description: The virtual addresses that a change adds and removes. Missing when there are none.
+      properties:
+        added: {type: array, items: {type: string}}
+        removed: {type: array, items: {type: string}}
+    Warning:
+      type: object
+      description: A way in which a change may stop traffic.
+      required: [code, message]
+      properties:
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, routing, unchecked, no-vip, no-server or mixed-forward. Later versions may add codes."}
+        message: {type: string}
+        blocks: {type: boolean, description: "The change is refused without force."}
     Difference:
       type: object
       description: The changes by this write. Missing when nothing has changed, and when the write was repeated.
@@ -1121,6 +1176,7 @@ components:
         changed: {type: boolean, description: "False when the server was already drained."}
         services: {type: array, items: {$ref: "#/components/schemas/ServiceKey"}, description: "The services of the table that have the server as a destination."}
         pending: {type: string, description: "Why the active director may still send new connections. Missing when it sends none."}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
     Connections:
       type: object
       required: [node, open, receiving]
@@ -1170,7 +1226,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, address-restored, foreign-announcement, servers-down, servers-up, rolled-back, repaired. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, repaired. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         from: {type: string, description: "The moment from which the first step is counted."}

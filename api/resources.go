@@ -28,6 +28,7 @@ func (rs *resources) routes() map[string]route {
 		putTable:                               {change, rs.putTable},
 		"GET /v1/service":                      {read, rs.getService},
 		"POST /v1/changes":                     {change, rs.postChanges},
+		postPlan:                               {change, rs.postPlan},
 		"GET /v1/history":                      {read, rs.getHistory},
 		"GET /v1/history/{revision}":           {read, rs.getRevision},
 		"POST /v1/history/{revision}/rollback": {change, rs.postRollback},

@@ -88,7 +88,7 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			limit, begin := int64(MaxRequest), withTimeout
 			switch pattern {
-			case putTable:
+			case postPlan, putTable:
 				limit = ipvs.MaxDocument
 			case getStream:
 				begin = untilShutdown

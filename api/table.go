@@ -115,7 +115,7 @@ func (rs *resources) putTable(w http.ResponseWriter, r *http.Request) error {
 }
 
 // readTable decodes the document in a request. It reads only a few large documents at a time.
-func (rs *resources) readTable(r *http.Request, doc *ipvs.Document) error {
+func (rs *resources) readTable(r *http.Request, doc any) error {
 	if r.ContentLength < 0 || r.ContentLength > MaxRequest {
 		select {
 		case rs.large <- struct{}{}:
@@ -184,6 +184,9 @@ func (rs *resources) write(w http.ResponseWriter, r *http.Request, write Write) 
 	if len(callerOf(r).Grant().Only) > 0 && write.Confirm > maxPartConfirm { // until then, nobody else can change the table
 		return forbidden(r, fmt.Sprintf("may let a change wait for its confirmation for at most %s", maxPartConfirm))
 	}
+	if write.Force, err = boolQuery(r, "force"); err != nil {
+		return err
+	}
 	if text := query.Get(allowDeletes); text != "" {
 		n, err := strconv.ParseUint(text, 10, 31)
 		if err != nil {
@@ -238,6 +241,9 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	}
 	if w.AllowDeletes != nil {
 		query.Set(allowDeletes, strconv.Itoa(*w.AllowDeletes))
+	}
+	if w.Force {
+		query.Set("force", "true")
 	}
 	var result writeAnswer
 	var err error

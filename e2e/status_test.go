@@ -32,7 +32,7 @@ func TestStatusSaysWhoServes(t *testing.T) {
 	l.startAll()
 	asked := l.awaitLeader()
 	asked.awaitStatus("lb: nothing to serve: the table is empty; ")
-	asked.haInput(l.vipTable(), "apply", "-f", "-")
+	asked.haInput(l.vipTable(), "apply", "--force", "-f", "-")
 	asked.awaitStatus("lb: NOBODY SERVES: d1, d2, d3: vip 10.9.0.100/32@eth0")
 	l.await("status --check that says the same", func() error { // directors notice such a fault at different times
 		if out, code := asked.ha("status", "--check"); code != 1 || !strings.HasPrefix(out, "lb: NOBODY SERVES: d1, d2, d3: vip ") {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -90,13 +92,21 @@ func (o *options) applyAsking(cmd *cobra.Command, w api.Write) error {
 		if w.IfRevision == nil {
 			shown.IfRevision = &view.Revision
 		}
-		lost := view.Table.Losses(want).Total()
+		foreseen, err := o.foresee(cmd, api.Proposal{Replace: w.Replace, Only: w.Only}, view.Table, want)
+		if err != nil {
+			return err
+		}
+		if needsForce(foreseen) && !o.force {
+			return errors.New(warningLines("", foreseen.Warnings) + "nothing was changed; to make the change anyway, add --force")
+		}
+		deleted := impact.Deleted(view.Table, want)
+		lost := deleted.Total()
 		if w.AllowDeletes == nil {
 			shown.AllowDeletes = &lost
 		}
 		// Do not ask about a table that the agent will refuse.
 		if *shown.IfRevision == view.Revision && *shown.AllowDeletes >= lost {
-			plan, question := planQuestion(view, want, lost)
+			plan, question := planQuestion(view, want, deleted, foreseen)
 			if o.target != "" {
 				question = "cluster " + o.target + ", " + question
 			}
@@ -104,7 +114,7 @@ func (o *options) applyAsking(cmd *cobra.Command, w api.Write) error {
 				if agreed != "" {
 					fmt.Fprintln(cmd.OutOrStdout(), "Another change to the table was committed first. The new plan is:")
 				}
-				fmt.Fprint(cmd.OutOrStdout(), o.paint(cmd, firstLines(plan, maxPlanShown)))
+				fmt.Fprint(cmd.OutOrStdout(), o.paint(cmd, firstLines(plan, maxPlanShown)), warningLines("", foreseen.Warnings))
 				if !ask(cmd.Context(), cmd, question) {
 					return errDeclined
 				}
@@ -120,16 +130,17 @@ func (o *options) applyAsking(cmd *cobra.Command, w api.Write) error {
 
 // planQuestion returns the changes from the table in view to want, and the question that
 // asks for confirmation. The plan is empty if no confirmation is needed: nothing changes,
-// or the current table is empty.
-func planQuestion(view api.TableView, want ipvs.Table, lost int) (plan, question string) {
-	if view.Table.Equal(ipvs.Table{}) {
+// or the current table is empty and no other host has a VIP.
+func planQuestion(view api.TableView, want ipvs.Table, lost impact.Deletions, foreseen api.Plan) (plan, question string) {
+	inUse := slices.ContainsFunc(foreseen.Warnings, func(w api.Warning) bool { return w.Code == impact.InUse })
+	if view.Table.Equal(ipvs.Table{}) && !inUse {
 		return "", ""
 	}
 	var b strings.Builder
 	difference := tablediff.Print(&b, view.Table, want)
-	question = fmt.Sprintf("revision %d: %s\n", view.Revision, summary(difference))
-	if lost > 0 {
-		question += fmt.Sprintf("This removes %d of %d services. ", lost, view.Table.Len())
+	question = fmt.Sprintf("revision %d: %s\n", view.Revision, withVIPs(summary(difference), &difference, foreseen.VIPs))
+	if lost.Total() > 0 {
+		question += fmt.Sprintf("This removes %s. ", lost.Of(view.Table.Len()))
 	}
 	return b.String(), question + "Apply?"
 }

@@ -33,7 +33,8 @@ func drainServerCommand(o *options) *cobra.Command {
 
 Without a port, the drain applies to every port of the server, and without --service, to
 every virtual service. The name of a destination works too. The table stays as it is, and
-a new table does not end the drain: only undrain does.
+a new table does not end the drain: only undrain does. The command warns if a service is
+left without a healthy server.
 
 --wait shows the number of open connections, and returns when the last one has ended. It
 waits for as long as that takes, unless --timeout is set. The drain stays when you
@@ -138,6 +139,7 @@ func (o *options) drainServer(cmd *cobra.Command, d ipvs.Drain, wait bool) error
 	if err != nil {
 		return err
 	}
+	warn(cmd, result.Warnings)
 	if wait {
 		return o.awaitNoConnections(cmd, target)
 	}

@@ -95,10 +95,11 @@ func editText(cmd *cobra.Command, text []byte) (file string, after []byte, err e
 }
 
 // merge returns t as a document. The services of doc replace the service with that key, and the checks
-// of doc replace all checks.
+// of doc replace all checks. Other settings change only if doc has them.
 func merge(t ipvs.Table, key ipvs.ServiceKey, doc ipvs.Document) ipvs.Document {
 	whole := t.Document()
 	rest := slices.DeleteFunc(whole.Services, func(s ipvs.Service) bool { return s.Key == key })
 	whole.Services, whole.Checks = append(rest, doc.Services...), doc.Checks
+	whole.Sync, whole.Timeouts, whole.VIPs = cmp.Or(doc.Sync, whole.Sync), cmp.Or(doc.Timeouts, whole.Timeouts), cmp.Or(doc.VIPs, whole.VIPs)
 	return whole
 }

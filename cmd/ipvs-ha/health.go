@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -87,7 +85,8 @@ var errProbeFailed = errors.New("the check does not pass")
 
 func checkCommand(o *options) *cobra.Command {
 	var f output
-	var file, service string
+	var files fileList
+	var service string
 	cmd := &cobra.Command{
 		Use:   "check CHECK ADDRESS:PORT",
 		Short: "Probe a real server once, and show each step",
@@ -105,8 +104,8 @@ try a check before you apply the file. The exit status is 1 if the check does no
 				return &usageError{err}
 			}
 			probe := api.Probe{Check: args[0], Address: address}
-			if file != "" {
-				if probe.Definition, err = checkIn(file, args[0]); err != nil {
+			if len(files) > 0 {
+				if probe.Definition, err = o.checkIn(cmd, files, args[0]); err != nil {
 					return err
 				}
 			}
@@ -128,25 +127,21 @@ try a check before you apply the file. The exit status is 1 if the check does no
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&file, "file", "f", "", "take the definition from this table `file`")
+	cmd.Flags().VarP(&files, "file", "f", "take the definition from this table `file`; several -f are merged")
 	cmd.Flags().StringVar(&service, "service", "", "the virtual `service`, for a check with through: service")
 	f.add(cmd, "text", "json", "yaml")
 	return cmd
 }
 
 // checkIn returns the definition of a check in a table file.
-func checkIn(file, name string) (*ipvs.Check, error) {
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	doc, err := configs.ParseTable(data, file)
+func (o *options) checkIn(cmd *cobra.Command, files fileList, name string) (*ipvs.Check, error) {
+	doc, err := o.readTable(cmd, files)
 	if err != nil {
 		return nil, err
 	}
 	check, found := doc.Checks.Find(name)
 	if !found {
-		return nil, fmt.Errorf("%s defines no check %q", file, name)
+		return nil, fmt.Errorf("%s defines no check %q", &files, name)
 	}
 	return &check, nil
 }

@@ -98,7 +98,7 @@ With --only, the last change is the last one to these services.`,
 		},
 	}
 	onlyFlag(cmd, &only, "restore only these services, given as comma-separated prefixes and services (default: all that you may change)")
-	numberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "number of services that a rollback to an empty table may delete")
+	numberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "number of services and VIPs that a rollback may delete, if it deletes all of either")
 	writeFlags(cmd, o)
 	return cmd
 }
@@ -167,7 +167,7 @@ func printHistory(out io.Writer, revisions []api.Revision) error {
 			at = r.Time.Local().Format(time.DateTime)
 		}
 		if r.Difference != nil {
-			change = summary(*r.Difference)
+			change = withVIPs(summary(*r.Difference), r.Difference, r.VIPs)
 		}
 		if r.Confirm != 0 {
 			reason = strings.TrimSpace(reason + " (not confirmed yet)")

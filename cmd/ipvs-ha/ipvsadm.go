@@ -136,7 +136,7 @@ func (o *options) ipvsadmChange(cmd *cobra.Command, c *ipvsadm.Command) error {
 			if change.Op == ipvs.SetService || change.Op == ipvs.SetDestination {
 				w.IfRevision = &revision // the change keeps settings that were read
 			}
-			err = writeSilently(ctx, client, w)
+			err = writeSilently(ctx, cmd, client, w)
 			switch api.KindOf(err) {
 			case api.Conflict, api.NotFound, api.Exists: // another writer was faster
 				if try < editTries {
@@ -156,7 +156,7 @@ func (o *options) ipvsadmTimeouts(cmd *cobra.Command, c *ipvsadm.Command) error 
 				return err
 			}
 			timeouts := c.MergeTimeouts(view.Table.Timeouts())
-			err = writeSilently(ctx, client, api.Write{
+			err = writeSilently(ctx, cmd, client, api.Write{
 				IfRevision: &view.Revision,
 				Changes:    []ipvs.Change{{Op: ipvs.SetTimeouts, Timeouts: &timeouts}},
 			})
@@ -167,10 +167,12 @@ func (o *options) ipvsadmTimeouts(cmd *cobra.Command, c *ipvsadm.Command) error 
 	})
 }
 
-// writeSilently commits w and waits for all kernels. Like ipvsadm, it prints nothing on success.
-func writeSilently(ctx context.Context, client *api.Client, w api.Write) error {
+// writeSilently commits w and waits for all kernels. Like ipvsadm, it prints nothing on success, except
+// warnings on standard error.
+func writeSilently(ctx context.Context, cmd *cobra.Command, client *api.Client, w api.Write) error {
 	w.Wait, w.By = api.WaitAll, caller()
 	result, err := client.Write(ctx, w)
+	warn(cmd, result.Warnings)
 	switch api.KindOf(err) {
 	case api.Invalid, api.Refused:
 		return &ipvsadm.Error{Text: err.Error(), Status: ipvsadm.StatusRefused}

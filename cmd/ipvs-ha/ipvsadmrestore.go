@@ -75,7 +75,7 @@ func (o *options) ipvsadmRestore(cmd *cobra.Command) error {
 			for _, line := range lines {
 				r.run(line, name)
 			}
-			err = r.commit(ctx, client, view)
+			err = r.commit(ctx, cmd, client, view)
 			if api.KindOf(err) == api.Conflict && try < editTries {
 				continue
 			}
@@ -142,7 +142,7 @@ func (r *restoration) apply(c *ipvsadm.Command) error {
 }
 
 // commit replaces the table in view. After -C, the limit for deleted services is that of apply.
-func (r *restoration) commit(ctx context.Context, client *api.Client, view api.TableView) error {
+func (r *restoration) commit(ctx context.Context, cmd *cobra.Command, client *api.Client, view api.TableView) error {
 	if r.table.Equal(view.Table) {
 		return nil
 	}
@@ -151,5 +151,5 @@ func (r *restoration) commit(ctx context.Context, client *api.Client, view api.T
 	if r.cleared && !fsm.DefaultLossLimit(doc).Allows(view.Table, r.table, nil) {
 		return tooManyLost(lost, view.Table.Len())
 	}
-	return writeSilently(ctx, client, api.Write{Replace: &doc, IfRevision: &view.Revision, AllowDeletes: &lost})
+	return writeSilently(ctx, cmd, client, api.Write{Replace: &doc, IfRevision: &view.Revision, AllowDeletes: &lost})
 }

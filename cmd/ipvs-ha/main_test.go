@@ -449,7 +449,7 @@ services:
 -    destinations:
 -      - {address: "10.9.0.21:53", forward: droute, weight: 1}
 # apply refuses this in a script, unless you add --allow-deletes 2
-# revision 2: 0 services added, 0 changed, 2 deleted
+# revision 2: 0 services added, 0 changed, 2 deleted; VIP 10.9.0.100 removed
 `)
 	c.want("plan --summary", "# revision 2: settings changed, 0 services added, 2 changed, 0 deleted\n", c.must(smallTable+"  - service: udp://10.9.0.100:53\n", "plan", "-f", "-", "--summary"))
 	var got struct {
@@ -491,6 +491,7 @@ services:
 +    checks: [ping, web]
 +    health: {quorum: 2}
 +      - {address: "10.9.0.22:80", forward: droute, weight: 1, checks: [], backup: true}
+# warning: new VIPs and the health of servers were not checked: the agent runs an older release
 # revision 1: settings changed, 0 services added, 1 changed, 0 deleted
 `, out)
 	if code != exitChanges {

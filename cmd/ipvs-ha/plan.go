@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -19,7 +20,7 @@ var errChanges = errors.New("apply would change the table")
 
 func planCommand(o *options) *cobra.Command {
 	var f output
-	var file string
+	var files fileList
 	var short, exitCode bool
 	var only ipvs.Scope
 	cmd := &cobra.Command{
@@ -29,6 +30,9 @@ func planCommand(o *options) *cobra.Command {
 removed from the table, lines that start with + are added. With --exit-code, the exit
 status is 7 if there are changes.
 
+plan warns of changes that may stop traffic, such as a VIP that no director can take or
+that another host answers for, and a service that loses its last healthy server.
+
 The last line shows the current revision of the table. To apply exactly this plan or
 nothing, pass that number to apply --if-revision.
 
@@ -37,7 +41,7 @@ every kernel matches the table.`,
 		Example: `  ipvs-ha plan -f table.yaml
   ipvs-ha get | sed s/wlc/mh/ | ipvs-ha plan -f -`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			doc, err := o.readTable(cmd, file)
+			doc, err := o.readTable(cmd, files)
 			if err != nil {
 				return err
 			}
@@ -57,6 +61,9 @@ every kernel matches the table.`,
 			}
 			p := plan{Revision: view.Revision, Difference: view.Table.Difference(want)}
 			p.Changed = p.Difference != ipvs.Difference{}
+			if p.Plan, err = o.foresee(cmd, api.Proposal{Replace: &doc, Only: only}, view.Table, want); err != nil {
+				return err
+			}
 			if !short && f.format != "text" {
 				change := api.ChangeBetween(view.Table, want)
 				p.TableChange = &change
@@ -65,10 +72,18 @@ every kernel matches the table.`,
 				if !short {
 					tablediff.Print(out, view.Table, want)
 				}
-				if !fsm.DefaultLossLimit(doc).Allows(view.Table, want, only) {
-					fmt.Fprintf(out, "# apply refuses this in a script, unless you add --allow-deletes %d\n", view.Table.Losses(want).Total())
+				if short { // scripts read the summary
+					warn(cmd, p.Warnings)
+				} else {
+					fmt.Fprint(out, warningLines("# ", p.Warnings))
 				}
-				_, err := fmt.Fprintf(out, "# revision %d: %s\n", view.Revision, cmp.Or(summary(p.Difference), "no changes"))
+				if needsForce(p.Plan) {
+					fmt.Fprintln(out, "# apply refuses this, unless you add --force")
+				}
+				if lost := impact.Deleted(view.Table, want); lost.Exceed(fsm.DefaultLossLimit(doc), only.Count(view.Table)) {
+					fmt.Fprintf(out, "# apply refuses this in a script, unless you add --allow-deletes %d\n", lost.Total())
+				}
+				_, err := fmt.Fprintf(out, "# revision %d: %s\n", view.Revision, cmp.Or(withVIPs(summary(p.Difference), &p.Difference, p.VIPs), "no changes"))
 				return err
 			})
 			if err == nil && exitCode && p.Changed {
@@ -77,7 +92,7 @@ every kernel matches the table.`,
 			return err
 		},
 	}
-	fileFlag(cmd, &file)
+	fileFlag(cmd, &files)
 	f.add(cmd, "text", "json", "yaml")
 	cmd.Flags().BoolVar(&short, "summary", false, "print only the number of changes")
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with status 7 if there are changes")
@@ -91,4 +106,5 @@ type plan struct {
 	Changed    bool            `json:"changed"`  // apply would change the table
 	Difference ipvs.Difference `json:"difference"`
 	*api.TableChange
+	api.Plan
 }

@@ -34,6 +34,7 @@ const defaultAPI = "unix:///run/ipvs-ha/api.sock"
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
 	root := newRoot()
 	root.SetArgs(args)
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return checkRepeated(cmd, args) }
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(errOut)
@@ -106,6 +107,7 @@ type options struct {
 	wait    string
 	output  string // this and the following fields are for commands that change the table
 	message string
+	force   bool
 	confirm ipvs.Seconds // 0: no confirmation
 }
 

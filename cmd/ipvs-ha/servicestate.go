@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -124,6 +125,10 @@ SERVICE is a key, such as tcp://10.9.0.100:80, or the name of a service.`,
 }
 
 func printService(out io.Writer, settings ipvs.Service, s api.ServiceState, now time.Time) error {
+	forward := map[netip.AddrPort]string{}
+	for _, d := range settings.Destinations {
+		forward[d.Addr] = d.Forward.String()
+	}
 	settings.Destinations = nil
 	for _, line := range tablediff.ServiceLines(&settings) {
 		fmt.Fprintln(out, strings.TrimLeft(line, " -"))
@@ -135,10 +140,10 @@ func printService(out io.Writer, settings ipvs.Service, s api.ServiceState, now 
 	}
 	fmt.Fprintln(out)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "SERVER\tSTATE\tSINCE\tWEIGHT\tACTIVE\tINACTIVE\tCONN/S\tIN/S\tOUT/S")
+	fmt.Fprintln(w, "SERVER\tSTATE\tSINCE\tWEIGHT\tACTIVE\tINACTIVE\tCONN/S\tIN/S\tOUT/S\tFORWARD")
 	for _, d := range s.Destinations {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n", d.Address, stateText(d), sinceText(d.Since, now), d.Weight, d.Active, d.Inactive,
-			d.ConnectionsPerSecond, bytesText(d.IncomingBytesPerSecond), bytesText(d.OutgoingBytesPerSecond))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", d.Address, stateText(d), sinceText(d.Since, now), d.Weight, d.Active, d.Inactive,
+			d.ConnectionsPerSecond, bytesText(d.IncomingBytesPerSecond), bytesText(d.OutgoingBytesPerSecond), orDash(forward[d.Address]))
 	}
 	if err := w.Flush(); err != nil {
 		return err

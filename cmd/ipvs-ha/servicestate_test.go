@@ -79,9 +79,9 @@ persistence: {timeout: 5m}
 1 of 2 servers is down
 open connections: 400, new: 51/s, in: 1.1 MB/s, out: 9.7 MB/s
 
-SERVER        STATE  SINCE  WEIGHT  ACTIVE  INACTIVE  CONN/S  IN/S    OUT/S
-10.1.0.21:80  up     30 h   1       400     12        51      1.1 MB  9.7 MB
-10.1.0.22:80  down   1 min  1       0       0         0       0 B     0 B
+SERVER        STATE  SINCE  WEIGHT  ACTIVE  INACTIVE  CONN/S  IN/S    OUT/S   FORWARD
+10.1.0.21:80  up     30 h   1       400     12        51      1.1 MB  9.7 MB  masq
+10.1.0.22:80  down   1 min  1       0       0         0       0 B     0 B     -
 
 10.1.0.22:80 is down: tcp: connection refused
 `, c.must("", "service", "show", "web"))

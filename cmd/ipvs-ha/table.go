@@ -7,6 +7,8 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +23,7 @@ import (
 const timeoutPerMiB = 5 * time.Second
 
 func applyCommand(o *options) *cobra.Command {
-	var file string
+	var files fileList
 	var revision uint64
 	var deletes int
 	var yes, noVIPs bool
@@ -37,16 +39,20 @@ With --yes, or if standard input or output is not a terminal, apply does not ask
 refuses a table that removes more than 3 services and more than 20 % of them, and a table
 without any service or destination that removes even one. Use --allow-deletes to set
 a different limit. A service counts as removed if the new table lacks it, if it loses its last
-destination, or if its address is no longer a VIP.
+destination, or if its address is no longer a VIP. A removed VIP without services counts as
+one service.
+
+A new VIP that no director can take is refused, unless you add --force.
 
 The default timeout is 5 s longer for each MiB of the file.`,
 		Example: `  ipvs-ha apply -f table.yaml
+  ipvs-ha apply -f shop.yaml -f mail.yaml
   ipvs-ha get | sed s/wlc/mh/ | ipvs-ha apply -f -
   ipvs-ha apply -f table.yaml --if-revision 12
   ipvs-ha apply -f table.yaml --yes --allow-deletes 12
   ipvs-ha apply -f shop.yaml --only 10.9.0.64/26`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			doc, err := o.readTable(cmd, file)
+			doc, err := o.readTable(cmd, files)
 			if err != nil {
 				return err
 			}
@@ -70,9 +76,9 @@ The default timeout is 5 s longer for each MiB of the file.`,
 			return o.write(cmd, w, "")
 		},
 	}
-	fileFlag(cmd, &file)
+	fileFlag(cmd, &files)
 	numberFlag(cmd.Flags(), &revision, "if-revision", "", 0, 0, math.MaxUint64, "apply only if the table is at this revision")
-	numberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services to remove (default 3 or 20 %, whichever is more; with confirmation, as many as shown)")
+	numberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services and VIPs to remove (default 3 or 20 %, whichever is more; with confirmation, as many as shown)")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&noVIPs, "no-vips", false, "apply the table with vips: [], while another load balancer has the addresses")
 	onlyFlag(cmd, &only, replaceOnly)
@@ -99,9 +105,26 @@ func (o *options) scope(cmd *cobra.Command, only ipvs.Scope) (ipvs.Scope, error)
 	return only, err
 }
 
+// fileList is the value of -f, which may be repeated.
+type fileList []string
+
+func (l *fileList) String() string { return strings.Join(*l, ", ") }
+func (l *fileList) Type() string   { return "string" }
+
+func (l *fileList) Set(file string) error {
+	if file == "" {
+		return errors.New("must be a file, or - for standard input")
+	}
+	if slices.Contains(*l, file) {
+		return errors.New("is given twice")
+	}
+	*l = append(*l, file)
+	return nil
+}
+
 // fileFlag adds -f to a command that takes no positional arguments.
-func fileFlag(cmd *cobra.Command, file *string) {
-	cmd.Flags().StringVarP(file, "file", "f", "", "table `file` in YAML or JSON; - reads standard input")
+func fileFlag(cmd *cobra.Command, files *fileList) {
+	cmd.Flags().VarP(files, "file", "f", "table `file` in YAML or JSON; - reads standard input; several -f are merged")
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return fmt.Errorf("unexpected argument %q; did you mean -f %s?", args[0], args[0])
@@ -110,19 +133,27 @@ func fileFlag(cmd *cobra.Command, file *string) {
 	}
 }
 
-// readTable reads the table file, and raises the default timeout if the file is large.
-func (o *options) readTable(cmd *cobra.Command, file string) (ipvs.Document, error) {
-	if file == "" {
+// readTable reads and merges table files, and raises the default timeout if they are large.
+func (o *options) readTable(cmd *cobra.Command, files fileList) (ipvs.Document, error) {
+	if len(files) == 0 {
 		return ipvs.Document{}, usagef("%s: -f FILE is required", cmd.Name())
 	}
-	data, name, err := readFile(cmd, file)
-	if err != nil {
-		return ipvs.Document{}, err
+	var parts []configs.TableFile
+	size := 0
+	for _, file := range files {
+		data, name, err := readFile(cmd, file)
+		if err != nil {
+			return ipvs.Document{}, err
+		}
+		if size += len(data); size > ipvs.MaxDocument {
+			return ipvs.Document{}, fmt.Errorf("read %s: the files together are larger than the limit of %d MiB", name, ipvs.MaxDocument>>20)
+		}
+		parts = append(parts, configs.TableFile{Name: name, Data: data})
 	}
 	if !cmd.Flags().Changed("timeout") {
-		o.timeout += time.Duration(len(data)>>20) * timeoutPerMiB
+		o.timeout += time.Duration(size>>20) * timeoutPerMiB
 	}
-	return configs.ParseTable(data, name)
+	return configs.ParseTables(parts...)
 }
 
 func readFile(cmd *cobra.Command, file string) (data []byte, name string, err error) {

@@ -36,6 +36,7 @@ func writeFlags(cmd *cobra.Command, o *options) {
 	choiceFlag(cmd.PersistentFlags(), &o.wait, "wait", "", "kernels to wait for: all (of every reachable director), leader or none", string(api.WaitAll), string(api.WaitLeader), string(api.WaitNone))
 	o.resultFlag(cmd.PersistentFlags())
 	cmd.PersistentFlags().StringVarP(&o.message, "message", "m", "", "reason, shown in the history, at most 256 bytes")
+	cmd.PersistentFlags().BoolVar(&o.force, "force", false, "accept a VIP that no director can take, or that is a node's own address")
 }
 
 // changeFlags adds writeFlags, and the flag for changes that the cluster undoes unless confirmed.
@@ -73,7 +74,7 @@ func (o *options) writeWith(ctx context.Context, cmd *cobra.Command, client *api
 
 // commit commits w with the settings of the flags.
 func (o *options) commit(ctx context.Context, client *api.Client, w api.Write) (api.WriteResult, error) {
-	w.Wait, w.By, w.Message, w.Confirm = api.Wait(o.wait), caller(), o.message, o.confirm
+	w.Wait, w.By, w.Message, w.Confirm, w.Force = api.Wait(o.wait), caller(), o.message, o.confirm, o.force
 	return client.Write(ctx, w)
 }
 
@@ -84,6 +85,7 @@ func (o *options) report(cmd *cobra.Command, result api.WriteResult, detail stri
 		text += fmt.Sprintf("\nthe change will be undone in %s, unless you run: ipvs-ha confirm", o.confirm)
 	}
 	err := o.printResult(cmd, result, text)
+	warn(cmd, result.Warnings)
 	if len(result.Skipped) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "ipvs-ha: did not wait for unreachable directors: %s\n", strings.Join(result.Skipped, ", "))
 	}
@@ -106,6 +108,8 @@ func (o *options) printResult(cmd *cobra.Command, v any, text string) error {
 	})
 }
 
+const undoHint = "; to undo this, run: ipvs-ha rollback"
+
 // outcome returns one line about a committed write.
 func outcome(result api.WriteResult, detail string) string {
 	switch {
@@ -118,7 +122,8 @@ func outcome(result api.WriteResult, detail string) string {
 	case detail == "": // the first response was lost, and the repeated one has no difference
 		detail = "the table has changed"
 	}
-	return fmt.Sprintf("revision %d: %s", result.Revision, detail)
+	change := strings.TrimSuffix(detail, undoHint) // the hint stays last
+	return fmt.Sprintf("revision %d: %s%s", result.Revision, withVIPs(change, result.Difference, result.VIPs), detail[len(change):])
 }
 
 // summary describes the difference between two tables; it is empty if they are equal.
@@ -188,7 +193,7 @@ func describe(c ipvs.Change, before ipvs.Service) string {
 	case ipvs.AddService:
 		return fmt.Sprintf("%s added", c.Key)
 	case ipvs.DeleteService:
-		return deleted(before) + "; to undo this, run: ipvs-ha rollback"
+		return deleted(before) + undoHint
 	case ipvs.SetService:
 		before.Destinations = nil
 		return fmt.Sprintf("%s: %s", c.Key, changedFields(before, c.Service.Normalize()))

@@ -38,6 +38,9 @@ const (
 	ServersDown = "servers-down" // only on the active director
 	ServersUp   = "servers-up"
 
+	VIPsAdded   = "vips-added" // to the table; only on the node that received the change
+	VIPsRemoved = "vips-removed"
+
 	RolledBack = "rolled-back" // a change to the table was not confirmed in time
 	Repaired   = "repaired"    // this node's replicated state was replaced
 )

@@ -17,6 +17,8 @@ import (
 type None struct {
 	// Unconfigured means that the node would take them, but its configuration has no vip.interface.
 	Unconfigured bool
+	// Trial means that the node is not meant to carry traffic, so that no VIP is a mistake.
+	Trial bool
 }
 
 // Place places no address.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -26,6 +27,8 @@ type Path interface {
 	TakesVIPs() bool
 	// Place returns which VIPs of a table can reach this host. last is the previous result, nil for none.
 	Place(t ipvs.Table, last *Placement) *Placement
+	// Examine tells what speaks against VIPs on this host, before the table has them.
+	Examine(ctx context.Context, q impact.Question) (impact.Answer, error)
 	// Serve attracts and accepts the traffic for p until the given time; 0 = not at all. The newest call wins.
 	Serve(p *Placement, until time.Duration)
 	// ServeLocally accepts the packets for vips that other members forward to this host as a real server.

@@ -2,6 +2,7 @@
 //
 // A write is checked against this node's copy, raises the cluster's level if it must, and is proposed to the leader.
 // The node then waits until its own copy has the write, and asks each reachable director whether its kernel has it.
+// Before the proposal, the guard works out what the write does to traffic, and warns or refuses: see package impact.
 //
 // A command is applied in full or not at all. Most commands are one log entry. A new table that is too large for one
 // entry is proposed as several parts, which change nothing, and a final entry, which replaces the table. The client

@@ -18,8 +18,10 @@ func (r *Replica) History(ctx context.Context) ([]api.Revision, error) {
 		return nil, reply.Problem(err)
 	}
 	var list []api.Revision
-	for _, h := range r.machine.State().History() {
-		one := api.Revision{Revision: h.Number, Time: h.Time, By: h.By, Node: h.Node, Message: h.Message, Confirm: h.Confirm}
+	history := r.machine.State().History()
+	vips := r.vips.of(history)
+	for i, h := range history {
+		one := api.Revision{Revision: h.Number, Time: h.Time, By: h.By, Node: h.Node, Message: h.Message, Confirm: h.Confirm, VIPs: vips[i]}
 		if h.Difference != (ipvs.Difference{}) {
 			one.Difference = &h.Difference
 		}

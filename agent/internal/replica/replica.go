@@ -48,13 +48,15 @@ type Replica struct {
 	changed  *notify.Change // the replicated state, or what this node knows of the cluster
 	staging  chan struct{}  // size 1: full while a large write is being proposed
 	caughtUp atomic.Bool    // with a leader, at some time since the start
+	started  time.Time
+	vips     vipHistory
 }
 
 // New returns a Replica.
 func New(c Config) *Replica {
 	return &Replica{
 		name: c.Name, log: c.Logger, recorder: c.Recorder, machine: c.Machine, node: c.Node, changed: c.Changed,
-		staging: make(chan struct{}, 1),
+		staging: make(chan struct{}, 1), started: time.Now().Truncate(time.Millisecond),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -20,9 +21,6 @@ func (r *Replica) Write(ctx context.Context, w api.Write) (written api.WriteResu
 	message := w.Message
 	switch {
 	case w.Rollback != nil:
-		if err := r.machine.State().CheckRollback(*w.Rollback, w.AllowDeletes); err != nil {
-			return api.WriteResult{}, reply.Problem(err)
-		}
 		command.Request, message = fsm.Rollback{To: *w.Rollback}, rollbackMessage(*w.Rollback, message)
 	case w.Replace != nil:
 		command.Request = fsm.Replace(*w.Replace)
@@ -32,6 +30,10 @@ func (r *Replica) Write(ctx context.Context, w api.Write) (written api.WriteResu
 		}
 		command.Limit = &limit
 	}
+	plan, err := r.guard(ctx, w, command)
+	if err != nil {
+		return api.WriteResult{}, err
+	}
 	if command, err = r.settleLimit(ctx, r.withOrigin(command, message)); err != nil {
 		return api.WriteResult{}, err
 	}
@@ -40,6 +42,10 @@ func (r *Replica) Write(ctx context.Context, w api.Write) (written api.WriteResu
 		return api.WriteResult{}, err
 	}
 	written = api.WriteResult{Revision: result.Revision, Changed: result.Changed(), Difference: result.Difference, Repeated: result.Repeated}
+	written.Warnings = plan.Warnings
+	if result.Difference != nil {
+		written.VIPs = plan.VIPs
+	}
 	if w.Wait != api.WaitNone && w.Wait != api.WaitLeader {
 		for _, m := range r.node.State().Members {
 			if !m.Witness && m.Waiting == "" && !m.Reachable {
@@ -50,6 +56,9 @@ func (r *Replica) Write(ctx context.Context, w api.Write) (written api.WriteResu
 	written.Pending = r.awaitKernels(ctx, w.Wait, appliedRequest{
 		Index: index, Revision: result.Revision, Services: touched(w.Changes),
 	})
+	if w.Wait != api.WaitNone && slices.ContainsFunc(plan.Warnings, func(w api.Warning) bool { return w.Code == impact.NoDirector }) {
+		written.Pending = append(written.Pending, api.PendingNode{Node: r.name, Reason: "the table has a VIP that no director can take"})
+	}
 	return written, nil
 }
 

@@ -28,9 +28,13 @@ func (i Inspector) Drains(context.Context) ([]api.DrainedServer, error) {
 // DrainServer implements api.Agent.
 func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResult, error) {
 	d.Since = time.Now().UTC().Truncate(time.Second)
+	plan, err := i.replica.Plan(ctx, api.Proposal{Drain: &d})
+	if err != nil {
+		return api.DrainResult{}, err
+	}
 	result, err := i.changeDrains(ctx, d.By, d.Target(), fsm.DrainServers{Add: []ipvs.Drain{d}})
 	if err == nil {
-		result.Pending = i.awaitDrainApplied(ctx, d.Target())
+		result.Warnings, result.Pending = plan.Warnings, i.awaitDrainApplied(ctx, d.Target())
 	}
 	return result, err
 }

@@ -91,5 +91,8 @@ func serverHealth(s judge.Server, d ipvs.Destination, drained bool) api.ServerHe
 	case !s.SlowEnd.IsZero():
 		h.State = api.ServerStarting
 	}
+	if h.State != api.ServerUp && s.Share > 0 && !s.Withheld {
+		h.Reason = "" // the server passes: an old failure would look like the cause of its state
+	}
 	return h
 }

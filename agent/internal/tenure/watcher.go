@@ -35,6 +35,8 @@ type Watcher struct {
 	// tenure is the newest tenure; nil = none. Only Run writes it. It is not part of the role, because a witness
 	// has tenures too, and because each tenure must become an event.
 	tenure atomic.Pointer[cluster.Tenure]
+	// gotVIPs is the last time since boot at which this host went from no VIP to some. Only Run writes it.
+	gotVIPs atomic.Int64
 }
 
 // OfDirector returns the Watcher of a director.
@@ -49,10 +51,10 @@ func OfWitness(e *events.Log) *Watcher {
 	return w
 }
 
-// Serving reports how long this node has been the active director, and why. Both are zero if that is not known.
+// Serving reports how long this node has served without a break, and why. Both are zero if that is not known.
 func (w *Watcher) Serving() (lasted time.Duration, cause string) {
 	if t := w.tenure.Load(); t != nil && t.Ended == 0 {
-		return boottime.Now() - t.Leased, servingCause(*t)
+		return boottime.Now() - max(t.Leased, time.Duration(w.gotVIPs.Load())), servingCause(*t)
 	}
 	return 0, ""
 }
@@ -71,6 +73,7 @@ func (w *Watcher) Run(ctx context.Context, ended <-chan struct{}) error {
 	w.events.Add(api.Event{Kind: events.Started, Cause: w.events.StartCause()})
 	roles := roleWatch{witness: w.witness, keeps: w.path.TakesVIPs()}
 	var vips vipWatch
+	held := 0
 	stopping := ctx.Done()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -78,6 +81,10 @@ func (w *Watcher) Run(ctx context.Context, ended <-chan struct{}) error {
 		decided, r := w.role.Changed(), w.role.Get()
 		changed, s := w.path.Changed(), w.path.Status()
 		now := boottime.Now()
+		if held == 0 && s.HeldCount > 0 {
+			w.gotVIPs.Store(int64(now))
+		}
+		held = s.HeldCount
 		seen := observation{now: now, role: r, owner: s.Owner, held: s.HeldCount}
 		for _, e := range slices.Concat(roles.look(seen), vips.look(now, s)) {
 			w.events.Add(e)

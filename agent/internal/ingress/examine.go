@@ -1,0 +1,65 @@
+package ingress
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+)
+
+// Examine implements Path.
+func (l *Layer2) Examine(ctx context.Context, q impact.Question) (impact.Answer, error) {
+	answer := impact.Answer{}
+	var placed []vip.Address
+	for _, v := range q.VIPs() {
+		t, err := ipvs.Document{VIPs: &ipvs.VIPs{Listed: true, List: []ipvs.VIP{v}}}.Table()
+		if err != nil {
+			return nil, err
+		}
+		if p := l.Place(t, nil); len(p.Refused) > 0 {
+			answer[v.Prefix.Addr()] = impact.Finding{Obstacle: p.Refused[0].Message}
+		} else {
+			placed = append(placed, p.Addresses...)
+		}
+	}
+	keeper, onHost := l.keeper.(*vip.Keeper)
+	if !onHost {
+		return answer, nil
+	}
+	probe := map[netip.Addr]bool{}
+	for _, v := range q.Added {
+		probe[v.Prefix.Addr()] = true
+	}
+	prospects, err := keeper.Examine(ctx, placed, probe)
+	members := otherMACs(l.node.State().Members) // they speak for themselves
+	for i, p := range prospects {
+		f := impact.Finding{Obstacle: p.Obstacle, Present: p.Present, Own: p.Own}
+		if p.Rival != nil && !slices.Contains(members, fence.MAC(p.Rival)) {
+			f.Rival = p.Rival.String()
+		}
+		if p.Unasked != nil {
+			f.Unasked = p.Unasked.Error()
+		}
+		if f != (impact.Finding{}) {
+			answer[placed[i].Addr()] = f
+		}
+	}
+	return answer, err
+}
+
+// Examine implements Path.
+func (n None) Examine(_ context.Context, q impact.Question) (impact.Answer, error) {
+	answer := impact.Answer{}
+	if n.Trial {
+		return answer, nil
+	}
+	for _, v := range q.VIPs() {
+		local, _ := vip.IsLocal(v.Prefix.Addr()) // fails without a route
+		answer[v.Prefix.Addr()] = impact.Finding{Obstacle: "the configuration has no vip.interface", Abstains: true, Present: local}
+	}
+	return answer, nil
+}

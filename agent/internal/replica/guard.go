@@ -1,0 +1,72 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// guard returns what c, the command of w, does to traffic, or refuses it. It runs before the proposal, because it asks
+// the directors, and because log entries must keep the meaning that they have in older releases.
+func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Plan, error) {
+	before := r.machine.State()
+	after, err := before.Preview(c)
+	// Most writes are edits that leave the VIPs alone. They cannot be refused here, and need not ask the leader.
+	if err != nil || len(w.Changes) == 0 || !before.Table().SameVIPs(after.Table()) {
+		if behind := r.awaitCommitted(ctx); behind != nil && !errors.Is(err, ipvs.ErrInvalid) {
+			return api.Plan{}, reply.Problem(behind)
+		}
+		if now := r.machine.State(); now.Index() != before.Index() {
+			before = now
+			after, err = before.Preview(c)
+		}
+	}
+	if before.Answered(c.ID) { // a retry gets the first result
+		return api.Plan{}, nil
+	}
+	if err != nil {
+		return api.Plan{}, reply.Problem(err)
+	}
+	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
+	var blocks []string
+	for _, warning := range plan.Warnings {
+		if warning.Blocks && !w.Force {
+			blocks = append(blocks, warning.Message)
+		}
+	}
+	if len(blocks) > 0 {
+		return plan, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; to make the change anyway, add --force (API: force=true)")
+	}
+	if plan.VIPs != nil {
+		err = limitVIPs(w, c.Limit, before.Table(), after.Table())
+	}
+	if err == nil && w.Rollback != nil {
+		err = reply.Problem(before.CheckRollback(*w.Rollback, w.AllowDeletes))
+	}
+	return plan, err
+}
+
+// limitVIPs applies the limit on deletions to a write that removes VIPs without services, which fsm does not count.
+func limitVIPs(w api.Write, limit *fsm.LossLimit, before, after ipvs.Table) error {
+	switch {
+	case w.AllowDeletes != nil:
+		limit = &fsm.LossLimit{Services: *w.AllowDeletes}
+	case w.Rollback != nil && (len(after.VIPs()) == 0 || after.Len() == 0 && before.Len() > 0):
+		limit = &fsm.LossLimit{}
+	case limit == nil:
+		return nil
+	}
+	lost, services := impact.Deleted(before, after), w.Only.Count(before)
+	if len(lost.VIPs) == 0 || !lost.Exceed(*limit, services) {
+		return nil
+	}
+	return api.NewProblem(api.Refused, fmt.Sprintf("the new table would remove %s, so nothing was changed; if that is intended, add --allow-deletes %d (API: allow_deletes=%[2]d)",
+		lost.Of(services), lost.Total()))
+}

@@ -1,0 +1,99 @@
+package replica
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// examineTimeout is how long a director that hangs can delay a write.
+const examineTimeout = 2 * time.Second
+
+// Plan implements api.Planner.
+func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
+	c := fsm.Command{ID: "plan", Only: p.Only, Request: fsm.Edit(p.Changes)}
+	switch {
+	case p.Replace != nil:
+		c.Request = fsm.Replace(*p.Replace)
+	case p.Rollback != nil:
+		c.Request = fsm.Rollback{To: *p.Rollback}
+	case p.Drain != nil:
+		c.Only, c.Request = nil, fsm.DrainServers{Add: []ipvs.Drain{*p.Drain}}
+	}
+	if err := r.awaitCommitted(ctx); err != nil {
+		return api.Plan{}, reply.Problem(err)
+	}
+	before := r.machine.State()
+	// One may plan the next change while the last awaits confirmation.
+	after, err := before.Preview(fsm.Command{ID: c.ID, Request: fsm.Confirm(before.Revision())})
+	if err == nil {
+		after, err = after.Preview(c)
+	}
+	if err != nil {
+		return api.Plan{}, reply.Problem(err)
+	}
+	return r.foresee(ctx, before, after, p.Replace != nil && len(p.Only) == 0), nil
+}
+
+// foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.
+func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool) api.Plan {
+	plan := impact.Of(before, after)
+	if q := impact.Ask(before.Table(), after.Table(), all); len(q.VIPs()) > 0 {
+		plan.Warnings = append(q.Judge(r.askDirectors(ctx, q)), plan.Warnings...)
+	}
+	return plan
+}
+
+func (r *Replica) askDirectors(ctx context.Context, q impact.Question) []impact.Member {
+	limit := examineTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/3) // the write needs the rest
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	members := r.node.State().Members
+	answers := make([]impact.Member, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		address, _ := netip.ParseAddrPort(m.Address) // an unknown address equals no VIP
+		answers[i] = impact.Member{Name: m.Name, Address: address.Addr()}
+		if !m.Witness && m.Waiting == "" {
+			wg.Go(func() { answers[i].Answer, answers[i].Silent = r.askDirector(ctx, m, q) })
+		}
+	}
+	wg.Wait()
+	return answers
+}
+
+func (r *Replica) askDirector(ctx context.Context, m cluster.Member, q impact.Question) (answer impact.Answer, silent string) {
+	if !m.Reachable {
+		return nil, "cannot be reached"
+	}
+	body, err := json.Marshal(q)
+	if err == nil {
+		body, err = r.node.Call(ctx, m.ID, peers.Examine, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &answer)
+	}
+	switch {
+	case err == nil:
+		return answer, ""
+	case ctx.Err() != nil:
+		return nil, "no answer in time"
+	case strings.Contains(err.Error(), "unknown request"): // errors cross the network as text
+		return nil, "runs an older release"
+	}
+	return nil, err.Error()
+}

@@ -1,0 +1,85 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+)
+
+// vipHistory remembers what each revision did to the VIPs, because finding that out may visit all services.
+type vipHistory struct {
+	mu    sync.Mutex
+	known map[revisionID]*api.VIPChange
+}
+
+type revisionID struct {
+	number uint64
+	time   time.Time // a repair may bring another revision with the same number
+}
+
+// of returns the change of each revision in history.
+func (v *vipHistory) of(history []*fsm.Revision) []*api.VIPChange {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	changes, known := make([]*api.VIPChange, len(history)), map[revisionID]*api.VIPChange{}
+	for i := 1; i < len(history); i++ {
+		id := revisionID{history[i].Number, history[i].Time}
+		c, ok := v.known[id]
+		if !ok {
+			c = impact.VIPs(history[i-1].Table, history[i].Table)
+		}
+		changes[i], known[id] = c, c
+	}
+	v.known = known
+	return changes
+}
+
+// ReportVIPs adds events for the VIPs that changes through this node add and remove. It follows the history, which also
+// has automatic rollbacks, and writes whose answer was lost.
+func (r *Replica) ReportVIPs(ctx context.Context, log *events.Log) error {
+	since := r.started // earlier revisions were reported by an earlier run
+	if !r.CatchUp(ctx) {
+		return nil
+	}
+	for seen := uint64(0); ; since = (time.Time{}) {
+		changed := r.changed.Next()
+		state := r.machine.State()
+		history := state.History()
+		for i, h := range history {
+			if i > 0 && h.Number > seen && h.Node == r.name && !h.Time.Before(since) {
+				reportVIPs(log, h, impact.VIPs(history[i-1].Table, h.Table))
+			}
+		}
+		seen = state.Revision()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+}
+
+func reportVIPs(log *events.Log, h *fsm.Revision, c *api.VIPChange) {
+	if c == nil {
+		return
+	}
+	origin := fmt.Sprintf(" in revision %d", h.Number)
+	if h.By != "" {
+		origin += " by " + h.By
+	}
+	if h.Message != "" {
+		origin += ": " + h.Message
+	}
+	if len(c.Removed) > 0 {
+		log.Add(api.Event{Kind: events.VIPsRemoved, Cause: impact.Describe(&api.VIPChange{Removed: c.Removed}) + origin})
+	}
+	if len(c.Added) > 0 {
+		log.Add(api.Event{Kind: events.VIPsAdded, Cause: impact.Describe(&api.VIPChange{Added: c.Added}) + origin})
+	}
+}

@@ -1,0 +1,92 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"net/url"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Planner is an Agent that can tell what a change would do to traffic.
+type Planner interface {
+	// Plan changes nothing.
+	Plan(ctx context.Context, p Proposal) (Plan, error)
+}
+
+// Proposal is a change that is not made yet. One of Changes, Replace, Rollback and Drain is set.
+type Proposal struct {
+	Changes  []ipvs.Change  `json:"changes,omitempty"`
+	Replace  *ipvs.Document `json:"replace,omitempty"`
+	Rollback *uint64        `json:"rollback,omitempty"`
+	Drain    *ipvs.Drain    `json:"drain,omitempty"`
+	Only     ipvs.Scope     `json:"-"` // as in Write; query parameter
+}
+
+// Plan is what a change would do to traffic.
+type Plan struct {
+	VIPs     *VIPChange `json:"vips,omitempty"` // nil: the addresses stay the same
+	Warnings []Warning  `json:"warnings,omitempty"`
+}
+
+// VIPChange lists the virtual addresses that a change adds and removes, sorted.
+type VIPChange struct {
+	Added   []netip.Addr `json:"added,omitempty"`
+	Removed []netip.Addr `json:"removed,omitempty"`
+}
+
+// Warning is a way in which a change may stop traffic.
+type Warning struct {
+	Code    string `json:"code"`             // later versions may add codes
+	Message string `json:"message"`          // with the objects, the cause and the remedy
+	Blocks  bool   `json:"blocks,omitempty"` // the change is refused without Write.Force
+}
+
+const postPlan = "POST /v1/plan"
+
+func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
+	planner, ok := rs.agent.(Planner)
+	if !ok {
+		return NewProblem(NotFound, "this agent cannot plan changes")
+	}
+	var p Proposal
+	err := rs.readTable(r, &p)
+	if err == nil {
+		p.Only, err = readScope(r)
+	}
+	if err != nil {
+		return err
+	}
+	kinds := 0
+	for _, set := range []bool{len(p.Changes) > 0, p.Replace != nil, p.Rollback != nil, p.Drain != nil} {
+		if set {
+			kinds++
+		}
+	}
+	if kinds != 1 {
+		return NewProblem(Malformed, "want exactly one of changes, replace, rollback and drain")
+	}
+	plan, err := planner.Plan(r.Context(), p)
+	switch {
+	case KindOf(err) == Forbidden:
+		return refusal(r, p.Only, err)
+	case err != nil:
+		return err
+	}
+	return writeJSON(w, plan)
+}
+
+// Plan returns what a change would do to traffic, and changes nothing. An agent of an older release answers with a
+// Problem of kind NotFound.
+func (c *Client) Plan(ctx context.Context, p Proposal) (plan Plan, err error) {
+	path := "/v1/plan"
+	if len(p.Only) > 0 {
+		path += "?" + url.Values{only: {p.Only.String()}}.Encode()
+	}
+	_, err = c.do(ctx, http.MethodPost, path, nil, p, &plan)
+	if KindOf(err) == Unknown { // a plan has no outcome
+		err = NewProblem(Timeout, err.Error())
+	}
+	return plan, err
+}

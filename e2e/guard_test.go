@@ -1,0 +1,85 @@
+package e2e_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestMistakenVIPs makes the usual mistakes with VIPs on a real network.
+func TestMistakenVIPs(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "d1")
+	l.slow()
+	l.addIPv6()
+	n, other := l.nodes[0], l.nodes[0].ns+"o"
+	l.host(other, "10.9.0.77")
+	l.address(other, "eth0", "2001:db8::77/64")
+	l.run("ip", "-n", n.ns, "route", "add", "192.0.2.0/24", "via", "10.9.0.254")
+	n.config, n.expect = "vip: {interface: eth0}\n", 1
+	l.startAll()
+	l.awaitLeader()
+	table := func(vips string) string { return "services: []\nvips: [" + vips + "]" }
+	try := func(vips, command string, status int, words string) {
+		t.Helper()
+		if out, code := n.haInput(table(vips), strings.Fields(command)...); code != status || !strings.Contains(out, words) {
+			t.Errorf("%s with %s: exit %d, want %d and %q:\n%s", command, vips, code, status, words, out)
+		}
+	}
+	// An answer to a probe may come too late on a busy machine, and events follow their change.
+	await := func(vips, command, words string) {
+		t.Helper()
+		l.await(words, func() error {
+			if out, _ := n.haInput(table(vips), strings.Fields(command)...); !strings.Contains(out, words) {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+	const good, taken = "{address: 10.9.0.100}", `{address: 10.9.0.77}, {address: "2001:db8::77"}`
+	await(good+`, {address: "2001:db8::100"}, `+taken, "plan -f -", "warning: VIPs 10.9.0.77, 2001:db8::77: another host")
+	try(good, "apply -f -", 0, "VIP 10.9.0.100 added")
+	for vip, words := range map[string]string{
+		"{address: 10.90.0.100}":              "not in a subnet of interface eth0",
+		`{address: "2001:db9::100"}`:          "not in a subnet of interface eth0",
+		"{address: 10.9.0.100, network: lna}": "no interface for network lna",
+		"{address: 10.9.0.254}":               "next hop",
+		"{address: 10.9.0.11}":                "own address of d1",
+		`{address: "2001:db8::11"}`:           "own address of d1",
+	} {
+		try(vip, "plan -f -", 0, words)
+		try(vip, "apply -f - --allow-deletes 1", 1, words)
+	}
+	try("", "plan -f -", 0, "--allow-deletes 1")
+	try("", "apply -f - --allow-deletes 0", 1, "remove the VIP 10.9.0.100")
+	try("", "rollback", 1, "remove the VIP 10.9.0.100")
+	try(good+", {address: 10.90.0.100}", "apply -f - --force", 4, "no director can take")
+	try("", "rollback", 0, "VIP 10.90.0.100 removed")
+
+	serving := func(vips int, atLeast int64) (seconds int64) {
+		t.Helper()
+		l.await("a director that serves", func() error {
+			s, err := n.status()
+			if err != nil || s.Serving == nil || s.Nodes[0].VIPCount != vips || s.Serving.Seconds < atLeast {
+				return errors.Join(err, errors.New("not yet"))
+			}
+			seconds = s.Serving.Seconds
+			return nil
+		})
+		return seconds
+	}
+	serving(1, 3)
+	try("", "apply -f - --allow-deletes 1 -m moved", 0, "VIP 10.9.0.100 removed")
+	try("", "history", 0, "VIP 10.9.0.100 removed")
+	await("", "events", "VIP 10.9.0.100 removed in revision")
+	serving(0, 0)
+	restored := time.Now()
+	try(taken, "apply -f -", 0, "added") // as in a migration
+	l.await("a serving time without the outage", func() error {
+		if float64(serving(2, 0)) > time.Since(restored).Seconds() {
+			return errors.New("too long")
+		}
+		return nil
+	})
+}

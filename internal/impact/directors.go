@@ -1,0 +1,164 @@
+package impact
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// maxExamined limits the size of a Question, and the broadcasts that it causes.
+const maxExamined = 1000
+
+// A Question asks a director whether it could take VIPs.
+type Question struct {
+	Added   []ipvs.VIP `json:"added,omitempty"` // the director also asks its neighbours for these
+	Changed []ipvs.VIP `json:"changed,omitempty"`
+	Kept    []ipvs.VIP `json:"kept,omitempty"`
+
+	listed  bool       // the table lists its VIPs
+	omitted []ipvs.VIP // added or changed, but beyond maxExamined
+}
+
+// Ask returns the question about the VIPs that a change adds or alters and, if all is set, about the others too.
+func Ask(before, after ipvs.Table, all bool) Question {
+	q := Question{listed: after.ListsVIPs()}
+	if !all && before.SameVIPs(after) {
+		return q
+	}
+	had := before.VIPs()
+	for _, v := range after.VIPs() {
+		switch i, found := find(had, v.Prefix.Addr()); {
+		case found && (ipvs.VIPs{List: had[i : i+1]}).Equal(ipvs.VIPs{List: []ipvs.VIP{v}}):
+			if all {
+				q.Kept = append(q.Kept, v)
+			}
+		case len(q.Added)+len(q.Changed) == maxExamined:
+			q.omitted = append(q.omitted, v)
+		case found:
+			q.Changed = append(q.Changed, v)
+		default:
+			q.Added = append(q.Added, v)
+		}
+	}
+	q.Kept = q.Kept[:min(len(q.Kept), maxExamined-len(q.Added)-len(q.Changed))]
+	return q
+}
+
+// VIPs returns all VIPs of q, the kept ones last.
+func (q Question) VIPs() []ipvs.VIP { return slices.Concat(q.Added, q.Changed, q.Kept) }
+
+// An Answer has the findings of one director. It can take the VIPs that are missing.
+type Answer map[netip.Addr]Finding
+
+// A Finding is what speaks against a VIP on one director.
+type Finding struct {
+	Obstacle string `json:"obstacle,omitempty"` // why the director cannot take it
+	Abstains bool   `json:"abstains,omitempty"` // the director is set up to take no VIPs at all
+	Present  bool   `json:"present,omitempty"`  // another program has put the address on the director
+	Own      bool   `json:"own,omitempty"`      // and the director has no other address in that subnet
+	Rival    string `json:"rival,omitempty"`    // the hardware address of another host that answers for it
+	Unasked  string `json:"unasked,omitempty"`  // why the neighbours could not be asked
+}
+
+// A Member is a node of the cluster with its answer. A witness has neither Answer nor Silent.
+type Member struct {
+	Name    string
+	Address netip.Addr // of its cluster port
+	Answer  Answer
+	Silent  string // why a director has given no answer
+}
+
+// Judge returns the warnings that follow from the answers to q. Only a VIP that the change adds or alters blocks it.
+func (q Question) Judge(members []Member) []api.Warning {
+	var w warnings
+	for i, v := range q.VIPs() {
+		a, fresh := v.Prefix.Addr(), i < len(q.Added)+len(q.Changed)
+		warn := func(code string, blocks bool, format string, args ...any) {
+			w.add(a, api.Warning{Code: code, Blocks: blocks, Message: fmt.Sprintf(format, args...)})
+		}
+		t := count(a, members)
+		// With auto, a service may well be on an address that something else provides.
+		wanted := q.listed || t.abstaining < len(t.unable)
+		switch {
+		case fresh && t.owner != "" && (t.able > 0 || q.listed):
+			warn(NodeAddress, true, "this is the own address of %s, which would be cut off; choose a free address", t.owner)
+		case t.able == 0 && len(t.unable) > 0 && len(t.present) == 0 && wanted && (fresh || len(t.silent) == 0):
+			warn(NoDirector, fresh, "no director can take the address (%s)", t.unable)
+		case !fresh || len(t.unable) == 0:
+		case len(t.present) > 0 && wanted:
+			warn(InUse, false, "another program has put the address on %s; ipvs-ha cannot take it there until it is removed", strings.Join(t.present, ", "))
+		case t.able > 0:
+			warn(FewDirectors, false, "not every director can take the address (%s)", t.unable)
+		case len(t.present) == 0:
+			warn(NoVIP, false, "no director takes the address, so another program must provide it (%s)", t.unable)
+		}
+		if t.rival != "" && t.owner == "" {
+			warn(InUse, false, "another host (%s) already answers for the address; remove it there, or choose a free address", t.rival)
+		}
+		if fresh && len(t.silent) > 0 {
+			warn(Unchecked, false, "not checked on every director (%s)", t.silent)
+		}
+	}
+	for _, v := range q.omitted {
+		w.add(v.Prefix.Addr(), api.Warning{Code: Unchecked, Message: fmt.Sprintf("not checked, because the limit is %d for one change; see ipvs-ha status", maxExamined)})
+	}
+	return w.list("VIP")
+}
+
+// A tally combines the findings of all members about one VIP.
+type tally struct {
+	able, abstaining int
+	unable, silent   reasons
+	present          []string
+	owner, rival     string
+}
+
+func count(a netip.Addr, members []Member) (t tally) {
+	for _, m := range members {
+		f := m.Answer[a]
+		if m.Address == a || f.Own {
+			t.owner = m.Name
+		}
+		if f.Present {
+			t.present = append(t.present, m.Name)
+		}
+		if f.Abstains {
+			t.abstaining++
+		}
+		if why := cmp.Or(m.Silent, f.Unasked); why != "" {
+			t.silent = append(t.silent, reason{m.Name, why})
+		}
+		if f.Obstacle != "" {
+			t.unable = append(t.unable, reason{m.Name, f.Obstacle})
+		} else if m.Answer != nil {
+			t.able++
+		}
+		t.rival = cmp.Or(t.rival, f.Rival)
+	}
+	return t
+}
+
+type (
+	reason  struct{ node, text string }
+	reasons []reason
+)
+
+// String gives each reason once, after its nodes.
+func (list reasons) String() string {
+	nodes := map[string][]string{}
+	for _, r := range list {
+		nodes[r.text] = append(nodes[r.text], r.node)
+	}
+	var parts []string
+	for text, names := range nodes {
+		slices.Sort(names)
+		parts = append(parts, strings.Join(names, ", ")+": "+text)
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,104 @@
+package impact
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// State is the operator's table with its verdicts and drains. fsm.State implements it.
+type State interface {
+	Table() ipvs.Table
+	Effective() ipvs.Effective
+}
+
+// Of returns the part of a plan that needs no answer from the directors. It warns only of what the change makes worse.
+func Of(before, after State) api.Plan {
+	old, next := before.Table(), after.Table()
+	plan := api.Plan{VIPs: VIPs(old, next)}
+	var listed []ipvs.VIP
+	var w warnings
+	compare := func(have, want *ipvs.Service) {
+		unserved := false
+		if have != nil {
+			if now := supplyOf(want, after.Effective()); now < supplyOf(have, before.Effective()) {
+				w.add(want.Key, api.Warning{Code: NoServer, Message: shortages[now]})
+			}
+			if text := oddForward(have, want); text != "" {
+				w.add(want.Key, api.Warning{Code: MixedForward, Message: text})
+			}
+			if plan.VIPs != nil {
+				_, unserved = slices.BinarySearchFunc(plan.VIPs.Removed, want.Key.Addr, netip.Addr.Compare)
+			}
+		} else if next.ListsVIPs() && want.Key.FWMark == 0 && !bool(want.NoVIP) {
+			if listed == nil {
+				listed = next.VIPs()
+			}
+			_, found := find(listed, want.Key.Addr)
+			unserved = !found && len(listed) > 0 // an empty list leaves all addresses to another program
+		}
+		if unserved {
+			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it, unless another program provides it"})
+		}
+	}
+	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 || !slices.Equal(before.Effective().Drains().List(), after.Effective().Drains().List()) {
+		for want := range next.Services() { // unchanged services may suffer too
+			compare(old.Service(want.Key), want)
+		}
+	} else {
+		for have, want := range ipvs.Unshared(old, next) {
+			if want != nil {
+				compare(have, want)
+			}
+		}
+	}
+	plan.Warnings = w.list("service")
+	return plan
+}
+
+// supply is the best kind of server that gets new connections.
+type supply int
+
+const (
+	nothing supply = iota
+	failing
+	backups
+	healthy
+)
+
+var shortages = map[supply]string{
+	nothing: "the change leaves no healthy server, so new connections fail",
+	failing: "the change leaves no healthy server, so new connections go to servers that fail their checks",
+	backups: "the change leaves no healthy server except backups",
+}
+
+func supplyOf(s *ipvs.Service, e ipvs.Effective) supply {
+	switch standing := s.Standing(e.Verdicts().Of(s.Key), e.Drains()); {
+	case standing.Healthy > 0:
+		return healthy
+	case standing.Backups:
+		return backups
+	case standing.Ignored:
+		return failing
+	}
+	return nothing
+}
+
+// oddForward describes a destination that departs from the only forwarding method of have, or returns "".
+func oddForward(have, want *ipvs.Service) string {
+	if len(have.Destinations) == 0 {
+		return ""
+	}
+	usual := have.Destinations[0].Forward
+	same := func(d ipvs.Destination) bool { return d.Forward == usual }
+	differs := func(d ipvs.Destination) bool { return !same(d) }
+	i := slices.IndexFunc(want.Destinations, differs)
+	if i < 0 || slices.ContainsFunc(have.Destinations, differs) || !slices.ContainsFunc(want.Destinations, same) {
+		return ""
+	}
+	d := want.Destinations[i]
+	return fmt.Sprintf("%s uses %s, but the other servers use %s; if that is a mistake, set its forward to %s", d.Addr, d.Forward, usual, usual)
+}

@@ -1,0 +1,90 @@
+package impact
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// VIPs returns the addresses that only one of the tables has, or nil if there are none.
+func VIPs(before, after ipvs.Table) *api.VIPChange {
+	if before.SameVIPs(after) {
+		return nil
+	}
+	had, has := before.VIPs(), after.VIPs()
+	c := api.VIPChange{Added: missing(has, had), Removed: missing(had, has)}
+	if len(c.Added)+len(c.Removed) == 0 {
+		return nil
+	}
+	return &c
+}
+
+func missing(these, in []ipvs.VIP) (list []netip.Addr) {
+	for _, v := range these {
+		if _, found := find(in, v.Prefix.Addr()); !found {
+			list = append(list, v.Prefix.Addr())
+		}
+	}
+	return list
+}
+
+// find searches a result of ipvs.Table.VIPs.
+func find(vips []ipvs.VIP, a netip.Addr) (int, bool) {
+	return slices.BinarySearchFunc(vips, a, func(v ipvs.VIP, a netip.Addr) int { return v.Prefix.Addr().Compare(a) })
+}
+
+// Describe returns a text such as "VIP 10.9.0.100 removed", and "" for nil.
+func Describe(c *api.VIPChange) string {
+	var parts []string
+	if c != nil && len(c.Removed) > 0 {
+		parts = append(parts, named("VIP", c.Removed)+" removed")
+	}
+	if c != nil && len(c.Added) > 0 {
+		parts = append(parts, named("VIP", c.Added)+" added")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// Deletions are what a new table takes away from clients.
+type Deletions struct {
+	Services int          // see ipvs.Losses
+	VIPs     []netip.Addr // without a service; any other VIP counts through its services
+}
+
+// Deleted returns what after takes away. It visits all services.
+func Deleted(before, after ipvs.Table) Deletions {
+	d := Deletions{Services: before.Losses(after).Total()}
+	if c := VIPs(before, after); c != nil {
+		used := map[netip.Addr]bool{}
+		for s := range before.Services() {
+			used[s.Key.Addr] = true
+		}
+		d.VIPs = slices.DeleteFunc(c.Removed, func(a netip.Addr) bool { return used[a] })
+	}
+	return d
+}
+
+// Total returns the number that --allow-deletes must cover.
+func (d Deletions) Total() int { return d.Services + len(d.VIPs) }
+
+// Exceed reports whether d is too much for a command that may change that many services.
+func (d Deletions) Exceed(limit fsm.LossLimit, services int) bool {
+	return d.Total() > limit.Services && d.Total()*100 > limit.Percent*services
+}
+
+// Of returns a text such as "2 of 3 services and the VIP 10.9.0.1".
+func (d Deletions) Of(services int) string {
+	var parts []string
+	if d.Services > 0 {
+		parts = append(parts, fmt.Sprintf("%d of %d services", d.Services, services))
+	}
+	if len(d.VIPs) > 0 {
+		parts = append(parts, named("the VIP", d.VIPs))
+	}
+	return strings.Join(parts, " and ")
+}

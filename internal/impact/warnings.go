@@ -1,0 +1,73 @@
+// Package impact works out what a change does to traffic. It compares the states before and after the change, so the
+// kind of command does not matter. It does no I/O.
+package impact
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// The codes of warnings.
+const (
+	NoServer     = "no-server"     // a service loses its last healthy server
+	NoVIP        = "no-vip"        // the address of a service is no VIP
+	MixedForward = "mixed-forward" // a service gets a second forwarding method
+	NoDirector   = "no-director"   // no director can take a VIP
+	FewDirectors = "few-directors" // some directors cannot
+	NodeAddress  = "node-address"  // a VIP is the own address of a member
+	InUse        = "in-use"        // another host or program has a VIP
+	Unchecked    = "unchecked"     // it is not known whether a VIP works
+)
+
+const (
+	maxNamed  = 8  // objects in one text
+	maxCauses = 20 // warnings with the same code
+)
+
+// warnings gathers one warning for each cause, with all its objects.
+type warnings struct {
+	causes  []api.Warning
+	objects map[api.Warning][]string
+	counts  map[string]int // of causes, by code
+}
+
+func (w *warnings) add(object fmt.Stringer, cause api.Warning) {
+	if w.objects == nil {
+		w.objects, w.counts = map[api.Warning][]string{}, map[string]int{}
+	}
+	if w.objects[cause] == nil && w.counts[cause.Code] >= maxCauses {
+		cause.Message = "more warnings of the kind " + cause.Code
+	}
+	if w.objects[cause] == nil {
+		w.causes = append(w.causes, cause)
+		w.counts[cause.Code]++
+	}
+	w.objects[cause] = append(w.objects[cause], object.String())
+}
+
+// list returns the warnings. noun is the kind of their objects.
+func (w *warnings) list(noun string) (list []api.Warning) {
+	for _, cause := range w.causes {
+		cause.Message = named(noun, w.objects[cause]) + ": " + cause.Message
+		list = append(list, cause)
+	}
+	return list
+}
+
+// named returns a text such as "VIPs 10.9.0.100, 10.9.0.101".
+func named[T any](noun string, objects []T) string {
+	if len(objects) > 1 {
+		noun += "s"
+	}
+	var names []string
+	for _, o := range objects[:min(len(objects), maxNamed)] {
+		names = append(names, fmt.Sprint(o))
+	}
+	text := noun + " " + strings.Join(names, ", ")
+	if more := len(objects) - maxNamed; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}

@@ -1,0 +1,123 @@
+package vip
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/mdlayher/packet"
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+)
+
+// A write waits for whoHas, so it is less patient than FindRival.
+const (
+	whoHasRounds = 2
+	whoHasWait   = 50 * time.Millisecond // after each round
+	whoHasBurst  = 64                    // questions whose answers fit into the socket's buffer
+)
+
+// whoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer.
+func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr) (_ map[netip.Addr]net.HardwareAddr, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("ask the neighbours on %s: %w", l.Name, err)
+		}
+	}()
+	conn, err := listenForAnswers(l, addresses[0].Is4())
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	own := map[string]bool{} // another interface of this host may answer too
+	for _, l := range h.links {
+		own[string(l.MAC)] = true
+	}
+	found, buffer := map[netip.Addr]net.HardwareAddr{}, make([]byte, maxFrame)
+	collect := func(wait time.Duration) error {
+		err := conn.SetReadDeadline(time.Now().Add(wait))
+		for err == nil {
+			var n int
+			n, _, err = conn.ReadFrom(buffer)
+			if a, mac, ok := parseAnnouncement(buffer[:max(n, 0)]); ok && !own[string(mac)] && slices.Contains(addresses, a) {
+				found[a] = slices.Clone(mac)
+			}
+		}
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return ctx.Err()
+		}
+		return err
+	}
+	source := h.source6(l)
+	for range whoHasRounds {
+		for i, a := range addresses {
+			frame := arpProbe(a, l.MAC)
+			if a.Is6() {
+				frame = solicitation(a, source, l.MAC)
+			}
+			if err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil {
+				_, err = conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:len(broadcast)]})
+			}
+			if err == nil && (i+1)%whoHasBurst == 0 {
+				err = collect(whoHasWait / 10)
+			}
+			if err != nil {
+				return found, err
+			}
+		}
+		if err := collect(whoHasWait); err != nil {
+			return found, err
+		}
+	}
+	return found, nil
+}
+
+// listenForAnswers opens a socket that receives only ARP replies, or only neighbour advertisements.
+func listenForAnswers(l link, ipv4 bool) (*packet.Conn, error) {
+	protocol, program := unix.ETH_P_IPV6, onlyAdvertisements
+	if ipv4 {
+		protocol, program = unix.ETH_P_ARP, []bpf.Instruction{
+			bpf.LoadAbsolute{Off: etherSize + 6, Size: 2}, // the operation
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: 2, SkipFalse: 1},
+			bpf.RetConstant{Val: maxFrame},
+			bpf.RetConstant{},
+		}
+	}
+	filter, err := bpf.Assemble(program)
+	if err != nil {
+		return nil, err
+	}
+	return packet.Listen(&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}, packet.Raw, protocol, &packet.Config{Filter: filter})
+}
+
+// source6 returns an IPv6 address of l that is no VIP, preferably a link-local one, or else the unspecified address.
+func (h host) source6(l link) netip.Addr {
+	source := netip.IPv6Unspecified()
+	for _, own := range h.addresses {
+		if a := own.Prefix.Addr(); own.Index == l.Index && a.Is6() && !own.Prefix.IsSingleIP() && !source.IsLinkLocalUnicast() {
+			source = a
+		}
+	}
+	return source
+}
+
+// solicitation returns a neighbour solicitation for a, to its solicited-node group.
+func solicitation(a, from netip.Addr, mac net.HardwareAddr) []byte {
+	const neighbourSolicitation, sourceLinkLayer = 135, 1
+	target := a.As16()
+	group := [16]byte{0xff, 2, 11: 1, 0xff, target[13], target[14], target[15]}
+	message := append([]byte{neighbourSolicitation, 7: 0}, target[:]...)
+	if !from.IsUnspecified() {
+		message = append(append(message, sourceLinkLayer, 1), mac...)
+	}
+	binary.BigEndian.PutUint16(message[2:], checksum6(from, netip.AddrFrom16(group), message))
+	return slices.Concat(
+		etherHeader(append(net.HardwareAddr{0x33, 0x33}, group[12:]...), mac, unix.ETH_P_IPV6),
+		[]byte{6 << 4, 0, 0, 0, 0, byte(len(message)), unix.IPPROTO_ICMPV6, hopLimit}, from.AsSlice(), group[:], message)
+}
