@@ -38,6 +38,11 @@ func TestVerdicts(t *testing.T) {
 			web 1+                  =>
 			web 2-                  => 2:0
 			web 3+                  => 2:0`,
+		"a service for a primary presumes nothing": `
+			service 0 fail_open="never" when_down="remove" 1 2   => down 1:0 2:0
+			web 1+ 2-                                            => 2:0
+			web 1-                                               => down 1:0 2:0
+			service 0 fail_open="never" when_down="remove" 1 2 3 => down 1:0 2:0 3:0`,
 		"a new server in a running service": `
 			service 0 1 2
 			web 1+ 2+

@@ -191,7 +191,8 @@ func (s *service) decide(drains ipvs.Drains, now time.Time) (lost bool) {
 //
 // A new destination must not take connections from those that are known to be serving. If there are none, it
 // gets connections at once, and keeps them until its first result: a new service must not depend on
-// the order in which its destinations answer.
+// the order in which its destinations answer. The exception is a service that must never use a wrong
+// server, such as the replica of a database.
 func (s *service) shares(drains ipvs.Drains) (shares []int8, weights []int64) {
 	shares, weights = make([]int8, len(s.servers)), make([]int64, len(s.servers))
 	var healthy, failing, spare bool // known destinations with a weight; spare is a healthy backup
@@ -208,10 +209,11 @@ func (s *service) shares(drains ipvs.Drains) (shares []int8, weights []int64) {
 			healthy, failing = healthy || shares[i] > 0, failing || shares[i] == 0
 		}
 	}
+	strict := s.source.Health.FailOpen == ipvs.FailOpenNever && s.source.Health.WhenDown == ipvs.WhenDownRemove
 	served := healthy || spare && failing
 	for i := range s.servers {
 		one := &s.servers[i]
-		one.presumed = shares[i] == unknown && (one.presumed || !served)
+		one.presumed = shares[i] == unknown && !strict && (one.presumed || !served)
 		if one.presumed {
 			shares[i] = 100
 		}
