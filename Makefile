@@ -29,7 +29,7 @@ on-kernel = IPVS_HA_REAL_KERNEL=required go test -count=1 -p 1 $(SELECT)
 on-lab    = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(on-kernel)
 # Comparisons with keepalived need its binary, in the guest too.
 with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=$$(PATH=$$PATH:/usr/sbin command -v keepalived) && export IPVS_HA_KEEPALIVED
-lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo
+lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo --file $(CURDIR)/docs/health.md
 
 # Describes the machine, to accompany the figures.
 host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/^ *//; s/ / x /')$(if $(PACE), (PACE=$(PACE)))
@@ -76,7 +76,7 @@ browser:
 # Its files are in memory, because a write that waits behind those of the compiler costs a leader its role.
 isolated = $(shell unshare --net --mount true 2>/dev/null && echo "-exec '$(GUEST) --native --tmpfs --timeout 3600 --'")
 unit: browser ## all tests that need no privilege, with the race detector; not the simulation, which has no goroutines
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 IPVS_HA_BROWSER=required $(call report,pkgname) \
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 IPVS_HA_BROWSER=required IPVS_HA_HAPROXY=required $(call report,pkgname) \
 		go test -json -count=1 -race -vet=off -p 1 -parallel 3 $(isolated) $(or $(SELECT),-skip '^TestSimulation') ./...
 
 package-test: build guest ## the files in the packages, the container image, and the dashboard with a real Prometheus
