@@ -79,7 +79,7 @@ func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 	}
 	defer a.close()
 	group, ctx := errgroup.WithContext(ctx)
-	stalled := a.start(ctx, cfg, group)
+	stalled := a.start(ctx, cfg, group, log)
 	server := api.NewServer(a.endpoints(opts.Version, authority), log.With("part", "api"))
 	serve(ctx, cfg.API, server, remote, group)
 	group.Go(func() error {

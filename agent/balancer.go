@@ -9,15 +9,20 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/stranded"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/why"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/track"
 )
@@ -28,7 +33,8 @@ type balancer struct {
 	loop        *reconcile.Loop
 	path        ingress.Path
 	tracker     *track.Tracker
-	hooks       *events.Hooks
+	hooks       *hooks.Runner
+	sweeper     *stranded.Sweeper
 	tenure      *tenure.Watcher
 	checker     *servers.Checker
 	connections *connsync.Sync
@@ -60,7 +66,11 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	}
 	current := &role.Current{}
 	b.tracker = newTracker(cfg, proberConfig(cfg, node.ID(), r), log)
-	b.hooks = events.NewHooks(cfg, e, log.With("part", "hooks"))
+	b.hooks = hooks.New(cfg, e, log.With("part", "hooks"))
+	b.sweeper = stranded.New(stranded.Config{
+		Path: b.path, Role: current, Logger: log.With("part", "vip"),
+		Members: func() []cluster.Member { return node.State().Members }, Table: func() ipvs.Table { return r.State().Table() },
+	})
 	b.tenure = tenure.OfDirector(e, current, b.path)
 	b.checker = servers.NewChecker(servers.Config{
 		Name: cfg.Node, Node: node, Replica: r, Role: current, Events: e,
@@ -71,8 +81,9 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	})
 	b.director = director.New(director.Config{
 		Settings: cfg, InMemory: k.inMemory,
-		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Hooks: b.hooks,
-		Role: current, Loop: b.loop, Path: b.path, Connections: b.connections, Events: e, Record: b.tenure.Record,
+		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker,
+		Notices: []func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault},
+		Role:    current, Loop: b.loop, Path: b.path, Connections: b.connections, Events: e, Record: b.tenure.Record,
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.meter = traffic.New(traffic.Config{
@@ -94,5 +105,8 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	b.checker.Start(ctx, host, group)
 	b.connections.Start(ctx, group)
 	group.Go(func() error { return b.path.Run(host) })
-	group.Go(func() error { return b.hooks.Run(recording, b.director.Standing) })
+	if b.kernel.onHost() && b.path.TakesVIPs() {
+		group.Go(func() error { return b.sweeper.Run(host) })
+	}
+	group.Go(func() error { return b.hooks.Run(ctx, recording, b.director.Standing) })
 }

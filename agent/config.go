@@ -21,6 +21,10 @@ import (
 // Check reads the files that a configuration refers to.
 func Check(cfg configs.Config) error {
 	_, err := readSecret(cfg)
+	for _, r := range cfg.Receivers {
+		_, unread := r.Target()
+		err = errors.Join(err, unread)
+	}
 	return errors.Join(err, checkCertificate(cfg), checkTick(cfg))
 }
 

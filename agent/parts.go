@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -12,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/webhook"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -91,12 +93,13 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 
 // start starts the parts in group. When ctx ends, they stop in three stages: the node, those that manage the host,
 // and those that record events. The channel gets the node's error if its disk has stalled.
-func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.Group) <-chan error {
+func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.Group, log *slog.Logger) <-chan error {
 	// The kernel and the VIPs are managed until the node has handed over leadership.
 	host, leave := context.WithCancel(context.WithoutCancel(ctx))
 	recording, recorded := context.WithCancel(context.WithoutCancel(ctx)) // ends after the last event
 	if a.balancer != nil {
 		a.balancer.start(ctx, host, recording, group)
+		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime(), log); return nil })
 	}
 	stalled := make(chan error, 1)
 	group.Go(func() error {
@@ -115,9 +118,9 @@ func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.G
 	group.Go(func() error { return a.pace.Run(ctx) })
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
 	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })
-	for _, target := range cfg.Notify {
-		group.Go(func() error { return events.NewWebhook(target, cfg.DataDir, a.events).Run(recording) })
-	}
+	group.Go(func() error {
+		return webhook.Run(recording, webhook.Config{Settings: cfg, Events: a.events, Recorder: a.recorder, Logger: log.With("part", "events")})
+	})
 	return stalled
 }
 

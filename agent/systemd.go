@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -38,6 +39,14 @@ func notifySystemd(ctx context.Context, listening <-chan struct{}, probe func(),
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// extendStop asks systemd, when ctx ends, to give the agent the time that its last hooks may need.
+func extendStop(ctx context.Context, needed time.Duration, log *slog.Logger) {
+	if needed > 0 {
+		<-ctx.Done()
+		tell(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (needed+5*time.Second).Microseconds()), log)
 	}
 }
 

@@ -94,6 +94,8 @@ type Config struct {
 	Hooks     Hooks
 	Notify    []string // http and https URLs that get this node's events; at most 4
 	API       API
+
+	Receivers []Receiver // the entries of notify that are mappings; see AllReceivers
 }
 
 // Cluster holds the cluster settings, including how a node finds the cluster.
@@ -178,6 +180,9 @@ type Hooks struct {
 	// KeepalivedArguments holds the type and the name, such as INSTANCE and VI_1, that commands get in
 	// the style of keepalived's notify scripts, with the state and the priority; empty: they do not.
 	KeepalivedArguments []string
+
+	Fault []string // like Active, for a standby that lacks something that it needs
+	Stop  []string // like Active, for an agent that stops
 }
 
 // API says where the agent serves its API.

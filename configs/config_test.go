@@ -302,7 +302,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	want.VIP.Interface, want.VIP.Networks, want.VIP.Allow, want.Track = got.VIP.Interface, got.VIP.Networks, got.VIP.Allow, got.Track
 	want.Checks.Commands, want.Checks.CA, want.Checks.Certificates = got.Checks.Commands, got.Checks.CA, got.Checks.Certificates
 	want.API.Listen, want.API.Metrics, want.API.Certificate, want.API.Key = got.API.Listen, got.API.Metrics, got.API.Certificate, got.API.Key
-	want.Notify, want.Hooks = got.Notify, Hooks{got.Hooks.Active, got.Hooks.Standby, want.Hooks.Timeout, got.Hooks.KeepalivedArguments}
+	want.Notify, want.Hooks = got.Notify, Hooks{got.Hooks.Active, got.Hooks.Standby, want.Hooks.Timeout, got.Hooks.KeepalivedArguments, got.Hooks.Fault, got.Hooks.Stop}
 	if diff := cmp.Diff(want, got, compareAddr); diff != "" {
 		t.Errorf("reference.yaml shows another default (-default +reference)\n%s", diff)
 	}
@@ -311,7 +311,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 // TestKeysSetEveryField fails when a field of Config has no key.
 func TestKeysSetEveryField(t *testing.T) {
 	var c Config
-	if fields, keys := countFields(reflect.TypeOf(c)), len(c.keys()); fields != keys {
+	if fields, keys := countFields(reflect.TypeOf(c)), len(c.keys()); fields != keys+1 { // notify sets two
 		t.Errorf("Config has %d fields, and there are %d keys", fields, keys)
 	}
 }

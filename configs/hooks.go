@@ -1,16 +1,10 @@
 package configs
 
 import (
-	"errors"
-	"fmt"
-	"net/url"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
 )
-
-// maxNotified is the largest number of URLs that get events.
-const maxNotified = 4
 
 func hook(to *[]string) reader {
 	return func(f *file, path string, n *yaml.Node) { *to = commandAt(f, path, n) }
@@ -26,16 +20,7 @@ func keepalivedArguments(to *[]string) reader {
 	}
 }
 
-func (c *Config) notified(i int) reader {
-	return scalar(func(s string) error {
-		u, err := url.Parse(s)
-		switch {
-		case i >= maxNotified:
-			return fmt.Errorf("more than %d URLs", maxNotified)
-		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.Fragment != "":
-			return errors.New("want a URL such as https://alerts.example.org/ipvs-ha") // without the text: it may contain a password
-		}
-		c.Notify = append(c.Notify, s)
-		return nil
-	})
+// Commands returns the commands that are set.
+func (h Hooks) Commands() [][]string {
+	return slices.DeleteFunc([][]string{h.Active, h.Standby, h.Fault, h.Stop}, func(c []string) bool { return len(c) == 0 })
 }

@@ -194,15 +194,20 @@ hooks:
   active: [/usr/local/bin/announce, up]
   # It is no longer active, or has started. The default is none.
   standby: [/usr/local/bin/announce, down]
+  # It is standby, and lacks something that it needs. The default is none.
+  fault: [/usr/local/bin/announce, fault]
+  # Its agent stops. The default is none.
+  stop: [/usr/local/bin/announce, stop]
   # A command that runs longer is killed. 1s to 10m.
   timeout: 30s
   # For keepalived notify scripts: the type and the name of an instance. The commands
-  # then get four more arguments: these two, MASTER, BACKUP or FAULT, and the priority.
+  # then get four more arguments: these two, MASTER, BACKUP, FAULT or STOP, and the priority.
   # The default is none.
   keepalived_arguments: [INSTANCE, VI_1]
 
 # URLs to which this node posts each of its events as JSON, at most 4. The default is
-# none.
+# none. An entry may also be a mapping with url or url_file, and format (json, slack or
+# alertmanager): {url_file: /etc/ipvs-ha/slack.url, format: slack}
 notify: ["https://alerts.example.org/ipvs-ha"]
 
 api:

@@ -186,10 +186,8 @@ func (c Config) Commands() map[string][]string {
 			all[t.Check.Exec.Run] = command
 		}
 	}
-	for _, command := range [][]string{c.Hooks.Active, c.Hooks.Standby} {
-		if len(command) > 0 {
-			all[CommandName(command)] = command
-		}
+	for _, command := range c.Hooks.Commands() {
+		all[CommandName(command)] = command
 	}
 	return all
 }

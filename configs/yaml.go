@@ -116,6 +116,9 @@ func (f *file) failAt(n *yaml.Node, path, reason string) {
 			e.Text = strings.TrimSuffix(f.lines[i], "\r")
 		}
 	}
+	if !f.isTable {
+		f.hideURLs(e)
+	}
 	f.errs = append(f.errs, e)
 }
 

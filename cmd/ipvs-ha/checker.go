@@ -4,6 +4,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +19,8 @@ func checkerCommand() *cobra.Command {
 		Short: "Run the commands in the configuration for this host's agent",
 		Long: `Run commands for this host's agent, until SIGTERM or SIGINT. The agent asks for them
 on a unix socket. The commands are those of checks.commands, track and hooks in the agent's
-configuration. To apply a changed configuration, restart the checker.
+configuration. To apply a changed configuration, restart the checker. If the agent stops at
+the same time, the checker first runs its last hooks.
 
 Commands run as the checker's user. The systemd unit ipvs-ha-checker runs it as
 an unprivileged user. Run it as root only if a command needs that.`,
@@ -41,7 +43,11 @@ an unprivileged user. Run it as root only if a command needs that.`,
 			}
 			commands := cfg.Commands()
 			log.Info("started", "commands", slices.Sorted(maps.Keys(commands)), "socket", cfg.Checks.Socket)
-			return command.NewChecker(commands, log).Run(cmd.Context(), cfg.Checks.Socket)
+			checker := command.NewChecker(commands, log)
+			if len(cfg.Hooks.Standby)+len(cfg.Hooks.Stop) > 0 {
+				checker.Linger = 2 * time.Second
+			}
+			return checker.Run(cmd.Context(), cfg.Checks.Socket)
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration `file` of the agent")

@@ -8,10 +8,14 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // Limits of a Checker.
@@ -28,15 +32,22 @@ const (
 // Checker runs commands for the agent. Each command runs in a process group of its own and without
 // the environment of the Checker.
 type Checker struct {
+	// Linger is how long Run goes on after its context has ended, so that an agent which stops at the same time can
+	// call Client.Hold and run its last hooks. Set it before Run.
+	Linger time.Duration
+
 	commands map[string][]string
 	log      *slog.Logger
 	running  chan struct{} // one element for each command
+	telling  chan struct{} // one element while a command of a hook runs
+	holds    atomic.Int32
+	released notify.Change // holds has decreased
 }
 
 // NewChecker returns a Checker for commands by name. Each command consists of an absolute path and
 // arguments.
 func NewChecker(commands map[string][]string, log *slog.Logger) *Checker {
-	return &Checker{commands: commands, log: log, running: make(chan struct{}, MaxRunning)}
+	return &Checker{commands: commands, log: log, running: make(chan struct{}, MaxRunning), telling: make(chan struct{}, 1)}
 }
 
 // Run serves requests on a unix socket at path until ctx ends, then kills the commands that are still running
@@ -49,14 +60,19 @@ func (c *Checker) Run(ctx context.Context, path string) error {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /run", c.serve)
+	mux.HandleFunc("POST /hold", c.hold)
+	commands, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
 	server := &http.Server{
 		Handler: mux, ReadHeaderTimeout: headerTimeout,
-		BaseContext: func(net.Listener) context.Context { return ctx },
+		BaseContext: func(net.Listener) context.Context { return commands },
 		ErrorLog:    slog.NewLogLogger(c.log.Handler(), slog.LevelWarn),
 	}
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(stopped)
+		c.linger()
+		kill()
 		drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
 		if server.Shutdown(drain) != nil {
@@ -91,12 +107,18 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), maxTime)
 	defer cancel()
+	slots := c.running
+	if q.isHook() { // it waits until the previous one is dead, but not for health checks
+		slots = c.telling
+	}
 	select {
-	case c.running <- struct{}{}:
-		defer func() { <-c.running }()
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
 	case <-ctx.Done():
 		return
 	}
+	runtime.LockOSThread() // the kernel kills the command when the thread that started it ends
+	defer runtime.UnlockOSThread()
 	p, err := start(append(slices.Clone(command), q.Args...), q.environment())
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

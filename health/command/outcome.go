@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -15,6 +16,11 @@ type request struct {
 	Args   []string       `json:"args,omitempty"` // after those of its definition
 	Server netip.AddrPort `json:"server,omitzero"`
 	Env    []string       `json:"env,omitempty"` // each IPVS_HA_NAME=VALUE
+}
+
+// isHook reports whether the command is for a change of the director's state.
+func (q request) isHook() bool {
+	return slices.ContainsFunc(q.Env, func(v string) bool { return strings.HasPrefix(v, "IPVS_HA_STATE=") })
 }
 
 // environment returns the environment of the command, as NAME=VALUE.

@@ -33,7 +33,8 @@ func start(args, env []string) (*process, error) {
 	p.cmd.Dir = "/"
 	p.cmd.Env = env
 	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	// A script that outlived a killed checker could finish after the one that undoes it.
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	p.cmd.WaitDelay = pipeDelay
 	return p, p.cmd.Start()
 }

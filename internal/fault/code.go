@@ -45,18 +45,19 @@ const (
 
 // Director faults, from package agent.
 const (
-	CatchingUp         Code = "catching-up"         // the director has not caught up with the leader since startup
-	NotProgrammed      Code = "not-programmed"      // the kernel has not been programmed since startup
-	NoVIPInterface     Code = "no-vip-interface"    // the configuration names no interface for VIPs
-	NoLease            Code = "no-lease"            // the director leads without a lease
-	Takeover           Code = "takeover"            // a director is about to serve
-	Drained            Code = "drained"             // an operator drained the director
-	NotSynced          Code = "cold"                // the kernel does not know the connections yet
-	Unproven           Code = "unproven"            // for several minutes, nothing has proven that a standby knows the connections
-	ServersUnreachable Code = "servers-unreachable" // other directors reach real servers that this one cannot
-	SyncID             Code = "sync-id"             // another cluster's master sync daemon has the same sync id
-	Foreign            Code = "foreign-services"    // the kernel has services that are not in the table
-	Hook               Code = "hook"                // the command for the last role change has failed
+	CatchingUp         Code = "catching-up"          // the director has not caught up with the leader since startup
+	NotProgrammed      Code = "not-programmed"       // the kernel has not been programmed since startup
+	NoVIPInterface     Code = "no-vip-interface"     // the configuration names no interface for VIPs
+	NoLease            Code = "no-lease"             // the director leads without a lease
+	Takeover           Code = "takeover"             // a director is about to serve
+	Drained            Code = "drained"              // an operator drained the director
+	NotSynced          Code = "cold"                 // the kernel does not know the connections yet
+	Unproven           Code = "unproven"             // for several minutes, nothing has proven that a standby knows the connections
+	ServersUnreachable Code = "servers-unreachable"  // other directors reach real servers that this one cannot
+	SyncID             Code = "sync-id"              // another cluster's master sync daemon has the same sync id
+	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
+	Stranded           Code = "stranded-connections" // connections of VIPs that have left this host could not be ended
+	Hook               Code = "hook"                 // the command for the last role change has failed
 )
 
 // Real server and health check faults, from package agent.

@@ -130,6 +130,7 @@ var rules = map[Code]Rule{
 	ServersUnreachable: {Severity: Attention, Class: ClassIsolated, Remedy: repairServers},
 	SyncID:             {Severity: Attention, Remedy: "set a different sync.id in the table of one cluster"},
 	Foreign:            {Severity: Note},
+	Stranded:           {Severity: Note, Remedy: "restart the programs on this host that wait for these connections"},
 	Hook:               {Severity: Attention},
 
 	// Backups are the last resort, or a sorry page: clients already notice, or the next

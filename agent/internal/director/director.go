@@ -50,7 +50,7 @@ type Config struct {
 	Replica *replica.Replica
 	Servers Servers
 	Tracker *track.Tracker
-	Hooks   *events.Hooks
+	Notices []func() *fault.Fault // of parts whose faults leave the director eligible; a result may be nil
 
 	// The Director drives these.
 	Role        *role.Current
@@ -70,7 +70,7 @@ type Director struct {
 	replica     *replica.Replica
 	servers     Servers
 	tracker     *track.Tracker
-	hooks       *events.Hooks
+	notices     []func() *fault.Fault
 	role        *role.Current // Run writes it
 	loop        *reconcile.Loop
 	path        ingress.Path
@@ -85,7 +85,7 @@ type Director struct {
 // New returns a Director.
 func New(c Config) *Director {
 	d := &Director{
-		cfg: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, hooks: c.Hooks,
+		cfg: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices,
 		role: c.Role, loop: c.Loop, path: c.Path, connections: c.Connections, events: c.Events, started: boottime.Now(),
 	}
 	d.owner = &owner{

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -84,7 +83,7 @@ func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connectio
 	}
 	d := New(Config{
 		Settings: configs.Dev(dir), Node: node, Replica: node.Replica,
-		Servers: &servers.Checker{}, Tracker: track.New(track.Config{}), Hooks: &events.Hooks{},
+		Servers: &servers.Checker{}, Tracker: track.New(track.Config{}),
 		Role: &role.Current{}, Loop: loop, Path: path, Connections: connections,
 	})
 	var group errgroup.Group

@@ -22,7 +22,7 @@ type condition struct {
 	elsewhere bool          // this host has a VIP that ipvs-ha did not add
 	servers   []fault.Fault // of real servers and their health checks
 	master    *fault.Fault  // of another cluster with the same sync id; nil: none is known
-	hook      *fault.Fault  // of the last command for a role change; nil: none
+	notices   []fault.Fault // see Config.Notices
 	unproven  *fault.Fault  // of a standby that may lack connections; nil: none
 }
 
@@ -66,10 +66,7 @@ func (c condition) faults() []api.Fault {
 	if c.master != nil {
 		add(*c.master, false)
 	}
-	if c.hook != nil {
-		add(*c.hook, false)
-	}
-	for _, f := range slices.Concat(c.servers, c.kernel.Warnings, c.vips.Warnings) {
+	for _, f := range slices.Concat(c.notices, c.servers, c.kernel.Warnings, c.vips.Warnings) {
 		add(f, false)
 	}
 	return list

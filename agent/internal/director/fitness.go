@@ -4,6 +4,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
@@ -34,16 +35,19 @@ type eligibility struct {
 // Fitness returns the eligibility of this director. The cluster calls it many times a second.
 func (d *Director) Fitness() cluster.Fitness { return d.eligibility(d.role.Get()).fitness() }
 
-// Standing returns whether this director lacks something that it needs, and its preference. A result
+// Standing returns why this director lacks something that it needs, or "", and its preference. A result
 // that has been missing for a short time, as at every start, is no such lack.
-func (d *Director) Standing() (isolated bool, preference int) {
+func (d *Director) Standing() (lacks string, preference int) {
 	h := d.eligibility(d.role.Get())
 	h.tracked = slices.DeleteFunc(h.tracked, func(f fault.Fault) bool {
 		missing := f.Code == fault.TrackedUnknown || f.Code == fault.PrimaryUnknown
 		return missing && h.now.Sub(f.Since) < fault.TrackedUnknown.Rule().CountsAfter.Active+f.Lag
 	})
 	f := h.fitness()
-	return fault.Class(f.Class)&(fault.ClassIsolated|fault.ClassLinkDown) != 0, f.Preference
+	if fault.Class(f.Class)&(fault.ClassIsolated|fault.ClassLinkDown) != 0 {
+		lacks = strings.Join(f.Reasons, "; ")
+	}
+	return lacks, f.Preference
 }
 
 // eligible reports whether nothing speaks against a director with fitness f.

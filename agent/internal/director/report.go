@@ -97,7 +97,12 @@ func (d *Director) condition(h eligibility, role role.Role, state cluster.State)
 	if m := role.VIPs; m != nil && c.keeps {
 		c.wanted = len(m.Addresses) + len(m.Refused)
 	}
-	c.hook, c.servers = d.hooks.Fault(), d.servers.Faults(role.Active)
+	for _, notice := range d.notices {
+		if f := notice(); f != nil {
+			c.notices = append(c.notices, *f)
+		}
+	}
+	c.servers = d.servers.Faults(role.Active)
 	vips := table.VIPs()
 	if !c.keeps {
 		c.wanted = len(vips)

@@ -1,0 +1,98 @@
+package stranded
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"strings"
+
+	vlink "github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// tracksFlows reports whether conntrack may have entries. Asking over netlink would load its modules.
+func tracksFlows() bool {
+	count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
+	return !errors.Is(err, os.ErrNotExist) && strings.TrimSpace(string(count)) != "0"
+}
+
+// endFlows deletes conntrack entries.
+func endFlows(f flowFilter) (int, error) {
+	if !tracksFlows() {
+		return 0, nil
+	}
+	handle, err := vlink.NewHandle(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return 0, fmt.Errorf("delete conntrack entries: %w", err)
+	}
+	defer handle.Close()
+	var ended int
+	for _, family := range []vlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
+		n, err := handle.ConntrackDeleteFilters(vlink.ConntrackTable, family, f)
+		if ended += int(n); err != nil {
+			return ended, fmt.Errorf("delete conntrack entries, which needs the kernel module nf_conntrack_netlink: %w", err)
+		}
+	}
+	return ended, nil
+}
+
+// A flowFilter selects the conntrack entries of connections that needed a VIP on this host.
+type flowFilter struct {
+	vips, own addresses
+	ended     map[tuple]bool // to the stranded sockets
+	away      func() bool
+	table     ipvs.Table
+	marked    addresses // real servers of firewall-mark services
+}
+
+func (f *flowFilter) setTable(t ipvs.Table) {
+	f.table, f.marked = t, addresses{}
+	for s := range t.Services() {
+		if s.Key.FWMark != 0 {
+			for _, d := range s.Destinations {
+				f.marked[d.Addr.Addr()] = true
+			}
+		}
+	}
+}
+
+func tupleOf(t vlink.IPTuple) tuple {
+	return tuple{t.Protocol, netip.AddrPortFrom(addrOf(t.SrcIP), t.SrcPort), netip.AddrPortFrom(addrOf(t.DstIP), t.DstPort)}
+}
+
+// MatchConntrackFlow implements vlink.CustomConntrackFilter.
+func (f flowFilter) MatchConntrackFlow(flow *vlink.ConntrackFlow) bool {
+	tcp, _ := flow.ProtoInfo.(*vlink.ProtoInfoTCP)
+	open := tcp != nil && tcp.State < nl.TCP_CONNTRACK_TIME_WAIT
+	return f.stranded(tupleOf(flow.Forward), tupleOf(flow.Reverse), open) && f.away()
+}
+
+// stranded judges an entry by its two directions. open means a TCP connection that has not ended.
+func (f flowFilter) stranded(request, reply tuple, open bool) bool {
+	switch {
+	case f.ended[request], f.ended[reply.reversed()], f.vips[request.from.Addr()]:
+		return true
+	case f.balanced(request, reply): // it goes on elsewhere, and needs its entry if the VIP returns
+		return false
+	case f.vips[reply.to.Addr()]: // source NAT to a VIP
+		return true
+	case !f.vips[request.to.Addr()]:
+		return false
+	case reply.from != request.to: // destination NAT, such as a container's port
+		return true
+	}
+	// What this host sends or routes to the VIP reaches the new owner.
+	return !f.own[reply.to.Addr()] && !open
+}
+
+// balanced reports whether IPVS forwards a connection.
+func (f flowFilter) balanced(request, reply tuple) bool {
+	has := func(port uint16) bool {
+		return f.table.Service(ipvs.ServiceAt(ipvs.Protocol(request.protocol), netip.AddrPortFrom(request.to.Addr(), port))) != nil
+	}
+	return f.marked[reply.from.Addr()] || has(request.to.Port()) || has(0)
+}

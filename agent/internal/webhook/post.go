@@ -1,0 +1,104 @@
+package webhook
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/metrics"
+)
+
+const (
+	postTimeout   = 10 * time.Second
+	maxRetryAfter = time.Hour
+	maxRedirects  = 10
+)
+
+// post posts one event. The error says why it was not delivered.
+func (s *sender) post(ctx context.Context, e api.Event) (metrics.Post, error) {
+	target, err := s.to.Target()
+	if err != nil {
+		return metrics.Failed, err
+	}
+	body, err := json.Marshal(message(s.to.Format, target, s.Settings.Cluster.Name, e))
+	if err != nil {
+		return metrics.Refused, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(append(body, '\n')))
+	if err != nil {
+		return metrics.Failed, withoutURL(err)
+	}
+	request.Header.Set("Content-Type", "application/json")
+	request.Header.Set("User-Agent", "ipvs-ha")
+	response, err := s.client.Do(request)
+	if err != nil {
+		return metrics.Failed, withoutURL(err)
+	}
+	defer response.Body.Close()
+	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, 64<<10)) // allows the connection to be reused
+	result, err := judge(response.StatusCode)
+	if result == metrics.Failed {
+		s.notBefore = time.Now().Add(retryAfter(response.Header))
+	}
+	return result, err
+}
+
+// judge gives up an event only if the server objects to its content, so that it cannot block the later ones. Any
+// other refusal would hit them too.
+func judge(code int) (metrics.Post, error) {
+	if code/100 == 2 {
+		return metrics.Delivered, nil
+	}
+	err := fmt.Errorf("the server responded with %d %s", code, http.StatusText(code))
+	switch code {
+	case http.StatusBadRequest, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
+		return metrics.Refused, err
+	}
+	if code/100 == 3 {
+		err = fmt.Errorf("%w; put the final URL into notify", err)
+	}
+	return metrics.Failed, err
+}
+
+// checkRedirect follows only redirects that keep the event and its encryption. net/http turns the others into a GET.
+func checkRedirect(next *http.Request, via []*http.Request) error {
+	if next.Method != http.MethodPost || len(via) >= maxRedirects || via[0].URL.Scheme == "https" && next.URL.Scheme != "https" {
+		return http.ErrUseLastResponse
+	}
+	next.Header.Del("Referer") // the secret URL
+	return nil
+}
+
+// retryAfter returns the delay that a server asks for. A date is compared with the server's own clock.
+func retryAfter(h http.Header) time.Duration {
+	text := h.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil || errors.Is(err, strconv.ErrRange) {
+		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
+	}
+	at, err := http.ParseTime(text)
+	if err != nil {
+		return 0
+	}
+	now, err := http.ParseTime(h.Get("Date"))
+	if err != nil {
+		now = time.Now()
+	}
+	return min(at.Sub(now), maxRetryAfter)
+}
+
+// withoutURL removes the URL from an error of net/http.
+func withoutURL(err error) error {
+	var failed *url.Error
+	if errors.As(err, &failed) {
+		return failed.Err
+	}
+	return err
+}

@@ -1,0 +1,133 @@
+package configs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
+)
+
+const (
+	maxNotified = 4       // entries of notify
+	maxURLFile  = 8 << 10 // bytes
+)
+
+// EventFormat is the form in which a Receiver gets events.
+type EventFormat string
+
+// The formats.
+const (
+	JSONEvents         EventFormat = "json"         // the event as in the API, and "text"
+	SlackEvents        EventFormat = "slack"        // only "text"
+	AlertmanagerEvents EventFormat = "alertmanager" // a list of one alert
+)
+
+// A Receiver is a server that gets this node's events. It has either URL or URLFile.
+type Receiver struct {
+	URL     string
+	URLFile string      // absolute path of a file that holds the URL
+	Format  EventFormat // "": AlertmanagerEvents if the URL's path ends with /api/v2/alerts, otherwise JSONEvents
+}
+
+// AllReceivers returns the receivers of both Notify and Receivers.
+func (c Config) AllReceivers() (all []Receiver) {
+	for _, target := range c.Notify {
+		all = append(all, Receiver{URL: target})
+	}
+	return append(all, c.Receivers...)
+}
+
+// Target returns the URL, for which it reads URLFile. Errors do not show the URL.
+func (r Receiver) Target() (*url.URL, error) {
+	if r.URLFile == "" {
+		return parseTarget(r.URL)
+	}
+	f, err := os.Open(r.URLFile)
+	if err != nil {
+		return nil, fmt.Errorf("notify: url_file: %w", err)
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxURLFile+1))
+	if err != nil {
+		return nil, fmt.Errorf("notify: url_file: %w", err)
+	}
+	words := strings.Fields(strings.TrimPrefix(string(data), "\ufeff"))
+	if len(words) != 1 || len(data) > maxURLFile || !utf8.Valid(data) {
+		return nil, fmt.Errorf("notify: url_file %s: want one URL and nothing else, in UTF-8 and at most %d bytes", r.URLFile, maxURLFile)
+	}
+	u, err := parseTarget(words[0])
+	if err != nil {
+		return nil, fmt.Errorf("notify: url_file %s: %w", r.URLFile, err)
+	}
+	return u, nil
+}
+
+func parseTarget(s string) (*url.URL, error) {
+	u, err := url.Parse(s)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.Fragment != "" {
+		return nil, errors.New("want a URL such as https://alerts.example.org/ipvs-ha") // without the text: it may contain a password
+	}
+	return u, nil
+}
+
+func (c *Config) notified(i int) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		if i >= maxNotified {
+			f.failAt(n, path, fmt.Sprintf("more than %d URLs", maxNotified))
+			return
+		}
+		var r Receiver
+		target := text(&r.URL, func(s string) error { _, err := parseTarget(s); return err })
+		if n.Kind != yaml.MappingNode {
+			target(f, path, n)
+			c.Notify = append(c.Notify, r.URL)
+			return
+		}
+		before := len(f.errs)
+		f.keys(n, path, []key{
+			{name: "url", read: target},
+			{name: "url_file", read: text(&r.URLFile, checkPath)},
+			{name: "format", read: text((*string)(&r.Format), checkEventFormat)},
+		})
+		if len(f.errs) == before && (r.URL == "") == (r.URLFile == "") {
+			f.failAt(n, path, "want either url or url_file")
+		}
+		c.Receivers = append(c.Receivers, r)
+	}
+}
+
+func checkEventFormat(s string) error {
+	if !slices.Contains([]EventFormat{JSONEvents, SlackEvents, AlertmanagerEvents}, EventFormat(s)) {
+		return fmt.Errorf("%q is not a format; want json, slack or alertmanager", s)
+	}
+	return nil
+}
+
+// secretOfURL matches what follows a URL's scheme, or its host if the scheme is missing.
+var secretOfURL = regexp.MustCompile(`(://|\w\.\w+/)([^\s"]*[^\s"',\]}])`)
+
+// hideURLs masks the URLs in a mistake under notify, because the agent's errors go to the journal.
+func (f *file) hideURLs(e *source.Error) {
+	section := e.Text
+	for i := min(e.Line, len(f.lines)) - 1; i >= 0; i-- {
+		if section = f.lines[i]; section != "" && !strings.ContainsAny(section[:1], " \t\r-#") {
+			break
+		}
+	}
+	if !strings.Contains(e.Path+section+e.Text, "notif") { // also a misspelt key
+		return
+	}
+	for _, match := range secretOfURL.FindAllStringSubmatch(e.Text, -1) {
+		hide := strings.NewReplacer(match[0], match[1]+strings.Repeat("*", utf8.RuneCountInString(match[2])))
+		e.Text, e.Path, e.Reason = hide.Replace(e.Text), hide.Replace(e.Path), hide.Replace(e.Reason)
+	}
+}
