@@ -97,7 +97,7 @@ install-test: build guest ## the deb on three Debian hosts with systemd: install
 # The e2e tests that need no ip_vs. make native runs them, and make e2e runs all others.
 WITHOUT_IPVS := OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedPrimary|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
-WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved)$$
+WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- ./vip ./e2e \
@@ -106,7 +106,7 @@ native: build guest ## the VIPs and clusters without services, in namespaces of 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
 kernel e2e upgrade-test: PACE = 1
-KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./vip
+KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./vip ./agent/internal/stranded
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
 	$(call report,pkgname) e2e/guest/test --guest --timeout 600 -- $(KERNEL_PACKAGES) \
 		-test.timeout=10m '-test.run=$(or $(RUN),^Test(Real|Kernel))'
