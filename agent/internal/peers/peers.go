@@ -40,7 +40,7 @@ func AskActive(ctx context.Context, node Node, method string, request, answer an
 }
 
 // ErrNotActive refuses a request that only the active director can answer.
-var ErrNotActive = errors.New("this node is not active")
+var ErrNotActive = errors.New("this node is not active; ipvs-ha status says which one is, or why none is")
 
 // Answer decodes a request, passes it to serve, and encodes the result.
 func Answer[Request, Result any](ctx context.Context, method string, body []byte, serve func(context.Context, Request) (Result, error)) ([]byte, error) {
