@@ -51,6 +51,8 @@ func TestMistakenVIPs(t *testing.T) {
 		try(vip, "plan -f -", 0, words)
 		try(vip, "apply -f - --allow-deletes 1", 1, words)
 	}
+	try("{address: 10.9.0.100, routes: [{to: default, via: 10.90.0.1}]}", "plan -f -", 0, "the next hop must be in the subnet")
+	try("{address: 10.9.0.100, routes: [{to: 192.0.2.0/24, via: 10.9.0.1}]}", "plan -f -", 0, "this host already has a route")
 	try("", "plan -f -", 0, "--allow-deletes 1")
 	try("", "apply -f - --allow-deletes 0", 1, "remove the VIP 10.9.0.100")
 	try("", "rollback", 1, "remove the VIP 10.9.0.100")

@@ -9,11 +9,16 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
 
 // Prospect tells what would happen if this host had to take an address.
 type Prospect struct {
 	Obstacle string           // why it could not; empty: it could
+	Routing  string           // why it would refuse a route or a rule of the address
 	Present  bool             // another program has put the address on this host
 	Own      bool             // and the host has no other address in that subnet
 	Rival    net.HardwareAddr // of another host that answers for the address
@@ -39,6 +44,13 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, probe map[netip.Add
 	all = h.withPrimaryNames(all)
 	recorded, _ := k.recorder.current()
 	list := prospects(h, all, policy{allow: k.allow, recorded: recorded, admitted: k.Status().Served, hops: hops})
+	refused, err := refusedRouting(ctx, h, all, k.allow)
+	if err != nil {
+		return nil, err
+	}
+	for i, a := range all {
+		list[i].Routing = refused[a.withoutSubnet().String()]
+	}
 
 	type segment struct {
 		name string
@@ -74,16 +86,33 @@ func prospects(h host, all []Address, r policy) []Prospect {
 		r.recorded[a.withoutSubnet()] = true
 	}
 	p := makePlan(h, all, false, r)
-	obstacles := map[string]string{}
-	for _, f := range p.problems {
-		obstacles[f.Object] = f.Message
-	}
+	obstacles := byObject(p.problems)
 	list := make([]Prospect, len(all))
 	for i, a := range all {
 		present := p.foreign[a.Addr()]
 		list[i] = Prospect{Obstacle: obstacles[a.withoutSubnet().String()], Present: present, Own: present && h.aloneInSubnet(a.Addr())}
 	}
 	return list
+}
+
+// refusedRouting returns why this host would not install a route or a rule, by VIP.
+func refusedRouting(ctx context.Context, h host, all []Address, allow []netip.Prefix) (map[string]string, error) {
+	accepted, refused := planRouting(h, all, allow)
+	var reader fib.Conn
+	defer reader.Close()
+	c := conflicts{wake: notify.NewPing(), changed: func() {}}
+	_, _ = c.check(accepted) // tells read what to look for
+	c.read(ctx, reader.Foreign)
+	blocked, err := c.check(accepted)
+	return byObject(slices.Concat(refused, blocked)), cmp.Or(err, ctx.Err())
+}
+
+func byObject(faults []fault.Fault) map[string]string {
+	messages := map[string]string{}
+	for _, f := range faults {
+		messages[f.Object] = f.Message
+	}
+	return messages
 }
 
 // aloneInSubnet tells a host's own address from one that a program such as keepalived has added beside it.

@@ -228,6 +228,13 @@ func (c *cluster) Drains(context.Context) (list []api.DrainedServer, _ error) {
 	return list, nil
 }
 
+func (c *cluster) Plan(_ context.Context, p api.Proposal) (api.Plan, error) {
+	if p.Drain != nil {
+		return api.Plan{Warnings: []api.Warning{{Message: "the last is " + p.Drain.Target().String()}}}, nil
+	}
+	return api.Plan{VIPs: &api.VIPChange{Removed: []netip.Addr{netip.MustParseAddr("10.9.0.1")}}}, nil
+}
+
 func (c *cluster) DrainServer(_ context.Context, d ipvs.Drain) (api.DrainResult, error) {
 	c.ask("drain %s %q", d.Target(), d.Reason)
 	c.set(0, 1, api.ServerDrained, "")

@@ -88,6 +88,7 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.click("web")
 	p.click("Drain 10.1.0.22:443")
 	p.shows("dialog[open]", "Its open connections (280) continue")
+	p.shows("dialog[open]", "Warning: the last is 10.1.0.22:443 in tcp://10.9.0.1:443")
 	p.eval("document.querySelector('#q-message input').value = 'new disk'")
 	p.click("Drain")
 	p.shows("#result", "10.1.0.22:443 is drained")
@@ -109,6 +110,7 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.shows("#result", "Revision 128 is confirmed")
 
 	p.click("Roll back to revision 120")
+	p.shows("dialog[open]", "VIP 10.9.0.1 removed")
 	p.click("Roll back")
 	p.shows("dialog[open] [role=alert]", "the cluster has no leader") // the question stays
 	p.click("Roll back")

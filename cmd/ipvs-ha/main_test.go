@@ -42,6 +42,7 @@ type fake struct {
 	races       int // number of writes that another writer precedes
 	pending     []api.PendingNode
 	skipped     []string
+	warnings    []api.Warning
 	still       string // reason why a drained director is still active
 	status      api.Status
 	then        *api.Status // the status after the first change of a member; nil: the same
@@ -93,7 +94,7 @@ func (f *fake) Write(_ context.Context, w api.Write) (api.WriteResult, error) {
 	if lost := f.table.Losses(next).Total(); w.AllowDeletes != nil && lost > *w.AllowDeletes {
 		return api.WriteResult{}, api.NewProblem(api.Refused, fmt.Sprintf("%d services would be lost", lost))
 	}
-	result := api.WriteResult{Revision: f.revision, Pending: f.pending, Skipped: f.skipped}
+	result := api.WriteResult{Revision: f.revision, Pending: f.pending, Skipped: f.skipped, Warnings: f.warnings}
 	if d := f.table.Difference(next); d != (ipvs.Difference{}) {
 		f.former, f.table = f.table, next
 		f.revision++
@@ -234,7 +235,7 @@ func (f *fake) Drains(context.Context) (list []api.DrainedServer, err error) {
 func (f *fake) DrainServer(_ context.Context, d ipvs.Drain) (api.DrainResult, error) {
 	d.Since, d.By = time.Unix(1e9, 0), "ann"
 	f.drains, _ = ipvs.DrainsOf(append(f.drains.List(), d)...)
-	return api.DrainResult{Services: f.table.Covered(d.Target()), Pending: f.still}, f.err
+	return api.DrainResult{Services: f.table.Covered(d.Target()), Pending: f.still, Warnings: f.warnings}, f.err
 }
 
 func (f *fake) UndrainServer(_ context.Context, t ipvs.Target) (api.DrainResult, error) {

@@ -58,6 +58,7 @@ type Answer map[netip.Addr]Finding
 // A Finding is what speaks against a VIP on one director.
 type Finding struct {
 	Obstacle string `json:"obstacle,omitempty"` // why the director cannot take it
+	Routing  string `json:"routing,omitempty"`  // why it refuses a route or a rule of the VIP
 	Abstains bool   `json:"abstains,omitempty"` // the director is set up to take no VIPs at all
 	Present  bool   `json:"present,omitempty"`  // another program has put the address on the director
 	Own      bool   `json:"own,omitempty"`      // and the director has no other address in that subnet
@@ -100,6 +101,9 @@ func (q Question) Judge(members []Member) []api.Warning {
 		if t.rival != "" && t.owner == "" {
 			warn(InUse, false, "another host (%s) already answers for the address; remove it there, or choose a free address", t.rival)
 		}
+		if len(t.unrouted) > 0 {
+			warn(Routing, false, "a route or a rule cannot be installed (%s)", t.unrouted)
+		}
 		if fresh && len(t.silent) > 0 {
 			warn(Unchecked, false, "not checked on every director (%s)", t.silent)
 		}
@@ -112,10 +116,10 @@ func (q Question) Judge(members []Member) []api.Warning {
 
 // A tally combines the findings of all members about one VIP.
 type tally struct {
-	able, abstaining int
-	unable, silent   reasons
-	present          []string
-	owner, rival     string
+	able, abstaining         int
+	unable, silent, unrouted reasons
+	present                  []string
+	owner, rival             string
 }
 
 func count(a netip.Addr, members []Member) (t tally) {
@@ -126,6 +130,9 @@ func count(a netip.Addr, members []Member) (t tally) {
 		}
 		if f.Present {
 			t.present = append(t.present, m.Name)
+		}
+		if f.Routing != "" {
+			t.unrouted = append(t.unrouted, reason{m.Name, f.Routing})
 		}
 		if f.Abstains {
 			t.abstaining++

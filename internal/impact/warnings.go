@@ -18,6 +18,7 @@ const (
 	FewDirectors = "few-directors" // some directors cannot
 	NodeAddress  = "node-address"  // a VIP is the own address of a member
 	InUse        = "in-use"        // another host or program has a VIP
+	Routing      = "routing"       // a director refuses a route or a rule of a VIP
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
 )
 

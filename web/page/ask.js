@@ -1,5 +1,7 @@
 // The questions before a change. Each says what happens to connections.
 
+import { consequences } from "./warnings.js";
+
 const $ = (selector) => document.querySelector(selector);
 
 // The changes that the page can make. Each returns its question and the function that makes the change, which returns a sentence.
@@ -34,13 +36,14 @@ const changes = {
   }),
   "drain-server": ({ service, address, active }, _, request) => {
     const [, host, port] = address.match(/^\[?(.*?)\]?:(\d+)$/);
+    const target = (all) => ({ address: host, ...(!all && { port: Number(port), service }) });
     return {
       title: `Drain ${address}?`, verb: "Drain", message: true, all: `Drain ${host} in all services, on all ports`,
       text: `The server gets no new connections of ${service}. Its open connections (${active}) continue until they end.`,
+      proposal: (all) => ({ drain: target(all) }),
       async run({ all, message }) {
-        const body = { address: host, reason: message, ...(!all && { port: Number(port), service }) };
-        const { pending } = await request("POST", "drains", { body });
-        return `${all ? host : address} is drained.` + (pending ? ` It may still get new connections: ${pending}` : "");
+        const { pending, warnings } = await request("POST", "drains", { body: { ...target(all), reason: message } });
+        return `${all ? host : address} is drained.` + consequences({ warnings }) + (pending ? ` It may still get new connections: ${pending}` : "");
       },
     };
   },
@@ -70,19 +73,30 @@ const changes = {
     return {
       title: `Roll back to revision ${revision}?`, verb: "Roll back", message: true,
       text: `All directors get the table of revision ${revision} again. Connections to services and real servers that this table lacks end; all others continue.`,
+      proposal: () => ({ rollback: Number(revision) }),
       async run({ message }) {
         const result = await request("POST", `history/${revision}/rollback?` + new URLSearchParams({ message }), { body: {}, headers });
         const late = result.pending.map((p) => ` ${p.node} does not have it yet: ${p.reason}.`).join("");
-        return (result.changed ? `Revision ${result.revision} has the table of revision ${revision}.` : "The table was the same, so nothing has changed.") + late;
+        return (result.changed ? `Revision ${result.revision} has the table of revision ${revision}.` : "The table was the same, so nothing has changed.") + consequences(result) + late;
       },
     };
   },
 };
 
+let newest; // only the answer to this request for a plan is shown
+
+// foresee shows what a change would do to traffic. proposal is undefined for a change that has no plan.
+async function foresee(proposal, request) {
+  $("#q-plan").textContent = proposal ? "Checking the effect on traffic..." : "";
+  const asked = newest = proposal && request("POST", "plan", { body: proposal }).then(consequences, (error) => `The effect on traffic is not known: ${error.message}`);
+  const text = await asked;
+  if (asked === newest) $("#q-plan").textContent = text ?? "";
+}
+
 // ask asks before a change and makes it. It returns a sentence about the result, or nothing if the user cancels. After an error the
 // question stays, so that the user can try again.
 export function ask(action, data, view, request) {
-  const { title, text, verb, message, all, run } = changes[action](data, view, request);
+  const { title, text, verb, message, all, proposal, run } = changes[action](data, view, request);
   const dialog = $("#question"), form = dialog.querySelector("form");
   form.reset();
   $("#q-title").textContent = title;
@@ -92,6 +106,8 @@ export function ask(action, data, view, request) {
   $("#q-message").hidden = !message;
   $("#q-all").hidden = !all;
   $("#q-all span").textContent = all ?? "";
+  form.all.onchange = () => foresee(proposal?.(form.all.checked), request);
+  form.all.onchange();
   dialog.showModal();
   return new Promise((resolve) => {
     let result;

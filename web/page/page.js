@@ -1,5 +1,6 @@
 // The page of a cluster. A stream brings its state; draw shows the newest one.
 import { el, fill, say, span, clock, amount, trend } from "./draw.js";
+import { vipChanges } from "./warnings.js";
 import { ask } from "./ask.js";
 
 const $ = (selector) => document.querySelector(selector);
@@ -129,7 +130,7 @@ function newest(list, name, columns) {
 
 function drawHistory() {
   const rows = view.history.toReversed().map((r, i) => {
-    const d = r.difference, counts = d && [d.added && `${d.added} added`, d.changed && `${d.changed} changed`, d.deleted && `${d.deleted} deleted`, d.settings && "settings changed"].filter(Boolean).join(", ");
+    const d = r.difference, counts = d && [d.added && `${d.added} added`, d.changed && `${d.changed} changed`, d.deleted && `${d.deleted} deleted`, d.settings && "settings changed", ...vipChanges(r)].filter(Boolean).join(", ");
     const until = r.confirm && Date.parse(r.time) + seconds(r.confirm) * 1000;
     return el("tr", { "data-key": r.revision },
       el("th", { scope: "row" }, String(r.revision), i === 0 && el("span", { class: "soft" }, " now"), r.time && el("div", { class: "soft narrow" }, clock(r.time))),

@@ -37,7 +37,7 @@ func (l *Layer2) Examine(ctx context.Context, q impact.Question) (impact.Answer,
 	prospects, err := keeper.Examine(ctx, placed, probe)
 	members := otherMACs(l.node.State().Members) // they speak for themselves
 	for i, p := range prospects {
-		f := impact.Finding{Obstacle: p.Obstacle, Present: p.Present, Own: p.Own}
+		f := impact.Finding{Obstacle: p.Obstacle, Routing: p.Routing, Present: p.Present, Own: p.Own}
 		if p.Rival != nil && !slices.Contains(members, fence.MAC(p.Rival)) {
 			f.Rival = p.Rival.String()
 		}

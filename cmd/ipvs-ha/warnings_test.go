@@ -1,0 +1,56 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+func TestEveryWriteShowsWarnings(t *testing.T) {
+	c := newCLI(t)
+	c.agent.warnings = []api.Warning{{Message: "take care"}}
+	for _, line := range []string{
+		"apply -f -", "service add fwmark://7", "rollback 1", "ipvsadm -A -f 8", "destination drain 10.9.0.21",
+		"destination delete tcp://10.9.0.100:80 10.9.0.21 -o json",
+	} {
+		if _, errOut, code := c.run(smallTable, strings.Fields(line)...); code != exitOK || errOut != "ipvs-ha: warning: take care\n" {
+			t.Errorf("%s: exit %d, %q", line, code, errOut)
+		}
+	}
+}
+
+func TestEditWarnsBeforeItAsks(t *testing.T) {
+	c := newCLI(t)
+	c.must(namedTable, "apply", "-f", "-")
+	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("VISUAL", "sed -i '1i vips: []'")
+	screen, code := c.onTerminal([]func() string{say("n\n")}, "edit", "web")
+	if code != exitFailed || !strings.Contains(screen, "no director takes the address") {
+		t.Errorf("exit %d\n%s", code, screen)
+	}
+}
+
+func TestRepeatedFlags(t *testing.T) {
+	c := newCLI(t)
+	file := filepath.Join(t.TempDir(), "more.yaml")
+	if err := os.WriteFile(file, []byte("services: [{service: 'fwmark://7'}]"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct {
+		line, says string
+		code       int
+	}{
+		{"plan -f - -f " + file, "2 services added", exitOK},
+		{"apply -f - -f " + file, "2 services added", exitOK},
+		{"apply -f - -f -", "given twice", exitUsage},
+		{"destination drain 10.9.0.21 --service a --service b", "--service may be given only once", exitUsage},
+		{"get --timeout 20 --timeout 30", "--timeout is given more than once", exitOK},
+	} {
+		if out, errOut, code := c.run(smallTable, strings.Fields(tt.line)...); code != tt.code || !strings.Contains(out+errOut, tt.says) {
+			t.Errorf("%s: exit %d, %s%s", tt.line, code, out, errOut)
+		}
+	}
+}
