@@ -6,29 +6,21 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"time"
 
-	"github.com/mdlayher/packet"
 	vlink "github.com/vishvananda/netlink"
-	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/netif"
 )
 
 // FindRival asks several times, because a frame can get lost.
-const (
-	questions    = 5
-	questionTime = 100 * time.Millisecond
-)
+const questions = 5
 
-// Rival is a host that answers ARP for an address of this host.
+// Rival is a host that answers ARP or neighbour discovery for an address of this host.
 type Rival struct {
 	MAC       string       `json:"mac"`
 	Addresses []netip.Addr `json:"addresses"` // of that host, as far as this host knows, sorted
 }
 
-// FindRival asks the neighbours on an interface who has the IPv4 address a. It returns nil if no
+// FindRival asks the neighbours on an interface who has the address a. It returns nil if no
 // other host answers within half a second. The request changes no ARP cache (RFC 5227, section
 // 2.1.1). FindRival needs CAP_NET_RAW.
 func FindRival(ctx context.Context, device string, a netip.Addr) (*Rival, error) {
@@ -40,42 +32,29 @@ func FindRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 }
 
 func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error) {
-	link, err := netif.ByName(device)
+	n, err := openNetwork()
 	if err != nil {
 		return nil, err
 	}
-	filter, err := bpf.Assemble(anyFrame)
+	defer n.close()
+	h, err := n.Read()
 	if err != nil {
 		return nil, err
 	}
-	own, err := net.Interfaces() // another interface of this host may answer too
-	if err != nil {
-		return nil, err
+	l := h.named(device)
+	if l.Index == 0 {
+		return nil, unix.ENODEV
 	}
-	conn, err := packet.Listen(link, packet.Raw, unix.ETH_P_ARP, &packet.Config{Filter: filter})
-	if err != nil {
-		return nil, err
+	if l.NoARP {
+		return nil, nil
 	}
-	defer conn.Close()
-	buffer := make([]byte, maxFrame)
 	for range questions {
-		if err := ctx.Err(); err != nil {
-			return nil, err
+		found, err := whoHas(ctx, h, l, []netip.Addr{a})
+		if mac := found[a]; mac != nil {
+			return &Rival{MAC: mac.String(), Addresses: addressesOf(l.Index, mac)}, nil
 		}
-		if _, err := conn.WriteTo(arpProbe(a, link.HardwareAddr), &packet.Addr{HardwareAddr: broadcast}); err != nil {
+		if err != nil {
 			return nil, err
-		}
-		if err := conn.SetReadDeadline(time.Now().Add(questionTime)); err != nil {
-			return nil, err
-		}
-		for {
-			n, _, err := conn.ReadFrom(buffer)
-			if err != nil {
-				break // no reply yet
-			}
-			if who, mac, ok := parseAnnouncement(buffer[:n]); ok && who == a && !slices.ContainsFunc(own, func(i net.Interface) bool { return slices.Equal(mac, i.HardwareAddr) }) {
-				return &Rival{MAC: mac.String(), Addresses: addressesOf(link.Index, mac)}, nil
-			}
 		}
 	}
 	return nil, nil

@@ -103,10 +103,7 @@ func (l *Layer2) Changed() <-chan struct{} { return l.keeper.Changed() }
 // Resigned implements Path.
 func (l *Layer2) Resigned() <-chan struct{} { return l.keeper.Resigned() }
 
-// Rival asks by ARP, and so finds none for an IPv6 address.
+// Rival implements Path.
 func (l *Layer2) Rival(ctx context.Context, a vip.Address) (*vip.Rival, error) {
-	if !a.Prefix.Addr().Is4() {
-		return nil, nil
-	}
 	return vip.FindRival(ctx, a.Interface, a.Prefix.Addr())
 }

@@ -135,7 +135,7 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 			to.address.fault = f.Message
 		}
 	}
-	if !to.address.serves {
+	if !to.address.serves || !a.Is4() { // the diagnosis is about ARP
 		return
 	}
 	var err error
