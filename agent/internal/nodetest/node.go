@@ -32,8 +32,11 @@ type Node struct {
 	state cluster.State
 }
 
-// New returns a Node in a cluster where nobody leads or serves yet. handler may be nil if no member is called.
+// New returns a Node in a cluster where nobody leads or serves yet. With a nil handler, no member answers.
 func New(handler Handler) *Node {
+	if handler == nil {
+		handler = func(string, string, []byte) ([]byte, error) { return nil, io.EOF }
+	}
 	n := &Node{handler: handler}
 	for _, name := range []string{"d1", "d2", "d3"} {
 		n.state.Members = append(n.state.Members, cluster.Member{
