@@ -88,8 +88,12 @@ func TestKernelAlternativeNames(t *testing.T) {
 	for _, a := range all {
 		b.awaitAccepted(a.Addr())
 		b.inside(b.director, func() error {
-			_, err := FindRival(t.Context(), a.Interface, b.from(all[0].Addr()))
-			return err
+			for range 60 { // a busy machine may answer late
+				if rival, err := FindRival(t.Context(), a.Interface, b.from(a.Addr())); rival != nil || err != nil {
+					return err
+				}
+			}
+			return os.ErrDeadlineExceeded
 		})
 	}
 	b.stop()

@@ -38,7 +38,10 @@ func (d *Director) Fitness() cluster.Fitness { return d.eligibility(d.role.Get()
 // Standing returns why this director lacks something that it needs, or "", and its preference. A result
 // that has been missing for a short time, as at every start, is no such lack.
 func (d *Director) Standing() (lacks string, preference int) {
-	h := d.eligibility(d.role.Get())
+	return d.eligibility(d.role.Get()).standing()
+}
+
+func (h eligibility) standing() (lacks string, preference int) {
 	h.tracked = slices.DeleteFunc(h.tracked, func(f fault.Fault) bool {
 		missing := f.Code == fault.TrackedUnknown || f.Code == fault.PrimaryUnknown
 		return missing && h.now.Sub(f.Since) < fault.TrackedUnknown.Rule().CountsAfter.Active+f.Lag
