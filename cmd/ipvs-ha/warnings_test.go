@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
@@ -52,5 +53,22 @@ func TestRepeatedFlags(t *testing.T) {
 		if out, errOut, code := c.run(smallTable, strings.Fields(tt.line)...); code != tt.code || !strings.Contains(out+errOut, tt.says) {
 			t.Errorf("%s: exit %d, %s%s", tt.line, code, out, errOut)
 		}
+	}
+}
+
+func TestReaderCanPlan(t *testing.T) {
+	c := newCLI(t)
+	socket, done := api.ReadSocket(c.socket), make(chan error, 1)
+	go func() { done <- api.NewServer(c.agent, nil).RunRead(t.Context(), socket) }()
+	t.Cleanup(func() { <-done })
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		out, errOut, code := c.run(smallTable, "plan", "-f", "-", "--api", "unix://"+socket)
+		if strings.Contains(errOut, "cannot connect") && time.Now().Before(deadline) {
+			continue
+		}
+		if code != exitOK || !strings.Contains(out, "not checked: that needs the role operator") {
+			t.Errorf("exit %d, %s%s", code, out, errOut)
+		}
+		return
 	}
 }
