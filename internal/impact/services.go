@@ -55,7 +55,7 @@ func Of(before, after State) api.Plan {
 			}
 		}
 	}
-	plan.Warnings = w.list("service")
+	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	return plan
 }
 

@@ -19,6 +19,7 @@ const (
 	NodeAddress  = "node-address"  // a VIP is the own address of a member
 	InUse        = "in-use"        // another host or program has a VIP
 	Routing      = "routing"       // a director refuses a route or a rule of a VIP
+	OddCheck     = "odd-check"     // a check is valid, but hardly does what was meant
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
 )
 
