@@ -11,6 +11,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
+const alertsPath = "/api/v2/alerts" // of Alertmanager
+
 // An alert is what Alertmanager's API takes. It has no times: by this node's clock, a late event would have ended
 // before anybody is told.
 type alert struct {
@@ -21,7 +23,7 @@ type alert struct {
 // message returns the value whose JSON form a receiver gets for e.
 func message(format configs.EventFormat, target *url.URL, cluster string, e api.Event) any {
 	summary := fmt.Sprintf("ipvs-ha %s: %s: %s", cluster, e.Node, e.Kind)
-	if format == configs.AlertmanagerEvents || format == "" && strings.HasSuffix(strings.TrimSuffix(target.Path, "/"), "/api/v2/alerts") {
+	if format == configs.AlertmanagerEvents || format == "" && strings.HasSuffix(strings.TrimSuffix(target.Path, "/"), alertsPath) {
 		return []alert{{
 			// Alertmanager merges alerts with equal labels: with the id, only the repeats of one event.
 			Labels:      map[string]string{"alertname": "IpvsHaEvent", "severity": "info", "cluster": cluster, "node": e.Node, "kind": e.Kind, "id": e.ID},

@@ -62,8 +62,11 @@ func judge(code int) (metrics.Post, error) {
 	case http.StatusBadRequest, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		return metrics.Refused, err
 	}
-	if code/100 == 3 {
+	switch {
+	case code/100 == 3:
 		err = fmt.Errorf("%w; put the final URL into notify", err)
+	case code == http.StatusNotFound, code == http.StatusMethodNotAllowed:
+		err = fmt.Errorf("%w; check the URL's path, which for Alertmanager ends with %s", err, alertsPath)
 	}
 	return metrics.Failed, err
 }

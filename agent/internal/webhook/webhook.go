@@ -119,10 +119,11 @@ func (s *sender) flush(ctx context.Context) bool {
 			return false
 		case metrics.Refused:
 			s.Logger.Warn("the server refused an event; check the format in notify", "event", e.ID, "error", err)
+		case metrics.Delivered: // a wrong format makes a server refuse all events, so the next run repeats those after this one
+			s.cursor.save(e.ID)
 		}
 		s.failures = 0
 		s.cursor.position++
-		s.cursor.save(e.ID)
 	}
 	return true
 }

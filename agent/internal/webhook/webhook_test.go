@@ -129,6 +129,24 @@ func TestRestartsLoseNothing(t *testing.T) {
 	})
 }
 
+func TestWrongFormatLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 200, 400, 400)
+		s.run(0, "a b c", "a@0s b@0s c@0s")
+		s.answers = []int{400} // the others pass now, so b itself is at fault
+		s.run(0, "d", "b@0s c@0s d@0s")
+		s.run(0, "e", "e@0s")
+	})
+}
+
+func TestWrongPathIsExplained(t *testing.T) {
+	for _, code := range []int{404, 405} {
+		if _, err := judge(code); !strings.Contains(fmt.Sprint(err), "Alertmanager ends with /api/v2/alerts") {
+			t.Errorf("%d: %v", code, err)
+		}
+	}
+}
+
 func TestLastEvents(t *testing.T) {
 	for after, want := range map[string]string{"3": "a@0s a@3s b@3s", "60": "a@0s"} {
 		synctest.Test(t, func(t *testing.T) {
