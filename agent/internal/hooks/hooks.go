@@ -225,6 +225,8 @@ func (r *Runner) run(ctx context.Context, c call) bool {
 		began := time.Now()
 		if err = r.checker.Tell(ctx, configs.CommandName(command), r.arguments(c), r.environment(c)); err == nil {
 			r.log.Info("ran the role change command", "state", c.hook, "event", c.event.ID, "took", time.Since(began).Round(time.Millisecond))
+		} else if errors.Is(err, context.DeadlineExceeded) {
+			err = fmt.Errorf("the command was killed after %v; make it quicker, or raise hooks.timeout", r.cfg.Hooks.Timeout)
 		}
 	}
 	r.note(c.hook, err)

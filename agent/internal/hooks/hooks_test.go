@@ -158,7 +158,7 @@ func TestHooks(t *testing.T) {
 		time.Sleep(time.Minute)
 		h.add(events.Standby, "8")
 		h.expect("a command that hangs is killed", "active 7", "standby 8")
-		if f := h.hooks.Fault(); f == nil || !strings.Contains(f.Message, "hooks.active: context deadline exceeded") {
+		if f := h.hooks.Fault(); f == nil || !strings.Contains(f.Message, "hooks.active: the command was killed after 30s; make it quicker, or raise hooks.timeout") {
 			t.Errorf("fault %v", f)
 		}
 		h.kill()
