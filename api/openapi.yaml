@@ -695,7 +695,7 @@ components:
         through: {type: string, enum: [server, service], default: server, description: "service means the address of the service, by way of the destination."}
     Duration: {type: string, description: "Whole milliseconds with a unit, like 500ms, 2s or 1m."}
     Payload: {type: string, maxLength: 4096, description: "Text, or hex: and hexadecimal digits."}
-    Pattern: {type: string, maxLength: 1024, description: "A regular expression (RE2)."}
+    Pattern: {type: string, maxLength: 1024, description: "A regular expression (RE2), or hex: and hexadecimal digits."}
     TCPCheck:
       type: object
       description: Passes when the TCP handshake succeeds and the answer matches.
@@ -733,6 +733,7 @@ components:
       additionalProperties: false
       properties:
         service: {type: string, maxLength: 253, description: "The default is the whole server."}
+        host: {type: string, maxLength: 253, description: "The authority. The default is tls.server_name, or else the probed address."}
         tls: {$ref: "#/components/schemas/TLSCheck"}
     DNSCheck:
       type: object
@@ -744,7 +745,7 @@ components:
         over: {type: string, enum: [udp, tcp], default: udp}
     UDPCheck:
       type: object
-      description: Passes when an answer matches; without expect, unless an ICMP error comes before the timeout.
+      description: Passes when an answer matches; without expect, if the host is there and no ICMP error comes before the timeout.
       additionalProperties: false
       properties:
         send: {$ref: "#/components/schemas/Payload"}
@@ -871,7 +872,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, routing, unchecked, no-vip, no-server or mixed-forward. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, routing, unchecked, no-vip, no-server, mixed-forward or odd-check. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:

@@ -105,6 +105,7 @@ func httpKeys(c *ipvs.HTTPCheck) []key {
 func grpcKeys(c *ipvs.GRPCCheck) []key {
 	return []key{
 		{name: "service", read: text(&c.Service, nil)},
+		{name: "host", read: text(&c.Host, nil)},
 		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys)},
 	}
 }

@@ -57,7 +57,7 @@ func drawChecks(t *rapid.T, words *rapid.Generator[string]) ipvs.Checks {
 			Status: []ipvs.StatusRange{{Low: 200, High: 200}, {Low: 300, High: 599}}, Body: pattern, NotBody: ": ", MD5: "00000000000000000000000000000000", TLS: tls,
 		}},
 		{HTTP: &ipvs.HTTPCheck{TLS: &ipvs.TLSCheck{}}},
-		{GRPC: &ipvs.GRPCCheck{Service: "{a,b}", TLS: tls}},
+		{GRPC: &ipvs.GRPCCheck{Service: "{a,b}", Host: "api.example.org", TLS: tls}},
 		{DNS: &ipvs.DNSCheck{Name: "example.org.", Type: "AAAA", Over: "tcp"}},
 		{UDP: &ipvs.UDPCheck{Send: payload, Expect: pattern}},
 		{Ping: &ipvs.PingCheck{}},

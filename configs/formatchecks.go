@@ -52,6 +52,7 @@ func kindPairs(c ipvs.Check) (kind, settings string) {
 		p = httpPairs(*c.HTTP)
 	case c.GRPC != nil:
 		p.text("service", c.GRPC.Service)
+		p.text("host", c.GRPC.Host)
 		p.tls(c.GRPC.TLS)
 	case c.DNS != nil:
 		p.text("name", c.DNS.Name)

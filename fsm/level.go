@@ -106,6 +106,11 @@ func usesChecks(s *ipvs.Service) bool {
 
 func hasChecks(d ipvs.Destination) bool { return d.Checks != "" || d.Backup }
 
+// extendsChecks reports whether a definition has a field of levelExtended.
+func extendsChecks(checks ipvs.Checks) bool {
+	return slices.ContainsFunc(checks, func(c ipvs.Check) bool { return c.GRPC != nil && c.GRPC.Host != "" })
+}
+
 // levelSection keeps the level in the first line of a snapshot.
 var levelSection = section{
 	head:  func(s State, head *snapshotHead) { head.Level = s.level },

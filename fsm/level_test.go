@@ -138,3 +138,14 @@ func TestLevelStays(t *testing.T) {
 		t.Errorf("a snapshot of a newer release: %v", err)
 	}
 }
+
+func TestLevelOfGRPCHost(t *testing.T) {
+	for host, level := range map[string]int{"": levelChecks, "api.example.org": levelExtended} {
+		checks := ipvs.Checks{{Name: "api", GRPC: &ipvs.GRPCCheck{Host: host}}}
+		for _, r := range []Request{Edit{{Op: ipvs.SetChecks, Checks: &checks}}, Replace{Checks: checks}, commit{Checks: checks}} {
+			if r.level() != level {
+				t.Errorf("host %q in %T: level %d, want %d", host, r, r.level(), level)
+			}
+		}
+	}
+}

@@ -18,9 +18,9 @@ import (
 // request, and both messages have one field.
 func askGRPC(c *ipvs.GRPCCheck, client *tlsClient) question {
 	call := grpcFrame(c.Service)
-	var name string
+	name := c.Host
 	if client != nil {
-		name = c.TLS.ServerName
+		name = cmp.Or(name, c.TLS.ServerName)
 		client.check.ALPN = append([]string{"h2"}, slices.DeleteFunc(slices.Clone(c.TLS.ALPN), func(p string) bool { return p == "h2" || p == "http/1.1" })...)
 	}
 	return func(ctx context.Context, a *attempt) error {

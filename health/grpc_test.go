@@ -64,6 +64,8 @@ func TestGRPC(t *testing.T) {
 		{"serves", check(""), plain, ""},
 		{"serves with TLS", ipvs.Check{GRPC: &ipvs.GRPCCheck{TLS: &ipvs.TLSCheck{}}}, grpcServer(t, true), ""},
 		{"virtual host", ipvs.Check{GRPC: &ipvs.GRPCCheck{Service: "vhost", TLS: &ipvs.TLSCheck{ServerName: "api.example.org"}}}, grpcServer(t, true), ""},
+		{"virtual host without TLS", ipvs.Check{GRPC: &ipvs.GRPCCheck{Service: "vhost", Host: "api.example.org"}}, plain, ""},
+		{"host before server name", ipvs.Check{GRPC: &ipvs.GRPCCheck{Service: "vhost", Host: "api.example.org", TLS: &ipvs.TLSCheck{ServerName: "a"}}}, grpcServer(t, true), ""},
 		{"no virtual host", check("vhost"), plain, "the server has no gRPC health service"},
 		{"does not serve", check("down"), plain, "gRPC health status NOT_SERVING, want SERVING"},
 		{"does not know the service", check("none"), plain, "the gRPC health service does not know this service"},

@@ -38,7 +38,7 @@ func TestServersSeeNoErrors(t *testing.T) {
 	secure := func(inner func(net.Conn) error) func(net.Conn) error {
 		return func(c net.Conn) error {
 			raw := &conn{Conn: c, left: maxAnswer}
-			err := inner(tls.Server(raw, &tls.Config{Certificates: []tls.Certificate{valid}}))
+			err := inner(tls.Server(raw, &tls.Config{Certificates: []tls.Certificate{valid}, NextProtos: []string{"h2", "http/1.1"}}))
 			return errors.Join(err, raw.failed) // EOF without close_notify
 		}
 	}
@@ -54,6 +54,13 @@ func TestServersSeeNoErrors(t *testing.T) {
 			return errors.New("no QUIT")
 		}
 	}
+	http2 := func(c net.Conn) error {
+		got, err := io.ReadAll(c)
+		if !strings.HasPrefix(string(got), "PRI * HTTP/2.0\r\n") || !strings.HasSuffix(string(got), goAway) {
+			return fmt.Errorf("%q instead of a preface and GOAWAY", got)
+		}
+		return err
+	}
 	web, smtp := ipvs.Check{HTTP: &ipvs.HTTPCheck{}}, ipvs.Check{SMTP: &ipvs.SMTPCheck{}}
 	for name, c := range map[string]struct {
 		check  ipvs.Check
@@ -65,6 +72,7 @@ func TestServersSeeNoErrors(t *testing.T) {
 		"large page":            {web, page(200, 1<<20), true},
 		"https 503":             {ipvs.Check{HTTP: &ipvs.HTTPCheck{TLS: &ipvs.TLSCheck{}}}, secure(page(503, 10)), false},
 		"tls":                   {ipvs.Check{TLS: &ipvs.TLSCheck{}}, secure(end), true},
+		"tls with h2":           {ipvs.Check{TLS: &ipvs.TLSCheck{ALPN: []string{"h2"}}}, secure(http2), true},
 		"tcp":                   {ipvs.Check{TCP: &ipvs.TCPCheck{Send: "x", Expect: "y"}}, func(c net.Conn) error { reply(strings.Repeat("y", 2*maxExpect))(c); return end(c) }, true},
 		"smtp":                  {smtp, mail("220 mx\r\n", "250 mx\r\n"), true},
 		"smtp turns away":       {smtp, mail("554 no\r\n", "503 no\r\n"), false},

@@ -42,7 +42,7 @@ func askHTTP(c *ipvs.HTTPCheck, client *tlsClient) question {
 		if c.MD5 != "" {
 			a.conn.left = maxDigest + maxAnswer
 		}
-		if a.tls != nil && a.tls.ConnectionState().NegotiatedProtocol == "h2" {
+		if a.speaksHTTP2() {
 			request, err := http.NewRequestWithContext(ctx, method, "https://"+host+path, nil)
 			if err != nil {
 				return err

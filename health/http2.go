@@ -12,6 +12,14 @@ import (
 // goAway is the HTTP/2 frame GOAWAY with the code NO_ERROR.
 const goAway = "\x00\x00\x08\x07\x00\x00\x00\x00\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00"
 
+// preface is what a client must send first in HTTP/2: a fixed text, and the frame SETTINGS.
+const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
+// speaksHTTP2 reports whether the server has chosen HTTP/2 in the TLS handshake.
+func (a *attempt) speaksHTTP2() bool {
+	return a.tls != nil && a.tls.ConnectionState().NegotiatedProtocol == "h2"
+}
+
 // overHTTP2 sends a request on the attempt's connection, and returns what judge says about the response.
 func (a *attempt) overHTTP2(request *http.Request, judge func(*http.Response) error) error {
 	lent := &lentConn{Conn: a.stream()}

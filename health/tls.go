@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -155,7 +156,11 @@ func (a *attempt) noteTLS(state tls.ConnectionState) {
 
 func askTLS(c *tlsClient) question {
 	return func(ctx context.Context, a *attempt) error {
-		return a.dialTLS(ctx, c, hostOf(a.target.Address))
+		err := a.dialTLS(ctx, c, hostOf(a.target.Address))
+		if err == nil && a.speaksHTTP2() { // leaving without a word is a protocol error
+			a.goodbye = func() { _, _ = io.WriteString(a.tls, preface+goAway) }
+		}
+		return err
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-// TCPCheck passes when the TCP handshake succeeds and, with Expect, the response matches.
+// TCPCheck passes when the TCP handshake succeeds and, with Expect, the response matches. The patterns
+// of all checks may also name bytes, as \xNN or like a Payload.
 type TCPCheck struct {
 	Send   Payload `json:"send,omitzero"`
 	Expect string  `json:"expect,omitzero"` // regular expression (RE2) for the first 4 KiB of the response
@@ -44,6 +45,7 @@ type HTTPCheck struct {
 type GRPCCheck struct {
 	Service string    `json:"service,omitzero"` // empty = the whole server
 	TLS     *TLSCheck `json:"tls,omitempty"`
+	Host    string    `json:"host,omitzero"` // the authority; empty = TLS.ServerName, or else the probed address
 }
 
 // DNSCheck passes when a DNS server answers without an error code.
@@ -54,7 +56,7 @@ type DNSCheck struct {
 }
 
 // UDPCheck passes when a response matches Expect. Without Expect, it passes unless an ICMP error
-// arrives before the timeout.
+// arrives before the timeout, or the host shows no sign of life.
 type UDPCheck struct {
 	Send   Payload `json:"send,omitzero"`
 	Expect string  `json:"expect,omitzero"` // regular expression (RE2)
@@ -203,6 +205,7 @@ var headerName = regexp.MustCompile("^[!#$%&'*+.^_`|~0-9A-Za-z-]{1,64}$") // tok
 func (c *GRPCCheck) validate() error {
 	var f fields
 	f.add("service", checkPlain(c.Service, 253))
+	f.add("host", checkPlain(c.Host, 253))
 	if c.TLS != nil {
 		f.addAll("tls", c.TLS.validate())
 	}
