@@ -65,6 +65,7 @@ Exit status:
 				return err
 			}
 			if check {
+				warnOfPrograms(log, cfg)
 				if err := agent.Check(cfg); err != nil {
 					return err
 				}

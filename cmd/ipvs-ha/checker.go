@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"log/slog"
 	"maps"
 	"os"
 	"slices"
@@ -43,6 +45,7 @@ an unprivileged user. Run it as root only if a command needs that.`,
 			}
 			commands := cfg.Commands()
 			log.Info("started", "commands", slices.Sorted(maps.Keys(commands)), "socket", cfg.Checks.Socket)
+			warnOfPrograms(log, cfg)
 			checker := command.NewChecker(commands, log)
 			if len(cfg.Hooks.Standby)+len(cfg.Hooks.Stop) > 0 {
 				checker.Linger = 2 * time.Second
@@ -53,4 +56,21 @@ an unprivileged user. Run it as root only if a command needs that.`,
 	cmd.Flags().StringVar(&file, "config", "", "configuration `file` of the agent")
 	logFlags(cmd, &level, &format)
 	return cmd
+}
+
+// warnOfPrograms reports the programs that cannot start, which for a hook would first show during a failover. That is
+// no error: the program may be installed later, or the configuration be for another host.
+func warnOfPrograms(log *slog.Logger, cfg configs.Config) {
+	programs := map[string]bool{}
+	for _, c := range cfg.Commands() {
+		programs[c[0]] = true
+	}
+	for _, path := range slices.Sorted(maps.Keys(programs)) {
+		switch info, err := os.Stat(path); {
+		case errors.Is(err, os.ErrNotExist):
+			log.Warn("a command's program is missing; correct the path, and write each argument as its own list item", "program", path)
+		case err == nil && (info.IsDir() || info.Mode()&0o111 == 0):
+			log.Warn("a command's program is not executable; correct the path, or run chmod +x", "program", path)
+		}
+	}
 }
