@@ -9,7 +9,8 @@
 // A mistake in the definition of a check makes all servers fail. So the failures of a definition
 // count only when the definition is proven: a target has passed it on this director. Until then, a
 // destination keeps the share that it had before the definition was changed, or before the check
-// was added. A new destination has no such share, so failures always count for it. A check loses
+// was added. A new destination has no such share, so failures always count for it. Nor does a
+// service with fail_open: never and when_down: remove wait for a proof. A check loses
 // its proof when no destination uses it any more.
 //
 // The proof is not replicated, because each director collects its own: standby directors probe,

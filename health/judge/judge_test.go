@@ -43,6 +43,11 @@ func TestVerdicts(t *testing.T) {
 			web 1+ 2-                                            => 2:0
 			web 1-                                               => down 1:0 2:0
 			service 0 fail_open="never" when_down="remove" 1 2 3 => down 1:0 2:0 3:0`,
+		"a service for a primary waits for no proof of its check": `
+			service 0 fail_open="never" when_down="remove" 1 2                 => down 1:0 2:0
+			web 1+ 2+                                                          =>
+			service 0 checks=disk,web fail_open="never" when_down="remove" 1 2 =>
+			disk 1- 2-                                                         => down 1:0 2:0`,
 		"a new server in a running service": `
 			service 0 1 2
 			web 1+ 2+

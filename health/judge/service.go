@@ -29,6 +29,11 @@ type server struct {
 	returned time.Time // start of the slow start; zero = none
 }
 
+// strict reports whether s must use no server rather than a wrong one, such as the replica of a database.
+func (s *service) strict() bool {
+	return s.source != nil && s.source.Health.FailOpen == ipvs.FailOpenNever && s.source.Health.WhenDown == ipvs.WhenDownRemove
+}
+
 // outdated reports whether a destination of s uses an outdated check definition.
 func (s *service) outdated(checks map[string]*check) bool {
 	return slices.ContainsFunc(s.servers, func(one server) bool {
@@ -83,7 +88,7 @@ func (j *Judge) slots(s *service, was *server, d ipvs.Destination, names []strin
 		inherited = was.without(names)
 	}
 	for i, name := range names {
-		slots[i] = slot{j.use(s, name, d, now), inherited}
+		slots[i] = slot{j.use(s, name, d, now), inherited, s.strict()}
 		if was == nil {
 			continue
 		}
@@ -191,8 +196,7 @@ func (s *service) decide(drains ipvs.Drains, now time.Time) (lost bool) {
 //
 // A new destination must not take connections from those that are known to be serving. If there are none, it
 // gets connections at once, and keeps them until its first result: a new service must not depend on
-// the order in which its destinations answer. The exception is a service that must never use a wrong
-// server, such as the replica of a database.
+// the order in which its destinations answer. The exception is a strict service.
 func (s *service) shares(drains ipvs.Drains) (shares []int8, weights []int64) {
 	shares, weights = make([]int8, len(s.servers)), make([]int64, len(s.servers))
 	var healthy, failing, spare bool // known destinations with a weight; spare is a healthy backup
@@ -209,11 +213,10 @@ func (s *service) shares(drains ipvs.Drains) (shares []int8, weights []int64) {
 			healthy, failing = healthy || shares[i] > 0, failing || shares[i] == 0
 		}
 	}
-	strict := s.source.Health.FailOpen == ipvs.FailOpenNever && s.source.Health.WhenDown == ipvs.WhenDownRemove
 	served := healthy || spare && failing
 	for i := range s.servers {
 		one := &s.servers[i]
-		one.presumed = shares[i] == unknown && !strict && (one.presumed || !served)
+		one.presumed = shares[i] == unknown && !s.strict() && (one.presumed || !served)
 		if one.presumed {
 			shares[i] = 100
 		}

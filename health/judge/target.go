@@ -61,6 +61,7 @@ const unknown int8 = -1
 type slot struct {
 	target *target
 	kept   int8 // the share while the target has no result, or its failures do not count; may be unknown
+	strict bool // failures always count; see service.strict
 }
 
 // share returns the percentage that the check gives the destination, or unknown.
@@ -69,7 +70,7 @@ func (c slot) share() int8 {
 	switch {
 	case a != nil && a.passing:
 		return a.share
-	case a != nil && (c.target.check.proven || c.kept == unknown):
+	case a != nil && (c.target.check.proven || c.kept == unknown || c.strict):
 		return 0
 	}
 	return c.kept
@@ -78,7 +79,7 @@ func (c slot) share() int8 {
 // withheld reports whether the target is failing and its failures do not count.
 func (c slot) withheld() bool {
 	a := c.target.answer
-	return a != nil && !a.passing && !c.target.check.proven && c.kept != unknown
+	return a != nil && !a.passing && !c.target.check.proven && c.kept != unknown && !c.strict
 }
 
 // least combines two shares. A failure is certain even if another check has no result yet.
