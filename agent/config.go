@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -63,6 +64,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		Expect:     cfg.Cluster.Expect,
 		Profile:    cfg.Cluster.Timings(),
 		Hold:       cfg.Cluster.OnQuorumLoss == configs.Hold,
+		Requires:   director.PrimaryChecks(cfg),
 		FSM:        machine,
 		Replica:    replica.Compared{Machine: machine},
 		MaxCommand: fsm.MaxCommandSize,

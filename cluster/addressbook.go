@@ -18,13 +18,14 @@ import (
 
 // An entry identifies a node.
 type entry struct {
-	ID      string `json:"id"`
-	Name    string `json:"name,omitempty"`
-	Address string `json:"address"` // ip:port
-	Witness bool   `json:"witness,omitempty"`
-	Level   int    `json:"level,omitempty"`   // see Config.Level
-	MACs    string `json:"macs,omitempty"`    // see Config.MACs
-	Version string `json:"version,omitempty"` // see Config.Version
+	ID       string `json:"id"`
+	Name     string `json:"name,omitempty"`
+	Address  string `json:"address"` // ip:port
+	Witness  bool   `json:"witness,omitempty"`
+	Level    int    `json:"level,omitempty"`    // see Config.Level
+	MACs     string `json:"macs,omitempty"`     // see Config.MACs
+	Version  string `json:"version,omitempty"`  // see Config.Version
+	Requires string `json:"requires,omitempty"` // see Config.Requires
 }
 
 // An addressBook holds the newest known name, role, address and level of each member, so that

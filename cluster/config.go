@@ -77,6 +77,9 @@ type Config struct {
 	OnRepair func(from string)
 	// Version names this node's release, for people. The other members see it as Member.Version.
 	Version string
+	// Requires is what this node requires of every director that serves; "": nothing. The cluster does not
+	// interpret it. The other members read it with Node.Required.
+	Requires string
 	// MACs returns the hardware addresses of this host, separated by spaces. The other members see
 	// them as Member.MACs. Nil: none.
 	MACs func() string

@@ -98,6 +98,37 @@ func TestTrackedPrimary(t *testing.T) {
 	}
 }
 
+// TestTrackedPrimaryBindsAll checks that a director whose configuration lacks the entry never serves, even when
+// it starts while the only director with the entry is down.
+func TestTrackedPrimaryBindsAll(t *testing.T) {
+	alongside(t)
+	began := time.Now()
+	c := newCluster(t, vipsOnly, "lan")
+	for _, n := range c.nodes {
+		n.cluster = unhurried
+	}
+	d1, d2, d3 := c.nodes[0], c.nodes[1], c.nodes[2]
+	d1.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", d1.dir)
+	c.startAll()
+	c.awaitLeader()
+	d3.awaitAnswer(0, "", "apply", "-f", c.table())
+	p := c.newProbe("10.9.0.100")
+	d3.awaitAnswer(1, "NOBODY SERVES: no director is the primary", "status", "--check")
+	d1.mark("primary", true)
+	p.awaitOwner(c.lab, "nobody")
+	d3.awaitAnswer(1, "d2, d3: never serves, because it does not track file", "status", "--check")
+
+	d1.kill(syscall.SIGTERM)
+	d2.kill(syscall.SIGTERM)
+	d2.start()
+	d2.awaitAnswer(0, "no reachable director is the primary", "status")
+	p.never(began, d2, d3)
+
+	d1.config = d2.config
+	d1.start()
+	d2.awaitAnswer(0, "", "status", "--check")
+}
+
 // TestTrackedBesideASharedFault checks that the VIP goes where the application works, although another
 // object fails everywhere, and not to the preferred director, whose check has no result.
 func TestTrackedBesideASharedFault(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -29,6 +30,7 @@ type eligibility struct {
 	vips     vip.Status    // zero when this node takes no VIPs
 	unmapped []fault.Fault // VIPs without an interface on this node
 	tracked  []fault.Fault
+	primary  bool         // the VIPs follow a primary
 	replica  *fault.Fault // nil: none
 }
 
@@ -69,6 +71,12 @@ func (d *Director) eligibility(r role.Role) eligibility {
 		vips:     d.path.Status(),
 		tracked:  d.tracker.Faults(),
 		replica:  d.replica.Fault(),
+	}
+	if h.primary = slices.ContainsFunc(d.cfg.Track, func(t configs.Tracked) bool { return t.Primary }); !h.primary {
+		if checks, by := d.node.Required(); checks != "" {
+			h.primary = true
+			h.followPrimary(d.cfg, checks, by)
+		}
 	}
 	if f := d.servers.CutOff(); f != nil {
 		h.tracked = append(slices.Clone(h.tracked), *f)

@@ -7,7 +7,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -30,7 +29,7 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	fitness := h.fitness()
 	status.Eligible, status.Obstacles = eligible(fitness), append(status.Obstacles, fitness.Reasons...)
 	status.Drained, status.Preference = h.set.Drained, h.set.Preference
-	status.Primary = d.primary(h)
+	status.Primary = h.primaryState()
 	loop := d.loop.Status()
 	status.AppliedRevision = loop.AppliedRevision
 	status.SyncDaemons = append(status.SyncDaemons, loop.Daemons...)
@@ -57,14 +56,14 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	return c.leads && c.active && !fitness.Barred && !slices.ContainsFunc(status.Faults, func(f api.Fault) bool { return f.Blocks })
 }
 
-// primary returns the value of api.NodeStatus.Primary.
-func (d *Director) primary(h eligibility) string {
+// primaryState returns the value of api.NodeStatus.Primary.
+func (h eligibility) primaryState() string {
 	switch bar := h.bar(); {
 	case bar != nil && bar.Code == fault.NotPrimary:
 		return api.PrimaryNo
 	case bar != nil:
 		return api.PrimaryUnknown
-	case slices.ContainsFunc(d.cfg.Track, func(t configs.Tracked) bool { return t.Primary }):
+	case h.primary:
 		return api.PrimaryYes
 	}
 	return ""

@@ -72,6 +72,9 @@ func (n *Node) State() cluster.State {
 	return state
 }
 
+// Required implements peers.Node.
+func (n *Node) Required() (requires, by string) { return "", "" }
+
 // Call implements peers.Node.
 func (n *Node) Call(_ context.Context, id, method string, body []byte) ([]byte, error) {
 	return n.handler(id, method, body)

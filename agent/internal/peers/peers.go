@@ -18,6 +18,7 @@ import (
 type Node interface {
 	ID() string
 	State() cluster.State
+	Required() (requires, by string)
 	Call(ctx context.Context, id, method string, body []byte) ([]byte, error)
 	Stream(ctx context.Context, id, method string) (io.ReadCloser, error)
 }

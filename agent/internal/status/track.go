@@ -35,8 +35,14 @@ func compareTracks(nodes []api.NodeStatus) {
 // trackFaults compares what n tracks with the other directors. If it has fewer objects of a kind, it may
 // take the VIPs without the application. Other names for as many objects are often intended.
 func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
-	if n.Track == nil { // a witness, or an older release
-		return nil
+	if n.Track == nil { // a witness, a node that does not answer, or an older release
+		follows := slices.ContainsFunc(nodes, func(o api.NodeStatus) bool { return o.Primary != "" })
+		if !follows || n.Role != api.RoleDirector || n.State == api.StateUnreachable {
+			return nil
+		}
+		f := reply.Fault(fault.TrackDiffers, "runs a release without primary: true, and so may take the VIPs as a replica")
+		f.Remedy = "upgrade it"
+		return []api.Fault{f}
 	}
 	var lacks, differs []string
 	for _, other := range nodes {
@@ -57,6 +63,9 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 	report := func(list []string, format string) api.Fault {
 		slices.Sort(list)
 		return reply.Fault(fault.TrackDiffers, fmt.Sprintf(format, strings.Join(slices.Compact(list), ", ")))
+	}
+	if len(lacks) > 0 && n.Primary != "" { // the others' check for the primary binds it anyway
+		return []api.Fault{report(lacks, "does not track %s, as another director does")}
 	}
 	if len(lacks) > 0 {
 		return []api.Fault{report(lacks, "does not track %s, as another director does, and so may take the VIPs without it")}

@@ -45,3 +45,12 @@ func TestTrackDiffers(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderReleaseBesideAPrimary(t *testing.T) {
+	v := cast("d1", "d2", "d3", "w").lose("d3")
+	v.nodes[0].Primary, v.nodes[0].Track = api.PrimaryYes, []api.Tracked{{Kind: "file", Name: "/run/p", Primary: true}}
+	compareTracks(v.nodes)
+	if got, want := told(v, 0), "attention: d2: runs a release without primary: true"; !strings.Contains(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

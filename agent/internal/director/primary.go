@@ -1,0 +1,63 @@
+package director
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/track"
+)
+
+// PrimaryChecks names the entries of track with "primary: true", one on each line. It is this node's
+// cluster.Config.Requires.
+func PrimaryChecks(cfg configs.Config) string {
+	var names []string
+	for _, t := range cfg.Track {
+		if t.Primary {
+			names = append(names, checkName(cfg, t))
+		}
+	}
+	return strings.Join(names, "\n")
+}
+
+// checkName returns a name for t that is the same on all directors.
+func checkName(cfg configs.Config, t configs.Tracked) string {
+	kind, name := track.Object(t).Summary(cfg.Cluster.Address)
+	return kind + " " + strings.ReplaceAll(name, "\n", " ")
+}
+
+// followPrimary applies the PrimaryChecks of another director to this one, which has none. Without that, one
+// forgotten entry would let a replica take the VIPs in a switchover, and keep them. The same check without the
+// key counts as if it had the key, so the key can be added and removed one node at a time.
+func (h *eligibility) followPrimary(cfg configs.Config, checks, by string) {
+	for name := range strings.SplitSeq(checks, "\n") {
+		found := false
+		for _, t := range cfg.Track {
+			if checkName(cfg, t) == name {
+				found = true
+				h.promote(track.Object(t))
+			}
+		}
+		if !found {
+			h.tracked = append(h.tracked, fault.Fault{
+				Code: fault.PrimaryUnknown, Object: name, Since: h.now.Add(-h.running),
+				Message: "never serves, because it does not track " + name + " with primary: true, as " + by + " does",
+				Remedy:  fault.TrackDiffers.Rule().Remedy,
+			})
+		}
+	}
+}
+
+// promote turns the faults of o into those of a check for the primary.
+func (h *eligibility) promote(o track.Object) {
+	for i, f := range h.tracked {
+		switch {
+		case f.Object != cmp.Or(o.Interface, o.String()) || f.Code.Rule().Bars:
+		case f.Code == fault.TrackedUnknown:
+			h.tracked[i].Code = fault.PrimaryUnknown
+		default:
+			h.tracked[i].Code = fault.NotPrimary
+		}
+	}
+}
