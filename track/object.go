@@ -34,6 +34,7 @@ const (
 	fileInterval = ipvs.Duration(250 * time.Millisecond)
 	// A switchover takes one interval and the retries on the old primary, and one interval on the new one.
 	primaryInterval = ipvs.Duration(500 * time.Millisecond)
+	primaryFall     = 2 // three timeouts on a former primary that hangs would take over 3 s
 
 	pingInterval = ipvs.Duration(time.Second)
 	pingFall     = 3
@@ -48,6 +49,9 @@ func (o Object) withDefaults() Object {
 	c := &o.Check
 	if o.Primary && o.File == "" {
 		c.Interval, c.Rise = cmp.Or(c.Interval, primaryInterval), cmp.Or(c.Rise, 1)
+	}
+	if o.Primary && o.probed() && c.Fall == 0 {
+		c.Fall, c.Retry = primaryFall, cmp.Or(c.Retry, c.Interval/2)
 	}
 	switch {
 	case c.Ping != nil:

@@ -175,3 +175,32 @@ func TestLongNames(t *testing.T) {
 		}
 	}
 }
+
+// freezing runs commands that pass until the given time, and hang from then on.
+type freezing struct{ from time.Time }
+
+func (h freezing) Run(ctx context.Context, _ string, _ []string, _ netip.AddrPort) (uint8, error) {
+	if time.Now().Before(h.from) {
+		return 100, nil
+	}
+	<-ctx.Done()
+	return 0, ctx.Err()
+}
+
+func TestFormerPrimaryHangs(t *testing.T) {
+	for passes := 2 * time.Second; passes < 2500*time.Millisecond; passes += 100 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			tracker := New(Config{
+				Objects: []Object{{Primary: true, Check: ipvs.Check{Exec: &ipvs.ExecCheck{Run: "a"}}}},
+				Probes:  health.Config{Commands: freezing{time.Now().Add(passes)}},
+			})
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			go func() { _ = tracker.Run(ctx) }()
+			time.Sleep(passes + 2600*time.Millisecond) // leaves time for the move
+			if faults := tracker.Faults(); len(faults) != 1 || faults[0].Code != fault.NotPrimary {
+				t.Errorf("hanging from %v: %v", passes, faults)
+			}
+		})
+	}
+}
