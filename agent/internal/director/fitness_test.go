@@ -132,6 +132,17 @@ func TestSharedFaultHidesNoOther(t *testing.T) {
 	}
 }
 
+func TestMoveIsExplainedByTheNewestFault(t *testing.T) {
+	now := having().now
+	h := having(
+		fault.Fault{Code: fault.TrackedGateway, Message: "a shared fault", Since: now.Add(-time.Hour)},
+		fault.Fault{Code: fault.TrackedProcess, Message: "no process", Since: now.Add(-time.Second)},
+	)
+	if got, want := h.fitness().Why(), "no process; a shared fault"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
 func TestNoResultRanksAsAFailure(t *testing.T) {
 	unknown := fault.Fault{Code: fault.TrackedUnknown, Object: "a", Since: having().now}
 	h := having(unknown)
