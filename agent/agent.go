@@ -80,7 +80,7 @@ func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 	defer a.close()
 	group, ctx := errgroup.WithContext(ctx)
 	stalled := a.start(ctx, cfg, group, log)
-	server := api.NewServer(a.endpoints(opts.Version, authority), log.With("part", "api"))
+	server := api.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, authority), log.With("part", "api"))
 	serve(ctx, cfg.API, server, remote, group)
 	group.Go(func() error {
 		notifySystemd(ctx, server.Listening(), func() { a.reporter.Own() }, log)

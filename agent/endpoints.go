@@ -22,6 +22,7 @@ import (
 type endpoints struct {
 	*replica.Replica
 	replica.TokenStore
+	replica.Archive
 	*status.Reporter
 	status.Monitor
 	*members.Manager
@@ -30,7 +31,7 @@ type endpoints struct {
 	node peers.Node
 }
 
-func (a *Agent) endpoints(version string, authority [32]byte) api.Node {
+func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node {
 	var checker *servers.Checker
 	if a.balancer != nil {
 		checker = a.balancer.checker
@@ -38,6 +39,7 @@ func (a *Agent) endpoints(version string, authority [32]byte) api.Node {
 	return endpoints{
 		Replica:    a.replica,
 		TokenStore: replica.NewTokenStore(a.replica, a.reporter.Status, authority),
+		Archive:    replica.NewArchive(a.replica, cluster, authority),
 		Reporter:   a.reporter,
 		Monitor:    status.NewMonitor(a.reporter, a.recorder, version),
 		Manager:    members.New(a.node, a.replica, a.reporter),

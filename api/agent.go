@@ -131,6 +131,7 @@ type WriteResult struct {
 	Assumed    bool             `json:"assumed,omitempty"`    // set by Client: Changed is true only because an older agent does not tell
 	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil when the addresses stay the same, and when Repeated is set
 	Warnings   []Warning        `json:"warnings,omitempty"`
+	Restored   *Restored        `json:"restored,omitempty"` // only for a restore
 }
 
 // PendingNode is a director whose kernel does not hold a write yet.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -73,8 +74,11 @@ func (c *Client) do(ctx context.Context, method, path string, header http.Header
 	if c.invalid != nil {
 		return nil, c.invalid
 	}
-	var body []byte
-	if in != nil {
+	body, raw := in.(binary)
+	if raw {
+		header = maps.Collect(maps.All(header))
+		header.Set("Content-Type", binaryType)
+	} else if in != nil {
 		var err error
 		if body, err = json.Marshal(in); err != nil {
 			return nil, fmt.Errorf("encode the request: %w", err)
@@ -155,7 +159,9 @@ func (c *Client) once(ctx context.Context, method, target string, header http.He
 	case out == nil:
 		return response.Header, nil
 	}
-	if err := json.Unmarshal(answer, out); err != nil {
+	if raw, ok := out.(*binary); ok {
+		*raw = answer
+	} else if err := json.Unmarshal(answer, out); err != nil {
 		return nil, NewProblem(Internal, fmt.Sprintf("decode the agent's response: %v", err))
 	}
 	return response.Header, nil

@@ -8,7 +8,7 @@ info:
         curl --unix-socket /run/ipvs-ha/api.sock http://agent/v1/table
 
     Any node answers any request. Each user who can open this socket can make every request. On the socket read.sock beside it, every
-    user of the host can make the requests with GET, except those for tokens.
+    user of the host can make the requests with GET, except those for tokens and backups.
 
     Other machines reach the API over TLS at the address in api.listen, with a token:
 
@@ -471,6 +471,60 @@ paths:
       responses:
         "204": {description: "Done."}
         default: {$ref: "#/components/responses/problem"}
+  /v1/backup:
+    get:
+      operationId: getBackup
+      summary: A backup of the table, its history, drains, settings of directors and tokens
+      description: It has all writes that were committed before the request, except a change that waits for its confirmation. Needs the role admin.
+      parameters: [{$ref: "#/components/parameters/timeout"}]
+      responses:
+        "200":
+          description: The backup file, at most 128 MiB.
+          content:
+            application/octet-stream: {schema: {type: string, format: binary}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/restore:
+    post:
+      operationId: restore
+      summary: Replace the table, drains, settings of directors and tokens with a backup
+      description: The write is atomic, brings back the history, and always makes a new revision. Needs the role admin.
+      parameters:
+        - {$ref: "#/components/parameters/id"}
+        - {name: If-Match, in: header, description: "A revision in quotes. The write is refused when the table has another revision.", schema: {type: string}}
+        - {name: From, in: header, description: "As for PUT /v1/table.", schema: {type: string}}
+        - {name: allow_deletes, in: query, description: "As for PUT /v1/table.", schema: {type: integer, minimum: 0, maximum: 2147483647}}
+        - {$ref: "#/components/parameters/keep_tokens"}
+        - {$ref: "#/components/parameters/from_cluster"}
+        - {$ref: "#/components/parameters/force"}
+        - {$ref: "#/components/parameters/message"}
+        - {$ref: "#/components/parameters/wait"}
+        - {$ref: "#/components/parameters/timeout"}
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {schema: {type: string, format: binary}}
+      responses:
+        "200": {$ref: "#/components/responses/written"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/restore/plan:
+    post:
+      operationId: planRestore
+      summary: What a restore would do
+      description: Changes nothing. Needs the role admin.
+      parameters:
+        - {$ref: "#/components/parameters/keep_tokens"}
+        - {$ref: "#/components/parameters/from_cluster"}
+        - {$ref: "#/components/parameters/timeout"}
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {schema: {type: string, format: binary}}
+      responses:
+        "200":
+          description: The plan.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RestorePlan"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/openapi.yaml:
     get:
       operationId: getOpenAPI
@@ -523,6 +577,8 @@ paths:
 components:
   parameters:
     force: {name: force, in: query, description: "Make the change in spite of a warning that blocks it.", schema: {type: boolean}}
+    keep_tokens: {name: keep_tokens, in: query, description: "Keep the cluster's tokens, and ignore those in the backup.", schema: {type: boolean}}
+    from_cluster: {name: from_cluster, in: query, description: "The name of the cluster that the backup must be from. The default is this cluster's name.", schema: {type: string}}
     timeout: {name: timeout, in: query, description: "The time within which the agent must respond, such as 10s; at most 10m.", schema: {type: string, default: 10s}}
     since: {name: since, in: query, description: "Ids of events, separated by commas, at most one of each node. Only events after these are returned, as long as the nodes remember them.", schema: {type: string}}
     wait: {name: wait, in: query, description: "Which kernels must hold the write before the response: those of all reachable directors, the leader's, or none.", schema: {type: string, enum: [all, leader, none], default: all}}
@@ -844,6 +900,41 @@ components:
           description: Directors whose kernels do not hold the write yet.
           items: {$ref: "#/components/schemas/PendingNode"}
         skipped: {type: array, items: {type: string}, description: "Unreachable directors, which the write did not wait for."}
+        vips: {$ref: "#/components/schemas/VIPChange"}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
+        restored: {$ref: "#/components/schemas/Restored"}
+    BackupInfo:
+      type: object
+      required: [cluster, node, time, revision, services, vip_count, drains, tokens]
+      properties:
+        cluster: {type: string}
+        node: {type: string, description: "The node that made the backup."}
+        time: {type: string, format: date-time}
+        revision: {type: integer}
+        services: {type: integer}
+        vip_count: {type: integer}
+        drains: {type: integer, description: "The number of drained real servers."}
+        tokens: {type: integer}
+    Restored:
+      type: object
+      description: What a restore brings besides the table.
+      required: [backup]
+      properties:
+        backup: {$ref: "#/components/schemas/BackupInfo"}
+        changes: {type: array, items: {$ref: "#/components/schemas/RestoredItem"}}
+    RestoredItem:
+      type: object
+      required: [kind, name]
+      properties:
+        kind: {type: string, description: "server, director or token."}
+        name: {type: string}
+        before: {type: string, description: "As text. Missing if there is no such drain or token, or the director has its defaults."}
+        after: {type: string, description: "Like before."}
+    RestorePlan:
+      type: object
+      required: [restored]
+      properties:
+        restored: {$ref: "#/components/schemas/Restored"}
         vips: {$ref: "#/components/schemas/VIPChange"}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
     Proposal:
@@ -1227,7 +1318,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, repaired. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         from: {type: string, description: "The moment from which the first step is counted."}

@@ -98,6 +98,11 @@ func TestOpenAPISchemas(t *testing.T) {
 		"ServiceState":     reflect.TypeFor[ServiceState](),
 		"DestinationState": reflect.TypeFor[DestinationState](),
 
+		"BackupInfo":   reflect.TypeFor[BackupInfo](),
+		"Restored":     reflect.TypeFor[Restored](),
+		"RestoredItem": reflect.TypeFor[RestoredItem](),
+		"RestorePlan":  reflect.TypeFor[RestorePlan](),
+
 		"ProbeResult": reflect.TypeFor[ProbeResult](),
 		"ProbeStep":   reflect.TypeFor[ProbeStep](),
 
@@ -120,7 +125,7 @@ func TestOpenAPISchemas(t *testing.T) {
 		"FieldError":       reflect.TypeFor[FieldError](),
 	}
 	// Responses; requests may omit defaults.
-	answers := []string{"WriteResult", "Revision", "TableChange", "Difference", "PendingNode", "Status", "NodeStatus", "ConnectionStatus", "Repaired", "ObjectError", "Events", "Event", "Step", "SilentNode", "HealthReport", "HealthCount", "ServerHealth", "ServicesReport", "ServiceState", "DestinationState", "ProbeResult", "ProbeStep", "Member", "DrainedServer", "DrainResult", "Connections", "Why", "WhyService", "Cause", "Whoami", "Token", "CreatedToken", "Problem", "FieldError", "Daemon"}
+	answers := []string{"BackupInfo", "Restored", "RestoredItem", "RestorePlan", "WriteResult", "Revision", "TableChange", "Difference", "PendingNode", "Status", "NodeStatus", "ConnectionStatus", "Repaired", "ObjectError", "Events", "Event", "Step", "SilentNode", "HealthReport", "HealthCount", "ServerHealth", "ServicesReport", "ServiceState", "DestinationState", "ProbeResult", "ProbeStep", "Member", "DrainedServer", "DrainResult", "Connections", "Why", "WhyService", "Cause", "Whoami", "Token", "CreatedToken", "Problem", "FieldError", "Daemon"}
 	for name, typ := range types {
 		schema := doc.Components.Schemas[name]
 		if schema == nil {

@@ -54,6 +54,9 @@ func (rs *resources) routes() map[string]route {
 		"GET /v1/tokens":                       {administer, rs.getTokens},
 		"POST /v1/tokens":                      {administer, rs.postToken},
 		"DELETE /v1/tokens/{name}":             {administer, rs.deleteToken},
+		"GET /v1/backup":                       {administer, rs.getBackup},
+		postRestore:                            {administer, rs.postRestore},
+		postRestorePlan:                        {administer, rs.postRestorePlan},
 		"GET /v1/openapi.yaml":                 {read, rs.getOpenAPI},
 	}
 }

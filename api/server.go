@@ -90,6 +90,8 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 			switch pattern {
 			case postPlan, putTable:
 				limit = ipvs.MaxDocument
+			case postRestore, postRestorePlan:
+				limit = MaxBackup
 			case getStream:
 				begin = untilShutdown
 			}

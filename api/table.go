@@ -166,6 +166,11 @@ func (w *Write) conditions(r *http.Request) error {
 }
 
 func (rs *resources) write(w http.ResponseWriter, r *http.Request, write Write) error {
+	return commit(w, r, write, rs.agent.Write)
+}
+
+// commit completes write from the headers and parameters of r, and answers with the result of do.
+func commit(w http.ResponseWriter, r *http.Request, write Write, do func(context.Context, Write) (WriteResult, error)) error {
 	if err := write.conditions(r); err != nil {
 		return err
 	}
@@ -203,7 +208,7 @@ func (rs *resources) write(w http.ResponseWriter, r *http.Request, write Write) 
 	default:
 		return NewProblem(Malformed, fmt.Sprintf("wait %q: want all, leader or none", write.Wait))
 	}
-	result, err := rs.agent.Write(r.Context(), write)
+	result, err := do(r.Context(), write)
 	switch {
 	case err != nil && KindOf(err) == Internal && r.Context().Err() != nil:
 		return NewProblem(Unknown, err.Error())
@@ -226,6 +231,26 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	if err := c.checkUnderstood(ctx, w); err != nil {
 		return WriteResult{}, err
 	}
+	query := w.query()
+	var result writeAnswer
+	var err error
+	switch {
+	case w.Rollback != nil:
+		_, err = c.do(ctx, http.MethodPost, revisionPath(*w.Rollback)+"/rollback?"+query.Encode(), nil, w, &result)
+	case w.Replace != nil:
+		doc := *w.Replace
+		doc.Services = orEmpty(doc.Services)
+		_, err = c.do(ctx, http.MethodPut, "/v1/table?"+query.Encode(), w.header(), doc, &result)
+	default:
+		_, err = c.do(ctx, http.MethodPost, "/v1/changes?"+query.Encode(), nil, w, &result)
+	}
+	if err != nil {
+		return WriteResult{}, err
+	}
+	return result.result(w), nil
+}
+
+func (w Write) query() url.Values {
 	query := url.Values{}
 	if w.Wait != "" {
 		query.Set("wait", string(w.Wait))
@@ -245,29 +270,19 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	if w.Force {
 		query.Set("force", "true")
 	}
-	var result writeAnswer
-	var err error
-	switch {
-	case w.Rollback != nil:
-		_, err = c.do(ctx, http.MethodPost, revisionPath(*w.Rollback)+"/rollback?"+query.Encode(), nil, w, &result)
-	case w.Replace != nil:
-		header := http.Header{headerID: {w.ID}}
-		if w.By != "" {
-			header.Set("From", w.By)
-		}
-		if w.IfRevision != nil {
-			header.Set("If-Match", etag(*w.IfRevision))
-		}
-		doc := *w.Replace
-		doc.Services = orEmpty(doc.Services)
-		_, err = c.do(ctx, http.MethodPut, "/v1/table?"+query.Encode(), header, doc, &result)
-	default:
-		_, err = c.do(ctx, http.MethodPost, "/v1/changes?"+query.Encode(), nil, w, &result)
+	return query
+}
+
+// header is for a request whose body is not w.
+func (w Write) header() http.Header {
+	header := http.Header{headerID: {w.ID}}
+	if w.By != "" {
+		header.Set("From", w.By)
 	}
-	if err != nil {
-		return WriteResult{}, err
+	if w.IfRevision != nil {
+		header.Set("If-Match", etag(*w.IfRevision))
 	}
-	return result.result(w), nil
+	return header
 }
 
 func etag(revision uint64) string { return fmt.Sprintf("%q", strconv.FormatUint(revision, 10)) }

@@ -34,6 +34,8 @@ type BackupOrigin struct {
 	ClusterID string    `json:"cluster_id"`
 	Node      string    `json:"node"`
 	Time      time.Time `json:"time"`
+	// Authority is the fingerprint that the clients with tokens trust, in hexadecimal; empty if the secret sets none.
+	Authority string `json:"authority,omitempty"`
 	// Unconfirmed is a revision that the backup leaves out, because it was awaiting confirmation.
 	Unconfirmed uint64 `json:"unconfirmed,omitempty"`
 }
@@ -62,7 +64,11 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	if err := errors.Join(json.NewEncoder(zip).Encode(origin), writeSnapshot(zip, saved), zip.Close()); err != nil {
 		return nil, fmt.Errorf("encode the backup: %w", err)
 	}
-	return append(backupLine(packed.Bytes()), packed.Bytes()...), nil
+	file := append(backupLine(packed.Bytes()), packed.Bytes()...)
+	if len(file) > MaxBackup {
+		return nil, fmt.Errorf("the backup would be larger than the limit of %d MiB; save the table with ipvs-ha get", MaxBackup>>20)
+	}
+	return file, nil
 }
 
 func backupLine(packed []byte) []byte {
@@ -135,9 +141,31 @@ func (b *Backup) unpack(packed []byte) error {
 	return nil
 }
 
-// Continues reports whether b is a later state of the cluster of earlier, or of a cluster that was
+// Empty reports whether the table of b serves nothing: it has no destination, and lists no VIP.
+func (b *Backup) Empty() bool {
+	doc := b.State.table.Document()
+	return DefaultLossLimit(doc) == LossLimit{} && len(b.State.table.WithoutServices().VIPs()) == 0
+}
+
+// Replaces returns why the file of b must not take the place of an earlier one, or nil.
+func (b *Backup) Replaces(earlier *Backup) error {
+	held := fmt.Sprintf("it holds revision %d of cluster %s", earlier.State.revision, earlier.Cluster)
+	switch {
+	case b.Cluster != earlier.Cluster:
+		return fmt.Errorf("%s, and this is cluster %s", held, b.Cluster)
+	case b.Empty() && !earlier.Empty(), b.State.table.Len() == 0 && earlier.State.table.Len() > 0:
+		return fmt.Errorf("%s, and the table has been emptied since, or the cluster was rebuilt", held)
+	case b.continues(earlier):
+		return nil
+	case b.ClusterID == earlier.ClusterID:
+		return fmt.Errorf("%s, which is newer than the cluster's revision %d", held, b.State.revision)
+	}
+	return fmt.Errorf("%s, which this cluster's history lacks: the cluster was rebuilt, or is another one of the same name", held)
+}
+
+// continues reports whether b is a later state of the cluster of earlier, or of a cluster that was
 // restored or recovered from it.
-func (b *Backup) Continues(earlier *Backup) bool {
+func (b *Backup) continues(earlier *Backup) bool {
 	if b.ClusterID == earlier.ClusterID {
 		return b.State.revision >= earlier.State.revision
 	}

@@ -29,6 +29,8 @@ type Revision struct {
 	Message string       `json:"message,omitempty"`
 	Confirm ipvs.Seconds `json:"confirm,omitempty"`
 
+	Restore bool `json:"restore,omitempty"` // a backup brought the table, and earlier revisions
+
 	// kept counts the services and destinations that the history has held for all tables before this
 	// one. The difference between two revisions is the cost of the tables in between.
 	kept int
@@ -60,6 +62,7 @@ func (s State) record(former State, c Command, d ipvs.Difference) State {
 		Number: s.revision, Difference: d, Table: s.table,
 		Time: c.Time, By: c.By, Node: c.Node, Message: c.Message, Confirm: c.Confirm,
 	}
+	_, added.Restore = c.Request.(restore)
 	added.kept = history[len(history)-1].kept + onlyIn(former.table, s.table)
 	for len(history) == maxHistory || added.kept-history[0].kept > maxKept {
 		history = history[1:]

@@ -2,6 +2,7 @@
 package durable
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -15,24 +16,30 @@ func Replace(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	return finish(file, path, data)
+	return finish(file, path, data, false)
 }
 
 // ReplaceShared is Replace for a directory that others write to. Its temporary file is always a new one, so the
-// result has mode 0600, but a crash may leave that file behind.
+// result has mode 0600, but a crash may leave that file behind. It reads the file back before it replaces path.
 func ReplaceShared(path string, data []byte) error {
 	file, err := os.CreateTemp(filepath.Dir(path), ".ipvs-ha-*.new")
 	if err != nil {
 		return err
 	}
-	return finish(file, path, data)
+	return finish(file, path, data, true)
 }
 
 // finish writes and closes file, and renames it to path.
-func finish(file *os.File, path string, data []byte) error {
+func finish(file *os.File, path string, data []byte, verify bool) error {
 	_, err := file.Write(data)
 	if err == nil {
 		err = file.Sync()
+	}
+	if err == nil && verify {
+		var read []byte
+		if read, err = os.ReadFile(file.Name()); err == nil && !bytes.Equal(read, data) {
+			err = errors.New("the file does not hold what was written to it")
+		}
 	}
 	if err := errors.Join(err, file.Close()); err != nil {
 		_ = os.Remove(file.Name()) // it would keep a full disk full

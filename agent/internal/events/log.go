@@ -42,6 +42,7 @@ const (
 	VIPsRemoved = "vips-removed"
 
 	RolledBack = "rolled-back" // a change to the table was not confirmed in time
+	Restored   = "restored"    // a backup; only on the node that received it
 	Repaired   = "repaired"    // this node's replicated state was replaced
 )
 

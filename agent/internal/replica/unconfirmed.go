@@ -87,7 +87,10 @@ func (r *Replica) undo(ctx context.Context, s fsm.State, log *events.Log) {
 // rollbackMessage returns the message that the history shows for a rollback. reason may be empty. It is truncated
 // if the message would be too long.
 func rollbackMessage(to uint64, reason string) string {
-	message := fmt.Sprintf("rollback to revision %d", to)
+	return withReason(fmt.Sprintf("rollback to revision %d", to), reason)
+}
+
+func withReason(message, reason string) string {
 	if reason != "" {
 		message += ": " + reason
 	}

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,8 +41,8 @@ func (v *vipHistory) of(history []*fsm.Revision) []*api.VIPChange {
 	return changes
 }
 
-// ReportVIPs adds events for the VIPs that changes through this node add and remove. It follows the history, which also
-// has automatic rollbacks, and writes whose answer was lost.
+// ReportVIPs adds events for the VIPs that changes through this node add and remove, and for restores. It follows the
+// history, which also has automatic rollbacks, and writes whose answer was lost.
 func (r *Replica) ReportVIPs(ctx context.Context, log *events.Log) error {
 	since := r.started // earlier revisions were reported by an earlier run
 	if !r.CatchUp(ctx) {
@@ -52,7 +53,11 @@ func (r *Replica) ReportVIPs(ctx context.Context, log *events.Log) error {
 		state := r.machine.State()
 		history := state.History()
 		for i, h := range history {
-			if i > 0 && h.Number > seen && h.Node == r.name && !h.Time.Before(since) {
+			// What precedes a restore may have come with the backup, and happened long ago.
+			if i > 0 && h.Number > seen && h.Node == r.name && !h.Time.Before(since) && !slices.ContainsFunc(history[i+1:], isRestore) {
+				if h.Restore {
+					log.Add(api.Event{Kind: events.Restored, Cause: "a backup was restored" + origin(h)})
+				}
 				reportVIPs(log, h, impact.VIPs(history[i-1].Table, h.Table))
 			}
 		}
@@ -69,17 +74,23 @@ func reportVIPs(log *events.Log, h *fsm.Revision, c *api.VIPChange) {
 	if c == nil {
 		return
 	}
-	origin := fmt.Sprintf(" in revision %d", h.Number)
-	if h.By != "" {
-		origin += " by " + h.By
-	}
-	if h.Message != "" {
-		origin += ": " + h.Message
-	}
 	if len(c.Removed) > 0 {
-		log.Add(api.Event{Kind: events.VIPsRemoved, Cause: impact.Describe(&api.VIPChange{Removed: c.Removed}) + origin})
+		log.Add(api.Event{Kind: events.VIPsRemoved, Cause: impact.Describe(&api.VIPChange{Removed: c.Removed}) + origin(h)})
 	}
 	if len(c.Added) > 0 {
-		log.Add(api.Event{Kind: events.VIPsAdded, Cause: impact.Describe(&api.VIPChange{Added: c.Added}) + origin})
+		log.Add(api.Event{Kind: events.VIPsAdded, Cause: impact.Describe(&api.VIPChange{Added: c.Added}) + origin(h)})
 	}
+}
+
+func isRestore(h *fsm.Revision) bool { return h.Restore }
+
+func origin(h *fsm.Revision) string {
+	text := fmt.Sprintf(" in revision %d", h.Number)
+	if h.By != "" {
+		text += " by " + h.By
+	}
+	if h.Message != "" {
+		text += ": " + h.Message
+	}
+	return text
 }

@@ -15,7 +15,12 @@ import (
 
 // Write implements api.Agent. It refuses an invalid write before it reaches the log, commits
 // a valid one, and waits for the kernels that w.Wait names.
-func (r *Replica) Write(ctx context.Context, w api.Write) (written api.WriteResult, err error) {
+func (r *Replica) Write(ctx context.Context, w api.Write) (api.WriteResult, error) {
+	return r.write(ctx, w, nil)
+}
+
+// write is Write. If restore is not nil, it is the request that brings w.Replace.
+func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (written api.WriteResult, err error) {
 	defer func(began time.Time) { r.recorder.Write(time.Since(began), err) }(time.Now())
 	command := fsm.Command{V: fsm.Version, ID: w.ID, By: w.By, IfRevision: w.IfRevision, Confirm: w.Confirm, Only: w.Only, Request: fsm.Edit(w.Changes)}
 	message := w.Message
@@ -24,6 +29,9 @@ func (r *Replica) Write(ctx context.Context, w api.Write) (written api.WriteResu
 		command.Request, message = fsm.Rollback{To: *w.Rollback}, rollbackMessage(*w.Rollback, message)
 	case w.Replace != nil:
 		command.Request = fsm.Replace(*w.Replace)
+		if restore != nil {
+			command.Request = restore
+		}
 		limit := fsm.DefaultLossLimit(*w.Replace)
 		if w.AllowDeletes != nil {
 			limit = fsm.LossLimit{Services: *w.AllowDeletes}
