@@ -136,7 +136,7 @@ Exit status:
 	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), relayCommand(), importCommand(), recoverCommand(), releaseCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
 	for _, c := range []*cobra.Command{
 		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), serviceCommand(&o), destinationCommand(&o),
-		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o),
+		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),
 		statusCommand(&o), topCommand(&o), healthCommand(&o), checkCommand(&o), whyCommand(&o), eventsCommand(&o), membersCommand(&o), transferCommand(&o), reconcileCommand(&o), timingCommand(&o),
 		drainCommand(&o), undrainCommand(&o), preferCommand(&o), tokenCommand(&o), uiCommand(&o),
 	} {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
 )
@@ -167,6 +168,9 @@ func readFile(cmd *cobra.Command, file string) (data []byte, name string, err er
 		in, name = f, file
 	}
 	data, err = io.ReadAll(io.LimitReader(in, ipvs.MaxDocument+1))
+	if fsm.IsBackup(data) {
+		return nil, "", fmt.Errorf("%s is a backup, not a table; to restore it, run: ipvs-ha restore %s", name, file)
+	}
 	if err == nil && len(data) > ipvs.MaxDocument {
 		err = fmt.Errorf("larger than the limit of %d MiB", ipvs.MaxDocument>>20)
 	}
