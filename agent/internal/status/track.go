@@ -52,7 +52,7 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 				text += " with primary: true"
 			}
 			switch {
-			case slices.Contains(n.Track, t):
+			case slices.Contains(n.Track, t), slices.Contains(n.Track, api.Tracked{Kind: t.Kind, Name: t.Name, Primary: true}):
 			case countLike(n.Track, t) < countLike(other.Track, t):
 				lacks = append(lacks, text)
 			case t.Kind != "interface": // each host has its own names

@@ -40,6 +40,9 @@ func TestTrackDiffers(t *testing.T) {
 			v.nodes[i].Track = received.Track
 		}
 		compareTracks(v.nodes)
+		if strings.Contains(c.d1, "primary") && len(v.nodes[0].Faults) > 0 {
+			t.Errorf("the director with the key is blamed: %v", v.nodes[0].Faults)
+		}
 		if _, got, _ := strings.Cut(told(v, 0), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("[%s] and [%s]: %q, want %q", c.d1, c.d2, got, c.want)
 		}
