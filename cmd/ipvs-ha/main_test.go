@@ -1038,7 +1038,7 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 		}
 	}
 	check(newRoot())
-	pinned := []string{"agent", "apply", "check", "checker", "cluster", "confirm", "destination", "drain", "edit", "events", "get", "health", "history", "import", "ipvsadm", "login", "man", "members", "plan", "prefer", "reconcile", "recover", "relay", "release", "rollback", "service", "setup", "status", "timing", "token", "top", "transfer", "turn", "ui", "undrain", "version", "why"}
+	pinned := []string{"agent", "apply", "backup", "check", "checker", "cluster", "confirm", "destination", "drain", "edit", "events", "get", "health", "history", "import", "ipvsadm", "login", "man", "members", "plan", "prefer", "reconcile", "recover", "relay", "release", "restore", "rollback", "service", "setup", "status", "timing", "token", "top", "transfer", "turn", "ui", "undrain", "version", "why"}
 	var names []string
 	for _, c := range newRoot().Commands() {
 		names = append(names, c.Name())
