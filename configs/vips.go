@@ -36,9 +36,21 @@ func ruleKeys(r *ipvs.Rule) []key {
 	return []key{
 		{name: "from", read: text(&r.From, nil)},
 		{name: "to", read: text(&r.To, nil)},
-		{name: "fwmark", read: number(&r.FWMark, 1, math.MaxUint32)},
+		{name: "fwmark", read: firewallMark(&r.FWMark)},
 		{name: "table", read: routingTable(&r.Table)},
 		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32)},
+	}
+}
+
+// firewallMark reads a number, also in hexadecimal, as ip rule and nft print it.
+func firewallMark(to *uint32) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		digits, hex := strings.CutPrefix(n.Value, "0x")
+		if mark, err := strconv.ParseUint(digits, 16, 32); hex && err == nil && mark > 0 && plain(n, yaml.ScalarNode) {
+			*to = uint32(mark)
+			return
+		}
+		number(to, 1, math.MaxUint32)(f, path, n)
 	}
 }
 

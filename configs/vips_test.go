@@ -14,7 +14,7 @@ vips:
   - address: 192.0.2.5/29
     label: eth0:web
     routes: &shared [{to: default, via: 192.0.2.1, metric: 5, table: main, source: 192.0.2.5}]
-    rules: [{from: 192.0.2.5, to: 10.0.0.0/8, fwmark: 2, table: 100, priority: 9}]
+    rules: [{from: 192.0.2.5, to: 10.0.0.0/8, fwmark: 0x12, table: 100, priority: 9}]
   - {address: 192.0.2.6/29, routes: *shared}
   - {address: "2001:db8::5/64", routes: [{to: "::/0", via: "2001:db8::"}]}
 `), "t.yaml")
@@ -24,7 +24,7 @@ vips:
 	want := ipvs.VIP{
 		Prefix: netip.MustParsePrefix("192.0.2.5/29"), Label: "eth0:web",
 		Routes: ipvs.ListOf(ipvs.Route{To: "default", Via: netip.MustParseAddr("192.0.2.1"), Metric: 5, Table: 254, Source: netip.MustParseAddr("192.0.2.5")}),
-		Rules:  ipvs.ListOf(ipvs.Rule{From: "192.0.2.5", To: "10.0.0.0/8", FWMark: 2, Table: 100, Priority: 9}),
+		Rules:  ipvs.ListOf(ipvs.Rule{From: "192.0.2.5", To: "10.0.0.0/8", FWMark: 18, Table: 100, Priority: 9}),
 	}
 	if got := doc.VIPs.List[0]; got != want {
 		t.Errorf("got %v, want %v", got, want)
@@ -50,6 +50,7 @@ func TestRouteMistakes(t *testing.T) {
 		{"routes: [{to: 10.0.0.1, source: 192.0.2.6}]", "not in vips"},
 		{"routes: [{to: 10.0.0.1, table: 255}]", "local routes"},
 		{"routes: [{to: default, via: 192.0.2.1}, {to: 0.0.0.0/0, via: 192.0.2.2, table: main}]", "routes[1]: vips[0].routes[0] has the same destination"},
+		{"rules: [{fwmark: 0x0, table: 5}]", "not a whole number"},
 		{"rules: [{table: 5}]", "needs from, to or fwmark"},
 		{"rules: [{fwmark: 1, table: 5}, {fwmark: 1, from: all, table: 6}]", "another priority"},
 		{"rules: [" + strings.Repeat("{fwmark: 1, table: 5},", ipvs.MaxRoutes+1) + "]", "the limit is 1024"},

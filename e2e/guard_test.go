@@ -53,11 +53,32 @@ func TestMistakenVIPs(t *testing.T) {
 	}
 	try("{address: 10.9.0.100, routes: [{to: default, via: 10.90.0.1}]}", "plan -f -", 0, "the next hop must be in the subnet")
 	try("{address: 10.9.0.100, routes: [{to: 192.0.2.0/24, via: 10.9.0.1}]}", "plan -f -", 0, "this host already has a route")
+	for vip, words := range map[string]string{
+		"{address: 10.9.0.255}":        "broadcast address of 10.9.0.0/24",
+		"{address: 10.9.0.100/2}":      "0.0.0.0/2 is wider than 10.9.0.0/24",
+		`{address: "2001:db8::100/6"}`: "is wider than 2001:db8::/64",
+		"{address: 10.9.0.100, routes: [{to: default, via: 10.9.0.78, table: 7}]}":           "10.9.0.78 does not answer",
+		`{address: "2001:db8::100", routes: [{to: default, via: "2001:db8::78", table: 7}]}`: "2001:db8::78 does not answer",
+	} {
+		await(vip, "plan -f -", words)
+	}
+	const routed, misrouted = "{address: 10.9.0.100, routes: [{to: default, via: 10.9.0.77, table: 7}]}", "{address: 10.9.0.100, routes: [{to: default, via: 10.90.0.77, table: 7}]}"
+	l.await("no warning of a gateway that answers", func() error {
+		if out, _ := n.haInput(table(routed), "plan", "-f", "-"); strings.Contains(out, "warning") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	try("", "plan -f -", 0, "--allow-deletes 1")
 	try("", "apply -f - --allow-deletes 0", 1, "remove the VIP 10.9.0.100")
 	try("", "rollback", 1, "remove the VIP 10.9.0.100")
 	try(good+", {address: 10.90.0.100}", "apply -f - --force", 4, "no director can take")
 	try("", "rollback", 0, "VIP 10.90.0.100 removed")
+
+	try(misrouted, "apply -f -", 4, "no director can install")
+	try(routed, "apply -f -", 0, "settings changed")
+	try(misrouted, "apply -f -", 1, "no director can install")
+	try(good, "apply -f -", 0, "removes the route to default")
 
 	serving := func(vips int, atLeast int64) (seconds int64) {
 		t.Helper()

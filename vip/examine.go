@@ -23,11 +23,21 @@ type Prospect struct {
 	Own      bool             // and the host has no other address in that subnet
 	Rival    net.HardwareAddr // of another host that answers for the address
 	Unasked  error            // why the neighbours could not be asked
+	Subnet   string           // what looks mistyped, given the subnets of this host
+	Diverts  string           // which route or rule would send the packets to another node elsewhere
+	Absent   netip.Addr       // a next hop of its routes that does not answer
 }
 
-// Examine returns the prospect of each address, and changes nothing. It asks the neighbours for those in probe that
+// Inquiry is what Examine needs besides the addresses.
+type Inquiry struct {
+	Probe map[netip.Addr]bool // the VIPs and next hops to ask the neighbours for
+	Self  netip.Addr          // this node's address in the cluster
+	Peers []netip.Addr        // those of the other nodes
+}
+
+// Examine returns the prospect of each address, and changes nothing. It asks the neighbours only about addresses that
 // this host could take, which takes about 100 ms.
-func (k *Keeper) Examine(ctx context.Context, all []Address, probe map[netip.Addr]bool) ([]Prospect, error) {
+func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prospect, error) {
 	n, err := openNetwork()
 	if err != nil {
 		return nil, err
@@ -44,39 +54,62 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, probe map[netip.Add
 	all = h.withPrimaryNames(all)
 	recorded, _ := k.recorder.current()
 	list := prospects(h, all, policy{allow: k.allow, recorded: recorded, admitted: k.Status().Served, hops: hops})
-	refused, err := refusedRouting(ctx, h, all, k.allow)
+	refused, diverting, err := examineRouting(ctx, h, all, k.allow, q)
 	if err != nil {
 		return nil, err
 	}
 	for i, a := range all {
-		list[i].Routing = refused[a.withoutSubnet().String()]
+		name := a.withoutSubnet().String()
+		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[name], diverting[name], h.oddSubnet(a)
 	}
+	askNeighbours(ctx, h, all, q.Probe, list)
+	return list, nil
+}
 
+// askNeighbours adds to list what the neighbours answer for the addresses in probe.
+func askNeighbours(ctx context.Context, h host, all []Address, probe map[netip.Addr]bool, list []Prospect) {
 	type segment struct {
 		name string
 		ipv4 bool
 	}
-	asked := map[segment]map[netip.Addr]*Prospect{}
+	asked := map[segment]map[netip.Addr][]int{} // indexes of the VIPs that an answer concerns
 	for i, a := range all {
-		if probe[a.Addr()] && list[i].Obstacle == "" && !h.links[a.Interface].NoARP {
-			s := segment{a.Interface, a.Addr().Is4()}
-			if asked[s] == nil {
-				asked[s] = map[netip.Addr]*Prospect{}
+		if list[i].Obstacle != "" || h.links[a.Interface].NoARP {
+			continue
+		}
+		targets := []netip.Addr{a.Addr()}
+		if list[i].Routing == "" { // nothing is sent for a next hop that this host refuses
+			for _, r := range a.Routes.Items() {
+				targets = append(targets, r.Via)
 			}
-			asked[s][a.Addr()] = &list[i]
+		}
+		s := segment{a.Interface, a.Addr().Is4()}
+		for _, target := range targets {
+			if probe[target] {
+				if asked[s] == nil {
+					asked[s] = map[netip.Addr][]int{}
+				}
+				asked[s][target] = append(asked[s][target], i)
+			}
 		}
 	}
 	var wg sync.WaitGroup
-	for s, results := range asked {
+	for s, concerned := range asked { // each VIP is in one segment
 		wg.Go(func() {
-			rivals, err := whoHas(ctx, h, h.links[s.name], slices.Collect(maps.Keys(results)))
-			for a, p := range results {
-				p.Rival, p.Unasked = rivals[a], err
+			targets := slices.SortedFunc(maps.Keys(concerned), netip.Addr.Compare)
+			found, err := whoHas(ctx, h, h.links[s.name], targets)
+			for _, target := range targets {
+				for _, i := range concerned[target] {
+					if list[i].Unasked = err; target == all[i].Addr() {
+						list[i].Rival = found[target]
+					} else if err == nil && found[target] == nil {
+						list[i].Absent = target
+					}
+				}
 			}
 		})
 	}
 	wg.Wait()
-	return list, nil
 }
 
 // prospects makes the plan that the Keeper would make once it has recorded the addresses.
@@ -95,16 +128,23 @@ func prospects(h host, all []Address, r policy) []Prospect {
 	return list
 }
 
-// refusedRouting returns why this host would not install a route or a rule, by VIP.
-func refusedRouting(ctx context.Context, h host, all []Address, allow []netip.Prefix) (map[string]string, error) {
-	accepted, refused := planRouting(h, all, allow)
+// examineRouting returns, by VIP, why this host would not install a route or a rule, and which would divert the
+// cluster's packets.
+func examineRouting(ctx context.Context, h host, all []Address, allow []netip.Prefix, q Inquiry) (refused, diverting map[string]string, err error) {
+	accepted, disallowed := planRouting(h, all, allow)
 	var reader fib.Conn
 	defer reader.Close()
+	paths := peerPaths{}
 	c := conflicts{wake: notify.NewPing(), changed: func() {}}
 	_, _ = c.check(accepted) // tells read what to look for
-	c.read(ctx, reader.Foreign)
+	c.read(ctx, func(ctx context.Context, visit func(fib.Entry)) error {
+		return reader.Foreign(ctx, func(e fib.Entry) {
+			paths.note(e, q.Peers)
+			visit(e)
+		})
+	})
 	blocked, err := c.check(accepted)
-	return byObject(slices.Concat(refused, blocked)), cmp.Or(err, ctx.Err())
+	return byObject(slices.Concat(disallowed, blocked)), byObject(paths.diverted(accepted, q)), cmp.Or(err, ctx.Err())
 }
 
 func byObject(faults []fault.Fault) map[string]string {

@@ -20,8 +20,9 @@ type Question struct {
 	Changed []ipvs.VIP `json:"changed,omitempty"`
 	Kept    []ipvs.VIP `json:"kept,omitempty"`
 
-	listed  bool       // the table lists its VIPs
-	omitted []ipvs.VIP // added or changed, but beyond maxExamined
+	listed  bool         // the table lists its VIPs
+	omitted []ipvs.VIP   // added or changed, but beyond maxExamined
+	routed  []netip.Addr // those of Changed whose traffic depends on routes or rules so far
 }
 
 // Ask returns the question about the VIPs that a change adds or alters and, if all is set, about the others too.
@@ -41,6 +42,9 @@ func Ask(before, after ipvs.Table, all bool) Question {
 			q.omitted = append(q.omitted, v)
 		case found:
 			q.Changed = append(q.Changed, v)
+			if !had[i].Routes.IsZero() || !had[i].Rules.IsZero() {
+				q.routed = append(q.routed, v.Prefix.Addr())
+			}
 		default:
 			q.Added = append(q.Added, v)
 		}
@@ -57,13 +61,16 @@ type Answer map[netip.Addr]Finding
 
 // A Finding is what speaks against a VIP on one director.
 type Finding struct {
-	Obstacle string `json:"obstacle,omitempty"` // why the director cannot take it
-	Routing  string `json:"routing,omitempty"`  // why it refuses a route or a rule of the VIP
-	Abstains bool   `json:"abstains,omitempty"` // the director is set up to take no VIPs at all
-	Present  bool   `json:"present,omitempty"`  // another program has put the address on the director
-	Own      bool   `json:"own,omitempty"`      // and the director has no other address in that subnet
-	Rival    string `json:"rival,omitempty"`    // the hardware address of another host that answers for it
-	Unasked  string `json:"unasked,omitempty"`  // why the neighbours could not be asked
+	Obstacle string     `json:"obstacle,omitempty"` // why the director cannot take it
+	Routing  string     `json:"routing,omitempty"`  // why it refuses a route or a rule of the VIP
+	Abstains bool       `json:"abstains,omitempty"` // the director is set up to take no VIPs at all
+	Present  bool       `json:"present,omitempty"`  // another program has put the address on the director
+	Own      bool       `json:"own,omitempty"`      // and the director has no other address in that subnet
+	Rival    string     `json:"rival,omitempty"`    // the hardware address of another host that answers for it
+	Unasked  string     `json:"unasked,omitempty"`  // why the neighbours could not be asked
+	Subnet   string     `json:"subnet,omitempty"`   // why it does not fit the director's subnets
+	Diverts  string     `json:"diverts,omitempty"`  // which route or rule would catch the cluster's packets
+	Absent   netip.Addr `json:"absent,omitzero"`    // a next hop that does not answer
 }
 
 // A Member is a node of the cluster with its answer. A witness has neither Answer nor Silent.
@@ -101,8 +108,19 @@ func (q Question) Judge(members []Member) []api.Warning {
 		if t.rival != "" && t.owner == "" {
 			warn(InUse, false, "another host (%s) already answers for the address; remove it there, or choose a free address", t.rival)
 		}
-		if len(t.unrouted) > 0 {
+		if t.able > 0 && t.routing == 0 {
+			warn(NoRoute, slices.Contains(q.routed, a), "no director can install a route or a rule (%s)", t.unrouted)
+		} else if len(t.unrouted) > 0 {
 			warn(Routing, false, "a route or a rule cannot be installed (%s)", t.unrouted)
+		}
+		if fresh && len(t.diverted) > 0 {
+			warn(Diverts, true, "the active director could be cut off from the other nodes (%s); narrow the route or the rule", t.diverted)
+		}
+		if fresh && len(t.absent) > 0 && len(t.absent) == t.routing { // one director may miss an answer
+			warn(NoGateway, false, "the next hop %s does not answer; check via", t.absent[0])
+		}
+		if fresh && len(t.odd) > 0 {
+			warn(Subnet, false, "check the address and its prefix length (%s)", t.odd)
 		}
 		if fresh && len(t.silent) > 0 {
 			warn(Unchecked, false, "not checked on every director (%s)", t.silent)
@@ -117,7 +135,10 @@ func (q Question) Judge(members []Member) []api.Warning {
 // A tally combines the findings of all members about one VIP.
 type tally struct {
 	able, abstaining         int
+	routing                  int // those of able that accept its routes and rules
 	unable, silent, unrouted reasons
+	diverted, odd            reasons
+	absent                   []netip.Addr
 	present                  []string
 	owner, rival             string
 }
@@ -131,19 +152,22 @@ func count(a netip.Addr, members []Member) (t tally) {
 		if f.Present {
 			t.present = append(t.present, m.Name)
 		}
-		if f.Routing != "" {
-			t.unrouted = append(t.unrouted, reason{m.Name, f.Routing})
+		t.unrouted.add(m.Name, f.Routing)
+		t.diverted.add(m.Name, f.Diverts)
+		t.odd.add(m.Name, f.Subnet)
+		t.silent.add(m.Name, cmp.Or(m.Silent, f.Unasked))
+		t.unable.add(m.Name, f.Obstacle)
+		if f.Absent.IsValid() {
+			t.absent = append(t.absent, f.Absent)
 		}
 		if f.Abstains {
 			t.abstaining++
 		}
-		if why := cmp.Or(m.Silent, f.Unasked); why != "" {
-			t.silent = append(t.silent, reason{m.Name, why})
-		}
-		if f.Obstacle != "" {
-			t.unable = append(t.unable, reason{m.Name, f.Obstacle})
-		} else if m.Answer != nil {
+		if f.Obstacle == "" && m.Answer != nil {
 			t.able++
+			if f.Routing == "" {
+				t.routing++
+			}
 		}
 		t.rival = cmp.Or(t.rival, f.Rival)
 	}
@@ -154,6 +178,12 @@ type (
 	reason  struct{ node, text string }
 	reasons []reason
 )
+
+func (list *reasons) add(node, text string) {
+	if text != "" {
+		*list = append(*list, reason{node, text})
+	}
+}
 
 // String gives each reason once, after its nodes.
 func (list reasons) String() string {

@@ -38,20 +38,31 @@ func TestWarningsAboutServices(t *testing.T) {
 	}
 	const up, down, third = `address: "10.9.0.21:80"`, `address: "10.9.0.22:80"`, `address: "10.9.0.23:80"`
 	const list, none, masq = "\nvips: [{address: 10.9.0.101}]", "services: []", ", forward: masq"
+	const route = "routes: [{to: default, via: 10.9.0.1, table: 7}], "
+	routed := func(keys string) string { return none + "\nvips: [{address: 10.9.0.100, " + keys + "}]" }
+	half := func(table string) string {
+		return strings.Replace(table, "checks:", "health: {fail_open: 50%}, checks:", 1)
+	}
 	for name, tt := range map[string]struct{ before, after, want string }{
-		"weight 0":         {web(up, down), web(up+", weight: 0", down), "servers that fail their checks"},
-		"deleted":          {web(up, down), web(down), "servers that fail their checks"},
-		"the only one":     {web(up), web(up + ", weight: 0"), "new connections fail"},
-		"a backup is left": {web(up, third+", backup: true"), web(third + ", backup: true"), "except backups"},
-		"another is left":  {web(up, third), web(third), ""},
-		"the dead one":     {web(up, down), web(up), ""},
-		"no worse":         {web(down), web(down + ", weight: 2"), ""},
-		"a second method":  {web(up + masq), web(up+masq, third), "10.9.0.23:80 uses droute, but the other servers use masq"},
-		"all change":       {web(up + masq), web(up), ""},
-		"outside the list": {none + list, web(up) + list, "no director takes"},
-		"auto to a list":   {web(up), web(up) + list, "no director takes"},
-		"in the list":      {none, web(up) + "\nvips: [{address: 10.9.0.100/24}]", ""},
-		"a migration":      {none, web(up) + "\nvips: []", ""},
+		"weight 0":            {web(up, down), web(up+", weight: 0", down), "servers that fail their checks"},
+		"deleted":             {web(up, down), web(down), "servers that fail their checks"},
+		"the only one":        {web(up), web(up + ", weight: 0"), "new connections fail"},
+		"a backup is left":    {web(up, third+", backup: true"), web(third + ", backup: true"), "except backups"},
+		"another is left":     {web(up, third), web(third), ""},
+		"failing open":        {half(web(up, down, third)), half(web(up, down)), "to the failed ones too"},
+		"a lost route":        {routed(route), routed(""), "removes the route to default"},
+		"another gateway":     {routed(route), routed(strings.Replace(route, ".1,", ".2,", 1)), ""},
+		"moved behind a rule": {routed("routes: [{to: default, via: 10.9.0.1}]"), routed(route + "rules: [{from: 10.9.0.100, table: 7}]"), ""},
+		"a lost rule":         {routed(route + "rules: [{from: 10.9.0.100, table: 7}]"), routed(route), "the last rule for table 7"},
+		"gone with its VIP":   {routed(route), none, ""},
+		"the dead one":        {web(up, down), web(up), ""},
+		"no worse":            {web(down), web(down + ", weight: 2"), ""},
+		"a second method":     {web(up + masq), web(up+masq, third), "10.9.0.23:80 uses droute, but the other servers use masq"},
+		"all change":          {web(up + masq), web(up), ""},
+		"outside the list":    {none + list, web(up) + list, "no director takes"},
+		"auto to a list":      {web(up), web(up) + list, "no director takes"},
+		"in the list":         {none, web(up) + "\nvips: [{address: 10.9.0.100/24}]", ""},
+		"a migration":         {none, web(up) + "\nvips: []", ""},
 	} {
 		before := table(t, tt.before)
 		got := Of(state{before}, state{before.Replace(table(t, tt.after))}).Warnings
@@ -68,6 +79,11 @@ func TestJudge(t *testing.T) {
 	finds := func(f Finding) Member { return Member{Name: "d", Answer: Answer{a: f}} }
 	able, unable, silent := finds(Finding{}), finds(Finding{Obstacle: "x"}), Member{Silent: "gone"}
 	has, own := finds(Finding{Obstacle: "x", Present: true}), finds(Finding{Obstacle: "x", Present: true, Own: true})
+	via := func(hop string) ipvs.Table {
+		return table(t, "services: []\nvips: [{address: 10.9.0.100, routes: [{to: default, via: "+hop+"}]}]")
+	}
+	rerouted := Ask(via("10.9.0.1"), via("10.90.0.1"), false)
+	refuses, unanswered := finds(Finding{Routing: "x"}), finds(Finding{Absent: a.Next()})
 	abstains := finds(Finding{Obstacle: "x", Abstains: true})
 	for name, tt := range map[string]struct {
 		q       Question
@@ -76,6 +92,13 @@ func TestJudge(t *testing.T) {
 	}{
 		"all can":                  {added, []Member{able, able, {Name: "witness"}}, ""},
 		"none can":                 {added, []Member{unable, unable, {Name: "witness"}}, "no-director!"},
+		"a mistyped route":         {rerouted, []Member{refuses, refuses}, "no-route!"},
+		"a mistyped first route":   {added, []Member{refuses}, "no-route"},
+		"one refuses a route":      {rerouted, []Member{able, refuses}, "routing"},
+		"no gateway":               {rerouted, []Member{unanswered, unanswered}, "no-gateway"},
+		"a missed answer":          {rerouted, []Member{able, unanswered}, ""},
+		"a diversion":              {rerouted, []Member{able, finds(Finding{Diverts: "x"})}, "diverts!"},
+		"known oddities":           {kept, []Member{finds(Finding{Diverts: "x", Subnet: "x"})}, ""},
 		"one can":                  {added, []Member{able, unable}, "few-directors"},
 		"silence is no yes":        {added, []Member{unable, silent}, "no-director! unchecked"},
 		"nobody answers":           {added, []Member{silent}, "unchecked"},

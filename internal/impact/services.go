@@ -56,6 +56,7 @@ func Of(before, after State) api.Plan {
 		}
 	}
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
+	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)
 	return plan
 }
 
@@ -65,6 +66,7 @@ type supply int
 const (
 	nothing supply = iota
 	failing
+	diluted
 	backups
 	healthy
 )
@@ -72,11 +74,14 @@ const (
 var shortages = map[supply]string{
 	nothing: "the change leaves no healthy server, so new connections fail",
 	failing: "the change leaves no healthy server, so new connections go to servers that fail their checks",
+	diluted: "the change leaves so few healthy servers that health.fail_open sends new connections to the failed ones too",
 	backups: "the change leaves no healthy server except backups",
 }
 
 func supplyOf(s *ipvs.Service, e ipvs.Effective) supply {
 	switch standing := s.Standing(e.Verdicts().Of(s.Key), e.Drains()); {
+	case standing.Healthy > 0 && standing.Ignored:
+		return diluted
 	case standing.Healthy > 0:
 		return healthy
 	case standing.Backups:

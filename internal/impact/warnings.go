@@ -18,10 +18,18 @@ const (
 	FewDirectors = "few-directors" // some directors cannot
 	NodeAddress  = "node-address"  // a VIP is the own address of a member
 	InUse        = "in-use"        // another host or program has a VIP
-	Routing      = "routing"       // a director refuses a route or a rule of a VIP
+	Subnet       = "subnet"        // a VIP or its prefix length does not fit a director's subnet
+	Routing      = "routing"       // some directors refuse a route or a rule of a VIP
+	NoRoute      = "no-route"      // all of them do
+	LostRoute    = "lost-route"    // a VIP that stays loses a route, or the last rule for a table
+	NoGateway    = "no-gateway"    // the next hop of a route does not answer
+	Diverts      = "diverts"       // a route or a rule catches the packets between the nodes
 	OddCheck     = "odd-check"     // a check is valid, but hardly does what was meant
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
 )
+
+// ForceHint ends the refusal of a change with a warning that blocks it.
+const ForceHint = "to make the change anyway, add --force (API: force=true)"
 
 const (
 	maxNamed  = 8  // objects in one text

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -30,14 +31,10 @@ func (l *Layer2) Examine(ctx context.Context, q impact.Question) (impact.Answer,
 	if !onHost {
 		return answer, nil
 	}
-	probe := map[netip.Addr]bool{}
-	for _, v := range q.Added {
-		probe[v.Prefix.Addr()] = true
-	}
-	prospects, err := keeper.Examine(ctx, placed, probe)
+	prospects, err := keeper.Examine(ctx, placed, inquiry(q, l.node.State().Members))
 	members := otherMACs(l.node.State().Members) // they speak for themselves
 	for i, p := range prospects {
-		f := impact.Finding{Obstacle: p.Obstacle, Routing: p.Routing, Present: p.Present, Own: p.Own}
+		f := impact.Finding{Obstacle: p.Obstacle, Routing: p.Routing, Present: p.Present, Own: p.Own, Subnet: p.Subnet, Diverts: p.Diverts, Absent: p.Absent}
 		if p.Rival != nil && !slices.Contains(members, fence.MAC(p.Rival)) {
 			f.Rival = p.Rival.String()
 		}
@@ -49,6 +46,28 @@ func (l *Layer2) Examine(ctx context.Context, q impact.Question) (impact.Answer,
 		}
 	}
 	return answer, err
+}
+
+func inquiry(q impact.Question, members []cluster.Member) vip.Inquiry {
+	in := vip.Inquiry{Probe: map[netip.Addr]bool{}}
+	for _, v := range q.Added {
+		in.Probe[v.Prefix.Addr()] = true
+	}
+	for _, v := range slices.Concat(q.Added, q.Changed) {
+		for _, r := range v.Routes.Items() {
+			if r.Via.IsValid() {
+				in.Probe[r.Via] = true
+			}
+		}
+	}
+	for _, m := range members {
+		if a, err := netip.ParseAddrPort(m.Address); err == nil && m.Local {
+			in.Self = a.Addr()
+		} else if err == nil {
+			in.Peers = append(in.Peers, a.Addr())
+		}
+	}
+	return in
 }
 
 // Examine implements Path.

@@ -64,10 +64,16 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	written.Pending = r.awaitKernels(ctx, w.Wait, appliedRequest{
 		Index: index, Revision: result.Revision, Services: touched(w.Changes),
 	})
-	if w.Wait != api.WaitNone && slices.ContainsFunc(plan.Warnings, func(w api.Warning) bool { return w.Code == impact.NoDirector }) {
-		written.Pending = append(written.Pending, api.PendingNode{Node: r.name, Reason: "the table has a VIP that no director can take"})
+	if i := slices.IndexFunc(plan.Warnings, func(w api.Warning) bool { return unfulfilled[w.Code] != "" }); i >= 0 && w.Wait != api.WaitNone {
+		written.Pending = append(written.Pending, api.PendingNode{Node: r.name, Reason: unfulfilled[plan.Warnings[i].Code]})
 	}
 	return written, nil
+}
+
+// unfulfilled has the warnings which mean that no kernel will match the table.
+var unfulfilled = map[string]string{
+	impact.NoDirector: "the table has a VIP that no director can take",
+	impact.NoRoute:    "the table has a route or a rule that no director can install",
 }
 
 // Propose checks and commits a command, and waits until this node has applied it. A state
