@@ -57,6 +57,14 @@ func (l LossLimit) Allows(have, next ipvs.Table, only ipvs.Scope) bool {
 	return l.refuse(have, next, only) == nil
 }
 
+// Refusal returns why Allows is false, or nil.
+func (l LossLimit) Refusal(have, next ipvs.Table, only ipvs.Scope) error {
+	if rejection := l.refuse(have, next, only); rejection != nil {
+		return rejection
+	}
+	return nil
+}
+
 func (l *LossLimit) check() error {
 	if l.Services < 0 || l.Percent < 0 || l.Percent > 100 {
 		return fmt.Errorf("the limit of lost services is %d or %d %%: want 0 or more, and 0 to 100 %%", l.Services, l.Percent)

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -168,14 +170,18 @@ func (o *options) ipvsadmTimeouts(cmd *cobra.Command, c *ipvsadm.Command) error 
 }
 
 // writeSilently commits w and waits for all kernels. Like ipvsadm, it prints nothing on success, except
-// warnings on standard error.
+// warnings and removed VIPs on standard error.
 func writeSilently(ctx context.Context, cmd *cobra.Command, client *api.Client, w api.Write) error {
 	w.Wait, w.By = api.WaitAll, caller()
 	result, err := client.Write(ctx, w)
+	if result.VIPs != nil && len(result.VIPs.Removed) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "ipvs-ha: "+impact.Describe(result.VIPs)+undoHint)
+	}
 	warn(cmd, result.Warnings)
 	switch api.KindOf(err) {
 	case api.Invalid, api.Refused:
-		return &ipvsadm.Error{Text: err.Error(), Status: ipvsadm.StatusRefused}
+		const hint = "to add the service anyway, run ipvs-ha service add with --vip=false or --force" // ipvsadm has neither flag
+		return &ipvsadm.Error{Text: strings.Replace(err.Error(), impact.ForceHint, hint, 1), Status: ipvsadm.StatusRefused}
 	}
 	if err == nil && len(result.Pending) > 0 {
 		return &pendingError{result}

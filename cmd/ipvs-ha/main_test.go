@@ -43,6 +43,8 @@ type fake struct {
 	pending     []api.PendingNode
 	skipped     []string
 	warnings    []api.Warning
+	vips        *api.VIPChange
+	refusal     error  // of writes only
 	still       string // reason why a drained director is still active
 	status      api.Status
 	then        *api.Status // the status after the first change of a member; nil: the same
@@ -75,6 +77,9 @@ func (f *fake) Write(_ context.Context, w api.Write) (api.WriteResult, error) {
 	if f.err != nil {
 		return api.WriteResult{}, f.err
 	}
+	if f.refusal != nil {
+		return api.WriteResult{}, f.refusal
+	}
 	if w.IfRevision != nil && *w.IfRevision != f.revision {
 		return api.WriteResult{}, api.NewProblem(api.Conflict, "the table is at another revision")
 	}
@@ -94,7 +99,7 @@ func (f *fake) Write(_ context.Context, w api.Write) (api.WriteResult, error) {
 	if lost := f.table.Losses(next).Total(); w.AllowDeletes != nil && lost > *w.AllowDeletes {
 		return api.WriteResult{}, api.NewProblem(api.Refused, fmt.Sprintf("%d services would be lost", lost))
 	}
-	result := api.WriteResult{Revision: f.revision, Pending: f.pending, Skipped: f.skipped, Warnings: f.warnings}
+	result := api.WriteResult{Revision: f.revision, Pending: f.pending, Skipped: f.skipped, Warnings: f.warnings, VIPs: f.vips}
 	if d := f.table.Difference(next); d != (ipvs.Difference{}) {
 		f.former, f.table = f.table, next
 		f.revision++

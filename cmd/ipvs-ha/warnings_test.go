@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 )
 
 func TestEveryWriteShowsWarnings(t *testing.T) {
@@ -20,6 +22,19 @@ func TestEveryWriteShowsWarnings(t *testing.T) {
 		if _, errOut, code := c.run(smallTable, strings.Fields(line)...); code != exitOK || errOut != "ipvs-ha: warning: take care\n" {
 			t.Errorf("%s: exit %d, %q", line, code, errOut)
 		}
+	}
+}
+
+func TestIPVSAdmAndVIPs(t *testing.T) {
+	c := newCLI(t)
+	c.must(smallTable, "apply", "-f", "-")
+	c.agent.vips = &api.VIPChange{Removed: []netip.Addr{netip.MustParseAddr("10.9.0.100")}}
+	if out, errOut, code := c.run("", "ipvsadm", "-D", "-t", "10.9.0.100:80"); code != exitOK || out != "" || !strings.Contains(errOut, "VIP 10.9.0.100 removed") {
+		t.Errorf("-D: exit %d, %q, %q", code, out, errOut)
+	}
+	c.agent.refusal = api.NewProblem(api.Refused, impact.ForceHint)
+	if _, errOut, code := c.run("", "ipvsadm", "-A", "-t", "10.90.0.100:80"); code == exitOK || !strings.Contains(errOut, "run ipvs-ha service add") {
+		t.Errorf("-A: exit %d, %q", code, errOut)
 	}
 }
 

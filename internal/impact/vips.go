@@ -50,10 +50,14 @@ func Describe(c *api.VIPChange) string {
 	return strings.Join(parts, ", ")
 }
 
+// Threatened returns a line for a refusal that names the VIPs it has saved.
+func Threatened(vips []netip.Addr) string { return "that would remove " + named("the VIP", vips) }
+
 // Deletions are what a new table takes away from clients.
 type Deletions struct {
 	Services int          // see ipvs.Losses
 	VIPs     []netip.Addr // without a service; any other VIP counts through its services
+	Used     []netip.Addr // those other VIPs
 }
 
 // Deleted returns what after takes away. It visits all services.
@@ -64,7 +68,13 @@ func Deleted(before, after ipvs.Table) Deletions {
 		for s := range before.Services() {
 			used[s.Key.Addr] = true
 		}
-		d.VIPs = slices.DeleteFunc(c.Removed, func(a netip.Addr) bool { return used[a] })
+		for _, a := range c.Removed {
+			if used[a] {
+				d.Used = append(d.Used, a)
+			} else {
+				d.VIPs = append(d.VIPs, a)
+			}
+		}
 	}
 	return d
 }
@@ -82,6 +92,9 @@ func (d Deletions) Of(services int) string {
 	var parts []string
 	if d.Services > 0 {
 		parts = append(parts, fmt.Sprintf("%d of %d services", d.Services, services))
+		if len(d.Used) > 0 {
+			parts[0] += " (with " + named("the VIP", d.Used) + ")"
+		}
 	}
 	if len(d.VIPs) > 0 {
 		parts = append(parts, named("the VIP", d.VIPs))

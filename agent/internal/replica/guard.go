@@ -42,9 +42,9 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		}
 	}
 	if len(blocks) > 0 {
-		return plan, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; to make the change anyway, add --force (API: force=true)")
+		return plan, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
 	}
-	if plan.VIPs != nil {
+	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 {
 		err = limitVIPs(w, c.Limit, before.Table(), after.Table())
 	}
 	if err == nil && w.Rollback != nil {
@@ -53,7 +53,8 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	return plan, err
 }
 
-// limitVIPs applies the limit on deletions to a write that removes VIPs without services, which fsm does not count.
+// limitVIPs applies the limit on deletions to a write that removes VIPs. fsm counts only services, and only in a new
+// table, and its refusal names no address.
 func limitVIPs(w api.Write, limit *fsm.LossLimit, before, after ipvs.Table) error {
 	switch {
 	case w.AllowDeletes != nil:
@@ -64,8 +65,14 @@ func limitVIPs(w api.Write, limit *fsm.LossLimit, before, after ipvs.Table) erro
 		return nil
 	}
 	lost, services := impact.Deleted(before, after), w.Only.Count(before)
-	if len(lost.VIPs) == 0 || !lost.Exceed(*limit, services) {
+	switch {
+	case !lost.Exceed(*limit, services):
 		return nil
+	case len(lost.VIPs) > 0:
+	case w.Rollback != nil && after.Len() == 0:
+		return nil // CheckRollback refuses it
+	case w.Rollback == nil:
+		return api.NewProblem(api.Refused, fmt.Sprintf("%v\n%s", limit.Refusal(before, after, w.Only), impact.Threatened(lost.Used)))
 	}
 	return api.NewProblem(api.Refused, fmt.Sprintf("the new table would remove %s, so nothing was changed; if that is intended, add --allow-deletes %d (API: allow_deletes=%[2]d)",
 		lost.Of(services), lost.Total()))

@@ -43,6 +43,7 @@ func TestGuard(t *testing.T) {
 		"a service and a VIP":    {gateway, api.Write{Replace: empty, AllowDeletes: new(1)}, "--allow-deletes 2 ", ""},
 		"both in a rollback":     {gateway, api.Write{Rollback: new(uint64)}, "--allow-deletes 2 ", ""},
 		"a service counts once":  {auto, api.Write{Replace: empty, AllowDeletes: new(1)}, "", "VIP 10.9.0.100 removed"},
+		"a VIP with a service":   {auto, api.Write{Replace: table(web + "\nvips: []"), AllowDeletes: new(0)}, "that would remove the VIP 10.9.0.100", ""},
 		"a mistyped table":       {auto, api.Write{Replace: mistyped}, "no director can take the address (d1, d2: elsewhere)", ""},
 		"a mistyped new service": {auto, api.Write{Changes: []ipvs.Change{add}}, "--force", ""},
 		"forced":                 {auto, api.Write{Changes: []ipvs.Change{add}, Force: true}, "", "VIP 10.90.0.100 added"},
@@ -80,5 +81,30 @@ func TestGuard(t *testing.T) {
 				t.Errorf("a late retry of the first table: %+v, %v", again, err)
 			}
 		})
+	}
+}
+
+func TestRollbackToServicesWithoutVIPs(t *testing.T) {
+	node := nodetest.New(func(_, _ string, _ []byte) ([]byte, error) { return []byte("{}"), nil })
+	node.Elect("d1", "d1")
+	var revisions []uint64
+	for _, vips := range []string{"[]", "auto"} {
+		doc, err := configs.ParseTable([]byte("services: [{service: 'tcp://10.9.0.100:80'}]\nvips: "+vips), "table")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := node.Replica.Write(t.Context(), api.Write{ID: vips, Replace: &doc, Wait: api.WaitNone})
+		if err != nil {
+			t.Fatal(err)
+		}
+		revisions = append(revisions, got.Revision)
+	}
+	back := api.Write{ID: "back", Rollback: &revisions[0], Wait: api.WaitNone}
+	if _, err := node.Replica.Write(t.Context(), back); api.KindOf(err) != api.Refused || !strings.Contains(err.Error(), "(with the VIP 10.9.0.100)") {
+		t.Fatalf("%v, want a refusal that names the VIP", err)
+	}
+	back.AllowDeletes = new(1)
+	if got, err := node.Replica.Write(t.Context(), back); err != nil || !got.Changed {
+		t.Errorf("with an allowance: %+v, %v", got, err)
 	}
 }
