@@ -129,6 +129,24 @@ func TestTrackedPrimaryBindsAll(t *testing.T) {
 	d2.awaitAnswer(0, "", "status", "--check")
 }
 
+// TestTrackedLinkLocal checks that a link-local gateway is found through each name of its interface.
+func TestTrackedLinkLocal(t *testing.T) {
+	alongside(t)
+	const long = "a-long-alternative-name"
+	c := newCluster(t, vipsOnly, "lan")
+	for _, n := range c.nodes {
+		c.run("ip", "-n", n.ns, "link", "property", "add", "dev", "eth0", "altname", "lan0", "altname", long)
+		n.cluster = unhurried
+		n.config += fmt.Sprintf("track: [{interface: %[1]s}, {gateway: fe80::1%%eth0}, {gateway: fe80::1%%lan0}, {gateway: fe80::1%%%[1]s}]\n", long)
+	}
+	c.host(c.prefix+"g", "10.9.0.60")
+	c.run("ip", "-n", c.prefix+"g", "address", "add", "fe80::1/64", "dev", "eth0", "nodad")
+	c.startAll()
+	for _, n := range c.nodes {
+		c.awaitEligible(n, "")
+	}
+}
+
 // TestTrackedBesideASharedFault checks that the VIP goes where the application works, although another
 // object fails everywhere, and not to the preferred director, whose check has no result.
 func TestTrackedBesideASharedFault(t *testing.T) {

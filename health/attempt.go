@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/netif"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -76,7 +77,7 @@ func (r *route) configure(fd int) error {
 	if r.device == "" {
 		return nil
 	}
-	err := unix.BindToDevice(fd, r.device)
+	err := unix.BindToDevice(fd, netif.Short(r.device))
 	switch {
 	case errors.Is(err, unix.ENODEV):
 		return errNoInterface(r.device)

@@ -16,6 +16,8 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/netif"
 )
 
 func askPing(ctx context.Context, a *attempt) error {
@@ -45,7 +47,7 @@ type pingRoute struct {
 func (p *pings) socket(r route) (*pingSocket, error) {
 	key := pingRoute{is6: r.to.Addr().Is6(), mark: r.mark, device: r.device}
 	if r.device != "" {
-		device, err := net.InterfaceByName(r.device)
+		device, err := netif.ByName(r.device)
 		if err != nil {
 			return nil, errNoInterface(r.device)
 		}
