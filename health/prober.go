@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -24,8 +25,6 @@ type Config struct {
 	// result. Any goroutine may call it.
 	ServiceMark func(service ipvs.ServiceKey, server netip.AddrPort) uint32
 	Logger      *slog.Logger // nil discards messages
-	// Undamped: a target that fails often still needs only Rise successes. It suits checks of a role.
-	Undamped bool
 }
 
 // Certificate names the PEM files of a client certificate. Probes use a renewed file within a
@@ -73,11 +72,13 @@ type Work struct {
 	// After Again changes, the next probe of each target that confirms its result reports it
 	// again, even if it is the same: the caller may need fresh results.
 	Again int
+	// Undamped targets need only Rise successes, however often they have failed. That suits checks of a role.
+	Undamped map[Target]bool
 }
 
 // is reports whether w and o are the same object, without comparing their targets.
 func (w Work) is(o Work) bool {
-	return w.Pace == o.Pace && w.Again == o.Again && w.Checks.Equal(o.Checks) &&
+	return w.Pace == o.Pace && w.Again == o.Again && w.Checks.Equal(o.Checks) && maps.Equal(w.Undamped, o.Undamped) &&
 		len(w.Targets) == len(o.Targets) && (len(w.Targets) == 0 || &w.Targets[0] == &o.Targets[0])
 }
 

@@ -104,7 +104,7 @@ func (l *loop) period(p *probe) time.Duration {
 }
 
 func (l *loop) thresholds(p *probe) thresholds {
-	if l.prober.config.Undamped {
+	if l.work.Undamped[p.target] {
 		return thresholds{p.def.check.Rise, p.def.check.Fall, maxDamping} // at this interval, Rise is the limit
 	}
 	return thresholds{p.def.check.Rise, p.def.check.Fall, l.period(p)}

@@ -12,12 +12,12 @@ import (
 // newProber returns a prober for o alone, and its work.
 func newProber(c health.Config, o Object) (*health.Prober, health.Work) {
 	check, address := o.Check, o.Address.Addr()
-	check.Name, c.Undamped = "track", o.Primary
+	check.Name = "track"
 	if zone := address.Zone(); zone != "" {
 		check.Network, c.Networks = "zone", map[string]string{"zone": zone}
 	}
 	target := health.TargetOf(check, ipvs.ServiceKey{}, netip.AddrPortFrom(address.WithZone(""), o.Address.Port()))
-	return health.New(c), health.Work{Checks: ipvs.Checks{check}, Targets: []health.Target{target}}
+	return health.New(c), health.Work{Checks: ipvs.Checks{check}, Targets: []health.Target{target}, Undamped: map[health.Target]bool{target: o.Primary}}
 }
 
 // watchProbes turns the results of a prober into faults.

@@ -22,6 +22,7 @@ type Judge struct {
 	verdicts ipvs.Verdicts
 
 	list  []health.Target        // the keys of targets; nil = not known
+	roles map[health.Target]bool // see Undamped; nil = not known
 	ramps map[*service]time.Time // next step of each service with a slow start
 	losses
 }
@@ -49,7 +50,11 @@ func (j *Judge) SetTable(t ipvs.Table, d ipvs.Drains, now time.Time) {
 	}
 	former := make([][]server, len(edited))
 	for i, s := range edited {
+		strict := s.strict()
 		former[i] = j.rebuild(s, t.Service(s.key), now)
+		if strict || s.strict() {
+			j.roles = nil
+		}
 	}
 	for i, s := range edited { // after the last rebuild: a target that moves to a different service keeps its result
 		j.release(s, former[i])
@@ -210,4 +215,18 @@ func (j *Judge) Targets() []health.Target {
 		j.list = slices.AppendSeq(make([]health.Target, 0, len(j.targets)), maps.Keys(j.targets))
 	}
 	return j.list
+}
+
+// Undamped returns the targets of services with fail_open: never and when_down: remove. Each switchover of
+// a database makes one of them fail, which is no flapping. The map must not be modified.
+func (j *Judge) Undamped() map[health.Target]bool {
+	if j.roles == nil {
+		j.roles = map[health.Target]bool{}
+		for id, t := range j.targets {
+			if slices.ContainsFunc(t.users, (*service).strict) {
+				j.roles[id] = true
+			}
+		}
+	}
+	return j.roles
 }

@@ -304,3 +304,22 @@ func runScript(t *testing.T, lines string) *script {
 	}
 	return s
 }
+
+func TestSwitchoversAreNoFlapping(t *testing.T) {
+	s := newScript()
+	for _, step := range []struct {
+		line string
+		want int
+	}{
+		{`service 0 1 2`, 0},
+		{`service 1 fail_open="never" when_down="remove" 3 4`, 2},
+		{`service 0 fail_open="never" when_down="remove" 1 2`, 4},
+		{`service 1 fail_open="never" 3 4`, 2},
+		{`delete 0`, 0},
+	} {
+		s.run(t, step.line)
+		if got := s.judge.Undamped(); len(got) != step.want {
+			t.Errorf("%s: undamped are %v, want %d", step.line, got, step.want)
+		}
+	}
+}

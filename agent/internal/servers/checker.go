@@ -129,6 +129,7 @@ func (c *Checker) run(ctx context.Context) error {
 			}
 			active = r.Active
 			work.Checks, work.Targets, work.Pace = state.Table().Checks(), j.Targets(), standbyPace
+			work.Undamped = j.Undamped()
 			if active {
 				work.Pace = 1
 			}
