@@ -102,6 +102,9 @@ type damper struct {
 	now  Fitness       // the current fitness
 	told Fitness       // the reported fitness
 	last time.Duration // when now was last no better than told
+
+	settling   Fitness // the last one with a Settle, which holds even if told was worse at the time
+	settlingAt time.Duration
 }
 
 // set sets the current fitness, and reports whether its rank has changed.
@@ -110,8 +113,18 @@ func (d *damper) set(now time.Duration, f Fitness) (changed bool) {
 	if !d.seen {
 		d.told, d.last = Fitness{Class: MaxClass}, now
 	}
-	if !f.Fitter(d.told) || d.told.Barred || now-d.last >= steadyTime+d.told.Settle {
+	settled := func(f Fitness, since time.Duration) bool { return now-since >= steadyTime+f.Settle }
+	switch {
+	case !f.Fitter(d.told) || d.told.Barred:
 		d.told, d.last = f, now
+	case !settled(d.told, d.last):
+	case f.Fitter(d.settling) && !settled(d.settling, d.settlingAt):
+		d.told, d.last = d.settling, d.settlingAt
+	default:
+		d.told, d.last = f, now
+	}
+	if f.Settle > 0 && !f.Barred {
+		d.settling, d.settlingAt = f, now
 	}
 	d.seen, d.now = true, f
 	d.told.Preference = f.Preference

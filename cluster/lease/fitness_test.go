@@ -59,6 +59,10 @@ func TestDamper(t *testing.T) {
 		{27, 0, 0, 0},
 		{28, 4, 0, 4},
 		{31, 0, 0, 0},
+		{32, 7, 0, 7},
+		{34, 4, 2, 7}, // a worse fault hides it
+		{35, 0, 0, 4},
+		{39, 0, 0, 0},
 	} {
 		before := d.now.Class
 		changed := d.set(step.at*time.Second, Fitness{Class: step.class, Preference: int(step.at), Settle: step.settle * time.Second})

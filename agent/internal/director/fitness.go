@@ -149,7 +149,10 @@ func (h eligibility) fitness() cluster.Fitness {
 			continue
 		}
 		f.Class |= int(class)
-		f.Settle = max(f.Settle, one.HeadStart())
+		// Every start has a moment without results, which the active director does not count.
+		if one.Code != fault.TrackedUnknown || one.Class(h.now.Add(one.Lag), true) != 0 {
+			f.Settle = max(f.Settle, one.HeadStart())
+		}
 		sum := &f.Weights[bits.TrailingZeros(uint(class))]
 		*sum = uint16(min(int(*sum)+h.weight(one, faults[:i]), math.MaxUint16))
 		if !one.Code.Rule().Bars {
