@@ -1014,6 +1014,13 @@ components:
         object: {type: string}
         message: {type: string}
         remedy: {type: string, description: "What an operator can do."}
+    Tracked:
+      type: object
+      required: [kind, name]
+      properties:
+        kind: {type: string, description: "The entry's key, such as process or http."}
+        name: {type: string, description: "What it tracks, without arguments and queries."}
+        primary: {type: boolean, description: "The entry marks the primary."}
     NodeStatus:
       type: object
       required: [name, role, state, eligible, obstacles, drained, preference, raft, voter, applied_revision, sync_daemons, vips, vip_count, fence, foreign, foreign_services, drift_repaired, errors, faults]
@@ -1024,6 +1031,10 @@ components:
         state: {type: string, enum: [active, standby, witness, unreachable]}
         eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves, unless its primary is no or unknown."}
         primary: {type: string, enum: ["yes", "no", unknown], description: "Whether the tracked objects that mark the primary pass. Absent if the director has none."}
+        track:
+          type: array
+          description: "The entries of track in the director's configuration. Absent for a witness, an unreachable node and an older release."
+          items: {$ref: "#/components/schemas/Tracked"}
         obstacles: {type: array, items: {type: string}, description: "Why a director is not eligible, worst first."}
         drained: {type: boolean, description: "Set by the operator."}
         preference: {type: integer, minimum: 0, maximum: 100, description: "Set by the operator; 0 for a witness."}
