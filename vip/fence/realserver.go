@@ -2,12 +2,13 @@ package fence
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -15,6 +16,10 @@ import (
 
 // ForwardedMark is the mark of packets that the fence admits for a RealServer.
 const ForwardedMark = ipvs.ForwardedMark
+
+// AdmittedTag is the priority that a fence gives to these packets when they arrive. The mark follows just
+// before IPVS, because the host's rules may set another one in between.
+const AdmittedTag = ForwardedMark
 
 // A RealServer says which packets to VIPs the fence admits on a host without a permit, because the
 // host is also a real server. These are the packets that another director has forwarded. Clients
@@ -39,87 +44,144 @@ func (r RealServer) Equal(o RealServer) bool {
 	return slices.Equal(r.VIPs, o.VIPs) && slices.Equal(r.Directors, o.Directors)
 }
 
-// tunnelTypes are the types (ARPHRD) of interfaces whose packets were encapsulated for this host.
-var tunnelTypes = func() (elements []nftables.SetElement) {
-	for _, n := range []uint16{unix.ARPHRD_TUNNEL, unix.ARPHRD_TUNNEL6, unix.ARPHRD_SIT, unix.ARPHRD_IPGRE, unix.ARPHRD_IP6GRE} {
-		elements = append(elements, nftables.SetElement{Key: native16(n)})
-	}
-	return elements
-}()
+var (
+	served4   = &nftables.Set{ID: 6, Table: inetTable, Name: "served4", KeyType: nftables.TypeIPAddr, KeyByteOrder: binaryutil.BigEndian}
+	served6   = &nftables.Set{ID: 7, Table: inetTable, Name: "served6", KeyType: nftables.TypeIP6Addr, KeyByteOrder: binaryutil.BigEndian}
+	directors = &nftables.Set{ID: 8, Table: inetTable, Name: "directors", KeyType: nftables.TypeEtherAddr, KeyByteOrder: binaryutil.BigEndian}
+	tunnels   = &nftables.Set{ID: 9, Table: inetTable, Name: "tunnels", KeyType: nftables.TypeARPHRD, KeyByteOrder: binaryutil.NativeEndian}
 
-// addElements fills the sets, which must be empty.
-func (r RealServer) addElements(c *nftables.Conn) error {
-	elements := map[*nftables.Set][]nftables.SetElement{}
-	for _, a := range r.VIPs {
-		set := served6
-		if a.Is4() {
-			set = served4
-		}
-		elements[set] = append(elements[set], nftables.SetElement{Key: a.AsSlice()})
+	serverSets = []*nftables.Set{served4, served6, directors}
+
+	// tunnelTypes are the types (ARPHRD) of interfaces whose packets were encapsulated for this host.
+	tunnelTypes = [][]byte{
+		native16(unix.ARPHRD_TUNNEL), native16(unix.ARPHRD_TUNNEL6), native16(unix.ARPHRD_SIT), native16(unix.ARPHRD_IPGRE), native16(unix.ARPHRD_IP6GRE),
 	}
-	for _, m := range r.Directors {
-		elements[directors] = append(elements[directors], nftables.SetElement{Key: m[:]})
+
+	setMark = setMeta(expr.MetaKeyMARK, ForwardedMark)
+)
+
+// serverChains do not depend on the permit. Only a host that is a real server has them.
+var serverChains = []chain{
+	{baseChain(inetTable, "server-input", nftables.ChainHookInput, beforeAll), [][]expr.Any{
+		rule(tagged(AdmittedTag), tag(0), setMark),
+	}},
+	{baseChain(inetTable, "server-output", nftables.ChainHookOutput, beforeAll-1), [][]expr.Any{
+		// A program on this host that connects to a VIP of its real server reaches this real server.
+		rule(family(ipv4), toLoopback(expr.CmpOpEq), marked(0), destination4, inSet(served4), setMark),
+		rule(family(ipv6), toLoopback(expr.CmpOpEq), marked(0), destination6, inSet(served6), setMark),
+		// IPVS may know an old connection from the same client port to a different destination. A packet
+		// that it sent there could come back.
+		rule(marked(ForwardedMark), toLoopback(expr.CmpOpNeq), dropped),
+	}},
+}
+
+// admit returns a rule that admits matching packets of a family for the real server.
+func admit(of byte, match ...[]expr.Any) []expr.Any {
+	return rule(family(of), rule(match...), tag(AdmittedTag), accept)
+}
+
+// toLoopback compares the hardware type of the interface that a packet leaves by with that of lo.
+func toLoopback(op expr.CmpOp) []expr.Any {
+	return rule(meta(expr.MetaKeyOIFTYPE), compare(op, native16(unix.ARPHRD_LOOPBACK)))
+}
+
+func (r RealServer) layout() layout {
+	l := layout{contents: addressKeys(r.VIPs, served4, served6)}
+	l.contents[directors] = macKeys(r.Directors)
+	if len(r.VIPs) > 0 {
+		l.chains = slices.Clone(serverChains)
 	}
-	for s, all := range elements {
-		for chunk := range slices.Chunk(all, maxElements) {
-			if err := c.SetAddElements(s, chunk); err != nil {
-				return err
-			}
-		}
+	return l
+}
+
+// add adds the chains, and fills the sets, which must be empty.
+func (r RealServer) add(c *nftables.Conn) error {
+	l := r.layout()
+	for _, ch := range l.chains {
+		ch.add(c)
 	}
-	return nil
+	return l.contents.add(c, 0)
 }
 
 // Admit makes the fence admit the packets that r describes, instead of those of the last call.
 func (f *NFT) Admit(r RealServer) error {
-	err := f.commit(func(c *nftables.Conn) error {
-		for _, s := range []*nftables.Set{served4, served6, directors} {
-			c.FlushSet(s)
-		}
-		return r.addElements(c)
-	})
+	now, err := f.known()
+	if err == nil {
+		err = f.nft.commit(func(c *nftables.Conn) error {
+			for _, ch := range serverChains {
+				ch.remove(c)
+			}
+			for _, s := range serverSets {
+				c.FlushSet(s)
+			}
+			return r.add(c)
+		})
+	}
 	if err != nil {
 		return fmt.Errorf("admit packets for the real server on this host: %w", err)
 	}
+	now.server = r
 	return nil
 }
 
-// Admitted returns the RealServer of the last call of Build or Admit. It is empty if there is no fence,
+// Admitted returns the RealServer of the last call of Build, Admit or Accompany. It is empty if there is no fence,
 // or if an older release built it.
 func (f *NFT) Admitted() (r RealServer, err error) {
-	defer f.closeAfter(&err)
-	conn, err := f.open()
-	if err != nil {
-		return r, err
-	}
-	if _, err := conn.ListTableOfFamily(inetTable.Name, inetTable.Family); errors.Is(err, unix.ENOENT) {
-		return r, nil
-	} else if err != nil {
-		return r, fmt.Errorf("read table %s: %w", inetTable.Name, err)
-	}
-	there, err := conn.GetSets(inetTable)
-	if err != nil {
-		return r, fmt.Errorf("read the sets of table %s: %w", inetTable.Name, err)
-	}
-	if !slices.ContainsFunc(there, func(s *nftables.Set) bool { return s.Name == directors.Name }) {
-		return r, nil
-	}
-	for _, s := range []*nftables.Set{served4, served6, directors} {
-		elements, err := conn.GetSetElements(s)
-		if err != nil {
-			return r, fmt.Errorf("read set %s: %w", s.Name, err)
+	_, err = f.nft.read(inetTable, func(c *nftables.Conn) error {
+		there, err := hasSet(c, directors)
+		if !there {
+			return err
 		}
-		for _, e := range elements {
-			if s == directors && len(e.Key) == len(MAC{}) {
-				r.Directors = append(r.Directors, MAC(e.Key))
-			} else if a, ok := netip.AddrFromSlice(e.Key); ok {
-				r.VIPs = append(r.VIPs, a)
+		if r.VIPs, err = readAddresses(c, served4, served6); err != nil {
+			return err
+		}
+		keys, err := readKeys(c, directors)
+		for _, key := range keys {
+			if len(key) == len(MAC{}) {
+				r.Directors = append(r.Directors, MAC(key))
 			}
 		}
+		return err
+	})
+	return r, err
+}
+
+// Accompany leaves in nftables only what a fence of another kind needs there: the rules that mark the
+// packets of r, or nothing. It removes an nftables fence, also one from a saved ruleset. It makes a
+// transaction only if something differs.
+func (f *NFT) Accompany(r RealServer) error {
+	if len(r.VIPs) == 0 {
+		return f.Remove()
 	}
-	slices.SortFunc(r.VIPs, netip.Addr.Compare)
-	slices.SortFunc(r.Directors, MAC.Compare)
-	return r, nil
+	if f.content == nil || len(f.content.covered) > 0 || !r.Equal(f.content.server) {
+		f.nft.gen = 0
+	}
+	f.content = &content{server: r}
+	err := f.nft.verify(func() layout {
+		l := r.layout()
+		l.tables, l.absent = []*nftables.Table{inetTable}, []*nftables.Table{arpTable}
+		l.chains = append(l.chains, chain{Chain: lease})
+		return l
+	})
+	if err != nil {
+		err = f.nft.commit(func(c *nftables.Conn) error {
+			for _, t := range fenceTables {
+				removeTable(c, t)
+			}
+			c.AddTable(inetTable)
+			c.AddChain(lease) // empty, unless a saved fence was loaded
+			for _, s := range serverSets {
+				if err := c.AddSet(s, nil); err != nil {
+					return err
+				}
+			}
+			return r.add(c)
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("mark the packets for the real server on this host: %w", err)
+	}
+	return nil
 }
 
 // Admit does nothing.

@@ -18,32 +18,31 @@ import (
 var (
 	relays       = &nftables.Set{ID: 10, Table: inetTable, Name: "relays", KeyType: nftables.TypeEtherAddr, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
 	receiving    = &nftables.Set{ID: 11, Table: inetTable, Name: "receiving", KeyType: nftables.TypeNFProto, HasTimeout: true}
-	arpReceiving = &nftables.Set{ID: 12, Table: arpTable, Name: "receiving", KeyType: nftables.TypeNFProto, HasTimeout: true}
+	arpReceiving = &nftables.Set{ID: 12, Table: arpTable, Name: "receiving", KeyType: nftables.TypeEtherType, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
 
-	relayed = rule(interfaceType(), equal(native16(unix.ARPHRD_ETHER)), load(l2, 6, 6), inSet(relays), accept)
+	relayed = rule(etherSource, inSet(relays), accept)
 	// answered accepts the replies to relayed packets.
-	answered = rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: register}}, inSet(receiving), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), accept)
+	answered = rule(meta(expr.MetaKeyNFPROTO), inSet(receiving), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), accept)
 	// asked makes the host ask for the hardware address of a client without naming the VIP: the
 	// sender of the ARP request is 0.0.0.0, as in a probe (RFC 5227). If the fence dropped the
 	// request, the kernel would retransmit it only after a second.
-	asked = rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: register}}, inSet(arpReceiving),
-		load(l3, 6, 2), equal([]byte{0, 1}), load(l3, 14, 4), inSet(arpVIPs), []expr.Any{
+	asked = rule(arpProtocol, inSet(arpReceiving),
+		load(l3, 6, 2), equal([]byte{0, 1}), arpSender, inSet(arpVIPs), []expr.Any{
 			&expr.Immediate{Register: register, Data: make([]byte, 4)},
 			&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: register, Base: l3, Offset: 14, Len: 4},
 		}, accept)
 
 	// solicited does the same for IPv6. It sends neighbour solicitations from a VIP to a chain that
 	// replaces their source; see solicitFrom.
-	solicited = rule(family(ipv6), inSet(receiving), protocol(expr.CmpOpEq, unix.IPPROTO_ICMPV6),
-		load(l4, 0, 1), equal([]byte{neighbourSolicitation}), load(l3, 8, 16), inSet(vips6), jump(solicit))
-	solicit = &nftables.Chain{Table: inetTable, Name: "solicit"}
+	solicited = rule(icmpv6(neighbourSolicitation), meta(expr.MetaKeyNFPROTO), inSet(receiving), source6, inSet(vips6), jump(solicit))
+	solicit   = &nftables.Chain{Table: inetTable, Name: "solicit"}
 )
 
 const neighbourSolicitation = 135 // ICMPv6 type
 
 // solicitFrom returns a rule that sets the source of solicitations on the interface with that index, and accepts them.
 func solicitFrom(index int, source netip.Addr) []expr.Any {
-	return rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyOIF, Register: register}}, equal(native32(uint32(index))), []expr.Any{
+	return rule(meta(expr.MetaKeyOIF), equal(native32(uint32(index))), []expr.Any{
 		&expr.Immediate{Register: register, Data: source.AsSlice()},
 		&expr.Payload{
 			OperationType: expr.PayloadWrite, SourceRegister: register, Base: l3, Offset: 8, Len: 16,
@@ -57,24 +56,13 @@ func solicitFrom(index int, source netip.Addr) []expr.Any {
 // Receive makes the fence admit packets that the former director relays, for the duration d. It replaces
 // the hardware addresses of the last call. linkLocal contains this host's own IPv6 addresses, by interface index.
 func (f *NFT) Receive(from []MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
-	err := f.commit(func(c *nftables.Conn) error {
+	err := f.nft.commit(func(c *nftables.Conn) error {
 		stopReceiving(c)
 		c.FlushChain(solicit)
 		for index, source := range linkLocal {
-			c.AddRule(&nftables.Rule{Table: inetTable, Chain: solicit, Exprs: solicitFrom(index, source)})
+			addRule(c, solicit, solicitFrom(index, source))
 		}
-		elements := make([]nftables.SetElement, len(from))
-		for i, m := range from {
-			elements[i] = nftables.SetElement{Key: m[:], Timeout: d}
-		}
-		if err := c.SetAddElements(relays, elements); err != nil {
-			return err
-		}
-		ip := []nftables.SetElement{{Key: []byte{ipv4}, Timeout: d}, {Key: []byte{ipv6}, Timeout: d}}
-		if err := c.SetAddElements(receiving, ip); err != nil {
-			return err
-		}
-		return c.SetAddElements(arpReceiving, []nftables.SetElement{{Key: []byte{arp}, Timeout: d}})
+		return contents{relays: macKeys(from), receiving: ipKeys, arpReceiving: arpKeys}.add(c, d)
 	})
 	if err != nil {
 		return fmt.Errorf("admit packets that the former director relays: %w", err)

@@ -40,12 +40,12 @@ var (
 	relayTable = &nftables.Table{Name: TableName + "-relay", Family: nftables.TableFamilyNetdev}
 
 	relay4 = &relayFamily{
-		etherType: unix.ETH_P_IP, source: load(l3, 12, 4), destination: load(l3, 16, 4), port: unix.NFT_REG32_01,
+		etherType: unix.ETH_P_IP, source: source4, destination: destination4, port: unix.NFT_REG32_01,
 		vips: timedSet(relayTable, 20, "vips4", nftables.TypeIPAddr), all: timedSet(relayTable, 21, "all4", nftables.TypeIPAddr),
 		moved: movedSet(22, "moved4", nftables.TypeIPAddr),
 	}
 	relay6 = &relayFamily{
-		etherType: unix.ETH_P_IPV6, source: load(l3, 8, 16), destination: load(l3, 24, 16), port: unix.NFT_REG32_04,
+		etherType: unix.ETH_P_IPV6, source: source6, destination: destination6, port: unix.NFT_REG32_04,
 		vips: timedSet(relayTable, 23, "vips6", nftables.TypeIP6Addr), all: timedSet(relayTable, 24, "all6", nftables.TypeIP6Addr),
 		moved: movedSet(25, "moved6", nftables.TypeIP6Addr),
 	}
@@ -121,9 +121,8 @@ func (f *NFT) TryRelay() error {
 // RelayNew replaces the relay, in one transaction. For the duration d, it sends new TCP connections to the
 // next director. All other packets stay here.
 func (f *NFT) RelayNew(r Relay, d time.Duration) error {
-	err := f.commit(func(c *nftables.Conn) error {
-		c.AddTable(relayTable) // DelTable fails if there is no table
-		c.DelTable(relayTable)
+	err := f.nft.commit(func(c *nftables.Conn) error {
+		removeTable(c, relayTable)
 		c.AddTable(relayTable)
 		for _, of := range []*relayFamily{relay4, relay6} {
 			of.moved.Timeout = d
@@ -134,19 +133,14 @@ func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 			}
 		}
 		for _, p := range r.Ports {
-			ch := newBaseChain(relayTable, p.Interface, nftables.ChainHookIngress)
+			ch := baseChain(relayTable, p.Interface, nftables.ChainHookIngress, beforeAll)
 			ch.Device = p.Interface
-			c.AddChain(ch)
-			// An interface in promiscuous mode also receives packets for other hosts.
-			c.AddRule(&nftables.Rule{Table: relayTable, Chain: ch, Exprs: rule(
-				[]expr.Any{&expr.Meta{Key: expr.MetaKeyPKTTYPE, Register: register}, &expr.Cmp{Op: expr.CmpOpNeq, Register: register, Data: []byte{unix.PACKET_HOST}}},
-				[]expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}},
-			)})
-			for _, exprs := range slices.Concat(relay4.rules(p), relay6.rules(p)) {
-				c.AddRule(&nftables.Rule{Table: relayTable, Chain: ch, Exprs: exprs})
-			}
+			// An interface in promiscuous mode also receives packets for other hosts. The packet's type does
+			// not tell, because the BPF fence changes it.
+			others := rule(load(l2, 0, 6), compare(expr.CmpOpNeq, p.MAC[:]), pass)
+			chain{ch, slices.Concat([][]expr.Any{others}, relay4.rules(p), relay6.rules(p))}.add(c)
 		}
-		return addTimed(c, r.VIPs, d, func(of *relayFamily) *nftables.Set { return of.vips })
+		return addressKeys(r.VIPs, relay4.vips, relay6.vips).add(c, d)
 	})
 	if err != nil {
 		return fmt.Errorf("relay new connections to the next director: %w", err)
@@ -156,8 +150,8 @@ func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 
 // RelayAll makes the relay send all packets to the VIPs to the next director, for the duration d.
 func (f *NFT) RelayAll(vips []netip.Addr, d time.Duration) error {
-	err := f.commit(func(c *nftables.Conn) error {
-		return addTimed(c, vips, d, func(of *relayFamily) *nftables.Set { return of.all })
+	err := f.nft.commit(func(c *nftables.Conn) error {
+		return addressKeys(vips, relay4.all, relay6.all).add(c, d)
 	})
 	if err != nil {
 		return fmt.Errorf("relay all packets to the next director: %w", err)
@@ -165,32 +159,10 @@ func (f *NFT) RelayAll(vips []netip.Addr, d time.Duration) error {
 	return nil
 }
 
-// addTimed adds addresses to the sets that choose returns. They expire after d.
-func addTimed(c *nftables.Conn, addrs []netip.Addr, d time.Duration, choose func(*relayFamily) *nftables.Set) error {
-	elements := map[*nftables.Set][]nftables.SetElement{}
-	for _, a := range addrs {
-		of := relay6
-		if a.Is4() {
-			of = relay4
-		}
-		s := choose(of)
-		elements[s] = append(elements[s], nftables.SetElement{Key: a.AsSlice(), Timeout: d})
-	}
-	for s, all := range elements {
-		for chunk := range slices.Chunk(all, maxElements) {
-			if err := c.SetAddElements(s, chunk); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // EndRelay removes the relay. It returns nil if there is none.
 func (f *NFT) EndRelay() error {
-	err := f.commit(func(c *nftables.Conn) error {
-		c.AddTable(relayTable)
-		c.DelTable(relayTable)
+	err := f.nft.commit(func(c *nftables.Conn) error {
+		removeTable(c, relayTable)
 		return nil
 	})
 	if err != nil && !IsUnsupported(err) {
@@ -202,24 +174,17 @@ func (f *NFT) EndRelay() error {
 // RelayEnds returns how much longer the relay of this process or of an earlier one will last; 0 = it has
 // ended. exists is false if there is no relay.
 func (f *NFT) RelayEnds() (left time.Duration, exists bool, err error) {
-	defer f.closeAfter(&err)
-	conn, err := f.open()
-	if err != nil {
-		return 0, false, err
-	}
-	if _, err := conn.ListTableOfFamily(relayTable.Name, relayTable.Family); isGone(err) || IsUnsupported(err) {
-		return 0, false, nil
-	} else if err != nil {
-		return 0, false, fmt.Errorf("read table %s: %w", relayTable.Name, err)
-	}
-	for _, s := range []*nftables.Set{relay4.vips, relay4.all, relay6.vips, relay6.all} {
-		elements, err := conn.GetSetElements(s)
-		if err != nil && !errors.Is(err, unix.ENOENT) {
-			return 0, true, fmt.Errorf("read set %s: %w", s.Name, err)
+	exists, err = f.nft.read(relayTable, func(c *nftables.Conn) error {
+		for _, s := range []*nftables.Set{relay4.vips, relay4.all, relay6.vips, relay6.all} {
+			elements, err := c.GetSetElements(s)
+			if err != nil && !errors.Is(err, unix.ENOENT) {
+				return fmt.Errorf("read set %s: %w", s.Name, err)
+			}
+			for _, e := range elements {
+				left = max(left, e.Expires)
+			}
 		}
-		for _, e := range elements {
-			left = max(left, e.Expires)
-		}
-	}
-	return left, true, nil
+		return nil
+	})
+	return left, exists, err
 }

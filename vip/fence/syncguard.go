@@ -1,10 +1,10 @@
 package fence
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -17,7 +17,7 @@ const syncPorts = 64
 
 var (
 	syncTable = &nftables.Table{Name: TableName + "-sync", Family: nftables.TableFamilyINet}
-	syncInput = newBaseChain(syncTable, "input", nftables.ChainHookInput)
+	syncInput = baseChain(syncTable, "input", nftables.ChainHookInput, beforeAll)
 )
 
 // A SyncGuard drops messages to this host's sync daemon unless they come from a member of the cluster
@@ -26,43 +26,41 @@ var (
 //
 // The guard has a table of its own, in the network namespace of the calling thread. The zero value is
 // ready to use, by one goroutine at a time. Each call ends within a few seconds.
-type SyncGuard struct{ nft NFT }
+type SyncGuard struct {
+	nft  client
+	want *layout // of the last Build; nil = no guard
+}
 
 // Build replaces the guard in one transaction. The group and the first port are those of the daemon.
 // Senders are the members' addresses.
 func (g *SyncGuard) Build(group netip.AddrPort, senders []netip.Addr) error {
-	of, destination, source := byte(ipv4), load(l3, 16, 4), load(l3, 12, 4)
+	of, destination, source := byte(ipv4), destination4, source4
 	members := &nftables.Set{ID: 1, Table: syncTable, Name: "members", KeyType: nftables.TypeIPAddr, KeyByteOrder: binaryutil.BigEndian}
 	if group.Addr().Is6() {
-		of, destination, source = ipv6, load(l3, 24, 16), load(l3, 8, 16)
+		of, destination, source = ipv6, destination6, source6
 		members.KeyType = nftables.TypeIP6Addr
 	}
-	var elements []nftables.SetElement
+	keys := contents{members: nil}
 	for _, a := range senders {
 		if a.Is4() == group.Addr().Is4() {
-			elements = append(elements, nftables.SetElement{Key: a.AsSlice()})
+			keys[members] = append(keys[members], a.AsSlice())
 		}
 	}
+	input := chain{syncInput, [][]expr.Any{drop(of,
+		destination, equal(group.Addr().AsSlice()),
+		protocol(expr.CmpOpEq, unix.IPPROTO_UDP), load(l4, 2, 2), between(group.Port(), syncPorts),
+		source, notInSet(members),
+		fromAnotherHost,
+	)}}
+	g.want = &layout{tables: []*nftables.Table{syncTable}, chains: []chain{input}, contents: keys}
 	err := g.nft.commit(func(c *nftables.Conn) error {
-		c.AddTable(syncTable) // DelTable fails if there is no table
-		c.DelTable(syncTable)
+		removeTable(c, syncTable)
 		c.AddTable(syncTable)
-		c.AddChain(syncInput)
 		if err := c.AddSet(members, nil); err != nil {
 			return err
 		}
-		for chunk := range slices.Chunk(elements, maxElements) {
-			if err := c.SetAddElements(members, chunk); err != nil {
-				return err
-			}
-		}
-		c.AddRule(&nftables.Rule{Table: syncTable, Chain: syncInput, Exprs: drop(of,
-			destination, equal(group.Addr().AsSlice()),
-			protocol(expr.CmpOpEq, unix.IPPROTO_UDP), load(l4, 2, 2), between(group.Port(), syncPorts),
-			source, []expr.Any{&expr.Lookup{SourceRegister: register, SetName: members.Name, Invert: true}},
-			fromAnotherHost,
-		)})
-		return nil
+		input.add(c)
+		return keys.add(c, 0)
 	})
 	switch {
 	case isGone(err):
@@ -74,35 +72,25 @@ func (g *SyncGuard) Build(group netip.AddrPort, senders []netip.Addr) error {
 }
 
 // Exists reports whether there is a guard.
-func (g *SyncGuard) Exists() (_ bool, err error) {
-	defer g.nft.closeAfter(&err)
-	conn, err := g.nft.open()
-	if err == nil {
-		_, err = conn.ListTableOfFamily(syncTable.Name, syncTable.Family)
-	}
-	switch {
-	case isGone(err) || IsUnsupported(err):
-		return false, nil
-	case err != nil:
-		return false, fmt.Errorf("read table %s: %w", syncTable.Name, err)
-	}
-	return true, nil
+func (g *SyncGuard) Exists() (bool, error) { return g.nft.exists(syncTable) }
+
+// Check returns nil if the kernel has what the last call of Build or Remove asked for, and nothing from a
+// saved ruleset.
+func (g *SyncGuard) Check() error {
+	return g.nft.verify(func() layout { return *cmp.Or(g.want, &layout{absent: []*nftables.Table{syncTable}}) })
 }
 
 // Remove removes the guard. It returns nil if there is none.
 func (g *SyncGuard) Remove() error {
-	there, err := g.Exists()
-	if there {
-		err = g.nft.commit(func(c *nftables.Conn) error { c.DelTable(syncTable); return nil })
-	}
-	if err != nil && !isGone(err) {
+	g.want = nil
+	if err := g.nft.remove(syncTable); err != nil {
 		return fmt.Errorf("remove the guard of the sync daemon: %w", err)
 	}
 	return nil
 }
 
 // Close closes the sockets. The next call opens new ones.
-func (g *SyncGuard) Close() { g.nft.Close() }
+func (g *SyncGuard) Close() { g.nft.close() }
 
 // fromAnotherHost matches packets whose source is not an address of this host.
 var fromAnotherHost = []expr.Any{

@@ -1,0 +1,208 @@
+package fence
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// netlinkTimeout bounds the wait for a reply from the kernel.
+	netlinkTimeout = 2 * time.Second
+	// bufferSize is a limit, not an allocation. It suffices for several hundred thousand addresses.
+	bufferSize = 32 << 20
+)
+
+// A client talks to nftables in the network namespace of the calling thread.
+//
+// The sockets stay open, because closing one after a transaction takes tens of milliseconds: the
+// kernel waits until no CPU can see the objects that the transaction removed. After a failure the client
+// opens new sockets, so that a late reply is not mistaken for the reply to the next request.
+type client struct {
+	conn      *nftables.Conn // nil: not open
+	socket    *netlink.Conn  // the socket of conn
+	genSocket *netlink.Conn  // for reading the ruleset's generation; nil: not open
+	gen       uint32         // generation of the ruleset after the last transaction; 0 = unknown
+}
+
+// read calls do with the connection if the table exists, and reports whether it does.
+func (f *client) read(t *nftables.Table, do func(*nftables.Conn) error) (exists bool, err error) {
+	defer f.closeAfter(&err)
+	conn, err := f.open()
+	if IsUnsupported(err) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	if found, err := findTable(conn, t); found == nil {
+		return false, err
+	}
+	return true, do(conn)
+}
+
+// exists reports whether the kernel has the table.
+func (f *client) exists(t *nftables.Table) (bool, error) {
+	return f.read(t, func(*nftables.Conn) error { return nil })
+}
+
+// remove removes those of the tables that exist. If none does, it makes no transaction.
+func (f *client) remove(tables ...*nftables.Table) error {
+	var there []*nftables.Table
+	for _, t := range tables {
+		if exists, err := f.exists(t); err != nil {
+			return err
+		} else if exists {
+			there = append(there, t)
+		}
+	}
+	if len(there) == 0 {
+		return nil
+	}
+	return f.commit(func(c *nftables.Conn) error {
+		for _, t := range there {
+			removeTable(c, t)
+		}
+		return nil
+	})
+}
+
+// open returns the connection for transactions, with a new deadline.
+func (f *client) open() (*nftables.Conn, error) {
+	if f.conn == nil {
+		conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
+			f.socket = c
+			return enlarge(c)
+		}))
+		if err != nil {
+			return nil, err
+		}
+		f.conn = conn
+	}
+	return f.conn, f.socket.SetDeadline(time.Now().Add(netlinkTimeout))
+}
+
+// enlarge makes room for a whole transaction and its replies, because the library sends it as one datagram
+// and reads afterwards.
+func enlarge(c *netlink.Conn) error {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return err
+	}
+	return raw.Control(func(fd uintptr) {
+		for force, plain := range map[int]int{unix.SO_SNDBUFFORCE: unix.SO_SNDBUF, unix.SO_RCVBUFFORCE: unix.SO_RCVBUF} {
+			if unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, force, bufferSize) != nil { // as in a user namespace
+				_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, plain, bufferSize)
+			}
+		}
+	})
+}
+
+// close closes the sockets. The next call opens new ones.
+func (f *client) close() {
+	if f.conn != nil {
+		_ = f.conn.CloseLasting()
+		f.conn, f.socket = nil, nil
+	}
+	if f.genSocket != nil {
+		_ = f.genSocket.Close()
+		f.genSocket = nil
+	}
+}
+
+// commit runs a transaction that fill adds requests to. After a timeout or ENOBUFS, the kernel may have
+// carried it out all the same.
+func (f *client) commit(fill func(*nftables.Conn) error) error {
+	conn, err := f.open()
+	if err == nil {
+		err = fill(conn)
+	}
+	if err == nil {
+		err = conn.Flush()
+	}
+	if err != nil {
+		f.closeAfter(&err)
+		f.gen = 0
+		return err // ENOENT matches os.ErrNotExist
+	}
+	if f.gen != 0 {
+		f.gen++
+		if f.gen == 0 { // the kernel skips 0
+			f.gen = 1
+		}
+	}
+	return nil
+}
+
+// closeAfter closes the sockets after an error, to discard queued requests and late replies. If the
+// kernel has replied that the fence is missing, there are none, and the owner has no time to lose.
+func (f *client) closeAfter(err *error) {
+	if *err != nil && (!isGone(*err) || errors.Is(*err, os.ErrDeadlineExceeded)) {
+		f.close()
+	}
+}
+
+// verify compares the tables with what want returns. It reads them only if another program has changed
+// the ruleset since the last call.
+func (f *client) verify(want func() layout) (err error) {
+	defer f.closeAfter(&err)
+	gen, err := f.generation()
+	if err != nil {
+		return fmt.Errorf("read the ruleset's generation: %w", err)
+	}
+	if gen == f.gen {
+		return nil
+	}
+	conn, err := f.open()
+	if err != nil {
+		return err
+	}
+	if err := want().verify(conn); err != nil {
+		return err
+	}
+	f.gen = gen
+	return nil
+}
+
+// generation returns the generation of the ruleset. Each transaction that changes the ruleset
+// increments it.
+func (f *client) generation() (uint32, error) {
+	if f.genSocket == nil {
+		conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+		if err != nil {
+			return 0, err
+		}
+		f.genSocket = conn
+	}
+	if err := f.genSocket.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
+		return 0, err
+	}
+	const header = 4 // struct nfgenmsg
+	answer, err := f.genSocket.Execute(netlink.Message{
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
+		Data:   make([]byte, header),
+	})
+	if err != nil {
+		return 0, err
+	}
+	if len(answer) == 0 || len(answer[0].Data) < header {
+		return 0, errors.New("empty reply")
+	}
+	attributes, err := netlink.NewAttributeDecoder(answer[0].Data[header:])
+	if err != nil {
+		return 0, err
+	}
+	attributes.ByteOrder = binary.BigEndian
+	var gen uint32
+	for attributes.Next() {
+		if attributes.Type() == unix.NFTA_GEN_ID {
+			gen = attributes.Uint32()
+		}
+	}
+	return gen, attributes.Err()
+}

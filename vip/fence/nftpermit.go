@@ -1,0 +1,86 @@
+package fence
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+)
+
+// A permitPart lets the packets of one table pass while this host is the owner. It is an element for
+// each protocol, which the kernel removes after a timeout, and a rule that requires the
+// element and compares the wall clock with the end of the permit. A permit covers all packets, so
+// its size does not depend on the number of VIPs.
+type permitPart struct {
+	set   *nftables.Set
+	key   []expr.Any
+	keys  [][]byte
+	lease *nftables.Chain
+}
+
+var (
+	ipKeys  = [][]byte{{ipv4}, {ipv6}}
+	arpKeys = [][]byte{binary.BigEndian.AppendUint16(nil, unix.ETH_P_IP)}
+
+	permits = []permitPart{
+		{permit, meta(expr.MetaKeyNFPROTO), ipKeys, lease},
+		{arpPermit, arpProtocol, arpKeys, arpLease},
+	}
+)
+
+// metaTimeNS is NFT_META_TIME_NS, the wall clock in nanoseconds in the host's byte order (Linux
+// 5.4).
+const metaTimeNS = 30
+
+// acceptUntil returns a rule that accepts packets until the wall clock reaches end, if the set has
+// their protocol.
+func (p permitPart) acceptUntil(end time.Time) []expr.Any {
+	const size = 8
+	return rule(p.key, inSet(p.set), meta(metaTimeNS), []expr.Any{
+		&expr.Byteorder{SourceRegister: register, DestRegister: register, Op: expr.ByteorderHton, Len: size, Size: size},
+	}, compare(expr.CmpOpLt, binary.BigEndian.AppendUint64(nil, uint64(end.UnixNano()))), pass)
+}
+
+// permitUntil replaces the permits. Packets pass until the wall clock reaches end, and for at most
+// d.
+//
+// The rule with the wall clock ends a permit on time, whatever delays the transaction or the
+// kernel's ticks. The timeouts of the elements matter only if the wall clock is set back. So a permit
+// lasts too long only if the clock is set back and the transaction or a tick is late as well.
+func permitUntil(c *nftables.Conn, end time.Time, d time.Duration) error {
+	revokePermits(c)
+	d = timeout(d, boottime.Tick(), boottime.SinceTick())
+	for _, p := range permits {
+		if err := addKeys(c, p.set, p.keys, d); err != nil {
+			return err
+		}
+		c.FlushChain(p.lease)
+		addRule(c, p.lease, p.acceptUntil(end))
+	}
+	return nil
+}
+
+// transaction is the longest time that a permit usually takes to reach the kernel.
+const transaction = 500 * time.Microsecond
+
+// timeout returns the longest timeout of an element that ends before d has passed. The kernel counts
+// whole ticks from the last tick before it receives the element. since is the time since that tick.
+func timeout(d, tick, since time.Duration) time.Duration {
+	if since < tick && since+transaction > tick {
+		since -= tick // the kernel may receive the element after the next tick
+	}
+	whole := (d + since).Truncate(tick)
+	return (whole + time.Millisecond - 1).Truncate(time.Millisecond) // the unit of nftables
+}
+
+// revokePermits ends all permits. Flushing a set, unlike deleting its elements, succeeds if they
+// have expired.
+func revokePermits(c *nftables.Conn) {
+	for _, p := range permits {
+		c.FlushSet(p.set)
+	}
+}
