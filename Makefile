@@ -95,7 +95,7 @@ install-test: build guest ## the deb on three Debian hosts with systemd: install
 	IPVS_HA_PACKAGES=$(install) $(on-lab) -v -run 'TestPackage$$' -timeout 20m -exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(install) --' ./e2e
 
 # The e2e tests that need no ip_vs. make native runs them, and make e2e runs all others.
-WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP
+WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|FenceIsIdle|FenceLapses|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedLinkLocal|TrackedPrimary|TrackedPrimaryBindsAll|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 

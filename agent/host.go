@@ -72,7 +72,8 @@ func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node) (
 		return ingress.None{Unconfigured: cfg.VIP.Interface == "" && !k.inMemory, Trial: opts.Dev || !k.onHost()}, nil
 	}
 	keeper, err := vip.New(vip.Config{
-		Fence:   cfg.VIP.Fence == configs.NFT,
+		Fence:   cfg.VIP.Fence.On(),
+		Kind:    vip.FenceKind(cfg.VIP.Fence),
 		Allow:   cfg.VIP.Allow,
 		DataDir: cfg.DataDir,
 		Logger:  opts.Logger.With("part", "vip"),

@@ -179,11 +179,13 @@ type NodeStatus struct {
 	AppliedRevision uint64            `json:"applied_revision"` // of the table in its kernel; for a witness, in its log
 	SyncDaemons     []ipvs.Daemon     `json:"sync_daemons"`
 	Connections     *ConnectionStatus `json:"connections,omitempty"`
-	VIPs            []netip.Addr      `json:"vips"`          // virtual addresses on the host; the first 1000
-	VIPCount        int               `json:"vip_count"`     // number of virtual addresses on the host
-	Fence           string            `json:"fence"`         // shut, open, off or unknown; empty: the node takes no VIPs
-	API             string            `json:"api,omitempty"` // ADDRESS:PORT where other machines reach its API; empty: nowhere
-	Foreign         int               `json:"foreign"`       // number of foreign services in its kernel
+	VIPs            []netip.Addr      `json:"vips"`                   // virtual addresses on the host; the first 1000
+	VIPCount        int               `json:"vip_count"`              // number of virtual addresses on the host
+	Fence           string            `json:"fence"`                  // shut, open, off or unknown; empty: the node takes no VIPs
+	FenceKind       string            `json:"fence_kind,omitempty"`   // bpf, nft or off; empty: no VIPs, or an older release
+	FenceReason     string            `json:"fence_reason,omitempty"` // why that kind
+	API             string            `json:"api,omitempty"`          // ADDRESS:PORT where other machines reach its API; empty: nowhere
+	Foreign         int               `json:"foreign"`                // number of foreign services in its kernel
 	ForeignServices []ipvs.ServiceKey `json:"foreign_services"`
 	DriftRepaired   uint64            `json:"drift_repaired"` // objects repaired since the agent started
 	Errors          []ObjectError     `json:"errors"`

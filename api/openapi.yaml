@@ -1046,6 +1046,8 @@ components:
         vips: {type: array, items: {type: string}, description: "The virtual addresses on the host; the first 1000."}
         vip_count: {type: integer, description: "Number of virtual addresses on the host."}
         fence: {type: string, description: "shut, open, off or unknown: whether packets to virtual addresses pass. Empty when the node takes no virtual addresses."}
+        fence_kind: {type: string, description: "bpf, nft or off: the fence in use. Absent when the node takes no virtual addresses, and for older releases."}
+        fence_reason: {type: string, description: "Why the node uses that kind of fence."}
         api: {type: string, description: "ADDRESS:PORT where other machines reach the API of the node. Not set: nowhere."}
         foreign: {type: integer, description: "Number of virtual services in the kernel that are not in the table."}
         foreign_services: {type: array, items: {$ref: "#/components/schemas/ServiceKey"}, description: "The first foreign services."}
@@ -1329,7 +1331,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         from: {type: string, description: "The moment from which the first step is counted."}

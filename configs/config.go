@@ -56,9 +56,14 @@ type Fence string
 
 // The fences.
 const (
-	NFT Fence = "nft" // nftables, in a separate table
-	Off Fence = "off" // none: two directors may accept packets for a few seconds
+	AutoFence Fence = "auto" // BPF if the host allows it, otherwise NFT
+	BPF       Fence = "bpf"  // tc filters on each interface
+	NFT       Fence = "nft"  // nftables, in a separate table
+	Off       Fence = "off"  // none: two directors may accept packets for a few seconds
 )
+
+// On reports whether f names a fence.
+func (f Fence) On() bool { return f == AutoFence || f == BPF || f == NFT }
 
 // Reader says how a director may read its kernel's connection table.
 type Reader string
@@ -203,7 +208,7 @@ func Default() Config {
 		DataDir:   "/var/lib/ipvs-ha",
 		Cluster:   Cluster{Port: 7400, GossipPort: 7401, Profile: LAN, OnQuorumLoss: Release, Succession: true},
 		Sync:      Sync{Reader: Auto},
-		VIP:       VIP{Fence: NFT},
+		VIP:       VIP{Fence: AutoFence},
 		Ownership: Shared,
 		Reconcile: Reconcile{Interval: 10 * time.Second, Sysctls: true},
 		Checks:    Checks{Socket: "/run/ipvs-ha-checker/checker.sock"},

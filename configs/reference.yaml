@@ -123,11 +123,13 @@ vip:
   # interface.
   allow: [10.9.0.0/24, 10.1.0.0/24]
 
-  # nft: nftables drops packets to virtual addresses while this director does not
-  #      own them.
-  # off: no fence, so two directors may accept packets for a few seconds during a
-  #      failover.
-  fence: nft
+  # What drops packets to virtual addresses while this director does not own them.
+  # auto: bpf if the host allows it, otherwise nft.
+  # bpf:  tc filters.
+  # nft:  nftables.
+  # off:  no fence, so two directors may accept packets for a few seconds during a
+  #       failover.
+  fence: auto
 
 # What this director needs to be eligible, at most 32 objects. The default is none. A
 # director that lacks one of them hands over to one that lacks none; if all lack it,

@@ -98,8 +98,8 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 	checkSteps(t, e, "fence shut", "VIPs gone")
 
 	owner := l.node(former)
-	l.run("ip", "netns", "exec", owner.ns, "nft", "flush", "ruleset")
-	next.awaitEvent(former, "fence-rebuilt", "another program changed the nftables fence")
+	deletedQdisc(l, owner)
+	next.awaitEvent(former, "fence-rebuilt", "another program changed the BPF fence")
 	l.await("address-restored", func() error { // wait if the lease has expired on a slow machine
 		_ = exec.Command("ip", "-n", owner.ns, "addr", "del", "10.9.0.100/32", "dev", "eth0").Run()
 		events, err := next.events("--node", former)

@@ -13,6 +13,7 @@ type fault struct {
 	lasts  time.Duration // minimum time between two faults
 	moves  bool          // the fault lasts until another director owns the VIP
 	stays  bool          // no other director may take the VIP
+	only   string        // the fence that it applies to; empty = both
 	long   bool          // runs only in the campaign
 	alive  bool          // the agent itself removes its addresses, possibly late
 	shared bool          // affects the whole machine, not only the lab
@@ -36,14 +37,19 @@ var faults = []fault{
 	{name: "cut off from only the second of the other two", strike: cutFromOne(1), lasts: 1500 * time.Millisecond, stays: true},
 	{name: "each hears only one other", strike: cutRing, lasts: 1500 * time.Millisecond},
 	{name: "the disk hangs", strike: frozenDisk, moves: true},
-	{name: "nftables is blocked", strike: blockedNFT},
-	{name: "nftables is blocked, then cannot send", strike: blockedNFTAndMute, moves: true},
+	{name: "nftables is blocked", strike: blockedNFT, only: "nft"},
+	{name: "nftables is blocked, then cannot send", strike: blockedNFTAndMute, moves: true, only: "nft"},
 	{name: "rtnetlink is blocked", strike: blockedRTNL, lasts: time.Second, stays: true, shared: true},
 	{name: "cut off, rtnetlink is blocked", strike: both(cutFromAll(true, true), blockedRTNL), lasts: time.Second, shared: true},
 	{name: "the clock is set forward 1 h", strike: clockStep(time.Hour), lasts: time.Second, stays: true, shared: true},
 	{name: "the clock is set back 1 h", strike: clockStep(-time.Hour), lasts: time.Second, stays: true, shared: true},
 	{name: "its ruleset flushed, then cut off", strike: both(flushedOwner, cutFromAll(true, true)), moves: true, long: true},
 	{name: "standby rulesets flushed, then cut off", strike: both(flushedStandbys, cutFromAll(true, true)), moves: true},
+	{name: "a session with a container, kill -9", strike: published(killed), moves: true, lasts: 6 * time.Second, long: true}, // outlasts the address
+	{name: "a session with a container, cut off", strike: published(cutFromAll(true, true)), moves: true, lasts: time.Second},
+	{name: "kill -9, then its ruleset flushed", strike: flushedAfterDeath, moves: true, lasts: time.Second, only: "bpf"},
+	{name: "its qdisc deleted, then cut off", strike: both(deletedQdisc, cutFromAll(true, true)), moves: true, only: "bpf"},
+	{name: "cut off, then its qdisc deleted", strike: both(cutFromAll(true, true), deletedQdisc), moves: true, only: "bpf", long: true},
 }
 
 // both injects two faults at once.

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/nftables"
-
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
@@ -143,34 +141,31 @@ func TestOrderOfARole(t *testing.T) {
 
 // kernelWatch polls the sync daemons and the fence of a node.
 type kernelWatch struct {
-	n     *node
-	ipvs  *kernel.Client
-	rules *nftables.Conn
+	n       *node
+	ipvs    *kernel.Client
+	permit  func() time.Duration
+	unwatch func()
 }
 
 func (n *node) watchKernel() *kernelWatch {
 	n.lab.t.Helper()
 	w := &kernelWatch{n: n}
-	err := inNamespace(n.ns, func() (err error) {
-		if w.ipvs, err = kernel.Dial(); err == nil {
-			w.rules, err = nftables.New(nftables.AsLasting())
-		}
-		return err
-	})
+	w.permit, w.unwatch = n.watchPermit()
+	err := inNamespace(n.ns, func() (err error) { w.ipvs, err = kernel.Dial(); return err })
 	if err != nil {
 		n.lab.t.Fatalf("watch %s: %v", n.name, err)
 	}
 	return w
 }
 
-func (w *kernelWatch) close() { _, _ = w.ipvs.Close(), w.rules.CloseLasting() }
+func (w *kernelWatch) close() { _ = w.ipvs.Close(); w.unwatch() }
 
 // run polls until ctx ends. Three reads in a row bound the state between them.
 func (w *kernelWatch) run(ctx context.Context) {
 	former := map[ipvs.DaemonState]bool{}
 	wasOpen := false
 	for ctx.Err() == nil {
-		before, open, after := w.daemons(), w.open(), w.daemons()
+		before, open, after := w.daemons(), w.permit() > 0, w.daemons()
 		switch {
 		case open && !before[ipvs.Master] && !after[ipvs.Master]:
 			w.n.lab.t.Errorf("%s accepts packets without a master daemon", w.n.name)
@@ -194,11 +189,4 @@ func (w *kernelWatch) daemons() map[ipvs.DaemonState]bool {
 		run[d.State] = true
 	}
 	return run
-}
-
-// open reports whether the fence has an unexpired permit.
-func (w *kernelWatch) open() bool {
-	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "ipvs-ha"}
-	elements, err := w.rules.GetSetElements(&nftables.Set{Table: table, Name: "permit", KeyType: nftables.TypeNFProto})
-	return err == nil && len(elements) > 0
 }

@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"fmt"
 	"os"
-	"slices"
 	"testing"
 	"time"
 )
@@ -38,11 +37,12 @@ func newVIPCluster(t testing.TB, profile string, vips ...string) cluster {
 }
 
 // newWatchedVIPs starts a cluster of newVIPCluster with a VIP of each family, which are probed.
-func newWatchedVIPs(t *testing.T, profile string) *lab {
+func newWatchedVIPs(t *testing.T, profile, fence string) *lab {
 	t.Helper()
 	c := newVIPCluster(t, profile, "10.9.0.100", "2001:db8::100")
 	for _, n := range c.nodes {
 		n.ownDisk()
+		n.config = "vip: {interface: eth0, fence: " + fence + "}\n"
 		n.nice = -10 // as in the systemd unit
 	}
 	c.start()
@@ -57,10 +57,14 @@ func newWatchedVIPs(t *testing.T, profile string) *lab {
 // the whole machine.
 func TestOneOwnerInEachProfile(t *testing.T) {
 	onlyInCampaign(t)
-	chosen := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return native && f.shared })
 	for _, profile := range profiles {
 		t.Run(profile, func(t *testing.T) {
-			oneOwner(t, "`"+profile+"`: ", chosen, func(t *testing.T) *lab { return newWatchedVIPs(t, profile) })
+			for _, fence := range fences {
+				t.Run(fence, func(t *testing.T) {
+					chosen := faultsOf(fence, func(f fault) bool { return !native || !f.shared })
+					oneOwner(t, "`"+profile+"`, "+fence+": ", chosen, func(t *testing.T) *lab { return newWatchedVIPs(t, profile, fence) })
+				})
+			}
 		})
 	}
 }
@@ -71,7 +75,7 @@ func TestNoNeedlessMoveWithVIPs(t *testing.T) {
 	onlyInCampaign(t)
 	n, _ := runs(t)
 	t.Run("lan", func(t *testing.T) {
-		l := newWatchedVIPs(t, "lan")
+		l := newWatchedVIPs(t, "lan", "auto")
 		l.staysIn(busy, time.Duration(n)*12*time.Second)
 		t.Logf("ipvs-ha timing check:\n%s", l.nodes[0].mustHA("timing", "check"))
 	})

@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -54,15 +53,22 @@ func alongside(t *testing.T) {
 // packets at the same time.
 func TestOneOwner(t *testing.T) {
 	alongside(t)
-	own := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.shared })
-	oneOwner(t, "", own, func(t *testing.T) *lab { return ownerLab(t) })
+	for _, fence := range fences {
+		t.Run(fence, func(t *testing.T) {
+			alongside(t)
+			oneOwner(t, fence+": ", faultsOf(fence, func(f fault) bool { return !f.shared }), func(t *testing.T) *lab { return ownerLab(t, fence) })
+		})
+	}
 }
 
 // TestOneOwnerInMachineFaults does the same with the faults that affect the whole machine.
 func TestOneOwnerInMachineFaults(t *testing.T) {
 	onlyInGuest(t)
-	shared := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !f.shared })
-	oneOwner(t, "", shared, func(t *testing.T) *lab { return ownerLab(t) })
+	for _, fence := range fences {
+		t.Run(fence, func(t *testing.T) {
+			oneOwner(t, fence+": ", faultsOf(fence, func(f fault) bool { return f.shared }), func(t *testing.T) *lab { return ownerLab(t, fence) })
+		})
+	}
 }
 
 // oneOwner injects the faults on the owner of labs that start creates. A campaign injects the long ones
@@ -99,9 +105,9 @@ func oneOwner(t *testing.T, prefix string, faults []fault, start func(t *testing
 
 // ownerLab is a vipLab with an additional IPv6 VIP, which is probed less often, because probes keep
 // an emulated kernel busy.
-func ownerLab(t *testing.T, cluster ...func(*lab) string) *lab {
+func ownerLab(t *testing.T, fence string, cluster ...func(*lab) string) *lab {
 	t.Helper()
-	l, _ := vipLab(t, "", append(cluster, func(l *lab) string {
+	l, _ := vipLab(t, ", fence: "+fence, append(cluster, func(l *lab) string {
 		l.addIPv6()
 		return ""
 	})...)

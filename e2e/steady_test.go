@@ -12,11 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/nftables"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"github.com/vishvananda/netns"
 	"go.etcd.io/bbolt"
-	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
@@ -142,17 +139,8 @@ func (l *lab) terms() map[string]uint64 {
 // results; 0 = no permit.
 func (n *node) permits(d time.Duration) []time.Duration {
 	n.lab.t.Helper()
-	there, err := netns.GetFromName(n.ns)
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
-	defer there.Close()
-	conn, err := nftables.New(nftables.WithNetNSFd(int(there)), nftables.AsLasting())
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
-	defer func() { _ = conn.CloseLasting() }()
-	set := &nftables.Set{Table: &nftables.Table{Family: nftables.TableFamilyINet, Name: "ipvs-ha"}, Name: "permit"}
+	left, close := n.watchPermit()
+	defer close()
 	var all []time.Duration
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -163,17 +151,7 @@ func (n *node) permits(d time.Duration) []time.Duration {
 			return all
 		case <-tick.C:
 		}
-		elements, err := conn.GetSetElements(set)
-		if err != nil {
-			n.lab.t.Fatalf("read the permit: %v", err)
-		}
-		var left time.Duration
-		for _, e := range elements {
-			if e.Key[0] == unix.NFPROTO_IPV4 {
-				left = e.Expires
-			}
-		}
-		all = append(all, left)
+		all = append(all, left())
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
 const vipTable = `
@@ -103,7 +102,7 @@ func TestReleaseWithoutAnAgent(t *testing.T) {
 	if out := l.runIn(n.ns, "ip", "addr", "show", "eth0"); strings.Contains(out, "10.9.0.100") {
 		t.Errorf("the address is still there:\n%s", out)
 	}
-	if out := l.run("ip", "netns", "exec", n.ns, "nft", "list", "tables"); strings.Contains(out, "ipvs-ha") {
+	if out := l.runIn(n.ns, "sh", "-c", "nft list tables; tc filter show dev eth0 ingress; tc filter show dev eth0 egress"); strings.Contains(out, "ipvs-ha") {
 		t.Errorf("the fence is still there:\n%s", out)
 	}
 	n.awaitDaemons()
@@ -112,28 +111,4 @@ func TestReleaseWithoutAnAgent(t *testing.T) {
 	}
 	p.awaitOwner(l, n.name)
 	p.check("kill -9 and release")
-}
-
-// TestFenceIsRebuilt flushes the owner's ruleset, and checks that the fence is restored.
-func TestFenceIsRebuilt(t *testing.T) {
-	alongside(t)
-	l, p := vipLab(t, "")
-	owner := l.node(p.awaitOwner(l, "nobody"))
-	l.run("ip", "netns", "exec", owner.ns, "nft", "flush", "ruleset")
-	l.run("ip", "-n", owner.ns, "addr", "del", "10.9.0.100/32", "dev", "eth0")
-	l.await("fence and address", func() error {
-		if out := l.run("ip", "netns", "exec", owner.ns, "nft", "list", "ruleset"); !strings.Contains(out, "10.9.0.100") {
-			return fmt.Errorf("%s", out)
-		}
-		if out := l.run("ip", "-n", owner.ns, "addr", "show", "eth0"); !strings.Contains(out, "10.9.0.100") {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
-	})
-	former := owner.name
-	_ = owner.cmd.Process.Signal(syscall.SIGSTOP)
-	p.awaitOwner(l, former)
-	time.Sleep(500 * time.Millisecond) // the former owner must accept no packets in the meantime
-	_ = owner.cmd.Process.Signal(syscall.SIGCONT)
-	p.check("SIGSTOP after a flush")
 }

@@ -93,7 +93,8 @@ func ofDirector() []metric {
 		series(gauge, "vips", "Virtual addresses on this host.", func(s *Sample) int { return s.Director.VIPs.HeldCount }),
 		series(counter, "vip_repairs_total", "Virtual addresses that another program removed and the agent restored.", func(s *Sample) uint64 { return s.Director.VIPs.AddressesRepaired }),
 		series(counter, "vip_conflicts_total", "Announcements of this director's virtual addresses by other hosts.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
-		series(counter, "fence_repairs_total", "Times that another program removed a part of the nftables fence and the agent restored it.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
+		series(counter, "fence_repairs_total", "Times that another program removed a part of the fence and the agent restored it.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
+		series(counter, "fence_lapses_total", "Times that the fence blocked the virtual addresses during a valid lease, because its renewal came too late.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
 
 		series(gauge, "services_unavailable", "Virtual services with destinations that all fail their health checks or get no new connections.", (*Sample).unavailable),
 		series(gauge, "destinations_down", "Destinations that fail their health checks.", func(s *Sample) int { return s.Director.down() }),

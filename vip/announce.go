@@ -80,7 +80,7 @@ func (k *Keeper) defend() {
 }
 
 // announce sends the frames that are due, at most maxBurst. It returns early when done is closed,
-// because adding the remaining addresses is more urgent. Packet sockets bypass the fence, so
+// because adding the remaining addresses is more urgent. Packet sockets bypass nftables, so
 // announce checks the end of the permit before each frame.
 func (k *Keeper) announce(done <-chan struct{}) {
 	now := k.now()

@@ -2,15 +2,15 @@
 // owner, and makes sure that the host stops answering for them when its lease ends.
 //
 // The cluster decides who the owner is and gives the Keeper a deadline, as time since boot. The
-// Keeper passes the deadline on to the kernel. An nftables ruleset, the fence, drops every packet to
+// Keeper passes the deadline on to the kernel. The fence drops every packet to
 // or from a VIP unless this host has a permit, and the kernel ends the permit on time by itself. So
 // the host stops serving on time even if this process was killed, is stopped or hangs. The addresses
 // have a valid lifetime of a few seconds, which cleans up after a crash.
 //
-// The fence runs in the input hook, before IPVS sees a packet. It covers every VIP of the cluster on
-// every director, so that a VIP that is configured on a standby by mistake does not answer either.
+// The fence is in BPF or in nftables: see FenceKind. It runs before NAT and IPVS see a packet. It covers every
+// VIP of the cluster on every director, so that a VIP that is configured on a standby by mistake does not answer either.
 // The fence does not cover services that match by firewall mark without a VIP, packets that this host
-// routes, NAT replies, and frames that a process sends through a packet socket. The Keeper sends its
+// routes unchanged, and NAT replies. Frames from packet sockets pass the nftables fence. The Keeper sends its
 // announcements through such sockets and checks the deadline right before each frame.
 //
 // In a planned move, the former owner relays the packets that still reach it to the next owner: see

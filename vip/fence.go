@@ -18,19 +18,12 @@ const distrustTime = 10 * time.Second
 
 // packetFence is the fence that a guard controls. See fence.NFT for the methods.
 type packetFence interface {
+	mechanism
 	Covered() ([]netip.Addr, error)
-	Build(addrs []netip.Addr, r fence.RealServer) error
 	Admitted() (fence.RealServer, error)
-	Admit(r fence.RealServer) error
-	Change(cover, uncover []netip.Addr) error
-	Permit(end time.Time, d time.Duration) error
-	Shut() error
 	Remove() error
-	Check() error
 	Close()
 }
-
-var _, _ packetFence = (*fence.NFT)(nil), fence.None{}
 
 // A guard keeps the fence complete, and opens and shuts it. It belongs to Keeper.Run.
 type guard struct {
@@ -50,10 +43,13 @@ type guard struct {
 	admitted        fence.RealServer    // for the real server on this host
 	permitEnd       time.Duration       // when the permit ends; 0 = no permit
 	permitLease     time.Duration       // end of the lease that the permit was granted for
-	renewAt         time.Duration       // the permit is not renewed before this time; see permitInterval
+	granted         time.Duration       // the same, but never reset
+	renewAt         time.Duration       // the permit is not renewed before this time; see renewalPause
 	checked         time.Duration       // when the owner last checked the fence before the end of a lease
 	distrustedUntil time.Duration       // the fence is unreliable until then: see distrustTime
 	rebuilt         uint64              // how many times another program removed the fence, or a part of it
+	lapses          uint64              // how many times a permit ended although the lease went on
+	lapse           time.Duration       // how late the last of them was noticed
 }
 
 // adopt builds a fence before the first Set. It covers the addresses that the previous process left
@@ -116,7 +112,7 @@ func (g *guard) permit(until time.Duration) bool {
 	now := g.now()
 	left := until - now
 	lasts := (left - left/timing.Slew).Truncate(time.Millisecond)
-	g.permitLease, g.renewAt = until, now+min(left/4, permitInterval)
+	g.permitLease, g.renewAt = until, now+renewalPause(left)
 	if lasts < fence.MinPermit {
 		// The rest of the lease is too short for a permit. The previous permit may stay unless it
 		// outlives the lease.
@@ -133,7 +129,7 @@ func (g *guard) permit(until time.Duration) bool {
 		g.fail(err)
 		return false
 	}
-	g.permitEnd = now + lasts
+	g.permitEnd, g.granted = now+lasts, until
 	g.setState(FenceOpen)
 	g.failures.set(fault.VIPFence, nil)
 	return g.now() < g.permitEnd // the permit may have expired during the kernel call
@@ -186,7 +182,7 @@ func (g *guard) ensure() bool {
 func (g *guard) countLoss(err error) {
 	g.rebuilt++
 	g.distrustedUntil = g.now() + distrustTime
-	g.log.Warn("another program removed the nftables fence or a part of it; rebuilding it", "error", err)
+	g.log.Warn("another program removed the fence or a part of it; rebuilding it", "error", err)
 }
 
 // build replaces the fence with a new one, which is shut, and renews an owner's permit.
@@ -267,6 +263,24 @@ func (g *guard) admit(r fence.RealServer) bool {
 	}
 	g.admitted = r
 	return true
+}
+
+// keepUp extends the fence to new interfaces, and updates what it needs in nftables. run makes the calls that may block.
+func (g *guard) keepUp(choice fenceChoice, uplinks []link, run func(func())) {
+	if choice == nil || !g.built {
+		return
+	}
+	var indexes []int
+	for _, l := range uplinks {
+		indexes = append(indexes, l.Index)
+	}
+	slices.Sort(indexes)
+	if do := choice.upkeep(indexes); do != nil {
+		var err error
+		if run(func() { err = do() }); err != nil {
+			g.failures.set(fault.VIPServer, err)
+		}
+	}
 }
 
 // setState sets the state to publish. With the fence switched off in the configuration, the

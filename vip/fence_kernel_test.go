@@ -20,34 +20,31 @@ var both = []string{vip4, vip6}
 
 func TestKernelOwnerOnly(t *testing.T) {
 	t.Parallel()
-	for _, text := range both {
-		t.Run(text, func(t *testing.T) {
-			b := newBench(t)
-			v := address(text)
-			b.keep(Config{Fence: true})
-			b.standby(v)
-			// The fence must work even if the VIP is configured by mistake.
-			b.in(b.director, "ip addr add "+v.Prefix.String()+" dev eth0 $(test "+fmt.Sprint(v.Addr().Is4())+" = true || echo nodad)")
-			if b.accepts(v.Addr()) {
-				t.Error("a standby accepts a packet")
-			}
-			if b.resolves(v.Addr()) {
-				t.Error("a standby announces the VIP")
-			}
-			b.awaitAccepted(b.own11(v)) // shows that the probe works
-			b.awaitResolved(b.own11(v))
-			b.in(b.director, "ip addr del "+v.Prefix.String()+" dev eth0")
-			b.status("the address is free", func(s Status) bool { return s.ErrorCount == 0 })
-			b.own(time.Minute, v)
-			b.awaitAccepted(v.Addr())
-			b.awaitResolved(v.Addr())
-			b.k.Set([]Address{v}, 0)
-			b.status("standby", func(s Status) bool { return s.Fence == FenceShut && s.HeldCount == 0 })
-			if b.accepts(v.Addr()) {
-				t.Error("a director accepts a packet after it stopped being the owner")
-			}
-		})
-	}
+	eachFenceAndFamily(t, func(t *testing.T, fenced Config, v Address) {
+		b := newBench(t)
+		b.keep(fenced)
+		b.standby(v)
+		// The fence must work even if the VIP is configured by mistake.
+		b.in(b.director, "ip addr add "+v.Prefix.String()+" dev eth0 $(test "+fmt.Sprint(v.Addr().Is4())+" = true || echo nodad)")
+		if b.accepts(v.Addr()) {
+			t.Error("a standby accepts a packet")
+		}
+		if b.resolves(v.Addr()) {
+			t.Error("a standby announces the VIP")
+		}
+		b.awaitAccepted(b.own11(v)) // shows that the probe works
+		b.awaitResolved(b.own11(v))
+		b.in(b.director, "ip addr del "+v.Prefix.String()+" dev eth0")
+		b.status("the address is free", func(s Status) bool { return s.ErrorCount == 0 })
+		b.own(time.Minute, v)
+		b.awaitAccepted(v.Addr())
+		b.awaitResolved(v.Addr())
+		b.k.Set([]Address{v}, 0)
+		b.status("standby", func(s Status) bool { return s.Fence == FenceShut && s.HeldCount == 0 })
+		if b.accepts(v.Addr()) {
+			t.Error("a director accepts a packet after it stopped being the owner")
+		}
+	})
 }
 
 // own11 returns the director's own address in the family of v.
@@ -61,19 +58,16 @@ func (b *bench) own11(v Address) netip.Addr {
 // TestKernelEndsOnTime finds the last packet that is accepted after a keeper gets no more renewals.
 // TestKernelLastPermit does the same for a keeper that is stopped or killed.
 func TestKernelEndsOnTime(t *testing.T) {
-	for _, text := range both {
-		t.Run(text, func(t *testing.T) {
-			b := newBench(t)
-			v := address(text)
-			b.keep(Config{Fence: true})
-			b.standby(v)
-			b.own(time.Minute, v)
-			until := boottime.Now() + 400*time.Millisecond
-			b.k.Set([]Address{v}, until)
-			b.passesUntil(v, until, timing.FenceLateness, nil)
-			b.status("standby", func(s Status) bool { return !s.Owner && s.HeldCount == 0 })
-		})
-	}
+	eachFenceAndFamily(t, func(t *testing.T, fenced Config, v Address) {
+		b := newBench(t)
+		b.keep(fenced)
+		b.standby(v)
+		b.own(time.Minute, v)
+		until := boottime.Now() + 400*time.Millisecond
+		b.k.Set([]Address{v}, until)
+		b.passesUntil(v, until, timing.FenceLateness, nil)
+		b.status("standby", func(s Status) bool { return !s.Owner && s.HeldCount == 0 })
+	})
 }
 
 // passesUntil sends packets until long after until and after done is closed. It fails unless
@@ -110,100 +104,106 @@ func (b *bench) passesUntil(v Address, until, late time.Duration, done <-chan st
 // TestKernelAdvertisementFromAnotherAddress sends advertisements as a proxy does. The kernel itself
 // sends them from the VIP.
 func TestKernelAdvertisementFromAnotherAddress(t *testing.T) {
-	b := newBench(t)
-	v := address(vip6)
-	b.keep(Config{Fence: true})
-	b.standby(v)
-	advertised := func(target netip.Addr) bool {
-		b.inside(b.director, func() error {
-			conn, err := net.ListenPacket("ip6:ipv6-icmp", "2001:db8::11")
-			if err != nil {
+	eachFence(t, func(t *testing.T, fenced Config) {
+		b := newBench(t)
+		v := address(vip6)
+		b.keep(fenced)
+		b.standby(v)
+		advertised := func(target netip.Addr) bool {
+			b.inside(b.director, func() error {
+				conn, err := net.ListenPacket("ip6:ipv6-icmp", "2001:db8::11")
+				if err != nil {
+					return err
+				}
+				defer conn.Close()
+				raw, err := conn.(*net.IPConn).SyscallConn()
+				if err != nil {
+					return err
+				}
+				if ctl := raw.Control(func(fd uintptr) {
+					err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, hopLimit)
+				}); ctl != nil {
+					return ctl
+				}
+				if err == nil {
+					message := append([]byte{neighbourAdvertisement, 0, 0, 0, 0x20, 0, 0, 0}, target.AsSlice()...)
+					_, _ = conn.WriteTo(message, &net.IPAddr{IP: allNodes.AsSlice(), Zone: "eth0"}) // EPERM if the fence drops it
+				}
 				return err
-			}
-			defer conn.Close()
-			raw, err := conn.(*net.IPConn).SyscallConn()
-			if err != nil {
-				return err
-			}
-			if ctl := raw.Control(func(fd uintptr) {
-				err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, hopLimit)
-			}); ctl != nil {
-				return ctl
-			}
-			if err == nil {
-				message := append([]byte{neighbourAdvertisement, 0, 0, 0, 0x20, 0, 0, 0}, target.AsSlice()...)
-				_, _ = conn.WriteTo(message, &net.IPAddr{IP: allNodes.AsSlice(), Zone: "eth0"}) // EPERM if the fence drops it
-			}
-			return err
-		})
-		return b.hear(500*time.Millisecond, func(f []byte) bool {
-			addr, _, ok := parseAnnouncement(f)
-			return ok && addr == target
-		})
-	}
-	if advertised(v.Addr()) {
-		t.Error("a standby advertises the VIP")
-	}
-	if !advertised(netip.MustParseAddr("2001:db8::55")) {
-		t.Error("another address is not advertised: the test sees nothing")
-	}
+			})
+			return b.hear(500*time.Millisecond, func(f []byte) bool {
+				addr, _, ok := parseAnnouncement(f)
+				return ok && addr == target
+			})
+		}
+		if advertised(v.Addr()) {
+			t.Error("a standby advertises the VIP")
+		}
+		if !advertised(netip.MustParseAddr("2001:db8::55")) {
+			t.Error("another address is not advertised: the test sees nothing")
+		}
+	})
 }
 
 // TestKernelRenewalLosesNothing renews the permit under traffic.
 func TestKernelRenewalLosesNothing(t *testing.T) {
-	b := newBench(t)
-	v := address(vip4)
-	b.keep(Config{Fence: true})
-	b.standby(v)
-	b.own(3*time.Second, v)
-	lost := 0
-	for range 300 {
-		b.k.Set([]Address{v}, boottime.Now()+3*time.Second)
-		if !b.accepts(v.Addr()) {
-			lost++
+	eachFence(t, func(t *testing.T, fenced Config) {
+		b := newBench(t)
+		v := address(vip4)
+		b.keep(fenced)
+		b.standby(v)
+		b.own(3*time.Second, v)
+		lost := 0
+		for range 300 {
+			b.k.Set([]Address{v}, boottime.Now()+3*time.Second)
+			if !b.accepts(v.Addr()) {
+				lost++
+			}
 		}
-	}
-	if lost > 0 {
-		t.Errorf("%d of 300 packets lost", lost)
-	}
+		if lost > 0 {
+			t.Errorf("%d of 300 packets lost", lost)
+		}
+	})
 }
 
 // TestKernelBeforeIPVS counts the packets that reach IPVS.
 func TestKernelBeforeIPVS(t *testing.T) {
 	onlyInGuest(t)
-	b := newBench(t)
-	v := address(vip4)
-	b.in(b.director, "ipvsadm -A -u 10.9.0.100:7788; ipvsadm -a -u 10.9.0.100:7788 -r 10.9.0.200:7788 -g")
-	b.keep(Config{Fence: true})
-	b.standby(v)
-	b.in(b.director, "ip addr add 10.9.0.100/32 dev eth0")
-	b.in(b.client, "ip neigh replace 10.9.0.100 lladdr "+b.mac.String()+" dev eth0 nud permanent")
-	udp := func() {
-		b.inside(b.client, func() error {
-			conn, err := net.Dial("udp", "10.9.0.100:7788")
-			if err != nil {
+	eachFence(t, func(t *testing.T, fenced Config) {
+		b := newBench(t)
+		v := address(vip4)
+		b.in(b.director, "ipvsadm -A -u 10.9.0.100:7788; ipvsadm -a -u 10.9.0.100:7788 -r 10.9.0.200:7788 -g")
+		b.keep(fenced)
+		b.standby(v)
+		b.in(b.director, "ip addr add 10.9.0.100/32 dev eth0")
+		b.in(b.client, "ip neigh replace 10.9.0.100 lladdr "+b.mac.String()+" dev eth0 nud permanent")
+		udp := func() {
+			b.inside(b.client, func() error {
+				conn, err := net.Dial("udp", "10.9.0.100:7788")
+				if err != nil {
+					return err
+				}
+				defer conn.Close()
+				_, err = conn.Write([]byte("x"))
 				return err
-			}
-			defer conn.Close()
-			_, err = conn.Write([]byte("x"))
-			return err
-		})
-	}
-	for range 10 {
-		udp()
-	}
-	b.awaitAccepted(b.own11(v)) // later than the packets above
-	if n := b.processed(); n != 0 {
-		t.Errorf("IPVS saw %d packets on a standby", n)
-	}
-	b.in(b.director, "ip addr del 10.9.0.100/32 dev eth0")
-	b.own(time.Minute, v)
-	b.await("packets at IPVS on the owner", func() error {
-		udp()
-		if b.processed() == 0 {
-			return errors.New("none")
+			})
 		}
-		return nil
+		for range 10 {
+			udp()
+		}
+		b.awaitAccepted(b.own11(v)) // later than the packets above
+		if n := b.processed(); n != 0 {
+			t.Errorf("IPVS saw %d packets on a standby", n)
+		}
+		b.in(b.director, "ip addr del 10.9.0.100/32 dev eth0")
+		b.own(time.Minute, v)
+		b.await("packets at IPVS on the owner", func() error {
+			udp()
+			if b.processed() == 0 {
+				return errors.New("none")
+			}
+			return nil
+		})
 	})
 }
 
@@ -211,7 +211,9 @@ func TestKernelFlushedRuleset(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{
 		"nft flush ruleset",
-		"nft flush chain inet ipvs-ha input",
+		"nft flush chain inet ipvs-ha prerouting",
+		"nft flush chain inet ipvs-ha to-vip",
+		"nft add table inet ipvs-ha '{ flags dormant; }'",
 		"nft flush chain arp ipvs-ha output",
 		"nft flush set inet ipvs-ha vips4",
 	} {
@@ -221,11 +223,12 @@ func TestKernelFlushedRuleset(t *testing.T) {
 			b.keep(Config{Fence: true})
 			b.standby(v)
 			b.own(time.Minute, v)
+			drops := strings.Count(b.in(b.director, "nft list ruleset"), "drop")
 			b.in(b.director, "nft add table ip other; nft add chain ip other c") // an unrelated change
 			b.in(b.director, command)
 			b.status("rebuilt", func(s Status) bool { return s.FenceRebuilt == 1 && s.Fence == FenceOpen && s.Owner })
 			rules := b.in(b.director, "nft list ruleset")
-			if strings.Count(rules, "drop") != 7 || !strings.Contains(rules, "10.9.0.100") {
+			if strings.Count(rules, "drop") != drops || !strings.Contains(rules, "10.9.0.100") {
 				t.Errorf("rebuilt:\n%s", rules)
 			}
 			b.awaitAccepted(v.Addr())

@@ -14,13 +14,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/vip/fence"
-	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
 
 // Config configures a Keeper.
 type Config struct {
 	Fence    bool                 // drop packets to VIPs unless this host is the owner
+	Kind     FenceKind            // of that fence; empty = NFT
 	Allow    []netip.Prefix       // networks that VIPs and further next hops may be in; empty = the subnets of each VIP's interface
 	DataDir  string               // directory of the ownership record; must exist
 	Now      func() time.Duration // clock of the deadlines; nil = boottime.Now
@@ -81,6 +80,7 @@ type request struct {
 	all          []Address
 	version      uint64 // of all; 0 = Set has not been called
 	leaseEnd     time.Duration
+	leaseSince   time.Duration // this host has had a lease without a break since then
 	early        time.Duration // see earlyRelease
 	prepareUntil time.Duration // see Prepare
 	server       *RealServer   // nil = SetRealServer has not been called
@@ -88,20 +88,6 @@ type request struct {
 
 // end returns when this host must have removed its VIPs.
 func (r request) end() time.Duration { return max(r.leaseEnd, r.prepareUntil) }
-
-// backend is the Keeper's access to the kernel.
-type backend struct {
-	fence         packetFence
-	relays        relayer // nil: the fence is off
-	network       network
-	routes        routes
-	routeWriter   routeWriter
-	foreignRoutes foreignRoutes
-	announcer     announcer
-	watchLinks    func(ctx context.Context, changed func()) // calls changed when interfaces or addresses change, until ctx is done
-	watchRoutes   func(ctx context.Context, changed func()) // calls changed when routes change, until ctx is done
-	close         func()
-}
 
 // New reads the ownership record and returns a Keeper. It changes nothing on the host. A damaged
 // record is not an error: New renames the file, logs the damage and reports it in Status.Warnings.
@@ -111,6 +97,12 @@ func New(c Config) (*Keeper, error) {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	kind := cmp.Or(c.Kind, NFT)
+	if !c.Fence {
+		kind = noFence
+	} else if !slices.Contains([]FenceKind{NFT, BPF, Auto}, kind) {
+		return nil, fmt.Errorf("unknown kind of fence %q", kind)
 	}
 	recorded, warning, err := readRecord(c.DataDir)
 	if err != nil {
@@ -122,8 +114,8 @@ func New(c Config) (*Keeper, error) {
 		wake: notify.NewPing(), orders: make(orders), recorder: newRecorder(recorded, save, c.Logger), gateways: newGateways(c.Logger),
 		failures: failures{},
 		foreign:  map[netip.Addr]net.HardwareAddr{}, status: Status{Fence: FenceUnknown},
-		open: func(h onAnnouncement) (backend, error) { return openBackend(c.Fence, h) },
 	}
+	k.open = func(h onAnnouncement) (backend, error) { return openBackend(kind, c.Logger, k.scanSoon, h) }
 	k.guard = guard{
 		enabled: c.Fence, now: c.Now, wall: time.Now, log: c.Logger, failures: k.failures,
 		onDistrust: func() { k.nextScan = k.now() }, onBuild: k.restorePermit,
@@ -138,49 +130,6 @@ func New(c Config) (*Keeper, error) {
 		k.status.Warnings = k.warnings
 	}
 	return k, nil
-}
-
-// openBackend opens sockets in the network namespace of the calling thread.
-func openBackend(fenced bool, h onAnnouncement) (backend, error) {
-	keeperNet, err := openNetwork()
-	if err != nil {
-		return backend{}, err
-	}
-	routesNet, err := openNetwork()
-	if err != nil {
-		keeperNet.close()
-		return backend{}, err
-	}
-	linkChanges, err := subscribeLinks()
-	if err != nil {
-		keeperNet.close()
-		routesNet.close()
-		return backend{}, err
-	}
-	routeChanges, err := subscribeRoutes(hasNextHop)
-	if err != nil {
-		keeperNet.close()
-		routesNet.close()
-		linkChanges.close()
-		return backend{}, err
-	}
-	var writer, reader fib.Conn
-	b := backend{
-		routeWriter: &writer, foreignRoutes: reader.Foreign,
-		fence: fence.None{}, network: keeperNet, routes: routesNet, announcer: newARPSockets(h), watchLinks: linkChanges.run, watchRoutes: routeChanges.run,
-	}
-	if fenced {
-		f := &fence.NFT{}
-		b.fence, b.relays = f, f
-	}
-	b.close = func() { keeperNet.close(); routesNet.close(); writer.Close(); reader.Close(); b.fence.Close() }
-	if err := cmp.Or(writer.Open(), reader.Open()); err != nil {
-		b.close()
-		linkChanges.close()
-		routeChanges.close()
-		return backend{}, err
-	}
-	return b, nil
 }
 
 // Set takes the VIPs of the cluster and the end of this host's lease, as time since boot. The host
@@ -199,6 +148,9 @@ func (k *Keeper) Set(all []Address, until time.Duration) {
 	}
 	renewed := !tableChanged && until > k.request.leaseEnd && k.now() < k.quietUntil
 	if until != k.request.leaseEnd {
+		if now := k.now(); now >= k.request.leaseEnd {
+			k.request.leaseSince = now
+		}
 		k.request.leaseEnd, k.request.early = until, min(earlyRelease, (until-k.now())/2)
 	}
 	k.mu.Unlock()

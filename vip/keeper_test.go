@@ -716,3 +716,70 @@ func TestSetIsCopied(t *testing.T) {
 		}
 	})
 }
+
+// TestLapse checks that a late renewal counts, and that the end of a lease does not.
+func TestLapse(t *testing.T) {
+	const lease = 300 * time.Millisecond
+	bubble(t, nil, func(h *fakeHost, k *Keeper) {
+		all := addresses(vip4)
+		renew := func(times int) {
+			for range times {
+				k.Set(all, h.now()+lease)
+				time.Sleep(lease / 3)
+			}
+			synctest.Wait()
+		}
+		own(h, k, lease, all...)
+		renew(5)
+		time.Sleep(2 * lease)
+		renew(5)
+		if s := k.Status(); s.FenceLapses != 0 || !s.Owner {
+			t.Errorf("after a lease that has ended: %+v", s)
+		}
+		h.mu.Lock()
+		h.delay["permit"] = time.Second
+		h.mu.Unlock()
+		renew(1)
+		h.mu.Lock()
+		h.delay["permit"] = 0
+		h.mu.Unlock()
+		renew(15)
+		if s := k.Status(); s.FenceLapses != 1 || s.FenceLapse != 830*time.Millisecond || !s.Owner {
+			t.Errorf("after a renewal that took a second: %+v", s)
+		}
+	})
+}
+
+// TestLongLeaseIsRenewedRarely renews the lease of a single director as often as the cluster does.
+func TestLongLeaseIsRenewedRarely(t *testing.T) {
+	bubble(t, nil, func(h *fakeHost, k *Keeper) {
+		all := addresses(vip4)
+		own(h, k, 5*time.Second, all...)
+		h.take()
+		for range 200 {
+			time.Sleep(50 * time.Millisecond)
+			k.Set(all, h.now()+5*time.Second)
+		}
+		if permits := h.take("announce", "renew"); len(permits) != 10 {
+			t.Errorf("in 10 s: %q", permits)
+		}
+	})
+}
+
+// TestFaultsOfTheFenceComeFirst checks that the faults of many VIPs do not hide their cause.
+func TestFaultsOfTheFenceComeFirst(t *testing.T) {
+	bubble(t, nil, func(h *fakeHost, k *Keeper) {
+		var all []Address
+		for i := range 2 * MaxListed {
+			all = append(all, address(fmt.Sprintf("2001:db8::1:%x/128@eth0", i)))
+		}
+		h.mu.Lock()
+		h.refuse["cover"], h.refuse["build"] = errRefused, errRefused
+		h.mu.Unlock()
+		k.Set(all, h.now()+time.Minute)
+		synctest.Wait()
+		if s := k.Status(); s.ErrorCount <= MaxListed || s.Errors[0].Object != "fence" {
+			t.Errorf("%d faults, first %+v", s.ErrorCount, s.Errors[:min(1, len(s.Errors))])
+		}
+	})
+}

@@ -130,28 +130,17 @@ func (b *bench) keep(c Config) *Keeper {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if connect, wrap := k.open, b.wrap; wrap != nil {
-		k.open = func(h onAnnouncement) (backend, error) {
-			p, err := connect(h)
+	connect, wrap := k.open, b.wrap
+	k.open = func(h onAnnouncement) (backend, error) {
+		p, err := connect(h)
+		if p.choice = (choiceIn{p.choice, b.director}); wrap != nil {
 			p.fence = wrap(p.fence)
-			return p, err
 		}
+		return p, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() {
-		// The thread stays locked, so that it ends with this goroutine.
-		runtime.LockOSThread()
-		ns, err := netns.GetFromName(b.director)
-		if err == nil {
-			err = netns.Set(ns)
-			_ = ns.Close()
-		}
-		if err == nil {
-			err = k.Run(ctx)
-		}
-		done <- err
-	}()
+	go func() { done <- inNamespace(b.director, func() error { return k.Run(ctx) }) }()
 	b.stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -229,6 +218,12 @@ func (b *bench) in(ns, command string) string {
 // inside calls do on a thread in a namespace.
 func (b *bench) inside(ns string, do func() error) {
 	b.t.Helper()
+	if err := inNamespace(ns, do); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func inNamespace(ns string, do func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that the thread ends with the goroutine
@@ -242,9 +237,21 @@ func (b *bench) inside(ns string, do func() error) {
 		}
 		done <- err
 	}()
-	if err := <-done; err != nil {
-		b.t.Fatal(err)
+	return <-done
+}
+
+// choiceIn keeps the upkeep of a fence in its namespace, whichever thread runs it.
+type choiceIn struct {
+	fenceChoice
+	ns string
+}
+
+func (c choiceIn) upkeep(uplinks []int) func() error {
+	do := c.fenceChoice.upkeep(uplinks)
+	if do == nil {
+		return nil
 	}
+	return func() error { return inNamespace(c.ns, do) }
 }
 
 // network calls do with access to the director's interfaces and a scan of them.

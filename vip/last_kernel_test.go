@@ -78,7 +78,7 @@ func TestKernelLastPermit(t *testing.T) {
 		{"slow clocks", 9_000, atOnce, timing.FenceLateness},
 		{"slow clocks, set back", 9_000, setBack, timing.FenceLateness},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		test := func(t *testing.T, fenced Config) {
 			b := newBench(t)
 			v := address(vip4)
 			f := &fatalFence{begun: make(chan struct{}), given: make(chan struct{}), end: make(chan struct{})}
@@ -88,7 +88,7 @@ func TestKernelLastPermit(t *testing.T) {
 				}
 			}
 			b.wrap = func(real packetFence) packetFence { f.packetFence = real; return f }
-			b.keep(Config{Fence: true})
+			b.keep(fenced)
 			t.Cleanup(sync.OnceFunc(func() { close(f.end) })) // before the keeper is stopped
 			b.standby(v)
 			b.own(time.Minute, v)
@@ -106,6 +106,13 @@ func TestKernelLastPermit(t *testing.T) {
 				case <-time.After(every):
 				}
 				f.armed.Store(renewals > 10)
+			}
+		}
+		t.Run(tc.name, func(t *testing.T) {
+			if strings.Contains(tc.name, "transaction") { // a BPF permit waits for none
+				test(t, Config{Fence: true, Kind: NFT})
+			} else {
+				eachFence(t, test)
 			}
 		})
 	}

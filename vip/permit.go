@@ -21,7 +21,17 @@ const (
 	// lease is shorter. The leader may renew its lease more often, but an nftables transaction costs
 	// as much as all messages of a renewal.
 	permitInterval = 40 * time.Millisecond
+	// A lease of more than longLease, such as that of a single director, needs a renewal only every longInterval.
+	longLease, longInterval = 4 * time.Second, time.Second
 )
+
+// renewalPause returns how long a permit is not renewed, if its lease has that much time left.
+func renewalPause(left time.Duration) time.Duration {
+	if left > longLease {
+		return longInterval
+	}
+	return min(left/4, permitInterval)
+}
 
 // openFence lets packets pass until a time since boot and reports whether it succeeded.
 func (k *Keeper) openFence(until time.Duration) bool {
@@ -37,7 +47,7 @@ func (k *Keeper) keepServing() bool {
 	if now := k.now(); now < until && now >= k.guard.nextCheck(r) {
 		k.guard.checked = now
 		if (k.guard.distrusted() || !k.guard.reliable()) && k.newestRequest().leaseEnd == until {
-			k.log.Warn("releasing the lease early: the nftables fence cannot be relied on", "before", until-now)
+			k.log.Warn("releasing the lease early: the fence cannot be relied on", "before", until-now)
 			k.releasedLease = until
 			k.guard.distrust()
 			return false
@@ -76,9 +86,14 @@ func (g *guard) permitDue(until time.Duration) time.Duration {
 // renewPermit extends the permit if that is due, and reports whether a permit is valid. If the kernel
 // refuses the renewal, the previous permit stays valid until its end.
 func (k *Keeper) renewPermit() bool {
-	until := k.newestRequest().leaseEnd
+	until, ends, granted := k.newestRequest().leaseEnd, k.guard.permitEnd, k.guard.granted
 	if until < k.guard.permitEnd || until != k.guard.permitLease && k.now() >= k.guard.renewAt {
 		k.openFence(until)
+	}
+	if r, now := k.newestRequest(), k.now(); ends != 0 && now >= ends && r.leaseSince < ends && r.leaseEnd > granted {
+		k.guard.lapses++
+		k.guard.lapse = min(now, r.leaseEnd) - ends
+		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", k.guard.lapse)
 	}
 	if k.now() < k.guard.permitEnd {
 		return true

@@ -35,8 +35,6 @@ type relayer interface {
 	Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error
 }
 
-var _ relayer = (*fence.NFT)(nil)
-
 // relay is the state of the relay on a former owner, or on one that is about to leave. It belongs to
 // Keeper.Run.
 type relay struct {
@@ -56,6 +54,7 @@ type relay struct {
 func (r *relay) begin(to fence.Relay) error {
 	now := r.now()
 	if err := r.kernel.RelayNew(to, relayTime); err != nil {
+		r.until, r.all = now, true // the kernel may have built the relay all the same: tend removes it
 		return err
 	}
 	r.log.Debug("relaying new connections to the next owner of the VIPs", "addresses", len(to.VIPs))

@@ -105,154 +105,153 @@ func ask(conn net.Conn) string {
 // TestKernelRelay moves a VIP while a client keeps sending to the former owner. The former owner keeps
 // its connections until it leaves. The next one gets all new connections, before it has the lease.
 func TestKernelRelay(t *testing.T) {
-	for _, text := range both {
-		t.Run(text, func(t *testing.T) {
-			p := newPair(t)
-			v := address(text)
-			for _, b := range []*bench{p.bench, p.next} {
-				b.keep(Config{Fence: true})
-				b.standby(v)
-			}
-			p.own(time.Minute, v)
-			p.in(p.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev br0 nud permanent", v.Addr(), p.mac))
-			expect := func(when, want string) net.Conn {
-				t.Helper()
-				began := time.Now()
-				conn, err := p.connect(v.Addr())
-				if err != nil {
-					t.Fatalf("%s: %v", when, err)
-				}
-				t.Cleanup(func() { _ = conn.Close() })
-				t.Logf("%s: connected after %v", when, time.Since(began))
-				if got := ask(conn); got != want {
-					t.Errorf("%s: %s answers a new connection, not %s", when, got, want)
-				}
-				return conn
-			}
-			old := expect("before the move", "11")
-			p.next.k.Prepare(boottime.Now() + time.Minute)
-			p.next.status("prepared", func(s Status) bool { return s.Prepared && s.HeldCount == 1 })
-			to, err := p.next.k.Receive(t.Context(), p.k.Uplinks())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if want := []Uplink{{v.Addr(), fence.MAC(p.next.mac)}}; !slices.Equal(to, want) {
-				t.Fatalf("the next director has the uplinks %v, not %v", to, want)
-			}
+	eachFenceAndFamily(t, func(t *testing.T, fenced Config, v Address) {
+		p := newPair(t)
+		for _, b := range []*bench{p.bench, p.next} {
+			b.keep(fenced)
+			b.standby(v)
+		}
+		p.own(time.Minute, v)
+		p.in(p.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev br0 nud permanent", v.Addr(), p.mac))
+		expect := func(when, want string) net.Conn {
+			t.Helper()
 			began := time.Now()
-			if err := p.k.Relay(t.Context(), to); err != nil {
-				t.Fatal(err)
+			conn, err := p.connect(v.Addr())
+			if err != nil {
+				t.Fatalf("%s: %v", when, err)
 			}
-			t.Logf("relays after %v", time.Since(began))
-			young := expect("while new connections are relayed", "12")
-			if got := ask(old); got != "11" {
-				t.Errorf("%s answers the old connection while the former owner serves", got)
+			t.Cleanup(func() { _ = conn.Close() })
+			t.Logf("%s: connected after %v", when, time.Since(began))
+			if got := ask(conn); got != want {
+				t.Errorf("%s: %s answers a new connection, not %s", when, got, want)
 			}
-			p.k.Set([]Address{v}, 0)
-			p.status("standby", func(s Status) bool { return !s.MayServe() && s.HeldCount == 0 })
-			expect("while all packets are relayed", "12")
-			if got := ask(young); got != "12" {
-				t.Errorf("%s answers a connection that the next director has accepted", got)
-			}
-			p.in(p.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev br0 nud permanent", v.Addr(), p.next.mac))
-			if conn, err := p.connect(v.Addr()); err == nil {
-				conn.Close()
-				t.Error("a host without the lease accepts a packet that was not relayed")
-			}
-			p.next.own(time.Minute, v)
-			expect("after the move", "12")
+			return conn
+		}
+		old := expect("before the move", "11")
+		p.next.k.Prepare(boottime.Now() + time.Minute)
+		p.next.status("prepared", func(s Status) bool { return s.Prepared && s.HeldCount == 1 })
+		to, err := p.next.k.Receive(t.Context(), p.k.Uplinks())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := []Uplink{{v.Addr(), fence.MAC(p.next.mac)}}; !slices.Equal(to, want) {
+			t.Fatalf("the next director has the uplinks %v, not %v", to, want)
+		}
+		began := time.Now()
+		if err := p.k.Relay(t.Context(), to); err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("relays after %v", time.Since(began))
+		young := expect("while new connections are relayed", "12")
+		if got := ask(old); got != "11" {
+			t.Errorf("%s answers the old connection while the former owner serves", got)
+		}
+		p.k.Set([]Address{v}, 0)
+		p.status("standby", func(s Status) bool { return !s.MayServe() && s.HeldCount == 0 })
+		expect("while all packets are relayed", "12")
+		if got := ask(young); got != "12" {
+			t.Errorf("%s answers a connection that the next director has accepted", got)
+		}
+		p.in(p.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev br0 nud permanent", v.Addr(), p.next.mac))
+		if conn, err := p.connect(v.Addr()); err == nil {
+			conn.Close()
+			t.Error("a host without the lease accepts a packet that was not relayed")
+		}
+		p.next.own(time.Minute, v)
+		expect("after the move", "12")
 
-			p.k.Prepare(boottime.Now() + time.Minute)
-			p.status("prepared", func(s Status) bool { return s.Prepared && s.HeldCount == 1 })
-			if to, err = p.k.Receive(t.Context(), p.next.k.Uplinks()); err != nil {
-				t.Fatal(err)
+		p.k.Prepare(boottime.Now() + time.Minute)
+		p.status("prepared", func(s Status) bool { return s.Prepared && s.HeldCount == 1 })
+		if to, err = p.k.Receive(t.Context(), p.next.k.Uplinks()); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.next.k.Relay(t.Context(), to); err != nil {
+			t.Fatal(err)
+		}
+		expect("on the way back", "11")
+		p.next.k.Set([]Address{v}, boottime.Now()+2*time.Minute)
+		p.next.await("the end of a move that has failed", func() error {
+			if out := p.in(p.next.director, "nft list tables netdev"); strings.Contains(out, "relay") {
+				return fmt.Errorf("the relay is still there: %s", out)
 			}
-			if err := p.next.k.Relay(t.Context(), to); err != nil {
-				t.Fatal(err)
-			}
-			expect("on the way back", "11")
-			p.next.k.Set([]Address{v}, boottime.Now()+2*time.Minute)
-			p.next.await("the end of a move that has failed", func() error {
-				if out := p.in(p.next.director, "nft list tables netdev"); strings.Contains(out, "relay") {
-					return fmt.Errorf("the relay is still there: %s", out)
-				}
-				return nil
-			})
-			expect("after a move that has failed", "12")
+			return nil
 		})
-	}
+		expect("after a move that has failed", "12")
+	})
 }
 
 // TestKernelRelayOfAnswers moves a VIP and the gateway of a real server behind NAT. The real server
 // sends its replies to the former owner, which relays those of new connections.
 func TestKernelRelayOfAnswers(t *testing.T) {
-	p := newPair(t)
-	server := p.client + "s"
-	p.run("ip", "netns", "add", server)
-	t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", server).Run() })
-	p.in(p.client, "ip link add br1 type bridge; ip link set br1 up")
-	for ns, address := range map[string]string{server: "10.1.0.21", p.director: "10.1.0.11", p.next.director: "10.1.0.12"} {
-		port := "in" + address[len(address)-2:]
-		p.run("ip", "link", "add", "eth1", "netns", ns, "type", "veth", "peer", "name", port, "netns", p.client)
-		p.in(p.client, "ip link set "+port+" master br1 up")
-		p.in(ns, "ip link set eth1 up; ip addr add "+address+"/24 dev eth1")
-	}
-	p.in(server, "ip route add default via 10.1.0.1")
-	p.inside(server, func() error {
-		l, err := net.Listen("tcp", ":80")
-		if err != nil {
-			return err
+	eachFence(t, func(t *testing.T, fenced Config) {
+		p := newPair(t)
+		server := p.client + "s"
+		p.run("ip", "netns", "add", server)
+		t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", server).Run() })
+		p.in(p.client, "ip link add br1 type bridge; ip link set br1 up")
+		for ns, address := range map[string]string{server: "10.1.0.21", p.director: "10.1.0.11", p.next.director: "10.1.0.12"} {
+			port := "in" + address[len(address)-2:]
+			p.run("ip", "link", "add", "eth1", "netns", ns, "type", "veth", "peer", "name", port, "netns", p.client)
+			p.in(p.client, "ip link set "+port+" master br1 up")
+			p.in(ns, "ip link set eth1 up; ip addr add "+address+"/24 dev eth1")
 		}
-		t.Cleanup(func() { _ = l.Close() })
-		go answer(t.Context(), l, "21")
-		return nil
-	})
-	v, gateway := address("10.9.0.100/32@eth0"), address("10.1.0.1/32@eth1")
-	for _, b := range []*bench{p.bench, p.next} {
-		// This translation stands in for IPVS.
-		b.in(b.director, `sysctl -qw net.ipv4.ip_forward=1
+		p.in(server, "ip route add default via 10.1.0.1")
+		p.inside(server, func() error {
+			l, err := net.Listen("tcp", ":80")
+			if err != nil {
+				return err
+			}
+			t.Cleanup(func() { _ = l.Close() })
+			go answer(t.Context(), l, "21")
+			return nil
+		})
+		v, gateway := address("10.9.0.100/32@eth0"), address("10.1.0.1/32@eth1")
+		for _, b := range []*bench{p.bench, p.next} {
+			// This translation stands in for IPVS.
+			b.in(b.director, `sysctl -qw net.ipv4.ip_forward=1
 			nft 'table ip balance { chain in { type nat hook prerouting priority dstnat; ip daddr 10.9.0.100 tcp dport 80 dnat to 10.1.0.21; }; }'`)
-		b.keep(Config{Fence: true})
-		b.standby(v, gateway)
-	}
-	p.own(time.Minute, v, gateway)
-	learn := func(b *bench) {
-		p.in(p.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev br0 nud permanent", v.Addr(), b.mac))
-		p.in(server, fmt.Sprintf("ip neigh replace %s lladdr $(ip netns exec %s cat /sys/class/net/eth1/address) dev eth1 nud permanent", gateway.Addr(), b.director))
-	}
-	learn(p.bench)
-	expect := func(when string) net.Conn {
-		t.Helper()
-		conn, err := p.connect(v.Addr())
+			b.keep(fenced)
+			b.standby(v, gateway)
+		}
+		p.own(time.Minute, v, gateway)
+		learn := func(b *bench) {
+			p.in(p.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev br0 nud permanent", v.Addr(), b.mac))
+			p.in(server, fmt.Sprintf("ip neigh replace %s lladdr $(ip netns exec %s cat /sys/class/net/eth1/address) dev eth1 nud permanent", gateway.Addr(), b.director))
+		}
+		learn(p.bench)
+		expect := func(when string) net.Conn {
+			t.Helper()
+			conn, err := p.connect(v.Addr())
+			if err != nil {
+				t.Fatalf("%s: %v", when, err)
+			}
+			t.Cleanup(func() { _ = conn.Close() })
+			if got := ask(conn); got != "21" {
+				t.Errorf("%s: the real server answers %q", when, got)
+			}
+			return conn
+		}
+		old := expect("before the move")
+		p.next.k.Prepare(boottime.Now() + time.Minute)
+		p.next.status("prepared", func(s Status) bool { return s.Prepared && s.HeldCount == 2 })
+		to, err := p.next.k.Receive(t.Context(), p.k.Uplinks())
 		if err != nil {
-			t.Fatalf("%s: %v", when, err)
+			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = conn.Close() })
-		if got := ask(conn); got != "21" {
-			t.Errorf("%s: the real server answers %q", when, got)
+		if err := p.k.Relay(t.Context(), to); err != nil {
+			t.Fatal(err)
 		}
-		return conn
-	}
-	old := expect("before the move")
-	p.next.k.Prepare(boottime.Now() + time.Minute)
-	p.next.status("prepared", func(s Status) bool { return s.Prepared && s.HeldCount == 2 })
-	to, err := p.next.k.Receive(t.Context(), p.k.Uplinks())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.k.Relay(t.Context(), to); err != nil {
-		t.Fatal(err)
-	}
-	young := expect("while new connections are relayed")
-	if got := ask(old); got != "21" {
-		t.Errorf("the old connection gets %q", got)
-	}
-	p.k.Set([]Address{v, gateway}, 0)
-	p.status("standby", func(s Status) bool { return !s.MayServe() && s.HeldCount == 0 })
-	expect("while all packets are relayed")
-	p.next.own(time.Minute, v, gateway)
-	learn(p.next)
-	if got := ask(young); got != "21" {
-		t.Errorf("after the move, a connection that has begun during the move gets %q", got)
-	}
+		young := expect("while new connections are relayed")
+		if got := ask(old); got != "21" {
+			t.Errorf("the old connection gets %q", got)
+		}
+		p.k.Set([]Address{v, gateway}, 0)
+		p.status("standby", func(s Status) bool { return !s.MayServe() && s.HeldCount == 0 })
+		expect("while all packets are relayed")
+		p.next.own(time.Minute, v, gateway)
+		learn(p.next)
+		if got := ask(young); got != "21" {
+			t.Errorf("after the move, a connection that has begun during the move gets %q", got)
+		}
+	})
 }

@@ -10,11 +10,11 @@ import (
 
 // Release removes the VIPs, with their routes and rules, without a Keeper, for use after a crash. It shuts the
 // fence, removes the addresses that ipvs-ha added according to the ownership record in dataDir, and
-// then removes the fence, so that another program can use the VIPs. The fence stays, shut, if an
+// then removes their translated connections and the fence, so that another program can use the VIPs. The fence stays, shut, if an
 // address may be left, or if this host is also a real server: see RealServer. No Keeper may be running, or it
 // restores everything. If there is nothing to remove, Release returns nil.
 func Release(dataDir string) error {
-	b, err := openBackend(true, nil)
+	b, err := openBackend(NFT, nil, nil, nil) // the permit of a BPF fence is out of reach, and ends with its lease
 	if err != nil {
 		return fmt.Errorf("release the VIPs: %w", err)
 	}
@@ -51,11 +51,15 @@ func releaseAddresses(dataDir string, b backend) error {
 	if serves {
 		return shut
 	}
+	var ended error
+	if b.endTranslated != nil {
+		ended = b.endTranslated(recorded)
+	}
 	err = b.fence.Remove()
 	if len(recorded) == 0 && isForbidden(shut) && isForbidden(err) {
 		return nil // without the privilege to read a fence, this user cannot have built one
 	}
-	return errors.Join(shut, err)
+	return errors.Join(shut, ended, err)
 }
 
 func isForbidden(err error) bool { return errors.Is(err, os.ErrPermission) }

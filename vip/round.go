@@ -68,6 +68,11 @@ func (k *Keeper) shutdown() {
 	if len(k.held) > 0 {
 		k.log.Error("VIPs are left on this host; they expire", "count", len(k.held), "within", addressLifetime)
 	}
+	if k.choice != nil {
+		if err := k.choice.rest(); err != nil {
+			k.log.Info("the BPF fence stays, shut, until ipvs-ha release", "reason", err)
+		}
+	}
 }
 
 // serve makes this host the owner, or keeps it the owner. It renews the permit first, because the
@@ -312,6 +317,9 @@ func (k *Keeper) reconcile(r request, active bool) {
 		k.promote()
 	}
 	k.apply(p)
+	if k.owner || !active { // a takeover does not wait for this
+		k.guard.keepUp(k.choice, linksFor(h, r.all), k.runBlocking)
+	}
 	k.failures.set(fault.VIPRoutes, cmp.Or(hopsErr, k.routing.err, conflictsErr))
 	if len(k.failures) == 0 {
 		k.nextScan = k.lastScan + maxScanInterval

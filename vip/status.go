@@ -51,11 +51,15 @@ type Status struct {
 	MACs                 []fence.MAC  // of the interfaces with addresses, sorted
 	Served               []netip.Addr // VIPs for which this host is also a real server, sorted
 	Fence                Fence
-	FenceRebuilt         uint64     // how many times another program removed the fence, or a part of it
-	AddressesRepaired    uint64     // how many times another program removed a VIP from the owner
-	Repaired             netip.Addr // the last VIP that was removed and restored
-	ForeignAnnouncements uint64     // ARP and neighbour advertisements by other hosts for VIPs of this owner
-	Foreign              Foreign    // one of the latest foreign announcements
+	FenceKind            FenceKind     // in use: BPF, NFT or "off"
+	FenceReason          string        // why that kind
+	FenceLapses          uint64        // how many times the fence shut during a valid lease
+	FenceLapse           time.Duration // for how long, the last time; at least
+	FenceRebuilt         uint64        // how many times another program removed the fence, or a part of it
+	AddressesRepaired    uint64        // how many times another program removed a VIP from the owner
+	Repaired             netip.Addr    // the last VIP that was removed and restored
+	ForeignAnnouncements uint64        // ARP and neighbour advertisements by other hosts for VIPs of this owner
+	Foreign              Foreign       // one of the latest foreign announcements
 	// Errors lists at most MaxListed faults. A director with the code VIP or VIPWithoutLink
 	// for an address cannot own the address, either now or after a failover.
 	Errors     []fault.Fault
@@ -112,7 +116,7 @@ func (k *Keeper) Resigned() <-chan struct{} {
 func (k *Keeper) publish() {
 	w := k.newestRequest()
 	prepared := k.prepared(w) || k.guard.state == FenceShut && k.now() < min(w.prepareUntil, k.guard.distrustedUntil)
-	errs := slices.Clone(k.plan.problems)
+	var errs []fault.Fault
 	for code, err := range k.failures {
 		errs = append(errs, fault.Fault{Code: code, Object: objects[code], Message: err.Error()})
 	}
@@ -120,6 +124,8 @@ func (k *Keeper) publish() {
 		errs = append(errs, fault.Fault{Code: fault.VIPRecord, Object: "record", Message: failure})
 	}
 	slices.SortFunc(errs, fault.Fault.Compare)
+	// The faults of the host come first: they explain those of single VIPs, which could push them off the list.
+	errs = append(errs, slices.SortedFunc(slices.Values(k.plan.problems), fault.Fault.Compare)...)
 	listed := errs[:min(len(errs), MaxListed)]
 	held := slices.SortedFunc(maps.Keys(k.held), netip.Addr.Compare)
 
@@ -136,8 +142,11 @@ func (k *Keeper) publish() {
 	s := Status{
 		Owner: k.owner, Prepared: prepared, Held: held[:min(len(held), MaxListed)], HeldCount: len(held), Down: k.plan.down, Missing: k.plan.missing, Fence: k.guard.state, Served: k.guard.admitted.VIPs, Addresses: k.plan.own, MACs: k.plan.macs,
 		Opening: k.adding && k.guard.state != FenceShut, FenceRebuilt: k.guard.rebuilt, AddressesRepaired: k.repaired, Repaired: k.lastRepaired,
-		ForeignAnnouncements: k.foreignCount, Foreign: k.lastForeign,
+		ForeignAnnouncements: k.foreignCount, Foreign: k.lastForeign, FenceLapses: k.guard.lapses, FenceLapse: k.guard.lapse,
 		Errors: listed, ErrorCount: len(errs), Warnings: k.warnings,
+	}
+	if k.choice != nil {
+		s.FenceKind, s.FenceReason = k.choice.inUse()
 	}
 	if s.equal(before) {
 		return
@@ -171,7 +180,7 @@ func (l *loggedFaults) update(log *slog.Logger, list []fault.Fault, count int, n
 func (s Status) equal(o Status) bool {
 	return s.Owner == o.Owner && s.Opening == o.Opening && s.Prepared == o.Prepared && slices.Equal(s.Held, o.Held) && s.HeldCount == o.HeldCount && slices.Equal(s.Down, o.Down) && slices.Equal(s.Missing, o.Missing) && s.Fence == o.Fence &&
 		slices.Equal(s.Served, o.Served) && slices.Equal(s.Addresses, o.Addresses) && slices.Equal(s.MACs, o.MACs) &&
-		s.FenceRebuilt == o.FenceRebuilt && s.AddressesRepaired == o.AddressesRepaired &&
+		s.FenceKind == o.FenceKind && s.FenceLapses == o.FenceLapses && s.FenceRebuilt == o.FenceRebuilt && s.AddressesRepaired == o.AddressesRepaired &&
 		s.ForeignAnnouncements == o.ForeignAnnouncements && slices.Equal(s.Errors, o.Errors) && s.ErrorCount == o.ErrorCount
 }
 

@@ -171,6 +171,7 @@ func printWide(w io.Writer, s api.Status) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d%s\n", n.Name, n.Role, state(n), eligible(n), preference, orDash(n.Raft), yesNo(n.Voter),
 			n.AppliedRevision, orDash(daemonsText(n.SyncDaemons)), vips(n), n.Foreign, n.DriftRepaired, version(n.Version))
 	}
+	printFences(w, s.Nodes)
 }
 
 // daemonsText lists sync daemons with their settings.
@@ -208,6 +209,28 @@ func vips(n api.NodeStatus) string {
 		return "-"
 	}
 	return fmt.Sprintf("%d, fence %s", n.VIPCount, n.Fence)
+}
+
+// printFences says which nodes use which kind of fence, and why.
+func printFences(w io.Writer, nodes []api.NodeStatus) {
+	var choices []string
+	users := map[string][]string{}
+	for _, n := range nodes {
+		if n.FenceKind == "" {
+			continue
+		}
+		choice := fmt.Sprintf("%s (%s)", n.FenceKind, n.FenceReason)
+		if users[choice] == nil {
+			choices = append(choices, choice)
+		}
+		users[choice] = append(users[choice], n.Name)
+	}
+	for i, choice := range choices {
+		if i == 0 {
+			fmt.Fprintln(w)
+		}
+		fmt.Fprintf(w, "fence of %s: %s\n", strings.Join(users[choice], ", "), choice)
+	}
 }
 
 // joinFirst lists the first few of total services or addresses.

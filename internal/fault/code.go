@@ -21,7 +21,7 @@ const (
 	VIP              Code = "vips"              // this host cannot hold a VIP
 	VIPLink          Code = "vip-link"          // a VIP interface is missing, down or without carrier
 	VIPWithoutLink   Code = "vip-without-link"  // this host cannot hold a VIP; its interface has a VIPLink fault
-	VIPFence         Code = "vip-fence"         // the nftables fence cannot be read or written
+	VIPFence         Code = "vip-fence"         // the fence cannot be read or written
 	VIPAddresses     Code = "vip-addresses"     // addresses cannot be read or changed
 	VIPAnnouncements Code = "vip-announcements" // VIPs cannot be announced
 	VIPRecord        Code = "vip-record"        // the VIP ownership record cannot be written

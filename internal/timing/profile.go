@@ -23,8 +23,8 @@ const (
 func Outlast(d time.Duration) time.Duration { return d + d/Slew }
 
 // FenceLateness is how long after the end of a lease the kernel may still let packets pass. Each
-// lease ends this much before the voters' promises that it is based on. The fence compares the
-// wall clock with the end of the lease for each packet. So the only late packets are those that the
+// lease ends this much before the voters' promises that it is based on. The fence compares a
+// clock with the end of the lease for each packet. So the only late packets are those that the
 // fence has just let pass. See package vip/fence for what happens when the wall clock is set back.
 const FenceLateness = 2 * time.Millisecond
 

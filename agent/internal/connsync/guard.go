@@ -11,7 +11,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
@@ -44,7 +43,7 @@ type syncGuard struct {
 // syncFence is the part of *fence.SyncGuard that a syncGuard uses.
 type syncFence interface {
 	Build(group netip.AddrPort, senders []netip.Addr) error
-	Exists() (bool, error)
+	Check() error
 	Remove() error
 	Close()
 }
@@ -81,7 +80,7 @@ func (s *Sync) newSyncGuard() *syncGuard {
 func (s *Sync) guardSync(ctx context.Context) error {
 	g := s.newSyncGuard()
 	defer g.fence.Close()
-	if s.cfg.VIP.Fence != configs.NFT {
+	if !s.cfg.VIP.Fence.On() {
 		if err := g.fence.Remove(); err != nil { // from an earlier run
 			g.log.Warn("messages from the other directors may be dropped", "error", err)
 		}
@@ -108,7 +107,7 @@ func (g *syncGuard) update(ctx context.Context) {
 		return
 	}
 	want := g.want()
-	if want.equal(g.last) && !(round && g.isLost()) {
+	if want.equal(g.last) && (g.failure != nil && !round || g.failure == nil && g.fence.Check() == nil) {
 		return
 	}
 	var err error
@@ -121,12 +120,6 @@ func (g *syncGuard) update(ctx context.Context) {
 		g.log.Warn("cannot control which hosts may send connections to this one", "error", err)
 	}
 	g.last, g.failure = want, err
-}
-
-// isLost reports whether the kernel lacks the guard that the last attempt should have installed.
-func (g *syncGuard) isLost() bool {
-	there, err := g.fence.Exists()
-	return g.failure != nil || err != nil || there != g.last.group.IsValid()
 }
 
 // learn asks the other directors for their addresses, if it is time or if the set of directors has changed. It

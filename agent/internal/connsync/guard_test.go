@@ -19,22 +19,29 @@ import (
 type fakeSyncFence struct {
 	ops    []string
 	there  bool
+	wanted bool
 	refuse error
 }
 
 func (f *fakeSyncFence) Build(group netip.AddrPort, senders []netip.Addr) error {
 	f.ops = append(f.ops, fmt.Sprintf("%v%v", group, senders))
-	f.there = f.there || f.refuse == nil
+	f.there, f.wanted = f.there || f.refuse == nil, true
 	return f.refuse
 }
 
 func (f *fakeSyncFence) Remove() error {
-	f.ops, f.there = append(f.ops, "remove"), false
+	f.ops, f.there, f.wanted = append(f.ops, "remove"), false, false
 	return nil
 }
 
-func (f *fakeSyncFence) Exists() (bool, error) { return f.there, nil }
-func (f *fakeSyncFence) Close()                {}
+func (f *fakeSyncFence) Check() error {
+	if f.there != f.wanted {
+		return errors.New("another program has changed the guard")
+	}
+	return nil
+}
+
+func (f *fakeSyncFence) Close() {}
 
 // TestSyncGuard follows a standby through changes in its cluster, one check a second.
 func TestSyncGuard(t *testing.T) {

@@ -122,7 +122,7 @@ func (d *Director) vipStatus(status *api.NodeStatus, m *ingress.Placement) {
 	}
 	s := d.path.Status()
 	status.VIPs, status.VIPCount = append(status.VIPs, s.Held...), s.HeldCount
-	status.Fence = string(s.Fence)
+	status.Fence, status.FenceKind, status.FenceReason = string(s.Fence), string(s.FenceKind), s.FenceReason
 	status.Errors = append(status.Errors, objectErrors(s.Warnings)...)
 	for _, e := range s.Errors {
 		status.Errors = append(status.Errors, api.ObjectError{Object: "vip " + e.Object, Message: e.Message})

@@ -32,6 +32,7 @@ const (
 	Holding             = "holding" // without a quorum
 	Quorum              = "quorum"  // the end of holding
 	FenceRebuilt        = "fence-rebuilt"
+	FenceLapsed         = "fence-lapsed" // it shut during a valid lease
 	AddressRestored     = "address-restored"
 	ForeignAnnouncement = "foreign-announcement"
 

@@ -92,7 +92,7 @@ func (l *Layer2) Prepared() bool {
 }
 
 // fenced reports whether the keeper adds VIPs behind the fence before this node has the lease.
-func (l *Layer2) fenced() bool { return l.cfg.Fence == configs.NFT }
+func (l *Layer2) fenced() bool { return l.cfg.Fence.On() }
 
 // Status implements Path.
 func (l *Layer2) Status() vip.Status { return l.keeper.Status() }

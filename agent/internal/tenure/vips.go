@@ -11,7 +11,7 @@ import (
 
 // A vipWatch turns the keeper's counters into events: at most one of each kind per repeatLimit.
 type vipWatch struct {
-	fence, address, foreign counterWatch
+	fence, lapse, address, foreign counterWatch
 }
 
 type counterWatch struct {
@@ -34,7 +34,12 @@ func (w *vipWatch) look(now time.Duration, s vip.Status) (told []api.Event) {
 		}
 		told = append(told, api.Event{Kind: kind, Cause: cause})
 	}
-	note(&w.fence, s.FenceRebuilt, events.FenceRebuilt, "another program changed the nftables fence; the fence was rebuilt")
+	name := "nftables"
+	if s.FenceKind == vip.BPF {
+		name = "BPF"
+	}
+	note(&w.fence, s.FenceRebuilt, events.FenceRebuilt, "another program changed the %s fence; the fence was rebuilt", name)
+	note(&w.lapse, s.FenceLapses, events.FenceLapsed, "the %s fence blocked the VIPs for %s during a valid lease, because its renewal came too late", name, s.FenceLapse.Round(time.Millisecond))
 	note(&w.address, s.AddressesRepaired, events.AddressRestored, "another program removed the VIP %s; the VIP was restored", s.Repaired)
 	note(&w.foreign, s.ForeignAnnouncements, events.ForeignAnnouncement, "%s announced the VIP %s; this node announced the VIP again", s.Foreign.MAC, s.Foreign.Address)
 	return told
@@ -42,7 +47,7 @@ func (w *vipWatch) look(now time.Duration, s vip.Status) (told []api.Event) {
 
 func (w *vipWatch) wait(now time.Duration) time.Duration {
 	wait := time.Hour
-	for _, c := range []counterWatch{w.fence, w.address, w.foreign} {
+	for _, c := range []counterWatch{w.fence, w.lapse, w.address, w.foreign} {
 		if c.late {
 			wait = min(wait, max(c.next-now, 0))
 		}

@@ -1,0 +1,248 @@
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/google/nftables"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// fences are the values of vip.fence that must keep a second owner out.
+var fences = []string{"bpf", "nft"}
+
+// faultsOf returns the faults that apply to a fence, and that keep returns true for.
+func faultsOf(fence string, keep func(fault) bool) []fault {
+	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.only != "" && f.only != fence || !keep(f) })
+}
+
+// watchPermit returns a function that reads from the kernel how long the BPF fence on n stays open.
+func (n *node) watchPermit() (left func() time.Duration, close func()) {
+	n.lab.t.Helper()
+	var handle *netlink.Handle
+	var eth0 netlink.Link
+	err := inNamespace(n.ns, func() (err error) {
+		if handle, err = netlink.NewHandle(unix.NETLINK_ROUTE); err == nil {
+			eth0, err = handle.LinkByName("eth0")
+		}
+		return err
+	})
+	if err != nil {
+		n.lab.t.Fatalf("watch the fence of %s: %v", n.name, err)
+	}
+	return func() time.Duration {
+		filters, _ := handle.FilterList(eth0, netlink.HANDLE_MIN_INGRESS)
+		if len(filters) == 0 {
+			return 0
+		}
+		deadline, err := deadlineOf(ebpf.ProgramID(filters[0].(*netlink.BpfFilter).Id))
+		if err != nil && !errors.Is(err, unix.ENOENT) { // a new agent has just replaced the program
+			n.lab.t.Errorf("read the permit of %s: %v", n.name, err)
+		}
+		var now unix.Timespec
+		_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now)
+		return max(time.Duration(deadline-now.Nano()), 0)
+	}, handle.Close
+}
+
+// deadlineOf reads the first map of a program.
+func deadlineOf(id ebpf.ProgramID) (int64, error) {
+	program, err := ebpf.NewProgramFromID(id)
+	if err != nil {
+		return 0, err
+	}
+	defer program.Close()
+	info, err := program.Info()
+	if err != nil {
+		return 0, err
+	}
+	maps, _ := info.MapIDs()
+	m, err := ebpf.NewMapFromID(maps[0])
+	if err != nil {
+		return 0, err
+	}
+	defer m.Close()
+	var deadlines [2]int64
+	err = m.Lookup(uint32(0), &deadlines)
+	return deadlines[0], err
+}
+
+// flushedAfterDeath kills the owner's agent, and flushes its ruleset.
+func flushedAfterDeath(l *lab, owner *node) func() {
+	start := killed(l, owner)
+	l.runIn(owner.ns, "nft", "flush", "ruleset")
+	return start
+}
+
+// deletedQdisc deletes the qdisc with the owner's fence.
+func deletedQdisc(l *lab, owner *node) func() {
+	l.runIn(owner.ns, "tc", "qdisc", "del", "dev", "eth0", "clsact")
+	return func() {}
+}
+
+// published returns a fault that strikes while a client has a session with a container's port on the owner. The
+// client misses the announcements of the next owner. The container must get nothing that was sent after that one's
+// first packet.
+func published(strike func(*lab, *node) func()) func(*lab, *node) func() {
+	return func(l *lab, owner *node) func() {
+		container, client := owner.ns+"k", l.prefix+"c9"
+		l.run("ip", "netns", "add", container)
+		l.run("ip", "netns", "add", client)
+		l.link(l.bridge, client, "eth0", "10.9.0.59/24")
+		l.runIn(client, "ip", "neigh", "add", "10.9.0.100", "lladdr", l.macOf(owner.ns, "eth0").String(), "dev", "eth0")
+		l.runIn(owner.ns, "sh", "-ec", `ip link add docker0 up type veth peer name eth0 netns `+container+`; ip addr add 172.17.0.1/16 dev docker0
+			sysctl -qw net.ipv4.ip_forward=1
+			nft 'table ip docker { chain in { type nat hook prerouting priority dstnat; ip daddr 10.9.0.100 tcp dport 8080 dnat to 172.17.0.2; }; }'`)
+		l.runIn(container, "sh", "-ec", "ip link set eth0 up; ip addr add 172.17.0.2/16 dev eth0; ip route add default via 172.17.0.1")
+		newest, end := l.session(client, container)
+		heal := strike(l, owner)
+		return func() {
+			end()
+			if first := l.probe.firstOfAnother(owner.name); first.Before(newest()) {
+				l.t.Errorf("the container of %s has served for %v beside the next owner", owner.name, newest().Sub(first))
+			}
+			l.runIn(owner.ns, "sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; nft delete table ip docker; ip link del docker0")
+			l.run("ip", "link", "del", client)
+			l.run("ip", "netns", "del", client)
+			l.run("ip", "netns", "del", container)
+			heal()
+		}
+	}
+}
+
+// session sends the time from a client to port 8080 of the VIP, over one connection. It returns the newest time that
+// the server has received.
+func (l *lab) session(client, server string) (newest func() time.Time, end func()) {
+	l.t.Helper()
+	var listener net.Listener
+	var near, far net.Conn
+	err := inNamespace(server, func() (err error) { listener, err = net.Listen("tcp", ":8080"); return err })
+	if err == nil {
+		defer listener.Close()
+		err = inNamespace(client, func() (err error) { near, err = net.DialTimeout("tcp", "10.9.0.100:8080", patience); return err })
+	}
+	if err == nil {
+		far, err = listener.Accept()
+	}
+	if err != nil {
+		l.t.Fatalf("connect to the container: %v", err)
+	}
+	var received atomic.Int64
+	var running sync.WaitGroup
+	running.Go(func() {
+		for err := error(nil); err == nil; time.Sleep(probeInterval) {
+			_, err = fmt.Fprintln(near, time.Now().UnixNano())
+		}
+	})
+	running.Go(func() {
+		for sent := int64(0); ; received.Store(sent) {
+			if _, err := fmt.Fscanln(far, &sent); err != nil {
+				return
+			}
+		}
+	})
+	l.await("session with the container", func() error {
+		if received.Load() == 0 {
+			return errors.New("nothing has arrived")
+		}
+		return nil
+	})
+	return func() time.Time { return time.Unix(0, received.Load()) }, func() {
+		_, _ = near.Close(), far.Close()
+		running.Wait()
+	}
+}
+
+// firstOfAnother returns when another director first answered, after the last answer of this one.
+func (p *probe) firstOfAnother(director string) time.Time {
+	last := p.last(director)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.IndexFunc(p.accepts, func(a acceptance) bool { return a.director != director && a.sent.After(last) })
+	if i < 0 {
+		p.t.Fatalf("nobody has answered after %s", director)
+	}
+	return p.accepts[i].answered
+}
+
+// TestFenceIsRebuilt removes the owner's fence and its address, and checks that both are restored.
+func TestFenceIsRebuilt(t *testing.T) {
+	alongside(t)
+	for _, tc := range []struct{ config, remove, list, status string }{
+		{"", "tc qdisc del dev eth0 clsact", "tc filter show dev eth0 ingress", "bpf (vip.fence is auto"},
+		{", fence: nft", "nft flush ruleset", "nft list tables arp", "nft (vip.fence is nft)"},
+	} {
+		t.Run(tc.remove, func(t *testing.T) {
+			l, p := vipLab(t, tc.config)
+			owner := l.node(p.awaitOwner(l, "nobody"))
+			l.runIn(owner.ns, "sh", "-ec", tc.remove+"; ip addr del 10.9.0.100/32 dev eth0")
+			l.await("fence and address", func() error {
+				if out := l.runIn(owner.ns, "sh", "-c", tc.list+"; ip addr show eth0"); !strings.Contains(out, "ipvs-ha") || !strings.Contains(out, "10.9.0.100") {
+					return errors.New(out)
+				}
+				return nil
+			})
+			if out := owner.mustHA("status", "-o", "wide"); !strings.Contains(out, "fence of d1, d2, d3: "+tc.status) {
+				t.Errorf("status does not name the fence:\n%s", out)
+			}
+			resume := stopped(l, owner)
+			p.awaitOwner(l, owner.name)
+			time.Sleep(500 * time.Millisecond) // the former owner must accept no packets in the meantime
+			resume()
+			p.check("SIGSTOP after the loss of the fence")
+		})
+	}
+}
+
+// TestFenceLapses blocks the renewals of the nftables fence, which is an event.
+func TestFenceLapses(t *testing.T) {
+	alongside(t)
+	l, _ := vipLab(t, ", fence: nft")
+	owner := l.settle()
+	blockedNFT(l, owner)()
+	owner.awaitEvent(owner.name, "fence-lapsed", "the nftables fence blocked the VIPs for ")
+}
+
+// TestFenceIsIdle checks that a cluster makes no nftables transactions, which auditd would record and which make other programs
+// read the ruleset again.
+func TestFenceIsIdle(t *testing.T) {
+	alongside(t)
+	l, _ := vipLab(t, "", slowly)
+	l.settle()
+	changes := make(chan string, len(l.nodes))
+	for _, n := range l.nodes {
+		err := inNamespace(n.ns, func() error {
+			monitor := nftables.NewMonitor()
+			t.Cleanup(func() { _ = monitor.Close() })
+			events, err := new(nftables.Conn).AddMonitor(monitor)
+			if err == nil {
+				go func() { <-events; changes <- n.name }()
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	select {
+	case name := <-changes:
+		t.Errorf("%s has changed nftables", name)
+	case <-time.After(3 * time.Second):
+		_ = exec.Command("ip", "netns", "exec", l.nodes[0].ns, "nft", "add", "table", "ip", "control").Run()
+		select {
+		case <-changes:
+		case <-time.After(patience):
+			t.Error("the test sees no changes")
+		}
+	}
+}

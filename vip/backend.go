@@ -1,0 +1,85 @@
+package vip
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
+)
+
+// backend is the Keeper's access to the kernel.
+type backend struct {
+	fence         packetFence
+	choice        fenceChoice // nil: there is only one kind of fence
+	relays        relayer     // nil: the fence is off
+	network       network
+	routes        routes
+	routeWriter   routeWriter
+	foreignRoutes foreignRoutes
+	announcer     announcer
+	watchLinks    func(ctx context.Context, changed func()) // calls changed when interfaces, addresses or tc filters change, until ctx is done
+	watchRoutes   func(ctx context.Context, changed func()) // calls changed when routes change, until ctx is done
+	endTranslated func(map[Address]bool) error              // nil: the host translates nothing
+	close         func()
+}
+
+// fenceChoice is what the Keeper needs of fences beside the packetFence.
+type fenceChoice interface {
+	inUse() (kind FenceKind, reason string)
+	upkeep(uplinks []int) func() error
+	rest() error
+}
+
+// openBackend opens sockets in the network namespace of the calling thread. The fence calls scanSoon if it needs upkeep.
+func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h onAnnouncement) (b backend, err error) {
+	var opened []func()
+	closeAll := func() {
+		for _, close := range slices.Backward(opened) {
+			close()
+		}
+	}
+	defer func() {
+		if err != nil {
+			closeAll()
+		}
+	}()
+	keeperNet, err := openNetwork()
+	if err != nil {
+		return b, err
+	}
+	opened = append(opened, keeperNet.close)
+	routesNet, err := openNetwork()
+	if err != nil {
+		return b, err
+	}
+	opened = append(opened, routesNet.close)
+	linkChanges, err := subscribeLinks()
+	if err != nil {
+		return b, err
+	}
+	opened = append(opened, linkChanges.close)
+	routeChanges, err := subscribeRoutes(hasNextHop)
+	if err != nil {
+		return b, err
+	}
+	opened = append(opened, routeChanges.close)
+	f, err := openFences(kind, log, scanSoon)
+	if err != nil {
+		return b, err
+	}
+	var writer, reader fib.Conn
+	opened = append(opened, f.Close, writer.Close, reader.Close)
+	if err := cmp.Or(writer.Open(), reader.Open()); err != nil {
+		return b, err
+	}
+	b = backend{
+		fence: f, choice: f, network: keeperNet, routes: routesNet, routeWriter: &writer, foreignRoutes: reader.Foreign,
+		announcer: newARPSockets(h), watchLinks: linkChanges.run, watchRoutes: routeChanges.run, endTranslated: endTranslated, close: closeAll,
+	}
+	if kind != noFence {
+		b.relays = relaying{&f.nft, f}
+	}
+	return b, nil
+}

@@ -1,0 +1,199 @@
+package vip
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"os"
+	"sync"
+	"time"
+
+	vlink "github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/clsact"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/gate"
+)
+
+// bpfFence is the fence in BPF. Only Build and tend wait for the kernel's locks. tend may run at the same
+// time as the other methods.
+type bpfFence struct {
+	filters *clsact.Filters
+	gate    *gate.Gate // nil before the first Build
+	covered map[netip.Addr]bool
+	built   bool // Build has succeeded once
+
+	mu       sync.Mutex
+	server   RealServer
+	bridges  []int // whose ports need the programs
+	bypassed error // the result of the last tend
+
+	tending sync.Mutex // held by tend
+	marks   fence.NFT  // see fence.NFT.Accompany
+	retired bool       // another fence has taken over
+}
+
+// incomplete is an error after which the fence must be built again.
+type incomplete struct{ error }
+
+func (incomplete) Is(target error) bool { return target == os.ErrNotExist }
+
+var errNoPrograms = incomplete{errors.New("the BPF fence has not been built")}
+
+// Build replaces the programs of an earlier process, or its nftables fence. One of the two is shut at all times.
+func (f *bpfFence) Build(addrs []netip.Addr, r RealServer) (err error) {
+	if f.gate == nil {
+		if f.gate, err = gate.Load(gate.Labels{Mark: fence.ForwardedMark, Priority: fence.AdmittedTag}); err != nil {
+			return err
+		}
+	}
+	f.covered = map[netip.Addr]bool{}
+	if err := errors.Join(f.Change(addrs, nil), f.Admit(r)); err != nil {
+		return err
+	}
+	f.filters.Forget()
+	if err := f.attach(); err != nil {
+		return err
+	}
+	if !f.built { // later this is left to tend, so that an owner does not wait for nftables
+		if err := f.marks.Accompany(r); err != nil {
+			return err
+		}
+		f.built = true
+	}
+	f.gate.Shut()
+	return nil
+}
+
+// tend attaches the programs to new interfaces, and keeps nftables in order. uplinks are the interfaces of the VIPs.
+func (f *bpfFence) tend(uplinks []int) error {
+	f.tending.Lock()
+	defer f.tending.Unlock()
+	if f.retired {
+		return nil
+	}
+	// Only br_netfilter translates packets before they reach the bridge's own interface.
+	if _, err := os.Stat("/proc/sys/net/bridge"); err != nil {
+		uplinks = nil
+	}
+	f.mu.Lock()
+	r := f.server
+	f.bridges = uplinks
+	f.mu.Unlock()
+	if f.attach() != nil {
+		return nil // Check reports it
+	}
+	return f.marks.Accompany(r)
+}
+
+func (f *bpfFence) attach() error {
+	f.mu.Lock()
+	bridges := f.bridges
+	f.mu.Unlock()
+	err := f.filters.Attach(clsact.Programs{Ingress: f.gate.Ingress, Egress: f.gate.Egress, Prepare: f.describe}, bridges)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.bypassed = err
+	return err
+}
+
+// describe tells the programs about the interfaces.
+func (f *bpfFence) describe(links []vlink.Link) error {
+	described := map[uint32]gate.Link{}
+	for _, l := range links {
+		var d gate.Link
+		switch a := l.Attrs(); a.EncapType {
+		case "ether":
+			d.Kind = gate.Ethernet
+			copy(d.MAC[:], a.HardwareAddr)
+		case "loopback":
+			d.Kind = gate.Loopback
+		case "ipip", "tunnel6", "sit", "gre", fmt.Sprint("unknown", unix.ARPHRD_IP6GRE):
+			d.Kind = gate.Tunnel
+		}
+		described[uint32(l.Attrs().Index)] = d
+	}
+	return f.gate.SetLinks(described)
+}
+
+// retire waits for tend, and makes later calls do nothing.
+func (f *bpfFence) retire() {
+	f.tending.Lock()
+	defer f.tending.Unlock()
+	f.retired = true
+}
+
+func (f *bpfFence) Change(cover, uncover []netip.Addr) error {
+	for _, a := range uncover {
+		delete(f.covered, a)
+	}
+	for _, a := range cover {
+		f.covered[a] = false
+	}
+	return f.Admit(f.server)
+}
+
+func (f *bpfFence) Admit(r RealServer) error {
+	f.mu.Lock()
+	f.server = r
+	f.mu.Unlock()
+	vips := maps.Clone(f.covered)
+	for _, a := range r.VIPs {
+		vips[a] = true
+	}
+	if err := errors.Join(f.gate.Admit(rawMACs(r.Directors)), f.gate.Cover(vips)); err != nil {
+		return fmt.Errorf("change the addresses of the fence: %w", err)
+	}
+	return nil
+}
+
+func (f *bpfFence) Permit(end time.Time, d time.Duration) error {
+	f.gate.Permit(end, d)
+	return nil
+}
+
+// Shut fails if a filter is missing, because packets then pass all the same.
+func (f *bpfFence) Shut() error {
+	if f.gate == nil {
+		return errNoPrograms
+	}
+	f.gate.Shut()
+	return f.Check()
+}
+
+func (f *bpfFence) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
+	if err := f.gate.Receive(rawMACs(from), linkLocal, d); err != nil {
+		return fmt.Errorf("admit packets that the former director relays: %w", err)
+	}
+	return nil
+}
+
+func (f *bpfFence) Check() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case !f.built:
+		return errNoPrograms
+	case f.bypassed != nil:
+		return incomplete{f.bypassed}
+	}
+	return f.filters.Lost()
+}
+
+func (f *bpfFence) close() {
+	if f.gate != nil {
+		f.gate.Close()
+	}
+	f.marks.Close()
+	f.filters.Close()
+}
+
+func rawMACs(macs []fence.MAC) [][6]byte {
+	raw := make([][6]byte, len(macs))
+	for i, m := range macs {
+		raw[i] = m
+	}
+	return raw
+}

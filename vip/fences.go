@@ -1,0 +1,207 @@
+package vip
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/clsact"
+)
+
+// A FenceKind says how the kernel enforces the end of a lease.
+type FenceKind string
+
+// The kinds of fences.
+const (
+	NFT  FenceKind = "nft"  // nftables; a renewal is a transaction
+	BPF  FenceKind = "bpf"  // tc filters; a renewal is a store to memory
+	Auto FenceKind = "auto" // BPF until the host turns out not to allow it, then NFT
+
+	noFence FenceKind = "off"
+)
+
+// mechanism is the part of a packetFence that depends on its kind.
+type mechanism interface {
+	Build(addrs []netip.Addr, r fence.RealServer) error
+	Admit(r fence.RealServer) error
+	Change(cover, uncover []netip.Addr) error
+	Permit(end time.Time, d time.Duration) error
+	Shut() error
+	Check() error
+}
+
+// fences is the packetFence of a host. It chooses the kind, and removes what an earlier process left of
+// another kind. The new fence is always built before the old one goes.
+type fences struct {
+	mechanism // in use
+
+	want, kind FenceKind
+	reason     string // for kind
+	log        *slog.Logger
+
+	nft     fence.NFT // also for the relay
+	bpf     bpfFence
+	noBPF   bool   // the host has no filters of the BPF fence
+	ruleset uint32 // generation at the last Check
+	changed func() // called when a scan should follow
+}
+
+// openFences opens sockets in the network namespace of the calling thread.
+func openFences(want FenceKind, log *slog.Logger, changed func()) (*fences, error) {
+	filters, err := clsact.Open()
+	if err != nil {
+		return nil, err
+	}
+	f := &fences{want: want, log: log, changed: changed, bpf: bpfFence{filters: filters}}
+	if want == Auto {
+		f.use(BPF, "vip.fence is auto, and the host allows it")
+	} else {
+		f.use(want, "vip.fence is "+string(want))
+	}
+	return f, nil
+}
+
+func (f *fences) use(kind FenceKind, reason string) {
+	f.kind, f.reason = kind, reason
+	f.mechanism = map[FenceKind]mechanism{BPF: &f.bpf, NFT: &f.nft, noFence: fence.None{}}[kind]
+}
+
+func (f *fences) Build(addrs []netip.Addr, r RealServer) error {
+	if f.kind == BPF {
+		err := f.bpf.Build(addrs, r)
+		if err == nil {
+			return nil
+		}
+		if f.want != Auto {
+			return fmt.Errorf("build the BPF fence (vip.fence: auto falls back to nftables): %w", err)
+		}
+		f.log.Warn("using the nftables fence, because the BPF fence does not work here", "reason", err)
+		f.bpf.retire()
+		f.use(NFT, "BPF does not work here: "+err.Error())
+	}
+	if err := f.mechanism.Build(addrs, r); err != nil {
+		return err
+	}
+	return f.removeBPF()
+}
+
+func (f *fences) removeBPF() error {
+	if f.noBPF {
+		return nil
+	}
+	if err := f.bpf.filters.Remove(); err != nil {
+		return fmt.Errorf("remove the BPF fence, which may still drop packets: %w", err)
+	}
+	f.noBPF = true
+	return nil
+}
+
+// usesBPF reports whether this process has built the BPF fence, and still relies on it.
+func (f *fences) usesBPF() bool { return f.kind == BPF && f.bpf.built }
+
+// Covered cannot read the maps of an earlier process, which would need CAP_SYS_ADMIN. It returns the addresses
+// that may be VIPs of that process instead, in case the ownership record is lost.
+func (f *fences) Covered() ([]netip.Addr, error) {
+	if f.usesBPF() {
+		return slices.Collect(maps.Keys(f.bpf.covered)), nil
+	}
+	if f.kind == noFence {
+		return nil, nil
+	}
+	addrs, err := f.nft.Covered()
+	if f.noBPF || err != nil && !isGone(err) {
+		return addrs, err
+	}
+	if left, failed := f.bpf.filters.Exist(); failed != nil || !left {
+		return addrs, cmp.Or(failed, err)
+	}
+	expiring, err := expiringAddresses()
+	return append(addrs, expiring...), err
+}
+
+// expiringAddresses returns the addresses of this host that look like VIPs.
+func expiringAddresses() (addrs []netip.Addr, err error) {
+	n, err := openNetwork()
+	if err != nil {
+		return nil, err
+	}
+	defer n.close()
+	h, err := n.Read()
+	for _, a := range h.addresses {
+		if a.Prefix.IsSingleIP() && a.Lifetime <= addressLifetime {
+			addrs = append(addrs, a.Prefix.Addr())
+		}
+	}
+	return addrs, err
+}
+
+func (f *fences) Admitted() (RealServer, error) {
+	switch {
+	case f.usesBPF():
+		return f.bpf.server, nil
+	case f.kind == noFence:
+		return RealServer{}, nil
+	}
+	return f.nft.Admitted()
+}
+
+// Check also asks for a scan if another program has changed nftables beside the BPF fence. It may have loaded a
+// saved fence, which is shut.
+func (f *fences) Check() error {
+	if f.kind == BPF {
+		if generation, err := f.nft.Generation(); err == nil && generation != f.ruleset {
+			f.ruleset = generation
+			f.changed()
+		}
+	}
+	return f.mechanism.Check()
+}
+
+func (f *fences) Remove() error { return errors.Join(f.nft.Remove(), f.removeBPF()) }
+
+func (f *fences) Close() { f.nft.Close(); f.bpf.close() }
+
+// upkeep returns the work on the fence that may wait for the kernel's locks, or nil. It may run at the same
+// time as the other methods.
+func (f *fences) upkeep(uplinks []int) func() error {
+	switch {
+	case f.usesBPF():
+		return func() error { return f.bpf.tend(uplinks) }
+	case f.kind == noFence: // a saved fence may have been loaded
+		return f.bpf.marks.Remove
+	}
+	return nil
+}
+
+// rest turns the BPF fence of a process that ends into one in nftables, which every release can read and
+// remove.
+func (f *fences) rest() error {
+	if !f.usesBPF() {
+		return nil
+	}
+	if err := f.nft.Build(slices.Collect(maps.Keys(f.bpf.covered)), f.bpf.server); err != nil {
+		return err
+	}
+	return f.removeBPF()
+}
+
+func (f *fences) inUse() (FenceKind, string) { return f.kind, f.reason }
+
+// relaying is the relayer of a host. The relay is in nftables with either fence.
+type relaying struct {
+	*fence.NFT
+	fences *fences
+}
+
+func (r relaying) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
+	if r.fences.usesBPF() {
+		return r.fences.bpf.Receive(from, linkLocal, d)
+	}
+	return r.NFT.Receive(from, linkLocal, d)
+}
