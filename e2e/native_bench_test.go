@@ -1,12 +1,14 @@
 package e2e_test
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -22,39 +24,153 @@ const idleTime = 20 * time.Second
 // idle is not a real event: it measures the processor time of directors without one.
 const idle event = "idle"
 
+// idleTurns is how often the processor time is measured if several systems take turns.
+const idleTurns = 3
+
 // rival is a system of the native benchmark.
 type rival struct {
-	name   string // of the benchmark
 	title  string // in the table
-	events []event
-	start  func(b *testing.B) system
+	binary string // of ipvs-ha
+	create func(b *testing.B) system
 }
 
-// rivals returns ipvs-ha with each profile for one network, without and with a secret, and
+// match is a part of the native benchmark. Its rivals take turns, so that other load on the machine hits all alike.
+type match struct {
+	name   string
+	events []event
+	rivals []rival
+}
+
+// matches returns ipvs-ha with each profile for one network, without and with a secret, and
 // keepalived with three advertisement intervals.
-func rivals() (all []rival) {
+func matches() (all []match) {
 	events := []event{idle, hostLoss, sigterm, transfer, drain}
 	for _, profile := range profiles {
-		all = append(all,
-			rival{profile, "ipvs-ha, `" + profile + "`", events, func(b *testing.B) system { return newVIPCluster(b, profile, "10.9.0.100") }},
-			rival{profile + "_secret", "ipvs-ha, `" + profile + "`, with a secret", events[:2], func(b *testing.B) system {
-				c := newVIPCluster(b, profile, "10.9.0.100")
-				key := c.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
-				for _, n := range c.nodes {
-					n.cluster += key
-				}
-				return c
-			}},
-		)
+		all = append(all, match{profile, events, versions(profile, false)}, match{profile + "_secret", events[:2], versions(profile, true)})
 	}
 	for _, advert := range []string{"1", "0.1", "0.01"} {
-		all = append(all, rival{"keepalived_" + advert, "keepalived, " + advert + " s", events, func(b *testing.B) system {
+		all = append(all, match{"keepalived_" + advert, events, []rival{{"keepalived, " + advert + " s", os.Getenv("IPVS_HA_BIN"), func(b *testing.B) system {
 			l := newLab(b, "k1", "k2")
 			l.vipOnly = true
 			return l.keepalived(advert)
-		}})
+		}}}})
 	}
 	return all
+}
+
+// versions returns this checkout's ipvs-ha with the chosen fence, and a release with its default one if
+// IPVS_HA_OLD_BIN names its binary.
+func versions(profile string, secret bool) []rival {
+	version := func(title, binary, fence string) rival {
+		title += ", `" + profile + "`"
+		if fence != "" {
+			title += ", `fence: " + fence + "`"
+		}
+		if secret {
+			title += ", with a secret"
+		}
+		return rival{title, binary, func(b *testing.B) system {
+			c := newVIPCluster(b, profile, "10.9.0.100")
+			key := ""
+			if secret {
+				key = c.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
+			}
+			for _, n := range c.nodes {
+				n.cluster += key
+				n.config = "vip: {interface: eth0" + fenceKey(fence) + "}\n"
+			}
+			b.Setenv("IPVS_HA_BIN", binary)
+			if err := c.nodes[0].accepts(); err != nil {
+				b.Fatal(err)
+			}
+			return c
+		}}
+	}
+	all := []rival{version("ipvs-ha", os.Getenv("IPVS_HA_BIN"), os.Getenv("IPVS_HA_FENCE"))}
+	if old := os.Getenv("IPVS_HA_OLD_BIN"); old != "" {
+		all = append(all, version(releaseTitle(), old, ""))
+	}
+	return all
+}
+
+// releaseTitle is the name of IPVS_HA_OLD_BIN in a table.
+func releaseTitle() string { return "ipvs-ha " + cmp.Or(os.Getenv("IPVS_HA_OLD"), "as released") }
+
+// fenceKey returns the key of "vip" that chooses this fence, after a comma, or nothing for the default.
+func fenceKey(fence string) string {
+	if fence == "" {
+		return ""
+	}
+	return ", fence: " + fence
+}
+
+// arena has a lab for each rival. Only one of them runs at a time.
+type arena struct {
+	b       *testing.B
+	rivals  []rival
+	systems []system
+	running system
+}
+
+func newArena(b *testing.B, rivals []rival) *arena {
+	a := &arena{b: b, rivals: rivals}
+	for _, r := range rivals {
+		s := r.create(b)
+		l := s.net()
+		for _, n := range l.nodes {
+			l.serve(n.ns)
+		}
+		l.host(l.prefix+"c2", "10.9.0.51")
+		a.systems = append(a.systems, s)
+	}
+	return a
+}
+
+// turn stops the system that runs, and starts that of rival i. A rival without others keeps running.
+func (a *arena) turn(i int) system {
+	if a.running != nil && len(a.rivals) == 1 {
+		return a.running
+	}
+	if a.running != nil {
+		l := a.running.net()
+		for _, n := range l.nodes {
+			n.kill(syscall.SIGKILL)
+			// The next turn must not pay for this one's fence.
+			l.runIn(n.ns, os.Getenv("IPVS_HA_BIN"), "release", "--config", n.dir+".yaml")
+		}
+	}
+	a.b.Setenv("IPVS_HA_BIN", a.rivals[i].binary)
+	a.running = a.systems[i]
+	a.running.start()
+	return a.running
+}
+
+// idle returns the result of idleShares for each rival, as the mean of its turns.
+func (a *arena) idle() [][2]float64 {
+	turns := 1
+	if len(a.rivals) > 1 {
+		turns = idleTurns
+	}
+	means := make([][2]float64, len(a.rivals))
+	for range turns {
+		for i := range a.rivals {
+			for role, share := range idleShares(a.turn(i)) {
+				means[i][role] += share / float64(turns)
+			}
+		}
+	}
+	return means
+}
+
+// suffer returns the outcomes of each rival.
+func (a *arena) suffer(what event, runs int) [][]outcome {
+	outcomes := make([][]outcome, len(a.rivals))
+	for range runs {
+		for i := range a.rivals {
+			outcomes[i] = append(outcomes[i], sufferNatively(a.turn(i), what))
+		}
+	}
+	return outcomes
 }
 
 // BenchmarkNative measures failovers and idle directors in namespaces of this machine, which needs no
@@ -63,43 +179,36 @@ func rivals() (all []rival) {
 func BenchmarkNative(b *testing.B) {
 	hurry(b)
 	var gaps, idles, notes strings.Builder
-	for _, r := range rivals() {
-		b.Run(r.name, func(b *testing.B) {
-			s := r.start(b)
-			l := s.net()
-			for _, n := range l.nodes {
-				l.serve(n.ns)
-			}
-			l.host(l.prefix+"c2", "10.9.0.51")
-			s.start()
-			for _, what := range r.events {
-				var outcomes []outcome
-				var shares [2]float64
-				b.Run(string(what), func(b *testing.B) {
+	for _, m := range matches() {
+		b.Run(m.name, func(b *testing.B) {
+			a := newArena(b, m.rivals)
+			for _, what := range m.events {
+				var outcomes [][]outcome
+				var shares [][2]float64
+				b.Run(string(what), func(b *testing.B) { // its metrics are those of the first rival
 					b.ReportMetric(0, "ns/op")
 					if what == idle {
 						if b.N == 1 { // the number of runs does not matter
-							shares = idleShares(s)
-							recordIdle(s)
-							fmt.Fprintf(&idles, "| %s | %.2f %% | %.2f %% |\n", r.title, shares[0], shares[1])
+							shares = a.idle()
+							recordIdle(a.turn(0))
 						}
-						b.ReportMetric(shares[0], "active-%")
-						b.ReportMetric(shares[1], "standby-%")
+						b.ReportMetric(shares[0][0], "active-%")
+						b.ReportMetric(shares[0][1], "standby-%")
 						return
 					}
-					outcomes = nil // discard the warm-up
-					for range b.N {
-						outcomes = append(outcomes, sufferNatively(s, what))
-					}
-					median, worst := gapsOf(outcomes)
+					outcomes = a.suffer(what, b.N) // discards the warm-up
+					median, worst := gapsOf(outcomes[0])
 					b.ReportMetric(median.Seconds()*1000, "median-ms")
 					b.ReportMetric(worst.Seconds()*1000, "worst-ms")
 				})
-				if len(outcomes) > 0 {
-					gaps.WriteString(nativeRow(what, r.title, outcomes))
+				for i, s := range shares {
+					fmt.Fprintf(&idles, "| %s | %.2f %% | %.2f %% |\n", m.rivals[i].title, s[0], s[1])
 				}
-				if what == hostLoss && len(outcomes) > 0 {
-					notes.WriteString(course(r.title, outcomes))
+				for i, o := range outcomes {
+					gaps.WriteString(nativeRow(what, m.rivals[i].title, o))
+					if what == hostLoss {
+						notes.WriteString(course(m.rivals[i].title, o))
+					}
 				}
 				if b.Failed() {
 					break
