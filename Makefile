@@ -41,7 +41,7 @@ export IPVS_HA_KERNEL = $(KERNEL)
 
 .NOTPARALLEL:
 .PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long
-.PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-vips bench-order bench-join bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
+.PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-packets bench-vips bench-order bench-join bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' Makefile
@@ -138,11 +138,15 @@ compat: apidiff ## all comparisons with the releases; they are also part of test
 
 FROM ?= 0d464c9
 old  := $(CURDIR)/bin/_release
+# $(call build-release,COMMIT) builds $(old)/ipvs-ha.
+define build-release
+rm -rf $(old) && mkdir -p $(old)/source
+git archive $(1) | tar -x -C $(old)/source
+$(MAKE) -C $(old)/source build VERSION=$(1)
+mv $(old)/source/bin/ipvs-ha $(old)/ && rm -rf $(old)/source
+endef
 upgrade-test: build guest ## a rolling upgrade from the release FROM, under traffic; needs the git history
-	rm -rf $(old) && mkdir -p $(old)/source
-	git archive $(FROM) | tar -x -C $(old)/source
-	$(MAKE) -C $(old)/source build VERSION=$(FROM)
-	mv $(old)/source/bin/ipvs-ha $(old)/ && rm -rf $(old)/source
+	$(call build-release,$(FROM))
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
 		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$'
 
@@ -168,16 +172,34 @@ bench-failover: build ## ipvs-ha compared with keepalived, in half an hour at mo
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
 		-exec "$(GUEST) --timeout 1800 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
 
+# A release that bench-native and bench-packets measure in the same run: OLD=0d464c9
+OLD ?=
+with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(old)/ipvs-ha)
+# $(call given,NAME...) is NAME=VALUE for each of these variables that has a value, each after a space.
+given = $(if $(strip $(foreach v,$(1),$($(v)))), $(strip $(foreach v,$(1),$(if $($(v)),$(v)=$($(v))))))
+
 # PROFILE: rack, fast or lan, each also with _secret, or keepalived_1, keepalived_0.1 or keepalived_0.01.
 # EVENT: idle, host_loss, SIGTERM, transfer or drain. An example:
 # make bench-native PROFILE=lan EVENT=host_loss RUNS=50
+# This checkout with another fence than the default: FENCE=nft
 # CPU profiles of idle directors: IPVS_HA_PERF=DIRECTORY make bench-native PROFILE=lan EVENT=idle
 PROFILE ?=
 bench-native: build ## failovers and idle directors in namespaces of this host, compared with keepalived; needs no ip_vs; prints a table
+	$(if $(OLD),$(call build-release,$(OLD)))
 	$(with-keepalived) && \
-	IPVS_HA_BENCH_COMMAND='make bench-native RUNS=$(RUNS)$(if $(PROFILE), PROFILE=$(PROFILE))$(if $(EVENT), EVENT=$(EVENT))' IPVS_HA_BENCH_HOST="$(host)" \
-	$(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
+	IPVS_HA_BENCH_COMMAND='make bench-native$(call given,RUNS PROFILE EVENT FENCE OLD)' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_FENCE=$(FENCE) $(with-old) $(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
 		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
+
+# FENCE: default or nft. VIPS: 1 or 1000. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
+# make bench-packets FENCE=default VIPS=1 PART=droute_packet
+bench-packets: override PACE = 0
+bench-packets: build guest ## instructions for each forwarded packet and each new connection, compared with IPVS alone; prints a table
+	$(if $(filter-out default nft,$(FENCE)),$(error FENCE=$(FENCE): bench-packets measures default and nft))
+	$(if $(OLD),$(call build-release,$(OLD)))
+	IPVS_HA_BENCH_COMMAND='make bench-packets$(call given,FENCE VIPS PART OLD KERNEL)' $(with-old) $(on-lab) -vet=off -run '^$$' -benchtime 1x -timeout 30m \
+		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE),.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 180 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --' ./e2e
 
 bench-vips: RUNS = 5
 bench-vips: build ## moving 300 addresses, with ipvs-ha and with keepalived; prints a table

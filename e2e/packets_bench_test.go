@@ -1,0 +1,236 @@
+package e2e_test
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// packetVIP has the services of BenchmarkPackets. Their real server is behind the dummy interface "out".
+var packetVIP = netip.MustParseAddr("10.9.0.100")
+
+// packetCase is a column of the table, and a service.
+type packetCase struct {
+	forward string
+	flag    string // of ipvsadm
+	port    uint16
+	opens   bool // each frame is the SYN of a new TCP connection, not a packet of a known UDP flow
+}
+
+var packetCases = []packetCase{
+	{"droute", "-g", 81, false},
+	{"masq", "-m", 82, false},
+	{"tunnel", "-i", 83, false},
+	{"droute", "-g", 81, true},
+	{"masq", "-m", 82, true},
+	{"tunnel", "-i", 83, true},
+}
+
+func (c packetCase) String() string {
+	if c.opens {
+		return c.forward + " connection"
+	}
+	return c.forward + " packet"
+}
+
+func (c packetCase) protocol() string {
+	if c.opens {
+		return "tcp"
+	}
+	return "udp"
+}
+
+// packetVariant is a way to set up the director.
+type packetVariant struct {
+	name  string // of the benchmark
+	title string // in the table
+	vips  []int
+	start func(b *testing.B, l *lab, vips []netip.Addr) (fence string) // as the agent reports it, if it does
+}
+
+// packetVariants begins with IPVS alone, because a hook in any namespace switches on code for the packets of all
+// namespaces. It ends with IPVS alone too, which shows whether the others have left such code switched on.
+func packetVariants() []packetVariant {
+	both, current := []int{1, 1000}, os.Getenv("IPVS_HA_BIN")
+	all := []packetVariant{
+		{"alone", "IPVS alone", both, startAlone},
+		{"default", "ipvs-ha", both, startActive(current, "")},
+		{"nft", "ipvs-ha, `fence: nft`", both, startActive(current, "nft")},
+	}
+	if old := os.Getenv("IPVS_HA_OLD_BIN"); old != "" {
+		all = append(all, packetVariant{"release", releaseTitle(), both, startActive(old, "")})
+	}
+	return append(all, packetVariant{"again", "IPVS alone, after the others", both[:1], startAlone})
+}
+
+// BenchmarkPackets counts the instructions that a director's kernel executes for a forwarded packet and for a new
+// connection. It prints a table for docs/benchmarks.md, even if a measurement fails.
+func BenchmarkPackets(b *testing.B) {
+	if os.Getenv("IPVS_HA_GUEST") == "" || os.Getenv("IPVS_HA_PACE") != "0" {
+		b.Skip("needs the guest whose clock counts instructions: make bench-packets")
+	}
+	share := sendersShare(b)
+	var rows []packetRow
+	for _, v := range packetVariants() {
+		b.Run(v.name, func(b *testing.B) {
+			for _, count := range v.vips {
+				b.Run(fmt.Sprint(count), func(b *testing.B) {
+					l := newPacketLab(b)
+					fence := v.start(b, l, packetVIPs(count))
+					l.nodes[0].awaitDaemons("master")
+					s := l.newSender(l.nodes[0])
+					row := packetRow{v.title, cmp.Or(fence, "–"), count, map[packetCase]float64{}}
+					for _, c := range packetCases {
+						b.Run(c.String(), func(b *testing.B) {
+							row.costs[c] = s.forwarded(b, c) - share
+							b.ReportMetric(0, "ns/op")
+							b.ReportMetric(row.costs[c], "instructions")
+						})
+					}
+					rows = append(rows, row)
+				})
+			}
+		})
+	}
+	if !b.Failed() && (len(rows) == 0 || len(rows[0].costs) == 0) {
+		b.Fatalf("nothing was selected: VIPS is 1 or 1000, and PART is a part of one of %q, with _ for the space", packetCases)
+	}
+	fmt.Printf("\n%s, `%s`, Linux %s. Instructions, less %.0f for the sender, and the ratio to IPVS alone with as many VIPs.\n\n%s\n",
+		time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"), fileText(b, "/proc/sys/kernel/osrelease"), share, packetTable(rows))
+}
+
+// sendersShare returns the instructions for a frame that the receiver drops because of its hardware address.
+// No agent may run yet: a filter at the ingress sees such frames too, and its cost would be subtracted.
+func sendersShare(b *testing.B) float64 {
+	l := newPacketLab(b)
+	// The guest's own hook makes every received packet pay. A guest with one processor does not need it.
+	l.run("nft", "delete", "table", "netdev", "guest")
+	s := l.newSender(l.nodes[0])
+	s.to[5] ^= 1
+	return s.cheapest(b, packetCases[0])
+}
+
+// newPacketLab returns a director and two witnesses. Standbys would switch on code in the kernel that they share
+// with the active director.
+func newPacketLab(b *testing.B) *lab {
+	// The kernel removes the namespaces of the last lab, and their hooks, in the background, and does not tell when
+	// it is done. The guest skips the idle part of this time.
+	time.Sleep(2 * time.Second)
+	l := newLab(b, "d1", "w1", "w2")
+	ns := l.nodes[0].ns
+	l.runIn(ns, "ip", "link", "add", "out", "type", "dummy")
+	l.sysctl(ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.out.disable_ipv6=1") // only forwarded packets leave by it
+	l.configure(ns, "out", netlink.LinkSetUp)
+	l.address(ns, "out", "10.10.0.1/24")
+	return l
+}
+
+// packetVIPs returns count addresses. packetVIP is the last and the highest, the worst case for a linear search.
+func packetVIPs(count int) (vips []netip.Addr) {
+	for a := netip.MustParseAddr("10.8.0.1"); len(vips) < count-1; a = a.Next() {
+		vips = append(vips, a)
+	}
+	return append(vips, packetVIP)
+}
+
+// startAlone leaves in the kernel what keepalived would: addresses, services and a master sync daemon.
+func startAlone(_ *testing.B, l *lab, vips []netip.Addr) string {
+	d := l.nodes[0]
+	for _, vip := range vips {
+		l.address(d.ns, "eth0", vip.String()+"/32")
+	}
+	for _, c := range packetCases {
+		service := fmt.Sprintf("%s:%d", packetVIP, c.port)
+		d.ipvsadm("-A", "--"+c.protocol()+"-service", service, "-s", "rr")
+		d.ipvsadm("-a", "--"+c.protocol()+"-service", service, "-r", fmt.Sprintf("10.10.0.21:%d", c.port), c.flag)
+	}
+	d.ipvsadm("--start-daemon", "master", "--mcast-interface", "eth0")
+	return ""
+}
+
+// startActive returns a function that makes the director active with this binary. An empty fence leaves the key out.
+func startActive(binary, fence string) func(*testing.B, *lab, []netip.Addr) string {
+	return func(b *testing.B, l *lab, vips []netip.Addr) (kind string) {
+		b.Setenv("IPVS_HA_BIN", binary)
+		var table strings.Builder
+		table.WriteString("services:\n")
+		for _, c := range packetCases {
+			fmt.Fprintf(&table, "  - {service: \"%s://%s:%d\", scheduler: rr, destinations: [{address: \"10.10.0.21:%[3]d\", forward: %s}]}\n",
+				c.protocol(), packetVIP, c.port, c.forward)
+		}
+		table.WriteString("vips:\n")
+		for _, vip := range vips {
+			fmt.Fprintf(&table, "  - {address: %s}\n", vip)
+		}
+		d := l.nodes[0]
+		d.config = "vip: {interface: eth0, allow: [10.8.0.0/15]" + fenceKey(fence) + "}\n"
+		for _, n := range l.nodes {
+			n.cluster = ", profile: wan" // no lease may end during a measurement
+		}
+		// The agents inherit this thread's timer slack. Without one, Go's runtime takes half of the emulator's time.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(2*time.Millisecond), 0, 0, 0); err != nil {
+			b.Fatal(err)
+		}
+		l.startAll()
+		l.awaitRoles()
+		d.mustApply(table.String(), "apply", "-f", "-", "--timeout", patience.String())
+		l.await("director with all VIPs", func() error {
+			s, err := d.sees(d)
+			if err == nil && s.VIPCount != len(vips) {
+				err = fmt.Errorf("%d of %d; obstacles: %v", s.VIPCount, len(vips), s.Obstacles)
+			}
+			kind = s.FenceKind
+			return err
+		})
+		time.Sleep(5 * time.Second) // what the agent needs only while it takes over must not count
+		return kind
+	}
+}
+
+// packetRow has the instructions for the cases that were measured.
+type packetRow struct {
+	title string
+	fence string
+	vips  int
+	costs map[packetCase]float64
+}
+
+// packetTable compares each row with the first one that has as many VIPs.
+func packetTable(rows []packetRow) string {
+	columns := slices.DeleteFunc(slices.Clone(packetCases), func(c packetCase) bool {
+		return !slices.ContainsFunc(rows, func(r packetRow) bool { return r.costs[c] > 0 })
+	})
+	var table strings.Builder
+	table.WriteString("| director | fence in use | VIPs |")
+	for _, c := range columns {
+		fmt.Fprintf(&table, " %s |", c)
+	}
+	table.WriteString("\n|---|---|---|" + strings.Repeat("---|", len(columns)) + "\n")
+	for i, r := range rows {
+		first := slices.IndexFunc(rows, func(o packetRow) bool { return o.vips == r.vips })
+		fmt.Fprintf(&table, "| %s | %s | %d |", r.title, r.fence, r.vips)
+		for _, c := range columns {
+			switch cost, alone := r.costs[c], rows[first].costs[c]; {
+			case cost <= 0:
+				table.WriteString(" failed |")
+			case i == first || alone <= 0:
+				fmt.Fprintf(&table, " %.0f |", cost)
+			default:
+				fmt.Fprintf(&table, " %.0f (%.2f) |", cost, cost/alone)
+			}
+		}
+		table.WriteString("\n")
+	}
+	return table.String()
+}
