@@ -67,10 +67,13 @@ func permitUntil(c *nftables.Conn, end time.Time, d time.Duration) error {
 // transaction is the longest time that a permit usually takes to reach the kernel.
 const transaction = 500 * time.Microsecond
 
+// spareTick is the length of a permit, in ticks, from which it can afford to allow a whole tick instead.
+const spareTick = 32
+
 // timeout returns the longest timeout of an element that ends before d has passed. The kernel counts
 // whole ticks from the last tick before it receives the element. since is the time since that tick.
 func timeout(d, tick, since time.Duration) time.Duration {
-	if since < tick && since+transaction > tick {
+	if since < tick && (since+transaction > tick || d >= spareTick*tick) {
 		since -= tick // the kernel may receive the element after the next tick
 	}
 	whole := (d + since).Truncate(tick)

@@ -11,9 +11,13 @@ func TestTimeout(t *testing.T) {
 	for _, hz := range []time.Duration{100, 250, 300, 1000} {
 		tick := time.Second / hz
 		for since := time.Duration(0); since < 3*tick; since += tick / 16 {
-			for d := 2 * tick; d < 100*time.Millisecond; d += 777 * time.Microsecond {
+			for d := 2 * tick; d < 2*spareTick*tick; d += 777 * time.Microsecond {
 				got := timeout(d, tick, since)
-				for _, takes := range []time.Duration{0, transaction - 1} {
+				slowest := transaction
+				if d >= spareTick*tick {
+					slowest = tick
+				}
+				for _, takes := range []time.Duration{0, slowest - 1} {
 					began := -since // the tick from which the kernel counts
 					for began+tick <= takes && since < tick {
 						began += tick
