@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/coexist"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
@@ -25,6 +27,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/track"
+	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // A balancer holds the parts that a director has and a witness lacks.
@@ -35,6 +38,7 @@ type balancer struct {
 	tracker     *track.Tracker
 	hooks       *hooks.Runner
 	sweeper     *stranded.Sweeper
+	others      *coexist.Watcher
 	tenure      *tenure.Watcher
 	checker     *servers.Checker
 	connections *connsync.Sync
@@ -79,10 +83,14 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	b.connections = connsync.New(connsync.Config{
 		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
 	})
+	b.others = coexist.New(coexist.Config{
+		Table: func() ipvs.Table { return r.State().Table() }, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
+		VIPs: func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
+	})
 	b.director = director.New(director.Config{
 		Settings: cfg, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker,
-		Notices: []func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault},
+		Notices: append([]func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault}, b.others.Notices()...),
 		Role:    current, Loop: b.loop, Path: b.path, Connections: b.connections, Events: e, Record: b.tenure.Record,
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
@@ -90,7 +98,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 		Name: cfg.Node, Replica: r, Role: current, Kernel: k.ipvs, Counter: counter, Loop: b.loop, Checker: b.checker,
 	})
 	b.explainer = why.New(why.Config{
-		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker,
+		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker, Others: b.others,
 		Counter: counter, OnHost: k.onHost(), Blocked: b.director.Blocked, Logger: log,
 	})
 	return b, nil
@@ -107,6 +115,9 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	group.Go(func() error { return b.path.Run(host) })
 	if b.kernel.onHost() && b.path.TakesVIPs() {
 		group.Go(func() error { return b.sweeper.Run(host) })
+	}
+	if b.kernel.onHost() {
+		group.Go(func() error { return b.others.Run(ctx) })
 	}
 	group.Go(func() error { return b.hooks.Run(ctx, recording, b.director.Standing) })
 }

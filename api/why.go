@@ -58,6 +58,8 @@ const (
 	CauseNoAnswer  CauseCode = "no-answer"      // the client gets no replies from a real server
 	CauseReset     CauseCode = "reset"          // a real server or the client resets the connections
 	CauseNoPacket  CauseCode = "no-packet"      // no packet from the client reaches the director
+	CauseFirewall  CauseCode = "firewall"       // the director's firewall drops packets of the service
+	CauseKubeProxy CauseCode = "kube-proxy"     // kube-proxy deletes services from the director's kernel
 )
 
 func (rs *resources) getWhy(w http.ResponseWriter, r *http.Request) error {

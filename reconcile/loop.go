@@ -76,7 +76,8 @@ type Loop struct {
 	syncer      *syncd.Syncer
 	schedule    schedule
 	applied     appliedState
-	drifted     int            // objects repaired in this round
+	drifted     int // objects repaired in this round
+	restored    Restored
 	scanning    *scan          // scan in progress; nil = none
 	scanPending bool           // start a scan as soon as none is in progress
 	unverified  unverified     // edits that the next scan verifies

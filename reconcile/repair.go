@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -155,7 +156,12 @@ func (l *Loop) countDrift(before appliedState, found *scan, done, again []ipvs.C
 		}
 	}
 	if len(names) > 0 {
-		l.log.Warn("another program changed the kernel's table; repaired", "objects", len(names), "changes", names[:min(len(names), loggedObjects)])
+		details := []any{"objects", len(names), "changes", names[:min(len(names), loggedObjects)]}
+		if i := slices.IndexFunc(names, func(c ipvs.Change) bool { return c.Op == ipvs.AddService && !c.Key.IsInternal() }); i >= 0 {
+			l.restored = Restored{Service: names[i].Key, Last: time.Now(), Before: l.restored.Last}
+			details = append(details, "hint", "kube-proxy in IPVS mode deletes the services whose addresses are not in its ipvs.excludeCIDRs")
+		}
+		l.log.Warn("another program changed the kernel's table; repaired", details...)
 	}
 	l.drifted += len(names)
 }

@@ -31,6 +31,13 @@ type Status struct {
 	LastFull        time.Time         // when the whole kernel was last read; zero before the first time
 	Traffic         ipvs.Traffic      // counters of all services in the kernel at LastFull
 	Warnings        []fault.Fault     // other faults: of sysctls and of the ownership record
+	Restored        Restored          // services that other programs deleted
+}
+
+// Restored says when the loop last added services again that another program had deleted.
+type Restored struct {
+	Service      ipvs.ServiceKey // one of those at Last
+	Last, Before time.Time       // the last two times; zero: never
 }
 
 // refusal is a fault of the table or the sync daemons.
@@ -170,6 +177,7 @@ func (l *Loop) publish(revision, number uint64, o outcome) (asked bool) {
 	s.Foreign, s.ForeignCount = o.foreign[:min(len(o.foreign), MaxListed)], len(o.foreign)
 	s.LastFull, s.Traffic, s.Absent = o.read, o.traffic, o.absent
 	s.DriftRepaired += uint64(o.drift)
+	s.Restored = l.restored
 	s.Warnings = slices.Concat(l.damaged, o.warnings)
 	for _, w := range fault.Date(s.Warnings, l.status.Warnings, now) {
 		l.log.Warn(w.Object, "error", w.Message)

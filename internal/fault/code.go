@@ -58,6 +58,8 @@ const (
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
 	Stranded           Code = "stranded-connections" // connections of VIPs that have left this host could not be ended
 	Hook               Code = "hook"                 // the command for the last role change has failed
+	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
+	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 )
 
 // Real server and health check faults, from package agent.

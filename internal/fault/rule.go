@@ -132,6 +132,8 @@ var rules = map[Code]Rule{
 	Foreign:            {Severity: Note},
 	Stranded:           {Severity: Note, Remedy: "restart the programs on this host that wait for these connections"},
 	Hook:               {Severity: Attention},
+	Firewall:           {Severity: Attention},
+	KubeProxy:          {Severity: Attention},
 
 	// Backups are the last resort, or a sorry page: clients already notice, or the next
 	// failure is an outage. So a service that needs them is worth paging someone at night.

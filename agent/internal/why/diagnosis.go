@@ -6,9 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/coexist"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -35,7 +37,9 @@ type diagnosis struct {
 	partial bool              // flows may be incomplete
 	others  []ipvs.ServiceKey // other services that the client has connections to
 
-	sysctls sysctls
+	sysctls   sysctls
+	firewall  []coexist.Finding
+	kubeProxy *fault.Fault // nil: it deletes no services
 }
 
 // address is the state of a service's virtual address on the active director.
@@ -73,6 +77,10 @@ func (f *findings) cause(code api.CauseCode, message, remedy string) {
 func (d diagnosis) judge() api.WhyService {
 	f := &findings{WhyService: api.WhyService{Service: d.key}, alike: map[api.CauseCode]int{}}
 	if s := d.table.Service(d.key); s == nil {
+		d.judgeFirewall(f, coexist.Opening) // a program on the director may have the port
+		if len(f.Causes) == 0 {
+			d.doubt(f, coexist.Opening, netip.AddrPort{})
+		}
 		d.judgeAbsence(f)
 	} else {
 		f.Name = s.Name
@@ -80,6 +88,10 @@ func (d diagnosis) judge() api.WhyService {
 			f.cause(api.CauseNotServed, d.node+" does not serve: "+d.blocked, "see: ipvs-ha status")
 		}
 		d.judgeAddress(f)
+		d.judgeFirewall(f, coexist.Opening, coexist.Later, coexist.Replies)
+		if k := d.kubeProxy; k != nil {
+			f.cause(api.CauseKubeProxy, k.Message, k.Remedy)
+		}
 		assigned := d.judgeFlows(f, s)
 		if d.missing != nil {
 			f.cause(api.CauseNotServed, fmt.Sprintf("the kernel of %s does not have the service: %v", d.node, d.missing), "see: ipvs-ha status")
@@ -87,9 +99,10 @@ func (d diagnosis) judge() api.WhyService {
 			d.judgeServers(f, s)
 		}
 		d.judgeSilence(f, s)
+		d.judgeFirewall(f, coexist.Closing) // last, because it does not explain silence
 	}
 	for i, c := range f.Causes {
-		f.Causes[i].Message = reply.AndMore(c.Message, f.alike[c.Code])
+		f.Causes[i].Message = reply.AndMore(c.Message, max(1, f.alike[c.Code]))
 	}
 	return f.WhyService
 }
@@ -164,7 +177,12 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 			d.judgeDeleted(f, one)
 		case health.State == api.ServerDown:
 			f.cause(api.CauseDown, d.down(health)+", and the client has connections to it", "repair the server; new connections go to others")
+		case one.all("SYN_RECV") && d.dropped(destination.Addr):
+			f.fact("the client's connections to %s stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"])
 		case one.all("SYN_RECV"):
+			if destination.Forward == ipvs.Masq {
+				d.doubt(f, coexist.Replies, destination.Addr)
+			}
 			f.cause(api.CauseNoAnswer, fmt.Sprintf("the client gets no replies from %s: its connections stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"]),
 				d.wayBack(destination, health))
 		case one.all("CLOSE"):
@@ -299,6 +317,7 @@ func (d diagnosis) judgeSilence(f *findings, s *ipvs.Service) {
 	if len(d.others) > 0 {
 		f.fact("the client has connections to %s", reply.SomeOf(d.others))
 	}
+	d.doubt(f, coexist.Opening, netip.AddrPort{})
 	remedy := "run the command again while the client tries to connect; if nothing has changed, check the client's route and the firewalls on the way"
 	if d.key.FWMark != 0 {
 		remedy += ", and the rule that sets the firewall mark"

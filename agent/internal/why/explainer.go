@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/coexist"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -40,6 +41,7 @@ type Config struct {
 	Role    role.Reader
 	Path    ingress.Path
 	Checker *servers.Checker
+	Others  *coexist.Watcher
 	Counter traffic.Counter // this host's kernel; nil = it cannot count
 	OnHost  bool            // the kernel is no fake, and lists its connections
 	Blocked func() string   // why the director is not serving; "" = it is
@@ -97,6 +99,9 @@ func (e *Explainer) Explain(ctx context.Context, query api.WhyQuery) (api.Why, e
 
 // examine adds to d the state of a service on this host.
 func (e *Explainer) examine(ctx context.Context, to *diagnosis) error {
+	if e.cfg.OnHost {
+		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key), e.cfg.Others.KubeProxy()
+	}
 	if to.table.Service(to.key) == nil {
 		return nil
 	}
