@@ -1007,7 +1007,7 @@ components:
       description: One problem of the cluster or of some nodes.
       required: [code, severity, blocks, nodes, message]
       properties:
-        code: {type: string, description: "For programs, such as no-ipvs. Later versions may add codes."}
+        code: {type: string, description: "For programs, such as no-ipvs, firewall or kube-proxy. Later versions may add codes."}
         severity: {type: string, enum: [outage, attention, note], description: "outage: no director serves; attention: an operator must act; note: planned, temporary, or for information."}
         blocks: {type: boolean, description: "A director with this fault cannot serve."}
         nodes: {type: array, items: {type: string}, description: "The nodes that have this fault. Empty: the cluster as a whole, or the node whose status lists the fault."}
@@ -1309,7 +1309,7 @@ components:
       type: object
       required: [code, message]
       properties:
-        code: {type: string, description: "Later versions may add codes.", example: no-answer}
+        code: {type: string, description: "Such as no-answer, firewall or kube-proxy. Later versions may add codes.", example: no-answer}
         message: {type: string}
         remedy: {type: string}
     Events:

@@ -121,3 +121,26 @@ func TestOtherSoftware(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+// TestFirewallOfAStandby: status names a firewall that would break a service after a failover.
+func TestFirewallOfAStandby(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "d1", "d2")
+	for _, n := range l.nodes {
+		n.expect, n.cluster, n.config = 2, ", allow_two_voters: true"+unhurried, "vip: {interface: eth0}\n"
+	}
+	l.startAll()
+	leader := l.awaitLeader()
+	standby := l.others(leader)[0]
+	l.runIn(standby.ns, "nft", "table inet filter { chain input { type filter hook input priority 0; tcp dport 80 reject; }; }")
+	leader.mustApply(firewalledTable, "apply", "-f", "-")
+	l.await("fault of the standby", func() error {
+		s, err := leader.status()
+		if err == nil && !slices.ContainsFunc(s.Faults, func(f api.Fault) bool {
+			return f.Code == "firewall" && f.Severity == "attention" && !f.Blocks && slices.Equal(f.Nodes, []string{standby.name})
+		}) {
+			err = fmt.Errorf("%+v", s.Faults)
+		}
+		return err
+	})
+}

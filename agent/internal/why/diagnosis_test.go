@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/coexist"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -52,6 +53,13 @@ func TestDiagnosis(t *testing.T) {
 			}
 		}
 	}
+	firewall := func(kind coexist.Kind, certain bool) func(*diagnosis) {
+		f := coexist.Finding{Kind: kind, Certain: certain, Message: "rule 7", Remedy: "accept them"}
+		if kind == coexist.Replies {
+			f.Server = netip.MustParseAddrPort("10.1.0.21:443")
+		}
+		return func(d *diagnosis) { d.firewall = []coexist.Finding{f} }
+	}
 	const open = "d2 has 10.9.0.100, and its fence is open"
 	for _, tt := range []struct {
 		name    string
@@ -77,6 +85,26 @@ func TestDiagnosis(t *testing.T) {
 			name: "deleted server, with expire_nodest_conn", table: shop(without22), flows: []flow{inState("10.1.0.22:443", "ESTABLISHED", 2)},
 			change: func(d *diagnosis) { d.sysctls.endsDeleted = true },
 			facts:  []string{open}, causes: []api.CauseCode{api.CauseDeleted}, message: "by anna", remedy: "have the client reconnect",
+		},
+		{
+			name: "the firewall drops the replies", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 1)},
+			change: firewall(coexist.Replies, true), facts: []string{open, "the client's connections to 10.1.0.21:443 stay half open (1 SYN_RECV)"},
+			causes: []api.CauseCode{api.CauseFirewall}, message: "on d2, rule 7", remedy: "accept them",
+		},
+		{
+			name: "the firewall may drop the replies", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 1)},
+			change: firewall(coexist.Replies, false), facts: []string{open, "on d2, rule 7"}, causes: []api.CauseCode{api.CauseNoAnswer},
+		},
+		{
+			name: "a doubt, but it works", table: table, flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 1)},
+			change: firewall(coexist.Opening, false), facts: []string{open, "the client has connections to 10.1.0.21:443 (1 ESTABLISHED)"},
+		},
+		{
+			name: "a closed port", table: table, change: firewall(coexist.Opening, true), facts: []string{open}, causes: []api.CauseCode{api.CauseFirewall},
+		},
+		{
+			name: "dropped closing packets do not explain silence", table: table, change: firewall(coexist.Closing, true),
+			facts: []string{open}, causes: []api.CauseCode{api.CauseNoPacket, api.CauseFirewall},
 		},
 		{
 			name: "weight 0", table: shop(idle), facts: []string{open, "no real server takes new connections"},
