@@ -32,6 +32,7 @@ func linksFor(h host, all []Address) []link {
 	found := map[string]link{}
 	for _, a := range all {
 		if l, ok := h.links[a.Interface]; ok {
+			l.HasIPv6VIP = found[l.Name].HasIPv6VIP || a.Addr().Is6()
 			found[l.Name] = l
 		}
 	}

@@ -39,7 +39,7 @@ type announcer interface {
 }
 
 // arpSockets has two packet sockets for each link, one for ARP and one for neighbour
-// advertisements. Packet sockets bypass the fence.
+// advertisements. Packet sockets bypass nftables.
 type arpSockets struct {
 	onAnnouncement onAnnouncement
 	open           func(link) (*linkSockets, error)
@@ -53,6 +53,7 @@ type linkSockets struct {
 	arp       net.PacketConn
 	ip6       net.PacketConn
 	router    bool
+	bind6     func() error // makes ip6 receive; nil: it does
 	receive   func(on bool) error
 	readError atomic.Pointer[error] // why a reader stopped; nil: both are running
 }
@@ -104,6 +105,12 @@ func (w *arpSockets) Listen(links []link) error {
 		if !wanted[index] {
 			t.close()
 			delete(w.links, index)
+		} else if t.link.HasIPv6VIP && t.bind6 != nil {
+			if err := t.bind6(); err != nil {
+				errs = append(errs, fmt.Errorf("listen on %s: %w", t.link.Name, err))
+			} else {
+				t.bind6 = nil
+			}
 		}
 	}
 	return oneLine(errs)
@@ -126,10 +133,17 @@ func (w *arpSockets) Receive(on bool) error {
 	return oneLine(errs)
 }
 
-var (
-	anyFrame = []bpf.Instruction{bpf.RetConstant{Val: maxFrame}}
-	noFrame  = []bpf.Instruction{bpf.RetConstant{Val: 0}}
-)
+var noFrame = []bpf.Instruction{bpf.RetConstant{Val: 0}}
+
+// onlyFrom accepts the frames that arrive on the interface with that index.
+func onlyFrom(index int) []bpf.Instruction {
+	return []bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(index), SkipTrue: 1},
+		bpf.RetConstant{Val: maxFrame},
+		bpf.RetConstant{Val: 0},
+	}
+}
 
 // onlyAdvertisements accepts neighbour advertisements: IPv6 packets whose first header is ICMPv6.
 var onlyAdvertisements = []bpf.Instruction{
@@ -144,9 +158,11 @@ var onlyAdvertisements = []bpf.Instruction{
 // maxFrame is longer than any announcement.
 const maxFrame = 256
 
+// openLinkSockets opens the sockets so that they cost IPv4 packets nothing. The kernel compares each packet with all
+// sockets of its interface. So the one for ARP is bound to none, and the one for IPv6 only when it is needed.
 func openLinkSockets(l link) (*linkSockets, error) {
 	var filters [3][]bpf.RawInstruction
-	for i, program := range [...][]bpf.Instruction{noFrame, anyFrame, onlyAdvertisements} {
+	for i, program := range [...][]bpf.Instruction{noFrame, onlyFrom(l.Index), onlyAdvertisements} {
 		var err error
 		if filters[i], err = bpf.Assemble(program); err != nil {
 			return nil, err
@@ -154,25 +170,45 @@ func openLinkSockets(l link) (*linkSockets, error) {
 	}
 	none, every, advertisements := filters[0], filters[1], filters[2]
 	device := &net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}
-	arp, err := packet.Listen(device, packet.Raw, unix.ETH_P_ARP, &packet.Config{Filter: none})
+	arp, err := packet.Listen(device, packet.Raw, 0, &packet.Config{Filter: none})
 	if errors.Is(err, os.ErrPermission) {
 		return nil, fmt.Errorf("to announce VIPs, the agent needs CAP_NET_RAW: %w", err)
 	} else if err != nil {
 		return nil, err
 	}
-	ip6, err := packet.Listen(device, packet.Raw, unix.ETH_P_IPV6, &packet.Config{Filter: none})
+	ip6, err := packet.Listen(device, packet.Raw, 0, &packet.Config{Filter: none})
 	if err != nil {
 		_ = arp.Close()
 		return nil, err
 	}
-	receive := func(on bool) error {
-		if !on {
-			return errors.Join(arp.SetBPF(none), ip6.SetBPF(none))
-		}
-		return errors.Join(arp.SetBPF(every), ip6.SetBPF(advertisements))
-	}
 	forwarding, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + l.Name + "/forwarding")
-	return &linkSockets{link: l, arp: arp, ip6: ip6, receive: receive, router: err == nil && strings.TrimSpace(string(forwarding)) != "0"}, nil
+	t := &linkSockets{
+		link: l, arp: arp, ip6: ip6, router: err == nil && strings.TrimSpace(string(forwarding)) != "0",
+		bind6: func() error { return bind(ip6, unix.ETH_P_IPV6, l.Index) },
+		receive: func(on bool) error {
+			if !on {
+				return errors.Join(arp.SetBPF(none), ip6.SetBPF(none))
+			}
+			return errors.Join(arp.SetBPF(every), ip6.SetBPF(advertisements))
+		},
+	}
+	if err := bind(arp, unix.ETH_P_ARP, 0); err != nil {
+		t.close()
+		return nil, err
+	}
+	return t, nil
+}
+
+// bind makes conn receive a protocol on the interface with that index; 0 = on all.
+func bind(conn *packet.Conn, protocol uint16, index int) error {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	failed := raw.Control(func(fd uintptr) {
+		err = unix.Bind(int(fd), &unix.SockaddrLinklayer{Protocol: uint16(bpfValue(protocol)), Ifindex: index})
+	})
+	return errors.Join(failed, err)
 }
 
 func (t *linkSockets) close() {

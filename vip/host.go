@@ -22,6 +22,7 @@ type link struct {
 	Carrier          bool             // operational (IFF_RUNNING)
 	NoARP            bool             // neighbours do not resolve addresses here: loopback, point-to-point or IFF_NOARP
 	AnswersForOthers bool             // has an IPv4 subnet, and answers ARP for addresses of other interfaces
+	HasIPv6VIP       bool             // only set by linksFor
 	AltNames         []string
 	CarrierChanges   uint32 // reveals a loss of the carrier between two scans
 	ActivePort       int    // index of a bond's active port
