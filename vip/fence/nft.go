@@ -18,6 +18,7 @@ import (
 type NFT struct {
 	nft      client
 	content  *content // nil: another process built the fence, if anybody
+	owner    bool     // Permit was called, and neither Shut nor Build since
 	receives bool     // Receive was called, and Shut has not been called since
 }
 
@@ -69,7 +70,7 @@ func (f *NFT) Build(addrs []netip.Addr, r RealServer) error {
 	if err != nil {
 		return fmt.Errorf("build the fence: %w", err)
 	}
-	f.content = &content{slices.Clone(addrs), r}
+	f.content, f.owner = &content{slices.Clone(addrs), r}, false
 	return nil
 }
 
@@ -130,9 +131,17 @@ func (f *NFT) Permit(end time.Time, d time.Duration) error {
 	if d < MinPermit {
 		return fmt.Errorf("permit for %s: %w", d, os.ErrInvalid)
 	}
-	if err := f.nft.commit(func(c *nftables.Conn) error { return permitUntil(c, end, d) }); err != nil {
+	err := f.nft.commit(func(c *nftables.Conn) error {
+		err := permitUntil(c, end, d)
+		if !f.owner {
+			setRouting(c, true)
+		}
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("open the fence: %w", err)
 	}
+	f.owner = true
 	return nil
 }
 
@@ -140,6 +149,9 @@ func (f *NFT) Permit(end time.Time, d time.Duration) error {
 func (f *NFT) Shut() error {
 	err := f.nft.commit(func(c *nftables.Conn) error {
 		revokePermits(c)
+		if f.owner {
+			setRouting(c, false)
+		}
 		if f.receives { // the fence of an older release lacks these sets
 			stopReceiving(c)
 		}
@@ -148,7 +160,7 @@ func (f *NFT) Shut() error {
 	if err != nil {
 		return fmt.Errorf("shut the fence: %w", err)
 	}
-	f.receives = false
+	f.owner, f.receives = false, false
 	f.nft.gen = 0 // the transaction changes the generation only if there was a permit, which may have expired
 	return nil
 }
@@ -174,10 +186,7 @@ func (f *NFT) Check() error {
 		l.tables = fenceTables
 		maps.Copy(l.contents, vipKeys(now.covered))
 		chunks := (len(l.contents[vips6]) + maxElements - 1) / maxElements
-		l.chains = append(slices.Concat(l.chains, fenceChains), chain{advertisements, make([][]expr.Any, chunks)})
-		for _, p := range permits {
-			l.chains = append(l.chains, chain{p.lease, make([][]expr.Any, 1)})
-		}
+		l.chains = slices.Concat(l.chains, fenceChains, routing(f.owner), permitChains(time.Time{}), []chain{{advertisements, make([][]expr.Any, chunks)}})
 		return l
 	})
 }

@@ -41,6 +41,20 @@ func (ch chain) add(c *nftables.Conn) {
 	}
 }
 
+// replace replaces the rules of the chain, and adds the chain if there is none.
+func (ch chain) replace(c *nftables.Conn) {
+	c.AddChain(ch.Chain)
+	ch.rewrite(c)
+}
+
+// rewrite replaces the rules of a chain that exists.
+func (ch chain) rewrite(c *nftables.Conn) {
+	c.FlushChain(ch.Chain)
+	for _, exprs := range ch.rules {
+		addRule(c, ch.Chain, exprs)
+	}
+}
+
 // remove removes the chain, if there is one.
 func (ch chain) remove(c *nftables.Conn) {
 	c.AddChain(ch.Chain)

@@ -16,21 +16,31 @@ import (
 // element and compares the wall clock with the end of the permit. A permit covers all packets, so
 // its size does not depend on the number of VIPs.
 type permitPart struct {
-	set   *nftables.Set
-	key   []expr.Any
-	keys  [][]byte
-	lease *nftables.Chain
+	set  *nftables.Set
+	key  []expr.Any
+	keys [][]byte
 }
 
 var (
 	ipKeys  = [][]byte{{ipv4}, {ipv6}}
 	arpKeys = [][]byte{binary.BigEndian.AppendUint16(nil, unix.ETH_P_IP)}
 
-	permits = []permitPart{
-		{permit, meta(expr.MetaKeyNFPROTO), ipKeys, lease},
-		{arpPermit, arpProtocol, arpKeys, arpLease},
-	}
+	forIP, forARP = permitPart{permit, meta(expr.MetaKeyNFPROTO), ipKeys}, permitPart{arpPermit, arpProtocol, arpKeys}
+	permits       = []permitPart{forIP, forARP}
 )
+
+// permitChains returns the chains that hold the end of the permit. The rules for arriving packets are inverted,
+// because the chain's policy accepts them faster than a verdict.
+func permitChains(end time.Time) []chain {
+	return []chain{
+		{prerouting, [][]expr.Any{
+			rule(forIP.key, notInSet(permit), goTo(unpermitted)),
+			rule(clock(expr.CmpOpGte, end), goTo(unpermitted)),
+		}},
+		{lease, [][]expr.Any{forIP.acceptUntil(end)}},
+		{arpLease, [][]expr.Any{forARP.acceptUntil(end)}},
+	}
+}
 
 // metaTimeNS is NFT_META_TIME_NS, the wall clock in nanoseconds in the host's byte order (Linux
 // 5.4).
@@ -39,10 +49,15 @@ const metaTimeNS = 30
 // acceptUntil returns a rule that accepts packets until the wall clock reaches end, if the set has
 // their protocol.
 func (p permitPart) acceptUntil(end time.Time) []expr.Any {
+	return rule(p.key, inSet(p.set), clock(expr.CmpOpLt, end), pass)
+}
+
+// clock compares the wall clock with t.
+func clock(op expr.CmpOp, t time.Time) []expr.Any {
 	const size = 8
-	return rule(p.key, inSet(p.set), meta(metaTimeNS), []expr.Any{
+	return rule(meta(metaTimeNS), []expr.Any{
 		&expr.Byteorder{SourceRegister: register, DestRegister: register, Op: expr.ByteorderHton, Len: size, Size: size},
-	}, compare(expr.CmpOpLt, binary.BigEndian.AppendUint64(nil, uint64(end.UnixNano()))), pass)
+	}, compare(op, binary.BigEndian.AppendUint64(nil, uint64(t.UnixNano()))))
 }
 
 // permitUntil replaces the permits. Packets pass until the wall clock reaches end, and for at most
@@ -58,8 +73,9 @@ func permitUntil(c *nftables.Conn, end time.Time, d time.Duration) error {
 		if err := addKeys(c, p.set, p.keys, d); err != nil {
 			return err
 		}
-		c.FlushChain(p.lease)
-		addRule(c, p.lease, p.acceptUntil(end))
+	}
+	for _, ch := range permitChains(end) {
+		ch.rewrite(c)
 	}
 	return nil
 }

@@ -30,6 +30,9 @@ var (
 
 	lease          = &nftables.Chain{Table: inetTable, Name: "lease"}
 	arpLease       = &nftables.Chain{Table: arpTable, Name: "lease"}
+	prerouting     = baseChain(inetTable, "prerouting", nftables.ChainHookPrerouting, beforeAll)
+	unpermitted    = &nftables.Chain{Table: inetTable, Name: "unpermitted"}
+	foreign        = &nftables.Chain{Table: inetTable, Name: "foreign"} // see routing
 	toVIP          = &nftables.Chain{Table: inetTable, Name: "to-vip"}
 	routed         = &nftables.Chain{Table: inetTable, Name: "routed"}
 	advertisements = &nftables.Chain{Table: inetTable, Name: "advertisements"} // see addAdvertisements
@@ -47,8 +50,8 @@ const (
 )
 
 // fenceChains are the chains whose rules never change. On the owner, a forwarded packet meets only the
-// first rule of each base chain, and the permit. No rule uses connection tracking, because that would
-// switch it on for all packets.
+// permit and the first rule of output. No rule uses connection tracking, because that would switch it on for
+// all packets.
 var fenceChains = []chain{
 	{toVIP, [][]expr.Any{
 		relayed,
@@ -62,10 +65,9 @@ var fenceChains = []chain{
 		rule(meta(expr.MetaKeyPKTTYPE), equal([]byte{unix.PACKET_OTHERHOST}), accept),
 		// Neighbour solicitations to a multicast group pass, but not the replies.
 		rule([]expr.Any{&expr.Fib{Register: register, FlagDADDR: true, ResultADDRTYPE: true}}, equal(native32(unix.RTN_LOCAL)), dropped),
-		tag(routedTag),
+		jump(foreign),
 	}},
-	{baseChain(inetTable, "prerouting", nftables.ChainHookPrerouting, beforeAll), [][]expr.Any{
-		jump(lease),
+	{unpermitted, [][]expr.Any{
 		rule(family(ipv4), destination4, inSet(vips4), jump(toVIP)),
 		rule(family(ipv6), destination6, inSet(vips6), jump(toVIP)),
 	}},
@@ -74,9 +76,6 @@ var fenceChains = []chain{
 		drop(ipv4, destination4, notInSet(vips4)),
 		drop(ipv6, destination6, notInSet(vips6)),
 		tag(0),
-	}},
-	{baseChain(inetTable, "translated", nftables.ChainHookPrerouting, afterDNAT), [][]expr.Any{
-		rule(tagged(routedTag), jump(routed)),
 	}},
 	{baseChain(inetTable, "output", nftables.ChainHookOutput, beforeAll), [][]expr.Any{
 		// IPVS sends its packets through this hook. Only they have a link layer header already.
@@ -101,6 +100,29 @@ var fenceChains = []chain{
 	}},
 }
 
+// translated runs after DNAT.
+var translated = chain{baseChain(inetTable, "translated", nftables.ChainHookPrerouting, afterDNAT), [][]expr.Any{
+	rule(tagged(routedTag), jump(routed)),
+}}
+
+// routing returns the chains for packets to a VIP that is not on this host. A standby routes them to the owner, unless
+// they are translated. An owner saves the hook for that, and so drops them all if its permit runs out.
+func routing(owner bool) []chain {
+	if owner {
+		return []chain{{foreign, [][]expr.Any{dropped}}}
+	}
+	return []chain{{foreign, [][]expr.Any{tag(routedTag)}}, translated}
+}
+
+func setRouting(c *nftables.Conn, owner bool) {
+	if owner {
+		translated.remove(c)
+	}
+	for _, ch := range routing(owner) {
+		ch.replace(c)
+	}
+}
+
 // addFence adds a shut fence to the empty tables.
 func addFence(c *nftables.Conn, addrs []netip.Addr, r RealServer) error {
 	for _, s := range slices.Concat(sets, serverSets) {
@@ -108,12 +130,13 @@ func addFence(c *nftables.Conn, addrs []netip.Addr, r RealServer) error {
 			return err
 		}
 	}
-	for _, p := range permits { // a kernel that cannot end a permit on time fails here
-		chain{p.lease, [][]expr.Any{p.acceptUntil(time.Unix(0, 0))}}.add(c)
+	for _, ch := range []*nftables.Chain{lease, arpLease, solicit, advertisements, foreign} {
+		c.AddChain(ch)
 	}
-	c.AddChain(solicit)
-	c.AddChain(advertisements)
 	for _, ch := range fenceChains {
+		ch.add(c)
+	}
+	for _, ch := range slices.Concat(routing(false), permitChains(time.Unix(0, 0))) { // a kernel that cannot end a permit on time fails here
 		ch.add(c)
 	}
 	if err := addKeys(c, tunnels, tunnelTypes, 0); err != nil {

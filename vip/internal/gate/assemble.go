@@ -80,6 +80,17 @@ func jump(to string) code { return code{asm.Ja.Label(to)} }
 
 func result(action int32) code { return code{asm.Mov.Imm(asm.R0, action), asm.Return()} }
 
+// slowPath ends the part of a program that every packet runs. The rest is a function, with the packet in R1, so that
+// only it pays for saving registers.
+func slowPath() code {
+	return join(
+		code{asm.Call.Label("slow path"), asm.Return()},
+		label("fast"),
+		result(actContinue),
+		code{asm.Mov.Reg(packet, asm.R1).WithSymbol("slow path")},
+	)
+}
+
 // ifField compares a field of the packet's metadata.
 func ifField(offset int16, op asm.JumpOp, value int32, to string) code {
 	return code{asm.LoadMem(asm.R0, packet, offset, asm.Word), op.Imm(asm.R0, value, to)}

@@ -15,7 +15,13 @@ const (
 // has translated. The packets that the owner forwards pass without a look at the clock.
 func (g *Gate) egress() code {
 	return join(
-		code{asm.Mov.Reg(packet, asm.R1)},
+		code{
+			asm.LoadMem(asm.R0, asm.R1, skbArrivedOn, asm.Word), asm.JEq.Imm(asm.R0, 0, "slow"),
+			asm.LoadMem(asm.R0, asm.R1, skbHash, asm.Word), asm.JNE.Imm(asm.R0, forVIP, "fast"),
+		},
+		label("slow"),
+		slowPath(),
+
 		ifField(skbArrivedOn, asm.JEq, 0, "own"),
 		untag("pass"),
 		g.ifBefore(permitOffset, "pass"),

@@ -24,7 +24,9 @@ func untag(to string) code {
 func (g *Gate) ingress(admitted Labels) code {
 	return join(
 		code{asm.Mov.Reg(packet, asm.R1)},
-		g.ifBefore(permitOffset, "pass"),
+		g.ifBefore(permitOffset, "fast"),
+		code{asm.Mov.Reg(asm.R1, packet)},
+		slowPath(),
 
 		readDestination("first", "pass"),
 		code{asm.JEq.Imm(asm.R0, 0, "read")},
