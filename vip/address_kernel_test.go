@@ -301,7 +301,7 @@ func TestKernelReceive(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		links := []link{{Name: eth0.Name, Index: eth0.Index, MAC: eth0.HardwareAddr}}
+		links := []link{{Name: eth0.Name, Index: eth0.Index, MAC: eth0.HardwareAddr, HasIPv6VIP: true}}
 		// The kernel delivers to the most recently opened socket first.
 		return errors.Join(witness.Receive(true), witness.Listen(links), w.Listen(links))
 	})
