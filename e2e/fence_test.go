@@ -101,7 +101,7 @@ func published(strike func(*lab, *node) func()) func(*lab, *node) func() {
 		l.link(l.bridge, client, "eth0", "10.9.0.59/24")
 		l.runIn(client, "ip", "neigh", "add", "10.9.0.100", "lladdr", l.macOf(owner.ns, "eth0").String(), "dev", "eth0")
 		l.runIn(owner.ns, "sh", "-ec", `ip link add docker0 up type veth peer name eth0 netns `+container+`; ip addr add 172.17.0.1/16 dev docker0
-			sysctl -qw net.ipv4.ip_forward=1
+			sysctl -qw net.ipv4.ip_forward=1; ip neigh flush to 10.9.0.59
 			nft 'table ip docker { chain in { type nat hook prerouting priority dstnat; ip daddr 10.9.0.100 tcp dport 8080 dnat to 172.17.0.2; }; }'`)
 		l.runIn(container, "sh", "-ec", "ip link set eth0 up; ip addr add 172.17.0.2/16 dev eth0; ip route add default via 172.17.0.1")
 		newest, end := l.session(client, container)

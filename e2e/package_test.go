@@ -42,6 +42,12 @@ func TestPackage(t *testing.T) {
 		t.Log(n.sh("systemd-analyze security --no-pager --threshold=30 ipvs-ha | tail -n 1"))
 	})
 	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
+	l.await("BPF fence under the unit", func() error {
+		if out := l.nodes[0].sh("ipvs-ha status -o wide"); !strings.Contains(out, "fence of d1, d2, d3: bpf") {
+			return errors.New(out)
+		}
+		return nil
+	})
 
 	client := l.prefix + "c1"
 	l.host(client, "10.9.0.50")
