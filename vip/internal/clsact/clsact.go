@@ -8,6 +8,7 @@ package clsact
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -39,7 +40,7 @@ type Filters struct {
 
 	mu      sync.Mutex // held during requests
 	conn    *netlink.Handle
-	covered []netlink.Link // after the last Attach; nil: it failed
+	covered []netlink.Link // the ways in after the last Attach; nil: it failed
 	bridges []int          // of that call
 }
 
@@ -76,12 +77,16 @@ type Programs struct {
 // Attach puts the programs on every interface where packets enter or leave the host's IP stack, and on the ports of
 // the bridges with these indexes. It returns an error if a packet could get around them. If nothing has changed since
 // the last call, it only looks for tcx programs.
-func (f *Filters) Attach(p Programs, bridges []int) error {
+func (f *Filters) Attach(p Programs, bridges []int) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.watch.changed() || f.covered == nil || !slices.Equal(bridges, f.bridges) {
+	changed := f.watch.changes()
+	if f.covered == nil || !slices.Equal(bridges, f.bridges) {
+		changed.all = true
+	}
+	if changed.all || len(changed.links) > 0 {
 		f.bridges = bridges
-		if err := repeat(func() (err error) { f.covered, err = f.attachAll(p); return err }); err != nil {
+		if f.covered, err = f.attachAll(p, changed); err != nil {
 			return err
 		}
 	}
@@ -103,50 +108,88 @@ func (f *Filters) Lost() error { return f.watch.lost() }
 // Forget clears the error of Lost. The next Attach reads all filters.
 func (f *Filters) Forget() { f.watch.forget() }
 
-func repeat(do func() error) (err error) {
-	for range attempts {
-		if err = do(); err == nil {
-			break
-		}
+func (f *Filters) attachAll(p Programs, changed changes) ([]netlink.Link, error) {
+	links, err := f.links()
+	if err != nil {
+		return nil, err
 	}
-	return err
-}
-
-func (f *Filters) attachAll(p Programs) ([]netlink.Link, error) {
-	links, qdiscs, err := f.list()
+	qdiscs, err := f.qdiscs()
 	if err != nil {
 		return nil, err
 	}
 	if err := p.Prepare(links); err != nil {
 		return nil, err
 	}
+	done := map[int]bool{}
+	for _, l := range f.covered {
+		done[l.Attrs().Index] = !changed.all && !changed.links[l.Attrs().Index]
+	}
 	var covered []netlink.Link
 	for _, l := range links {
-		a := l.Attrs()
-		// A filter of an earlier process is shut, and so must be replaced wherever it is.
-		if !f.isWayIn(l) && (qdiscs[a.Index] != "clsact" || !f.hasFilter(l)) {
-			continue
+		index := l.Attrs().Index
+		wayIn := done[index]
+		if !wayIn && (f.isWayIn(l) || changed.all) {
+			if wayIn, err = f.cover(l, qdiscs[index], p); err != nil {
+				return nil, fmt.Errorf("attach to %s: %w", l.Attrs().Name, err)
+			}
 		}
-		f.watch.add(a.Index, a.Name)
-		if err := f.attach(l, qdiscs[a.Index], p); err == nil {
+		if wayIn {
 			covered = append(covered, l)
-		} else if !errors.Is(err, unix.ENODEV) {
-			return nil, fmt.Errorf("attach to %s: %w", a.Name, err)
 		}
 	}
 	f.watch.keep(covered)
 	return covered, nil
 }
 
-// list returns the interfaces, and the kind of the ingress qdisc of those that have one.
-func (f *Filters) list() ([]netlink.Link, map[int]string, error) {
-	links, err := f.conn.LinkList()
-	if err != nil {
-		return nil, nil, fmt.Errorf("list the network interfaces: %w", err)
+// cover attaches the programs where l needs them, and reports whether it is a way in. After a failure it reads
+// the interface again, because another program may have changed or deleted it.
+func (f *Filters) cover(l netlink.Link, qdisc string, p Programs) (wayIn bool, err error) {
+	for try := 1; ; try++ {
+		if wayIn = f.isWayIn(l); wayIn {
+			f.watch.add(l)
+		} else if !f.hasFilter(l) { // that of an earlier process is shut, and so must be replaced wherever it is
+			return false, nil
+		}
+		if err = f.attach(l, qdisc, p); err == nil || try == attempts {
+			return wayIn, err
+		}
+		if l, err = f.conn.LinkByIndex(l.Attrs().Index); errors.As(err, new(netlink.LinkNotFoundError)) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+		qdiscs, err := f.qdiscs()
+		if err != nil {
+			return false, err
+		}
+		qdisc = qdiscs[l.Attrs().Index]
 	}
+}
+
+// links returns the interfaces. While others come and go, each list may lack one, so it joins several. The
+// watch reports the new ones.
+func (f *Filters) links() ([]netlink.Link, error) {
+	found := map[int]netlink.Link{}
+	for range attempts {
+		links, err := f.conn.LinkList()
+		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+			return nil, fmt.Errorf("list the network interfaces: %w", err)
+		}
+		for _, l := range links {
+			found[l.Attrs().Index] = l
+		}
+		if err == nil {
+			break
+		}
+	}
+	return slices.SortedFunc(maps.Values(found), func(a, b netlink.Link) int { return a.Attrs().Index - b.Attrs().Index }), nil
+}
+
+// qdiscs returns the kind of each ingress qdisc, by interface. It too may lack one.
+func (f *Filters) qdiscs() (map[int]string, error) {
 	all, err := f.conn.QdiscList(nil)
-	if err != nil {
-		return nil, nil, fmt.Errorf("list the qdiscs: %w", err)
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		return nil, fmt.Errorf("list the qdiscs: %w", err)
 	}
 	qdiscs := map[int]string{}
 	for _, q := range all {
@@ -154,7 +197,7 @@ func (f *Filters) list() ([]netlink.Link, map[int]string, error) {
 			qdiscs[q.Attrs().LinkIndex] = q.Type()
 		}
 	}
-	return links, qdiscs, nil
+	return qdiscs, nil
 }
 
 // isWayIn reports whether l needs the programs. The packets of a port meet them on its bond or bridge.
@@ -237,8 +280,8 @@ func attributes(l netlink.Link, hook uint32) netlink.FilterAttrs {
 func (f *Filters) Exist() (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	links, qdiscs, err := f.list()
-	return slices.ContainsFunc(links, func(l netlink.Link) bool { return qdiscs[l.Attrs().Index] == "clsact" && f.hasFilter(l) }), err
+	links, err := f.links()
+	return slices.ContainsFunc(links, f.hasFilter), err
 }
 
 // Remove removes the filters of this process or an earlier one. It returns nil if there are none.
@@ -247,16 +290,12 @@ func (f *Filters) Remove() error {
 	defer f.mu.Unlock()
 	f.covered = nil
 	f.watch.keep(nil)
-	return repeat(func() error {
-		links, qdiscs, err := f.list()
-		for _, l := range links {
-			if qdiscs[l.Attrs().Index] == "clsact" {
-				// The ingress filter goes last, because hasFilter looks for it.
-				err = errors.Join(err, f.remove(l, netlink.HANDLE_MIN_EGRESS), f.remove(l, netlink.HANDLE_MIN_INGRESS))
-			}
-		}
-		return err
-	})
+	links, err := f.links()
+	for _, l := range links {
+		// The ingress filter goes last, because hasFilter looks for it.
+		err = errors.Join(err, f.remove(l, netlink.HANDLE_MIN_EGRESS), f.remove(l, netlink.HANDLE_MIN_INGRESS))
+	}
+	return err
 }
 
 func (f *Filters) remove(l netlink.Link, hook uint32) error {
@@ -264,7 +303,7 @@ func (f *Filters) remove(l netlink.Link, hook uint32) error {
 	if err == nil && slices.ContainsFunc(filters, isOurs) {
 		err = f.conn.FilterDel(&netlink.BpfFilter{FilterAttrs: attributes(l, hook), Fd: -1})
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, unix.ENODEV) {
 		return fmt.Errorf("remove the tc filter from %s: %w", l.Attrs().Name, err)
 	}
 	return nil

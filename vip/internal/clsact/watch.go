@@ -3,7 +3,9 @@ package clsact
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -20,9 +22,15 @@ type watch struct {
 	mu      sync.Mutex
 	fd      int
 	buffer  []byte
-	names   map[int]string // of the interfaces with filters
-	stale   bool           // something has changed since the last call of changed
+	ways    map[int]*netlink.LinkAttrs // the interfaces that need the filters
+	changed changes                    // since the last call of changes
 	missing error
+}
+
+// changes are the interfaces that have changed, or whose qdiscs or filters have.
+type changes struct {
+	links map[int]bool
+	all   bool // any of them may have
 }
 
 func (w *watch) open() (err error) {
@@ -32,7 +40,7 @@ func (w *watch) open() (err error) {
 	if err = unix.Bind(w.fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: unix.RTMGRP_LINK | unix.RTMGRP_TC}); err != nil {
 		w.close()
 	}
-	w.buffer, w.names = make([]byte, 32<<10), map[int]string{}
+	w.buffer, w.ways, w.changed.links = make([]byte, 32<<10), map[int]*netlink.LinkAttrs{}, map[int]bool{}
 	return err
 }
 
@@ -47,8 +55,10 @@ func (w *watch) locked(do func()) {
 		if err == unix.EAGAIN {
 			break
 		}
-		w.stale = true // also after ENOBUFS
 		messages, _ := syscall.ParseNetlinkMessage(w.buffer[:max(n, 0)])
+		if len(messages) == 0 || len(w.changed.links) >= maxDrained { // as after ENOBUFS
+			w.changed.all = true
+		}
 		for _, m := range messages {
 			w.note(m)
 		}
@@ -63,11 +73,20 @@ func (w *watch) note(m syscall.NetlinkMessage) {
 	}
 	field := func(offset int) uint32 { return binary.NativeEndian.Uint32(m.Data[offset:]) }
 	index, object, parent, rank := int(field(4)), field(8), field(12), field(16)>>16
-	name, covered := w.names[index]
-	if !covered {
+	if !w.changed.all {
+		w.changed.links[index] = true
+	}
+	way := w.ways[index]
+	if way == nil {
 		return
 	}
+	name := way.Name
 	switch m.Header.Type {
+	case unix.RTM_NEWLINK:
+		// A new port may not need the filters any more. Hypervisors replace its qdisc at once.
+		if m.Data[0] == unix.AF_UNSPEC && way.MasterIndex == 0 && hasMaster(m) {
+			delete(w.ways, index)
+		}
 	case unix.RTM_DELQDISC:
 		if parent == netlink.HANDLE_CLSACT {
 			w.missing = fmt.Errorf("the clsact qdisc of %s: %w", name, os.ErrNotExist)
@@ -80,10 +99,15 @@ func (w *watch) note(m syscall.NetlinkMessage) {
 	}
 }
 
-// changed reports whether an interface, a qdisc or a filter has changed since the last call.
-func (w *watch) changed() (stale bool) {
-	w.locked(func() { stale, w.stale = w.stale, false })
-	return stale
+func hasMaster(m syscall.NetlinkMessage) bool {
+	attributes, _ := syscall.ParseNetlinkRouteAttr(&m)
+	return slices.ContainsFunc(attributes, func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == unix.IFLA_MASTER })
+}
+
+// changes returns the changes since the last call.
+func (w *watch) changes() (c changes) {
+	w.locked(func() { c, w.changed = w.changed, changes{links: map[int]bool{}} })
+	return c
 }
 
 func (w *watch) lost() (err error) {
@@ -91,16 +115,17 @@ func (w *watch) lost() (err error) {
 	return err
 }
 
-func (w *watch) forget() { w.locked(func() { w.missing, w.stale = nil, true }) }
+func (w *watch) forget() { w.locked(func() { w.missing, w.changed.all = nil, true }) }
 
-func (w *watch) add(index int, name string) { w.locked(func() { w.names[index] = name }) }
+func (w *watch) add(l netlink.Link) { w.locked(func() { w.ways[l.Attrs().Index] = l.Attrs() }) }
 
-// keep watches only these interfaces.
+// keep stops watching all other interfaces.
 func (w *watch) keep(links []netlink.Link) {
+	kept := map[int]bool{}
+	for _, l := range links {
+		kept[l.Attrs().Index] = true
+	}
 	w.locked(func() {
-		clear(w.names)
-		for _, l := range links {
-			w.names[l.Attrs().Index] = l.Attrs().Name
-		}
+		maps.DeleteFunc(w.ways, func(index int, _ *netlink.LinkAttrs) bool { return !kept[index] })
 	})
 }
