@@ -12,6 +12,8 @@ import (
 // A vipWatch turns the keeper's counters into events: at most one of each kind per repeatLimit.
 type vipWatch struct {
 	fence, lapse, address, foreign counterWatch
+
+	kind vip.FenceKind // at the last look that left no event about the fence untold
 }
 
 type counterWatch struct {
@@ -38,7 +40,14 @@ func (w *vipWatch) look(now time.Duration, s vip.Status) (told []api.Event) {
 	if s.FenceKind == vip.BPF {
 		name = "BPF"
 	}
-	note(&w.fence, s.FenceRebuilt, events.FenceRebuilt, "another program changed the %s fence; the fence was rebuilt", name)
+	if w.kind == vip.BPF && s.FenceKind == vip.NFT {
+		note(&w.fence, s.FenceRebuilt, events.FenceRebuilt, "the nftables fence has replaced the BPF fence: %s", s.FenceReason)
+	} else {
+		note(&w.fence, s.FenceRebuilt, events.FenceRebuilt, "another program changed the %s fence; the fence was rebuilt", name)
+	}
+	if !w.fence.late {
+		w.kind = s.FenceKind
+	}
 	note(&w.lapse, s.FenceLapses, events.FenceLapsed, "the %s fence blocked the VIPs for %s during a valid lease, because its renewal came too late", name, s.FenceLapse.Round(time.Millisecond))
 	note(&w.address, s.AddressesRepaired, events.AddressRestored, "another program removed the VIP %s; the VIP was restored", s.Repaired)
 	note(&w.foreign, s.ForeignAnnouncements, events.ForeignAnnouncement, "%s announced the VIP %s; this node announced the VIP again", s.Foreign.MAC, s.Foreign.Address)

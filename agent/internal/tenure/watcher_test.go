@@ -118,6 +118,15 @@ func TestRoleWatch(t *testing.T) {
 	}
 }
 
+func TestFenceFallback(t *testing.T) {
+	var w vipWatch
+	w.look(0, vip.Status{FenceKind: vip.BPF})
+	got := lines(w.look(time.Second, vip.Status{FenceKind: vip.NFT, FenceRebuilt: 1, FenceReason: "tcx"}))
+	if got != "fence-rebuilt: the nftables fence has replaced the BPF fence: tcx" {
+		t.Errorf("told %s", got)
+	}
+}
+
 func TestVIPWatch(t *testing.T) {
 	var w vipWatch
 	s := vip.Status{FenceRebuilt: 1}
