@@ -118,6 +118,24 @@ func TestKernelLargeBatches(t *testing.T) {
 	})
 }
 
+// TestKernelBuildDuringLoad makes the fence wait for another program for longer than the timeout of a reply.
+func TestKernelBuildDuringLoad(t *testing.T) {
+	b := newBench(t)
+	b.inside(b.director, func() error {
+		var f fence.NFT
+		defer f.Close()
+		for ranges := 8000; ; ranges += ranges / 2 { // more load until it takes long enough
+			for through := b.block(ranges); !isClosed(through); time.Sleep(10 * time.Millisecond) {
+				began := time.Now()
+				if err := f.Build(nil, RealServer{}); err != nil || time.Since(began) > 2100*time.Millisecond {
+					<-through
+					return err
+				}
+			}
+		}
+	})
+}
+
 // TestKernelBPFLeavesNFTablesAlone renews, flushes the ruleset and blocks it, under traffic.
 func TestKernelBPFLeavesNFTablesAlone(t *testing.T) {
 	b, v := newBench(t), address(vip4)
@@ -193,6 +211,9 @@ func TestKernelOtherFilters(t *testing.T) {
 					return s.ErrorCount > 0 && strings.Contains(s.Errors[0].Message, tc.reason) && !s.Owner
 				})
 				b.stop()
+				if left := b.fencesLeft(); left != string(NFT) {
+					t.Errorf("a keeper that could not finish the fence leaves %q", left)
+				}
 			}
 			b.keep(Config{Fence: true, Kind: Auto})
 			b.own(time.Minute, v)

@@ -182,7 +182,7 @@ func (f *fences) upkeep(uplinks []int) func() error {
 // rest turns the BPF fence of a process that ends into one in nftables, which every release can read and
 // remove.
 func (f *fences) rest() error {
-	if !f.usesBPF() {
+	if f.kind != BPF || f.bpf.gate == nil { // a Build that failed may have attached some filters
 		return nil
 	}
 	if err := f.nft.Build(slices.Collect(maps.Keys(f.bpf.covered)), f.bpf.server); err != nil {

@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -57,13 +58,17 @@ func hasSet(c *nftables.Conn, want *nftables.Set) (bool, error) {
 // Build replaces the fence with a new one that is shut, covers exactly these addresses and admits the
 // packets that r describes, in one transaction.
 func (f *NFT) Build(addrs []netip.Addr, r RealServer) error {
-	err := f.nft.commit(func(c *nftables.Conn) error {
+	build := func(c *nftables.Conn) error {
 		for _, t := range fenceTables {
 			removeTable(c, t)
 			c.AddTable(t)
 		}
 		return addFence(c, addrs, r)
-	})
+	}
+	err := f.nft.commit(build)
+	if errors.Is(err, os.ErrDeadlineExceeded) { // the kernel made it wait, and its reply is lost; a stopping agent has no later chance
+		err = f.nft.commit(build)
+	}
 	if IsUnsupported(err) || isGone(err) {
 		return fmt.Errorf("build the fence: requires nftables with nft_fib_inet, and Linux 5.4 or newer (vip.fence: off works without them): %w", err)
 	}
