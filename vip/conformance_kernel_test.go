@@ -240,6 +240,10 @@ func (b *bench) addContainer() string {
 	return ns
 }
 
+// publish sends a port of the VIPs to the container.
+const publish = `nft 'table inet docker { chain in { type nat hook prerouting priority dstnat;
+	ip daddr 10.9.0.100 udp dport 8080 dnat ip to 172.17.0.2; ip6 daddr 2001:db8::100 udp dport 8080 dnat ip6 to fd17::2; }; }'`
+
 // TestKernelTranslated publishes a container's port on the VIPs. The client keeps sending to
 // the former owner.
 func TestKernelTranslated(t *testing.T) {
@@ -253,8 +257,7 @@ func TestKernelTranslated(t *testing.T) {
 				b, all := newBench(t), addresses("10.9.0.100/32@"+name, "2001:db8::100/128@"+name)
 				b.in(b.director, uplink)
 				container := b.listen(b.addContainer(), 8080)
-				b.in(b.director, `nft 'table inet docker { chain in { type nat hook prerouting priority dstnat;
-					ip daddr 10.9.0.100 udp dport 8080 dnat ip to 172.17.0.2; ip6 daddr 2001:db8::100 udp dport 8080 dnat ip6 to fd17::2; }; }'`)
+				b.in(b.director, publish)
 				b.in(b.director, "tc qdisc add dev eth0 clsact; tc filter add dev eth0 ingress priority 2 u32 match u32 0 0 flowid 1:1") // another program's
 				stop := b.keepStoppable(fenced, all...)
 				b.own(time.Minute, all...)
@@ -276,6 +279,52 @@ func TestKernelTranslated(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestKernelStandbyTranslates does the same with a running keeper, which routes other packets to the owner.
+func TestKernelStandbyTranslates(t *testing.T) {
+	t.Parallel()
+	eachFence(t, func(t *testing.T, fenced Config) {
+		t.Parallel()
+		b, all := newBench(t), addresses(both...)
+		container := b.listen(b.addContainer(), 8080)
+		b.in(b.director, publish)
+		b.keep(fenced)
+		b.own(time.Minute, all...)
+		for _, v := range all {
+			b.in(b.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev eth0 nud permanent", v.Addr(), b.mac))
+			b.awaitReached("the container of the owner", b.client, v.Addr(), container)
+		}
+		b.standby(all...)
+		for _, v := range all {
+			if b.reaches(b.client, v.Addr(), container) {
+				t.Errorf("the container of a standby serves %s", v.Addr())
+			}
+		}
+	})
+}
+
+// TestKernelProxyAdvertisement makes a standby advertise a VIP from another address of its own.
+func TestKernelProxyAdvertisement(t *testing.T) {
+	t.Parallel()
+	eachFence(t, func(t *testing.T, fenced Config) {
+		t.Parallel()
+		b, v := newBench(t), address(vip6)
+		b.in(b.director, `sysctl -qw net.ipv6.conf.all.forwarding=1 net.ipv6.conf.eth0.proxy_ndp=1 net.ipv6.neigh.eth0.proxy_delay=0
+			ip neigh add proxy 2001:db8::100 dev eth0`)
+		b.await("an advertisement without a fence", func() error {
+			if !b.resolves(v.Addr()) {
+				return errors.New("none")
+			}
+			return nil
+		})
+		b.keep(fenced)
+		b.own(time.Minute, v)
+		b.standby(v)
+		if b.resolves(v.Addr()) {
+			t.Error("a standby advertises the VIP")
+		}
+	})
 }
 
 // TestKernelStandbyRoutes checks that a standby, its container and a host that uses it as a gateway reach the
@@ -304,6 +353,32 @@ func TestKernelStandbyRoutes(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestKernelDeliveredByMark gives a standby a policy rule that delivers marked packets to the host itself. The BPF
+// fence runs before the mark is set: docs/failover.md lists that.
+func TestKernelDeliveredByMark(t *testing.T) {
+	t.Parallel()
+	b, all := newBench(t), addresses(both...)
+	b.in(b.director, `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+		nft 'table inet marks { chain in { type filter hook prerouting priority mangle; meta l4proto udp meta mark set 1; }; }'
+		for family in -4 -6; do ip $family rule add fwmark 1 table 100; ip $family route add local default dev lo table 100; done`)
+	for _, v := range all {
+		b.awaitAccepted(v.Addr())
+	}
+	b.keep(Config{Fence: true, Kind: NFT})
+	for range 2 { // before and after it was the owner
+		b.standby(all...)
+		for _, v := range all {
+			if b.accepts(v.Addr()) {
+				t.Errorf("a standby accepts a packet for %s", v.Addr())
+			}
+		}
+		b.own(time.Minute, all...)
+		for _, v := range all {
+			b.awaitAccepted(v.Addr())
+		}
+	}
 }
 
 // TestKernelReleaseEndsTranslation checks that a container does not go on serving when the fence is removed after a crash.

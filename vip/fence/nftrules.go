@@ -64,7 +64,7 @@ var fenceChains = []chain{
 		// With br_netfilter, frames that only cross a bridge come here too.
 		rule(meta(expr.MetaKeyPKTTYPE), equal([]byte{unix.PACKET_OTHERHOST}), accept),
 		// Neighbour solicitations to a multicast group pass, but not the replies.
-		rule([]expr.Any{&expr.Fib{Register: register, FlagDADDR: true, ResultADDRTYPE: true}}, equal(native32(unix.RTN_LOCAL)), dropped),
+		rule(isLocal(expr.CmpOpEq), dropped),
 		jump(foreign),
 	}},
 	{unpermitted, [][]expr.Any{
@@ -100,23 +100,37 @@ var fenceChains = []chain{
 	}},
 }
 
-// translated runs after DNAT.
-var translated = chain{baseChain(inetTable, "translated", nftables.ChainHookPrerouting, afterDNAT), [][]expr.Any{
-	rule(tagged(routedTag), jump(routed)),
-}}
+// isLocal asks whether the destination is an address of this host. It ignores the packet's mark.
+func isLocal(op expr.CmpOp) []expr.Any {
+	return rule([]expr.Any{&expr.Fib{Register: register, FlagDADDR: true, ResultADDRTYPE: true}}, compare(op, native32(unix.RTN_LOCAL)))
+}
+
+// diversions stop the packets that a standby was to route to the owner, and that go elsewhere.
+var diversions = []chain{
+	{baseChain(inetTable, "translated", nftables.ChainHookPrerouting, afterDNAT), [][]expr.Any{
+		rule(tagged(routedTag), jump(routed)),
+	}},
+	// A policy rule for a mark can deliver packets without the address, as for TPROXY or a firewall-mark service.
+	{baseChain(inetTable, "delivered", nftables.ChainHookInput, beforeAll), [][]expr.Any{
+		drop(ipv4, destination4, inSet(vips4), isLocal(expr.CmpOpNeq)),
+		drop(ipv6, destination6, inSet(vips6), isLocal(expr.CmpOpNeq)),
+	}},
+}
 
 // routing returns the chains for packets to a VIP that is not on this host. A standby routes them to the owner, unless
-// they are translated. An owner saves the hook for that, and so drops them all if its permit runs out.
+// they are diverted. An owner saves the hooks for that, and so drops them all if its permit runs out.
 func routing(owner bool) []chain {
 	if owner {
 		return []chain{{foreign, [][]expr.Any{dropped}}}
 	}
-	return []chain{{foreign, [][]expr.Any{tag(routedTag)}}, translated}
+	return append([]chain{{foreign, [][]expr.Any{tag(routedTag)}}}, diversions...)
 }
 
 func setRouting(c *nftables.Conn, owner bool) {
 	if owner {
-		translated.remove(c)
+		for _, ch := range diversions {
+			ch.remove(c)
+		}
 	}
 	for _, ch := range routing(owner) {
 		ch.replace(c)
