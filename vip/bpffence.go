@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,14 +22,16 @@ import (
 // time as the other methods.
 type bpfFence struct {
 	filters *clsact.Filters
+	routes  *vlink.Handle
 	gate    *gate.Gate // nil before the first Build
 	covered map[netip.Addr]bool
 	built   bool // Build has succeeded once
 
 	mu       sync.Mutex
 	server   RealServer
-	bridges  []int // whose ports need the programs
-	bypassed error // the result of the last tend
+	sample   []netip.Addr // of the VIPs
+	bridges  []int        // whose ports need the programs
+	bypassed error        // the result of the last tend
 
 	tending sync.Mutex // held by tend
 	marks   fence.NFT  // see fence.NFT.Accompany
@@ -90,9 +93,12 @@ func (f *bpfFence) tend(uplinks []int) error {
 
 func (f *bpfFence) attach() error {
 	f.mu.Lock()
-	bridges := f.bridges
+	bridges, vips := f.bridges, f.sample
 	f.mu.Unlock()
 	err := f.filters.Attach(clsact.Programs{Ingress: f.gate.Ingress, Egress: f.gate.Egress, Prepare: f.describe}, bridges)
+	if err == nil {
+		err = deliveredByMark(f.routes, vips)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.bypassed = err
@@ -137,7 +143,7 @@ func (f *bpfFence) Change(cover, uncover []netip.Addr) error {
 
 func (f *bpfFence) Admit(r RealServer) error {
 	f.mu.Lock()
-	f.server = r
+	f.server, f.sample = r, sample(slices.SortedFunc(maps.Keys(f.covered), netip.Addr.Compare))
 	f.mu.Unlock()
 	vips := maps.Clone(f.covered)
 	for _, a := range r.VIPs {
@@ -188,6 +194,7 @@ func (f *bpfFence) close() {
 	}
 	f.marks.Close()
 	f.filters.Close()
+	f.routes.Close()
 }
 
 func rawMACs(macs []fence.MAC) [][6]byte {

@@ -356,7 +356,7 @@ func TestKernelStandbyRoutes(t *testing.T) {
 }
 
 // TestKernelDeliveredByMark gives a standby a policy rule that delivers marked packets to the host itself. The BPF
-// fence runs before the mark is set: docs/failover.md lists that.
+// fence runs before the mark is set, and so must give way to the other one.
 func TestKernelDeliveredByMark(t *testing.T) {
 	t.Parallel()
 	b, all := newBench(t), addresses(both...)
@@ -366,7 +366,8 @@ func TestKernelDeliveredByMark(t *testing.T) {
 	for _, v := range all {
 		b.awaitAccepted(v.Addr())
 	}
-	b.keep(Config{Fence: true, Kind: NFT})
+	b.keep(Config{Fence: true, Kind: Auto}).Set(all, 0)
+	b.status("the other fence", func(s Status) bool { return s.FenceKind == NFT && strings.Contains(s.FenceReason, "mark 0x1") })
 	for range 2 { // before and after it was the owner
 		b.standby(all...)
 		for _, v := range all {

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"time"
 
+	vlink "github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/clsact"
 )
@@ -58,7 +61,12 @@ func openFences(want FenceKind, log *slog.Logger, changed func()) (*fences, erro
 	if err != nil {
 		return nil, err
 	}
-	f := &fences{want: want, log: log, changed: changed, bpf: bpfFence{filters: filters}}
+	routes, err := vlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		filters.Close()
+		return nil, fmt.Errorf("open a netlink socket: %w", err)
+	}
+	f := &fences{want: want, log: log, changed: changed, bpf: bpfFence{filters: filters, routes: routes}}
 	if want == Auto {
 		f.use(BPF, "vip.fence is auto, and the host allows it")
 	} else {
