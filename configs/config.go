@@ -118,6 +118,10 @@ type Cluster struct {
 	OnQuorumLoss   OnQuorumLoss
 	AllowTwoVoters bool // Expect may be 2
 	Succession     bool // after the loss of the leader, call an election when its lease ends, before raft's timers do
+
+	// Pair makes two directors fail over without a third voter. Load and Parse then set Expect to 2, and
+	// AllowTwoVoters.
+	Pair bool
 }
 
 // Timings returns the timings of the profile with the overrides in Timing. They are valid if Load
@@ -321,6 +325,9 @@ func (c *Config) check(f *file) {
 	if f.has("api.listen") && c.API.Certificate == "" && c.Cluster.SecretFile == "" {
 		f.failf("api.listen", "needs a certificate: set cluster.secret_file, from which one is derived, or api.certificate and api.key")
 	}
+	if c.Cluster.Pair {
+		c.settlePair(f)
+	}
 	switch {
 	case c.Cluster.Expect == 0 && len(c.Cluster.Join) == 0:
 		f.failf("cluster.join", "is empty and cluster.expect is 0: this node would wait forever")
@@ -328,7 +335,7 @@ func (c *Config) check(f *file) {
 		f.failf("cluster.expect", "is 1, but a cluster needs a director, and this node is a witness")
 	}
 	if c.Cluster.Expect == 2 && !c.Cluster.AllowTwoVoters {
-		f.failf("cluster.expect", "is 2, but a cluster of two voters does not survive the loss of either: start a third node with role: witness on any machine that both can reach and set 3, or set cluster.allow_two_voters: true")
+		f.failf("cluster.expect", "is 2, but a cluster of two voters does not survive the loss of either: set cluster.pair: true on both directors, or start a third node with role: witness on any machine that both can reach and set 3; cluster.allow_two_voters: true accepts two voters without failover")
 	}
 	if c.Cluster.OnQuorumLoss == Hold {
 		switch {
@@ -363,6 +370,26 @@ func (c *Config) check(f *file) {
 	if c.VIP.Interface == "" && len(c.VIP.Allow) > 0 {
 		f.failf("vip.allow", alone)
 	}
+}
+
+// settlePair sets what cluster.pair implies, and reports what contradicts it.
+func (c *Config) settlePair(f *file) {
+	switch {
+	case c.Role == Witness:
+		f.failf("cluster.pair", "is for the two directors of a cluster without a witness: remove it from this node")
+	case c.VIP.Interface == "":
+		f.failf("cluster.pair", "needs vip.interface: the two directors exchange beacons there")
+	}
+	if f.has("cluster.expect") && c.Cluster.Expect != 2 {
+		f.failf("cluster.expect", "is %d, but cluster.pair means 2: remove cluster.expect; it only counts when a cluster is created, so an existing cluster keeps its members and its table", c.Cluster.Expect)
+	}
+	if f.has("cluster.allow_two_voters") && !c.Cluster.AllowTwoVoters {
+		f.failf("cluster.allow_two_voters", "is false, but cluster.pair means two voters: remove cluster.allow_two_voters")
+	}
+	if c.Cluster.OnQuorumLoss == Hold && c.Role != Witness {
+		f.failf("cluster.on_quorum_loss", "hold cannot be combined with cluster.pair: remove cluster.on_quorum_loss; the active director of a pair keeps the virtual addresses when it loses its peer")
+	}
+	c.Cluster.Expect, c.Cluster.AllowTwoVoters = 2, true
 }
 
 // broken returns the broken rules in an error from timing.Profile.Check.

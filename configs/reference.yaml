@@ -40,6 +40,11 @@ cluster:
   # cluster.
   expect: 3
 
+  # true on both directors of a cluster of two: they fail over without a witness. If
+  # they lose all contact, both may serve. Leave out expect, on_quorum_loss and
+  # allow_two_voters then; see docs/pairs.md.
+  pair: false
+
   # Election timings, the same on all nodes: rack or fast (one rack), lan or
   # wan.
   profile: lan
@@ -52,8 +57,8 @@ cluster:
   #          takes them over.
   on_quorum_loss: release
 
-  # true: expect may be 2. A cluster of two voters does not survive the loss of
-  # either; a witness as a third node is better.
+  # true: expect may be 2. Without pair, a cluster of two voters does not survive
+  # the loss of either.
   allow_two_voters: false
 
   # true:  when the active director is lost, the next one calls an election as soon

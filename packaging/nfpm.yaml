@@ -33,6 +33,7 @@ contents:
 
   - {src: configs/reference.yaml, dst: /usr/share/doc/ipvs-ha/examples/config.yaml}
   - {src: configs/table.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/table.yaml}
+  - {src: configs/pair.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/pair.yaml}
   - {src: LICENSE, dst: /usr/share/doc/ipvs-ha/copyright, packager: deb}
   - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/ipvs-ha/THIRD_PARTY_LICENSES, packager: deb}
   - {src: LICENSE, dst: /usr/share/licenses/ipvs-ha/LICENSE, packager: rpm, type: license}

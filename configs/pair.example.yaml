@@ -1,0 +1,13 @@
+# Configuration of one director of a pair: two machines that fail over without a
+# witness. The other director has the same file, with its own node and address.
+node: d1
+cluster:
+  name: lb
+  address: 10.9.0.11
+  join: [10.9.0.11, 10.9.0.12]
+  pair: true
+  secret_file: /etc/ipvs-ha/secret
+sync:
+  interface: eth0
+vip:
+  interface: eth0
