@@ -1,0 +1,44 @@
+package pair
+
+import (
+	"fmt"
+	"time"
+)
+
+// State is how far a director is on its way to serving.
+type State uint8
+
+// The states. A later one beats an earlier one.
+const (
+	Standby State = iota
+	Claiming
+	Serving
+)
+
+func (s State) String() string {
+	switch s {
+	case Standby:
+		return "standby"
+	case Claiming:
+		return "claiming"
+	case Serving:
+		return "serving"
+	}
+	return fmt.Sprintf("state %d", uint8(s))
+}
+
+// NotReady is the class of a director without a table or a carrier.
+const NotReady = 255
+
+// A Beacon is what a director tells its peer.
+type Beacon struct {
+	Number       uint64 // grows, also across restarts
+	State        State
+	Class        uint8 // lower is fitter
+	HearsPeer    bool
+	HearsGateway bool
+	WasCutOff    bool          // in the last 10 L
+	Lease        time.Duration // the sender's own
+}
+
+func (b Beacon) cutOff() bool { return !b.HearsPeer && !b.HearsGateway }

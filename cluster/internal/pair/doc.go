@@ -1,0 +1,35 @@
+// Package pair decides which of two directors serves while they have no majority lease. A Machine
+// does no I/O, has no goroutine and reads no clock. Times are durations since boot.
+//
+// The directors exchange beacons six times in a lease, L. A director hears its peer for L/2 after a
+// beacon. Without mutual contact it asks its gateway, and if it hears neither, it is cut off. An
+// owner has a permit, a deadline that the fence enforces. To yield is to drop a claim, or to stop
+// extending the permit.
+//
+//  1. A ready standby claims, unless it must yield. It serves after claiming for 7 L/6.
+//  2. The wait starts over if it sent nothing for L/3, or if contact or doubt begins or ends.
+//  3. An owner extends its permit to L with each beacon. If the permit lapses, it is a standby.
+//  4. Read the clock, empty the sockets, decide, send, then extend. Ignore older beacons.
+//  5. Yield to a peer that claims or serves and does not hear you: only you know of the conflict.
+//  6. But if that peer is cut off, it is probably deaf. Yield only if you neither serve nor hear
+//     the gateway.
+//  7. In doubt (you are cut off, or such a peer is), wait 7 L.
+//  8. If both hear each other, serving beats claiming. Then prefer the one that was not cut off,
+//     the fitter, the lower id. A beaten owner shuts its fence at once.
+//  9. Without a majority lease, yield to a fitter standby that hears you.
+//  10. Grant no lease while your permit runs. A grant ends your claim.
+//  11. A leader whose peer serves transfers leadership to it. Package cluster does that.
+//  12. Announce the VIPs again when the peer is heard again or stops serving, and after every
+//     announcement by a deaf peer.
+//
+// If the owner's beacons arrive, the standby does not claim. If the standby's arrive, the owner
+// stops extending, and its fence shuts before the wait is over. So the two never both serve if,
+// throughout the last 4 L, beacons could pass within L/6 both ways, or one way from a director
+// whose gateway answers. Otherwise both may serve, until at most 4 L after the repair.
+//
+// The gateway is asked at most every 250 ms. If L is shorter, it must have answered for that much
+// longer.
+//
+// During a change of profile the leases differ. Waits then use the longer one, and permits and the
+// interval between beacons the shorter one, so it is enough that one director knows both.
+package pair

@@ -1,0 +1,202 @@
+package pair
+
+import (
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+// Times before and after all others. Zero would be recent on a host that has just booted.
+const (
+	never   time.Duration = -1 << 61
+	forever time.Duration = 1 << 61
+)
+
+// A Machine is one director's side of the rules. It is not safe for concurrent use.
+type Machine struct {
+	first   bool
+	without rule // set by tests only
+	leases  leases
+	gateway gateway
+
+	own, peer Beacon
+	until     time.Duration // the end of the permit
+
+	ticked    time.Duration
+	heard     time.Duration // the peer's last beacon
+	mutual    time.Duration // the last one in which it heard this director
+	connected time.Duration // when this director was last not cut off
+	cut       time.Duration // when it had last been cut off for L/2
+
+	quiet   time.Duration // it does not claim before then
+	waiting time.Duration // the start of the wait
+	sure    time.Duration // when the claim was last not in doubt
+	doubt   bool
+
+	rival    bool // the peer served at the last tick
+	announce bool
+}
+
+// New returns a standby. first says that it has the lower id. Its beacons' numbers continue after
+// number. Another peer needs another Machine.
+//
+// The Machine does not know the permit of an earlier run: after a restart, the caller grants no
+// lease until that has ended.
+func New(lease time.Duration, first bool, now time.Duration, number uint64) *Machine {
+	return &Machine{
+		first:   first,
+		leases:  leases{own: lease},
+		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
+		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
+		until:   never, heard: never, mutual: never, cut: never, quiet: never,
+		ticked: now, connected: now,
+	}
+}
+
+// Hear reports a beacon of the peer.
+func (m *Machine) Hear(now time.Duration, b Beacon) {
+	if b.Number <= m.peer.Number && m.applies(ignoreOlder) { // rule 4
+		return
+	}
+	m.peer, m.heard = b, now
+	if b.HearsPeer {
+		m.mutual = now
+	}
+	m.leases.hear(now, b.Lease)
+}
+
+// Tick decides, and returns the beacon to send. backed says that this director's majority lease is
+// being renewed. The caller keeps the order of rule 4: it reads now, empties its sockets into Hear
+// and Gateway, calls Tick, sends the beacon, and only then passes Until to the fence.
+func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
+	// The peer may know no longer lease than this director's own.
+	stalled := now-m.ticked > m.leases.own/3
+	heardPeer, doubted := m.own.HearsPeer, m.doubt
+	m.ticked = now
+	m.own.Number++
+	m.own.Class = class
+	m.leases.expire(now)
+	m.observe(now, stalled)
+
+	if m.own.State == Serving && now >= m.until && m.applies(lapse) { // rule 3
+		m.own.State = Standby
+	}
+	changed := m.doubt != doubted || m.own.HearsPeer != heardPeer
+	if stalled && m.applies(restartOnStall) || changed && m.applies(restartOnChange) { // rule 2
+		m.waiting = now
+	}
+	m.decide(now, backed)
+
+	rival := m.PeerServes(now)
+	if m.own.State == Serving && (m.rival && !rival || m.own.HearsPeer && !heardPeer) { // rule 12
+		m.announce = true
+	}
+	m.rival = rival
+	return m.own
+}
+
+// observe sets the beacon's flags, and the doubt.
+func (m *Machine) observe(now time.Duration, stalled bool) {
+	own, l := &m.own, m.Longest()
+	own.HearsPeer, own.HearsGateway = m.hearsPeer(now), m.hearsGateway(now)
+	// Neither a pause nor the wait for the gateway's first answer is a fault of the link.
+	if !own.cutOff() || stalled {
+		m.connected = now
+	} else if now-m.connected > l/2 {
+		m.cut = now
+	}
+	own.WasCutOff = now-m.cut < 10*l
+	m.doubt = own.cutOff() || own.HearsPeer && m.peer.cutOff() && m.peer.State != Standby // rule 7
+	if !m.doubt {
+		m.sure = now
+	}
+}
+
+func (m *Machine) decide(now time.Duration, backed bool) {
+	own := &m.own
+	yields := own.Class == NotReady || m.yields(backed)
+	switch {
+	case yields && own.State == Serving:
+		// The permit runs out, unless the peer serves already (rule 8).
+		if m.PeerServes(now) && m.peer.HearsPeer && !backed && m.applies(shutAtOnce) {
+			own.State, m.until = Standby, now
+		}
+	case yields || own.State == Standby && now < m.quiet:
+		own.State = Standby
+	case own.State == Standby: // rule 1
+		own.State, m.waiting, m.sure = Claiming, now, now
+	case own.State == Serving || m.hasWaited(now): // rules 3 and 1
+		l := m.leases.shortest()
+		own.State, m.until = Serving, max(m.until, now+l-l/timing.Drift-timing.FenceLateness)
+	}
+}
+
+func (m *Machine) hasWaited(now time.Duration) bool {
+	l := m.Longest()
+	if m.doubt && now-m.sure < 7*l && m.applies(waitInDoubt) { // rule 7
+		return false
+	}
+	if !m.applies(fullWait) {
+		return now-m.waiting >= l/2
+	}
+	return now-m.waiting >= l+l/6 // rule 1: the claim's way to the peer, and the rest of its permit
+}
+
+func (m *Machine) hearsPeer(now time.Duration) bool { return now-m.heard < m.Longest()/2 }
+
+// Majority reports a lease that both voters have granted to this director. It serves at once, and
+// extends the lease as its permit (rule 3).
+func (m *Machine) Majority(until time.Duration) { m.own.State, m.until = Serving, max(m.until, until) }
+
+// MayGrant reports whether this director may grant its peer a lease (rule 10). The caller holds
+// one lock from MayGrant to Granted, and from Tick until the fence knows Until.
+func (m *Machine) MayGrant(now time.Duration) bool {
+	return now >= m.until+timing.FenceLateness || !m.applies(withholdGrant)
+}
+
+// Granted reports that this director has granted its peer a lease. That ends its claim (rule 10).
+func (m *Machine) Granted(now time.Duration) {
+	if m.applies(grantEndsClaim) {
+		m.own.State, m.quiet = Standby, max(m.quiet, now+m.Longest()/2)
+	}
+}
+
+// Release ends the permit for a planned move, and leaves the peer L to take over. The caller shuts
+// the fence before it grants a lease.
+func (m *Machine) Release(now time.Duration) {
+	m.own.State, m.until, m.quiet = Standby, never, now+m.Longest()
+}
+
+// Interval returns the time between ticks. It may change with each beacon heard.
+func (m *Machine) Interval() time.Duration { return m.leases.shortest() / timing.Requests }
+
+// Until returns the end of the permit, or 0 unless this director serves. When it falls to 0, the
+// caller shuts the fence.
+func (m *Machine) Until() time.Duration {
+	if m.own.State != Serving {
+		return 0
+	}
+	return m.until
+}
+
+// Own returns the last tick's beacon, with the present state.
+func (m *Machine) Own() Beacon { return m.own }
+
+// Peer returns the peer's last beacon, however old.
+func (m *Machine) Peer() Beacon { return m.peer }
+
+// PeerServes reports whether the peer is heard, and serves.
+func (m *Machine) PeerServes(now time.Duration) bool {
+	return m.hearsPeer(now) && m.peer.State == Serving
+}
+
+// PeerIsDeaf reports whether the peer is heard but hears nothing. It may then announce the VIPs,
+// and the owner answers each announcement with its own (rule 12).
+func (m *Machine) PeerIsDeaf() bool { return m.own.HearsPeer && m.peer.cutOff() }
+
+// Announce reports whether to announce the VIPs again (rule 12), once for each occasion.
+func (m *Machine) Announce() bool {
+	due := m.announce && m.own.State == Serving
+	m.announce = false
+	return due
+}

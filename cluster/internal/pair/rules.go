@@ -1,0 +1,47 @@
+package pair
+
+// A rule is a part of the protocol that tests switch off, to show that they notice.
+type rule uint8
+
+const (
+	fullWait        rule = iota + 1 // rule 1
+	restartOnStall                  // rule 2
+	restartOnChange                 // rule 2
+	lapse                           // rule 3
+	ignoreOlder                     // rule 4
+	hearerYields                    // rule 5
+	deafPeer                        // rule 6
+	waitInDoubt                     // rule 7
+	preferConnected                 // rule 8
+	preferLowerID                   // rule 8
+	shutAtOnce                      // rule 8
+	yieldToFitter                   // rule 9
+	withholdGrant                   // rule 10
+	grantEndsClaim                  // rule 10
+	freshAnswer                     // see Machine.Gateway
+)
+
+func (m *Machine) applies(r rule) bool { return m.without != r }
+
+// yields reports whether the peer's last beacon makes this director yield.
+func (m *Machine) yields(backed bool) bool {
+	own, peer := &m.own, &m.peer
+	switch {
+	case !own.HearsPeer:
+		return false
+	case peer.cutOff() && m.applies(deafPeer): // rule 6
+		return peer.State != Standby && own.State != Serving && !own.HearsGateway
+	case !peer.HearsPeer && m.applies(hearerYields): // rule 5
+		return peer.State != Standby
+	case peer.State == Standby: // rule 9
+		return peer.Class < own.Class && !backed && m.applies(yieldToFitter)
+	// The rest is rule 8.
+	case peer.State != own.State:
+		return peer.State > own.State
+	case peer.WasCutOff != own.WasCutOff && m.applies(preferConnected):
+		return own.WasCutOff
+	case peer.Class != own.Class:
+		return peer.Class < own.Class
+	}
+	return !m.first && m.applies(preferLowerID)
+}
