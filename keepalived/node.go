@@ -31,14 +31,15 @@ func (c agents) nodes() []Node {
 		c.notes.add(Lost, r.instances[0].line, "track_interface", "an agent tracks at most %d objects; the others are left out", maxTracked)
 	}
 	addresses := c.directors()
-	expect := len(addresses)
-	if expect == 2 {
-		expect = 3
-		text := "two directors need a witness, which votes when one of them is lost. Run it on any third machine that both reach; --config prints its configuration"
-		if len(r.peers) == 0 && len(c.ids) < 2 {
-			text += ". The file does not name the other hosts; with three or more directors, leave the witness out"
-		}
-		c.notes.add(Todo, r.instances[0].line, "", "%s", text)
+	size, witness := fmt.Sprintf("expect: %d", len(addresses)), false
+	switch at := r.instances[0].line; {
+	case len(addresses) != 2:
+	case len(r.peers) > 0 || len(c.ids) > 1:
+		size = "pair: true"
+		c.notes.add(Differs, at, "", "the two hosts become a pair, which fails over without a third machine. While one is down, the table cannot be changed. If they lose all contact, both may serve, as with keepalived; a witness prevents that. See docs/pairs.md")
+	default:
+		size, witness = "expect: 3", true
+		c.notes.add(Todo, at, "", "the file does not name the other hosts, so --config prints two directors and a witness, which runs on any third machine. With only two machines, leave the witness out, and replace expect: 3 with pair: true; see docs/pairs.md. With three or more directors, leave the witness out too")
 	}
 	var list []Node
 	for i, address := range addresses {
@@ -46,10 +47,10 @@ func (c agents) nodes() []Node {
 		if i == 0 && len(c.ids) == 0 {
 			title += ", the host of this keepalived.conf"
 		}
-		list = append(list, Node{title, c.cluster(address, addresses, expect) + c.director()})
+		list = append(list, Node{title, c.cluster(address, addresses, size) + c.director()})
 	}
-	if expect > len(addresses) {
-		list = append(list, Node{"witness, on a third machine", "role: witness\n" + c.cluster("ADDRESS-OF-THE-WITNESS", addresses, expect)})
+	if witness {
+		list = append(list, Node{"witness, on a third machine", "role: witness\n" + c.cluster("ADDRESS-OF-THE-WITNESS", addresses, size)})
 	}
 	return list
 }
@@ -74,12 +75,12 @@ func (c agents) directors() []string {
 	return []string{own, "ADDRESS-OF-THE-OTHER-HOST"}
 }
 
-func (c agents) cluster(address string, join []string, expect int) string {
+func (c agents) cluster(address string, join []string, size string) string {
 	quoted := make([]string, len(join))
 	for i, one := range join {
 		quoted[i] = yamlText(one)
 	}
-	return fmt.Sprintf("cluster: {name: %s, address: %s, join: [%s], expect: %d}\n", c.clusterName(), yamlText(address), strings.Join(quoted, ", "), expect)
+	return fmt.Sprintf("cluster: {name: %s, address: %s, join: [%s], %s}\n", c.clusterName(), yamlText(address), strings.Join(quoted, ", "), size)
 }
 
 // clusterName returns a name with the virtual_router_id, which is unique on its network, too.

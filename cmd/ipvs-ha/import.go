@@ -34,8 +34,8 @@ func importKeepalivedCommand() *cobra.Command {
 		Long: `Convert keepalived.conf to a table and agent configurations.
 
 The command prints the table, in the form that apply reads. With --config, it prints the
-configuration of each agent instead. It needs neither an agent nor root, and changes
-nothing. It also reads the files that FILE includes.
+configuration of each agent instead: a pair, if FILE names two hosts. It needs neither an
+agent nor root, and changes nothing. It also reads the files that FILE includes.
 
 Notes go to standard error: what you must do by hand, what has no equivalent, which lines
 keepalived itself ignores, and what works differently. The table reflects what keepalived

@@ -57,7 +57,7 @@ func TestImportPrintsATableThatApplyReads(t *testing.T) {
 	}
 	for _, want := range []string{
 		"standard input: 1 service, 2 destinations, 1 check, 1 VIP\n",
-		"To do by hand:\n  line 1: two directors need a witness",
+		"  line 1: the two hosts become a pair",
 		"  line 3, priority 101: ",
 		"did you mean\n    weight?\n",
 	} {
@@ -96,12 +96,11 @@ func TestImportJSON(t *testing.T) {
 func TestImportConfig(t *testing.T) {
 	out, _, code := runImport(t, "--config", "-")
 	files := strings.Split(out, "---\n")
-	if code != exitOK || len(files) != 3 {
-		t.Fatalf("exit %d, %d files, want 3:\n%s", code, len(files), out)
+	if code != exitOK || len(files) != 2 || strings.Count(out, "pair: true") != 2 {
+		t.Fatalf("exit %d, %d files, want the 2 of a pair:\n%s", code, len(files), out)
 	}
 	for _, text := range files {
 		file := filepath.Join(t.TempDir(), "config.yaml")
-		text = strings.ReplaceAll(text, "ADDRESS-OF-THE-WITNESS", "10.9.0.13")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

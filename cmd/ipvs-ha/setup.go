@@ -18,10 +18,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 )
 
-// witnessAdvice explains why a cluster of two directors should have a witness.
-const witnessAdvice = `Two directors alone do not survive the loss of either, because neither can tell whether the
-other one or only the network has failed. A witness is a third node that only votes. It runs
-on any machine that both directors can reach, and needs no ip_vs.
+// pairOrWitness explains the two ways in which two directors survive the loss of either.
+const pairOrWitness = `Two directors fail over as a pair, or with a witness. A pair needs no third machine, but if
+the two lose all contact, both may serve. A witness prevents that: it is a third node that
+only votes, runs on any machine that both directors can reach, and needs no ip_vs.
 `
 
 // setup holds the answers to the questions of "ipvs-ha setup", and its other flags.
@@ -35,6 +35,7 @@ type setup struct {
 	others  string // on the first node: the other nodes, or none
 	witness string // on the first node: the witness, or none
 	track   []string
+	pair    bool
 
 	join      string // on the other nodes: all nodes
 	secret    string
@@ -52,9 +53,13 @@ On the first node, the command asks at most five questions. It then prints the c
 line for the other nodes, which asks nothing. Each flag answers a question. Without a
 terminal, --others is required, and the other questions get their default answers.
 
+Two machines fail over without a third one if they are a pair. The dialogue offers that;
+without a terminal, add --pair.
+
 The secret is in the file "secret" next to the configuration. The command replaces no
 files unless you add --force. An existing secret is kept, unless --secret gives another.`,
 		Example: `  ipvs-ha setup
+  ipvs-ha setup --interface eth0 --others 10.9.0.12 --pair
   ipvs-ha setup --interface eth0 --others 10.9.0.12,10.9.0.13 --track process=haproxy
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET --witness`,
@@ -73,6 +78,7 @@ files unless you add --force. An existing secret is kept, unless --secret gives 
 	flags.StringVar(&s.join, "join", "", "on the other nodes: `addresses` of all nodes, separated by commas")
 	flags.StringVar(&s.secret, "secret", "", "the cluster's `secret`")
 	flags.StringArrayVar(&s.track, "track", nil, "an `entry` of track, which a director needs: process=haproxy, or YAML such as '{process: haproxy, fall: 3}'; may be repeated")
+	flags.BoolVar(&s.pair, "pair", false, "the cluster is two directors that fail over without a witness")
 	flags.BoolVar(&s.isWitness, "witness", false, "this node only votes")
 	return cmd
 }
@@ -87,6 +93,8 @@ func (s *setup) run(cmd *cobra.Command) error {
 		return usagef("setup: --witness needs --join; set up a director first")
 	case s.isWitness && s.vip != "":
 		return usagef("setup: --vip is for directors: a witness takes no virtual addresses")
+	case s.pair && (s.isWitness || s.witness != "" && s.witness != "none"):
+		return usagef("setup: a pair has no witness: leave out --pair, or the witness; to add one to a running pair, see docs/pairs.md#from-a-pair-to-three-nodes")
 	}
 	if !s.force {
 		if err := nodefiles.Check(s.file, s.secret); err != nil {
@@ -94,6 +102,9 @@ func (s *setup) run(cmd *cobra.Command) error {
 		}
 	}
 	node, err := s.node(cmd)
+	if err == nil && node.Pair {
+		err = checkPair(node)
+	}
 	if err == nil {
 		node.Name, err = hostName(s.name)
 	}
@@ -149,23 +160,51 @@ func (s *setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 	if err != nil {
 		return nodefiles.Node{}, usagef("setup: the other nodes: %w", err)
 	}
-	if s.witness != "" || len(others) == 1 {
-		if q.in != nil && s.witness == "" {
-			fmt.Fprintf(q.out, "\n%s", witnessAdvice)
+	if n.Pair = s.pair; !n.Pair && (s.witness != "" || len(others) == 1) {
+		if err := s.third(q, &n); err != nil {
+			return nodefiles.Node{}, err
 		}
-		witness, err := parseAddresses(q.ask(s.witness, "Address of the witness, or none", "none"))
-		if err != nil || len(witness) > 1 {
-			return nodefiles.Node{}, usagef("setup: the witness: want one address or none: %w", cmp.Or(err, errors.New("there are several")))
-		}
-		n.Witness = witness
-		others = append(others, witness...)
 	}
-	n.Join = append([]netip.Addr{own.Address}, others...)
+	n.Join = slices.Concat([]netip.Addr{own.Address}, others, n.Witness)
 	n.Expect = len(n.Join)
 	if err := q.ctx.Err(); err != nil {
 		return nodefiles.Node{}, errDeclined
 	}
 	return n, checkDifferent(n.Join)
+}
+
+// third gives n a witness, makes it half of a pair, or neither. Only a person gets a pair by default: a
+// script does not consent to its weaker guarantee.
+func (s *setup) third(q *questions, n *nodefiles.Node) error {
+	asks := q.in != nil && s.witness == ""
+	question, standard, want := "Address of the witness, or none", "none", "one address or none"
+	if asks && n.VIP != "" {
+		fmt.Fprintf(q.out, "\n%s", pairOrWitness)
+		question, standard, want = "Address of a witness, or pair", "pair", "one address or pair"
+	}
+	answer := q.ask(s.witness, question, standard)
+	if n.Pair = asks && answer == "pair"; n.Pair {
+		return nil
+	}
+	var err error
+	if n.Witness, err = parseAddresses(answer); err != nil || len(n.Witness) > 1 {
+		return usagef("setup: the witness: want %s: %w", want, cmp.Or(err, errors.New("there are several")))
+	}
+	return nil
+}
+
+// checkPair returns an error if n cannot be half of a pair. A node that replaces one of the two need not
+// be in the list.
+func checkPair(n nodefiles.Node) error {
+	switch {
+	case len(n.Join) > 2:
+		return usagef("setup: a pair is two nodes, but there are %d: leave out --pair, which three nodes do not need", len(n.Join))
+	case len(n.Join) == 1 && n.Join[0] == n.Address:
+		return usagef("setup: a pair needs the address of the other node")
+	case n.VIP == "":
+		return usagef("setup: a pair needs an interface for virtual addresses: name one, or use a witness instead")
+	}
+	return nil
 }
 
 // next returns the configuration of a node other than the first, from the command line that the first
@@ -178,7 +217,7 @@ func (s *setup) next(hosts hostnet.Interfaces) (nodefiles.Node, error) {
 	if err != nil {
 		return nodefiles.Node{}, usagef("setup: --join: %w", err)
 	}
-	n := nodefiles.Node{Cluster: s.cluster, Join: join, IsWitness: s.isWitness}
+	n := nodefiles.Node{Cluster: s.cluster, Join: join, IsWitness: s.isWitness, Pair: s.pair}
 	own, listed := hosts.With(join)
 	if listed {
 		n.Expect = len(join)
@@ -217,13 +256,21 @@ func (s *setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 			vip = " --vip " + cmp.Or(n.VIP, "none")
 		}
 		line := fmt.Sprintf("ipvs-ha setup --join %s --cluster %s --secret %s", n.JoinList(), n.Cluster, strings.Fields(text)[0])
-		fmt.Fprintf(out, "\nOn every other node, run this line as root. It contains the cluster's secret:\n  %s%s%s\n", line, n.TrackFlags(), vip)
+		where := "every other node"
+		if n.Pair { // before the secret, so that a line that is cut short does not lose it
+			where, line = n.Join[1].String(), strings.Replace(line, " --join", " --pair --join", 1)
+		}
+		fmt.Fprintf(out, "\nOn %s, run this line as root. It contains the cluster's secret:\n  %s%s%s\n", where, line, n.TrackFlags(), vip)
 		if len(n.Witness) > 0 {
 			fmt.Fprintf(out, "On the witness, %s, run:\n  %s --witness\n", n.Witness[0], line)
 		}
 	}
-	if s.join == "" && len(n.Join) == 2 {
-		fmt.Fprintf(out, "\n%sTo add a witness later, run the line above on the witness, with --witness at the end.\n", witnessAdvice)
+	if s.join == "" && len(n.Join) == 2 && !n.Pair {
+		fmt.Fprint(out, "\nThese two nodes do NOT fail over: if either is lost, nobody serves.\n")
+		if n.VIP != "" {
+			fmt.Fprintf(out, "%sFor a pair, run this command again with --pair --force.\n", pairOrWitness)
+		}
+		fmt.Fprintln(out, "To add a witness later, run the line above on the witness, with --witness at the end.")
 	}
 	fmt.Fprintln(out, "\nStart each node, in any order, and look at the cluster:\n  systemctl enable --now ipvs-ha\n  ipvs-ha status")
 }

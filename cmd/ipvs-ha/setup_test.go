@@ -76,8 +76,24 @@ func TestSetupWithWitness(t *testing.T) {
 func TestSetupOfTwoDirectors(t *testing.T) {
 	c := newCLI(t)
 	_, one, out := c.setUp("--interface", "lo", "--others", "10.9.0.12")
-	if one.Cluster.Expect != 2 || !one.Cluster.AllowTwoVoters || !strings.Contains(out, witnessAdvice) {
+	if one.Cluster.Expect != 2 || !one.Cluster.AllowTwoVoters || one.Cluster.Pair || !strings.Contains(out, "do NOT fail over") || !strings.Contains(out, "--pair --force") {
 		t.Errorf("configuration %+v, output %s", one.Cluster, out)
+	}
+}
+
+func TestSetupOfPair(t *testing.T) {
+	c := newCLI(t)
+	_, one, out := c.setUp("--interface", "lo", "--others", "10.9.0.12", "--pair")
+	if !one.Cluster.Pair || strings.Contains(out, "witness") {
+		t.Errorf("configuration %+v, output %s", one.Cluster, out)
+	}
+	_, two, _ := c.setUp(printed(t, out, false)...)
+	two.Cluster.SecretFile = one.Cluster.SecretFile
+	c.want("configuration of the second node", fmt.Sprintf("%+v", one), fmt.Sprintf("%+v", two))
+
+	_, replacement, _ := c.setUp("--pair", "--interface", "lo", "--join", "10.9.0.12", "--cluster", "lb", "--secret", strings.Repeat("s", 43))
+	if got := replacement.Cluster; !got.Pair || strings.Join(got.Join, " ") != "10.9.0.12" {
+		t.Errorf("a replacement with a new address: %+v", got)
 	}
 }
 
@@ -132,6 +148,11 @@ func TestSetupMistakes(t *testing.T) {
 		{"--others none --interface lo --vip eth99", `no interface "eth99" for virtual addresses`},
 		{"--others none --interface lo --node d_1", `node: "d_1" has a character other than`},
 		{"--others 10.9.0.12 --interface lo --witness-address 10.9.0.13,10.9.0.14", "want one address or none: there are several"},
+		{"--pair --interface lo --others none", "a pair needs the address of the other node"},
+		{"--pair --interface lo --others 10.9.0.12,10.9.0.13", "a pair is two nodes, but there are 3"},
+		{"--pair --interface lo --others 10.9.0.12 --vip none", "a pair needs an interface for virtual addresses"},
+		{"--pair --interface lo --others 10.9.0.12 --witness-address 10.9.0.13", "a pair has no witness"},
+		{"--pair --witness --join 127.0.0.1,10.9.0.12 --cluster lb" + secret, "a pair has no witness"},
 		{"--join 127.0.0.1", "--join needs --cluster and --secret"},
 		{"--join 127.0.0.1 --others none", "--join is for the others"},
 		{"--join 127.0.0.1 --cluster lb --secret short", "secret 1 has 5 characters but needs at least 32"},
@@ -170,6 +191,9 @@ func TestSetupAsks(t *testing.T) {
 	}{
 		{"one director", []string{"\n", "lo\n", "none\n", "\n"}, 4, exitOK, "expect: 1\n"},
 		{"with a witness", []string{"web\n", "lo\n", "\n", "10.9.0.12\n", "10.9.0.13\n"}, 5, exitOK, "  join: [\"127.0.0.1\", \"10.9.0.12\", \"10.9.0.13\"]\n  expect: 3\n"},
+		{"pair", []string{"\n", "lo\n", "\n", "10.9.0.12\n", "\n"}, 5, exitOK, "  join: [\"127.0.0.1\", \"10.9.0.12\"]\n  pair: true\n"},
+		{"neither", []string{"\n", "lo\n", "\n", "10.9.0.12\n", "none\n"}, 5, exitOK, "allow_two_voters: true\n"},
+		{"two without VIPs", []string{"\n", "lo\n", "none\n", "10.9.0.12\n", "\n"}, 5, exitOK, "allow_two_voters: true\n"},
 		{"three directors", []string{"\n", "lo\n", "\n", "10.9.0.12 10.9.0.13\n"}, 4, exitOK, "expect: 3\n"},
 		{"interrupt", []string{"\n", "lo\n", ctrlC}, 3, exitFailed, ""},
 	} {

@@ -29,6 +29,7 @@ type Node struct {
 	Expect    int          // 0: the node only joins
 	Witness   []netip.Addr // at most one; only the first node knows it
 	IsWitness bool
+	Pair      bool     // replaces Expect
 	Sync      string   // interface; empty on a witness
 	VIP       string   // interface; empty: none
 	Track     []string // entries, as YAML
@@ -46,11 +47,13 @@ func (n Node) config(secretFile string) string {
 	if len(n.Join) > 1 || n.Expect == 0 {
 		fmt.Fprintf(&b, "  join: [\"%s\"]\n", strings.ReplaceAll(n.JoinList(), ",", `", "`))
 	}
-	if n.Expect > 0 {
+	switch {
+	case n.Pair:
+		b.WriteString("  pair: true\n")
+	case n.Expect == 2:
+		b.WriteString("  expect: 2\n  allow_two_voters: true\n")
+	case n.Expect > 0:
 		fmt.Fprintf(&b, "  expect: %d\n", n.Expect)
-	}
-	if n.Expect == 2 {
-		b.WriteString("  allow_two_voters: true\n")
 	}
 	fmt.Fprintf(&b, "  secret_file: %q\n", secretFile)
 	if n.Sync != "" {
