@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -22,6 +23,7 @@ type node struct {
 	dir     string // data directory; the configuration and the log are next to it, with the suffixes .yaml and .log
 	socket  string
 	expect  int
+	join    string // addresses of cluster.join; empty = those of a lab of three
 	cluster string // additional keys of "cluster", each after a comma
 	sync    string // the same for "sync"
 	config  string // additional lines of the configuration
@@ -38,8 +40,8 @@ func (n *node) configure() {
 	if n.witness || strings.HasPrefix(n.name, "w") {
 		role = "witness"
 	}
-	config := fmt.Sprintf("node: %s\nrole: %s\ndata_dir: %s\ncluster: {name: lb, address: %s, join: [10.9.0.11, 10.9.0.12, 10.9.0.13], expect: %d%s}\napi: {socket: %s}\n%s",
-		n.name, role, n.dir, n.address, n.expect, n.cluster, n.socket, n.config)
+	config := fmt.Sprintf("node: %s\nrole: %s\ndata_dir: %s\ncluster: {name: lb, address: %s, join: [%s], expect: %d%s}\napi: {socket: %s}\n%s",
+		n.name, role, n.dir, n.address, cmp.Or(n.join, "10.9.0.11, 10.9.0.12, 10.9.0.13"), n.expect, n.cluster, n.socket, n.config)
 	if role == "director" && !n.lab.vipOnly {
 		config += "sync: {interface: eth0" + n.sync + "}\n"
 	}

@@ -1,0 +1,294 @@
+package e2e_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	pairVIP  = "10.9.0.100"
+	pairVIP6 = "2001:db8::100"
+	pairPort = "7400" // the default of cluster.port
+)
+
+// pairLab is a pair with default settings, and a router as its default gateway. The directors have VIPs
+// but no services; each runs an echo server.
+//
+//	d1 .11   d2 .12   near .60   probes
+//	 └────────┴───┬────┴──────────┘       10.9.0.0/24, 2001:db8::/64
+//	          gateway .1
+//	              └── far .60             10.8.0.0/24, 2001:db8:8::/64
+type pairLab struct {
+	cluster
+	gateway, near, far string   // hosts; the last two are clients
+	vips               []string // in the table that start applies
+}
+
+// startPair starts a pair with a VIP of each family, and probes both. It returns the owner and the standby.
+func startPair(t testing.TB) (p *pairLab, a, b *node) {
+	t.Helper()
+	p = newPairLab(t)
+	a, b = p.startWatched()
+	return p, a, b
+}
+
+// newPairLab starts no agent, so that a test can change the settings first.
+func newPairLab(t testing.TB) *pairLab {
+	t.Helper()
+	l := newLab(t, "d1", "d2")
+	l.vipOnly = true
+	for _, n := range l.nodes {
+		n.makeHalf()
+		l.serve(n.ns)
+	}
+	return l.routed()
+}
+
+// makeHalf configures the node as one half of a pair.
+func (n *node) makeHalf() {
+	n.join, n.expect, n.cluster = "10.9.0.11, 10.9.0.12", 2, ", pair: true"
+	n.config, n.nice = "vip: {interface: eth0}\n", -15
+}
+
+// routed adds the gateway and the clients to a lab of two directors.
+func (l *lab) routed() *pairLab {
+	l.t.Helper()
+	p := &pairLab{cluster: cluster{l}, gateway: l.prefix + "g", near: l.prefix + "n", far: l.prefix + "f", vips: []string{pairVIP, pairVIP6}}
+	l.addBridge(l.bridge + "f")
+	for _, ns := range []string{p.gateway, p.near, p.far} {
+		l.namespace(ns)
+	}
+	l.link(l.bridge, p.gateway, "eth0", "10.9.0.1/24", "2001:db8::1/64")
+	l.link(l.bridge+"f", p.gateway, "eth1", "10.8.0.1/24", "2001:db8:8::1/64")
+	l.sysctl(p.gateway, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+	l.link(l.bridge, p.near, "eth0", "10.9.0.60/24", "2001:db8::60/64")
+	l.link(l.bridge+"f", p.far, "eth0", "10.8.0.60/24", "2001:db8:8::60/64")
+	l.defaultRoutes(p.far, "10.8.0.1", "2001:db8:8::1")
+	l.addIPv6()
+	for _, n := range l.nodes {
+		l.defaultRoutes(n.ns, "10.9.0.1", "2001:db8::1")
+	}
+	l.neverAskAgain(p.gateway, "eth0")
+	l.neverAskAgain(p.near, "eth0")
+	return p
+}
+
+func (l *lab) defaultRoutes(ns string, gateways ...string) {
+	l.t.Helper()
+	for _, gateway := range gateways {
+		l.runIn(ns, "ip", "route", "add", "default", "via", gateway)
+	}
+}
+
+// neverAskAgain makes a host keep a hardware address until another one is announced. Otherwise it would
+// make up for a missing announcement within the patience of a test.
+func (l *lab) neverAskAgain(ns, device string) {
+	l.t.Helper()
+	l.sysctl(ns, "net.ipv4.neigh."+device+".delay_first_probe_time=3600", "net.ipv6.neigh."+device+".delay_first_probe_time=3600")
+}
+
+// start starts both directors, and returns when each could serve alone.
+func (p *pairLab) start() {
+	p.t.Helper()
+	if err := os.WriteFile(p.table(), []byte(tableOfVIPs(p.vips...)), 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+	p.cluster.start()
+	p.awaitWhole()
+}
+
+// startWatched starts the pair, and a probe for each family of its VIPs. It returns the owner and the standby.
+func (p *pairLab) startWatched() (a, b *node) {
+	p.t.Helper()
+	p.start()
+	p.probe = p.newProbe(p.vips[0])
+	if slices.Contains(p.vips[1:], pairVIP6) {
+		p.probe6 = p.newProbeEvery(5*probeInterval, 2, pairVIP6, "eth0")
+	}
+	return p.awaitCalm()
+}
+
+// awaitWhole waits until one director leads and owns the VIPs, and the other could take over alone.
+func (p *pairLab) awaitWhole() {
+	p.t.Helper()
+	p.cluster.awaitWhole()
+	for _, n := range p.nodes {
+		p.awaitEligible(n, "")
+		if strings.Contains(n.cluster, "pair: true") {
+			p.await("rules of a pair on "+n.name, n.paired)
+		}
+	}
+}
+
+// paired returns an error unless the node has recorded its peer.
+func (n *node) paired() error {
+	text, err := os.ReadFile(filepath.Join(n.dir, "node.json"))
+	if err != nil {
+		return err
+	}
+	var record struct{ Peer struct{ ID string } }
+	if err := json.Unmarshal(text, &record); err != nil {
+		return err
+	}
+	if record.Peer.ID == "" {
+		return errors.New("node.json names no peer")
+	}
+	return nil
+}
+
+// awaitCalm waits until the pair is whole, and the leader serves both clients. It returns that director and the standby.
+func (p *pairLab) awaitCalm() (a, b *node) {
+	p.t.Helper()
+	p.awaitWhole()
+	a = p.settle()
+	p.awaitServing(a)
+	p.awaitClients(p.near, p.far)
+	return a, p.others(a)[0]
+}
+
+func (p *pairLab) probes() []*probe {
+	return slices.DeleteFunc([]*probe{p.probe, p.probe6}, func(p *probe) bool { return p == nil })
+}
+
+// awaitServing waits until the probes see only n accept packets. It asks no agent.
+func (p *pairLab) awaitServing(n *node) {
+	p.t.Helper()
+	since := time.Now()
+	for _, probe := range p.probes() {
+		p.await(fmt.Sprintf("%s on %s alone", probe.vip, n.name), func() error {
+			if owner := probe.owner(); owner != n.name || probe.stayed() < stay || probe.last(n.name).Before(since) {
+				return fmt.Errorf("%q has had it for %v", owner, probe.stayed())
+			}
+			return nil
+		})
+	}
+}
+
+// awaitClients waits until each client gets an echo from each VIP, on a new connection.
+func (p *pairLab) awaitClients(clients ...string) {
+	p.t.Helper()
+	for _, client := range clients {
+		for _, vip := range p.vips {
+			p.await(fmt.Sprintf("echo from %s to %s", vip, client), func() error {
+				conn, err := connect(client, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
+				if err != nil {
+					return err
+				}
+				defer conn.Close()
+				return ping(conn, 1, attemptTime)
+			})
+		}
+	}
+}
+
+// between returns the requests that were sent in this time, and accepted.
+func (p *probe) between(from, to time.Time) []acceptance {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(p.accepts), func(a acceptance) bool { return a.sent.Before(from) || a.sent.After(to) })
+}
+
+// checkOneOwner fails the test if both directors accepted packets at once in this time. The zero time is the start.
+func (p *pairLab) checkOneOwner(from, to time.Time) {
+	p.t.Helper()
+	for _, probe := range p.probes() {
+		if _, overlap := movesOf(probe.between(from, to)); overlap > 0 {
+			p.logs()
+			p.t.Errorf("%s: %d packets were taken while the other director took them too", probe.vip, overlap)
+		}
+	}
+}
+
+// checkNoGap fails the test unless n, and only n, has accepted every request since from. It counts
+// requests, so a slow machine makes no gap. n must still serve.
+func (p *pairLab) checkNoGap(n *node, from time.Time) {
+	p.t.Helper()
+	to := time.Now()
+	p.awaitServing(n) // the answers to earlier requests have then arrived
+	for _, probe := range p.probes() {
+		missed, others := probe.sentTo(n.name, from, to), 0
+		for _, a := range probe.between(from, to) {
+			if a.director == n.name {
+				delete(missed, a.sent)
+			} else {
+				others++
+			}
+		}
+		if len(missed) > 0 || others > 0 {
+			p.logs()
+			p.t.Errorf("%s: %s has not accepted %d requests, and the other director has accepted %d", probe.vip, n.name, len(missed), others)
+		}
+	}
+}
+
+// sentTo returns the times of the requests to a director.
+func (p *probe) sentTo(director string, from, to time.Time) map[time.Time]bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	times := map[time.Time]bool{}
+	for key, sent := range p.sent {
+		if p.names[key>>16] == director && !sent.Before(from) && !sent.After(to) {
+			times[sent] = true
+		}
+	}
+	return times
+}
+
+// A beaconPath returns the frames, for lab.drop, of one path in one direction.
+type beaconPath func(p *pairLab, from, to *node) []string
+
+// byPort is the cluster port, with raft and the lease.
+func byPort(_ *pairLab, from, to *node) []string {
+	direct := fmt.Sprintf("iifname %s oifname %s meta l4proto { tcp, udp } ", from.ns, to.ns)
+	return []string{direct + "th dport " + pairPort, direct + "th sport " + pairPort}
+}
+
+// byLink is the frames on eth0 that are not IP.
+func byLink(_ *pairLab, from, to *node) []string {
+	return []string{fmt.Sprintf("iifname %s oifname %s ether type 0x88b5", from.ns, to.ns)}
+}
+
+// byGateway is what the gateway routes from one director to the other.
+func byGateway(p *pairLab, _, to *node) []string {
+	return []string{fmt.Sprintf("iifname %s oifname %s udp dport %s", p.gateway, to.ns, pairPort)}
+}
+
+// bySwitch is all that does not pass the gateway: the first two paths, ARP and VRRP.
+func bySwitch(_ *pairLab, from, to *node) []string {
+	return []string{fmt.Sprintf("iifname %s oifname %s", from.ns, to.ns)}
+}
+
+// oneWay returns the frames of the paths in one direction: mend := p.drop(p.oneWay(a, b, byPort, byLink)...)
+func (p *pairLab) oneWay(from, to *node, paths ...beaconPath) (frames []string) {
+	for _, path := range paths {
+		frames = append(frames, path(p, from, to)...)
+	}
+	return frames
+}
+
+// bothWays returns the frames of the paths in both directions.
+func (p *pairLab) bothWays(paths ...beaconPath) []string {
+	return append(p.oneWay(p.nodes[0], p.nodes[1], paths...), p.oneWay(p.nodes[1], p.nodes[0], paths...)...)
+}
+
+// firewall makes both hosts drop what arrives for the cluster port, and VRRP.
+func (p *pairLab) firewall() (mend func()) {
+	p.t.Helper()
+	for _, n := range p.nodes {
+		p.runIn(n.ns, "nft", "table inet wall { chain input { type filter hook input priority 0; "+
+			"meta l4proto { tcp, udp } th dport "+pairPort+" drop; meta l4proto 112 drop; }; }")
+	}
+	return func() {
+		for _, n := range p.nodes {
+			p.runIn(n.ns, "nft", "delete table inet wall")
+		}
+	}
+}
