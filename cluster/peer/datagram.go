@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"syscall"
 	"time"
@@ -36,6 +37,7 @@ type Datagrams struct {
 	packet   []byte        // received; one goroutine uses it and plain
 	plain    []byte
 	transmit func(to *session, datagram []byte) error // sends one datagram; tests replace it
+	inbox    inbox
 
 	mu       sync.Mutex
 	conn     *net.UDPConn    // nil: not listening
@@ -157,16 +159,25 @@ func (d *Datagrams) listen() error {
 // receive receives datagrams until ctx ends or close is called.
 func (d *Datagrams) receive(ctx context.Context) {
 	d.mu.Lock()
-	conn := d.conn
+	conn, raw := d.conn, d.raw
 	d.mu.Unlock()
 	if conn == nil {
 		return
 	}
+	var n int
+	var failed error
+	next := func(fd uintptr) bool {
+		n, failed = d.inbox.next(fd, d.packet)
+		return failed != unix.EAGAIN
+	}
 	for {
-		n, err := conn.Read(d.packet)
-		switch {
+		err := raw.Read(next)
+		switch err = cmp.Or(err, failed); {
 		case errors.Is(err, net.ErrClosed):
 			return
+		case errors.Is(err, os.ErrDeadlineExceeded): // DrainBeacons has left datagrams in the inbox
+			_ = conn.SetReadDeadline(time.Time{})
+			continue
 		case err != nil:
 			select {
 			case <-ctx.Done():

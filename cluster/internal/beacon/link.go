@@ -1,0 +1,101 @@
+package beacon
+
+import (
+	"net/netip"
+	"time"
+)
+
+const (
+	// probeInterval is the time between beacons through a gateway while nothing depends on them.
+	probeInterval = time.Second
+
+	// The times between questions to a gateway that the caller has not asked for.
+	calmQuestions     = 5 * time.Second        // it answers, and the peer's frames arrive
+	doubtfulQuestions = time.Second            // one of them is silent
+	repeatedQuestions = 200 * time.Millisecond // until maxMisses questions are unanswered
+	maxMisses         = 3
+)
+
+// A link is a VIP interface with its gateway.
+type link struct {
+	device
+	name string
+	slot uint8
+	out  socket // its own, so that a stuck queue holds up no other interface
+
+	since    time.Duration // when frames could first pass; never: not noticed yet
+	peerMAC  mac
+	frameErr error // of the last beacon
+	router   router
+}
+
+// A router is what a gateway has answered.
+type router struct {
+	mac       mac
+	isPeer    bool // the last answer came from the peer, so the address is a VIP
+	wanted    bool // the caller waits for an answer
+	misses    int  // questions since the last answer
+	firstMiss time.Duration
+	asked     time.Duration
+	probed    time.Duration
+	err       error // of the last frame to it
+}
+
+func newRouter() router { return router{asked: never, probed: never} }
+
+func (l *link) update(d device) {
+	if d.index != l.index || d.problem != l.problem {
+		l.since, l.frameErr = never, nil
+	}
+	if d.index != l.index || d.gateway != l.gateway || d.noGateway != l.noGateway {
+		l.router = newRouter()
+	}
+	l.device = d
+}
+
+func (l *link) usable() bool { return l.problem == "" && !l.alias && l.out.err == nil }
+
+func (l *link) hasGateway() bool { return l.usable() && l.gateway.IsValid() && l.noGateway == "" }
+
+func (l *link) ask(now time.Duration) {
+	r := &l.router
+	if r.misses == 0 {
+		r.firstMiss = now
+	}
+	r.asked, r.misses = now, min(r.misses+1, maxMisses)
+	r.err = l.out.send(l.index, question(l.mac, l.source, l.gateway))
+}
+
+// keepAsking keeps the gateway's hardware address and its silence known.
+func (l *link) keepAsking(now time.Duration, hearsFrames bool) {
+	pause := doubtfulQuestions
+	switch r := &l.router; {
+	case r.misses == 0 && hearsFrames:
+		pause = calmQuestions
+	case r.misses > 0 && r.misses < maxMisses:
+		pause = repeatedQuestions
+	}
+	if now-l.router.asked >= pause {
+		l.ask(now)
+	}
+}
+
+// answer records that who is at that address, and reports whether the caller has waited for that.
+func (l *link) answer(who netip.Addr, at mac) (wanted bool) {
+	r := &l.router
+	if !l.hasGateway() || who != l.gateway || at == (mac{}) || at == broadcast {
+		return false
+	}
+	if r.isPeer = at == l.peerMAC; r.isPeer {
+		r.mac = mac{}
+		return false
+	}
+	wanted = r.wanted
+	r.mac, r.misses, r.wanted = at, 0, false
+	return wanted
+}
+
+// silent reports whether the gateway has left several questions unanswered, for longer than within.
+func (r *router) silent(now, within time.Duration) bool {
+	return r.misses >= maxMisses && now-r.firstMiss > max(within, maxMisses*repeatedQuestions)
+}

@@ -1,0 +1,203 @@
+package beacon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+)
+
+// Message is a beacon with its sender.
+type Message struct {
+	pair.Beacon
+	From      string // the node's id; Send sets it
+	ClusterID string // may be ""
+	FormerID  string // the cluster's id before its last recovery; may be ""
+	Alone     bool   // the sender serves without a majority lease
+}
+
+// Port is the UDP socket of the cluster port. *peer.Datagrams implements it.
+type Port interface {
+	OnBeacon(receive func(datagram []byte))
+	DrainBeacons()
+	SendBeacon(to netip.AddrPort, datagram []byte) error
+}
+
+// Config describes one director of a pair.
+type Config struct {
+	Cluster    string         // the name
+	Keys       [][]byte       // the first is for sending, and all are for receiving; nil without a secret
+	Self       string         // the node's id
+	Address    netip.AddrPort // of Port
+	DataDir    string
+	Interfaces []string // of the VIPs
+	Port       Port
+	Logger     *slog.Logger
+}
+
+// Paths sends and receives beacons. One goroutine calls Drain, Send, AskGateway and SetPeer, none of which
+// waits. Any may call Carrier and Status. Times are durations since boot.
+type Paths struct {
+	cfg     Config
+	address string // cfg.Address
+	first   uint64
+	file    *numberFile
+	host    *host
+	closing sync.Once
+
+	mu                          sync.Mutex // never held while something waits
+	now                         time.Duration
+	codec                       *codec
+	buffer                      []byte
+	frames, arp, advertisements socket
+	links                       []*link
+	number                      uint64 // the last one sent
+	senders                     senders
+	peerAddress                 netip.AddrPort
+	peer                        *sender // nil: not heard yet
+	portErr                     error   // of the last beacon
+	wrongSecret                 time.Duration
+}
+
+// Open opens the sockets in the network namespace of the calling thread, and reads and writes its file. A missing
+// interface, gateway or capability is no error, but a path that does not work.
+func Open(cfg Config) (*Paths, error) {
+	if cfg.Self == "" || len(cfg.Self) > maxText || cfg.Port == nil || cfg.DataDir == "" {
+		return nil, errors.New("open the paths for beacons: a node id, a port and a data directory are required")
+	}
+	cfg.Logger, cfg.Address = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), plain(cfg.Address)
+	h, err := openHost(slices.Clone(cfg.Interfaces), cfg.Address.Addr().WithZone(""))
+	if err != nil {
+		return nil, fmt.Errorf("follow the interfaces for beacons: %w", err)
+	}
+	p := &Paths{
+		cfg: cfg, address: cfg.Address.String(), host: h, file: &numberFile{path: filepath.Join(cfg.DataDir, fileName), log: cfg.Logger},
+		codec: newCodec(cfg.Cluster, cfg.Keys), buffer: make([]byte, maxBeacon), senders: senders{byID: map[string]*sender{}},
+		now: never, wrongSecret: never,
+	}
+	stored := p.file.load()
+	p.first = max(stored.Reserved, uint64(max(time.Now().UnixNano(), 1)))
+	p.number = p.first - 1
+	for id, number := range stored.Heard {
+		p.senders.get(id, number, nil)
+	}
+	p.file.save(p.numbers)
+	p.frames, p.arp, p.advertisements = openFrames(p.codec.prefix), openARP(), openAdvertisements()
+	for i, name := range cfg.Interfaces {
+		p.links = append(p.links, &link{
+			device: device{problem: "the interface has not been read yet"},
+			name:   name, slot: uint8(i), out: openSender(), since: never, router: newRouter(),
+		})
+	}
+	_ = p.scan() // Run tries again
+	cfg.Port.OnBeacon(func(datagram []byte) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.receive(datagram, false, noSlot)
+	})
+	return p, nil
+}
+
+func plain(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }
+
+// Run follows interfaces and routes, and keeps the file current. It returns nil when ctx ends.
+func (p *Paths) Run(ctx context.Context) error {
+	var saver sync.WaitGroup
+	defer saver.Wait()
+	saver.Go(func() {
+		for sleep(ctx, saveInterval) {
+			p.file.save(p.numbers)
+		}
+	})
+	for failures := 0; ctx.Err() == nil; {
+		limit := maxScanInterval
+		if err := p.scan(); err == nil {
+			failures = 0
+		} else {
+			limit = scanRetry
+			if failures++; failures == 3 { // a list is often interrupted once
+				p.cfg.Logger.Warn("cannot read the interfaces for beacons", "error", err)
+			}
+		}
+		if sleep(ctx, minScanInterval) {
+			p.host.await(ctx, limit)
+		}
+	}
+	return nil
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+func (p *Paths) scan() error {
+	devices, err := p.host.scan()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, d := range devices {
+		p.links[i].update(d)
+	}
+	return err
+}
+
+func (p *Paths) numbers() numbers {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := numbers{Reserved: p.number + reserve, Heard: map[string]uint64{}}
+	for id, s := range p.senders.byID {
+		n.Heard[id] = s.highest
+	}
+	return n
+}
+
+// Close writes the file and closes the sockets. Call it after Run has returned.
+func (p *Paths) Close() {
+	p.closing.Do(func() {
+		p.cfg.Port.OnBeacon(nil)
+		p.mu.Lock()
+		sockets := []socket{p.frames.detach(), p.arp.detach(), p.advertisements.detach()}
+		for _, l := range p.links {
+			sockets = append(sockets, l.out.detach())
+		}
+		p.mu.Unlock()
+		var all sync.WaitGroup
+		for _, s := range sockets {
+			all.Go(s.close)
+		}
+		p.host.close()
+		p.file.save(p.numbers)
+		all.Wait()
+	})
+}
+
+// FirstNumber returns a number above all that earlier runs have sent.
+func (p *Paths) FirstNumber() uint64 { return p.first }
+
+// SetPeer sets the address of the peer's cluster port. Without one, only frames are sent.
+func (p *Paths) SetPeer(address netip.AddrPort) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if address = plain(address); address != p.peerAddress {
+		p.peerAddress, p.peer, p.portErr = address, nil, nil
+	}
+}
+
+// Carrier reports whether some VIP interface is up and has a carrier.
+func (p *Paths) Carrier() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.links, func(l *link) bool { return l.carrier })
+}

@@ -1,0 +1,69 @@
+package beacon
+
+import (
+	"slices"
+	"time"
+)
+
+// Drain returns the authentic, new messages that have arrived before the call, oldest first. They may be from
+// any other node with the cluster's name and secret. gateway reports that a gateway has answered AskGateway
+// since the last call.
+func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
+	p.mu.Lock()
+	p.now = now
+	p.mu.Unlock()
+	p.cfg.Port.DrainBeacons() // its reader takes p.mu
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.frames.drainFrames(p.buffer, func(index int, from mac, body []byte) {
+		if slot := p.slotOf(index); p.receive(body, true, slot) && slot != noSlot {
+			p.links[slot].peerMAC = from
+		}
+	})
+	p.arp.drainFrames(p.buffer, func(index int, _ mac, body []byte) {
+		if slot := p.slotOf(index); slot != noSlot {
+			who, at, ok := parseARPReply(body, p.links[slot].mac)
+			gateway = ok && p.links[slot].answer(who, at) || gateway
+		}
+	})
+	p.advertisements.drainICMP(p.buffer, func(index int, message []byte) {
+		if slot := p.slotOf(index); slot != noSlot {
+			who, at, ok := parseAdvertisement(message)
+			gateway = ok && p.links[slot].answer(who, at) || gateway
+		}
+	})
+	return p.senders.take(), gateway
+}
+
+func (p *Paths) slotOf(index int) int {
+	return slices.IndexFunc(p.links, func(l *link) bool { return l.index == index })
+}
+
+// receive handles a frame or a datagram, and reports whether it is news from the peer. Its time is that of
+// the last Drain. The caller holds p.mu.
+func (p *Paths) receive(b []byte, isFrame bool, slot int) bool {
+	in, err := p.codec.decode(b)
+	if err == errSecret {
+		p.wrongSecret = p.now
+	}
+	if err != nil || in.From == p.cfg.Self || isFrame != (in.path.kind == byLink) {
+		return false
+	}
+	s := p.senders.get(in.From, 0, p.peer)
+	news := p.senders.admit(p.now, s, &in, slot)
+	// Another cluster on the link may have the same name and no secret, but it sends no datagrams here.
+	// Even an old beacon names the peer: one that has lost its numbers needs the echo.
+	if (!isFrame || in.address == p.peerAddress.String()) && !p.peer.inContact(p.now) {
+		p.peer = s
+	}
+	if in.to == p.cfg.Self {
+		p.number = max(p.number, in.echo)
+	} else {
+		in.heard = pathSet{}
+	}
+	if news && in.Number == s.highest {
+		s.hears = in.heard
+	}
+	return news && s == p.peer
+}

@@ -1,0 +1,133 @@
+package beacon
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Status describes the paths.
+type Status struct {
+	Paths []Path
+	// Isolated lists the VIP interfaces with a carrier on which neither the peer's frames nor a gateway are
+	// heard, though another path hears the peer.
+	Isolated []string
+}
+
+// Path is one way to the peer and back.
+type Path struct {
+	Name    string // "cluster port", "link eth0", "gateway 10.9.0.1"; "gateway" if there is none
+	Problem string // "": it works in both directions
+}
+
+const (
+	problemSilence   = "no beacon of the peer arrives on any path"
+	problemSecret    = "beacons arrive, but with another secret"
+	problemBoth      = "beacons pass in neither direction"
+	problemIn        = "the peer's beacons do not arrive here"
+	problemOut       = "this node's beacons do not reach the peer"
+	problemNoGateway = "no default route has a next hop on a working VIP interface"
+	problemNoAnswer  = "it does not answer this node"
+	problemIsPeer    = "it is an address of the peer, not a router"
+	problemNoAddress = "the peer's address is not known"
+)
+
+// Status judges each path by the beacons of the last within. The path through a gateway, and the direction
+// to the peer, may take a few seconds longer to show a problem.
+func (p *Paths) Status(now, within time.Duration) Status {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	v := view{p, now, within}
+	port := v.directions(path{byPort, 0}, noSlot, p.portErr)
+	if !p.peerAddress.IsValid() {
+		port = problemNoAddress
+	}
+	status := Status{Paths: []Path{{"cluster port", port}}}
+	var gateways []Path
+	for slot, l := range p.links {
+		if l.alias {
+			continue
+		}
+		problem := cmp.Or(l.problem, text(l.out.err), text(p.frames.err))
+		if problem == "" {
+			problem = v.directions(path{byLink, l.slot}, slot, l.frameErr)
+			if v.isolated(l, slot) {
+				status.Isolated = append(status.Isolated, l.name)
+			}
+		}
+		status.Paths = append(status.Paths, Path{"link " + l.name, problem})
+		if l.gateway.IsValid() {
+			name := "gateway " + l.gateway.String()
+			if slices.ContainsFunc(gateways, func(g Path) bool { return g.Name == name }) {
+				name += " on " + l.name
+			}
+			gateways = append(gateways, Path{name, v.gateway(l)})
+		}
+	}
+	if len(gateways) == 0 {
+		gateways = []Path{{"gateway", problemNoGateway}}
+	}
+	status.Paths = append(status.Paths, gateways...)
+	return status
+}
+
+// A view is the paths at one moment.
+type view struct {
+	*Paths
+	at, within time.Duration
+}
+
+func (v view) hearsPeer() bool { return v.peer != nil && v.at-v.peer.at <= v.within }
+
+// directions returns the problem of this node's path out, and of the peer's paths of that kind that end at slot.
+func (v view) directions(out path, slot int, sendErr error) string {
+	within := v.within
+	if out.kind == byGateway {
+		within += 3 * probeInterval
+	}
+	switch arrives := v.at-v.peer.last(out.kind, slot) <= within; {
+	case sendErr != nil:
+		return "this node cannot send: " + sendErr.Error()
+	case !v.hearsPeer() && v.at-v.wrongSecret <= v.within:
+		return problemSecret
+	case !v.hearsPeer():
+		return problemSilence
+	case !arrives && !v.peer.hears.has(out):
+		return problemBoth
+	case !arrives:
+		return problemIn
+	case !v.peer.hears.has(out):
+		return problemOut
+	}
+	return ""
+}
+
+func (v view) gateway(l *link) string {
+	answers := v.arp
+	if l.gateway.Is6() {
+		answers = v.advertisements
+	}
+	switch r, problem := &l.router, cmp.Or(l.noGateway, text(l.out.err), text(answers.err)); {
+	case problem != "":
+		return problem
+	case r.isPeer:
+		return problemIsPeer
+	case r.err == nil && (r.mac == mac{} || r.silent(v.at, v.within)):
+		return problemNoAnswer
+	}
+	return v.directions(path{byGateway, l.slot}, noSlot, l.router.err)
+}
+
+// isolated gives a new contact or carrier time to show frames.
+func (v view) isolated(l *link, slot int) bool {
+	return v.hearsPeer() && l.since != never &&
+		v.peer.at-max(v.peer.since, l.since, v.peer.last(byLink, slot)) > v.within &&
+		(!l.hasGateway() || l.router.silent(v.at, v.within))
+}
+
+func text(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}

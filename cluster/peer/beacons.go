@@ -1,0 +1,112 @@
+package peer
+
+import (
+	"bytes"
+	"cmp"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// beaconProtocol begins a beacon. A node that expects none drops it, like any unknown datagram.
+	beaconProtocol = "IHB1"
+	// drainedBuffer is the size of a socket's buffer that holds fewer than maxDrained datagrams.
+	drainedBuffer = 128 << 10
+	maxDrained    = 1024
+)
+
+// An inbox lets two goroutines read one socket. A beacon is read and handed on under one lock, so
+// whoever holds the lock and finds the socket empty knows that no beacon is under way.
+type inbox struct {
+	mu       sync.Mutex
+	onBeacon func([]byte) // nil: beacons are dropped
+	waiting  [][]byte     // other datagrams that drain has read
+	buffer   []byte       // of drain; nil before its first call
+}
+
+// OnBeacon makes receive get each datagram that begins with "IHB1"; nil ends that. Such beacons belong
+// to no session, and receive must authenticate them. It must not block or keep the datagram.
+func (d *Datagrams) OnBeacon(receive func(datagram []byte)) {
+	d.inbox.mu.Lock()
+	defer d.inbox.mu.Unlock()
+	d.inbox.onBeacon = receive
+}
+
+// DrainBeacons returns when the function of OnBeacon has got all beacons that arrived before the call.
+// It does not wait for Receive.
+func (d *Datagrams) DrainBeacons() {
+	d.mu.Lock()
+	conn, raw := d.conn, d.raw
+	d.mu.Unlock()
+	if conn == nil {
+		return
+	}
+	_ = raw.Control(func(fd uintptr) {
+		if d.inbox.drain(fd) {
+			_ = conn.SetReadDeadline(time.Unix(1, 0)) // wakes receive
+		}
+	})
+}
+
+// SendBeacon sends a datagram as it is. It fails instead of waiting.
+func (d *Datagrams) SendBeacon(to netip.AddrPort, datagram []byte) error {
+	d.mu.Lock()
+	raw := d.raw
+	d.mu.Unlock()
+	if raw == nil {
+		return net.ErrClosed
+	}
+	var s session
+	s.setAddress(netip.AddrPortFrom(to.Addr().WithZone(""), to.Port())) // a link-local socket has its zone; a lookup may wait
+	var err error
+	closed := raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), datagram, unix.MSG_DONTWAIT, s.socket) })
+	return cmp.Or(closed, err)
+}
+
+// next copies the next datagram to b. The length of a beacon is 0.
+func (in *inbox) next(fd uintptr, b []byte) (int, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if len(in.waiting) == 0 {
+		return in.read(fd, b)
+	}
+	n := copy(b, in.waiting[0])
+	in.waiting[0], in.waiting = nil, in.waiting[1:]
+	return n, nil
+}
+
+// drain empties the socket, and reports whether datagrams wait for next.
+func (in *inbox) drain(fd uintptr) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.buffer == nil {
+		in.buffer = make([]byte, maxPacket+1)
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, drainedBuffer)
+	}
+	for range maxDrained {
+		n, err := in.read(fd, in.buffer)
+		if err == unix.EAGAIN {
+			break
+		}
+		if n > 0 && len(in.waiting) < maxDrained {
+			in.waiting = append(in.waiting, bytes.Clone(in.buffer[:n]))
+		}
+	}
+	return len(in.waiting) > 0
+}
+
+func (in *inbox) read(fd uintptr, b []byte) (int, error) {
+	n, err := unix.Read(int(fd), b)
+	if err != nil {
+		return 0, err
+	}
+	if in.onBeacon != nil && bytes.HasPrefix(b[:n], []byte(beaconProtocol)) {
+		in.onBeacon(b[:n])
+		return 0, nil
+	}
+	return n, nil
+}
