@@ -6,16 +6,18 @@
 // owner has a permit, a deadline that the fence enforces. To yield is to drop a claim, or to stop
 // extending the permit.
 //
-//  1. A ready standby claims, unless it must yield. It serves after claiming for 7 L/6.
+//  1. A ready standby claims, unless it must yield. It serves 7 L/6 after the claim was sent.
 //  2. The wait starts over if it sent nothing for L/3, or if contact or doubt begins or ends.
 //  3. An owner extends its permit to L with each beacon. If the permit lapses, it is a standby.
 //  4. Read the clock, empty the sockets, decide, send, then extend. Ignore older beacons.
 //  5. Yield to a peer that claims or serves and does not hear you: only you know of the conflict.
+//     An owner goes on yielding if that peer falls silent.
 //  6. But if that peer is cut off, it is probably deaf. Yield only if you neither serve nor hear
 //     the gateway.
 //  7. In doubt (you are cut off, or such a peer is), wait 7 L.
 //  8. If both hear each other, serving beats claiming. Then prefer the one that was not cut off,
-//     the fitter, the lower id. A beaten owner shuts its fence at once.
+//     the fitter, the lower id. A beaten owner shuts its fence at once. The winner begins or
+//     extends no permit while the loser still claims.
 //  9. Without a majority lease, yield to a fitter standby that hears you.
 //  10. Grant no lease while your permit runs. A grant ends your claim.
 //  11. A leader whose peer serves transfers leadership to it. Package cluster does that.
@@ -31,5 +33,6 @@
 // longer.
 //
 // During a change of profile the leases differ. Waits then use the longer one, and permits and the
-// interval between beacons the shorter one, so it is enough that one director knows both.
+// interval between beacons the shorter one, so it is enough that one director knows both. The
+// caller keeps that knowledge across restarts: see Recall and RecallPeer.
 package pair

@@ -23,8 +23,12 @@ func (l *leases) shortest() time.Duration {
 	return min(l.own, l.peer)
 }
 
+func limited(lease time.Duration) time.Duration {
+	return min(max(lease, timing.MinLease), timing.MaxLease)
+}
+
 func (l *leases) hear(now, lease time.Duration) {
-	lease = min(max(lease, timing.MinLease), timing.MaxLease)
+	lease = limited(lease)
 	if lease < l.peer {
 		l.former, l.replaced = max(l.former, l.peer), now
 	}
@@ -41,8 +45,19 @@ func (l *leases) expire(now time.Duration) {
 // Longest returns the lease that waits are based on. The caller stores it for Recall when it changes.
 func (m *Machine) Longest() time.Duration { return m.leases.longest() }
 
-// Recall tells a new Machine the last Longest of the previous run. Without it, a director that
-// restarts with a much shorter lease can end its wait between two of the peer's beacons.
-func (m *Machine) Recall(longest time.Duration) {
-	m.leases.former, m.leases.replaced = min(longest, timing.MaxLease), forever
+// Recall tells of a lease that the peer may use although no beacon has said so: after New, the last
+// Longest of the previous run, and with each Granted, the length granted. Without it, a director
+// with a much shorter lease can end its wait before the peer's next beacon, or within its permit.
+func (m *Machine) Recall(lease time.Duration) {
+	if l := &m.leases; lease >= l.former {
+		l.former, l.replaced = min(lease, timing.MaxLease), forever
+	}
+}
+
+// RecallPeer tells a new Machine the lease in the last beacon that an earlier run heard, or 0.
+// Permits are no longer than that: a peer that is down cannot learn of a longer lease.
+func (m *Machine) RecallPeer(lease time.Duration) {
+	if lease != 0 {
+		m.leases.peer = limited(lease)
+	}
 }

@@ -29,9 +29,11 @@ type Machine struct {
 	cut       time.Duration // when it had last been cut off for L/2
 
 	quiet   time.Duration // it does not claim before then
-	waiting time.Duration // the start of the wait
+	waiting time.Duration // the start of the wait; forever if that is the next tick
 	sure    time.Duration // when the claim was last not in doubt
 	doubt   bool
+
+	challenged bool // at the last tick, it yielded to a peer that claims or serves
 
 	rival    bool // the peer served at the last tick
 	announce bool
@@ -71,6 +73,9 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	// The peer may know no longer lease than this director's own.
 	stalled := now-m.ticked > m.leases.own/3
+	if m.waiting == forever { // only now is the last beacon known to have been sent
+		m.waiting = now
+	}
 	heardPeer, doubted := m.own.HearsPeer, m.doubt
 	m.ticked = now
 	m.own.Number++
@@ -83,7 +88,7 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	}
 	changed := m.doubt != doubted || m.own.HearsPeer != heardPeer
 	if stalled && m.applies(restartOnStall) || changed && m.applies(restartOnChange) { // rule 2
-		m.waiting = now
+		m.startWait(now)
 	}
 	m.decide(now, backed)
 
@@ -115,6 +120,7 @@ func (m *Machine) observe(now time.Duration, stalled bool) {
 func (m *Machine) decide(now time.Duration, backed bool) {
 	own := &m.own
 	yields := own.Class == NotReady || m.yields(backed)
+	m.challenged = yields && m.peer.State != Standby && (own.HearsPeer || m.challenged)
 	switch {
 	case yields && own.State == Serving:
 		// The permit runs out, unless the peer serves already (rule 8).
@@ -124,15 +130,27 @@ func (m *Machine) decide(now time.Duration, backed bool) {
 	case yields || own.State == Standby && now < m.quiet:
 		own.State = Standby
 	case own.State == Standby: // rule 1
-		own.State, m.waiting, m.sure = Claiming, now, now
+		own.State, m.sure = Claiming, now
+		m.startWait(now)
 	case own.State == Serving || m.hasWaited(now): // rules 3 and 1
 		l := m.leases.shortest()
 		own.State, m.until = Serving, max(m.until, now+l-l/timing.Drift-timing.FenceLateness)
 	}
 }
 
+// startWait lets the wait begin with the next tick: a pause may delay this tick's beacon.
+func (m *Machine) startWait(now time.Duration) {
+	m.waiting = forever
+	if !m.applies(countFromSend) {
+		m.waiting = now
+	}
+}
+
 func (m *Machine) hasWaited(now time.Duration) bool {
 	l := m.Longest()
+	if m.own.HearsPeer && m.peer.HearsPeer && m.peer.State != Standby && m.applies(awaitLoser) { // rule 8
+		return false
+	}
 	if m.doubt && now-m.sure < 7*l && m.applies(waitInDoubt) { // rule 7
 		return false
 	}

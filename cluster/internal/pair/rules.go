@@ -5,15 +5,18 @@ type rule uint8
 
 const (
 	fullWait        rule = iota + 1 // rule 1
+	countFromSend                   // rule 1
 	restartOnStall                  // rule 2
 	restartOnChange                 // rule 2
 	lapse                           // rule 3
 	ignoreOlder                     // rule 4
 	hearerYields                    // rule 5
+	claimStands                     // rule 5
 	deafPeer                        // rule 6
 	waitInDoubt                     // rule 7
 	preferConnected                 // rule 8
 	preferLowerID                   // rule 8
+	awaitLoser                      // rule 8
 	shutAtOnce                      // rule 8
 	yieldToFitter                   // rule 9
 	withholdGrant                   // rule 10
@@ -28,7 +31,8 @@ func (m *Machine) yields(backed bool) bool {
 	own, peer := &m.own, &m.peer
 	switch {
 	case !own.HearsPeer:
-		return false
+		// Silence does not withdraw a claim: a pause on either side can cause it (rule 5).
+		return own.State == Serving && m.challenged && m.applies(claimStands)
 	case peer.cutOff() && m.applies(deafPeer): // rule 6
 		return peer.State != Standby && own.State != Serving && !own.HearsGateway
 	case !peer.HearsPeer && m.applies(hearerYields): // rule 5
@@ -37,7 +41,8 @@ func (m *Machine) yields(backed bool) bool {
 		return peer.Class < own.Class && !backed && m.applies(yieldToFitter)
 	// The rest is rule 8.
 	case peer.State != own.State:
-		return peer.State > own.State
+		// An owner wins, but waits for the claim to end: the peer may hear only late beacons.
+		return peer.State > own.State || own.State == Serving && m.applies(awaitLoser)
 	case peer.WasCutOff != own.WasCutOff && m.applies(preferConnected):
 		return own.WasCutOff
 	case peer.Class != own.Class:
