@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -64,6 +66,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		Expect:     cfg.Cluster.Expect,
 		Profile:    cfg.Cluster.Timings(),
 		Hold:       cfg.Cluster.OnQuorumLoss == configs.Hold,
+		Pair:       cluster.PairConfig{Wanted: cfg.Cluster.Pair, Interfaces: vipInterfaces(cfg.VIP)},
 		Requires:   director.PrimaryChecks(cfg),
 		FSM:        machine,
 		Replica:    replica.Compared{Machine: machine},
@@ -75,6 +78,13 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 
 		NoSuccession: !cfg.Cluster.Succession,
 	}
+}
+
+// vipInterfaces returns the names of the interfaces that can have VIPs, sorted.
+func vipInterfaces(c configs.VIP) []string {
+	names := slices.AppendSeq([]string{c.Interface}, maps.Values(c.Networks))
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 
 // proberConfig returns the health check settings in cfg, for the node with that id.

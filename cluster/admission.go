@@ -92,6 +92,9 @@ func (m *membership) admit(ctx context.Context, request joinRequest) (reason str
 			return fmt.Sprintf("the name %s belongs to the member at %s, which does not answer; if that node is gone for good, run ipvs-ha members replace %s", other.Name, other.Address, other.Name), nil
 		}
 	}
+	if reason := m.refuseThird(); reason != "" {
+		return reason, nil
+	}
 	return m.add(ctx, request.entry)
 }
 

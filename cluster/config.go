@@ -51,6 +51,8 @@ type Config struct {
 	// Hold lets the leader of a cluster of exactly two voters, both directors, keep its lease after
 	// it has lost the other voter. With more voters it has no effect.
 	Hold bool
+	// Pair lets two directors fail over without a majority. It needs leases, and overrides Hold.
+	Pair PairConfig
 	// NoSuccession makes this node wait for raft's timers after the loss of a leader. Otherwise it
 	// stands for election as soon as the leader's lease has expired. Both are equally safe.
 	NoSuccession bool
@@ -157,6 +159,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if err := c.Profile.Check(); err != nil {
 		errs = append(errs, err)
+	}
+	if c.Pair.Wanted && (c.Witness || c.Profile.Lease == 0 || c.Expect > 2) {
+		bad("pair: needs two directors with leases")
 	}
 	join := make([]string, 0, len(c.Join))
 	for _, peer := range c.Join {

@@ -30,6 +30,9 @@ type hello struct {
 	MemberCommitted map[string]uint64 `json:"heard,omitempty"`
 	// Weighs means that the node's release knows Fitness.Weights.
 	Weighs bool `json:"weighs,omitempty"`
+	// Pair is PairConfig.Wanted. Paired means that the node follows the rules of a pair.
+	Pair   bool `json:"pair,omitempty"`
+	Paired bool `json:"paired,omitempty"`
 }
 
 // forAll returns as much of f as all members that answer understand. Directors that rank each other
@@ -55,6 +58,8 @@ func (n *Node) hello() hello {
 		Timing:    n.cfg.Profile,
 		Vote:      rec.BootstrapVote,
 		Weighs:    true,
+		Pair:      n.cfg.Pair.Wanted,
+		Paired:    rec.Peer.ID != "",
 	}
 	if n.cfg.MACs != nil {
 		h.MACs = n.cfg.MACs()

@@ -54,6 +54,8 @@ type record struct {
 	Reached position `json:"reached,omitzero"`
 	// Level is the lowest Config.Level that can read the directory. It has no snapshot of a lower level.
 	Level int `json:"level,omitempty"`
+	// Peer is the other half of a pair, while its rules apply. See pairing.
+	Peer entry `json:"peer,omitzero"`
 }
 
 // A position is raft's term and the index of the newest committed entry.

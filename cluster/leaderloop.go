@@ -48,6 +48,7 @@ func (n *Node) runLeader(ctx context.Context) error {
 		}
 		n.members.promote(ctx)
 		n.leadership.transferToFitter()
+		n.followOwner()
 	}
 }
 

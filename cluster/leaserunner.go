@@ -18,6 +18,7 @@ import (
 type leaseRunner struct {
 	*base
 	transport *transport
+	pair      *pairOwner
 	early     chan struct{}                        // wakes run: Advance is due earlier than planned
 	datagram  func(to string, message []byte) bool // peer.Datagrams.Send; tests wrap it
 
@@ -35,11 +36,11 @@ type leaseRunner struct {
 	closed   bool
 }
 
-func newLeaseRunner(b *base, t *transport, datagram func(to string, message []byte) bool, notBefore time.Duration) *leaseRunner {
-	l := &leaseRunner{base: b, transport: t, early: make(chan struct{}, 1), datagram: datagram, asked: rand.Uint64()}
+func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to string, message []byte) bool, notBefore time.Duration) *leaseRunner {
+	l := &leaseRunner{base: b, transport: t, pair: pair, early: make(chan struct{}, 1), datagram: datagram, asked: rand.Uint64()}
 	l.machine = lease.New(lease.Config{
 		ID: b.id, Timing: b.cfg.Profile, Witness: b.cfg.Witness, Hold: b.cfg.Hold, NoSuccession: b.cfg.NoSuccession,
-		NotBefore: notBefore, Now: b.cfg.Now, Raft: leaseRaft{b.raft}, Node: l,
+		NotBefore: notBefore, Now: b.cfg.Now, Raft: leaseRaft{b.raft}, Node: l, Gate: pair.gate,
 	})
 	return l
 }
@@ -59,6 +60,7 @@ func (l *leaseRunner) locked(f func(*lease.Machine)) (after []func()) {
 	l.judging.Unlock()
 	defer l.mu.Unlock()
 	l.machine.SetFitness(fitness)
+	l.pair.setFitness(fitness, l.machine.Told().Class)
 	f(l.machine)
 	if next := l.repeatAsks(l.machine.Next()); next < l.planned {
 		l.planned = next

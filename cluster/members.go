@@ -31,6 +31,9 @@ type membership struct {
 
 // promote promotes one caught-up non-voter to voter.
 func (m *membership) promote(ctx context.Context) {
+	if m.refuseThird() != "" {
+		return
+	}
 	for _, s := range m.raft.servers() {
 		if s.Suffrage != raft.Nonvoter {
 			continue

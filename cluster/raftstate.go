@@ -23,6 +23,8 @@ type raftState struct {
 	self  entry
 	book  *addressBook
 	store *store // opened by Run
+
+	paired atomic.Bool // record.Peer is set
 }
 
 // leading returns raft's term and whether this node leads in that term.
@@ -223,28 +225,31 @@ func (l leaseRaft) Sole() bool {
 	return len(servers) == 1 && string(servers[0].ID) == l.self.ID
 }
 
-// Pair reads the log to see whether the configuration is committed, because hashicorp/raft
+// Pair is false under the rules of Config.Pair, which must be the only way to serve alone.
+func (l leaseRaft) Pair() bool { return !l.paired.Load() && l.committedPair() }
+
+// committedPair reads the log to see whether the configuration is committed, because hashicorp/raft
 // 1.8.0 always reports 0 as latest_configuration_index in Raft.Stats. See raft.md: configuration-index.
-func (l leaseRaft) Pair() bool {
+func (s *raftState) committedPair() bool {
 	voters, self := 0, false
-	for _, s := range l.servers() {
-		if s.Suffrage != raft.Voter {
+	for _, server := range s.servers() {
+		if server.Suffrage != raft.Voter {
 			continue
 		}
-		e := l.member(s)
+		e := s.member(server)
 		if e.Witness || e.Name == "" { // "": the member has never answered and may be a witness
 			return false
 		}
 		voters++
-		self = self || e.ID == l.self.ID
+		self = self || e.ID == s.self.ID
 	}
 	if voters != 2 || !self {
 		return false
 	}
-	r := l.Load()
+	r := s.Load()
 	for i, last := r.CommitIndex()+1, r.LastIndex(); i <= last; i++ {
 		var entry raft.Log
-		if err := l.store.read(i, &entry); err != nil || entry.Type == raft.LogConfiguration {
+		if err := s.store.read(i, &entry); err != nil || entry.Type == raft.LogConfiguration {
 			return false
 		}
 	}

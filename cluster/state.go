@@ -17,7 +17,7 @@ type State struct {
 	Leader     string        // the leader's id; "" unknown
 	LeaderName string        // "" unknown
 	IsLeader   bool          // this node leads in Term, as far as it knows
-	Holds      bool          // this node does not lead, but keeps the lease without a quorum; see Config.Hold
+	Holds      bool          // this node does not lead, but keeps the lease without a quorum; see Config.Hold and Config.Pair
 	Passes     bool          // this node does not lead, but serves until the new leader, its transfer target, asks for the lease
 	Stands     bool          // this node is standing for election, and no other node has a lease, as far as a majority of the voters knows
 	Term       uint64        // the raft term
@@ -33,8 +33,10 @@ type State struct {
 	// the last minute. After Recovery.Run, this can be the old cluster.
 	OtherClusters []string
 	// Active is the id of the node that serves the clients or is about to, and ActiveName is its name; "" unknown.
-	// Questions about traffic go to this node, and writes go to Leader. It is the leader, or this node if it Holds.
+	// Questions about traffic go to this node, and writes go to Leader. It is the leader, or the node that serves
+	// without a quorum.
 	Active, ActiveName string
+	Pair               PairState
 }
 
 // A Member is a member of the cluster, or a node that is waiting to join.
@@ -83,8 +85,13 @@ func (n *Node) State() State {
 		state.Stands = role == raft.Candidate && readLease(n.lease, (*lease.Machine).Stands)
 	}
 	state.Active, state.ActiveName = state.Leader, state.LeaderName
-	if state.Holds {
+	var serves bool
+	state.Pair, serves = n.pair.state()
+	state.Pair.Wanted, state.Pair.Obstacle = n.cfg.Pair.Wanted, n.pairObstacle(n.book.lastAnswers())
+	if state.Holds = state.Holds || serves && !state.IsLeader && !state.Passes; state.Holds {
 		state.Active, state.ActiveName = n.id, n.cfg.Node
+	} else if state.Pair.PeerAlone && !serves {
+		state.Active, state.ActiveName = state.Pair.Peer, state.Pair.PeerName
 	}
 	state.Raft = strings.ToLower(role.String())
 	if state.Raft == "shutdown" {

@@ -84,6 +84,9 @@ type Config struct {
 	Now       func() time.Duration // since boot
 	Raft      Raft
 	Node      Node
+	// Gate decides whether another node may be granted a lease of that length now. If so, it calls grant, which
+	// reports whether the lease was granted, and returns true. Nil: always.
+	Gate func(length time.Duration, grant func() bool) (allowed bool)
 }
 
 // A Phase is the state of this node's lease during its term as leader.
@@ -244,8 +247,8 @@ func (m *Machine) SetFitness(f Fitness) {
 	}
 }
 
-// told returns this node's fitness for a message.
-func (c *core) told() Fitness {
+// Told returns this node's fitness as the other nodes hear it.
+func (c *core) Told() Fitness {
 	f := c.fitness.told
 	f.Reasons = nil
 	return f

@@ -74,7 +74,7 @@ func (s *successor) maySucceed(former string) bool {
 // from the report did not answer the leader, so nobody waits for it. If this node is missing too, the
 // leader was new, and such a director counts as eligible.
 func (s *successor) turn(former string) time.Duration {
-	own := s.told()
+	own := s.Told()
 	_, complete := s.others[s.cfg.ID]
 	wait, fitter := time.Duration(0), false
 	for _, v := range s.cfg.Raft.Voters() {
@@ -104,7 +104,7 @@ func (s *successor) beginPoll(now time.Duration) {
 	}
 	s.polls++
 	s.poll = &poll{
-		request: PollRequest{Term: term, LastIndex: lastIndex, LastTerm: lastTerm, Fitness: s.told()},
+		request: PollRequest{Term: term, LastIndex: lastIndex, LastTerm: lastTerm, Fitness: s.Told()},
 		began:   now, deadline: now + s.cfg.Timing.Lease/2,
 		voters: len(voters), willing: 1, open: map[string]bool{}, again: map[string]time.Duration{},
 	}
@@ -207,7 +207,7 @@ func (s *successor) HandlePoll(from string, r PollRequest) PollAnswer {
 	wait := s.promise.leaseBinds(now, from)
 	older := r.LastTerm < lastTerm || r.LastTerm == lastTerm && r.LastIndex < lastIndex
 	same := r.LastTerm == lastTerm && r.LastIndex == lastIndex
-	mine := same && now >= leaseEnd(s.promise.until) && s.maySucceed(s.promise.leader) && comesFirst(s.told(), s.cfg.ID, r.Fitness.Bounded(), from)
+	mine := same && now >= leaseEnd(s.promise.until) && s.maySucceed(s.promise.leader) && comesFirst(s.Told(), s.cfg.ID, r.Fitness.Bounded(), from)
 	free := wait == 0 && !mine && s.cfg.Raft.Follows() && s.promise.pending == 0 && term <= r.Term && !older && s.promise.yield(now, from)
 	if free {
 		s.yielded = now + s.cfg.Timing.Heartbeat/2

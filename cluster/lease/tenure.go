@@ -35,6 +35,7 @@ const (
 	Timers     Rise = "timers"     // raft's own timers started the election
 	Resumption Rise = "resumption" // the lease was lost or released, and granted again in the same term
 	Unbarred   Rise = "unbarred"   // this node was already leading when its bar ended; see Fitness.Barred
+	Alone      Rise = "alone"      // half of a pair heard no owner, and serves without a majority
 )
 
 // A Fall is a way to lose the lease.
@@ -47,6 +48,7 @@ const (
 	Stalled Fall = "stalled" // this node sent no request in time: it was suspended, or too busy
 	Deposed Fall = "deposed" // a later term began
 	Stopped Fall = "stopped" // this node stopped without a transfer
+	Yielded Fall = "yielded" // half of a pair stopped serving alone: for Heir, or because of Why
 	Barred  Fall = "barred"  // this node must not serve any more; see Fitness.Barred
 )
 

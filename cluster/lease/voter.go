@@ -52,7 +52,15 @@ func (m *Machine) grant(now time.Duration, w *waiting) (done bool) {
 	// the successor.
 	rest := w.Request
 	rest.Length -= now - w.arrived
-	wait, ok := m.promise.grant(now, w.from, rest, term)
+	var wait time.Duration
+	var ok bool
+	grant := func() bool { wait, ok = m.promise.grant(now, w.from, rest, term); return ok }
+	if m.cfg.Gate == nil {
+		grant()
+	} else if !m.cfg.Gate(rest.Length, grant) {
+		w.answer(Report{}, fmt.Errorf("%w: this node serves alone", ErrRefused))
+		return true
+	}
 	switch {
 	case ok:
 		if m.promise.target != before {
@@ -78,7 +86,7 @@ func (m *Machine) report(now time.Duration, w *waiting) Report {
 		m.tenures.chosen(m.cfg.Node.Name(w.from), bounded(w.Why))
 	}
 	m.others = w.Fitness
-	r := Report{Fitness: m.told(), LastIndex: m.cfg.Raft.LastIndex(), HandedOver: w.handedOver, Why: w.why}
+	r := Report{Fitness: m.Told(), LastIndex: m.cfg.Raft.LastIndex(), HandedOver: w.handedOver, Why: w.why}
 	if by := m.releasedBy; by.id != "" && by.term < w.Request.Term {
 		if by.id == w.from { // that node leads again
 			m.releasedBy = releasedBy{}

@@ -1,0 +1,177 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// PairConfig lets two directors fail over without a majority. They exchange beacons, and one that hears no owner
+// serves alone. Raft and the majority lease work as in any cluster, so a lone director cannot change anything.
+//
+// The rules begin when both voters want them, and end when neither does. In between, each node can be
+// restarted with another setting.
+type PairConfig struct {
+	Wanted     bool
+	Interfaces []string // of the VIPs; also needed while the rules still apply without Wanted
+	// Announce is called when the neighbours may have learned the peer's hardware address for the VIPs. PeerDeaf is called
+	// when the peer begins or ceases to be one that announces them but hears nothing. They must not block, and may be nil.
+	Announce func()
+	PeerDeaf func(deaf bool)
+}
+
+// A PairState is this node's half of a pair.
+type PairState struct {
+	Wanted bool // see PairConfig
+	// Peer is the id of the other half; "": the rules of a pair do not apply. After a recovery, it is no longer a member.
+	Peer, PeerName string
+	// Obstacle says why the rules do not apply although this node wants them, or why they still do although one half does not.
+	Obstacle string
+
+	Alone, PeerAlone bool // serves without a majority lease
+	HearsPeer        bool // on any path
+	HeardByPeer      bool
+	HearsGateway     bool       // only asked while the two do not hear each other
+	Paths            []PairPath // of the beacons
+	Isolated         []string   // VIP interfaces on which neither the peer nor a gateway is heard
+}
+
+// A PairPath is one way for beacons.
+type PairPath struct {
+	Name    string
+	Problem string // "": it works in both directions
+}
+
+// otherHalf returns the other voter, if the newest configuration has two voters and this node is one.
+func (b *base) otherHalf() (entry, bool) {
+	others, votes := b.raft.otherVoters()
+	if !votes || len(others) != 1 {
+		return entry{}, false
+	}
+	return b.raft.member(others[0]), true
+}
+
+// pairing is what decides whether the rules of a pair apply.
+type pairing struct {
+	wanted    bool
+	recorded  string // id of the peer so far; "": none
+	sole      bool   // this node is the only voter
+	other     string // id of the other one of two voters; "": there are more or fewer
+	answer    *hello // of that voter; nil: none
+	committed bool   // the two voters are directors, and their logs both have that configuration
+	majority  bool   // one of them has a majority lease
+}
+
+// peer returns the id of the node with which the rules apply, or "".
+func (p pairing) peer() string {
+	switch {
+	case p.sole && p.wanted:
+		return p.recorded // the former peer may boot, and must hear this node
+	case p.other == "":
+		return ""
+	case p.other != p.recorded:
+		if p.wanted && p.answer != nil && p.answer.Pair && p.committed {
+			return p.other
+		}
+		return ""
+	case p.answer == nil || p.answer.Pair:
+	case !p.answer.Paired: // it has ended the rules, or its release has none
+		return ""
+	case !p.wanted && p.majority: // otherwise a lone director would have to stop
+		return ""
+	}
+	return p.recorded
+}
+
+// updatePair records whether the rules apply. Only the peer loop calls it.
+func (n *Node) updatePair(answers map[string]hello) error {
+	rec := n.identity.get()
+	if !n.cfg.Pair.Wanted && rec.Peer.ID == "" {
+		return nil
+	}
+	others, votes := n.raft.otherVoters()
+	p := pairing{wanted: n.cfg.Pair.Wanted, recorded: rec.Peer.ID, sole: votes && len(others) == 0, majority: n.pair.hasMajority()}
+	other, two := n.otherHalf()
+	if p.other = other.ID; two {
+		if h, ok := answers[other.ID]; ok {
+			p.answer = &h
+		}
+		p.committed = p.other != p.recorded && n.raft.committedPair()
+	}
+	next := rec.Peer
+	switch p.peer() {
+	case "":
+		next = entry{}
+	case other.ID:
+		next = entry{ID: other.ID, Name: other.Name, Address: other.Address}
+	}
+	if next == rec.Peer {
+		return nil
+	}
+	if _, err := n.identity.update(func(r *record) error { r.Peer = next; return nil }); err != nil {
+		return fmt.Errorf("record the other half of the pair: %w", err)
+	}
+	if next.ID == "" {
+		n.log.Info("this node is no longer half of a pair")
+	} else if next.ID != rec.Peer.ID {
+		n.log.Info("this node is half of a pair, and may serve alone", "peer", next.Name)
+	}
+	n.raft.paired.Store(next.ID != "")
+	wake(n.pair.changed)
+	return nil
+}
+
+// pairObstacle returns PairState.Obstacle.
+func (b *base) pairObstacle(answers map[string]hello) string {
+	wanted, paired := b.cfg.Pair.Wanted, b.raft.paired.Load()
+	if !wanted && !paired {
+		return ""
+	}
+	other, two := b.otherHalf()
+	h, answered := answers[other.ID]
+	name := cmp.Or(other.Name, other.ID)
+	switch others, _ := b.raft.otherVoters(); {
+	case len(others) > 1:
+		return fmt.Sprintf("cluster.pair has no effect with %d voters", len(others)+1)
+	case !two || !answered:
+		return ""
+	case h.Witness:
+		return fmt.Sprintf("cluster.pair has no effect, because %s is a witness", name)
+	case !paired && !h.Pair:
+		return fmt.Sprintf("cluster.pair has no effect, because %s does not set it", name)
+	case wanted != h.Pair:
+		if wanted {
+			name = b.cfg.Node
+		}
+		return fmt.Sprintf("only %s still sets cluster.pair; the pair lasts until neither does", name)
+	}
+	return ""
+}
+
+// refuseThird returns why a pair takes no further node, or "". A lone director has every acknowledged change only
+// as long as each one needs its vote.
+func (m *membership) refuseThird() string {
+	other, two := m.otherHalf()
+	if !two {
+		return ""
+	}
+	if h := m.book.lastAnswers()[other.ID]; m.raft.paired.Load() || h.Paired || m.cfg.Pair.Wanted && h.Pair {
+		return fmt.Sprintf("%s and %s are a pair, which has no third voter; remove cluster.pair on both, and restart one after the other", m.cfg.Node, other.Name)
+	}
+	return ""
+}
+
+// followOwner transfers leadership to the peer if that serves alone: it grants no lease, and must not be interrupted.
+// The former owner in a planned move may seem to do so for a moment. This is rule 11.
+func (n *Node) followOwner() {
+	term, _ := n.raft.leading()
+	if !n.pair.peerOutlasts(term) {
+		return
+	}
+	e, ok := n.otherHalf()
+	if !ok {
+		return
+	}
+	if err := n.leadership.transferTo(e, e.Name+" serves"); err != nil {
+		n.log.Warn("cannot transfer leadership to the director that serves", "node", e.Name, "error", err)
+	}
+}

@@ -1,0 +1,185 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+)
+
+// A pairOwner stands between the lease and the Owner. While the rules of a pair apply, the Owner may serve
+// as long as the majority lease or the pair's permit lasts, and sees one tenure for both. Otherwise all calls pass
+// unchanged. Its lock comes after that of the leaseRunner.
+type pairOwner struct {
+	Owner
+	now     func() time.Duration
+	length  time.Duration // of a lease
+	changed chan struct{} // wakes runPair: record.Peer has changed
+
+	mu      sync.Mutex
+	machine *pair.Machine // nil: the rules do not apply
+	paths   *beacon.Paths
+	peer    entry
+
+	majority time.Duration // end of the majority lease; 0: none
+	permit   time.Duration // end of the permit for which a beacon was sent
+	granted  time.Duration // when this node last granted the peer a lease; 0: never
+	bound    time.Duration // a claim that began earlier could end within a promise of this node
+	fitness  Fitness
+	told     int // the damped class
+
+	peerAlone bool   // by its last beacon
+	tenure    Tenure // the last one that the Owner was told of
+	led       struct {
+		term  uint64
+		since time.Duration
+	}
+}
+
+// Hold implements Owner.
+func (p *pairOwner) Hold(until time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.majority = until
+	if now := p.now(); p.machine != nil && until > now {
+		p.machine.Majority(min(until, now+p.length)) // a single voter's lease is longer
+	}
+	p.push()
+}
+
+// push passes the later deadline on.
+func (p *pairOwner) push() { p.Owner.Hold(max(p.majority, p.ownPermit())) }
+
+func (p *pairOwner) ownPermit() time.Duration {
+	if p.machine == nil {
+		return 0
+	}
+	return min(p.permit, p.machine.Until())
+}
+
+// Release implements Owner.
+func (p *pairOwner) Release(ctx context.Context, next string) error {
+	p.mu.Lock()
+	p.resign(Tenure{Fall: lease.Given, Heir: p.peer.Name})
+	p.mu.Unlock()
+	return p.Owner.Release(ctx, next)
+}
+
+// resign ends the permit at once.
+func (p *pairOwner) resign(how Tenure) {
+	if p.machine == nil {
+		return
+	}
+	now := p.now()
+	p.machine.Release(now)
+	p.majority, p.permit = 0, 0
+	p.end(now, how)
+	p.push()
+}
+
+// Record implements Owner. A majority lease that comes or goes while this node serves on is no news.
+func (p *pairOwner) Record(t Tenure) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case t.Ended == 0 && p.inTenure():
+	case t.Ended == 0:
+		p.tenure = t
+		p.Owner.Record(t)
+	case p.machine != nil && (t.Fall == lease.Given || t.Fall == lease.Stopped || t.Fall == lease.Barred):
+		p.resign(t)
+	case p.now() >= p.ownPermit():
+		p.end(t.Ended, t)
+	}
+}
+
+func (p *pairOwner) inTenure() bool { return p.tenure.Leased != 0 && p.tenure.Ended == 0 }
+
+// end tells the Owner how its tenure has ended, if it has one.
+func (p *pairOwner) end(at time.Duration, how Tenure) {
+	if t := &p.tenure; p.inTenure() {
+		t.Ended, t.Fall, t.Heir, t.Why, t.Silent, t.Since = at, how.Fall, how.Heir, how.Why, how.Silent, how.Since
+		p.Owner.Record(*t)
+	}
+}
+
+// setFitness takes this node's fitness, and the class that the other nodes are told.
+func (p *pairOwner) setFitness(f Fitness, told int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.fitness, p.told = f, told; f.Barred && p.ownPermit() != 0 {
+		p.resign(Tenure{Fall: lease.Barred, Why: f.Why()})
+	}
+}
+
+// gate implements lease.Config.Gate. It shares its lock with the permit, so that this node never has one while it
+// grants a lease. This is rule 10.
+func (p *pairOwner) gate(length time.Duration, grant func() bool) (allowed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.now()
+	if p.machine != nil && !p.machine.MayGrant(now) {
+		return false
+	}
+	if grant() {
+		p.granted, p.bound = now, max(p.bound, now+length-p.length)
+		if p.machine != nil {
+			p.machine.Granted(now)
+		}
+	}
+	return true
+}
+
+// backed reports whether this node's majority lease is being renewed.
+func (p *pairOwner) backed(now time.Duration) bool { return now < p.majority-p.length/2 }
+
+// calm reports whether either node's majority lease is being renewed.
+func (p *pairOwner) calm(now time.Duration) bool {
+	return p.backed(now) || p.granted != 0 && now-p.granted < p.length/2
+}
+
+func (p *pairOwner) hasMajority() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.calm(p.now())
+}
+
+func (p *pairOwner) alone(now time.Duration) bool { return now >= p.majority && now < p.ownPermit() }
+
+func (p *pairOwner) peerServesAlone(now time.Duration) bool {
+	return p.machine != nil && p.peerAlone && p.machine.PeerServes(now)
+}
+
+// peerOutlasts reports whether only the peer serves, two leases after this node was first seen to lead in term.
+func (p *pairOwner) peerOutlasts(term uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.now()
+	if p.led.term != term {
+		p.led.term, p.led.since = term, now
+	}
+	return now-p.led.since >= 2*p.length && p.peerServesAlone(now) && now >= max(p.majority, p.ownPermit())
+}
+
+// state returns the part of a PairState that the beacons tell, and whether this node has a permit.
+func (p *pairOwner) state() (s PairState, serves bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.machine == nil {
+		return s, false
+	}
+	now, own := p.now(), p.machine.Own()
+	s = PairState{
+		Peer: p.peer.ID, PeerName: p.peer.Name, Alone: p.alone(now), PeerAlone: p.peerServesAlone(now),
+		HearsPeer: own.HearsPeer, HeardByPeer: own.HearsPeer && p.machine.Peer().HearsPeer, HearsGateway: own.HearsGateway,
+	}
+	status := p.paths.Status(now, pathPatience+p.length)
+	for _, path := range status.Paths {
+		s.Paths = append(s.Paths, PairPath{Name: path.Name, Problem: path.Problem})
+	}
+	s.Isolated = status.Isolated
+	return s, now < p.ownPermit()
+}

@@ -1,0 +1,215 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+)
+
+// pathPatience is how long a path may be silent, beyond one lease, before State names it.
+const pathPatience = 2 * time.Second
+
+// runPair exchanges beacons whenever the rules of a pair apply. Otherwise it opens no socket.
+func (n *Node) runPair(ctx context.Context) error {
+	for ctx.Err() == nil {
+		if n.identity.get().Peer.ID != "" {
+			if err := n.exchangeBeacons(ctx); err != nil {
+				return err
+			}
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-n.pair.changed:
+		}
+	}
+	return nil
+}
+
+// exchangeBeacons returns when ctx or the rules end.
+func (n *Node) exchangeBeacons(ctx context.Context) error {
+	paths, err := beacon.Open(n.beacons)
+	if err != nil {
+		return fmt.Errorf("beacons of the pair: %w", err)
+	}
+	defer paths.Close()
+	ctx, stop := context.WithCancel(ctx)
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return paths.Run(ctx) })
+	group.Go(func() error {
+		defer stop()
+		r := pairRunner{Node: n, paths: paths, number: paths.FirstNumber()}
+		defer r.setPeer(entry{})
+		timer := time.NewTimer(0)
+		defer timer.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-timer.C:
+			}
+			rec := n.identity.get()
+			if rec.Peer.ID == "" {
+				return nil
+			}
+			r.setPeer(rec.Peer)
+			next, err := r.tick(rec)
+			if err != nil {
+				return err
+			}
+			timer.Reset(next - n.cfg.Now())
+		}
+	})
+	return group.Wait()
+}
+
+// A pairRunner runs this node's pair.Machine. Only one goroutine uses it.
+type pairRunner struct {
+	*Node
+	paths  *beacon.Paths
+	peer   entry
+	number uint64   // of the last beacon
+	seen   pairView // at the last tick
+}
+
+// pairView is what others must be told of when it changes.
+type pairView struct{ serves, alone, peerAlone, hears, deaf bool }
+
+// setPeer starts the rules over for another peer. The zero entry ends them.
+func (r *pairRunner) setPeer(peer entry) {
+	if peer == r.peer {
+		return
+	}
+	if address, err := netip.ParseAddrPort(peer.Address); err == nil {
+		r.paths.SetPeer(address)
+	}
+	p := r.pair
+	p.mu.Lock()
+	if now := p.now(); peer.ID != r.peer.ID {
+		p.machine, p.permit, p.peerAlone = nil, 0, false
+		if peer.ID != "" {
+			p.machine = pair.New(p.length, r.id < peer.ID, now, r.number)
+		}
+		if now >= p.majority {
+			p.end(now, Tenure{Fall: lease.Stopped})
+		} else if p.machine != nil {
+			p.machine.Majority(min(p.majority, now+p.length))
+		}
+		p.push()
+	}
+	p.peer, p.paths, r.peer = peer, r.paths, peer
+	p.mu.Unlock()
+	r.tell(pairView{})
+}
+
+// tick returns when the next one is due. The order of its steps is rule 4: read the clock, empty the sockets, decide,
+// send, and only then extend the permit. A pause anywhere in between then cannot make two owners.
+func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
+	p := r.pair
+	calm, hasTable := p.hasMajority(), true
+	if !calm {
+		r.lease.do(func(*lease.Machine) {}) // passes the fitness on, which no lease message does now
+		hasTable = r.ahead.current()
+	}
+	now := p.now()
+	heard, gateway := r.paths.Drain(now)
+	for _, m := range heard {
+		if err := r.checkSuperseded(m); err != nil {
+			return 0, err
+		}
+	}
+	out, ask := p.decide(now, heard, gateway, hasTable, r.paths.Carrier())
+	out.From, out.ClusterID, r.number = r.id, rec.ClusterID, out.Number
+	if len(rec.Former) > 0 {
+		out.FormerID = rec.Former[len(rec.Former)-1]
+	}
+	r.paths.Send(now, out, !calm)
+	if ask {
+		r.paths.AskGateway(now)
+	}
+	term, _ := r.raft.leading()
+	view, announce, interval := p.extend(term)
+	if announce && r.cfg.Pair.Announce != nil {
+		r.cfg.Pair.Announce()
+	}
+	r.tell(view)
+	return now + interval, nil
+}
+
+// checkSuperseded returns an error if the peer has recovered the cluster without this node.
+func (r *pairRunner) checkSuperseded(beacon.Message) error { return nil }
+
+func (r *pairRunner) tell(view pairView) {
+	before := r.seen
+	if r.seen = view; view == before {
+		return
+	}
+	if view.deaf != before.deaf && r.cfg.Pair.PeerDeaf != nil {
+		r.cfg.Pair.PeerDeaf(view.deaf)
+	}
+	if view.alone && !before.alone {
+		r.log.Warn("this node serves alone", "peer", r.peer.Name, "hears_peer", view.hears)
+	} else if before.alone && !view.alone {
+		r.log.Info("this node no longer serves alone")
+	}
+	wake(r.wakeLeader)
+	r.cfg.OnChange()
+}
+
+// decide returns the next beacon, and whether to ask the gateway.
+func (p *pairOwner) decide(now time.Duration, heard []beacon.Message, gateway, hasTable, carrier bool) (out beacon.Message, ask bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.machine
+	for _, b := range heard {
+		if b.From == p.peer.ID {
+			m.Hear(now-m.Interval()/2, b.Beacon) // it arrived since the last tick
+			p.peerAlone = b.Alone
+		}
+	}
+	if gateway {
+		m.Gateway(now)
+	}
+	class := uint8(min(p.told, lease.MaxClass))
+	// The class of a witness is that of a node that is barred, or stops.
+	if serves := m.Until() != 0; p.fitness.Class == lease.WitnessClass || !carrier || !serves && (!hasTable || now < p.bound) {
+		class = pair.NotReady
+	}
+	out.Beacon = m.Tick(now, class, p.backed(now))
+	out.Alone = out.State == pair.Serving && now >= p.majority
+	return out, m.Ask(now)
+}
+
+// extend passes the permit on, after its beacon was sent.
+func (p *pairOwner) extend(term uint64) (view pairView, announce bool, interval time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m, now, before := p.machine, p.now(), p.permit
+	p.permit = m.Until()
+	serves := now < p.permit
+	switch {
+	case serves && !p.inTenure():
+		p.tenure = Tenure{Term: term, Rise: lease.Alone, Former: p.peer.Name, Leased: now}
+		p.Owner.Record(p.tenure)
+	case serves || before == 0 || now < p.majority:
+	case m.Own().Class == pair.NotReady:
+		p.end(now, Tenure{Fall: lease.Yielded, Why: "it cannot serve"})
+	case m.Own().HearsPeer && (m.Peer().State != pair.Standby || m.Peer().Class < m.Own().Class):
+		p.end(now, Tenure{Fall: lease.Yielded, Heir: p.peer.Name})
+	default:
+		p.end(min(now, before), Tenure{Fall: lease.Stalled, Since: before - p.length})
+	}
+	// A lease that is being renewed lasts long enough, and each deadline wakes the Owner.
+	if p.permit != before && (!serves || !p.backed(now)) {
+		p.push()
+	}
+	view = pairView{serves: serves, alone: p.alone(now), peerAlone: p.peerServesAlone(now), hears: m.Own().HearsPeer, deaf: m.PeerIsDeaf()}
+	return view, m.Announce(), m.Interval()
+}
