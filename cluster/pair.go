@@ -104,13 +104,14 @@ func (n *Node) updatePair(answers map[string]hello) error {
 	case other.ID:
 		next = entry{ID: other.ID, Name: other.Name, Address: other.Address}
 	}
-	if next == rec.Peer {
+	longest := n.pair.longestLease(rec.PairLease)
+	if next == rec.Peer && longest == rec.PairLease {
 		return nil
 	}
-	if _, err := n.identity.update(func(r *record) error { r.Peer = next; return nil }); err != nil {
+	if _, err := n.identity.update(func(r *record) error { r.Peer, r.PairLease = next, longest; return nil }); err != nil {
 		return fmt.Errorf("record the other half of the pair: %w", err)
 	}
-	if next.ID == "" {
+	if next.ID == "" && rec.Peer.ID != "" {
 		n.log.Info("this node is no longer half of a pair")
 	} else if next.ID != rec.Peer.ID {
 		n.log.Info("this node is half of a pair, and may serve alone", "peer", next.Name)

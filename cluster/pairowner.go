@@ -147,6 +147,16 @@ func (p *pairOwner) hasMajority() bool {
 	return p.calm(p.now())
 }
 
+// longestLease returns the lease that the waits are based on, or otherwise if the rules do not apply.
+func (p *pairOwner) longestLease(otherwise time.Duration) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.machine == nil {
+		return otherwise
+	}
+	return p.machine.Longest()
+}
+
 func (p *pairOwner) alone(now time.Duration) bool { return now >= p.majority && now < p.ownPermit() }
 
 func (p *pairOwner) peerServesAlone(now time.Duration) bool {

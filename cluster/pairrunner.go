@@ -96,6 +96,7 @@ func (r *pairRunner) setPeer(peer entry) {
 		p.machine, p.permit, p.peerAlone = nil, 0, false
 		if peer.ID != "" {
 			p.machine = pair.New(p.length, r.id < peer.ID, now, r.number)
+			p.machine.Recall(r.identity.get().PairLease)
 		}
 		if now >= p.majority {
 			p.end(now, Tenure{Fall: lease.Stopped})

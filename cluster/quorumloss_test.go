@@ -8,8 +8,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
-// pair returns a formed cluster of two nodes with Hold, the leader first.
-func pair(t *testing.T, tweaks ...func(*Config)) (*bed, *watch, []*running) {
+// holdingPair returns a formed cluster of two nodes with Hold, the leader first.
+func holdingPair(t *testing.T, tweaks ...func(*Config)) (*bed, *watch, []*running) {
 	t.Helper()
 	w := &watch{t: t, until: map[string]time.Duration{}}
 	b := newBed(t, 2)
@@ -84,7 +84,7 @@ func (r *running) isGrantedByAll(voters []*running) bool {
 // again after the link is back.
 func TestPairHolds(t *testing.T) {
 	t.Parallel()
-	_, w, nodes := pair(t)
+	_, w, nodes := holdingPair(t)
 	for range 2 {
 		holder, other := cutPair(t, nodes, nil)
 		term, holders, began := holder.State().Term, w.count(), boottime.Now()
@@ -106,7 +106,7 @@ func TestPairHolds(t *testing.T) {
 // another one.
 func TestRestartedHolderHoldsNoMore(t *testing.T) {
 	t.Parallel()
-	b, w, nodes := pair(t)
+	b, w, nodes := holdingPair(t)
 	holder, other := nodes[0], nodes[1]
 	other.cut()
 	holder.kill()
@@ -128,7 +128,7 @@ func TestRestartedHolderHoldsNoMore(t *testing.T) {
 // lease alone. The third node joins while the pair is running.
 func TestThreeDoNotHold(t *testing.T) {
 	t.Parallel()
-	b, w, nodes := pair(t)
+	b, w, nodes := holdingPair(t)
 	cfg := b.config(3, 0)
 	cfg.Profile, cfg.Hold = leaseProfile, true
 	w.see(&cfg)
@@ -147,7 +147,7 @@ func TestThreeDoNotHold(t *testing.T) {
 // TestPairMoves: after a transfer, the former leader does not keep the lease.
 func TestPairMoves(t *testing.T) {
 	t.Parallel()
-	_, w, nodes := pair(t)
+	_, w, nodes := holdingPair(t)
 	if err := nodes[0].Transfer(t.Context(), nodes[1].cfg.Node); err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestPairMoves(t *testing.T) {
 func TestAnUnfitHolderReleases(t *testing.T) {
 	t.Parallel()
 	c := &clinic{fitness: map[string]Fitness{}}
-	_, w, nodes := pair(t, func(cfg *Config) { ownerOf(cfg).fitness = c.of(cfg.Node) })
+	_, w, nodes := holdingPair(t, func(cfg *Config) { ownerOf(cfg).fitness = c.of(cfg.Node) })
 	holder, other := cutPair(t, nodes, nil)
 	c.set(holder.cfg.Node, 4)
 	holder.isCut.Store(false)
@@ -175,7 +175,7 @@ func TestAnUnfitHolderReleases(t *testing.T) {
 // contact, the leader votes for the target only until the transfer ends.
 func TestATransferEndsWithThePair(t *testing.T) {
 	t.Parallel()
-	_, _, nodes := pair(t)
+	_, _, nodes := holdingPair(t)
 	var begun *transfer
 	holder, other := cutPair(t, nodes, func(leader, other *running) {
 		begun = leader.lease.beginTransfer(t.Context(), leader.book.get(other.ID()), "a test")
