@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
@@ -77,6 +78,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})
 	}
 	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
+	settings.Pair.ReadAhead = func(last uint64, read func(uint64, *raft.Log) error) error { return a.replica.ReadAhead(last, read) }
 	settings.OnGrant = func(took time.Duration) { a.recorder.Lease(took); a.pace.Granted(took) }
 	settings.OnWrite = func(took time.Duration) { a.recorder.Disk(took); a.pace.Wrote(took) }
 	if cfg.Role == configs.Director {

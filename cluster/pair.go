@@ -3,6 +3,8 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+
+	"github.com/hashicorp/raft"
 )
 
 // PairConfig lets two directors fail over without a majority. They exchange beacons, and one that hears no owner
@@ -17,6 +19,9 @@ type PairConfig struct {
 	// when the peer begins or ceases to be one that announces them but hears nothing. They must not block, and may be nil.
 	Announce func()
 	PeerDeaf func(deaf bool)
+	// ReadAhead applies the log up to index last to a copy of the state, for readers; see fsm.Machine.ReadAhead. After
+	// each call, they have every acknowledged change. Nil: this node serves alone only if raft has applied its whole log.
+	ReadAhead func(last uint64, read func(index uint64, entry *raft.Log) error) error
 }
 
 // A PairState is this node's half of a pair.

@@ -1,10 +1,66 @@
 package cluster
 
-// A readAhead lets half of a pair use its whole log, committed or not.
-type readAhead struct{ *base }
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
 
-// current reports whether the state that readers see includes the whole log. It does not block.
+	"github.com/hashicorp/raft"
+)
+
+// A readAhead lets half of a pair use its whole log, committed or not. Both voters must store a change before it is
+// acknowledged, so that log has them all. Both must also elect a leader, so no entry is ever overwritten.
+type readAhead struct {
+	*base
+	wanted chan struct{} // size 1; wakes run
+
+	reading sync.Mutex
+	next    atomic.Uint64 // readers have all commands before this index; 0: the log was never read
+}
+
+// current reports whether the state that readers see includes the whole log. If not, it soon will. It touches
+// neither the disk nor a lock.
 func (a *readAhead) current() bool {
-	r := a.raft.Load()
-	return r.AppliedIndex() >= r.LastIndex()
+	last := a.raft.store.lastCommand.Load()
+	if a.next.Load() > last {
+		return true
+	}
+	wake(a.wanted)
+	return a.cfg.Applied() >= last // not raft's applied index, which also counts what is only queued
+}
+
+// run reads the log whenever current asks for it.
+func (a *readAhead) run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-a.wanted:
+		}
+		if err := a.read(); err != nil {
+			return err
+		}
+	}
+}
+
+// read returns when readers have all commands that were in the log at the call.
+func (a *readAhead) read() error {
+	a.reading.Lock()
+	defer a.reading.Unlock()
+	last := a.raft.store.lastCommand.Load()
+	if a.cfg.Pair.ReadAhead == nil || a.next.Load() > last {
+		return nil
+	}
+	err := a.cfg.Pair.ReadAhead(last, func(index uint64, entry *raft.Log) error {
+		if index <= a.raft.store.restored { // what is left of an older log; see raft.md: snapshot-gap
+			return raft.ErrLogNotFound
+		}
+		return a.raft.store.read(index, entry)
+	})
+	if err != nil {
+		return fmt.Errorf("apply the log in %s without the other half of the pair: %w", a.cfg.DataDir, err)
+	}
+	a.next.Store(last + 1)
+	return nil
 }

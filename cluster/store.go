@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,6 +36,9 @@ type store struct {
 	*raftboltdb.BoltStore
 	disk    *disk
 	replica Replica // nil: all commands are readable
+
+	restored    uint64        // index of the snapshot from which the node has started; 0: none
+	lastCommand atomic.Uint64 // no later entry is a command
 }
 
 var (
@@ -159,7 +163,22 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 		summed[i].Extensions = checksum(l)
 		pointers[i] = &summed[i]
 	}
-	return s.persist("append to raft's log", size, func() error { return s.BoltStore.StoreLogs(pointers) })
+	err := s.persist("append to raft's log", size, func() error { return s.BoltStore.StoreLogs(pointers) })
+	s.noteStored(logs...)
+	return err
+}
+
+// noteStored updates lastCommand for the entries with which the log now ends.
+func (s *store) noteStored(logs ...*raft.Log) {
+	last := s.lastCommand.Load()
+	for _, l := range logs {
+		if l.Type == raft.LogCommand {
+			last = l.Index
+		} else {
+			last = min(last, l.Index-1) // it may replace a command
+		}
+	}
+	s.lastCommand.Store(last)
 }
 
 // DeleteRange implements raft.LogStore.
@@ -261,8 +280,11 @@ func (s *store) check(snapshot *raft.SnapshotMeta, reached position) (lastIndex 
 		if err := s.readable(&entry); err != nil {
 			return 0, fmt.Errorf("data directory %s: %w", s.disk.dir, err)
 		}
+		if i > base.Index {
+			s.noteStored(&entry)
+		}
 	}
-	last = max(last, base.Index)
+	s.restored, last = base.Index, max(last, base.Index)
 	if had := max(reached.Term, base.Term); term < had {
 		return 0, damaged(s.disk.dir, logName, fmt.Sprintf("is an older copy: its term is %d and was %d before", term, had))
 	}

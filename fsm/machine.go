@@ -15,7 +15,8 @@ import (
 type Machine struct {
 	onApply func()
 	state   atomic.Pointer[State]
-	raised  chan struct{} // size 1; see Raised
+	ahead   atomic.Pointer[State] // see ReadAhead; nil once state has passed it
+	raised  chan struct{}         // size 1; see Raised
 	digests digester
 
 	applying sync.Mutex        // held while the state changes; guards known and passed
@@ -78,6 +79,9 @@ func (m *Machine) publish(s State) {
 		case m.raised <- struct{}{}:
 		default:
 		}
+	}
+	if ahead := m.ahead.Load(); ahead != nil && ahead.index < s.index {
+		m.ahead.Store(nil)
 	}
 	m.mu.Lock()
 	if m.advanced != nil {
@@ -169,6 +173,13 @@ func (m *Machine) Adopt(ctx context.Context, snapshot io.Reader, read func(index
 			return fmt.Errorf("read log entry %d, which the snapshot lacks: %w", i, err)
 		}
 		other.Apply(&entry)
+	}
+	if wrong := m.ahead.Load(); wrong != nil {
+		ahead, err := other.State().following(wrong.index, read)
+		if err != nil {
+			return err
+		}
+		m.ahead.Store(&ahead)
 	}
 	m.replace(other.State())
 	return nil

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -45,37 +47,60 @@ type Replica struct {
 	recorder *metrics.Recorder // of Write
 	machine  *fsm.Machine
 	node     Node
-	changed  *notify.Change // the replicated state, or what this node knows of the cluster
-	staging  chan struct{}  // size 1: full while a large write is being proposed
-	caughtUp atomic.Bool    // with a leader, at some time since the start
+	changed  *notify.Change  // the replicated state, or what this node knows of the cluster
+	staging  chan struct{}   // size 1: full while a large write is being proposed
+	caughtUp atomic.Bool     // with a leader or by ReadAhead, at some time since the start
+	whole    context.Context // ends with the first ReadAhead
+	setWhole context.CancelFunc
 	started  time.Time
 	vips     vipHistory
 }
 
 // New returns a Replica.
 func New(c Config) *Replica {
+	whole, setWhole := context.WithCancel(context.Background())
 	return &Replica{
 		name: c.Name, log: c.Logger, recorder: c.Recorder, machine: c.Machine, node: c.Node, changed: c.Changed,
-		staging: make(chan struct{}, 1), started: time.Now().Truncate(time.Millisecond),
+		staging: make(chan struct{}, 1), started: time.Now().Truncate(time.Millisecond), whole: whole, setWhole: setWhole,
 	}
 }
 
 // State returns this node's copy of the state, which may be stale. A restarted node that has only an early
-// snapshot, with drains and tokens of long ago, returns an empty state until it has caught up.
+// snapshot, with drains and tokens of long ago, returns an empty state until it has caught up. On half of a
+// pair, it may have changes that will be committed only when the peer returns.
 func (r *Replica) State() fsm.State {
 	if !r.caughtUp.Load() && r.node.Rewound() {
 		return fsm.State{}
 	}
-	return r.machine.State()
+	return r.machine.Newest()
+}
+
+// ReadAhead implements cluster.PairConfig.ReadAhead.
+func (r *Replica) ReadAhead(last uint64, read func(index uint64, entry *raft.Log) error) error {
+	if err := r.machine.ReadAhead(last, read); err != nil {
+		return err
+	}
+	r.caughtUp.Store(true)
+	r.setWhole()
+	return nil
 }
 
 // Changed returns a channel that is closed when the state, or what this node knows of the cluster, may have changed.
 // To miss no change, call Changed first.
 func (r *Replica) Changed() <-chan struct{} { return r.changed.Next() }
 
-// CatchUp waits until this node has heard from a leader and has applied all entries that
-// were committed by then. It returns false if ctx ends first.
+// CatchUp waits until State has every change that was acknowledged before this node started. A leader can tell, and
+// so can the log of half of a pair. It returns false if ctx ends first.
 func (r *Replica) CatchUp(ctx context.Context) bool {
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.whole, cancel)()
+	return r.followLeader(waiting) || ctx.Err() == nil
+}
+
+// followLeader waits until this node has heard from a leader and has applied all entries that
+// were committed by then. It returns false if ctx ends first.
+func (r *Replica) followLeader(ctx context.Context) bool {
 	for r.tryCatchUp(ctx) != nil {
 		select {
 		case <-ctx.Done():

@@ -23,7 +23,7 @@ const (
 // A node that is up to date counts from the moment it learns of the change. The nodes' clocks therefore do not
 // matter. Only a node that has started since the change uses the time of the change.
 func (r *Replica) UndoUnconfirmed(ctx context.Context, log *events.Log) error {
-	if !r.CatchUp(ctx) {
+	if !r.followLeader(ctx) {
 		return nil
 	}
 	state := r.machine.State()

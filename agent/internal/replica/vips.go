@@ -45,7 +45,7 @@ func (v *vipHistory) of(history []*fsm.Revision) []*api.VIPChange {
 // history, which also has automatic rollbacks, and writes whose answer was lost.
 func (r *Replica) ReportVIPs(ctx context.Context, log *events.Log) error {
 	since := r.started // earlier revisions were reported by an earlier run
-	if !r.CatchUp(ctx) {
+	if !r.followLeader(ctx) {
 		return nil
 	}
 	for seen := uint64(0); ; since = (time.Time{}) {
