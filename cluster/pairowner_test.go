@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+)
+
+func TestWhenTheRulesOfAPairApply(t *testing.T) {
+	wants, leaves, knowsNone := &hello{Pair: true}, &hello{Paired: true}, &hello{}
+	for name, tc := range map[string]struct {
+		pairing
+		want string
+	}{
+		"both want them":              {pairing{wanted: true, other: "b", answer: wants, committed: true}, "b"},
+		"the voters may still change": {pairing{wanted: true, other: "b", answer: wants}, ""},
+		"only this node":              {pairing{wanted: true, other: "b", answer: knowsNone, committed: true}, ""},
+		"only the other":              {pairing{other: "b", answer: wants, committed: true}, ""},
+		"the other never answered":    {pairing{wanted: true, other: "b", committed: true}, ""},
+		"a cold boot":                 {pairing{wanted: true, recorded: "b", other: "b"}, "b"},
+		"a cold boot without the key": {pairing{recorded: "b", other: "b"}, "b"},
+		"the other has dropped it":    {pairing{wanted: true, recorded: "b", other: "b", answer: leaves, majority: true}, "b"},
+		"this node has dropped it":    {pairing{recorded: "b", other: "b", answer: wants, majority: true}, "b"},
+		"both have, one is alone":     {pairing{recorded: "b", other: "b", answer: leaves}, "b"},
+		"both have":                   {pairing{recorded: "b", other: "b", answer: leaves, majority: true}, ""},
+		"the other is downgraded":     {pairing{wanted: true, recorded: "b", other: "b", answer: knowsNone}, ""},
+		"three voters":                {pairing{wanted: true, recorded: "b"}, ""},
+		"recovered":                   {pairing{wanted: true, recorded: "b", sole: true}, "b"},
+		"recovered, without the key":  {pairing{recorded: "b", sole: true}, ""},
+		"replaced":                    {pairing{wanted: true, recorded: "b", other: "c", answer: wants, committed: true}, "c"},
+		"replaced, without the key":   {pairing{wanted: true, recorded: "b", other: "c", answer: knowsNone, committed: true}, ""},
+	} {
+		if got := tc.peer(); got != tc.want {
+			t.Errorf("%s: the peer is %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+// half is a pairOwner with a clock of its own. It is also its Owner.
+type half struct {
+	nobody
+	p       *pairOwner
+	now     time.Duration
+	until   time.Duration
+	tenures []string
+	number  uint64
+}
+
+const halfLease = 300 * time.Millisecond
+
+func newHalf() *half {
+	h := &half{now: time.Hour}
+	h.p = &pairOwner{Owner: h, now: func() time.Duration { return h.now }, length: halfLease, peer: entry{ID: "b", Name: "d2"}}
+	h.p.machine = pair.New(halfLease, true, h.now, 0)
+	return h
+}
+
+func (h *half) Hold(until time.Duration) { h.until = until }
+
+func (h *half) Record(t Tenure) { h.tenures = append(h.tenures, fmt.Sprint(t.Rise, "/", t.Fall)) }
+
+// run ticks for d, and hears the peer unless that is nil. It reports whether the node served throughout.
+func (h *half) run(d time.Duration, peer *pair.Beacon) (served bool) {
+	served = true
+	for end := h.now + d; h.now < end; h.now += halfLease / 6 {
+		served = served && h.now < h.until
+		var heard []beacon.Message
+		if peer != nil {
+			h.number++
+			peer.Number, peer.Lease = h.number, halfLease
+			heard = append(heard, beacon.Message{Beacon: *peer, From: "b"})
+		}
+		h.p.decide(h.now, heard, true, true, true)
+		h.p.extend(1)
+	}
+	return served
+}
+
+// leased gives the node a majority lease, as the lease machine does.
+func (h *half) leased() Tenure {
+	t := Tenure{Term: 1, Rise: lease.Timers, Leased: h.now}
+	h.p.Record(t)
+	h.p.Hold(h.now + halfLease)
+	return t
+}
+
+func (h *half) grants() bool { return h.p.gate(halfLease, func() bool { return true }) }
+
+func (h *half) expect(t *testing.T, tenures ...string) {
+	t.Helper()
+	if !slices.Equal(h.tenures, tenures) {
+		t.Errorf("tenures %q, want %q", h.tenures, tenures)
+	}
+}
+
+func TestOneTenureWithAndWithoutAMajority(t *testing.T) {
+	h := newHalf()
+	tenure := h.leased()
+	served := h.run(halfLease, nil)
+	tenure.Ended, tenure.Fall = h.now, lease.Unheard
+	h.p.Record(tenure)
+	h.p.Hold(0)
+	if served = h.run(10*halfLease, nil) && served; !served || h.grants() {
+		t.Errorf("without a majority: served throughout %t, grants a lease %t", served, h.grants())
+	}
+	tenure = h.leased()
+	tenure.Ended, tenure.Fall = h.now, lease.Given
+	h.p.Record(tenure)
+	if h.until != 0 || !h.grants() {
+		t.Errorf("after a planned move: serves until %v, grants a lease %t", h.until, h.grants())
+	}
+	h.expect(t, "timers/", "timers/given")
+}
+
+func TestEndsOfServingAlone(t *testing.T) {
+	for want, end := range map[string]func(*half){
+		"alone/barred":  func(h *half) { h.p.setFitness(Fitness{Barred: true}.Bounded(), lease.WitnessClass) },
+		"alone/stalled": func(h *half) { h.now += 2 * halfLease; h.run(1, nil) },
+		"alone/yielded": func(h *half) { h.run(halfLease+halfLease/6, &pair.Beacon{State: pair.Claiming, HearsGateway: true}) },
+	} {
+		h := newHalf()
+		if h.run(10*halfLease, nil); !h.run(halfLease, nil) {
+			t.Fatal("it does not serve alone")
+		}
+		if end(h); h.now < h.until {
+			t.Errorf("%s: it still serves", want)
+		}
+		h.expect(t, "alone/", want)
+	}
+}
+
+// TestClaimOutlastsALongPromise grants a lease to a peer with a slower profile, which then falls silent.
+func TestClaimOutlastsALongPromise(t *testing.T) {
+	h := newHalf()
+	h.p.gate(20*halfLease, func() bool { return true })
+	if h.run(20*halfLease, nil); h.until != 0 {
+		t.Error("it serves within the peer's lease")
+	}
+	if h.run(10*halfLease, nil); h.now >= h.until {
+		t.Error("it never serves")
+	}
+}
