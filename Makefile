@@ -261,8 +261,8 @@ campaign-native: build ## faults that do not affect the whole host, RUNS times i
 		-exec "$(GUEST) --native --timeout 18000 --" ./e2e
 
 simulation: SCHEDULES = 10000000
-simulation: ## SCHEDULES fault schedules against the lease protocol, in simulated time; 10,000 of them are in test
-	LEASE_SCHEDULES=$(SCHEDULES) $(call report,testname) go test -json -count=1 -run '^TestSimulation' -timeout 5h ./cluster/lease
+simulation: ## SCHEDULES fault schedules against the lease protocol and the rules of a pair, in simulated time; 10,000 are in test
+	LEASE_SCHEDULES=$(SCHEDULES) PAIR_SCHEDULES=$(SCHEDULES) $(call report,testname) go test -json -count=1 -run '^TestSimulation' -timeout 5h ./cluster/lease ./cluster/internal/pair
 
 guest: ## what the tests need from the distribution
 	e2e/guest/install

@@ -125,7 +125,7 @@ func (m *Machine) decide(now time.Duration, backed bool) {
 	case yields && own.State == Serving:
 		// The permit runs out, unless the peer serves already (rule 8).
 		if m.PeerServes(now) && m.peer.HearsPeer && !backed && m.applies(shutAtOnce) {
-			own.State, m.until = Standby, now
+			own.State = Standby // m.until stays for rule 10: a pause may delay the fence
 		}
 	case yields || own.State == Standby && now < m.quiet:
 		own.State = Standby

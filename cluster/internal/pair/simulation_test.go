@@ -1,0 +1,165 @@
+package pair
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// profiles lists the leases that the hosts of one world choose from at each start.
+var profiles = [][]time.Duration{
+	{300 * ms},
+	{300 * ms},
+	{300 * ms},
+	{30 * ms},
+	{30 * ms},
+	{100 * ms},
+	{2000 * ms},
+	{300 * ms, 100 * ms},
+	{30 * ms, 100 * ms},
+	{2000 * ms, 300 * ms},
+	{300 * ms, 2000 * ms, 1000 * ms},
+}
+
+func oneOf[T any](w *world, choices ...T) T { return choices[w.rng.IntN(len(choices))] }
+
+// play runs one schedule: 100 L of faults, and then calm. It checks the guarantee throughout, and
+// with it that two owners become one within 4 L of a repair.
+func play(seed uint64, seeded fault, trace *strings.Builder) error {
+	leases := profiles[seed%uint64(len(profiles))]
+	w := newWorld(seed, seeded, leases...)
+	l, shortest := w.longest, slices.Min(leases)
+	w.trace, w.backdate = trace, w.rng.IntN(2) == 0
+	w.delay = oneOf(w, shortest/300, shortest/30, shortest/6)
+	pace := oneOf(w, l/2, 2*l, 6*l)
+	spared := oneOf(w, w.hosts[0], w.hosts[1], nil) // its link and gateway always work
+	for w.now < 100*l && w.err == nil {
+		w.run(w.upTo(pace))
+		w.strike(oneOf(w, w.hosts[0], w.hosts[1]), leases)
+		if spared != nil {
+			spared.out[link], spared.gatewayWorks = works, true
+		}
+		w.rewire()
+	}
+	if w.err != nil {
+		return w.err
+	}
+	return w.calm()
+}
+
+// strike does one thing to a host or to its side of the network.
+func (w *world) strike(h *host, leases []time.Duration) {
+	l := w.longest
+	switch w.rng.IntN(14) {
+	case 0, 1:
+		h.out = [paths]condition{broken, broken, broken}
+	case 2, 3:
+		for path := range h.out {
+			h.out[path] = oneOf(w, works, broken, broken, lossy, late)
+		}
+	case 4:
+		w.heal()
+	case 5:
+		h.gatewayWorks = !h.gatewayWorks
+	case 6, 7:
+		h.pause, h.stopAt = w.upTo(oneOf(w, l, 2*l, 8*l)), w.rng.IntN(steps)
+	case 8:
+		w.kill(h, w.upTo(oneOf(w, l/6, 4*l)))
+		h.lease = oneOf(w, leases...)
+	case 9, 10:
+		h.leads, h.peer.leads = w.rng.IntN(2) == 0, w.rng.IntN(8) == 0
+	case 11:
+		h.class = oneOf[uint8](w, 0, 0, 1, 2, NotReady)
+	case 12:
+		h.out[port] = oneOf(w, works, late)
+	case 13:
+		if !h.dead && h.step == readClock && w.now >= h.paused && h.Until() != 0 {
+			h.Release(h.clock(w.now))
+			h.leads, h.peer.leads, h.majority, h.backed = false, true, 0, 0
+			h.fence = min(h.fence, w.now)
+		}
+	}
+}
+
+// calm ends the faults, except that one host and the gateway may be lost for good. Then a host must
+// serve soon, and without a gap.
+func (w *world) calm() error {
+	l, h := w.longest, oneOf(w, w.hosts[0], w.hosts[1])
+	w.heal()
+	h.class, h.peer.class, h.leads, h.peer.leads = 0, oneOf[uint8](w, 0, 1, NotReady), false, false
+	h.pause, h.peer.pause = 0, 0
+	w.run(max(h.paused, h.peer.paused, h.next, h.peer.next) - w.now)
+	limit := 8 * l // late messages arrive for 4 L
+	if w.rng.IntN(2) == 0 {
+		w.kill(h.peer, forever)
+	}
+	if w.rng.IntN(2) == 0 {
+		h.gatewayWorks, h.peer.gatewayWorks = false, false
+		limit += 6*l + 3*askGap
+	} else {
+		limit += askGap
+	}
+	w.rewire()
+	began := w.now
+	w.run(limit + 5*l)
+	if w.err == nil && w.unserved > began+limit {
+		return fmt.Errorf("nobody serves at %v, although it is calm since %v", w.unserved, began)
+	}
+	return w.err
+}
+
+// TestSimulation runs fault schedules. PAIR_SCHEDULES sets their number, and PAIR_SEED the first
+// seed. A single schedule logs its ticks.
+func TestSimulation(t *testing.T) {
+	schedules, first := uint64(2000), uint64(1)
+	if n, err := strconv.ParseUint(os.Getenv("PAIR_SCHEDULES"), 10, 64); err == nil {
+		schedules = n
+	}
+	if n, err := strconv.ParseUint(os.Getenv("PAIR_SEED"), 10, 64); err == nil {
+		first = n
+	}
+	var trace *strings.Builder
+	if schedules == 1 {
+		trace = new(strings.Builder)
+		defer func() { t.Log(trace) }()
+	}
+	failed := 0
+	for seed := first; seed < first+schedules && failed < 10; seed++ {
+		if err := play(seed, fault{}, trace); err != nil {
+			failed++
+			t.Errorf("PAIR_SEED=%d PAIR_SCHEDULES=1: %v", seed, err)
+		}
+	}
+}
+
+// TestSimulationFindsSeededFaults covers the faults that soon break the guarantee. TestRules covers
+// every rule.
+func TestSimulationFindsSeededFaults(t *testing.T) {
+	for name, seeded := range map[string]fault{
+		"1 a wait of half a lease":      {without: fullWait},
+		"2 no restart after a stall":    {without: restartOnStall},
+		"3 a lapsed permit is renewed":  {without: lapse},
+		"4 older beacons count":         {without: ignoreOlder},
+		"4 sockets are emptied late":    {drainsLate: true},
+		"5 the hearer does not yield":   {without: hearerYields},
+		"the peer's lease is forgotten": {noPeerRecall: true},
+		"10 grants during the permit":   {without: withholdGrant},
+		"10 a claim outlives a grant":   {without: grantEndsClaim},
+		"longer leases are forgotten":   {noRecall: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const schedules = 10_000
+			for seed := range uint64(schedules) {
+				if err := play(seed, seeded, nil); err != nil && strings.HasPrefix(err.Error(), "both serve") {
+					t.Logf("seed %d: %v", seed, err)
+					return
+				}
+			}
+			t.Errorf("%d schedules keep the guarantee", schedules)
+		})
+	}
+}

@@ -1,0 +1,363 @@
+package pair
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+const ms = time.Millisecond
+
+// A fault is seeded to show that the simulation finds it: a rule that the machine lacks, or a
+// mistake of its caller.
+type fault struct {
+	without      rule
+	drainsLate   bool // it decides before it empties the sockets
+	noRecall     bool
+	noPeerRecall bool
+}
+
+// A condition is that of one direction of a path.
+type condition uint8
+
+const (
+	works condition = iota
+	broken
+	lossy
+	late
+)
+
+// The paths of beacons. Lease requests and grants take the port.
+const (
+	port = iota
+	link
+	viaGateway
+	paths
+)
+
+// The steps of a tick. A host can be paused before each of them.
+const (
+	readClock = iota
+	decide
+	send
+	extend
+	steps
+)
+
+// An arrival waits in a host's sockets from a true time on.
+type arrival struct {
+	at     time.Duration
+	beacon Beacon // without a number, it is the gateway's answer
+}
+
+// A leaseMessage is a request for the majority lease, or its grant.
+type leaseMessage struct {
+	at           time.Duration // true time
+	to           *host
+	grant        bool
+	run          uint64        // of the leader
+	sent, length time.Duration // by the leader's clock
+}
+
+// A host runs a Machine as the agent does.
+type host struct {
+	*Machine
+	peer         *host
+	id           int
+	rate         float64
+	offset       time.Duration
+	lease        time.Duration // of the next run
+	peerLease    time.Duration // on its disk
+	class        uint8
+	leads        bool // raft's choice is arbitrary: both may lead
+	out          [paths]condition
+	gatewayWorks bool
+
+	run    uint64
+	dead   bool
+	inbox  []arrival
+	step   int
+	read   time.Duration // the clock at the start of this tick
+	beacon Beacon
+	pause  time.Duration // the length of a pause that is due before the step stopAt
+	stopAt int
+
+	// By the host's clock.
+	majority, backed, promisedSelf, promisedPeer time.Duration
+	// True times.
+	next, paused, fence time.Duration
+}
+
+// A world is two hosts and the network between them, in simulated time.
+type world struct {
+	rng      *rand.Rand
+	seeded   fault
+	trace    *strings.Builder
+	now      time.Duration
+	hosts    [2]*host
+	messages []leaseMessage // by time
+	longest  time.Duration  // of all leases in this world
+	delay    time.Duration  // the longest on a path that works
+	backdate bool           // the runner dates beacons to the middle of the last interval
+
+	promised time.Duration // from when on the guarantee applies, if the network stays as it is
+	pathsOK  [2]time.Duration
+	routerOK [2]time.Duration
+	twice    time.Duration // the last time that both served
+	unserved time.Duration // the last time that neither did
+	err      error
+}
+
+func newWorld(seed uint64, seeded fault, leases ...time.Duration) *world {
+	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), seeded: seeded, longest: slices.Max(leases), delay: ms, twice: never}
+	w.pathsOK, w.routerOK, w.promised = [2]time.Duration{never, never}, [2]time.Duration{never, never}, never
+	for i := range w.hosts {
+		h := &host{id: i, lease: leases[i%len(leases)], peerLease: w.longest, gatewayWorks: true, dead: true}
+		h.rate = 1 + (w.rng.Float64()-0.5)/timing.Drift
+		if w.rng.IntN(2) == 0 { // otherwise it has just booted
+			h.offset = w.upTo(time.Hour)
+		}
+		h.next = w.upTo(h.lease / 6)
+		w.hosts[i] = h
+	}
+	w.hosts[0].peer, w.hosts[1].peer = w.hosts[1], w.hosts[0]
+	return w
+}
+
+func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.rng.Int64N(int64(d))) }
+
+func (h *host) clock(t time.Duration) time.Duration {
+	return h.offset + time.Duration(float64(t)*h.rate)
+}
+
+// kill ends the agent for a time. The kernel keeps the fence.
+func (w *world) kill(h *host, d time.Duration) {
+	h.dead, h.next, h.paused, h.pause = true, w.now+d, 0, 0
+}
+
+func (w *world) start(h *host) {
+	now, stored := h.clock(w.now), w.longest // the two began with one profile
+	if h.Machine != nil {
+		stored = h.Longest()
+		h.peerLease = cmp.Or(h.Peer().Lease, h.peerLease)
+	}
+	h.run++
+	h.Machine = New(h.lease, h.id == 0, now, h.run<<32)
+	h.without = w.seeded.without
+	w.recall(h, stored)
+	if !w.seeded.noPeerRecall {
+		h.RecallPeer(h.peerLease)
+	}
+	h.dead, h.step, h.majority, h.backed = false, readClock, 0, 0
+	h.promisedSelf, h.promisedPeer = now+w.longest, now+w.longest
+	h.inbox = slices.DeleteFunc(h.inbox, func(a arrival) bool { return a.at < w.now })
+}
+
+func (w *world) recall(h *host, lease time.Duration) {
+	if !w.seeded.noRecall {
+		h.Recall(lease)
+	}
+}
+
+// run lets d pass.
+func (w *world) run(d time.Duration) {
+	for end := w.now + d; ; {
+		h := w.hosts[0]
+		if h.peer.next < h.next {
+			h = h.peer
+		}
+		switch {
+		case len(w.messages) > 0 && w.messages[0].at < min(h.next, end):
+			m := w.messages[0]
+			w.messages = slices.Delete(w.messages, 0, 1)
+			w.advance(m.at)
+			w.deliver(m)
+		case h.next < end:
+			w.advance(h.next)
+			w.tick(h)
+		default:
+			w.advance(end)
+			return
+		}
+	}
+}
+
+// advance moves the clock, and checks the guarantee for every moment on the way.
+func (w *world) advance(to time.Duration) {
+	a, b := w.hosts[0].fence, w.hosts[1].fence
+	if both := min(a, b, to); both > w.now {
+		w.twice = both
+		if both > w.promised && w.err == nil {
+			w.err = fmt.Errorf("both serve at %v, although the guarantee applies since %v", both, max(w.promised, 0))
+		}
+	}
+	if max(a, b) < to {
+		w.unserved = to
+	}
+	w.now = to
+}
+
+// rewire follows each change of the network, to find out from when on the guarantee applies.
+func (w *world) rewire() {
+	since := func(t *time.Duration, ok bool) {
+		if *t = min(*t, w.now); !ok {
+			*t = forever
+		}
+	}
+	for i, h := range w.hosts {
+		since(&w.pathsOK[i], h.out[port] == works || h.out[link] == works)
+		since(&w.routerOK[i], h.gatewayWorks)
+	}
+	var slower time.Duration
+	if w.longest < askGap {
+		slower = askGap
+	}
+	w.promised = 4*w.longest + min(max(w.pathsOK[0], w.pathsOK[1]),
+		max(w.pathsOK[0], w.routerOK[0]+slower), max(w.pathsOK[1], w.routerOK[1]+slower))
+}
+
+func (w *world) heal() {
+	for _, h := range w.hosts {
+		h.out, h.gatewayWorks = [paths]condition{}, true
+	}
+	w.rewire()
+}
+
+// travel returns when a message arrives, if at all.
+func (w *world) travel(c condition) time.Duration {
+	switch {
+	case c == broken || c == lossy && w.rng.IntN(2) == 0:
+		return forever
+	case c == late:
+		return w.now + w.upTo(4*w.longest)
+	}
+	return w.now + w.upTo(w.delay)
+}
+
+func (w *world) tick(h *host) {
+	if h.dead {
+		w.start(h)
+	}
+	for ; h.step < steps; h.step++ {
+		if h.pause > 0 && h.step == h.stopAt {
+			h.next, h.paused, h.pause = w.now+h.pause, w.now+h.pause, 0
+			return
+		}
+		switch h.step {
+		case readClock:
+			h.read = h.clock(w.now)
+		case decide:
+			if !w.seeded.drainsLate {
+				w.drain(h)
+			}
+			h.beacon = h.Tick(h.read, h.class, h.read < h.backed)
+			if w.seeded.drainsLate {
+				w.drain(h)
+			}
+		case send:
+			w.send(h)
+		case extend:
+			w.hold(h)
+		}
+	}
+	if w.trace != nil {
+		fmt.Fprintf(w.trace, "%v d%d %+v, fence %v, paths %v, gateway %v\n", w.now, h.id, h.beacon, h.fence, h.out, h.gatewayWorks)
+	}
+	h.step, h.next = readClock, w.now+h.Interval()+w.upTo(h.Interval()/50)
+	if now := h.clock(w.now); h.leads && now >= h.promisedPeer {
+		h.promisedSelf = max(h.promisedSelf, now+h.own.Lease)
+		w.post(leaseMessage{at: w.travel(h.out[port]), to: h.peer, run: h.run, sent: now, length: h.own.Lease})
+	}
+}
+
+func (w *world) drain(h *host) {
+	heard, kept := h.read, 0
+	if w.backdate {
+		heard -= h.Interval() / 2
+	}
+	for i := range h.inbox {
+		switch a := &h.inbox[i]; {
+		case a.at > w.now:
+			h.inbox[kept] = *a
+			kept++
+		case a.beacon.Number == 0:
+			h.Gateway(h.read)
+		default:
+			h.Hear(heard, a.beacon)
+		}
+	}
+	h.inbox = h.inbox[:kept]
+}
+
+func (w *world) send(h *host) {
+	// Of the copies that arrive in time, only the first matters.
+	first := forever
+	for path, c := range h.out {
+		if path == viaGateway && (h.read < h.backed || !h.gatewayWorks || !h.peer.gatewayWorks) {
+			continue
+		}
+		if at := w.travel(c); c == late {
+			h.peer.receive(at, h.beacon)
+		} else {
+			first = min(first, at)
+		}
+	}
+	h.peer.receive(first, h.beacon)
+	if h.Ask(h.read) && h.gatewayWorks {
+		h.receive(w.travel(works), Beacon{})
+	}
+}
+
+func (h *host) receive(at time.Duration, b Beacon) {
+	if at != forever && !(h.dead && at < h.next) {
+		h.inbox = append(h.inbox, arrival{at, b})
+	}
+}
+
+// hold sets the fence to the later of the permit and the majority lease.
+func (w *world) hold(h *host) {
+	if until := max(h.Until(), h.majority); until > 0 {
+		h.fence = time.Duration(float64(until-h.offset)/h.rate) + timing.FenceLateness
+	} else if h.until != never { // an earlier run's fence stays
+		h.fence = min(h.fence, w.now+timing.FenceLateness)
+	}
+}
+
+func (w *world) post(m leaseMessage) {
+	if m.at == forever {
+		return
+	}
+	i := len(w.messages)
+	for i > 0 && w.messages[i-1].at > m.at {
+		i--
+	}
+	w.messages = slices.Insert(w.messages, i, m)
+}
+
+func (w *world) deliver(m leaseMessage) {
+	h := m.to
+	now := h.clock(w.now)
+	switch {
+	case h.dead:
+	case w.now < h.paused:
+		m.at = h.paused
+		w.post(m)
+	case m.grant:
+		if until := m.sent + m.length - m.length/timing.Drift - timing.FenceLateness; m.run == h.run && until > max(now, h.majority) {
+			h.majority, h.backed = until, until-m.length/2
+			h.Majority(until)
+			w.hold(h)
+		}
+	case now >= h.promisedSelf && h.MayGrant(now):
+		h.promisedPeer = max(h.promisedPeer, now+m.length)
+		w.recall(h, m.length)
+		h.Granted(now)
+		m.at, m.to, m.grant = w.travel(h.out[port]), h.peer, true
+		w.post(m)
+	}
+}
