@@ -100,7 +100,7 @@ WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|Trac
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
-	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- ./vip ./e2e \
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- ./vip ./cluster/internal/beacon ./e2e \
 		-test.parallel=6 '-test.run=$(or $(RUN),^TestKernel|$(WITHOUT_IPVS))'
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
