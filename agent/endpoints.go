@@ -51,7 +51,9 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node 
 
 // Services implements api.Agent.
 func (e endpoints) Services(ctx context.Context, query api.ServicesQuery) (api.ServicesReport, error) {
-	return traffic.Ask(ctx, e.node, e.State().Table(), query)
+	report, err := traffic.Ask(ctx, e.node, e.State().Table(), query)
+	report.Alone = e.Alone(ctx)
+	return report, err
 }
 
 // Why implements api.Agent.

@@ -87,6 +87,7 @@ type TableView struct {
 	Node     string        // the node that answered
 	Stale    bool          // the node's own copy, which may lack the newest writes
 	Age      time.Duration // of a stale view: time since the node last heard from a leader; negative: never
+	Alone    string        // the half of a pair that serves alone; see OnAlone
 }
 
 // Wait specifies which kernels must hold a write before it returns.

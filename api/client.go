@@ -109,6 +109,7 @@ func (c *Client) do(ctx context.Context, method, path string, header http.Header
 	sent := false
 	for try := 1; ; try++ {
 		answer, err := c.once(wait, method, target, header, body, out)
+		NoteAlone(ctx, answer.Get(headerAlone))
 		var p *Problem
 		if err == nil || errors.As(err, &p) {
 			return answer, afterSilence(p, sent && method != http.MethodGet, err)

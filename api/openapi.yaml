@@ -10,6 +10,10 @@ info:
     Any node answers any request. Each user who can open this socket can make every request. On the socket read.sock beside it, every
     user of the host can make the requests with GET, except those for tokens and backups.
 
+    While half of a pair serves alone, changes are refused with no-leader. A read of the table, the services, the history, a plan, the
+    tokens or a backup then has the header Ipvs-Ha-Alone, with the name of that director. It has every acknowledged change, but is not
+    linearizable: it may have changes whose outcome was unknown, and which the other half lacks.
+
     Other machines reach the API over TLS at the address in api.listen, with a token:
 
         curl --cacert api.pem -H 'Authorization: Bearer iha1_...' https://10.9.0.11:7402/v1/table
@@ -30,6 +34,7 @@ paths:
           headers:
             ETag: {description: "The revision in quotes.", schema: {type: string}}
             Ipvs-Ha-Node: {description: "The node that answered.", schema: {type: string}}
+            Ipvs-Ha-Alone: {description: "The half of a pair that serves alone. Missing otherwise.", schema: {type: string}}
             Ipvs-Ha-Age: {description: "For a stale table, the seconds since the node last heard from a leader, or 'never'.", schema: {type: string}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Table"}}
@@ -950,6 +955,7 @@ components:
     Plan:
       type: object
       properties:
+        alone: {type: string, description: "The half of a pair that serves alone. Missing otherwise."}
         vips: {$ref: "#/components/schemas/VIPChange"}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
     VIPChange:
@@ -1197,6 +1203,7 @@ components:
         time: {type: string, format: date-time, description: "When the active director read the counters of traffic. Missing if it has not read them yet."}
         total: {type: integer, description: "Services that match the query, with or without a fault, also above its limit."}
         trouble: {type: integer, description: "Those of total with a fault."}
+        alone: {type: string, description: "The half of a pair that serves alone. Missing otherwise."}
         services: {type: array, items: {$ref: "#/components/schemas/ServiceState"}}
     ServiceState:
       type: object

@@ -28,6 +28,7 @@ type Proposal struct {
 type Plan struct {
 	VIPs     *VIPChange `json:"vips,omitempty"` // nil: the addresses stay the same
 	Warnings []Warning  `json:"warnings,omitempty"`
+	Alone    string     `json:"alone,omitempty"` // the half of a pair that serves alone; see OnAlone
 }
 
 // VIPChange lists the virtual addresses that a change adds and removes, sorted.

@@ -101,6 +101,9 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 				defer cancel()
 				err = route.needs.check(r)
 			}
+			if err == nil && pattern != getStream { // its parts are read after the header was sent
+				ctx = OnAlone(ctx, func(director string) { w.Header().Set(headerAlone, director) })
+			}
 			if err == nil {
 				err = route.handle(w, r.WithContext(ctx))
 			}

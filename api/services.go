@@ -52,6 +52,7 @@ type ServicesReport struct {
 	Total    int            `json:"total"`         // services that match the query, with or without a fault, including those beyond its limit
 	Trouble  int            `json:"trouble"`       // those of Total with a fault
 	Services []ServiceState `json:"services"`
+	Alone    string         `json:"alone,omitempty"` // the half of a pair that serves alone; see OnAlone
 }
 
 // ServiceState is the state of a virtual service. Rates are averages over the last few seconds.

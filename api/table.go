@@ -51,7 +51,7 @@ func (c *Client) Table(ctx context.Context, stale bool) (TableView, error) {
 	if err != nil {
 		return TableView{}, err
 	}
-	view.Node = header.Get(headerNode)
+	view.Node, view.Alone = header.Get(headerNode), header.Get(headerAlone)
 	if view.Revision, err = parseETag(header.Get("ETag")); err != nil {
 		return TableView{}, err
 	}

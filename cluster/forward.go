@@ -16,6 +16,7 @@ const lateAnswer = 500 * time.Millisecond
 type forwarder struct {
 	*base
 	local   func(ctx context.Context, method string, body []byte) ([]byte, error) // when this node leads
+	alone   func() error                                                          // see Node.Alone
 	stopped <-chan struct{}                                                       // closed when Run returns
 }
 
@@ -25,6 +26,9 @@ type forwarder struct {
 func (f *forwarder) do(ctx context.Context, method string, body []byte, repeatable bool) ([]byte, error) {
 	deadline, asked := time.Now().Add(f.leaderTimeout()), ""
 	for {
+		if err := f.alone(); err != nil {
+			return nil, err
+		}
 		leader := f.raft.leader()
 		answer, err := f.try(ctx, leader, method, body)
 		if leader.ID != asked { // wait just as long for the next leader

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,7 +39,11 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(errOut)
-	err := root.ExecuteContext(ctx)
+	var alone atomic.Pointer[string]
+	err := root.ExecuteContext(api.OnAlone(ctx, func(director string) { alone.Store(&director) }))
+	if director := alone.Load(); director != nil && api.KindOf(err) != api.NoLeader { // that error says it already
+		fmt.Fprintf(errOut, "note: %s serves alone: this has every acknowledged change, and perhaps some whose outcome was unknown\n", *director)
+	}
 	var pending *pendingError
 	var stillActive *stillActiveError
 	var old *ipvsadm.Error

@@ -187,7 +187,8 @@ func getCommand(o *options) *cobra.Command {
 		Use:   "get [SERVICE...]",
 		Short: "Print the table, or some of its services",
 		Long: `Print the table, or only the services that you name by key or by name. The output includes every
-change committed so far. Any node can answer, as long as the cluster has a leader.
+change committed so far. Any node can answer, as long as the cluster has a leader, or half
+of a pair serves alone; a note on standard error then says so.
 
 --stale prints this node's own copy instead. It works without a leader, and reports the
 age of the copy on standard error.

@@ -107,3 +107,9 @@ func (n *Node) Divergence() *cluster.Divergence { return nil }
 
 // Rewound implements replica.Node.
 func (n *Node) Rewound() bool { return false }
+
+// Alone implements replica.Node.
+func (n *Node) Alone() error { return nil }
+
+// ReadAhead implements replica.Node.
+func (n *Node) ReadAhead() error { return nil }

@@ -33,16 +33,13 @@ func NewArchive(r *Replica, cluster string, authority [32]byte) Archive {
 	return a
 }
 
-// current returns the state with all committed writes, unless this node's copy is known to be wrong.
+// current returns the state with all acknowledged writes, unless this node's copy is known to be wrong.
 func (a Archive) current(ctx context.Context) (fsm.State, error) {
 	r := a.replica
 	if d := r.node.Divergence(); d != nil && d.Wrong {
 		return fsm.State{}, api.NewProblem(api.Refused, "the table on "+r.name+" is wrong: ask another node, and see ipvs-ha status")
 	}
-	if err := r.tryCatchUp(ctx); err != nil {
-		return fsm.State{}, reply.Problem(err)
-	}
-	return r.machine.State(), nil
+	return r.readBriefly(ctx)
 }
 
 // Backup implements api.Archiver.

@@ -48,7 +48,12 @@ func commitParts(ctx context.Context, entries [][]byte, done bool, propose func(
 	}
 	for lost, inDoubt := 0, false; ; {
 		index, result, err = propose(ctx, entries[next])
+		_, alone := errors.AsType[*cluster.AloneError](err)
 		switch {
+		case alone && inDoubt:
+			return 0, fsm.Result{}, fmt.Errorf("commit the new table: %w: the other director was lost meanwhile", cluster.ErrUnknown)
+		case alone:
+			return 0, fsm.Result{}, err
 		case errors.Is(err, fsm.ErrNotStaged) && lost < maxRestages:
 			lost++
 			next = min(result.Staged, last)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -14,11 +13,12 @@ import (
 
 // History implements api.Agent.
 func (r *Replica) History(ctx context.Context) ([]api.Revision, error) {
-	if err := r.tryCatchUp(ctx); err != nil {
-		return nil, reply.Problem(err)
+	state, err := r.readBriefly(ctx)
+	if err != nil {
+		return nil, err
 	}
 	var list []api.Revision
-	history := r.machine.State().History()
+	history := state.History()
 	vips := r.vips.of(history)
 	for i, h := range history {
 		one := api.Revision{Revision: h.Number, Time: h.Time, By: h.By, Node: h.Node, Message: h.Message, Confirm: h.Confirm, VIPs: vips[i]}
@@ -32,10 +32,11 @@ func (r *Replica) History(ctx context.Context) ([]api.Revision, error) {
 
 // RevisionChange implements api.Agent.
 func (r *Replica) RevisionChange(ctx context.Context, revision uint64) (api.TableChange, error) {
-	if err := r.tryCatchUp(ctx); err != nil {
-		return api.TableChange{}, reply.Problem(err)
+	state, err := r.readBriefly(ctx)
+	if err != nil {
+		return api.TableChange{}, err
 	}
-	history := r.machine.State().History()
+	history := state.History()
 	at := slices.IndexFunc(history, func(h *fsm.Revision) bool { return h.Number == revision })
 	switch {
 	case at < 0:

@@ -25,6 +25,8 @@ func (firstRelease) State() cluster.State {
 	return cluster.State{Members: []cluster.Member{{Name: "old"}}}
 }
 
+func (firstRelease) Alone() error { return nil }
+
 func (firstRelease) ReadIndex(context.Context) (uint64, error) { return 0, nil }
 
 func (f firstRelease) Propose(_ context.Context, entry []byte) (uint64, []byte, error) {

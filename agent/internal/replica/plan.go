@@ -31,10 +31,10 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	case p.Drain != nil:
 		c.Only, c.Request = nil, fsm.DrainServers{Add: []ipvs.Drain{*p.Drain}}
 	}
-	if err := r.awaitCommitted(ctx); err != nil {
-		return api.Plan{}, reply.Problem(err)
+	before, alone, err := r.read(ctx)
+	if err != nil {
+		return api.Plan{}, err
 	}
-	before := r.machine.State()
 	// One may plan the next change while the last awaits confirmation.
 	after, err := before.Preview(fsm.Command{ID: c.ID, Request: fsm.Confirm(before.Revision())})
 	if err == nil {
@@ -43,7 +43,9 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if err != nil {
 		return api.Plan{}, reply.Problem(err)
 	}
-	return r.foresee(ctx, before, after, p.Replace != nil && len(p.Only) == 0), nil
+	plan := r.foresee(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
+	plan.Alone = alone
+	return plan, nil
 }
 
 // foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.
@@ -77,7 +79,7 @@ func (r *Replica) askDirectors(ctx context.Context, q impact.Question) []impact.
 }
 
 func (r *Replica) askDirector(ctx context.Context, m cluster.Member, q impact.Question) (answer impact.Answer, silent string) {
-	if !m.Reachable {
+	if !m.Reachable || !m.Local && r.node.Alone() != nil { // a lost peer counts as reachable for a moment
 		return nil, "cannot be reached"
 	}
 	body, err := json.Marshal(q)

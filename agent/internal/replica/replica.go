@@ -27,6 +27,8 @@ type Node interface {
 	ReadIndex(ctx context.Context) (uint64, error)
 	Divergence() *cluster.Divergence
 	Rewound() bool
+	Alone() error
+	ReadAhead() error
 }
 
 // Config holds what a Replica needs.

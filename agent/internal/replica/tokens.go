@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/access"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 )
@@ -25,11 +24,12 @@ func NewTokenStore(r *Replica, status func(context.Context) (api.Status, error),
 
 // Tokens implements api.Agent.
 func (ts TokenStore) Tokens(ctx context.Context) ([]access.Token, error) {
-	if err := ts.replica.tryCatchUp(ctx); err != nil {
-		return nil, reply.Problem(err)
+	state, err := ts.replica.readBriefly(ctx)
+	if err != nil {
+		return nil, err
 	}
 	var list []access.Token
-	for _, t := range ts.replica.State().Tokens() {
+	for _, t := range state.Tokens() {
 		list = append(list, t.Token)
 	}
 	return list, nil
@@ -37,6 +37,9 @@ func (ts TokenStore) Tokens(ctx context.Context) ([]access.Token, error) {
 
 // CreateToken implements api.Agent.
 func (ts TokenStore) CreateToken(ctx context.Context, t api.NewToken) (access.Credential, error) {
+	if err := ts.replica.refuseAlone(); err != nil { // status would wait for the peer
+		return access.Credential{}, err
+	}
 	addresses := t.Addresses
 	if len(addresses) == 0 {
 		status, err := ts.status(ctx)

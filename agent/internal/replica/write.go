@@ -22,6 +22,9 @@ func (r *Replica) Write(ctx context.Context, w api.Write) (api.WriteResult, erro
 // write is Write. If restore is not nil, it is the request that brings w.Replace.
 func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (written api.WriteResult, err error) {
 	defer func(began time.Time) { r.recorder.Write(time.Since(began), err) }(time.Now())
+	if err := r.refuseAlone(); err != nil {
+		return api.WriteResult{}, err
+	}
 	command := fsm.Command{V: fsm.Version, ID: w.ID, By: w.By, IfRevision: w.IfRevision, Confirm: w.Confirm, Only: w.Only, Request: fsm.Edit(w.Changes)}
 	message := w.Message
 	switch {
@@ -79,6 +82,9 @@ var unfulfilled = map[string]string{
 // Propose checks and commits a command, and waits until this node has applied it. A state
 // machine that has reached index holds the result.
 func (r *Replica) Propose(ctx context.Context, command fsm.Command) (result fsm.Result, index uint64, err error) {
+	if err := r.refuseAlone(); err != nil {
+		return fsm.Result{}, 0, err
+	}
 	if err := r.check(ctx, command); err != nil {
 		return fsm.Result{}, 0, err
 	}
@@ -95,6 +101,10 @@ func (r *Replica) Propose(ctx context.Context, command fsm.Command) (result fsm.
 	}
 	return result, index, nil
 }
+
+// refuseAlone comes before the checks of a change. They use the committed state, which is old or empty on a node that
+// has started alone.
+func (r *Replica) refuseAlone() error { return reply.Problem(r.node.Alone()) }
 
 // Report commits health check verdicts, and waits until this node has applied them.
 func (r *Replica) Report(ctx context.Context, report fsm.Report) error {

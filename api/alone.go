@@ -1,0 +1,22 @@
+package api
+
+import "context"
+
+// headerAlone marks an answer that no leader has confirmed. It names the director that serves alone.
+const headerAlone = "Ipvs-Ha-Alone"
+
+type aloneKey struct{}
+
+// OnAlone returns a context for calls of a Client or an Agent. If such a call reads while half of a pair serves
+// alone, it calls note with the name of that director before it returns. The answer has every acknowledged change,
+// but is not linearizable: it may have changes whose outcome was unknown, and which the other half lacks.
+func OnAlone(ctx context.Context, note func(director string)) context.Context {
+	return context.WithValue(ctx, aloneKey{}, note)
+}
+
+// NoteAlone is how an Agent marks its answer; see OnAlone. It does nothing if director is "".
+func NoteAlone(ctx context.Context, director string) {
+	if note, ok := ctx.Value(aloneKey{}).(func(string)); ok && director != "" {
+		note(director)
+	}
+}
