@@ -56,8 +56,8 @@ type record struct {
 	Level int `json:"level,omitempty"`
 	// Peer is the other half of a pair, while its rules apply. See pairing.
 	Peer entry `json:"peer,omitzero"`
-	// PairLease is the longer lease of the two. The next run must wait as long for the peer's beacons.
-	PairLease time.Duration `json:"pair_lease,omitempty"`
+	// PairLeases are what the next run must know before it hears the peer.
+	PairLeases pairLeases `json:"pair_leases,omitzero"`
 }
 
 // A position is raft's term and the index of the newest committed entry.

@@ -109,11 +109,14 @@ func (n *Node) updatePair(answers map[string]hello) error {
 	case other.ID:
 		next = entry{ID: other.ID, Name: other.Name, Address: other.Address}
 	}
-	longest := n.pair.longestLease(rec.PairLease)
-	if next == rec.Peer && longest == rec.PairLease {
+	leases := n.pair.leases(rec.PairLeases)
+	if next.ID != rec.Peer.ID {
+		leases = pairLeases{}
+	}
+	if next == rec.Peer && leases == rec.PairLeases {
 		return nil
 	}
-	if _, err := n.identity.update(func(r *record) error { r.Peer, r.PairLease = next, longest; return nil }); err != nil {
+	if _, err := n.identity.update(func(r *record) error { r.Peer, r.PairLeases = next, leases; return nil }); err != nil {
 		return fmt.Errorf("record the other half of the pair: %w", err)
 	}
 	if next.ID == "" && rec.Peer.ID != "" {

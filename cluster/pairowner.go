@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -127,6 +128,7 @@ func (p *pairOwner) gate(length time.Duration, grant func() bool) (allowed bool)
 	if grant() {
 		p.granted, p.bound = now, max(p.bound, now+length-p.length)
 		if p.machine != nil {
+			p.machine.Recall(length)
 			p.machine.Granted(now)
 		}
 	}
@@ -147,14 +149,20 @@ func (p *pairOwner) hasMajority() bool {
 	return p.calm(p.now())
 }
 
-// longestLease returns the lease that the waits are based on, or otherwise if the rules do not apply.
-func (p *pairOwner) longestLease(otherwise time.Duration) time.Duration {
+// pairLeases differ from this node's lease during a change of profile. See pair.Machine.Recall and RecallPeer.
+type pairLeases struct {
+	Longest time.Duration `json:"longest"`
+	Peer    time.Duration `json:"peer"`
+}
+
+// leases returns the recorded ones, updated with what the machine knows.
+func (p *pairOwner) leases(recorded pairLeases) pairLeases {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.machine == nil {
-		return otherwise
+		return recorded
 	}
-	return p.machine.Longest()
+	return pairLeases{p.machine.Longest(), cmp.Or(p.machine.Peer().Lease, recorded.Peer)}
 }
 
 func (p *pairOwner) alone(now time.Duration) bool { return now >= p.majority && now < p.ownPermit() }

@@ -141,7 +141,7 @@ func TestClaimOutlastsALongPromise(t *testing.T) {
 	if h.run(20*halfLease, nil); h.until != 0 {
 		t.Error("it serves within the peer's lease")
 	}
-	if h.run(10*halfLease, nil); h.now >= h.until {
+	if h.run(200*halfLease, nil); h.now >= h.until {
 		t.Error("it never serves")
 	}
 }

@@ -96,7 +96,9 @@ func (r *pairRunner) setPeer(peer entry) {
 		p.machine, p.permit, p.peerAlone = nil, 0, false
 		if peer.ID != "" {
 			p.machine = pair.New(p.length, r.id < peer.ID, now, r.number)
-			p.machine.Recall(r.identity.get().PairLease)
+			leases := r.identity.get().PairLeases
+			p.machine.Recall(leases.Longest)
+			p.machine.RecallPeer(leases.Peer)
 		}
 		if now >= p.majority {
 			p.end(now, Tenure{Fall: lease.Stopped})
