@@ -41,7 +41,7 @@ export IPVS_HA_KERNEL = $(KERNEL)
 
 .NOTPARALLEL:
 .PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long
-.PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-packets bench-vips bench-order bench-join bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
+.PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' Makefile
@@ -97,6 +97,7 @@ install-test: build guest ## the deb on three Debian hosts with systemd: install
 # The e2e tests that need no ip_vs. make native runs them, and make e2e runs all others.
 WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|FenceIsIdle|FenceLapses|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedLinkLocal|TrackedPrimary|TrackedPrimaryBindsAll|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
+WITHOUT_IPVS := $(WITHOUT_IPVS)|PairFaults|PairWithIPv6Only|PairWithASecret|PairWithTwoInterfaces|PairPlannedMoves
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
@@ -191,6 +192,12 @@ bench-native: build ## failovers and idle directors in namespaces of this host, 
 	IPVS_HA_FENCE=$(FENCE) $(with-old) $(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
 		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
 
+bench-pair: build ## a pair beside a keepalived pair, RUNS times each fault, in namespaces of this host; needs no ip_vs; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-pair RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_RUNS=$(RUNS) $(on-lab) -run '^$$' -bench 'BenchmarkPair$$' -benchtime 1x -timeout 2h \
+		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
+
 # FENCE: default or nft. VIPS: 1 or 1000. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
 # make bench-packets FENCE=default VIPS=1 PART=droute_packet
 bench-packets: override PACE = 0
@@ -244,7 +251,7 @@ bench-health: build guest ## health checks compared with keepalived, and 10,000 
 	} | awk '/^[|]/ { rows = rows $$0 "\n"; next } { print; fflush() } END { printf "\n%s", rows }'
 
 # Tests that take longer in a campaign, or run only there.
-CAMPAIGN := ^(TestOneOwner|TestOneOwnerInMachineFaults|TestProbeSeesTwoOwners|TestNoNeedlessMoveWhenBusy|TestNoNeedlessMoveWithLoss|TestAllStartAtOnce|TestFarBehind|TestHeldConnections|TestReturningStandbyMovesNothing|TestDemo|TestTakeoverByNewHosts|TestTakeoverOnTheSameHosts|TestManyVIPs|TestRollingRestart|TestDirectorsAreRealServers|TestStandbyMissesAServer|TestFourStartAtOnce|TestWipedNodeComesBack|TestWipedMajorityFoundsNoSecondCluster|TestRemovedNodeComesBackOnlyAsANewOne|TestAddressChangesWithoutCeremony|TestWarm.*|TestColdJoin|TestUnnoticed.*)$$
+CAMPAIGN := ^(TestOneOwner|TestOneOwnerInMachineFaults|TestProbeSeesTwoOwners|TestNoNeedlessMoveWhenBusy|TestNoNeedlessMoveWithLoss|TestAllStartAtOnce|TestFarBehind|TestHeldConnections|TestReturningStandbyMovesNothing|TestDemo|TestTakeoverByNewHosts|TestTakeoverOnTheSameHosts|TestTakeoverByAPair|TestManyVIPs|TestRollingRestart|TestDirectorsAreRealServers|TestStandbyMissesAServer|TestFourStartAtOnce|TestWipedNodeComesBack|TestWipedMajorityFoundsNoSecondCluster|TestRemovedNodeComesBackOnlyAsANewOne|TestAddressChangesWithoutCeremony|TestWarm.*|TestColdJoin|TestUnnoticed.*)$$
 campaign: RUNS = 50
 campaign: build ## every fault RUNS times, in about an hour; prints a table
 	$(with-keepalived) && \
@@ -254,7 +261,7 @@ campaign: build ## every fault RUNS times, in about an hour; prints a table
 
 # One profile, 50 times: make campaign-native PROFILE=fast RUNS=50
 # One test: make campaign-native RUN=TestUnnoticedMoves RUNS=100
-NATIVE := TestOneOwnerInEachProfile|TestNoNeedlessMoveWithVIPs|TestUnnoticedMoves
+NATIVE := TestOneOwnerInEachProfile|TestPairInEachProfile|TestNoNeedlessMoveWithVIPs|TestUnnoticedMoves
 campaign-native: build ## faults that do not affect the whole host, RUNS times in each profile, in namespaces of this host; prints a table
 	IPVS_HA_BENCH_COMMAND='make campaign-native RUNS=$(RUNS)$(if $(PROFILE), PROFILE=$(PROFILE))' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_RUNS=$(RUNS) $(on-lab) -v -parallel 4 -timeout 5h -run '^($(or $(RUN),$(NATIVE)))$$/^($(or $(PROFILE),.*))$$' \

@@ -177,16 +177,21 @@ func (p *pairLab) awaitClients(clients ...string) {
 	p.t.Helper()
 	for _, client := range clients {
 		for _, vip := range p.vips {
-			p.await(fmt.Sprintf("echo from %s to %s", vip, client), func() error {
-				conn, err := connect(client, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
-				if err != nil {
-					return err
-				}
-				defer conn.Close()
-				return ping(conn, 1, attemptTime)
-			})
+			p.awaitEcho(client, vip)
 		}
 	}
+}
+
+func (l *lab) awaitEcho(client, vip string) {
+	l.t.Helper()
+	l.await(fmt.Sprintf("echo from %s to %s", vip, client), func() error {
+		conn, err := connect(client, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		return ping(conn, 1, attemptTime)
+	})
 }
 
 // between returns the requests that were sent in this time, and accepted.

@@ -1,0 +1,187 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	firewalled event = "firewall on the cluster port and VRRP"
+	oneWayLoss event = "owner to standby lost"
+
+	// duelFault is how long each fault lasts. keepalived takes over after 3.6 s at most.
+	duelFault = 4200 * time.Millisecond
+)
+
+// duellist is a pair of directors of either system, with a gateway.
+type duellist struct {
+	system
+	title   string
+	network *pairLab
+	client  string
+
+	// The current run.
+	come   *newcomers
+	struck time.Time
+	mend   func()
+
+	rounds map[event][]duelRound
+}
+
+// duelRound is the result of one fault.
+type duelRound struct {
+	gap           time.Duration // between served connections
+	during, after bool          // two owners during the fault, and at the repair
+}
+
+// BenchmarkPair compares a pair with a keepalived pair, both with default settings. They suffer each fault at
+// the same time, so that other load on the machine hits both alike. It prints tables for docs/benchmarks.md,
+// and fails if the pair has two owners, or more than a quarter of keepalived's gap after the loss of a host.
+func BenchmarkPair(b *testing.B) {
+	n, err := strconv.Atoi(os.Getenv("IPVS_HA_RUNS"))
+	if err != nil || n < 1 {
+		b.Fatalf("IPVS_HA_RUNS=%s: must be a number of runs", os.Getenv("IPVS_HA_RUNS"))
+	}
+	hurry(b)
+	b.ReportMetric(0, "ns/op")
+	idles := idlePair(b, "two voters without `cluster.pair`", ", allow_two_voters: true") + idlePair(b, "a pair", ", pair: true")
+
+	p := newPairLab(b)
+	p.vips = []string{pairVIP}
+	l := newLab(b, "k1", "k2")
+	l.vipOnly = true
+	for _, n := range l.nodes {
+		l.serve(n.ns)
+	}
+	ours, theirs := newDuellist("ipvs-ha", p, p), newDuellist("keepalived", l.keepalived("1"), l.routed())
+	events := []event{hostLoss, kill9, sigstop, firewalled, oneWayLoss}
+	defer printDuel(b, events, idles, ours, theirs)
+	for _, what := range events {
+		for i := range n {
+			ours.prepare()
+			theirs.prepare()
+			if what == hostLoss { // keepalived's gap depends on the time since its last advertisement
+				time.Sleep(time.Duration(i) * time.Second / time.Duration(n))
+			}
+			theirs.begin(what)
+			ours.begin(what)
+			time.Sleep(duelFault)
+			endDuel(what, theirs, ours)
+		}
+		if during, after := ours.twoOwners(what); during+after > 0 {
+			b.Errorf("%s: the pair had two owners in %d runs, and at %d repairs", what, during, after)
+		}
+	}
+	gap, _ := ours.gaps(hostLoss)
+	if limit, _ := theirs.gaps(hostLoss); gap > limit/4 {
+		b.Errorf("%s: the median gap is %v, more than a quarter of keepalived's %v", hostLoss, gap, limit)
+	}
+}
+
+// idlePair returns a row with the processor time of two idle directors, which have these keys of "cluster".
+func idlePair(b *testing.B, title, keys string) string {
+	p := newPairLab(b)
+	p.vips = []string{pairVIP}
+	for _, n := range p.nodes {
+		n.cluster = keys
+	}
+	p.start()
+	defer p.killAll()
+	shares := idleShares(p)
+	return fmt.Sprintf("| %s | %.2f %% | %.2f %% |\n", title, shares[0], shares[1])
+}
+
+func newDuellist(title string, s system, network *pairLab) *duellist {
+	d := &duellist{system: s, title: title, network: network, client: network.prefix + "c2", rounds: map[event][]duelRound{}}
+	network.host(d.client, "10.9.0.51")
+	s.start()
+	return d
+}
+
+// prepare starts the probe and the client.
+func (d *duellist) prepare() {
+	p := d.network
+	p.runIn(d.client, "ip", "neighbour", "flush", "all") // no run pays for the one before
+	p.probe = p.newProbe(pairVIP)
+	d.come = p.newcomers(d.client, newcomerInterval, netip.MustParseAddrPort(pairVIP+":80"))
+	p.awaitServing(d.owner())
+	d.come.awaitServed(p.lab, time.Now())
+}
+
+func (d *duellist) begin(what event) {
+	p, a := d.network, d.owner()
+	d.struck = time.Now()
+	switch what {
+	case firewalled:
+		d.mend = p.firewall()
+	case oneWayLoss:
+		d.mend = ownerUnheard(p, a, p.others(a)[0])
+	default:
+		d.strike(what, a)
+		d.mend = func() { d.heal(what, a) }
+	}
+}
+
+// endDuel ends the fault, and records the results.
+func endDuel(what event, all ...*duellist) {
+	rounds, mended := make([]duelRound, len(all)), make([]time.Time, len(all))
+	for i, d := range all {
+		served := d.come.awaitServed(d.network.lab, time.Now())
+		rounds[i].gap, _ = d.come.gap(d.struck, served)
+		mended[i] = time.Now()
+		d.mend()
+	}
+	for i, d := range all {
+		d.come.close()
+		d.awaitWhole()
+		probe := d.network.probe
+		probe.close()
+		_, during := movesOf(probe.between(d.struck, mended[i]))
+		_, total := probe.moves()
+		rounds[i].during, rounds[i].after = during > 0, total > during
+		d.rounds[what] = append(d.rounds[what], rounds[i])
+	}
+}
+
+func (d *duellist) gaps(what event) (median, worst time.Duration) {
+	var all []time.Duration
+	for _, r := range d.rounds[what] {
+		all = append(all, r.gap)
+	}
+	return middle(all)
+}
+
+// twoOwners returns the number of runs with two owners.
+func (d *duellist) twoOwners(what event) (during, after int) {
+	for _, r := range d.rounds[what] {
+		if r.during {
+			during++
+		}
+		if r.after {
+			after++
+		}
+	}
+	return during, after
+}
+
+func printDuel(b *testing.B, events []event, idles string, all ...*duellist) {
+	var rows strings.Builder
+	for _, what := range events {
+		for _, d := range all {
+			if runs := len(d.rounds[what]); runs > 0 {
+				median, worst := d.gaps(what)
+				during, after := d.twoOwners(what)
+				fmt.Fprintf(&rows, "| %s | %s | %d | %d ms | %d ms | %d | %d |\n", what, d.title, runs, median.Milliseconds(), worst.Milliseconds(), during, after)
+			}
+		}
+	}
+	fmt.Printf("\n%s, `%s`, Linux %s on a %s, host: %s\n\n", time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"),
+		fileText(b, "/proc/sys/kernel/osrelease"), processor(b), os.Getenv("IPVS_HA_BENCH_HOST"))
+	fmt.Printf("| fault | system | runs | gap: median | worst | runs with two owners: in the fault | at the repair |\n|---|---|---|---|---|---|---|\n%s\n", &rows)
+	fmt.Printf("| idle | active | standby |\n|---|---|---|\n%s\n", idles)
+}

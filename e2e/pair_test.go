@@ -1,0 +1,198 @@
+package e2e_test
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+const (
+	defaultLease = 300 * time.Millisecond
+	// healGrace is how much longer than the guaranteed four leases a busy machine may need to end a split.
+	healGrace = 2 * time.Second
+)
+
+// TestPairFaults injects each fault on a pair with default settings.
+func TestPairFaults(t *testing.T) {
+	alongside(t)
+	for _, f := range pairFaults {
+		t.Run(f.name, func(t *testing.T) {
+			alongside(t)
+			p, _, _ := startPair(t)
+			p.endure(f, defaultLease)
+		})
+	}
+}
+
+// TestPairInEachProfile does the same with each profile.
+func TestPairInEachProfile(t *testing.T) {
+	onlyInCampaign(t)
+	n, _ := runs(t)
+	for _, profile := range []string{"rack", "fast", "lan", "wan"} {
+		t.Run(profile, func(t *testing.T) {
+			timings, err := timing.ByName(profile)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, f := range pairFaults {
+				t.Run(f.name, func(t *testing.T) {
+					alongside(t)
+					p := newPairLab(t)
+					for _, n := range p.nodes {
+						n.cluster += ", profile: " + profile
+					}
+					if err := p.nodes[0].accepts(); err != nil {
+						t.Skip(err)
+					}
+					p.startWatched()
+					for range n {
+						p.endure(f, timings.Lease)
+					}
+				})
+			}
+		})
+	}
+}
+
+// endure injects a fault and ends it. It checks who serves during the fault and afterwards, that the clients are
+// served, and that there are two owners only where and while the guarantee allows them.
+func (p *pairLab) endure(f pairFault, lease time.Duration) {
+	p.t.Helper()
+	// A busy machine stalls for longer than a short lease, and the VIPs may then move at any time.
+	steady := lease >= defaultLease
+	a, b := p.awaitCalm()
+	struck := time.Now()
+	mend := sync.OnceFunc(f.strike(p, a, b))
+	defer mend()
+
+	server, since, lasts := a, struck, 10*lease // longer than the wait of a standby in doubt
+	switch f.serves {
+	case standbyTakesOver:
+		if steady {
+			p.awaitServing(b)
+		}
+		server, since, lasts = b, time.Now(), 4*lease
+	case bothServe:
+		p.awaitTwoOwners(struck)
+		steady, lasts = false, 4*lease
+	}
+	time.Sleep(lasts)
+	p.awaitClients(p.near)
+	if !f.noGateway {
+		p.awaitClients(p.far)
+	}
+	if steady && f.split {
+		p.checkNoGap(server, since)
+	}
+
+	mend()
+	guaranteed := time.Now().Add(4 * lease)
+	p.awaitCalm()
+	if !f.split {
+		guaranteed = struck
+	} else if late := time.Since(guaranteed); late > 0 {
+		guaranteed = guaranteed.Add(min(late, healGrace))
+	}
+	time.Sleep(max(0, time.Until(guaranteed)) + 3*lease) // leadership may follow the owner after two leases
+	owner, _ := p.awaitCalm()
+	p.checkOneOwner(guaranteed, time.Now())
+	switch {
+	case !steady:
+	case owner != server:
+		p.logs()
+		p.t.Errorf("%s: %s serves after the repair, but %s did before", f.name, owner.name, server.name)
+	case !f.split:
+		p.checkNoGap(server, since) // not even when the peer returns
+	}
+	for _, probe := range p.probes() {
+		probe.forget()
+	}
+}
+
+func (p *pairLab) awaitTwoOwners(since time.Time) {
+	p.t.Helper()
+	for _, probe := range p.probes() {
+		p.await(fmt.Sprintf("two owners of %s", probe.vip), func() error {
+			if _, overlap := movesOf(probe.between(since, time.Now())); overlap == 0 {
+				return fmt.Errorf("only %q", probe.owner())
+			}
+			return nil
+		})
+	}
+}
+
+// TestPairWithIPv6Only needs the gateway twice: as the only path, and as the witness that a director is not cut off.
+func TestPairWithIPv6Only(t *testing.T) {
+	alongside(t)
+	p := newPairLab(t)
+	p.vips = []string{pairVIP6}
+	for _, n := range p.nodes {
+		p.runIn(n.ns, "ip", "-4", "address", "flush", "dev", "eth0")
+		n.address = strings.Replace(n.address, "10.9.0.", "2001:db8::", 1)
+		n.join = "2001:db8::11, 2001:db8::12"
+	}
+	p.startWatched()
+	p.endure(separated, defaultLease)
+	p.endure(ownerDeaf, defaultLease)
+}
+
+// TestPairWithASecret uses the link and the gateway as the only path in turn.
+func TestPairWithASecret(t *testing.T) {
+	alongside(t)
+	p := newPairLab(t)
+	secret := p.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
+	for _, n := range p.nodes {
+		n.cluster += secret
+	}
+	p.startWatched()
+	for _, f := range []pairFault{walled, separated, ownerLost} {
+		p.endure(f, defaultLease)
+	}
+}
+
+// TestPairWithTwoInterfaces checks that the second one carries beacons too, and that its VIP moves with the others.
+func TestPairWithTwoInterfaces(t *testing.T) {
+	alongside(t)
+	const vip = "10.1.0.100"
+	p := newPairLab(t)
+	inside, client := p.bridge+"i", p.prefix+"i"
+	p.addBridge(inside)
+	p.namespace(client)
+	p.link(inside, client, "eth0", "10.1.0.60/24")
+	p.neverAskAgain(client, "eth0")
+	for i, n := range p.nodes {
+		p.link(inside, n.ns, "eth1", fmt.Sprintf("10.1.0.%d/24", 11+i))
+		n.config = "vip: {interface: eth0, networks: {inside: eth1}}\n"
+	}
+	a, _ := p.startWatched()
+	a.mustApply(tableOfVIPs(p.vips...)+"  - {address: "+vip+", network: inside}\n", "apply", "-f", "-", "--wait", "all")
+	p.awaitEcho(client, vip)
+
+	p.endure(pairFault{name: "only eth1 connects them", strike: separate(bySwitch, byGateway)}, defaultLease)
+	p.endure(pairFault{name: ownerLost.name, serves: standbyTakesOver, strike: func(p *pairLab, a, b *node) func() {
+		mend := ownerLost.strike(p, a, b)
+		p.awaitEcho(client, vip)
+		return mend
+	}}, defaultLease)
+}
+
+// TestPairPlannedMoves checks that leadership does not follow the former owner back.
+func TestPairPlannedMoves(t *testing.T) {
+	alongside(t)
+	p, a, b := startPair(t)
+	for _, what := range []event{transfer, transfer, drain, upgrade} {
+		p.strike(what, a)
+		p.awaitServing(b)
+		since := time.Now()
+		time.Sleep(4 * defaultLease)
+		p.heal(what, a)
+		p.awaitCalm()
+		p.checkNoGap(b, since)
+		a, b = b, a
+	}
+	p.checkOneOwner(time.Time{}, time.Now())
+}

@@ -1,0 +1,115 @@
+package e2e_test
+
+import (
+	"slices"
+	"syscall"
+)
+
+// A pairStrike injects a fault while a owns the VIPs and b is the standby, and returns a function that ends it.
+type pairStrike func(p *pairLab, a, b *node) (mend func())
+
+// pairFault is a row of the table of faults in docs/pairs.md.
+type pairFault struct {
+	name   string // becomes part of paths in YAML, so it has no comma
+	strike pairStrike
+	serves serving // during the fault, for the clients; the same director serves afterwards
+	// No beacons pass, so both may serve until just after the repair. The probes see that during the
+	// fault only if they reach both.
+	split     bool
+	noGateway bool // the client behind it cannot be served
+}
+
+type serving int
+
+const (
+	ownerStays serving = iota
+	standbyTakesOver
+	bothServe
+)
+
+var (
+	ownerLost = pairFault{name: "the owner's host is lost", strike: ofOwner(powerCut), serves: standbyTakesOver}
+	walled    = pairFault{name: "a firewall drops the cluster port", strike: func(p *pairLab, _, _ *node) func() { return p.firewall() }}
+	separated = pairFault{name: "isolated but for the gateway", strike: separate(bySwitch)}
+	ownerDeaf = pairFault{name: "the owner receives nothing", strike: ofOwner(deafened), serves: standbyTakesOver, split: true}
+)
+
+var pairFaults = []pairFault{
+	ownerLost,
+	{name: "the owner's cable is pulled", strike: ofOwner(unplugged), serves: standbyTakesOver},
+	{name: "the standby's host is lost", strike: ofStandby(powerCut)},
+	{name: "kill -9", strike: ofOwner(killed), serves: standbyTakesOver},
+	{name: "SIGSTOP", strike: ofOwner(stopped), serves: standbyTakesOver},
+	walled,
+	{name: "owner to standby lost on all paths", strike: ownerUnheard, serves: standbyTakesOver},
+	{name: "standby to owner lost on all paths", strike: func(p *pairLab, a, b *node) func() { return ownerUnheard(p, b, a) }},
+	separated,
+	{name: "isolated and not routed", strike: separate(bySwitch, byGateway), serves: bothServe, split: true},
+	{name: "the owner is cut off with carrier", strike: ofOwner(walledIn), serves: standbyTakesOver, split: true},
+	ownerDeaf,
+	{name: "the standby receives nothing", strike: ofStandby(deafened), split: true},
+	{name: "the gateway is dead", strike: withoutGateway(), noGateway: true},
+	{name: "the gateway and the standby are dead", strike: withoutGateway(ofStandby(powerCut)), noGateway: true},
+	{name: "the gateway and the owner are dead", strike: withoutGateway(ofOwner(powerCut)), serves: standbyTakesOver, noGateway: true},
+	{name: "the standby boots alone", strike: bootsAlone, serves: standbyTakesOver},
+	{name: "planned stop of the owner", strike: ofOwner(terminated), serves: standbyTakesOver},
+}
+
+func ofOwner(strike func(*lab, *node) func()) pairStrike {
+	return func(p *pairLab, a, _ *node) func() { return strike(p.lab, a) }
+}
+
+func ofStandby(strike func(*lab, *node) func()) pairStrike {
+	return func(p *pairLab, _, b *node) func() { return strike(p.lab, b) }
+}
+
+func unplugged(l *lab, n *node) func() {
+	l.cable(n.ns, "down")
+	return func() { l.cable(n.ns, "up") }
+}
+
+func powerCut(l *lab, n *node) func() {
+	plug := unplugged(l, n)
+	n.kill(syscall.SIGKILL)
+	return func() { plug(); n.start() }
+}
+
+func terminated(_ *lab, n *node) func() {
+	n.kill(syscall.SIGTERM)
+	return n.start
+}
+
+func deafened(l *lab, n *node) func() { return l.drop("oifname " + n.ns) }
+
+func walledIn(l *lab, n *node) func() { return l.drop("oifname "+n.ns, "iifname "+n.ns) }
+
+func ownerUnheard(p *pairLab, a, b *node) func() {
+	return p.drop(p.oneWay(a, b, bySwitch, byGateway)...)
+}
+
+func separate(paths ...beaconPath) pairStrike {
+	return func(p *pairLab, _, _ *node) func() { return p.drop(p.bothWays(paths...)...) }
+}
+
+// withoutGateway injects the other faults after the gateway has died, and ends them first.
+func withoutGateway(others ...pairStrike) pairStrike {
+	return func(p *pairLab, a, b *node) func() {
+		p.cable(p.gateway, "down")
+		mends := []func(){func() { p.cable(p.gateway, "up") }}
+		for _, strike := range others {
+			mends = append(mends, strike(p, a, b))
+		}
+		return func() {
+			for _, mend := range slices.Backward(mends) {
+				mend()
+			}
+		}
+	}
+}
+
+func bootsAlone(p *pairLab, a, b *node) func() {
+	boot := powerCut(p.lab, b)
+	mend := powerCut(p.lab, a)
+	boot()
+	return mend
+}
