@@ -28,6 +28,8 @@ func (l *log) propose(_ context.Context, entry []byte) (uint64, fsm.Result, erro
 	switch fate {
 	case "no leader":
 		return 0, fsm.Result{}, fmt.Errorf("propose: %w", cluster.ErrNoLeader)
+	case "alone":
+		return 0, fsm.Result{}, &cluster.AloneError{}
 	case "lost":
 		return 0, fsm.Result{}, fmt.Errorf("propose: %w", cluster.ErrUnknown)
 	}
@@ -98,6 +100,10 @@ func TestPartsOutcome(t *testing.T) {
 				return ""
 			}
 			return "lost"
+		}, cluster.ErrUnknown, cluster.ErrNoLeader},
+		{"the peer is lost before the commit", entries, func(n int) string { return map[int]string{last: "alone"}[n] }, cluster.ErrNoLeader, cluster.ErrUnknown},
+		{"the peer is lost during the commit", entries, func(n int) string {
+			return map[int]string{last: "lost", last + 1: "alone"}[n]
 		}, cluster.ErrUnknown, cluster.ErrNoLeader},
 		{"an old revision", largeEntries(t, "a", &stale), func(int) string { return "" }, fsm.ErrConflict, nil},
 	} {

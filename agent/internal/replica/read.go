@@ -13,12 +13,11 @@ import (
 // Table implements api.Agent. By default the read is linearizable, unless half of a pair serves alone: the result
 // contains every write that was committed before the call. A stale read returns this node's own copy.
 func (r *Replica) Table(ctx context.Context, stale bool) (api.TableView, error) {
-	if d := r.node.Divergence(); !stale && d != nil && d.Wrong {
-		return api.TableView{}, api.NewProblem(api.Refused, "the table on "+r.name+" is wrong: ask another node, and see ipvs-ha status; --stale shows it anyway")
-	}
 	read := r.read
 	if stale {
 		read = r.readOwn
+	} else if d := r.node.Divergence(); d != nil && d.Wrong {
+		return api.TableView{}, api.NewProblem(api.Refused, "the table on "+r.name+" is wrong: ask another node, and see ipvs-ha status; --stale shows it anyway")
 	}
 	state, alone, err := read(ctx)
 	if err != nil {
