@@ -48,7 +48,7 @@ type balancer struct {
 }
 
 // openBalancer opens this host's kernel, reads what a previous run recorded, and builds each part from earlier ones.
-func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node peers.Node, r *replica.Replica, e *events.Log) (*balancer, error) {
+func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node peers.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter) (*balancer, error) {
 	k, err := openKernel(ctx, opts)
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 		Logger:        log.With("part", "reconcile"),
 	})
 	if err == nil {
-		b.path, err = openPath(cfg, opts, k, node)
+		b.path, err = openPath(cfg, opts, k, node, prompter)
 	}
 	if err != nil {
 		return nil, errors.Join(err, k.close())

@@ -64,7 +64,7 @@ func (k hostKernel) onHost() bool { return k.client != nil }
 
 // openPath chooses how traffic finds this host. The node takes no VIPs if the configuration has no
 // interface for VIPs, or if the agent does not use this host's kernel.
-func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node) (ingress.Path, error) {
+func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node, prompter *vip.Prompter) (ingress.Path, error) {
 	if opts.VIPs != nil {
 		return ingress.NewLayer2(cfg.VIP, opts.VIPs, node, opts.Logger), nil
 	}
@@ -77,6 +77,8 @@ func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node) (
 		Allow:   cfg.VIP.Allow,
 		DataDir: cfg.DataDir,
 		Logger:  opts.Logger.With("part", "vip"),
+
+		Prompter: prompter,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("own VIPs: %w", err)

@@ -22,6 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
+	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // Agent is one node. It builds the parts, connects them, and serves requests from its peers.
@@ -35,7 +36,8 @@ type Agent struct {
 	collector *events.Collector
 	tenure    *tenure.Watcher
 	reporter  *status.Reporter
-	balancer  *balancer // nil on a witness
+	prompter  vip.Prompter // from the rules of a pair to the keeper
+	balancer  *balancer    // nil on a witness
 }
 
 // open builds the parts of the agent that cfg describes. It starts nothing.
@@ -52,7 +54,7 @@ func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.
 	a.collector = events.NewCollector(a.node, a.events)
 	var reported status.Director
 	if cfg.Role == configs.Director {
-		b, err := openBalancer(ctx, cfg, opts, a.node, a.replica, a.events)
+		b, err := openBalancer(ctx, cfg, opts, a.node, a.replica, a.events, &a.prompter)
 		if err != nil {
 			return nil, errors.Join(err, a.node.Close())
 		}
@@ -83,6 +85,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.OnWrite = func(took time.Duration) { a.recorder.Disk(took); a.pace.Wrote(took) }
 	if cfg.Role == configs.Director {
 		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }
+		settings.Pair.Announce, settings.Pair.PeerDeaf = a.prompter.Announce, a.prompter.AnswerAll
 	}
 	if a.node, err = cluster.New(settings); err != nil {
 		return err

@@ -57,8 +57,13 @@ func (k *Keeper) announceRewired(before host) {
 }
 
 // defend repeats the announcement of each VIP that another host has announced, so that neighbours
-// hear the owner last.
+// hear the owner last, and of all VIPs if the Prompter asks for it.
 func (k *Keeper) defend() {
+	if k.prompter.again.Swap(false) {
+		for a := range k.held {
+			k.schedule.restart(a, k.now())
+		}
+	}
 	k.mu.Lock()
 	foreign, count := k.foreign, k.foreignSeen
 	if count > 0 {
@@ -72,7 +77,11 @@ func (k *Keeper) defend() {
 	now := k.now()
 	for a, mac := range foreign {
 		if _, ok := k.held[a]; ok {
-			k.schedule.start(a, now, k.timing)
+			if k.prompter.answerAll.Load() {
+				k.schedule.restart(a, now)
+			} else {
+				k.schedule.start(a, now, k.timing)
+			}
 			k.lastForeign = Foreign{a, mac.String()}
 			k.log.Warn("another host is announcing a VIP of this host; announcing it again", "address", a, "mac", mac.String())
 		}

@@ -185,3 +185,30 @@ func TestScheduleOfOne(t *testing.T) {
 		}
 	}
 }
+
+// TestPrompter uses the first series of announcements, in which an owner otherwise answers no other host.
+func TestPrompter(t *testing.T) {
+	bubble(t, nil, func(h *fakeHost, k *Keeper) {
+		own(h, k, time.Hour, addresses(vip4)...)
+		expect := func(what string, frames int, do func()) {
+			t.Helper()
+			time.Sleep(20 * time.Millisecond)
+			h.take()
+			do()
+			time.Sleep(time.Millisecond)
+			if got := h.take(); len(got) != frames {
+				t.Errorf("%s: %v, want %d frames", what, got, frames)
+			}
+		}
+		rival := func() { h.heard(2, netip.MustParseAddr("10.9.0.100"), net.HardwareAddr{2, 0, 0, 0, 0, 99}) }
+		expect("prompted", 2, k.prompter.Announce)
+		expect("a rival that hears", 0, rival)
+		k.prompter.AnswerAll(true)
+		expect("a deaf rival", 2, rival)
+		expect("a deaf rival again", 2, rival)
+		k.prompter.AnswerAll(false)
+		expect("it hears again", 0, rival)
+		k.Set(addresses(vip4), 0)
+		expect("a standby is prompted", 0, k.prompter.Announce)
+	})
+}

@@ -25,6 +25,7 @@ type Config struct {
 	Now      func() time.Duration // clock of the deadlines; nil = boottime.Now
 	Logger   *slog.Logger         // nil = discard
 	Announce Announce
+	Prompter *Prompter // nil = none
 }
 
 // Keeper makes this host answer for the VIPs until a deadline. Run is the only writer of the fence,
@@ -35,6 +36,7 @@ type Keeper struct {
 	now       func() time.Duration
 	log       *slog.Logger
 	timing    Announce
+	prompter  *Prompter
 	wake      notify.Ping
 	orders    orders // calls that Run makes
 	recorder  *recorder
@@ -121,6 +123,8 @@ func New(c Config) (*Keeper, error) {
 		onDistrust: func() { k.nextScan = k.now() }, onBuild: k.restorePermit,
 		state: FenceUnknown, covered: map[netip.Addr]bool{},
 	}
+	k.prompter = cmp.Or(c.Prompter, &Prompter{})
+	k.prompter.wake.Store(&k.wake)
 	k.relay = relay{now: c.Now, log: c.Logger}
 	k.recorder.changed, k.gateways.changed = k.scanSoon, k.scanSoon
 	k.conflicts.wake, k.conflicts.changed = notify.NewPing(), k.scanSoon
