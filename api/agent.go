@@ -195,6 +195,7 @@ type NodeStatus struct {
 	Faults          []Fault           `json:"faults"`            // of this node; their Nodes is empty
 	Version         string            `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
 	Track           []Tracked         `json:"track,omitzero"`    // nil: a witness, an unreachable node or an older release
+	Pair            *PairStatus       `json:"pair,omitempty"`    // nil: not half of a pair, or unreachable
 }
 
 // Tracked is an entry of "track" in a director's configuration.

@@ -1008,6 +1008,24 @@ components:
         node: {type: string}
         seconds: {type: integer, description: "Time since it began to serve."}
         cause: {type: string, description: "Why this director serves, as text. Empty when the cause is not known yet."}
+        alone: {type: boolean, description: "Half of a pair serves without a majority, and refuses changes. cause then says why, and seconds is 0 if only its beacons are heard. Absent when false."}
+    PairStatus:
+      type: object
+      description: One director's half of a pair. Missing when the rules of a pair do not apply, and for an unreachable node.
+      required: [peer, alone, peer_alone, hears_peer, heard_by_peer, paths]
+      properties:
+        peer: {type: string, description: "The name of the other half."}
+        alone: {type: boolean, description: "This director serves without a majority."}
+        peer_alone: {type: boolean, description: "The other half does, by its beacons."}
+        hears_peer: {type: boolean, description: "On any path."}
+        heard_by_peer: {type: boolean, description: "Also false if the peer is not heard."}
+        paths: {type: array, items: {$ref: "#/components/schemas/BeaconPath"}}
+    BeaconPath:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string, description: "Such as cluster port, link eth0 or gateway 10.9.0.1."}
+        problem: {type: string, description: "Absent when the path works in both directions."}
     Fault:
       type: object
       description: One problem of the cluster or of some nodes.
@@ -1061,6 +1079,7 @@ components:
         errors: {type: array, items: {$ref: "#/components/schemas/ObjectError"}}
         serving: {$ref: "#/components/schemas/Serving"}
         pace: {$ref: "#/components/schemas/Pace"}
+        pair: {$ref: "#/components/schemas/PairStatus"}
         faults: {type: array, items: {$ref: "#/components/schemas/Fault"}, description: "The faults of this node."}
     Pace:
       type: object
@@ -1338,7 +1357,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         from: {type: string, description: "The moment from which the first step is counted."}

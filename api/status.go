@@ -57,6 +57,9 @@ type Serving struct {
 	Node    string `json:"node"`
 	Seconds int64  `json:"seconds"` // since it began to serve
 	Cause   string `json:"cause"`   // why this director, as text; empty: not known yet
+	// Alone means that half of a pair serves without a majority. Cause then says why. Seconds is 0 if only its
+	// beacons are heard.
+	Alone bool `json:"alone,omitempty"`
 }
 
 // Headline returns one line that names the serving director and says how long it has been serving and why. If none
@@ -72,6 +75,8 @@ func (s Status) Headline() string {
 		return s.Cluster + ": NOBODY SERVES"
 	case s.Services+s.VIPCount == 0:
 		return fmt.Sprintf("%s: nothing to serve: the table is empty; %s is ready", s.Cluster, s.Serving.Node)
+	case s.Serving.Alone:
+		return fmt.Sprintf("%s: %s serves alone: %s", s.Cluster, s.Serving.Node, s.Serving.Cause)
 	}
 	line := fmt.Sprintf("%s: %s serves", s.Cluster, s.Serving.Node)
 	if s.Serving.Seconds > 0 {

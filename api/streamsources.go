@@ -69,7 +69,7 @@ func (s *Serving) withoutAge() *Serving {
 	if s == nil {
 		return nil
 	}
-	return &Serving{Node: s.Node, Cause: s.Cause}
+	return &Serving{Node: s.Node, Cause: s.Cause, Alone: s.Alone}
 }
 
 // servicesSource returns the services that query selects, or why there are none.

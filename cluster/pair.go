@@ -33,10 +33,12 @@ type PairState struct {
 	Obstacle string
 
 	Alone, PeerAlone bool // serves without a majority lease
+	PeerServes       bool // by its beacons, alone or not
 	HearsPeer        bool // on any path
 	HeardByPeer      bool
 	HearsGateway     bool       // only asked while the two do not hear each other
 	Paths            []PairPath // of the beacons
+	NoGateway        bool       // no working VIP interface has one, so Paths lists none
 	Isolated         []string   // VIP interfaces on which neither the peer nor a gateway is heard
 }
 

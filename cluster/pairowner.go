@@ -191,11 +191,15 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 	}
 	now, own := p.now(), p.machine.Own()
 	s = PairState{
-		Peer: p.peer.ID, PeerName: p.peer.Name, Alone: p.alone(now), PeerAlone: p.peerServesAlone(now),
+		Peer: p.peer.ID, PeerName: p.peer.Name, Alone: p.alone(now), PeerAlone: p.peerServesAlone(now), PeerServes: p.machine.PeerServes(now),
 		HearsPeer: own.HearsPeer, HeardByPeer: own.HearsPeer && p.machine.Peer().HearsPeer, HearsGateway: own.HearsGateway,
 	}
 	status := p.paths.Status(now, pathPatience+p.length)
 	for _, path := range status.Paths {
+		if path.Name == "gateway" { // any real one has its address in the name
+			s.NoGateway = true
+			continue
+		}
 		s.Paths = append(s.Paths, PairPath{Name: path.Name, Problem: path.Problem})
 	}
 	s.Isolated = status.Isolated

@@ -203,7 +203,7 @@ func (p *pairOwner) extend(term uint64) (view pairView, announce bool, interval 
 		p.Owner.Record(p.tenure)
 	case serves || before == 0 || now < p.majority:
 	case m.Own().Class == pair.NotReady:
-		p.end(now, Tenure{Fall: lease.Yielded, Why: "it cannot serve"})
+		p.end(now, Tenure{Fall: lease.Yielded, Why: "no VIP interface has a carrier, or the agent stops"})
 	case m.Own().HearsPeer && (m.Peer().State != pair.Standby || m.Peer().Class < m.Own().Class):
 		p.end(now, Tenure{Fall: lease.Yielded, Heir: p.peer.Name})
 	default:

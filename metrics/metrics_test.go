@@ -270,7 +270,7 @@ func TestAllSeriesFromTheStart(t *testing.T) {
 // TestRulesUseExistingMetrics checks the alert rules and the dashboard.
 func TestRulesUseExistingMetrics(t *testing.T) {
 	known := map[string]bool{}
-	for series := range read(t, identity, director(t, 1, 1)) {
+	for series := range read(t, identity, lone(t)) {
 		name, _, _ := strings.Cut(series, " ")
 		known[name] = true
 		if strings.HasSuffix(name, "_seconds") { // may be a histogram
@@ -306,5 +306,26 @@ func BenchmarkWrite(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// lone returns a sample of a director that serves alone, behind a firewall on the cluster port.
+func lone(t *testing.T) Sample {
+	s := director(t, 1, 1)
+	s.Cluster.Pair = cluster.PairState{
+		Peer: "b", Alone: true, HearsPeer: true, Paths: []cluster.PairPath{{Name: "cluster port", Problem: "blocked"}, {Name: "link eth0"}},
+	}
+	return s
+}
+
+func TestPair(t *testing.T) {
+	got, other := read(t, identity, lone(t)), read(t, identity, director(t, 1, 1))
+	for series, want := range map[string]float64{
+		"ipvs_ha_paired": 1, "ipvs_ha_serving_alone": 1, "ipvs_ha_peer_heard": 1,
+		"ipvs_ha_beacon_path_up cluster port": 0, "ipvs_ha_beacon_path_up link eth0": 1,
+	} {
+		if value, found := got[series]; value != want || !found || other[series] != 0 {
+			t.Errorf("%s: %v, found: %t; want %v; without a pair: %v", series, value, found, want, other[series])
+		}
 	}
 }

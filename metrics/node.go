@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"strings"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -65,6 +67,9 @@ func ofDirector() []metric {
 	return []metric{
 		series(gauge, "active", "1 if this director is active: it has the lease, and may own the virtual addresses.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
+		series(gauge, "paired", "1 if this director is half of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
+		series(gauge, "serving_alone", "1 if this half of a pair serves without a majority, and refuses changes.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
+		series(gauge, "peer_heard", "1 if this half of a pair hears the beacons of the other on any path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
 		series(gauge, "eligible", "1 if this director can be the active one, or is a replica that can as soon as it is the primary.", func(s *Sample) bool { return s.Status.Fit() }),
 		series(gauge, "primary", "1 if this director tracks a primary, and is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
 		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
@@ -117,6 +122,9 @@ func omitted(count, limit int) int {
 	return 0
 }
 
+// beaconPath has one series for each path of a pair.
+var beaconPath = prometheus.NewDesc("ipvs_ha_beacon_path_up", "1 if the beacons of a pair pass this path in both directions.", []string{"path"}, nil)
+
 // A collector reads the series of a node from one sample for each request.
 type collector struct {
 	sample  func() Sample
@@ -128,6 +136,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, m := range c.metrics {
 		to <- m.Desc
 	}
+	to <- beaconPath
 }
 
 // Collect implements prometheus.Collector.
@@ -135,5 +144,12 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	s := c.sample()
 	for _, m := range c.metrics {
 		to <- prometheus.MustNewConstMetric(m.Desc, m.kind, m.value(&s))
+	}
+	for _, path := range s.Cluster.Pair.Paths {
+		up := 0.0
+		if path.Problem == "" {
+			up = 1
+		}
+		to <- prometheus.MustNewConstMetric(beaconPath, gauge, up, strings.ToValidUTF8(path.Name, "?"))
 	}
 }

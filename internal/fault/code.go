@@ -62,6 +62,15 @@ const (
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 )
 
+// Faults of a pair, based on its beacons.
+const (
+	ServesAlone Code = "serves-alone" // half of a pair serves without a majority
+	BeaconPath  Code = "beacon-path"  // a path of the beacons does not work, although both directors run
+	NoGateway   Code = "no-gateway"   // no VIP interface has a default gateway
+	VIPIsolated Code = "vip-isolated" // neither the peer nor a gateway is heard on a VIP interface
+	PairKey     Code = "pair-key"     // cluster.pair has no effect, or only one half still sets it
+)
+
 // Real server and health check faults, from package agent.
 const (
 	NoHealthyServer   Code = "no-healthy-server"   // none of a service's servers passes its checks

@@ -169,6 +169,12 @@ var rules = map[Code]Rule{
 	Versions:     {Severity: Note, Remedy: "finish the upgrade, one node at a time"},
 	NodeError:    {Severity: Attention},
 
+	ServesAlone: {Severity: Attention, Remedy: startAgents},
+	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
+	NoGateway:   {Severity: Note, Remedy: "add a default route, if the network has a router"},
+	VIPIsolated: {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Remedy: "repair the switch port or the VLAN of this interface"},
+	PairKey:     {Severity: Attention, Shared: true, Remedy: "set cluster.pair on two directors, or on none, and restart their agents"},
+
 	DrainedServers: {Severity: Note, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
 	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to undo it now: ipvs-ha rollback"},
 }

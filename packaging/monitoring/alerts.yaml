@@ -19,7 +19,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: {{ $value }} directors are active"
-          description: "Two clusters probably have the same name. Compare ipvs-ha members on the active directors, and stop the cluster that should not run."
+          description: "If they are a pair, they have lost all contact: repair the network, or stop one agent. Otherwise two clusters probably have the same name. Compare ipvs-ha members on the active directors, and stop the cluster that should not run."
       - alert: IpvsHaTwoPrimaries
         expr: sum by (cluster) (ipvs_ha_primary) > 1
         for: 1m
@@ -75,6 +75,21 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: the loss of one more node ends service and changes"
           description: "Start the missing node. If it is lost for good, see ipvs-ha members replace."
+      - alert: IpvsHaServesAlone
+        expr: ipvs_ha_serving_alone == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.node }} serves alone, and refuses changes"
+          description: "ipvs-ha status says why, with the remedy."
+      - alert: IpvsHaBeaconPathDown
+        # No path reaches a peer that is down.
+        expr: ipvs_ha_beacon_path_up == 0 and on (cluster, node) ipvs_ha_peer_heard == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster }}: the beacon path {{ $labels.path }} of {{ $labels.node }} does not work"
+          description: "ipvs-ha status says why. If the other paths fail too, both directors serve."
       - alert: IpvsHaNeedsAttention
         expr: max by (cluster, node) (ipvs_ha_faults{severity="attention"}) > 0
         for: 15m

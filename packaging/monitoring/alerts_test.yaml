@@ -155,3 +155,42 @@ tests:
             exp_annotations:
               summary: "db: 2 directors are the primary"
               description: "ipvs-ha status names them. Demote all but one."
+
+  - name: a pair is healthy for 20 minutes, and then loses d1
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_serving{cluster="lb",node="d1"}', values: '1x20 stale'}
+      - {series: 'ipvs_ha_serving{cluster="lb",node="d2"}', values: '0x20 1x20'}
+      - {series: 'ipvs_ha_serving_alone{cluster="lb",node="d2"}', values: '0x20 1x20'}
+      - {series: 'ipvs_ha_peer_heard{cluster="lb",node="d2"}', values: '1x20 0x20'}
+      - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="link eth0"}', values: '1x20 0x20'}
+      - {series: 'ipvs_ha_voters{cluster="lb",node="d2"}', values: '2x41'}
+      - {series: 'ipvs_ha_failures_tolerated{cluster="lb",node="d2"}', values: '0x41'}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: IpvsHaNoFailureTolerated}
+      - {eval_time: 19m, alertname: IpvsHaBeaconPathDown}
+      - {eval_time: 25m, alertname: IpvsHaServesAlone} # a reboot
+      - {eval_time: 35m, alertname: IpvsHaNobodyServes}
+      - {eval_time: 35m, alertname: IpvsHaBeaconPathDown}
+      - eval_time: 35m
+        alertname: IpvsHaServesAlone
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d2, severity: ticket}
+            exp_annotations:
+              summary: "lb: d2 serves alone, and refuses changes"
+              description: "ipvs-ha status says why, with the remedy."
+
+  - name: a pair lacks one beacon path
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_peer_heard{cluster="lb",node="d2"}', values: '1x20'}
+      - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="link eth0"}', values: '0x20'}
+      - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="cluster port"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: IpvsHaBeaconPathDown
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d2, path: link eth0, severity: ticket}
+            exp_annotations:
+              summary: "lb: the beacon path link eth0 of d2 does not work"
+              description: "ipvs-ha status says why. If the other paths fail too, both directors serve."

@@ -41,6 +41,8 @@ function drawServing() {
     reason = [cause(outage), outage.remedy].filter(Boolean).join("; ");
   } else if (s.serving && empty) {
     [headline, reason, state] = ["Nothing to serve", `The table is empty. ${s.serving.node} is ready.`, "unknown"];
+  } else if (s.serving?.alone) {
+    [headline, reason, state] = [`${s.serving.node} serves alone`, s.serving.cause, ""];
   } else if (s.serving) {
     [headline, reason, state] = [`${s.serving.node} serves`, [`for ${span(Date.now() - view.begun)}`, s.serving.cause].filter(Boolean).join(": "), ""];
   }
@@ -146,7 +148,7 @@ function drawHistory() {
 // seconds reads a duration of the API, such as 5m or 1h30m.
 const seconds = (text) => [...String(text).matchAll(/(\d+)([hms]?)/g)].reduce((sum, [, n, unit]) => sum + n * ({ h: 3600, m: 60 }[unit] ?? 1), 0);
 
-const grave = { active: "good", "servers-up": "good", "servers-down": "bad", holding: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn" };
+const grave = { active: "good", "servers-up": "good", "servers-down": "bad", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn" };
 
 function drawEvents() {
   fill($("#events tbody"), newest(view.events.map((e) => el("tr", { "data-key": e.id },

@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
@@ -80,6 +81,8 @@ type Director struct {
 	owner   *owner
 	wake    notify.Change // makes Run look again
 	started time.Duration // when the agent started, as time since boot
+
+	isolated atomic.Pointer[[]fault.Fault] // Run writes it; see noteIsolation
 }
 
 // New returns a Director.

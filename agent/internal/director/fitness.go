@@ -81,6 +81,9 @@ func (d *Director) eligibility(r role.Role) eligibility {
 	if f := d.servers.CutOff(); f != nil {
 		h.tracked = append(slices.Clone(h.tracked), *f)
 	}
+	if list := d.isolation(); len(list) > 0 {
+		h.tracked = slices.Concat(h.tracked, list)
+	}
 	h.synced = !d.connections.Needed(state.Table()) || r.Synced
 	if m := r.VIPs; m != nil && m.Unfit {
 		h.unmapped = m.Refused

@@ -72,7 +72,8 @@ type follower struct {
 	next  role.Role         // the newest role, which Run publishes
 	given reconcile.Desired // the last value given to the converge loop
 	real  realServer        // the VIPs for which this director is also a real server
-	holds bool              // this node keeps the lease without a quorum
+	holds bool              // this node keeps the lease without a quorum, and is not half of a pair
+	alone bool              // this half of a pair serves alone
 
 	waits bool // this director copies no connections, perhaps for lack of a backup daemon
 
@@ -93,6 +94,7 @@ func (f *follower) update() roleState {
 	state := f.node.State()
 	s := roleState{owner: f.path.Status().MayServe()}
 	f.serveLocally(state)
+	f.noteIsolation(state.Pair)
 	s.leads = f.leads(state)
 	s.stands = state.Stands && eligible(f.Fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
 	if d := f.desired(s.role()); !f.next.CaughtUp || differ(d, f.given) {
@@ -113,10 +115,11 @@ func (f *follower) update() roleState {
 	f.role.Set(f.next)
 	f.owner.push()
 	f.waits = f.connections.Follow(state.Active, s.role())
-	if state.Holds != f.holds {
-		f.holds = state.Holds
+	if holds := state.Holds && state.Pair.Peer == ""; holds != f.holds {
+		f.holds = holds
 		f.noteHold()
 	}
+	f.noteAlone(state)
 	return s
 }
 
@@ -145,13 +148,14 @@ func differ(d, given reconcile.Desired) bool {
 // stays in its role until it has the lease. A former leader stays active while it keeps the
 // lease without a quorum, since no other node can commit anything then, and during a
 // planned transfer until its successor is ready. A barred director is a standby in all these cases.
+// So is half of a pair that is elected while the other half serves alone: it will hand leadership over.
 func (f *follower) leads(state cluster.State) bool {
 	fitness := f.Fitness()
 	if fitness.Barred {
 		return false
 	}
 	if state.IsLeader {
-		return f.given.Role == syncd.Active || !f.next.CaughtUp || f.role.Lease() != 0 || eligible(fitness)
+		return f.given.Role == syncd.Active || f.role.Lease() != 0 || !state.Pair.PeerAlone && (!f.next.CaughtUp || eligible(fitness))
 	}
 	return (state.Holds || state.Passes) && f.next.Active || state.Holds && f.role.Lease() != 0
 }

@@ -94,6 +94,9 @@ func (c *Collector) memberEvents(ctx context.Context, m cluster.Member, ask Requ
 	if m.Local {
 		return c.events.last(ask.After, ask.Limit), nil
 	}
+	if reply.NoContact(c.node.State(), m) {
+		return nil, reply.ErrNoContact
+	}
 	request, err := json.Marshal(ask)
 	if err != nil {
 		return nil, err

@@ -31,6 +31,8 @@ const (
 	Follower            = "follower"
 	Holding             = "holding" // without a quorum
 	Quorum              = "quorum"  // the end of holding
+	Alone               = "alone"   // half of a pair serves without a majority
+	AloneEnded          = "alone-ended"
 	FenceRebuilt        = "fence-rebuilt"
 	FenceLapsed         = "fence-lapsed" // it shut during a valid lease
 	AddressRestored     = "address-restored"

@@ -30,6 +30,9 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		V: fsm.Version, ID: api.NewID(), By: s.By,
 		Request: fsm.Configure{{Node: m.Name, Drained: s.Drained, Preference: s.Preference}},
 	})
+	if p := ms.aloneProblem(err, "a change to the drain or the preference of "+m.Name); p != nil {
+		return api.MemberConfigured{}, p
+	}
 	if err != nil {
 		return api.MemberConfigured{}, err
 	}

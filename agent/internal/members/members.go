@@ -71,6 +71,9 @@ func (ms *Manager) Transfer(ctx context.Context, node string) error {
 	for {
 		syncing := ms.isSyncing(ctx, node) // checked first: the sync may end during the transfer
 		err := ms.node.Transfer(ctx, node)
+		if p := ms.aloneProblem(err, "a transfer"); p != nil {
+			return p
+		}
 		if !syncing || !errors.Is(err, cluster.ErrRefused) {
 			return reply.Problem(err)
 		}
@@ -80,6 +83,16 @@ func (ms *Manager) Transfer(ctx context.Context, node string) error {
 		case <-time.After(drainPoll):
 		}
 	}
+}
+
+// aloneProblem explains err, if a request has found no leader because half of a pair serves alone. Otherwise it
+// returns nil.
+func (ms *Manager) aloneProblem(err error, request string) error {
+	lone := reply.Alone(ms.node.State())
+	if err == nil || lone == nil || api.KindOf(reply.Problem(err)) != api.NoLeader {
+		return nil
+	}
+	return api.NewProblem(api.NoLeader, fmt.Sprintf("%s needs both directors, but %s; %s", request, lone, lone.Remedy))
 }
 
 // isSyncing reports whether a director is ineligible only because its kernel does not know the connections yet.

@@ -24,10 +24,13 @@ type Node interface {
 }
 
 // AskActive sends a request to the active director, and decodes the answer into answer. A director that holds
-// the lease without a quorum is not asked.
+// the lease without a quorum is not asked, unless it is half of a pair.
 func AskActive(ctx context.Context, node Node, method string, request, answer any) error {
 	state := node.State()
-	if state.Active == "" || state.Holds {
+	if lone := reply.Alone(state); lone != nil && state.Active == state.Pair.Peer && !reply.PeerAnswers(state) {
+		return api.NewProblem(api.NoLeader, fmt.Sprintf("%s; only %s knows the real servers and the clients, so ask there", lone, lone.Node))
+	}
+	if state.Active == "" || state.Holds && state.Pair.Peer == "" {
 		return api.NewProblem(api.NoLeader, "no director is active, and only the active one knows the real servers and the clients")
 	}
 	body, err := json.Marshal(request)

@@ -79,7 +79,9 @@ func (v view) serving() *api.Serving {
 	for i, n := range v.nodes {
 		s := n.Serving
 		active := n.Name == v.state.ActiveName
-		if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && v.state.Members[i].Reachable {
+		if n.State == api.StateUnreachable && v.state.Pair.Peer != "" { // the beacons know better than raft
+			s = v.peerServing()
+		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && v.state.Members[i].Reachable {
 			s = &api.Serving{Node: n.Name, Cause: "leader; no status report in time, so this is not certain"}
 		}
 		if s != nil && (found == nil || active) {
@@ -110,6 +112,9 @@ func (v view) leaderless() api.Fault {
 	case v.state.Waiting != "" || voters == 0:
 		f = reply.Fault(fault.CutOff, "not in a cluster yet: "+cmp.Or(v.state.Waiting, "starting"))
 		f.Nodes, f.Remedy = []string{v.node}, "" // Waiting includes the remedy
+	case len(missing) > 0 && v.state.Pair.Peer != "":
+		f = reply.Fault(fault.CutOff, fmt.Sprintf("cannot be reached, and is not heard serving; %s has not taken over", v.node))
+		f.Nodes, f.Remedy = missing, fmt.Sprintf("check again in a moment; then repair the faults of %s, or start the other agent", v.node)
 	case 2*len(missing) > voters || 2*len(missing) == voters && v.hold && voters == 2:
 		f = reply.Fault(fault.CutOff, fmt.Sprintf("cannot be reached from %s; if they are running, they may be serving without it", v.node))
 		f.Nodes = missing
@@ -142,7 +147,11 @@ func (v view) blame(list []api.Fault) []api.Fault {
 		}
 	}
 	if best < 0 {
-		list = append(list, reply.Fault(fault.Takeover, active+" leads, and a director is taking over"))
+		message := active + " leads, and a director is taking over"
+		if v.state.Pair.Alone {
+			message = active + " is taking over alone"
+		}
+		list = append(list, reply.Fault(fault.Takeover, message))
 		best = len(list) - 1
 		list[best].Blocks = true
 	}
@@ -170,6 +179,8 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		f := reply.Fault(fault.Unreachable, "cannot be reached")
 		if v.isElsewhere(m) {
 			f.Message, f.Remedy = "is in another cluster", ""
+		} else if p := v.state.Pair; m.ID == p.Peer && p.HearsPeer {
+			f.Message, f.Remedy = "cannot be reached, but its beacons are heard", "repair the network, or open cluster.port"
 		}
 		f.Blocks = n.Role == api.RoleDirector
 		if voters, missing := v.quorum(); voters > 2 && m.Voter && serving != nil && voters-len(missing) == voters/2+1 {
@@ -234,7 +245,10 @@ func (v view) clusterFaults() (list []api.Fault) {
 			add(fault.Timings, "the timing settings of %s differ from those of %s: %s", m.Name, v.node, m.OtherTimings)
 		}
 	}
-	if v.state.Holds && slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == v.node && n.Barred() }) {
+	paired := v.state.Pair.Peer != ""
+	if paired {
+		list = append(list, v.aloneFaults()...)
+	} else if v.state.Holds && slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == v.node && n.Barred() }) {
 		add(fault.Holding, "%s has no quorum: changes are refused, and no other director can take the VIPs", v.node)
 	} else if v.state.Holds {
 		add(fault.Holding, "%[1]s holds the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of %[1]s ends service", v.node)
@@ -242,7 +256,10 @@ func (v view) clusterFaults() (list []api.Fault) {
 	switch {
 	case directors == 1:
 		add(fault.OneDirector, "not highly available: there is one director")
-	case voters == 2:
+		if v.state.Pair.Wanted {
+			list[len(list)-1].Remedy = "start the other half of the pair"
+		}
+	case voters == 2 && !paired:
 		add(fault.TwoVoters, "not highly available: with two voters the loss of either ends changes and failover")
 	}
 	if v.hold && (voters > 2 || voters == 2 && witnesses > 0) {

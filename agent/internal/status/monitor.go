@@ -32,7 +32,7 @@ func (m Monitor) Ready() []api.Condition {
 	state := m.reporter.node.State()
 	conditions := []api.Condition{
 		{Name: "member of the cluster", Met: state.Joined && state.Waiting == "", Reason: cmp.Or(state.Waiting, "starting")},
-		{Name: "knows a leader", Met: state.Leader != "", Reason: "see ipvs-ha status"},
+		{Name: "knows a leader", Met: state.Leader != "" || state.Pair.Alone || state.Pair.PeerAlone, Reason: "see ipvs-ha status"},
 	}
 	if m.reporter.director != nil {
 		f := m.reporter.director.Fitness()

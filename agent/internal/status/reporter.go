@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -75,6 +76,14 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 		wg.Go(func() { status.Nodes[i] = r.Member(ctx, m) })
 	}
 	wg.Wait()
+	if state.Pair.Peer != "" { // one half may have begun to serve alone while the other did not answer
+		if now := r.node.State(); slices.EqualFunc(now.Members, state.Members, func(a, b cluster.Member) bool { return a.ID == b.ID }) {
+			state, status.Leader = now, now.LeaderName
+			if i := slices.IndexFunc(now.Members, func(m cluster.Member) bool { return m.Local }); i >= 0 {
+				status.Nodes[i] = r.Member(context.WithoutCancel(ctx), now.Members[i])
+			}
+		}
+	}
 	if len(state.Members) == 0 { // not a member of any cluster yet
 		status.Nodes = []api.NodeStatus{r.Own()}
 	}
@@ -96,10 +105,13 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	if m.Waiting != "" && !m.Local {
 		return r.silent(m, "cluster", "is waiting to join: "+m.Waiting)
 	}
-	answer, err := r.node.Call(ctx, m.ID, peers.Status, nil)
 	var status api.NodeStatus
-	if err == nil {
-		err = json.Unmarshal(answer, &status)
+	err := reply.ErrNoContact
+	if m.Local || !reply.NoContact(r.node.State(), m) {
+		var answer []byte
+		if answer, err = r.node.Call(ctx, m.ID, peers.Status, nil); err == nil {
+			err = json.Unmarshal(answer, &status)
+		}
 	}
 	if err != nil {
 		status = r.silent(m, "", err.Error())
@@ -154,6 +166,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	if f := r.replica.Fault(); f != nil {
 		status.Faults = append(status.Faults, reply.Lasting(*f, time.Now(), status.Serving != nil))
 	}
+	reportPair(&status, state)
 	r.pace.report(&status, r.cfg.Cluster.Timings())
 	return status
 }

@@ -21,6 +21,8 @@ func riseCause(t cluster.Tenure) string {
 			cause += ": " + t.Reason
 		}
 		return cause
+	case lease.Alone:
+		return fmt.Sprintf("took the VIPs without a majority: no beacon said that %s serves", t.Former)
 	case lease.Unbarred:
 		return "became the primary; this node was already the leader"
 	case lease.Resumption:
@@ -43,6 +45,8 @@ func servingCause(t cluster.Tenure) string {
 			cause += ": " + t.Reason
 		}
 		return cause
+	case lease.Alone:
+		return fmt.Sprintf("took over when %s was not heard serving", t.Former)
 	case lease.Unbarred:
 		return "became the primary"
 	case lease.Resumption:
@@ -71,6 +75,11 @@ func fallCause(t cluster.Tenure) string {
 		return "lease not renewed: this node did not request the lease in time; the process was stopped, or the host too busy"
 	case lease.Barred:
 		return "gave up the VIPs: " + t.Why
+	case lease.Yielded:
+		if t.Heir == "" {
+			return "gave up serving alone: " + t.Why
+		}
+		return fmt.Sprintf("yielded the VIPs to %s, which claims them or is fitter; the two have no majority", t.Heir)
 	case lease.Stopped:
 		return "shut down without a handover"
 	}

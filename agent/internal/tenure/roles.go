@@ -66,7 +66,7 @@ func (w *roleWatch) look(s observation) []api.Event {
 	case resting:
 		return nil
 	case rising:
-		if w.ready == 0 && s.role.Active && s.role.Term == w.tenure.Term {
+		if w.ready == 0 && s.role.Active && (s.role.Term == w.tenure.Term || w.tenure.Rise == lease.Alone) { // a lone director has no term of its own
 			w.ready = s.role.Since
 		}
 		if w.up == 0 && s.owner {
@@ -108,6 +108,8 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		}
 		from := mark{"elected", t.Elected}
 		switch {
+		case t.Rise == lease.Alone:
+			from, t.Leased = mark{"claim won", t.Leased}, 0
 		case t.Rise == lease.Unbarred:
 			from = mark{"lease granted", t.Leased}
 		case t.Freed != 0 && (t.Stood == 0 || t.Freed <= t.Stood):

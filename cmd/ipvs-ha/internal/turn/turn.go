@@ -100,6 +100,9 @@ func (t *Turn) take(ctx context.Context) error {
 // othersAreHealthy returns an error that names a node that cannot be reached or is not eligible.
 // Being a replica is no obstacle.
 func (t *Turn) othersAreHealthy(status api.Status) error {
+	if s := status.Serving; s != nil && s.Alone {
+		return fmt.Errorf("%s serves alone: %s", s.Node, s.Cause)
+	}
 	if status.Leader == "" {
 		return errors.New("the cluster has no leader")
 	}

@@ -1,0 +1,66 @@
+package reply
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+)
+
+// A Lone is the half of a pair that serves alone.
+type Lone struct {
+	Node, Other string // names
+	Why, Remedy string
+}
+
+// String returns who serves alone, and why.
+func (l Lone) String() string { return l.Node + " serves alone: " + l.Why }
+
+// Alone returns who serves alone, as the node with that state sees it, or nil.
+func Alone(state cluster.State) *Lone {
+	p, self := state.Pair, "this node"
+	if !p.Alone && !p.PeerAlone {
+		return nil
+	}
+	if i := slices.IndexFunc(state.Members, func(m cluster.Member) bool { return m.Local }); i >= 0 {
+		self = state.Members[i].Name
+	}
+	l := &Lone{Node: self, Other: p.PeerName}
+	if !p.Alone {
+		l.Node, l.Other = l.Other, l.Node
+	}
+	switch {
+	case !p.HearsPeer:
+		l.Why = p.PeerName + " is not heard on any path"
+		l.Remedy = fmt.Sprintf("start the agent on %[1]s, or repair the network; if %[1]s is lost for good, run on %[2]s: ipvs-ha recover --dead %[1]s", p.PeerName, self)
+	case !p.HeardByPeer:
+		l.Why = fmt.Sprintf("%s hears %s, but is not heard by it", self, p.PeerName)
+		if p.Alone && p.PeerAlone {
+			l.Why += "; " + p.PeerName + " serves too"
+		}
+		l.Remedy = fmt.Sprintf("repair the network from %s to %s", self, p.PeerName)
+	case !PeerAnswers(state):
+		l.Why = l.Other + " is heard, but the two cannot connect on the cluster port"
+		l.Remedy = fmt.Sprintf("allow TCP and UDP to cluster.port between %s and %s, in both directions", l.Node, l.Other)
+	default:
+		l.Why = l.Other + " is heard, but the two have no majority"
+		l.Remedy = "check again in a moment; then look for a firewall on cluster.port, and for errors in the logs of both agents"
+	}
+	return l
+}
+
+// PeerAnswers reports whether the other half of a pair has lately answered on the cluster port.
+func PeerAnswers(state cluster.State) bool {
+	return slices.ContainsFunc(state.Members, func(m cluster.Member) bool { return m.ID == state.Pair.Peer && m.Reachable })
+}
+
+// ErrNoContact is the result of a request that was not sent because of NoContact.
+var ErrNoContact = errors.New("it cannot be reached on the cluster port")
+
+// NoContact reports whether a request to m would only wait for its timeout: one half of a pair serves alone, because
+// the two have lost contact.
+func NoContact(state cluster.State, m cluster.Member) bool {
+	p := state.Pair
+	return m.ID == p.Peer && (p.Alone || p.PeerAlone) && (!PeerAnswers(state) || !p.HeardByPeer)
+}

@@ -1,0 +1,71 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// reportPair adds this node's half of a pair, and its faults, to the status of this node.
+func reportPair(status *api.NodeStatus, state cluster.State) {
+	p := state.Pair
+	if p.Obstacle != "" {
+		f := reply.Fault(fault.PairKey, p.Obstacle)
+		if voters, _ := (view{state: state}).quorum(); p.Peer != "" || voters > 2 { // on the way to or from three nodes
+			f.Severity, f.Remedy = api.Note, "finish the change of members, or restore cluster.pair as it was"
+		}
+		status.Faults = append(status.Faults, f)
+	}
+	if p.Peer == "" {
+		return
+	}
+	status.Pair = &api.PairStatus{
+		Peer: p.PeerName, Alone: p.Alone, PeerAlone: p.PeerAlone, HearsPeer: p.HearsPeer, HeardByPeer: p.HeardByPeer, Paths: []api.BeaconPath{},
+	}
+	if p.Alone && status.Serving != nil {
+		status.Serving.Alone, status.Serving.Cause = true, reply.Alone(state).Why
+	}
+	if p.NoGateway && !reply.HasFault(status.Faults, fault.VIPLink) {
+		status.Faults = append(status.Faults, reply.Fault(fault.NoGateway, "no VIP interface has a default gateway: a takeover is slower, and the beacons lack a path"))
+	}
+	for _, path := range p.Paths {
+		status.Pair.Paths = append(status.Pair.Paths, api.BeaconPath(path))
+		if path.Problem != "" && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
+			f := reply.Fault(fault.BeaconPath, path.Problem)
+			f.Object = "beacon path " + path.Name
+			status.Faults = append(status.Faults, f)
+		}
+	}
+}
+
+// peerServing returns the other half of a pair, if its beacons say that it serves.
+func (v view) peerServing() *api.Serving {
+	p := v.state.Pair
+	switch {
+	case p.Alone || !p.PeerServes:
+		return nil
+	case p.PeerAlone:
+		return &api.Serving{Node: p.PeerName, Alone: true, Cause: reply.Alone(v.state).Why}
+	}
+	return &api.Serving{Node: p.PeerName, Cause: "its beacons say so; no status report in time"}
+}
+
+// aloneFaults returns a fault if one half of a pair serves alone.
+func (v view) aloneFaults() []api.Fault {
+	lone := reply.Alone(v.state)
+	over := func(n api.NodeStatus) bool { return n.Name == lone.Node && n.Pair != nil && !n.Pair.Alone } // newer than its beacon
+	if lone == nil || slices.ContainsFunc(v.nodes, over) {
+		return nil
+	}
+	f := reply.Fault(fault.ServesAlone, fmt.Sprintf("%s; changes are refused", lone))
+	f.Remedy = lone.Remedy
+	planned := func(n api.NodeStatus) bool { return n.Name == lone.Other && n.Drained }
+	if !v.state.Pair.HearsPeer && slices.ContainsFunc(v.nodes, planned) {
+		f.Severity = api.Note
+	}
+	return []api.Fault{f}
+}
