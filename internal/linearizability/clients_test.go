@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	clientsPerNode = 2
+	clientCount    = 6
 	requestTimeout = time.Second
 	// All clients send on the same beat, so that their requests overlap although the load is low.
 	beat = 80 * time.Millisecond
@@ -29,6 +29,7 @@ var register = ipvs.ServiceMarked(ipvs.IPv4, 1)
 // A recorder sends requests, and keeps their history. It is safe for concurrent use.
 type recorder struct {
 	t     *testing.T
+	pair  bool
 	began time.Time
 	ids   atomic.Int64
 
@@ -60,6 +61,8 @@ func (r *recorder) send(ctx context.Context, client int, n *node, in request) an
 	o.end = r.now()
 	if err != nil {
 		out = answer{outcome: r.outcomeOf(in, err)}
+	} else if r.pair && (in.verb == staleRead || out.alone != "") {
+		o.in.verb, out.ahead = staleRead, true
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,7 +81,7 @@ func call(ctx context.Context, agent *api.Client, in request) (answer, error) {
 	switch in.verb {
 	case read, staleRead:
 		view, err := agent.Table(ctx, in.verb == staleRead)
-		out := answer{outcome: done, revision: view.Revision}
+		out := answer{outcome: done, revision: view.Revision, alone: view.Alone}
 		if s := view.Table.Service(register); s != nil {
 			out.value = s.Comment
 		}

@@ -12,6 +12,11 @@
 //   - A request id takes effect once, and a repetition gets the first result.
 //
 // As a control, the checker must reject the same history when its stale reads count as ordinary ones.
+//
+// TestUnderFaultsOfAPair kills either half of a pair and both, boots each alone, separates them, and transfers
+// leadership. A read that is marked because a director serves alone counts as a stale read, but must have every
+// acknowledged write. A stale read from a pair may show a write that is committed only later.
+//
 // Power loss, snapshots sent to a follower, changes of membership, tables of several log entries
 // and confirmations are not covered.
 //

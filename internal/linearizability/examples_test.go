@@ -17,6 +17,11 @@ func TestModel(t *testing.T) {
 	sees := func(v verb, value string, revision uint64) operation {
 		return operation{in: request{verb: v}, out: answer{outcome: done, revision: revision, value: value}}
 	}
+	ahead := func(alone, value string, revision uint64) operation {
+		o := sees(staleRead, value, revision)
+		o.out.ahead, o.out.alone = true, alone
+		return o
+	}
 	slow := func(o operation) operation { o.end = 1000; return o }
 	a, b := request{verb: replace, id: "a"}, request{verb: edit, id: "b"}
 	x, y, back := request{swap, "x", 1}, request{swap, "y", 1}, request{rollback, "r", 1}
@@ -40,6 +45,11 @@ func TestModel(t *testing.T) {
 		{"old stale read", legal, ops{written, sees(staleRead, "a", 1)}},
 		{"stale read of the future", illegal, ops{sees(staleRead, "b", 5), written}},
 		{"stale read of a wrong value", illegal, ops{written, sees(staleRead, "b", 1)}},
+		{"marked read of a write that is committed later", legal, ops{gets(b, unknown, 0), ahead("d1", "b", 5), ahead("d2", "a", 1), oldValue, gets(b, repeated, 5)}},
+		{"marked read of a write that is never committed", illegal, ops{gets(b, unknown, 0), ahead("d1", "b", 5), gets(b, done, 6)}},
+		{"marked read of a refused write", illegal, ops{gets(b, refused, 0), ahead("d1", "b", 5), written}},
+		{"marked read without an acknowledged write", illegal, ops{written, ahead("d1", "a", 1)}},
+		{"old stale read from a pair", legal, ops{written, ahead("", "a", 1)}},
 		{"one swap wins", legal, ops{slow(gets(x, conflict, 0)), gets(y, done, 2)}},
 		{"two swaps win", illegal, ops{slow(gets(x, done, 3)), gets(y, done, 2)}},
 		{"needless conflict", illegal, ops{gets(x, conflict, 0)}},

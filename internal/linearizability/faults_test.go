@@ -15,10 +15,12 @@ import (
 const exitDisk = 6
 
 // Each fault starts with a whole cluster, waits for evidence that it has struck, and then removes its cause.
-var faults = []struct {
+type fault struct {
 	name   string
 	inject func(r *round, leader, a, b *node)
-}{
+}
+
+var faults = []fault{
 	{"kill the leader", func(r *round, leader, a, _ *node) {
 		leader.signal(syscall.SIGKILL)
 		leader.awaitExit(-1)
@@ -55,21 +57,12 @@ var faults = []struct {
 	{"cut off the leader", func(r *round, leader, a, _ *node) { r.cutOff(leader, a) }},
 	{"cut off a follower", func(r *round, leader, a, _ *node) { r.cutOff(a, leader) }},
 	{"cut between the leader and a follower", func(r *round, leader, a, b *node) {
-		const isolate = "link set %s type bridge_slave isolated %s" // such ports do not reach each other
-		ip(r.t, isolate, leader.name, "on")
-		ip(r.t, isolate, a.name, "on")
+		r.isolate("on", leader, a)
 		r.await("the leader to miss its follower", func() bool { return leader.sees(a, unreachable) })
 		r.write(b)
-		ip(r.t, isolate, leader.name, "off")
-		ip(r.t, isolate, a.name, "off")
+		r.isolate("off", leader, a)
 	}},
-	{"transfer to each node", func(r *round, leader, a, b *node) {
-		for _, n := range []*node{a, b, leader} {
-			r.await("a transfer to "+n.name, func() bool { return a.api.Transfer(r.t.Context(), n.name) == nil && n.sees(n, leading) })
-			r.write(n)
-			r.clients.awaitBeat(r.dice)
-		}
-	}},
+	{"transfer to each node", func(r *round, leader, a, b *node) { r.transfer(a, b, leader) }},
 	{"fill the leader's disk", func(r *round, leader, a, _ *node) {
 		ballast := filepath.Join(leader.disk, "ballast")
 		if err := os.WriteFile(ballast, make([]byte, diskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
@@ -96,4 +89,20 @@ func (r *round) cutOff(n, other *node) {
 		r.t.Fatalf("%s has revision %d, although it was cut off before revision %d", n.name, got, revision)
 	}
 	ip(r.t, "link set %s master switch", n.name)
+}
+
+// isolate switches on or off that these nodes do not reach each other.
+func (r *round) isolate(state string, nodes ...*node) {
+	for _, n := range nodes {
+		ip(r.t, "link set %s type bridge_slave isolated %s", n.name, state)
+	}
+}
+
+// transfer asks the first node to make each one the leader.
+func (r *round) transfer(nodes ...*node) {
+	for _, n := range nodes {
+		r.await("a transfer to "+n.name, func() bool { return nodes[0].api.Transfer(r.t.Context(), n.name) == nil && n.sees(n, leading) })
+		r.write(n)
+		r.clients.awaitBeat(r.dice)
+	}
 }

@@ -50,6 +50,8 @@ type answer struct {
 	revision uint64
 	value    string // of a read
 	changed  bool   // by a write
+	ahead    bool   // a stale read from a pair, which may show writes that are committed later
+	alone    string // the mark on a read: this director serves alone
 }
 
 type operation struct {
@@ -211,12 +213,17 @@ func inOrder(history []operation) porcupine.Model {
 func check(history []operation) (porcupine.CheckResult, porcupine.LinearizationInfo) {
 	var list []porcupine.Operation
 	resolved := resolve(history)
+	inTime := readsAheadInTime(resolved)
+	postponeReadsAhead(resolved)
 	for _, o := range resolved {
 		list = append(list, porcupine.Operation{ClientId: o.client, Input: o.in, Call: o.begin, Output: o.out, Return: o.end, Metadata: o.node})
 	}
 	result, info := porcupine.CheckOperationsVerbose(inOrder(resolved), list, 2*time.Minute)
 	if len(unsettled(history)) > 0 {
 		result = porcupine.Unknown
+	}
+	if !inTime {
+		result = porcupine.Illegal
 	}
 	return result, info
 }

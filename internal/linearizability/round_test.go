@@ -23,7 +23,11 @@ const (
 	longPasses = 3
 )
 
-func TestUnderFaults(t *testing.T) {
+func TestUnderFaults(t *testing.T) { runRounds(t, false) }
+
+func TestUnderFaultsOfAPair(t *testing.T) { runRounds(t, true) }
+
+func runRounds(t *testing.T, pair bool) {
 	if os.Getenv("IPVS_HA_NATIVE") == "" || os.Getenv("IPVS_HA_BIN") == "" {
 		t.Skip("needs namespaces on a real kernel: make linearizability")
 	}
@@ -32,7 +36,7 @@ func TestUnderFaults(t *testing.T) {
 	}
 	first := number(t, "IPVS_HA_SEED", 1+rand.Uint64N(1e6))
 	for i := range number(t, "IPVS_HA_ROUNDS", 1) {
-		if !t.Run(fmt.Sprint("seed ", first+i), func(t *testing.T) { runRound(t, first+i) }) {
+		if !t.Run(fmt.Sprint("seed ", first+i), func(t *testing.T) { runRound(t, first+i, pair) }) {
 			break
 		}
 	}
@@ -58,7 +62,7 @@ type round struct {
 	struck  []porcupine.Annotation
 }
 
-func runRound(t *testing.T, seed uint64) {
+func runRound(t *testing.T, seed uint64, pair bool) {
 	evidence, err := os.MkdirTemp("", "ipvs-ha-linearizability-")
 	must(t, err)
 	t.Cleanup(func() {
@@ -68,7 +72,7 @@ func runRound(t *testing.T, seed uint64) {
 		}
 		must(t, os.RemoveAll(evidence))
 	})
-	r := &round{cluster: startCluster(t, evidence), clients: &recorder{t: t, began: time.Now()}, dice: rand.New(rand.NewPCG(seed, 0))}
+	r := &round{cluster: startCluster(t, evidence, pair), clients: &recorder{t: t, pair: pair, began: time.Now()}, dice: rand.New(rand.NewPCG(seed, 0))}
 	defer r.judge(filepath.Join(evidence, "history.html")) // also if the round gets stuck
 	r.exercise()
 	for i, in := range unsettled(r.clients.history()) {
@@ -92,7 +96,7 @@ func (r *round) exercise() {
 	defer running.Wait()
 	ctx, stop := context.WithCancel(r.t.Context())
 	defer stop()
-	for i, n := range slices.Repeat(r.nodes, clientsPerNode) {
+	for i, n := range slices.Repeat(r.nodes, clientCount/len(r.nodes)) {
 		dice := rand.New(rand.NewPCG(r.dice.Uint64(), 0))
 		running.Go(func() { r.clients.runClient(ctx, i+1, n, dice, revision) })
 	}
@@ -112,6 +116,10 @@ func (r *round) exercise() {
 }
 
 func (r *round) injectFaults() {
+	faults := faults
+	if r.pair {
+		faults = pairFaults
+	}
 	for _, i := range r.dice.Perm(len(faults)) {
 		leader, a, b := r.roles()
 		r.t.Logf("%s: %s (%s leads)", time.Now().Format("15:04:05.000"), faults[i].name, leader.name)
@@ -200,13 +208,13 @@ func (r *round) judge(picture string) {
 	result, info := check(history)
 	switch result {
 	case porcupine.Ok:
-		for i := range history {
-			if history[i].in.verb == staleRead {
-				history[i].in.verb = read
-			}
+		spoil, how := withoutStaleReads, "stale reads as ordinary ones"
+		if r.pair { // its stale reads are rarely old
+			spoil, how = withForgetfulRead, "a marked read that lacks changes"
 		}
+		spoil(history)
 		if control, _ := check(history); control != porcupine.Illegal {
-			r.t.Errorf("control: with stale reads as ordinary ones, the result is %s, want %s", control, porcupine.Illegal)
+			r.t.Errorf("control: with %s, the result is %s, want %s", how, control, porcupine.Illegal)
 		}
 	case porcupine.Illegal:
 		r.t.Error("the history is NOT LINEARIZABLE")
@@ -218,5 +226,13 @@ func (r *round) judge(picture string) {
 	if r.t.Failed() {
 		info.AddAnnotations(r.struck)
 		must(r.t, porcupine.VisualizePath(model, info, picture))
+	}
+}
+
+func withoutStaleReads(history []operation) {
+	for i := range history {
+		if history[i].in.verb == staleRead {
+			history[i].in.verb = read
+		}
 	}
 }
