@@ -35,8 +35,8 @@ type duellist struct {
 
 // duelRound is the result of one fault.
 type duelRound struct {
-	gap           time.Duration // between served connections
-	during, after bool          // two owners during the fault, and at the repair
+	gap time.Duration // between served connections
+	two bool          // owners, during the fault or at its repair
 }
 
 // BenchmarkPair compares a pair with a keepalived pair, both with default settings. They suffer each fault at
@@ -73,8 +73,8 @@ func BenchmarkPair(b *testing.B) {
 			time.Sleep(duelFault)
 			endDuel(what, theirs, ours)
 		}
-		if during, after := ours.twoOwners(what); during+after > 0 {
-			b.Errorf("%s: the pair had two owners in %d runs, and at %d repairs", what, during, after)
+		if runs := ours.twoOwners(what); runs > 0 {
+			b.Errorf("%s: the pair had two owners in %d runs", what, runs)
 		}
 	}
 	gap, _ := ours.gaps(hostLoss)
@@ -129,11 +129,10 @@ func (d *duellist) begin(what event) {
 
 // endDuel ends the fault, and records the results.
 func endDuel(what event, all ...*duellist) {
-	rounds, mended := make([]duelRound, len(all)), make([]time.Time, len(all))
+	rounds := make([]duelRound, len(all))
 	for i, d := range all {
 		served := d.come.awaitServed(d.network.lab, time.Now())
 		rounds[i].gap, _ = d.come.gap(d.struck, served)
-		mended[i] = time.Now()
 		d.mend()
 	}
 	for i, d := range all {
@@ -141,9 +140,8 @@ func endDuel(what event, all ...*duellist) {
 		d.awaitWhole()
 		probe := d.network.probe
 		probe.close()
-		_, during := movesOf(probe.between(d.struck, mended[i]))
-		_, total := probe.moves()
-		rounds[i].during, rounds[i].after = during > 0, total > during
+		_, overlap := probe.moves()
+		rounds[i].two = overlap > 0
 		d.rounds[what] = append(d.rounds[what], rounds[i])
 	}
 }
@@ -157,16 +155,13 @@ func (d *duellist) gaps(what event) (median, worst time.Duration) {
 }
 
 // twoOwners returns the number of runs with two owners.
-func (d *duellist) twoOwners(what event) (during, after int) {
+func (d *duellist) twoOwners(what event) (runs int) {
 	for _, r := range d.rounds[what] {
-		if r.during {
-			during++
-		}
-		if r.after {
-			after++
+		if r.two {
+			runs++
 		}
 	}
-	return during, after
+	return runs
 }
 
 func printDuel(b *testing.B, events []event, idles string, all ...*duellist) {
@@ -175,13 +170,12 @@ func printDuel(b *testing.B, events []event, idles string, all ...*duellist) {
 		for _, d := range all {
 			if runs := len(d.rounds[what]); runs > 0 {
 				median, worst := d.gaps(what)
-				during, after := d.twoOwners(what)
-				fmt.Fprintf(&rows, "| %s | %s | %d | %d ms | %d ms | %d | %d |\n", what, d.title, runs, median.Milliseconds(), worst.Milliseconds(), during, after)
+				fmt.Fprintf(&rows, "| %s | %s | %d | %d ms | %d ms | %d |\n", what, d.title, runs, median.Milliseconds(), worst.Milliseconds(), d.twoOwners(what))
 			}
 		}
 	}
 	fmt.Printf("\n%s, `%s`, Linux %s on a %s, host: %s\n\n", time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"),
 		fileText(b, "/proc/sys/kernel/osrelease"), processor(b), os.Getenv("IPVS_HA_BENCH_HOST"))
-	fmt.Printf("| fault | system | runs | gap: median | worst | runs with two owners: in the fault | at the repair |\n|---|---|---|---|---|---|---|\n%s\n", &rows)
+	fmt.Printf("| fault | system | runs | gap: median | worst | runs with two owners |\n|---|---|---|---|---|---|\n%s\n", &rows)
 	fmt.Printf("| idle | active | standby |\n|---|---|---|\n%s\n", idles)
 }
