@@ -52,6 +52,7 @@ func (n *Node) exchangeBeacons(ctx context.Context) error {
 		for {
 			select {
 			case <-ctx.Done():
+				r.sayGoodbye()
 				return nil
 			case <-timer.C:
 			}
@@ -129,11 +130,7 @@ func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 		}
 	}
 	out, ask := p.decide(now, heard, gateway, hasTable, r.paths.Carrier())
-	out.From, out.ClusterID, r.number = r.id, rec.ClusterID, out.Number
-	if len(rec.Former) > 0 {
-		out.FormerID = rec.Former[len(rec.Former)-1]
-	}
-	r.paths.Send(now, out, !calm)
+	r.send(now, rec, out, !calm)
 	if ask {
 		r.paths.AskGateway(now)
 	}
@@ -144,6 +141,25 @@ func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 	}
 	r.tell(view)
 	return now + interval, nil
+}
+
+func (r *pairRunner) send(now time.Duration, rec record, out beacon.Message, viaGateway bool) {
+	out.From, out.ClusterID, r.number = r.id, rec.ClusterID, out.Number
+	if len(rec.Former) > 0 {
+		out.FormerID = rec.Former[len(rec.Former)-1]
+	}
+	r.paths.Send(now, out, viaGateway)
+}
+
+// sayGoodbye sends a last beacon. A node can hand over and stop between two ticks. Its last word would then be that it
+// serves, and its successor would yield to that.
+func (r *pairRunner) sayGoodbye() {
+	if r.peer.ID == "" {
+		return
+	}
+	now := r.pair.now()
+	out, _ := r.pair.decide(now, nil, false, false, false)
+	r.send(now, r.identity.get(), out, true)
 }
 
 // checkSuperseded returns an error if the peer has recovered the cluster without this node.
