@@ -83,8 +83,8 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.node }} serves alone, and refuses changes"
           description: "ipvs-ha status says why, with the remedy."
       - alert: IpvsHaBeaconPathDown
-        # No path reaches a peer that is down.
-        expr: ipvs_ha_beacon_path_up == 0 and on (cluster, node) ipvs_ha_peer_heard == 1
+        # No path reaches a peer that is down, and many gateways do not route between the two.
+        expr: ipvs_ha_beacon_path_up{path!~"gateway.*"} == 0 and on (cluster, node) ipvs_ha_peer_heard == 1
         for: 10m
         labels: {severity: ticket}
         annotations:

@@ -186,6 +186,7 @@ tests:
       - {series: 'ipvs_ha_peer_heard{cluster="lb",node="d2"}', values: '1x20'}
       - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="link eth0"}', values: '0x20'}
       - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="cluster port"}', values: '1x20'}
+      - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="gateway 10.9.0.1"}', values: '0x20'}
     alert_rule_test:
       - eval_time: 11m
         alertname: IpvsHaBeaconPathDown

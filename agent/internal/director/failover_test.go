@@ -17,8 +17,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -176,4 +178,46 @@ func TestDaemonsThenVIPs(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestElectedBesideALoneOwner checks that half of a pair that returns and wins the election goes on copying the
+// connections of the owner.
+func TestElectedBesideALoneOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		connections := &fakeConnections{}
+		d, node := startStandby(t, memkernel.New(), &routedPath{}, connections)
+		time.Sleep(time.Second)
+		node.SetPair(cluster.PairState{Peer: "d2", PeerAlone: true})
+		node.Elect("d1", "d2")
+		time.Sleep(time.Second)
+		if source := connections.source.Load(); d.role.Get().Active || source != "d2" {
+			t.Errorf("role %+v, source %v", d.role.Get(), source)
+		}
+		node.SetPair(cluster.PairState{Peer: "d2"})
+		time.Sleep(time.Second)
+		if !d.role.Get().Active {
+			t.Error("the leader stays a standby after the owner has gone")
+		}
+	})
+}
+
+// TestIsolation checks that a standby counts a silent VIP interface before the active director does.
+func TestIsolation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, node := startStandby(t, memkernel.New(), &routedPath{}, &fakeConnections{})
+		expect := func(after time.Duration, standby, active fault.Class) {
+			t.Helper()
+			time.Sleep(after)
+			h := d.eligibility(d.role.Get())
+			got := h.fitness().Class
+			if h.active = true; got != int(standby) || h.fitness().Class != int(active) {
+				t.Errorf("class %d as a standby, and %+v if active; want %d and %d", got, h.fitness(), standby, active)
+			}
+		}
+		node.SetPair(cluster.PairState{Peer: "d2", Isolated: []string{"eth0"}})
+		expect(2*time.Second, fault.ClassIsolated, 0)
+		expect(2*time.Second, fault.ClassIsolated, fault.ClassIsolated)
+		node.SetPair(cluster.PairState{Peer: "d2"})
+		expect(time.Second, 0, 0)
+	})
 }

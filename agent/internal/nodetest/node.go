@@ -60,6 +60,14 @@ func (n *Node) Elect(leader, active string) {
 	n.state.Active, n.state.ActiveName = active, active
 }
 
+// SetPair makes this node half of a pair.
+func (n *Node) SetPair(p cluster.PairState) {
+	defer n.changed.Tell()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.state.Pair, n.state.Holds = p, p.Alone
+}
+
 // ID implements peers.Node.
 func (n *Node) ID() string { return "d1" }
 

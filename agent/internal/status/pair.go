@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -37,6 +38,9 @@ func reportPair(status *api.NodeStatus, state cluster.State) {
 		if path.Problem != "" && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
 			f := reply.Fault(fault.BeaconPath, path.Problem)
 			f.Object = "beacon path " + path.Name
+			if strings.HasPrefix(path.Name, "gateway") { // many healthy networks lack it, such as a separate cluster network
+				f.Severity, f.Remedy = api.Note, "if you can, let the gateway route UDP to cluster.port between the two directors"
+			}
 			status.Faults = append(status.Faults, f)
 		}
 	}

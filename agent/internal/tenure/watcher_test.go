@@ -171,3 +171,18 @@ func TestStopCause(t *testing.T) {
 		}
 	}
 }
+
+// TestTenureAlone checks that the event, and so the hook, does not wait for a term that a lone director never leads.
+func TestTenureAlone(t *testing.T) {
+	w, alone := roleWatch{keeps: true}, cluster.Tenure{Term: 7, Rise: lease.Alone, Former: "d1", Leased: 1000 * ms}
+	w.tell(alone, 1000*ms)
+	got := lines(w.look(observation{now: 1005 * ms, role: role.Role{Active: true, Term: 8, Since: 1002 * ms}, owner: true, held: 1}))
+	alone.Ended, alone.Fall, alone.Heir = 2000*ms, lease.Yielded, "d1"
+	w.tell(alone, 2000*ms)
+	got += "\n" + lines(w.look(observation{now: 2001 * ms}))
+	want := `active: took the VIPs without a majority: no beacon said that d1 serves: claim won -> daemons ready 2 ms -> VIPs up 3 ms
+standby: yielded the VIPs to d1, which claims them or is fitter; the two have no majority: lease ended -> fence shut 1 ms -> VIPs gone 0 ms`
+	if got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
