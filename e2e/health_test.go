@@ -35,16 +35,22 @@ func startChecked(t *testing.T) (checkedLab, cluster) {
 	t.Helper()
 	directors := newCluster(t, checkedTable, "wan")
 	c := newCheckedLab(directors, "10.9.0.100")
+	c.awaitChecked(c.nodes[0])
+	return c, directors
+}
+
+// awaitChecked waits until the director has seen each server pass. Only then does a failure count.
+func (c checkedLab) awaitChecked(n *node) {
+	c.t.Helper()
 	service := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(c.vip, 80))
-	c.await("a passed check of each server", func() error { // the failures of a check that has never passed do not count
-		report, err := c.nodes[0].client().Health(t.Context(), api.HealthQuery{Service: &service})
+	c.await("a passed check of each server on "+n.name, func() error {
+		report, err := n.client().Health(c.t.Context(), api.HealthQuery{Service: &service})
 		unchecked := func(s api.ServerHealth) bool { return s.Since.IsZero() || s.Reason != "" }
 		if err == nil && (report.Count.Up != len(c.servers) || slices.ContainsFunc(report.Servers, unchecked)) {
 			err = fmt.Errorf("%+v", report)
 		}
 		return err
 	})
-	return c, directors
 }
 
 // TestHealthChecks: however a server fails, no client is sent to it once it is known to be dead, by

@@ -1,0 +1,100 @@
+package e2e_test
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// TestTakeoverByAPair follows "Take over on the same hosts" in docs/migration.md. The connections that were opened
+// through keepalived must survive that, and then the loss of either host.
+func TestTakeoverByAPair(t *testing.T) {
+	l := newLab(t, "k1", "k2")
+	k1, k2 := l.nodes[0], l.nodes[1]
+	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
+	p := l.part(d1, d2).routed()
+	k := l.takeover(k1, k2)
+	k2.kill(syscall.SIGTERM)
+
+	d2.makeHalf()
+	d2.cluster, d2.expect = "", 1
+	d2.start()
+	p.await("word that d2 is ready", func() error {
+		if out, _ := d2.ha("status"); !strings.Contains(out, "d2 is ready") {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
+	d2.kill(syscall.SIGTERM)
+	d2.makeHalf()
+	d2.start()
+	k.learn(d2)
+	k.switchOver(d2)
+
+	d1.makeHalf()
+	d1.start()
+	losses := 2
+	if n, campaign := runs(t); campaign {
+		losses = 2 * min(n, 5)
+	}
+	for range losses {
+		p.awaitWhole()
+		k.held.pause <- false
+		k.held.awaitMature()
+		k.held.pause <- true
+		former, struck := p.owner(), time.Now()
+		boot := powerCut(p.lab, former)
+		p.awaitOther(former)
+		s := k.held.survey(struck, k.come.awaitServed(p.lab, time.Now()))
+		t.Logf("loss of %s: %v", former.name, s)
+		if s.old < 200 || len(s.deaths) > 0 {
+			t.Fatalf("loss of %s: %d of %d old connections died:\n%s", former.name, len(s.deaths), s.old, strings.Join(s.deaths, "\n"))
+		}
+		boot()
+		p.awaitWhole()
+		if p.owner() == former {
+			t.Fatalf("%s has taken the VIP back", former.name)
+		}
+	}
+}
+
+// TestLoneDirectorChecksAndRunsHooks checks that a director without a majority takes a failed real server out and
+// puts it back, and runs its hooks once for each change of its role.
+func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
+	l := newLab(t, "d1", "d2")
+	p := l.routed()
+	for _, n := range l.nodes {
+		n.makeHalf()
+		n.cluster += unhurried // this test counts the changes of a role
+		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
+		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
+	}
+	if err := os.WriteFile(p.table(), []byte(checkedTable), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := newCheckedLab(p.cluster, pairVIP)
+	p.awaitWhole()
+	a := p.owner()
+	b := p.others(a)[0]
+	b.checker()
+	b.awaitHooked("standby")
+
+	boot := powerCut(l, a)
+	b.awaitHooked("standby active")
+	server := c.servers[0]
+	c.awaitChecked(b)
+	server.kill()
+	out := c.awaitWeights(c.without(server), b)
+	c.come.awaitServed(l, out)
+	c.checkSpread("alone", out, server)
+	server.start()
+	c.awaitWeights(c.without(nil), b)
+
+	boot()
+	p.awaitWhole()
+	b.mustHA("transfer")
+	b.awaitHooked("standby active standby")
+}
