@@ -7,6 +7,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -58,6 +60,18 @@ func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
+	for {
+		// This repeats only after a node has joined a pair and was superseded again.
+		if err := runNode(ctx, cfg, opts); !errors.Is(err, cluster.ErrSuperseded) {
+			return err
+		} else if ctx.Err() != nil {
+			return nil
+		}
+	}
+}
+
+// runNode runs the agent for as long as its node keeps its id. All parts depend on that, and on the node's log.
+func runNode(ctx context.Context, cfg configs.Config, opts Options) error {
 	log := opts.Logger
 	shared, err := readSecret(cfg)
 	if err != nil {

@@ -79,6 +79,9 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.OnRepair = func(from string) {
 		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})
 	}
+	settings.Pair.Recovered = func(dead string) {
+		a.events.Add(api.Event{Kind: events.Recovered, Cause: "an operator declared " + dead + " dead; this node is the only member, and accepts changes"})
+	}
 	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
 	settings.Pair.ReadAhead = func(last uint64, read func(uint64, *raft.Log) error) error { return a.replica.ReadAhead(last, read) }
 	settings.OnGrant = func(took time.Duration) { a.recorder.Lease(took); a.pace.Granted(took) }
@@ -112,6 +115,9 @@ func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.G
 		err := a.node.Run(ctx)
 		if errors.Is(err, cluster.ErrDiskStalled) {
 			stalled <- err
+		}
+		if errors.Is(err, cluster.ErrSuperseded) {
+			a.events.Add(api.Event{Kind: events.Superseded, Cause: err.Error() + "; it moves its data aside, and joins as a new node"})
 		}
 		if err == nil && a.balancer != nil {
 			a.balancer.director.AwaitBackup()

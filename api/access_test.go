@@ -114,6 +114,8 @@ func TestEveryRouteNeedsItsRole(t *testing.T) {
 		"POST /v1/transfer":                    "anna",
 		"POST /v1/reconcile":                   "anna",
 		"DELETE /v1/members/{node}":            "admin",
+		"POST /v1/recover":                     "admin",
+		"POST /v1/recover/plan":                "admin",
 		"POST /v1/members/{node}/repair":       "admin",
 		"POST /v1/members/{node}/replace":      "admin",
 		"GET /v1/backup":                       "admin",

@@ -80,6 +80,13 @@ type Repairer interface {
 	RepairMember(ctx context.Context, node, from string) error
 }
 
+// Recoverer is an Agent that can go on without the other half of its pair.
+type Recoverer interface {
+	// Recover makes the agent's node the only member of a new cluster. dead is the name or id of its peer. With
+	// dryRun it only returns the reason why it would refuse.
+	Recover(ctx context.Context, dead string, dryRun bool) error
+}
+
 // TableView is the table as one node returns it.
 type TableView struct {
 	Table    ipvs.Table

@@ -56,6 +56,30 @@ func (c *Client) RepairMember(ctx context.Context, node, from string) error {
 	return c.act(ctx, http.MethodPost, "/v1/members/"+url.PathEscape(node)+"/repair?from="+url.QueryEscape(from))
 }
 
+// postRecover returns the handler of a recovery, or of its plan.
+func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		dead := r.URL.Query().Get("dead")
+		if dead == "" {
+			return NewProblem(Malformed, "dead is missing: name the other half of the pair")
+		}
+		agent, ok := rs.agent.(Recoverer)
+		if !ok {
+			return NewProblem(Refused, "this agent cannot recover a pair")
+		}
+		return done(w, agent.Recover(r.Context(), dead, dryRun))
+	}
+}
+
+// Recover implements Recoverer.
+func (c *Client) Recover(ctx context.Context, dead string, dryRun bool) error {
+	path := "/v1/recover"
+	if dryRun {
+		path += "/plan"
+	}
+	return c.act(ctx, http.MethodPost, path+"?dead="+url.QueryEscape(dead))
+}
+
 func (rs *resources) patchMember(w http.ResponseWriter, r *http.Request) error {
 	var settings MemberSettings
 	if err := readJSON(r, &settings); err != nil {

@@ -342,6 +342,28 @@ paths:
       responses:
         "204": {description: "Done."}
         default: {$ref: "#/components/responses/problem"}
+  /v1/recover:
+    post:
+      operationId: recover
+      summary: Make this half of a pair the only member of a new cluster
+      description: It keeps serving, and accepts changes again. Refused while the other half answers or its beacons arrive.
+      parameters:
+        - {name: dead, in: query, required: true, schema: {type: string}, description: "Name or id of the other half."}
+        - {$ref: "#/components/parameters/timeout"}
+      responses:
+        "204": {description: "Done."}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/recover/plan:
+    post:
+      operationId: planRecovery
+      summary: Check whether this half of a pair could recover
+      description: Changes nothing.
+      parameters:
+        - {name: dead, in: query, required: true, schema: {type: string}, description: "Name or id of the other half."}
+        - {$ref: "#/components/parameters/timeout"}
+      responses:
+        "204": {description: "The recovery would be accepted."}
+        default: {$ref: "#/components/responses/problem"}
   /v1/drains:
     get:
       operationId: getDrains
@@ -1357,7 +1379,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired, recovered, superseded. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         from: {type: string, description: "The moment from which the first step is counted."}

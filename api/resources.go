@@ -43,6 +43,8 @@ func (rs *resources) routes() map[string]route {
 		"DELETE /v1/members/{node}":            {administer, rs.deleteMember},
 		"POST /v1/members/{node}/replace":      {administer, rs.replaceMember},
 		"POST /v1/members/{node}/repair":       {administer, rs.repairMember},
+		"POST /v1/recover":                     {administer, rs.postRecover(false)},
+		"POST /v1/recover/plan":                {administer, rs.postRecover(true)},
 		"GET /v1/drains":                       {read, rs.getDrains},
 		"POST /v1/drains":                      {change, rs.postDrain},
 		"DELETE /v1/drains":                    {change, rs.deleteDrain},

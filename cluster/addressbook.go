@@ -16,6 +16,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+const bookName = "members.json"
+
 // An entry identifies a node.
 type entry struct {
 	ID       string `json:"id"`
@@ -50,7 +52,7 @@ type addressBook struct {
 
 func openAddressBook(disk *disk, log *slog.Logger) *addressBook {
 	b := &addressBook{
-		path: filepath.Join(disk.dir, "members.json"), disk: disk, log: log,
+		path: filepath.Join(disk.dir, bookName), disk: disk, log: log,
 		entries: map[string]entry{}, committed: map[string]uint64{},
 	}
 	var list []entry

@@ -54,6 +54,9 @@ func (m *membership) answerJoin(ctx context.Context, body []byte) ([]byte, error
 // admit adds the node as a non-voter, or returns why the node must wait. Errors
 // match ErrRemoved or ErrCopied when the node must not run again.
 func (m *membership) admit(ctx context.Context, request joinRequest) (reason string, err error) {
+	if m.recovering() {
+		return m.cfg.Node + " is recovering the cluster", nil
+	}
 	if s, ok := m.raft.server(request.ID); ok {
 		if string(s.Address) == request.Address {
 			if request.Member {

@@ -23,6 +23,9 @@ var (
 	// ErrCopied means that two nodes are running with copies of one data directory. The node that gets
 	// this error must stop permanently.
 	ErrCopied = peer.NewError("copied", "a data directory was copied")
+	// ErrSuperseded means that the other half of this node's pair has recovered the cluster alone. Call New
+	// again, with an empty state machine: it moves raft's files aside, and the node joins with a new id.
+	ErrSuperseded = errors.New("this node is superseded")
 	// ErrDamaged means that a file in the data directory is missing, damaged, or older than the
 	// others. Votes or acknowledged changes may be lost, so no node may run with the directory.
 	ErrDamaged = errors.New("damaged data directory")

@@ -58,6 +58,14 @@ type record struct {
 	Peer entry `json:"peer,omitzero"`
 	// PairLeases are what the next run must know before it hears the peer.
 	PairLeases pairLeases `json:"pair_leases,omitzero"`
+	// Recovering means that this node has left its peer behind, but raft has not removed it yet. See Node.Recover.
+	Recovering bool `json:"recovering,omitempty"`
+	// Superseded means that the peer has left this node behind. See setAside.
+	Superseded bool `json:"superseded,omitempty"`
+	// Survivor is the address of that peer, in the record of the new node.
+	Survivor string `json:"survivor,omitempty"`
+	// PairLease is the longer lease of the two. The next run must wait as long for the peer's beacons.
+	PairLease time.Duration `json:"pair_lease,omitempty"`
 }
 
 // A position is raft's term and the index of the newest committed entry.
@@ -129,6 +137,11 @@ func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 	}
 	if i.rec.Cluster != cluster {
 		return nil, fmt.Errorf("data directory %s belongs to cluster %q, not %q", dir, i.rec.Cluster, cluster)
+	}
+	if i.rec.Superseded {
+		if err := i.setAside(data); err != nil {
+			return nil, fmt.Errorf("data directory %s: move the files of the superseded node aside: %w", dir, err)
+		}
 	}
 	if i.rec.Copied {
 		return nil, fmt.Errorf("data directory %s: %w, and another node is running with the copy; to join as a new node, delete this directory", dir, ErrCopied)

@@ -46,6 +46,7 @@ func (n *Node) runLeader(ctx context.Context) error {
 			}
 			n.proposer.blockedSince.Store(nil)
 		}
+		n.members.finishRecovery(ctx)
 		n.members.promote(ctx)
 		n.leadership.transferToFitter()
 		n.followOwner()

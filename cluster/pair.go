@@ -19,6 +19,8 @@ type PairConfig struct {
 	// when the peer begins or ceases to be one that announces them but hears nothing. They must not block, and may be nil.
 	Announce func()
 	PeerDeaf func(deaf bool)
+	// Recovered is called with the peer's name when Node.Recover is complete, perhaps only in the next run. May be nil.
+	Recovered func(dead string)
 	// ReadAhead applies the log up to index last to a copy of the state, for readers; see fsm.Machine.ReadAhead. After
 	// each call, they have every acknowledged change. Nil: this node serves alone only if raft has applied its whole log.
 	ReadAhead func(last uint64, read func(index uint64, entry *raft.Log) error) error
@@ -31,6 +33,8 @@ type PairState struct {
 	Peer, PeerName string
 	// Obstacle says why the rules do not apply although this node wants them, or why they still do although one half does not.
 	Obstacle string
+	// Rival means that the peer is heard, and that each half has become a cluster of its own. Only one of them serves.
+	Rival bool
 
 	Alone, PeerAlone bool // serves without a majority lease
 	PeerServes       bool // by its beacons, alone or not

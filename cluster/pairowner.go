@@ -32,6 +32,8 @@ type pairOwner struct {
 	fitness  Fitness
 	told     int // the damped class
 
+	rivalUntil time.Duration // until then the majority lease does not count; see meetRival
+
 	peerAlone bool   // by its last beacon
 	tenure    Tenure // the last one that the Owner was told of
 	led       struct {
@@ -44,6 +46,9 @@ type pairOwner struct {
 func (p *pairOwner) Hold(until time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.now() < p.rivalUntil {
+		until = 0
+	}
 	p.majority = until
 	if now := p.now(); p.machine != nil && until > now {
 		p.machine.Majority(min(until, now+p.length)) // a single voter's lease is longer
@@ -86,7 +91,7 @@ func (p *pairOwner) Record(t Tenure) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case t.Ended == 0 && p.inTenure():
+	case t.Ended == 0 && (p.inTenure() || p.now() < p.rivalUntil):
 	case t.Ended == 0:
 		p.tenure = t
 		p.Owner.Record(t)
@@ -194,6 +199,7 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 		Peer: p.peer.ID, PeerName: p.peer.Name, Alone: p.alone(now), PeerAlone: p.peerServesAlone(now), PeerServes: p.machine.PeerServes(now),
 		HearsPeer: own.HearsPeer, HeardByPeer: own.HearsPeer && p.machine.Peer().HearsPeer, HearsGateway: own.HearsGateway,
 	}
+	s.Rival = now < p.rivalUntil
 	status := p.paths.Status(now, pathPatience+p.length)
 	for _, path := range status.Paths {
 		if path.Name == "gateway" { // any real one has its address in the name

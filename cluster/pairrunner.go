@@ -94,7 +94,7 @@ func (r *pairRunner) setPeer(peer entry) {
 	p := r.pair
 	p.mu.Lock()
 	if now := p.now(); peer.ID != r.peer.ID {
-		p.machine, p.permit, p.peerAlone = nil, 0, false
+		p.machine, p.permit, p.peerAlone, p.rivalUntil = nil, 0, false, 0
 		if peer.ID != "" {
 			p.machine = pair.New(p.length, r.id < peer.ID, now, r.number)
 			leases := r.identity.get().PairLeases
@@ -125,7 +125,7 @@ func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 	now := p.now()
 	heard, gateway := r.paths.Drain(now)
 	for _, m := range heard {
-		if err := r.checkSuperseded(m); err != nil {
+		if err := r.checkSuperseded(now, m); err != nil {
 			return 0, err
 		}
 	}
@@ -145,9 +145,7 @@ func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 
 func (r *pairRunner) send(now time.Duration, rec record, out beacon.Message, viaGateway bool) {
 	out.From, out.ClusterID, r.number = r.id, rec.ClusterID, out.Number
-	if len(rec.Former) > 0 {
-		out.FormerID = rec.Former[len(rec.Former)-1]
-	}
+	out.FormerID = rec.formerID(out.Number)
 	r.paths.Send(now, out, viaGateway)
 }
 
@@ -161,9 +159,6 @@ func (r *pairRunner) sayGoodbye() {
 	out, _ := r.pair.decide(now, nil, false, false, false)
 	r.send(now, r.identity.get(), out, true)
 }
-
-// checkSuperseded returns an error if the peer has recovered the cluster without this node.
-func (r *pairRunner) checkSuperseded(beacon.Message) error { return nil }
 
 func (r *pairRunner) tell(view pairView) {
 	before := r.seen

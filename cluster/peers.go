@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -43,7 +44,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := n.peers.checkLevels(answers); err != nil {
+		if err := cmp.Or(n.peers.superseded, n.peers.checkLevels(answers)); err != nil {
 			return err
 		}
 		n.peers.updateBook(answers)
@@ -129,6 +130,8 @@ type peerMonitor struct {
 	streams   *peer.Streams
 	datagrams *peer.Datagrams
 	refused   string // why a member refused this node in the last round; "" if none did
+	// superseded is not nil once the other half of a pair has refused this node because of a recovery.
+	superseded error
 }
 
 // targets returns the members. While this node is not settled, it adds all other nodes that
@@ -168,6 +171,7 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 		answers = map[string]hello{}
 		refused string
 	)
+	clusterID := p.identity.get().ClusterID
 	for _, t := range targets {
 		wg.Go(func() {
 			h, err := p.requests.hello(ctx, t.ID, t.Address)
@@ -176,6 +180,7 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 			switch {
 			case t.ID != "" && errors.Is(err, ErrRefused):
 				refused = "a member refuses this node: " + err.Error()
+				p.superseded = cmp.Or(p.superseded, p.checkRefusal(t.ID, clusterID, err))
 			case err == nil && h.ID != p.id:
 				answers[h.ID] = h
 			}
@@ -259,8 +264,8 @@ func (p *peerMonitor) keepConnected(ctx context.Context, answers map[string]hell
 func (p *peerMonitor) awaitAnswer(id string) bool {
 	for p.work.Err() == nil && p.raft.isLeader() {
 		s, ok := p.raft.server(id)
-		if !ok {
-			return false
+		if !ok || p.recovering() {
+			return ok
 		}
 		ctx, cancel := context.WithTimeout(p.work, p.requests.timeout)
 		_, err := p.requests.hello(ctx, id, p.raft.member(s).Address)

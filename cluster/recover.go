@@ -15,6 +15,13 @@ import (
 
 const maxFormer = 16 // ids in record.Former
 
+// renew gives the cluster a new id, which the other members do not have.
+func (r *record) renew() {
+	r.Former = append(slices.Clone(r.Former), r.ClusterID)
+	r.Former = r.Former[max(0, len(r.Former)-maxFormer):]
+	r.ClusterID, r.Member, r.BootstrapVote, r.Servers = randomID(), true, nil, nil
+}
+
 // A Recovery makes a stopped node the only member of a new cluster, after the old cluster has
 // permanently lost a majority of its voters. It keeps the node's data directory locked until Close.
 //
@@ -174,12 +181,7 @@ func (r *Recovery) Run() (clusterID string, err error) {
 	n := r.node
 	// Write the new id first. After a crash at this point the node has the old configuration and
 	// an id that no other node accepts, so it cannot win an election.
-	rec, err := n.identity.update(func(rec *record) error {
-		rec.Former = append(slices.Clone(rec.Former), rec.ClusterID)
-		rec.Former = rec.Former[max(0, len(rec.Former)-maxFormer):]
-		rec.ClusterID, rec.Member, rec.BootstrapVote, rec.Servers = randomID(), true, nil, nil
-		return nil
-	})
+	rec, err := n.identity.update(func(rec *record) error { rec.renew(); return nil })
 	if err != nil {
 		return "", fmt.Errorf("recover: %w", err)
 	}

@@ -71,7 +71,7 @@ func (n *Node) refuse(from peer.Preface) string {
 	case from.To != "" && from.To != n.id:
 		return fmt.Sprintf("this is node %s (%s), not %s", n.id, n.cfg.Node, from.To)
 	case from.ClusterID != "" && slices.Contains(rec.Former, from.ClusterID):
-		return fmt.Sprintf("the cluster was recovered from node %s alone, as %s; delete the caller's data directory and start it to join as a new node", n.cfg.Node, rec.ClusterID)
+		return fmt.Sprintf(recoveredFrom+" %s alone, as %s; delete the caller's data directory and start it to join as a new node", n.cfg.Node, rec.ClusterID)
 	case from.ClusterID != "" && rec.ClusterID != "" && from.ClusterID != rec.ClusterID:
 		return fmt.Sprintf("another cluster of the same name: %s here, %s there", rec.ClusterID, from.ClusterID)
 	}

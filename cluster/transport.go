@@ -21,9 +21,11 @@ type transport struct {
 	// awaitPeer returns true when the peer with that id answers again, and false when this node
 	// has nothing more to send to that peer.
 	awaitPeer func(id string) bool
-	notifier  commitNotifier
-	beats     heartbeats    // to followers
-	heard     leaderContact // from the leader
+	// standsIn reports whether the transport sends nothing, and agrees in the name of each peer. See Node.Recover.
+	standsIn func() bool
+	notifier commitNotifier
+	beats    heartbeats    // to followers
+	heard    leaderContact // from the leader
 }
 
 var (
@@ -44,7 +46,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if err != nil && !isHeartbeat(args) && t.awaitPeer(string(id)) {
 		err = t.append(id, target, args, resp)
 	}
-	if err == nil && resp.Success {
+	if err == nil && resp.Success && !t.standsIn() {
 		t.notifier.appended(id, target, args)
 	}
 	return err
@@ -52,6 +54,10 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 
 // append sends one AppendEntries message.
 func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if t.standsIn() {
+		resp.Term, resp.Success = args.Term, true
+		return nil
+	}
 	sent := t.lease.cfg.Now()
 	err := retryStale(func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
 	if err == nil && resp.Success {
@@ -62,11 +68,19 @@ func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if t.standsIn() {
+		resp.Term, resp.Granted = args.Term, true
+		return nil
+	}
 	return retryStale(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if t.standsIn() {
+		resp.Term, resp.Granted = args.Term, true
+		return nil
+	}
 	return retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
@@ -77,6 +91,10 @@ func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if t.standsIn() {
+		resp.Term, resp.Success = args.Term, true
+		return nil
+	}
 	return retryStale(func() error { return t.NetworkTransport.InstallSnapshot(id, target, args, resp, data) })
 }
 

@@ -138,11 +138,11 @@ Exit status:
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), relayCommand(), importCommand(), recoverCommand(), releaseCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
+	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), relayCommand(), importCommand(), releaseCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
 	for _, c := range []*cobra.Command{
 		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), serviceCommand(&o), destinationCommand(&o),
 		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),
-		statusCommand(&o), topCommand(&o), healthCommand(&o), checkCommand(&o), whyCommand(&o), eventsCommand(&o), membersCommand(&o), transferCommand(&o), reconcileCommand(&o), timingCommand(&o),
+		statusCommand(&o), topCommand(&o), healthCommand(&o), checkCommand(&o), whyCommand(&o), eventsCommand(&o), membersCommand(&o), recoverCommand(&o), transferCommand(&o), reconcileCommand(&o), timingCommand(&o),
 		drainCommand(&o), undrainCommand(&o), preferCommand(&o), tokenCommand(&o), uiCommand(&o),
 	} {
 		c.PersistentFlags().StringVar(&o.api, "api", "", "`address` of the agent's API: unix:///PATH, ssh://[USER@]HOST or https://HOST:PORT (default $IPVS_HA_API, the current cluster or "+defaultAPI+")")

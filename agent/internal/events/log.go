@@ -47,6 +47,9 @@ const (
 	RolledBack = "rolled-back" // a change to the table was not confirmed in time
 	Restored   = "restored"    // a backup; only on the node that received it
 	Repaired   = "repaired"    // this node's replicated state was replaced
+
+	Recovered  = "recovered"  // this half of a pair has left its dead peer behind
+	Superseded = "superseded" // this node is that peer
 )
 
 // Log holds the newest events of this node, including those from previous runs of its agent. A File keeps

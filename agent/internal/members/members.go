@@ -26,6 +26,8 @@ type Node interface {
 	Repair(ctx context.Context, nameOrID, from string) error
 	RemoveMember(ctx context.Context, nameOrID string) error
 	ReplaceMember(ctx context.Context, nameOrID string) error
+	CheckRecovery(ctx context.Context, dead string) error
+	Recover(ctx context.Context, dead string) error
 }
 
 // Reporter is the part of *status.Reporter that a Manager uses.
@@ -63,6 +65,14 @@ func (ms *Manager) RemoveMember(ctx context.Context, node string) error {
 // ReplaceMember implements api.Agent.
 func (ms *Manager) ReplaceMember(ctx context.Context, node string) error {
 	return reply.Problem(ms.node.ReplaceMember(ctx, node))
+}
+
+// Recover implements api.Recoverer.
+func (ms *Manager) Recover(ctx context.Context, dead string, dryRun bool) error {
+	if dryRun {
+		return reply.Problem(ms.node.CheckRecovery(ctx, dead))
+	}
+	return reply.Problem(ms.node.Recover(ctx, dead))
 }
 
 // Transfer implements api.Agent. If the director is ineligible only because its kernel does not know the

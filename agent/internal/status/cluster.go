@@ -268,7 +268,10 @@ func (v view) clusterFaults() (list []api.Fault) {
 	if v.state.Waiting != "" && v.state.Leader != "" { // without a leader, the outage says so
 		add(fault.NotJoined, "%s is not in the cluster: %s", v.node, v.state.Waiting)
 	}
-	if others := v.state.OtherClusters; len(others) > 0 {
+	if pair := v.state.Pair; pair.Rival {
+		add(fault.OtherCluster, "%s and %s have each become a cluster of their own, and their tables may differ; one of them serves while they hear each other", v.node, pair.PeerName)
+		list[len(list)-1].Remedy = "choose one: compare ipvs-ha get on both; where you do not want the table, stop the agent, run ipvsadm -C, delete the data directory, and start the agent"
+	} else if others := v.state.OtherClusters; len(others) > 0 {
 		add(fault.OtherCluster, "another cluster of the same name runs at %s, and both may serve the VIPs", strings.Join(others, ", "))
 	}
 	if v.state.Waiting == "" { // otherwise Waiting names the rejected peers

@@ -1,0 +1,145 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+)
+
+const (
+	// supersededName is the directory with the files that this node had when it was last superseded.
+	supersededName = "superseded"
+	// recoveredFrom begins the refusal of a node that has a former cluster id. Other releases compare it,
+	// so it must never change.
+	recoveredFrom = "the cluster was recovered from node"
+	// rivalLeases is for how many leases a rival counts after its last beacon.
+	rivalLeases = 10
+)
+
+// supersededBy returns an error that matches ErrSuperseded if the node with that id, which has recovered this node's
+// cluster, is the other half of its pair. This node has then committed nothing that the other lacks.
+func (b *base) supersededBy(id string) error {
+	rec := b.identity.get()
+	if other, two := b.otherHalf(); !two || other.ID != id || rec.Peer.ID != id || rec.Recovering {
+		return nil
+	}
+	return fmt.Errorf("%w: %s has recovered the cluster without it", ErrSuperseded, rec.Peer.Name)
+}
+
+// checkRefusal returns an error if err, with which the node with that id has answered, says that this node is
+// superseded. Beacons say so too, but may no longer come to this address once the survivor has another peer.
+func (b *base) checkRefusal(id, clusterID string, err error) error {
+	if errors.Is(err, ErrRefused) && strings.Contains(err.Error(), recoveredFrom) && clusterID == b.identity.get().ClusterID {
+		return b.supersededBy(id)
+	}
+	return nil
+}
+
+// checkSuperseded returns an error if the peer has recovered the cluster without this node. It also notices a rival:
+// a peer that is a cluster of its own, as this node is. Either may have changes that the other lacks.
+func (r *pairRunner) checkSuperseded(now time.Duration, m beacon.Message) error {
+	rec := r.identity.get()
+	if m.From != rec.Peer.ID || m.ClusterID == rec.ClusterID {
+		return nil
+	}
+	if m.FormerID == rec.ClusterID {
+		if err := r.supersededBy(m.From); err != nil {
+			return err
+		}
+	}
+	// A peer that this node has superseded stops as soon as it hears so.
+	gives := slices.Contains(rec.Former, m.ClusterID) && !m.HearsPeer
+	if others, _ := r.raft.otherVoters(); len(others) == 0 && !gives && r.pair.meetRival(now) {
+		r.log.Error("this node and its peer are two clusters; one of them serves until you choose, see ipvs-ha status", "peer", rec.Peer.Name)
+		r.cfg.OnChange()
+	}
+	return nil
+}
+
+// meetRival suspends the majority lease, which each rival grants itself. The rules of a pair then choose the owner.
+// It reports whether the rival is new.
+func (p *pairOwner) meetRival(now time.Duration) (met bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	met, p.rivalUntil = now >= p.rivalUntil, now+rivalLeases*p.length
+	if p.majority != 0 {
+		p.majority, p.permit = 0, p.machine.Until()
+		p.push()
+	}
+	return met
+}
+
+// formerID returns the former cluster id for the beacon with that number. They take turns, because
+// the peer may have missed several recoveries.
+func (r record) formerID(number uint64) string {
+	if len(r.Former) == 0 {
+		return ""
+	}
+	return r.Former[number%uint64(len(r.Former))]
+}
+
+// markSuperseded makes the next New set the node's files aside, if err, with which it has ended, says so.
+func (n *Node) markSuperseded(err error) error {
+	if !errors.Is(err, ErrSuperseded) {
+		return err
+	}
+	if _, failed := n.identity.update(func(r *record) error { r.Superseded = true; return nil }); failed != nil {
+		return fmt.Errorf("%v, but cannot record that: %w", err, failed)
+	}
+	return err
+}
+
+// setAside moves raft's files into a directory of their own, and makes this a new node. The files of other packages
+// stay. After a crash it can be repeated, because it replaces node.json last. old is the content of that file.
+func (i *identity) setAside(old []byte) error {
+	parent := filepath.Join(i.dir, supersededName)
+	aside := filepath.Join(parent, filepath.Base(i.rec.ID))
+	if err := os.MkdirAll(aside, 0o700); err != nil {
+		return err
+	}
+	earlier, err := os.ReadDir(parent)
+	if err != nil {
+		return err
+	}
+	for _, e := range earlier {
+		if path := filepath.Join(parent, e.Name()); path != aside {
+			if err := os.RemoveAll(path); err != nil {
+				return err
+			}
+		}
+	}
+	for _, name := range []string{logName, snapshotsName, bookName} {
+		if err := os.Rename(filepath.Join(i.dir, name), filepath.Join(aside, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := errors.Join(durable.Replace(filepath.Join(aside, identityName), old), syncDir(parent), syncDir(i.dir)); err != nil {
+		return err
+	}
+	return i.save(record{ID: randomID(), Cluster: i.rec.Cluster, Survivor: i.rec.Peer.Address})
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// rejoining returns c for a node that was superseded by the node at that address, and has not joined since. Whatever
+// its configuration says, it asks there, and does not bootstrap a cluster alone.
+func (c Config) rejoining(survivor string) Config {
+	if c.Join = append(slices.Clip(c.Join), survivor); c.Expect == 1 {
+		c.Expect = 0
+	}
+	return c
+}
