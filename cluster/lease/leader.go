@@ -175,6 +175,10 @@ func (m *Machine) renew(now time.Duration) {
 	}
 	until := m.voters.backedUntil(voters, length)
 	if until < m.until+leaseStep || until <= now {
+		// The rest of a sole lease is never extended, and a fence would shut well before its end.
+		if len(voters) == 1 && now < until && until+leaseStep < m.until && m.served != 0 {
+			m.hold(until)
+		}
 		return
 	}
 	if m.until != 0 && m.until <= now {
