@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,6 +45,7 @@ func newHalves(t *testing.T) (h halves, c1, c2 Config, d1, d2 *running) {
 	d1, d2 = h.half(c1), h.half(c2)
 	awaitPaired(t, d1, d2)
 	propose(t, d1, "before")
+	eventually(t, "the command on both", func() bool { return d1.fsm.has("before") && d2.fsm.has("before") }, d1, d2) // a list does not read ahead
 	return h, c1, c2, d1, d2
 }
 
@@ -80,12 +82,7 @@ func awaitSuperseded(t *testing.T, r *running) {
 
 // onlyBeacons keeps a node from all connections.
 func onlyBeacons(n *Node) {
-	n.dial = (&running{Node: n}).cutOff()
-}
-
-func (r *running) cutOff() dialFunc {
-	r.isCut.Store(true)
-	return r.cuttable(nil)
+	n.dial = func(context.Context, string, string, string) (net.Conn, error) { return nil, errors.New("cut off") }
 }
 
 func TestRecoverWhileServing(t *testing.T) {
