@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// says fails the test unless the command has this exit status, and prints these words.
-func (n *node) says(command string, status int, words string) {
+// replies fails the test unless the command has this exit status, and prints these words.
+func (n *node) replies(command string, status int, words string) {
 	n.lab.t.Helper()
 	if out, code := n.ha(strings.Fields(command)...); code != status || !strings.Contains(out, words) {
 		n.lab.logs()
@@ -68,11 +68,11 @@ func (p *pairLab) awaitPeerOf(survivor *node) {
 func TestPairRecoversWhileServing(t *testing.T) {
 	t.Parallel()
 	p, a, b := startPair(t)
-	b.says("recover --yes --dead "+a.name, 1, "needs no recovery")
+	b.replies("recover --yes --dead "+a.name, 1, "needs no recovery")
 	p.loseForGood(a, b)
 	from := time.Now()
-	b.says("recover --yes --dead d3", 1, "the peer of "+b.name+" is "+a.name)
-	b.says("recover --yes --dead "+a.name, 0, "Done")
+	b.replies("recover --yes --dead d3", 1, "the peer of "+b.name+" is "+a.name)
+	b.replies("recover --yes --dead "+a.name, 0, "Done")
 	p.addVIP(b, "10.9.0.101")
 	b.awaitEvent(b.name, "recovered", a.name)
 
@@ -91,7 +91,7 @@ func TestPairRecoversWhileServing(t *testing.T) {
 	b.wipe()
 	b.start()
 	b.awaitWords("status", "knows a leader")
-	a.says("recover --yes --dead "+b.name, 0, "Done")
+	a.replies("recover --yes --dead "+b.name, 0, "Done")
 	p.awaitPeerOf(a)
 	p.checkNoGap(a, from)
 	p.checkOneOwner(time.Time{}, time.Now())
@@ -106,7 +106,7 @@ func TestPairRecoversFromAFrozenPeer(t *testing.T) {
 	}
 	p.awaitServing(b)
 	from := time.Now()
-	b.says("recover --yes --dead "+a.name, 0, "Done")
+	b.replies("recover --yes --dead "+a.name, 0, "Done")
 	p.addVIP(b, "10.9.0.101")
 	if err := a.cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestPairRecoveredOnBothSides(t *testing.T) {
 	for _, n := range p.nodes {
 		other := p.others(n)[0].name
 		n.awaitWords("recover --dead "+other, "Nothing was changed")
-		n.says("recover --yes --dead "+other, 0, "Done")
+		n.replies("recover --yes --dead "+other, 0, "Done")
 	}
 	b.mustApply(tableOfVIPs(pairVIP, pairVIP6, "10.9.0.101"), "apply", "-f", "-")
 	mend()
@@ -154,7 +154,7 @@ func TestPairRecoveredOnBothSides(t *testing.T) {
 	})
 	from := time.Now()
 	p.awaitClients(p.near, p.far)
-	b.says("get", 0, "10.9.0.101")
+	b.replies("get", 0, "10.9.0.101")
 	for _, n := range p.nodes {
 		if _, err := os.Stat(filepath.Join(n.dir, "superseded")); err == nil {
 			t.Errorf("%s has set its data aside", n.name)
@@ -165,7 +165,7 @@ func TestPairRecoveredOnBothSides(t *testing.T) {
 	a.start()
 	p.awaitPeerOf(b)
 	p.awaitServing(b)
-	a.says("get", 0, "10.9.0.101")
+	a.replies("get", 0, "10.9.0.101")
 	p.checkOneOwner(from, time.Now())
 }
 
@@ -231,7 +231,7 @@ func TestPairKeyOnOneNode(t *testing.T) {
 	probe.awaitOwner(p.lab, "")
 	without.kill(syscall.SIGKILL)
 	with.awaitWords("status", "no director may serve")
-	with.says("recover --yes --dead d2", 1, "is not half of a pair")
+	with.replies("recover --yes --dead d2", 1, "is not half of a pair")
 	from := time.Now()
 	time.Sleep(3 * time.Second) // half of a pair would have begun to serve
 	if with.paired() == nil || probe.last(with.name).After(from) {
