@@ -70,6 +70,8 @@ func (n *Node) refuse(from peer.Preface) string {
 		return fmt.Sprintf("this is cluster %q, not %q", n.cfg.Cluster, from.Cluster)
 	case from.To != "" && from.To != n.id:
 		return fmt.Sprintf("this is node %s (%s), not %s", n.id, n.cfg.Node, from.To)
+	case from.ID == rec.Peer.ID && slices.Contains(rec.Former, from.ClusterID):
+		return fmt.Sprintf(recoveredFrom+" %s alone, as %s; its old peer joins again by itself", n.cfg.Node, rec.ClusterID)
 	case from.ClusterID != "" && slices.Contains(rec.Former, from.ClusterID):
 		return fmt.Sprintf(recoveredFrom+" %s alone, as %s; delete the caller's data directory and start it to join as a new node", n.cfg.Node, rec.ClusterID)
 	case from.ClusterID != "" && rec.ClusterID != "" && from.ClusterID != rec.ClusterID:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,6 +85,15 @@ func (r record) formerID(number uint64) string {
 		return ""
 	}
 	return r.Former[number%uint64(len(r.Former))]
+}
+
+// otherClusters returns State.OtherClusters. A superseded peer leaves its old cluster at once, so it does not count.
+func (n *Node) otherClusters() []string {
+	others, rec := n.port.OtherClusters(), n.identity.get()
+	if peer, err := netip.ParseAddrPort(rec.Peer.Address); err == nil && len(rec.Former) > 0 {
+		return slices.DeleteFunc(others, func(ip string) bool { return ip == peer.Addr().String() })
+	}
+	return others
 }
 
 // markSuperseded makes the next New set the node's files aside, if err, with which it has ended, says so.

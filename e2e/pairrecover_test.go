@@ -80,6 +80,9 @@ func TestPairRecoversWhileServing(t *testing.T) {
 	p.awaitPeerOf(b)
 	b.awaitEvent(a.name, "superseded", b.name+" has recovered")
 	p.checkNoGap(b, from)
+	if out, _ := b.ha("status"); strings.Contains(out, "another cluster") {
+		t.Errorf("after the return:\n%s", out)
+	}
 	if kept, _ := filepath.Glob(filepath.Join(a.dir, "superseded", "*", "raft.db")); len(kept) != 1 {
 		t.Errorf("logs set aside: %v", kept)
 	}
@@ -178,6 +181,13 @@ func (p *pairLab) restartWith(n *node, key bool, voters ...string) {
 	}
 	n.start()
 	p.awaitVoters(n, voters...)
+	p.await("a leader that serves", func() error { // a director that is still alone cannot hand over
+		s, err := n.status()
+		if err == nil && (s.Serving == nil || s.Serving.Node != s.Leader) {
+			err = fmt.Errorf("%q leads; %+v", s.Leader, s.Serving)
+		}
+		return err
+	})
 	p.awaitEligible(n, "")
 	p.awaitEligible(p.others(n)[0], "")
 }

@@ -22,6 +22,8 @@ type fakeCluster struct {
 
 func (c fakeCluster) RemoveMember(context.Context, string) error   { return errors.ErrUnsupported }
 func (c fakeCluster) ReplaceMember(context.Context, string) error  { return errors.ErrUnsupported }
+func (c fakeCluster) CheckRecovery(context.Context, string) error  { return errors.ErrUnsupported }
+func (c fakeCluster) Recover(context.Context, string) error        { return errors.ErrUnsupported }
 func (c fakeCluster) Repair(context.Context, string, string) error { return errors.ErrUnsupported }
 
 func (c fakeCluster) Transfer(_ context.Context, to string) error {

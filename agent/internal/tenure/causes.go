@@ -94,7 +94,9 @@ func stopCause(ctx context.Context) string {
 	case <-time.After(time.Second):
 		return "the agent is shutting down"
 	}
-	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
+	if cause := context.Cause(ctx); errors.Is(cause, cluster.ErrSuperseded) {
+		return "the agent starts over as a new node"
+	} else if !errors.Is(cause, context.Canceled) {
 		return "the agent has failed: " + cause.Error()
 	}
 	return "the agent was asked to stop"
