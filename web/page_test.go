@@ -57,6 +57,12 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.shows("#faults", "start the agent there")
 	p.shows("#events tbody tr", "succeeded d1, whose lease ended")
 
+	c.mu.Lock()
+	c.status.Serving = &api.Serving{Node: "d2", Alone: true, Cause: "d1 is not heard on any path"}
+	c.mu.Unlock()
+	p.shows("#headline", "d2 serves alone")
+	p.shows("#reason", "d1 is not heard on any path")
+
 	p.click("web")
 	p.shows("#services .more", "10.1.0.21:443")
 	const state = "[...document.querySelectorAll('#services .more tbody tr')].map((r) => r.cells[1].innerText.split(/[:,]/)[0] + ' ' + getComputedStyle(r.cells[1].firstChild).color).join()"

@@ -108,3 +108,11 @@ func TestOnlyAFitReplicaIsNoObstacle(t *testing.T) {
 		}
 	}
 }
+
+// TestNoTurnWhileAlone has a peer that is back and leads, but could not take over yet.
+func TestNoTurnWhileAlone(t *testing.T) {
+	status := api.Status{Leader: "d2", Serving: &api.Serving{Node: "d1", Alone: true}, Nodes: newDirectors("d1", "d2").nodes}
+	if err := (&Turn{Node: "d1"}).othersAreHealthy(status); err == nil || !strings.Contains(err.Error(), "d1 serves alone") {
+		t.Errorf("obstacle: %v", err)
+	}
+}
