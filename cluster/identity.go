@@ -136,7 +136,7 @@ func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 		i.sum = crc32.ChecksumIEEE(data)
 	}
 	if i.rec.Cluster != cluster {
-		return nil, fmt.Errorf("data directory %s belongs to cluster %q, not %q", dir, i.rec.Cluster, cluster)
+		return nil, fmt.Errorf("data directory %s belongs to cluster %q, not %q: correct cluster.name or, to start as a new node without its table, delete the directory", dir, i.rec.Cluster, cluster)
 	}
 	if i.rec.Superseded {
 		if err := i.setAside(data); err != nil {
