@@ -40,7 +40,7 @@ note: d1: no VIP interface has a default gateway: a takeover is slower, and the 
 attention: d1: beacon path link eth0: silent; repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5`},
 		"one key": {oneKey, healthy + `
 attention: cluster.pair has no effect; set cluster.pair on two directors, or on none, and restart their agents
-note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness`},
+note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
 		"alone": {cast("d1", "d2").lose("d2").paired(cluster.PairState{Alone: true, Paths: broken}), `lb: d1 serves alone: d2 is not heard on any path
 attention: d1 serves alone: d2 is not heard on any path; changes are refused; start the agent on d2, or repair the network; if d2 is lost for good, run on d1: ipvs-ha recover --dead d2
 attention: d2: cannot be reached; start the agent there, or repair the network`},
