@@ -172,7 +172,7 @@ func TestPairWithTwoInterfaces(t *testing.T) {
 	a.mustApply(tableOfVIPs(p.vips...)+"  - {address: "+vip+", network: inside}\n", "apply", "-f", "-", "--wait", "all")
 	p.awaitEcho(client, vip)
 
-	p.endure(pairFault{name: "only eth1 connects them", strike: separate(bySwitch, byGateway)}, defaultLease)
+	p.endure(pairFault{name: "only eth1 connects them", strike: separate(byPort, byLink, byGateway)}, defaultLease)
 	p.endure(pairFault{name: ownerLost.name, serves: standbyTakesOver, strike: func(p *pairLab, a, b *node) func() {
 		mend := ownerLost.strike(p, a, b)
 		p.awaitEcho(client, vip)

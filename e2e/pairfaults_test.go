@@ -8,7 +8,7 @@ import (
 // A pairStrike injects a fault while a owns the VIPs and b is the standby, and returns a function that ends it.
 type pairStrike func(p *pairLab, a, b *node) (mend func())
 
-// pairFault is a row of the table of faults in docs/pairs.md.
+// pairFault is a fault of a pair, and what must happen in it.
 type pairFault struct {
 	name   string // becomes part of paths in YAML, so it has no comma
 	strike pairStrike
