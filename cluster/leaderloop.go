@@ -49,7 +49,7 @@ func (n *Node) runLeader(ctx context.Context) error {
 		n.members.finishRecovery(ctx)
 		n.members.promote(ctx)
 		n.leadership.transferToFitter()
-		n.followOwner()
+		n.half.followOwner()
 	}
 }
 

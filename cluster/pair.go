@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -52,6 +54,16 @@ type PairPath struct {
 	Problem string // "": it works in both directions
 }
 
+// A pairHalf decides when the rules of a pair apply, and runs them.
+type pairHalf struct {
+	*base
+	pair       *pairOwner
+	lease      *leaseRunner
+	leadership *leadership
+	ahead      *readAhead
+	beacons    beacon.Config
+}
+
 // otherHalf returns the other voter, if the newest configuration has two voters and this node is one.
 func (b *base) otherHalf() (entry, bool) {
 	others, votes := b.raft.otherVoters()
@@ -94,19 +106,19 @@ func (p pairing) peer() string {
 }
 
 // updatePair records whether the rules apply. Only the peer loop calls it.
-func (n *Node) updatePair(answers map[string]hello) error {
-	rec := n.identity.get()
-	if !n.cfg.Pair.Wanted && rec.Peer.ID == "" {
+func (h *pairHalf) updatePair(answers map[string]hello) error {
+	rec := h.identity.get()
+	if !h.cfg.Pair.Wanted && rec.Peer.ID == "" {
 		return nil
 	}
-	others, votes := n.raft.otherVoters()
-	p := pairing{wanted: n.cfg.Pair.Wanted, recorded: rec.Peer.ID, sole: votes && len(others) == 0, majority: n.pair.hasMajority()}
-	other, two := n.otherHalf()
+	others, votes := h.raft.otherVoters()
+	p := pairing{wanted: h.cfg.Pair.Wanted, recorded: rec.Peer.ID, sole: votes && len(others) == 0, majority: h.pair.hasMajority()}
+	other, two := h.otherHalf()
 	if p.other = other.ID; two {
-		if h, ok := answers[other.ID]; ok {
-			p.answer = &h
+		if a, ok := answers[other.ID]; ok {
+			p.answer = &a
 		}
-		p.committed = p.other != p.recorded && n.raft.committedPair()
+		p.committed = p.other != p.recorded && h.raft.committedPair()
 	}
 	next := rec.Peer
 	switch p.peer() {
@@ -115,23 +127,23 @@ func (n *Node) updatePair(answers map[string]hello) error {
 	case other.ID:
 		next = entry{ID: other.ID, Name: other.Name, Address: other.Address}
 	}
-	leases := n.pair.leases(rec.PairLeases)
+	leases := h.pair.leases(rec.PairLeases)
 	if next.ID != rec.Peer.ID {
 		leases = pairLeases{}
 	}
 	if next == rec.Peer && leases == rec.PairLeases {
 		return nil
 	}
-	if _, err := n.identity.update(func(r *record) error { r.Peer, r.PairLeases = next, leases; return nil }); err != nil {
+	if _, err := h.identity.update(func(r *record) error { r.Peer, r.PairLeases = next, leases; return nil }); err != nil {
 		return fmt.Errorf("record the other half of the pair: %w", err)
 	}
 	if next.ID == "" && rec.Peer.ID != "" {
-		n.log.Info("this node is no longer half of a pair")
+		h.log.Info("this node is no longer half of a pair")
 	} else if next.ID != rec.Peer.ID {
-		n.log.Info("this node is half of a pair, and may serve alone", "peer", next.Name)
+		h.log.Info("this node is half of a pair, and may serve alone", "peer", next.Name)
 	}
-	n.raft.paired.Store(next.ID != "")
-	wake(n.pair.changed)
+	h.raft.paired.Store(next.ID != "")
+	wake(h.pair.changed)
 	return nil
 }
 
@@ -177,16 +189,16 @@ func (m *membership) refuseThird() string {
 
 // followOwner transfers leadership to the peer if that serves alone: it grants no lease, and must not be interrupted.
 // The former owner in a planned move may seem to do so for a moment. This is rule 11.
-func (n *Node) followOwner() {
-	term, _ := n.raft.leading()
-	if !n.pair.peerOutlasts(term) {
+func (h *pairHalf) followOwner() {
+	term, _ := h.raft.leading()
+	if !h.pair.peerOutlasts(term) {
 		return
 	}
-	e, ok := n.otherHalf()
+	e, ok := h.otherHalf()
 	if !ok {
 		return
 	}
-	if err := n.leadership.transferTo(e, e.Name+" serves"); err != nil {
-		n.log.Warn("cannot transfer leadership to the director that serves", "node", e.Name, "error", err)
+	if err := h.leadership.transferTo(e, e.Name+" serves"); err != nil {
+		h.log.Warn("cannot transfer leadership to the director that serves", "node", e.Name, "error", err)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // CheckRecovery returns the error with which Recover would refuse now. It changes nothing.
 func (n *Node) CheckRecovery(ctx context.Context, dead string) error {
-	if err := n.checkLost(ctx, n.identity.get(), dead); err != nil {
+	if err := n.half.checkLost(ctx, n.identity.get(), dead); err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
 	return nil
@@ -30,7 +30,7 @@ func (n *Node) CheckRecovery(ctx context.Context, dead string) error {
 // ErrRefused or ErrUnknown. For a stopped node of any cluster, see Recovery.
 func (n *Node) Recover(ctx context.Context, dead string) error {
 	rec := n.identity.get()
-	err := n.checkLost(ctx, rec, dead)
+	err := n.half.checkLost(ctx, rec, dead)
 	if err == nil {
 		_, err = n.identity.update(func(r *record) error {
 			if r.Peer.ID != rec.Peer.ID {
@@ -59,34 +59,34 @@ func (n *Node) Recover(ctx context.Context, dead string) error {
 }
 
 // checkLost returns nil if dead is the other half of this node's pair, and gives no sign of life.
-func (n *Node) checkLost(ctx context.Context, rec record, dead string) error {
+func (h *pairHalf) checkLost(ctx context.Context, rec record, dead string) error {
 	const stopped = "stop its agent, and run ipvs-ha recover --config FILE --dead NODE[,NODE...]"
-	other, two := n.otherHalf()
+	other, two := h.otherHalf()
 	switch {
-	case n.raft.Load() == nil:
-		return fmt.Errorf("%w: %s is still starting; try again", ErrRefused, n.cfg.Node)
+	case h.raft.Load() == nil:
+		return fmt.Errorf("%w: %s is still starting; try again", ErrRefused, h.cfg.Node)
 	case rec.Peer.ID == "":
-		return fmt.Errorf("%w: %s is not half of a pair; if its cluster has lost the majority for good, %s", ErrRefused, n.cfg.Node, stopped)
-	case dead == n.id || dead == n.cfg.Node:
+		return fmt.Errorf("%w: %s is not half of a pair; if its cluster has lost the majority for good, %s", ErrRefused, h.cfg.Node, stopped)
+	case dead == h.id || dead == h.cfg.Node:
 		return fmt.Errorf("%w: %s is this node; its peer is %s", ErrRefused, dead, rec.Peer.Name)
 	case dead != rec.Peer.ID && dead != rec.Peer.Name:
-		return fmt.Errorf("%w %q; the peer of %s is %s", ErrNotFound, dead, n.cfg.Node, rec.Peer.Name)
+		return fmt.Errorf("%w %q; the peer of %s is %s", ErrNotFound, dead, h.cfg.Node, rec.Peer.Name)
 	case rec.Recovering:
 		return nil
 	case !two || other.ID != rec.Peer.ID:
 		return fmt.Errorf("%w: %s is no longer a member, so there is nothing to recover; start it or its replacement", ErrRefused, dead)
-	case !n.cfg.Pair.Wanted:
+	case !h.cfg.Pair.Wanted:
 		return fmt.Errorf("%w: without cluster.pair, %s would send no more beacons, and %s would serve too if it returned; set the key again, and restart the agent",
-			ErrRefused, n.cfg.Node, other.Name)
+			ErrRefused, h.cfg.Node, other.Name)
 	}
-	ask, cancel := context.WithTimeout(ctx, n.requests.timeout)
+	ask, cancel := context.WithTimeout(ctx, h.requests.timeout)
 	defer cancel()
-	if _, err := n.requests.hello(ask, other.ID, other.Address); err == nil {
+	if _, err := h.requests.hello(ask, other.ID, other.Address); err == nil {
 		return fmt.Errorf("%w: %s answers, so the pair needs no recovery; to take it out, run ipvs-ha members remove %[2]s", ErrRefused, other.Name)
 	}
 	// One look could fall between two beacons of a peer that is busy.
-	for end := time.Now().Add(2 * n.cfg.Profile.Lease); time.Now().Before(end) && ctx.Err() == nil; pause(ctx, pollInterval) {
-		if s, _ := n.pair.state(); s.HearsPeer {
+	for end := time.Now().Add(2 * h.cfg.Profile.Lease); time.Now().Before(end) && ctx.Err() == nil; pause(ctx, pollInterval) {
+		if s, _ := h.pair.state(); s.HearsPeer {
 			return fmt.Errorf("%w: %s is alive: its beacons arrive; repair the way to its cluster port %s, or stop its agent first", ErrRefused, other.Name, other.Address)
 		}
 	}

@@ -186,14 +186,14 @@ func TestRefusalSupersedes(t *testing.T) {
 	h, c1, _, d1, d2 := newHalves(t)
 	lose(t, d1, d2)
 	mustRecover(t, d2, "d1")
-	awaitSuperseded(t, h.half(c1, func(n *Node) { n.beacons.Cluster = "deaf" }))
+	awaitSuperseded(t, h.half(c1, func(n *Node) { n.half.beacons.Cluster = "deaf" }))
 }
 
 func TestOnlyTheOtherHalfSupersedes(t *testing.T) {
 	t.Parallel()
 	_, _, _, d1, d2 := newHalves(t)
 	leader, followers := leaderOf(d1, d2)
-	r, id := pairRunner{Node: leader.Node}, leader.State().ClusterID
+	r, id := pairRunner{pairHalf: leader.half}, leader.State().ClusterID
 	recovered := beacon.Message{From: followers[0].id, ClusterID: randomID(), FormerID: id}
 	for _, m := range []beacon.Message{
 		{From: randomID(), ClusterID: recovered.ClusterID, FormerID: id},

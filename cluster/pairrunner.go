@@ -17,25 +17,25 @@ import (
 const pathPatience = 2 * time.Second
 
 // runPair exchanges beacons whenever the rules of a pair apply. Otherwise it opens no socket.
-func (n *Node) runPair(ctx context.Context) error {
+func (h *pairHalf) runPair(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if n.identity.get().Peer.ID != "" {
-			if err := n.exchangeBeacons(ctx); err != nil {
+		if h.identity.get().Peer.ID != "" {
+			if err := h.exchangeBeacons(ctx); err != nil {
 				return err
 			}
 			continue
 		}
 		select {
 		case <-ctx.Done():
-		case <-n.pair.changed:
+		case <-h.pair.changed:
 		}
 	}
 	return nil
 }
 
 // exchangeBeacons returns when ctx or the rules end.
-func (n *Node) exchangeBeacons(ctx context.Context) error {
-	paths, err := beacon.Open(n.beacons)
+func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
+	paths, err := beacon.Open(h.beacons)
 	if err != nil {
 		return fmt.Errorf("beacons of the pair: %w", err)
 	}
@@ -45,7 +45,7 @@ func (n *Node) exchangeBeacons(ctx context.Context) error {
 	group.Go(func() error { return paths.Run(ctx) })
 	group.Go(func() error {
 		defer stop()
-		r := pairRunner{Node: n, paths: paths, number: paths.FirstNumber()}
+		r := pairRunner{pairHalf: h, paths: paths, number: paths.FirstNumber()}
 		defer r.setPeer(entry{})
 		timer := time.NewTimer(0)
 		defer timer.Stop()
@@ -56,7 +56,7 @@ func (n *Node) exchangeBeacons(ctx context.Context) error {
 				return nil
 			case <-timer.C:
 			}
-			rec := n.identity.get()
+			rec := h.identity.get()
 			if rec.Peer.ID == "" {
 				return nil
 			}
@@ -65,7 +65,7 @@ func (n *Node) exchangeBeacons(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			timer.Reset(next - n.cfg.Now())
+			timer.Reset(next - h.cfg.Now())
 		}
 	})
 	return group.Wait()
@@ -73,7 +73,7 @@ func (n *Node) exchangeBeacons(ctx context.Context) error {
 
 // A pairRunner runs this node's pair.Machine. Only one goroutine uses it.
 type pairRunner struct {
-	*Node
+	*pairHalf
 	paths  *beacon.Paths
 	peer   entry
 	number uint64   // of the last beacon

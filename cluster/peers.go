@@ -48,7 +48,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			return err
 		}
 		n.peers.updateBook(answers)
-		if err := n.updatePair(answers); err != nil {
+		if err := n.half.updatePair(answers); err != nil {
 			n.log.Warn("the next round tries again", "directory", n.cfg.DataDir, "error", err)
 		}
 		n.peers.keepConnected(ctx, answers)

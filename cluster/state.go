@@ -70,7 +70,7 @@ const datagramPatience = time.Minute
 func (n *Node) State() State {
 	state := State{
 		ClusterID: n.identity.get().ClusterID, Waiting: n.joiner.waiting(),
-		Raft: "stopped", LeaderAge: -1, Rejected: n.port.Rejected(), OtherClusters: n.otherClusters(),
+		Raft: "stopped", LeaderAge: -1, Rejected: n.port.Rejected(), OtherClusters: n.otherClusters(n.port.OtherClusters()),
 	}
 	r := n.raft.Load()
 	if r == nil {

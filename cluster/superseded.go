@@ -87,9 +87,9 @@ func (r record) formerID(number uint64) string {
 	return r.Former[number%uint64(len(r.Former))]
 }
 
-// otherClusters returns State.OtherClusters. A superseded peer leaves its old cluster at once, so it does not count.
-func (n *Node) otherClusters() []string {
-	others, rec := n.port.OtherClusters(), n.identity.get()
+// otherClusters returns those of others that belong in State.OtherClusters. A superseded peer leaves its old cluster at once, so it does not count.
+func (b *base) otherClusters(others []string) []string {
+	rec := b.identity.get()
 	if peer, err := netip.ParseAddrPort(rec.Peer.Address); err == nil && len(rec.Former) > 0 {
 		return slices.DeleteFunc(others, func(ip string) bool { return ip == peer.Addr().String() })
 	}
@@ -97,11 +97,11 @@ func (n *Node) otherClusters() []string {
 }
 
 // markSuperseded makes the next New set the node's files aside, if err, with which it has ended, says so.
-func (n *Node) markSuperseded(err error) error {
+func (b *base) markSuperseded(err error) error {
 	if !errors.Is(err, ErrSuperseded) {
 		return err
 	}
-	if _, failed := n.identity.update(func(r *record) error { r.Superseded = true; return nil }); failed != nil {
+	if _, failed := b.identity.update(func(r *record) error { r.Superseded = true; return nil }); failed != nil {
 		return fmt.Errorf("%v, but cannot record that: %w", err, failed)
 	}
 	return err
