@@ -1,14 +1,11 @@
 package vip
 
 import (
-	"errors"
-	"fmt"
 	"net/netip"
-	"os"
-	"strings"
 
 	vlink "github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 )
 
 // translated selects the conntrack entries that send packets for these addresses elsewhere, as to a container.
@@ -26,14 +23,9 @@ func endTranslated(addresses map[Address]bool) error {
 	for a := range addresses {
 		vips[a.Addr()] = true
 	}
-	count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count") // asking over netlink would load the modules
-	if len(vips) == 0 || errors.Is(err, os.ErrNotExist) || strings.TrimSpace(string(count)) == "0" {
+	if len(vips) == 0 {
 		return nil
 	}
-	for _, family := range []vlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
-		if _, err := vlink.ConntrackDeleteFilters(vlink.ConntrackTable, family, vips); err != nil {
-			return fmt.Errorf("delete the conntrack entries of the VIPs, which needs the kernel module nf_conntrack_netlink: %w", err)
-		}
-	}
-	return nil
+	_, err := conntrack.Delete(vips)
+	return err
 }

@@ -1,44 +1,13 @@
 package stranded
 
 import (
-	"errors"
-	"fmt"
 	"net/netip"
-	"os"
-	"strings"
 
 	vlink "github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
-	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// tracksFlows reports whether conntrack may have entries. Asking over netlink would load its modules.
-func tracksFlows() bool {
-	count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
-	return !errors.Is(err, os.ErrNotExist) && strings.TrimSpace(string(count)) != "0"
-}
-
-// endFlows deletes conntrack entries.
-func endFlows(f flowFilter) (int, error) {
-	if !tracksFlows() {
-		return 0, nil
-	}
-	handle, err := vlink.NewHandle(unix.NETLINK_NETFILTER)
-	if err != nil {
-		return 0, fmt.Errorf("delete conntrack entries: %w", err)
-	}
-	defer handle.Close()
-	var ended int
-	for _, family := range []vlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
-		n, err := handle.ConntrackDeleteFilters(vlink.ConntrackTable, family, f)
-		if ended += int(n); err != nil {
-			return ended, fmt.Errorf("delete conntrack entries, which needs the kernel module nf_conntrack_netlink: %w", err)
-		}
-	}
-	return ended, nil
-}
 
 // A flowFilter selects the conntrack entries of connections that needed a VIP on this host.
 type flowFilter struct {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -27,7 +28,7 @@ func addrOf(ip net.IP) netip.Addr {
 }
 
 func (linux) clean(vips addresses) bool {
-	if tracksFlows() {
+	if conntrack.InUse() {
 		return false
 	}
 	list, err := findSockets(vips)
@@ -52,6 +53,6 @@ func (linux) sweep(vips addresses, t ipvs.Table, away func() bool) (sockets, flo
 		f.ended[s.tuple.reversed()] = true
 	}
 	sockets, unended := endSockets(list, away)
-	flows, err = endFlows(f)
+	flows, err = conntrack.Delete(f)
 	return sockets, flows, cmp.Or(unended, unread, err)
 }
