@@ -101,7 +101,15 @@ func (r *round) isolate(state string, nodes ...*node) {
 // transfer asks the first node to make each one the leader.
 func (r *round) transfer(nodes ...*node) {
 	for _, n := range nodes {
-		r.await("a transfer to "+n.name, func() bool { return nodes[0].api.Transfer(r.t.Context(), n.name) == nil && n.sees(n, leading) })
+		refusal := ""
+		r.await("a transfer to "+n.name, func() bool {
+			err := nodes[0].api.Transfer(r.t.Context(), n.name)
+			if err != nil && err.Error() != refusal {
+				refusal = err.Error()
+				r.t.Log(refusal)
+			}
+			return err == nil && n.sees(n, leading)
+		})
 		r.write(n)
 		r.clients.awaitBeat(r.dice)
 	}

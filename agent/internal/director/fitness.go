@@ -184,11 +184,16 @@ func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
 	fails := func(o fault.Fault) bool {
 		return o.Object == f.Object && o.Code != f.Code && o.Class(h.now, h.active) != 0
 	}
+	counts := func(codes ...fault.Code) bool {
+		return slices.ContainsFunc(before, func(o fault.Fault) bool { return slices.Contains(codes, o.Code) && o.Class(h.now, h.active) != 0 })
+	}
 	switch rule := f.Code.Rule(); {
 	case f.Code == fault.TrackedUnknown && slices.ContainsFunc(h.tracked, fails): // its last result counts already
 		return 0
-	case rule.Class == fault.ClassNotServing && slices.ContainsFunc(before, func(o fault.Fault) bool { return o.Code == f.Code && o.Class(h.now, h.active) != 0 }):
-		return 0 // one cause, reported for many objects
+	case rule.Class == fault.ClassNotServing && counts(f.Code): // one cause, reported for many objects
+		return 0
+	case f.Code == fault.NotProgrammed && counts(fault.NoIPVS, fault.Kernel): // its cause counts already
+		return 0
 	case rule.Whole:
 		return wholeWeight
 	}

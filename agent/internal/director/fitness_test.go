@@ -132,6 +132,21 @@ func TestSharedFaultHidesNoOther(t *testing.T) {
 	}
 }
 
+// A director that has started since the fault began has never read its kernel.
+func TestRestartDuringASharedKernelFault(t *testing.T) {
+	for _, code := range []fault.Code{fault.NoIPVS, fault.Kernel} {
+		running, restarted := having(), having()
+		running.kernel.Errors = []fault.Fault{{Code: code}}
+		restarted.kernel = reconcile.Status{Errors: running.kernel.Errors}
+		if running.fitness().Compare(restarted.fitness()) != 0 {
+			t.Errorf("%s: %+v, but after a restart %+v", code, running.fitness(), restarted.fitness())
+		}
+		if restarted.kernel.Errors[0].Since = restarted.now; !having().fitness().Fitter(restarted.fitness()) {
+			t.Errorf("%s: an unprogrammed kernel does not count while its fault is new", code)
+		}
+	}
+}
+
 func TestMoveIsExplainedByTheNewestFault(t *testing.T) {
 	now := having().now
 	h := having(
