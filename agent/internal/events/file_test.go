@@ -155,7 +155,7 @@ func TestNobodyWaitsForTheHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(pipe); err != nil {
+	if err := os.Remove(pipe); err != nil && !os.IsNotExist(err) { // the writer may have been first
 		t.Error(err)
 	}
 	reader.Close()
