@@ -168,7 +168,7 @@ func TestPeerReturnsAfterTwoRecoveries(t *testing.T) {
 	h, c1, _, d1, d2 := newHalves(t)
 	lose(t, d1, d2)
 	replacement := h.half(h.config(1, 2))
-	eventually(t, "a replacement that waits", func() bool { return strings.Contains(replacement.State().Waiting, "knows a leader") }, replacement)
+	eventually(t, "a replacement that waits", func() bool { return strings.Contains(replacement.State().Waiting, "run on d2") }, replacement)
 	moves := h.watch.count()
 	mustRecover(t, d2, "d1")
 	awaitPaired(t, replacement, d2)

@@ -93,7 +93,7 @@ func TestPairRecoversWhileServing(t *testing.T) {
 	from = time.Now()
 	b.wipe()
 	b.start()
-	b.awaitWords("status", "knows a leader")
+	b.awaitWords("status", "if this node replaces that peer, run on "+a.name)
 	a.replies("recover --yes --dead "+b.name, 0, "Done")
 	p.awaitPeerOf(a)
 	p.checkNoGap(a, from)
