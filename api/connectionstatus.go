@@ -14,6 +14,21 @@ type ConnectionStatus struct {
 	Repaired Repaired `json:"repaired"`           // since the agent started
 	Dropped  uint64   `json:"dropped"`            // sync messages dropped because the backup daemon's socket was full, since the daemon started
 	Deaf     bool     `json:"deaf"`               // a standby: no messages from the active director's sync daemon arrive
+
+	// Paths lists how the records of this director's master daemon reach each other director, by name. It is empty
+	// on a director that sends none.
+	Paths []SyncPath `json:"paths,omitempty"`
+}
+
+// A SyncPath is the way of a director's sync records to one other director.
+type SyncPath struct {
+	Node      string `json:"node"`               // the receiver
+	Transport string `json:"transport"`          // "multicast" or "cluster"
+	DelayMS   int64  `json:"delay_ms,omitempty"` // longest time from a new connection until the receiver confirms it, as last measured; 0: not measured
+	Dropped   uint64 `json:"dropped"`            // messages that could not be streamed, since this director began to send; comparisons repair them
+	Broken    bool   `json:"broken"`             // records do not reach the receiver's kernel
+	Problem   string `json:"problem,omitempty"`  // why the path is broken, or why its delay is not measured
+	Remedy    string `json:"remedy,omitempty"`   // what an operator can do about Problem
 }
 
 // Repaired counts the entries that an agent has corrected in a standby's connection table, by reason.

@@ -123,6 +123,8 @@ func syncPairs(s ipvs.Sync) pairs {
 	p.optional("port", s.Port != 0, s.Port)
 	p.optional("ttl", s.TTL != 0, s.TTL)
 	p.optional("maxlen", s.MaxLen != 0, s.MaxLen)
+	p.optional("transport", s.Transport != ipvs.SyncAuto, s.Transport)
+	p.optional("prompt", s.NoPrompt, false)
 	return p
 }
 

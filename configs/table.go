@@ -79,6 +79,8 @@ func syncKeys(s *ipvs.Sync, enabled *bool) []key {
 		{name: "port", read: number(&s.Port, 1, 65535)},
 		{name: "ttl", read: number(&s.TTL, 1, 255)},
 		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32)},
+		{name: "transport", read: unmarshal(&s.Transport)},
+		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt))},
 	}
 }
 

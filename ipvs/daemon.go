@@ -56,6 +56,34 @@ type Sync struct {
 	Port     int        // 1..65535; 0 = 8848
 	TTL      int        // 1..255; 0 = 1
 	MaxLen   int        // bytes, 1024..MaxSyncMaxLen; 0 = the kernel's default
+
+	Transport SyncTransport
+	NoPrompt  bool // the master daemon may hold records back for up to 3 s; see NudgeAddress
+}
+
+// A SyncTransport is the way in which the master daemon's records reach the other directors.
+type SyncTransport string
+
+// The transports of connection sync.
+const (
+	// SyncAuto multicasts on a director's sync interface, if it has one, and uses the cluster port for each
+	// director that does not hear that. Its document form is "auto".
+	SyncAuto      SyncTransport = ""
+	SyncCluster   SyncTransport = "cluster"   // only the cluster port
+	SyncMulticast SyncTransport = "multicast" // only multicast
+)
+
+// UnmarshalText reads "auto", "cluster" or "multicast".
+func (t *SyncTransport) UnmarshalText(b []byte) error {
+	switch word := SyncTransport(b); word {
+	case "auto":
+		*t = SyncAuto
+	case SyncCluster, SyncMulticast:
+		*t = word
+	default:
+		return fmt.Errorf("%q is not auto, cluster or multicast", b)
+	}
+	return nil
 }
 
 // syncDocument is the document form of Sync.
@@ -67,6 +95,9 @@ type syncDocument struct {
 	Port    int        `json:"port,omitzero"`
 	TTL     int        `json:"ttl,omitzero"`
 	MaxLen  int        `json:"maxlen,omitzero"`
+
+	Transport SyncTransport `json:"transport,omitzero"`
+	Prompt    *bool         `json:"prompt,omitempty"`
 }
 
 func (s Sync) document() syncDocument {
@@ -74,6 +105,9 @@ func (s Sync) document() syncDocument {
 	doc := syncDocument{Enabled: &enabled, Group: s.Group, Group6: s.Group6, Port: s.Port, TTL: s.TTL, MaxLen: s.MaxLen}
 	if s.ID != 0 {
 		doc.ID = &s.ID
+	}
+	if doc.Transport = s.Transport; s.NoPrompt {
+		doc.Prompt = new(false)
 	}
 	return doc
 }
@@ -88,6 +122,7 @@ func (s *Sync) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	*s = Sync{Disabled: doc.Enabled != nil && !*doc.Enabled, Group: doc.Group, Group6: doc.Group6, Port: doc.Port, TTL: doc.TTL, MaxLen: doc.MaxLen}
+	s.Transport, s.NoPrompt = doc.Transport, doc.Prompt != nil && !*doc.Prompt
 	if doc.ID != nil {
 		if *doc.ID == 0 {
 			return fmt.Errorf("sync id 0 would accept the messages of every cluster; use 1..255, or leave it out to have it derived from the cluster's name")

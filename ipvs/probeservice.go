@@ -17,10 +17,10 @@ const (
 	LastProbeMark  = 0x69700fff // 1768951807
 )
 
-// IsInternal reports whether k has a mark that directors reserve for services of their own: those of
-// probe services, and ForwardedMark.
+// IsInternal reports whether directors reserve k for a service of their own: a probe service, that of
+// ForwardedMark, or that of NudgeAddress.
 func (k ServiceKey) IsInternal() bool {
-	return k.FWMark >= FirstProbeMark && k.FWMark <= ForwardedMark
+	return k.FWMark >= FirstProbeMark && k.FWMark <= ForwardedMark || k == nudgeService.Key
 }
 
 // probeServices are the probe services of a table. They are never modified.

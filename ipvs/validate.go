@@ -254,6 +254,9 @@ func (s Sync) Validate() error {
 			f.addf(name, "%d is not from %d to %d", v, low, high)
 		}
 	}
+	if t := s.Transport; t != SyncAuto && t != SyncCluster && t != SyncMulticast {
+		f.addf("transport", "%q is not auto, cluster or multicast", t)
+	}
 	rangeOf("id", s.ID, 1, 255)
 	rangeOf("port", s.Port, 1, 65535)
 	rangeOf("ttl", s.TTL, 1, 255)
