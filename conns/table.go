@@ -1,13 +1,13 @@
 package conns
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"os"
+	"path"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -106,13 +106,8 @@ func (t *Table) each(ctx context.Context, each func(*Connection) error) error {
 // list reads the kernel's list. If the kernel needs more CPU time than limit, list returns ErrTooLarge
 // without calling each. The caller is locked to its thread.
 func (t *Table) list(ctx context.Context, limit time.Duration, each func(*Connection) error) error {
-	f, err := os.Open(listFile)
+	lines, err := readList(ctx, os.DirFS(path.Dir(listFile)), limit)
 	if err != nil {
-		return fmt.Errorf("list the kernel's connections: %w", err)
-	}
-	defer f.Close()
-	var lines bytes.Buffer
-	if _, err := lines.ReadFrom(&patient{ctx, f, limit}); err != nil {
 		return err
 	}
 	services := t.services()
@@ -120,7 +115,7 @@ func (t *Table) list(ctx context.Context, limit time.Duration, each func(*Connec
 	known := t.known
 	t.known = services
 	t.mu.Unlock()
-	return newLister(services, known).each(&lines, each)
+	return newLister(services, known).each(lines, each)
 }
 
 // Source returns how Each reads the table: "bpf", or "proc" and why a BPF program cannot do it. The error

@@ -1,0 +1,126 @@
+package conns
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Since Linux 7.1, the kernel resizes its connection table. Its list then leaves out the entries that are in the
+// new table already, and may end early, without an error (ip_vs_conn_array in net/netfilter/ipvs/ip_vs_conn.c).
+const (
+	resizableFile = "ip_vs_status" // exists on those kernels, but only root may read it
+	servicesFile  = "ip_vs"
+
+	listAttempts = 5
+	// resizePause follows the first incomplete list. Each further pause is four times as long.
+	resizePause = 10 * time.Millisecond
+)
+
+// readList returns the kernel's list of connections from net, a directory such as /proc/net. It reads the list again
+// if a resize may have cut it short. If the kernel needs more CPU time than limit for one list, the error is
+// ErrTooLarge. The caller is locked to its thread.
+func readList(ctx context.Context, net fs.FS, limit time.Duration) (*bytes.Buffer, error) {
+	var lines bytes.Buffer
+	read := func() error {
+		f, err := net.Open(path.Base(listFile))
+		if err != nil {
+			return fmt.Errorf("list the kernel's connections: %w", err)
+		}
+		defer f.Close()
+		lines.Reset()
+		_, err = lines.ReadFrom(&patient{ctx, f, limit})
+		return err
+	}
+	if _, err := fs.Stat(net, resizableFile); errors.Is(err, fs.ErrNotExist) {
+		return &lines, read()
+	}
+	for attempt, pause := 1, resizePause; ; attempt, pause = attempt+1, 4*pause {
+		before, err := takeCensus(net)
+		if err != nil {
+			return nil, err
+		}
+		if err := read(); err != nil {
+			return nil, err
+		}
+		after, err := takeCensus(net)
+		if err != nil {
+			return nil, err
+		}
+		doubt := doubtList(max(bytes.Count(lines.Bytes(), []byte("\n"))-1, 0), before, after)
+		if doubt == nil {
+			return &lines, nil
+		}
+		if attempt == listAttempts {
+			return nil, fmt.Errorf("the kernel's list of connections was incomplete %d times in a row: %w; "+
+				"this ends when the number of connections is steadier", attempt, doubt)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("the kernel's list of connections is incomplete: %w: %w", doubt, ctx.Err())
+		}
+	}
+}
+
+// A census is what the kernel says about its connection table without listing it.
+type census struct {
+	buckets     int
+	connections int // of all destinations; the table also has templates, and entries without a destination
+}
+
+// doubtList returns why a list with that many entries, read between two censuses, may be incomplete, or nil.
+func doubtList(listed int, before, after census) error {
+	if before.buckets != after.buckets {
+		return fmt.Errorf("the kernel resized its table from %d to %d buckets", before.buckets, after.buckets)
+	}
+	// The size changes only at the end of a resize. Connections that come and go during the read make up for each
+	// other, except for a random difference.
+	counted := max(min(before.connections, after.connections), 0)
+	if chance := 4 * int(math.Sqrt(float64(counted))); listed < counted-chance {
+		return fmt.Errorf("it has %d of at least %d connections, as while the kernel resizes its table", listed, counted)
+	}
+	return nil
+}
+
+func takeCensus(net fs.FS) (c census, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("count the kernel's connections in /proc/net/%s: %w", servicesFile, err)
+		}
+	}()
+	f, err := net.Open(servicesFile)
+	if err != nil {
+		return c, err
+	}
+	defer f.Close()
+	lines := bufio.NewScanner(f)
+	lines.Scan()
+	_, size, _ := strings.Cut(lines.Text(), "(size=")
+	if c.buckets, err = strconv.Atoi(strings.TrimSuffix(size, ")")); err != nil {
+		return c, errors.Join(lines.Err(), fmt.Errorf("no size in the line %q", lines.Text()))
+	}
+	for lines.Scan() {
+		// A destination: -> address, forwarding method, weight, active and inactive connections.
+		fields := strings.Fields(lines.Text())
+		if len(fields) < 6 || fields[0] != "->" || fields[4] == "ActiveConn" {
+			continue
+		}
+		for _, field := range fields[4:6] {
+			n, err := strconv.Atoi(field)
+			if err != nil {
+				return c, fmt.Errorf("no number of connections in the line %q", lines.Text())
+			}
+			c.connections += n
+		}
+	}
+	return c, lines.Err()
+}
