@@ -659,6 +659,8 @@ components:
         port: {type: integer, minimum: 1, maximum: 65535}
         ttl: {type: integer, minimum: 1, maximum: 255}
         maxlen: {type: integer, minimum: 1024, maximum: 9188, description: "Bytes of a sync message."}
+        transport: {type: string, enum: [auto, cluster, multicast], default: auto, description: "How records reach the other directors. auto: by multicast on a director's sync.interface, and over the cluster port where that does not arrive."}
+        prompt: {type: boolean, default: true, description: "false: the kernel may hold records back for up to 3 s."}
     Timeouts:
       type: object
       additionalProperties: false
@@ -991,7 +993,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, no-server, mixed-forward or odd-check. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, no-server, mixed-forward, odd-check or odd-sync. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:
@@ -1128,6 +1130,19 @@ components:
         repaired: {$ref: "#/components/schemas/Repaired"}
         dropped: {type: integer, description: "Sync messages for which the socket of the backup daemon had no room, since the daemon's start."}
         deaf: {type: boolean, description: "No messages of the active director's sync daemon reach this standby."}
+        paths: {type: array, items: {$ref: "#/components/schemas/SyncPath"}, description: "One for each other director. Missing on a director that sends no records."}
+    SyncPath:
+      type: object
+      description: The way of a director's sync records to one other director.
+      required: [node, transport, dropped, broken]
+      properties:
+        node: {type: string, description: "The receiver."}
+        transport: {type: string, description: "multicast or cluster."}
+        delay_ms: {type: integer, description: "Longest time from a new connection until the receiver confirms it, as last measured. Missing when not measured."}
+        dropped: {type: integer, description: "Messages that could not be streamed, since this director began to send. Comparisons repair them."}
+        broken: {type: boolean, description: "Records do not reach the receiver's kernel."}
+        problem: {type: string, description: "Why the path is broken, or why its delay is not measured."}
+        remedy: {type: string, description: "What an operator can do about the problem."}
     Repaired:
       type: object
       description: Entries that an agent has corrected in the connection table of a standby, since the agent's start.

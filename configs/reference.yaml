@@ -99,11 +99,10 @@ cluster:
     commit: 500ms
 
 sync:
-  # The interface on which the kernel's sync daemons exchange connections. Without
-  # it (the default), this director runs no sync daemon. It then reports a fault and
-  # is not eligible, as long as the table has services and sync is enabled (the
-  # default). To run without connection sync, set sync: {enabled: false} in the
-  # table.
+  # The interface on which the kernel's sync daemons multicast connections. Without
+  # it (the default), connections are synced over the cluster port. It is needed to
+  # take over from keepalived, beside directors of release 0d464c9 or older, and with
+  # sync: {transport: multicast} in the table.
   interface: eth0
 
   # How this director reads its connection table, which standbys copy.

@@ -1,7 +1,10 @@
 # A table: ipvs-ha apply -f table.example.yaml
 
 # Connection sync between the directors. All optional. Without an id, one from 1
-# to 255 is derived from the cluster's name.
+# to 255 is derived from the cluster's name. Also:
+#   transport: auto     multicast on a director's sync.interface, and the cluster
+#                       port where that does not arrive; or cluster; or multicast
+#   prompt: true        false: the kernel may hold records back for up to 3 s
 sync: {enabled: true, id: 7}
 
 # Kernel connection timeouts. Omitted ones stay unchanged.

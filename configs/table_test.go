@@ -80,6 +80,8 @@ func TestParseTableRefuses(t *testing.T) {
 		{"duplicate destination", service("    destinations:\n      - address: 10.9.0.21:80\n      - address: 10.9.0.21:80\n"), "t.yaml:5: services[0].destinations[1].address: duplicate"},
 		{"sync id 0", "sync: {id: 0}\nservices: []", "t.yaml:1: sync.id: 0 is not from 1 to 255"},
 		{"sync enabled: yes", "sync: {enabled: yes}\nservices: []", "t.yaml:1: sync.enabled: want true or false, not \"yes\""},
+		{"sync transport", "sync:\n  transport: clutser\nservices: []", `t.yaml:2: sync.transport: "clutser" is not auto, cluster or multicast`},
+		{"sync prompt", "sync: {prompt: off}\nservices: []", `t.yaml:1: sync.prompt: want true or false, not "off"`},
 		{"sync maxlen", "sync:\n  maxlen: 9189\nservices: []", "t.yaml:2: sync.maxlen: 9189 is above 9188"},
 		{"sync group", "sync: {group: 10.0.0.1}\nservices: []", "t.yaml:1: sync.group: 10.0.0.1 is not an IPv4 multicast address"},
 		{"timeouts", "services: []\ntimeouts:\n  udp: 800h\n", "t.yaml:3: timeouts.udp: 800h is longer"},
@@ -285,6 +287,7 @@ func drawDocument(t *rapid.T) ipvs.Document {
 	if rapid.Bool().Draw(t, "sync") {
 		text := rapid.SampledFrom([]string{
 			`{}`, `{"enabled":false}`, `{"id":255,"group":"224.0.0.81","port":8848,"ttl":3,"maxlen":9188}`, `{"group6":"ff02::81"}`,
+			`{"transport":"cluster","prompt":false}`, `{"transport":"multicast"}`,
 		}).Draw(t, "sync")
 		if err := json.Unmarshal([]byte(text), &doc.Sync); err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ type commit struct {
 
 func (m commit) check(Command) error { return m.stageName.check() }
 
-func (m commit) level() int { return Replace{VIPs: m.VIPs, Checks: m.Checks}.level() }
+func (m commit) level() int { return Replace{Sync: m.Sync, VIPs: m.VIPs, Checks: m.Checks}.level() }
 
 // apply removes the stage and replaces the table. With an error that matches ErrNotStaged
 // it changes nothing, and result.Staged is the number of parts that are present.

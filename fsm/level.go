@@ -24,7 +24,7 @@ const (
 	// levelTokens allows API tokens, and changes that are limited to a part of the table.
 	levelTokens = 3
 	// levelExtended allows restores, the routes, rules and labels of VIPs, and further fields of
-	// checks. Only a request that uses one of them may need it: other clusters can still downgrade.
+	// checks and sync. Only a request that uses one of them may need it: other clusters can still downgrade.
 	levelExtended = 4
 )
 
@@ -109,6 +109,11 @@ func hasChecks(d ipvs.Destination) bool { return d.Checks != "" || d.Backup }
 // extendsChecks reports whether a definition has a field of levelExtended.
 func extendsChecks(checks ipvs.Checks) bool {
 	return slices.ContainsFunc(checks, func(c ipvs.Check) bool { return c.GRPC != nil && c.GRPC.Host != "" })
+}
+
+// extendsSync reports whether the document form of s, which may be nil, has a field of levelExtended.
+func extendsSync(s *ipvs.Sync) bool {
+	return s != nil && (s.Transport != ipvs.SyncAuto || s.NoPrompt)
 }
 
 // levelSection keeps the level in the first line of a snapshot.

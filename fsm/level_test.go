@@ -149,3 +149,38 @@ func TestLevelOfGRPCHost(t *testing.T) {
 		}
 	}
 }
+
+func TestLevelOfSync(t *testing.T) {
+	for text, want := range map[string]struct {
+		level  int
+		stored string
+	}{
+		`{"id":7}`: {0, `{"enabled":true,"id":7}`},
+		`{"id":7,"transport":"auto","prompt":true}`: {0, `{"enabled":true,"id":7}`},
+		`{"transport":"cluster"}`:                   {levelExtended, `{"enabled":true,"transport":"cluster"}`},
+		`{"transport":"multicast"}`:                 {levelExtended, `{"enabled":true,"transport":"multicast"}`},
+		`{"enabled":false,"prompt":false}`:          {levelExtended, `{"enabled":false,"prompt":false}`},
+	} {
+		sync := new(ipvs.Sync)
+		if err := sync.UnmarshalJSON([]byte(text)); err != nil {
+			t.Fatal(err)
+		}
+		if got := (commit{Sync: sync}).level(); got != want.level {
+			t.Errorf("%s in a commit: level %d, want %d", text, got, want.level)
+		}
+		for _, r := range []Request{Edit{{Op: ipvs.SetSync, Sync: sync}}, Replace{Sync: sync}} {
+			m, entry := New(nil), encode(t, Command{ID: "b", Request: r})
+			if !strings.Contains(string(entry), `"sync":`+want.stored) {
+				t.Errorf("%s is stored as %s", text, entry)
+			}
+			apply(t, m, 1, encode(t, Command{ID: "a", Request: Raise(levelTokens)}))
+			if refused := apply(t, m, 2, entry).Rejected; (refused != nil) != (want.level > 0) {
+				t.Errorf("%s in %T at level 3: %v", text, r, refused)
+			}
+			apply(t, m, 3, encode(t, Command{ID: "c", Request: Raise(levelExtended)}))
+			if refused := apply(t, m, 4, entry).Rejected; refused != nil || m.State().Table().Sync() != *sync {
+				t.Errorf("%s in %T at level 4: %v, %+v", text, r, refused, m.State().Table().Sync())
+			}
+		}
+	}
+}

@@ -62,6 +62,7 @@ func TestDocumentRefuses(t *testing.T) {
 		{"long comment", service(`"comment":"` + strings.Repeat("x", 257) + `"`), "services[0].comment: has 257 bytes, the limit is 256"},
 		{"sync id 0", `{"sync":{"id":0},"services":[]}`, "sync id 0"},
 		{"sync id 256", `{"sync":{"id":256},"services":[]}`, "sync.id: 256 is not from 1 to 255"},
+		{"sync transport", `{"sync":{"transport":"unicast"},"services":[]}`, `"unicast" is not auto, cluster or multicast`},
 		{"sync maxlen", `{"sync":{"maxlen":9189},"services":[]}`, "sync.maxlen: 9189 is above 9188"},
 		{"sync group", `{"sync":{"group":"10.0.0.1"},"services":[]}`, "sync.group: 10.0.0.1 is not an IPv4 multicast address"},
 		{"two groups", `{"sync":{"group":"224.0.0.81","group6":"ff02::81"},"services":[]}`, "sync.group6: cannot be combined with group"},

@@ -57,6 +57,7 @@ func Of(before, after State) api.Plan {
 	}
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)
+	plan.Warnings = append(plan.Warnings, oddSync(old, next)...)
 	return plan
 }
 

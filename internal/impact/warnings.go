@@ -25,6 +25,7 @@ const (
 	NoGateway    = "no-gateway"    // the next hop of a route does not answer
 	Diverts      = "diverts"       // a route or a rule catches the packets between the nodes
 	OddCheck     = "odd-check"     // a check is valid, but hardly does what was meant
+	OddSync      = "odd-sync"      // sync.transport defeats another setting
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
 )
 
