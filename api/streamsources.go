@@ -39,7 +39,7 @@ func (s *streams) eventSource(query EventQuery) func(context.Context) []message 
 }
 
 // statusSource returns the status when it has changed. Its ages and connection counts change all the time and are
-// ignored.
+// ignored, like small changes of a sync delay.
 func (s *streams) statusSource() func(context.Context) []message {
 	var last []byte
 	return func(ctx context.Context) []message {
@@ -53,7 +53,7 @@ func (s *streams) statusSource() func(context.Context) []message {
 			n := &status.Nodes[i]
 			n.Serving = n.Serving.withoutAge()
 			if n.Connections != nil {
-				n.Connections = &ConnectionStatus{Known: n.Connections.Known}
+				n.Connections = &ConnectionStatus{Known: n.Connections.Known, Paths: coarse(n.Connections.Paths)}
 			}
 		}
 		now := newMessage("status", status).data
@@ -63,6 +63,17 @@ func (s *streams) statusSource() func(context.Context) []message {
 		last = now
 		return []message{m}
 	}
+}
+
+// coarse returns paths without counters, and with delays in the steps that the web page shows: 0.2 s, rounded up.
+func coarse(paths []SyncPath) []SyncPath {
+	const stepMS = 200
+	list := make([]SyncPath, len(paths))
+	for i, p := range paths {
+		p.DelayMS, p.Dropped = (p.DelayMS+stepMS-1)/stepMS*stepMS, 0
+		list[i] = p
+	}
+	return list
 }
 
 func (s *Serving) withoutAge() *Serving {

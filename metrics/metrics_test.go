@@ -270,7 +270,9 @@ func TestAllSeriesFromTheStart(t *testing.T) {
 // TestRulesUseExistingMetrics checks the alert rules and the dashboard.
 func TestRulesUseExistingMetrics(t *testing.T) {
 	known := map[string]bool{}
-	for series := range read(t, identity, lone(t)) {
+	s := lone(t)
+	s.Status.Connections.Paths = []api.SyncPath{{Node: "b", DelayMS: 1}}
+	for series := range read(t, identity, s) {
 		name, _, _ := strings.Cut(series, " ")
 		known[name] = true
 		if strings.HasSuffix(name, "_seconds") { // may be a histogram
@@ -327,5 +329,29 @@ func TestPair(t *testing.T) {
 		if value, found := got[series]; value != want || !found || other[series] != 0 {
 			t.Errorf("%s: %v, found: %t; want %v; without a pair: %v", series, value, found, want, other[series])
 		}
+	}
+}
+
+func TestSyncPaths(t *testing.T) {
+	s := director(t, 1, 1)
+	s.Status.Connections.Paths = []api.SyncPath{
+		{Node: "d2", Transport: "multicast", DelayMS: 52},
+		{Node: "d3", Transport: "cluster", DelayMS: 58, Dropped: 7, Broken: true},
+		{Node: "d4", Transport: "cluster"},
+		{Node: "d4", Transport: "cluster"},
+	}
+	got := read(t, identity, s)
+	for series, want := range map[string]float64{
+		"ipvs_ha_sync_transport d2 multicast": 1, "ipvs_ha_sync_transport d3 cluster": 1,
+		"ipvs_ha_sync_delay_seconds d2":          0.052,
+		"ipvs_ha_sync_dropped_messages_total d2": 0, "ipvs_ha_sync_dropped_messages_total d3": 7,
+		"ipvs_ha_sync_broken d2": 0, "ipvs_ha_sync_broken d3": 1,
+	} {
+		if value, found := got[series]; value != want || !found {
+			t.Errorf("%s: %v, found: %t; want %v", series, value, found, want)
+		}
+	}
+	if has(got, "ipvs_ha_sync_delay_seconds d3") || has(got, "ipvs_ha_sync_delay_seconds d4") {
+		t.Error("a path that is broken or not measured has a delay")
 	}
 }

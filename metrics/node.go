@@ -136,7 +136,9 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, m := range c.metrics {
 		to <- m.Desc
 	}
-	to <- beaconPath
+	for _, d := range []*prometheus.Desc{beaconPath, syncTransport, syncDelay, syncDropped, syncBroken} {
+		to <- d
+	}
 }
 
 // Collect implements prometheus.Collector.
@@ -145,6 +147,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	for _, m := range c.metrics {
 		to <- prometheus.MustNewConstMetric(m.Desc, m.kind, m.value(&s))
 	}
+	collectSyncPaths(to, s.connections().Paths)
 	for _, path := range s.Cluster.Pair.Paths {
 		up := 0.0
 		if path.Problem == "" {

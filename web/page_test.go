@@ -3,6 +3,7 @@ package web_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,21 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.shows("#reason", "for 3 days")
 	p.await("document.querySelectorAll('#services tbody tr').length", "7")
 	p.shows("#connection", "live")
+
+	for _, step := range []struct {
+		path api.SyncPath
+		want string
+	}{
+		{api.SyncPath{Node: "d2", Transport: "multicast", DelayMS: 52}, "by multicast, within 0.2 s"},
+		{api.SyncPath{Node: "d2", Transport: "multicast", DelayMS: 530}, "by multicast, within 0.6 s"},
+		{api.SyncPath{Node: "d2", Transport: "cluster", Broken: true, Problem: "<b>blocked", Remedy: "open it"}, "do not arrive over the cluster port: <b>blocked; open it"},
+	} {
+		c.mu.Lock()
+		c.status.Nodes = slices.Clone(c.status.Nodes)
+		c.status.Nodes[0].Connections = &api.ConnectionStatus{Paths: []api.SyncPath{step.path}}
+		c.mu.Unlock()
+		p.shows("#nodes [data-key=d2]", step.want)
+	}
 
 	c.lose("d1")
 	c.serve("d2", 0, "succeeded d1, whose lease ended")

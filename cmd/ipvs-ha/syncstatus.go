@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -32,8 +33,13 @@ differed from the active director's since the agent started:
   expiring   the kernel was about to forget them
   stale      the active director no longer had them
 
---check is for monitoring: it prints only the standbys that may lack connections, and exits
-with status 1 if there are any. It ignores problems that clear within 2 s.`,
+TRANSPORT is how new connections reach a standby: by multicast, or over the cluster port.
+DELAY is the longest time that this takes, as last measured. A failure of the active
+director may drop connections that are younger.
+
+--check is for monitoring: it prints only the standbys that may lack connections, or that
+new ones do not reach, and exits with status 1 if there are any. It ignores problems that
+clear within 2 s.`,
 		Example: `  ipvs-ha status sync
   ipvs-ha status sync --check`,
 		Args: cobra.NoArgs,
@@ -43,7 +49,7 @@ with status 1 if there are any. It ignores problems that clear within 2 s.`,
 					return usagef("status sync: --check and --watch are mutually exclusive")
 				}
 				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
-					return o.checkStatus(ctx, cmd, client, f.format, unprovenStandbys)
+					return o.checkStatus(ctx, cmd, client, f.format, lackingStandbys)
 				})
 			}
 			get := func(client *api.Client, ctx context.Context) (syncReport, error) {
@@ -70,21 +76,38 @@ type syncedDirector struct {
 	State       string                `json:"state"`
 	Connections *api.ConnectionStatus `json:"connections,omitempty"`
 	SyncDaemons []ipvs.Daemon         `json:"sync_daemons"`
+
+	path api.SyncPath // from the active director, whose Connections have it too
 }
 
 func newSyncReport(s api.Status) syncReport {
-	r := syncReport{Directors: []syncedDirector{}, Faults: append(unprovenStandbys(s), syncFaults(s)...)}
+	r := syncReport{Directors: []syncedDirector{}, Faults: append(lackingStandbys(s), syncFaults(s)...)}
 	for _, n := range s.Nodes {
 		if n.Role == api.RoleDirector {
-			r.Directors = append(r.Directors, syncedDirector{n.Name, n.State, n.Connections, n.SyncDaemons})
+			r.Directors = append(r.Directors, syncedDirector{n.Name, n.State, n.Connections, n.SyncDaemons, pathTo(s, n)})
 		}
 	}
 	return r
 }
 
+// pathTo returns the path from the active director to n, or the zero value if none is known.
+func pathTo(s api.Status, n api.NodeStatus) api.SyncPath {
+	for _, from := range s.Nodes {
+		if from.State != api.StateActive || from.Connections == nil || n.State == api.StateUnreachable {
+			continue
+		}
+		for _, p := range from.Connections.Paths {
+			if p.Node == n.Name {
+				return p
+			}
+		}
+	}
+	return api.SyncPath{}
+}
+
 func (r syncReport) print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NODE\tSTATE\tCONNECTIONS\tKNOWS\tREPAIRED\tSYNC DAEMONS")
+	fmt.Fprintln(w, "NODE\tSTATE\tCONNECTIONS\tKNOWS\tREPAIRED\tTRANSPORT\tDELAY\tSYNC DAEMONS")
 	for _, d := range r.Directors {
 		entries, knows, repaired := "-", "-", "-"
 		daemons := daemonsText(d.SyncDaemons)
@@ -97,7 +120,11 @@ func (r syncReport) print(out io.Writer) error {
 				daemons += fmt.Sprintf(", %d messages dropped", c.Dropped)
 			}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.State, entries, knows, repaired, orDash(daemons))
+		transport := orDash(d.path.Transport)
+		if d.path.Dropped > 0 {
+			transport += fmt.Sprintf(", %d messages dropped", d.path.Dropped)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.State, entries, knows, repaired, transport, delayText(d.path), orDash(daemons))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -119,6 +146,18 @@ func knowsText(c api.ConnectionStatus) string {
 	return fmt.Sprintf("all %d, %s ago", c.Compared, api.Age(c.KnownMS/1000))
 }
 
+func delayText(p api.SyncPath) string {
+	switch {
+	case p.Node == "":
+		return "-"
+	case p.Broken:
+		return "broken"
+	case p.DelayMS == 0:
+		return "not measured"
+	}
+	return fmt.Sprintf("%d ms", p.DelayMS)
+}
+
 func repairedText(r api.Repaired) string {
 	var parts []string
 	for _, p := range []struct {
@@ -131,6 +170,22 @@ func repairedText(r api.Repaired) string {
 	}
 	return orDash(strings.Join(parts, ", "))
 }
+
+// lackingStandbys returns the faults for --check.
+func lackingStandbys(s api.Status) []api.Fault {
+	list := unprovenStandbys(s)
+	for _, n := range s.Nodes {
+		if p := pathTo(s, n); p.Broken {
+			list = joinFault(list, api.Fault{
+				Code: string(fault.SyncPath), Severity: api.Attention, Nodes: []string{n.Name},
+				Message: noMessages + ": " + p.Problem, Remedy: p.Remedy,
+			})
+		}
+	}
+	return list
+}
+
+const noMessages = "receives no sync messages, so the newest connections end in a failover"
 
 // unprovenStandbys returns a fault for each reason why standbys may lack some of the active director's connections.
 func unprovenStandbys(s api.Status) []api.Fault {
@@ -169,6 +224,13 @@ func syncFaults(s api.Status) (list []api.Fault) {
 		}
 	}
 	for _, n := range s.Nodes {
+		path := pathTo(s, n)
+		if path.Problem != "" && !path.Broken {
+			list = joinFault(list, api.Fault{
+				Code: "unmeasured", Severity: api.Note, Nodes: []string{n.Name},
+				Message: "the delay is not measured: " + path.Problem, Remedy: path.Remedy,
+			})
+		}
 		c := n.Connections
 		if c == nil {
 			continue
@@ -180,15 +242,23 @@ func syncFaults(s api.Status) (list []api.Fault) {
 				Remedy:  `write "options ip_vs conn_tab_bits=20" to /etc/modprobe.d/ip_vs.conf, and reboot`,
 			})
 		}
-		if c.Deaf {
-			list = joinFault(list, api.Fault{
-				Code: "deaf", Severity: api.Attention, Nodes: []string{n.Name},
-				Message: "receives no sync messages, so the newest connections end in a failover" + differences(master, n.SyncDaemons),
-				Remedy:  "allow multicast between the directors: check firewalls, sync.interface, and IGMP snooping on switches",
-			})
+		if c.Deaf && !path.Broken { // a broken path has the better remedy
+			list = joinFault(list, deafFault(n, path, master))
 		}
 	}
 	return list
+}
+
+// deafFault describes a standby that hears nothing, although the active director has not noticed that.
+func deafFault(n api.NodeStatus, path api.SyncPath, master ipvs.Daemon) api.Fault {
+	f := api.Fault{Code: "deaf", Severity: api.Attention, Nodes: []string{n.Name}, Message: noMessages}
+	if path.Transport == string(ipvs.SyncCluster) {
+		f.Remedy = "let its firewall accept the sync daemon's port on the daemon's interface"
+		return f
+	}
+	f.Message += differences(master, n.SyncDaemons)
+	f.Remedy = "allow multicast between the directors (firewalls, sync.interface, IGMP snooping on switches); or upgrade all agents, and set sync: {transport: cluster} in the table"
+	return f
 }
 
 // differences names the settings in which the backup daemon of a standby differs from the active director's

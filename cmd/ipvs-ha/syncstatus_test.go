@@ -18,7 +18,9 @@ func synced() api.Status {
 	return api.Status{Cluster: "lb", Nodes: []api.NodeStatus{
 		{
 			Name: "d1", Role: api.RoleDirector, State: api.StateActive, SyncDaemons: []ipvs.Daemon{master},
-			Connections: &api.ConnectionStatus{Entries: 50_000, Buckets: 4096, Known: true},
+			Connections: &api.ConnectionStatus{Entries: 50_000, Buckets: 4096, Known: true, Paths: []api.SyncPath{
+				{Node: "d2", Transport: "multicast", DelayMS: 52}, {Node: "d3", Transport: "cluster", DelayMS: 58},
+			}},
 		},
 		{
 			Name: "d2", Role: api.RoleDirector, State: api.StateStandby, SyncDaemons: []ipvs.Daemon{backup},
@@ -35,24 +37,24 @@ func synced() api.Status {
 func TestStatusSync(t *testing.T) {
 	c := newCLI(t)
 	c.agent.status = synced()
-	c.want("all well", `NODE  STATE    CONNECTIONS  KNOWS                 REPAIRED                   SYNC DAEMONS
-d1    active   50000        -                     -                          master on eth0 id 7
-d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  backup on eth0 id 7, 3 messages dropped
-d3    standby  50000        all 50001, 1 min ago  1 elsewhere, 2 stale       backup on eth0 id 7
+	c.want("all well", `NODE  STATE    CONNECTIONS  KNOWS                 REPAIRED                   TRANSPORT  DELAY  SYNC DAEMONS
+d1    active   50000        -                     -                          -          -      master on eth0 id 7
+d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  multicast  52 ms  backup on eth0 id 7, 3 messages dropped
+d3    standby  50000        all 50001, 1 min ago  1 elsewhere, 2 stale       cluster    58 ms  backup on eth0 id 7
 `, c.must("", "status", "sync"))
 	if out := c.must("", "status", "sync", "-o", "json"); !strings.Contains(out, `"known_ms": 1234`) || !strings.Contains(out, `"faults": []`) {
 		t.Errorf("as JSON: %s", out)
 	}
 
 	s := synced()
-	s.Nodes[0].Connections.Entries = 65_537
+	s.Nodes[0].Connections.Entries, s.Nodes[0].Connections.Paths = 65_537, nil // an older release
 	s.Nodes[1].Connections.Deaf, s.Nodes[1].SyncDaemons[0].Interface = true, "eth1"
 	*s.Nodes[2].Connections = api.ConnectionStatus{Entries: 61, Problem: "d1 cannot read its connections", Remedy: "give it CAP_BPF"}
 	c.agent.status = s
-	c.want("with faults", `NODE  STATE    CONNECTIONS  KNOWS                 REPAIRED                   SYNC DAEMONS
-d1    active   65537        -                     -                          master on eth0 id 7
-d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  backup on eth1 id 7, 3 messages dropped
-d3    standby  61           not proven            -                          backup on eth0 id 7
+	c.want("with faults", `NODE  STATE    CONNECTIONS  KNOWS                 REPAIRED                   TRANSPORT  DELAY  SYNC DAEMONS
+d1    active   65537        -                     -                          -          -      master on eth0 id 7
+d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  -          -      backup on eth1 id 7, 3 messages dropped
+d3    standby  61           not proven            -                          -          -      backup on eth0 id 7
 
 attention: d3: may lack connections: d1 cannot read its connections
   remedy: give it CAP_BPF
@@ -61,8 +63,34 @@ attention: d1: the high connection count slows every packet: the kernel's hash t
   remedy: write "options ip_vs conn_tab_bits=20" to /etc/modprobe.d/ip_vs.conf, and reboot
 
 attention: d2: receives no sync messages, so the newest connections end in a failover; the active director has interface eth0, this one eth1
-  remedy: allow multicast between the directors: check firewalls, sync.interface, and IGMP snooping on switches
+  remedy: allow multicast between the directors (firewalls, sync.interface, IGMP snooping on switches); or upgrade all agents, and set sync: {transport: cluster} in the table
 `, c.must("", "status", "sync"))
+}
+
+func TestStatusSyncPaths(t *testing.T) {
+	c := newCLI(t)
+	const deaf = "\nattention: d2: receives no sync messages, so the newest connections end in a failover"
+	for _, tt := range []struct {
+		name        string
+		path        api.SyncPath
+		deaf        bool
+		row, faults string
+	}{
+		{"broken", api.SyncPath{Transport: "cluster", DelayMS: 58, Broken: true, Problem: "no answer", Remedy: "open it"}, true, "cluster broken", deaf + ": no answer\n  remedy: open it\n"},
+		{"an older release", api.SyncPath{Transport: "multicast", Problem: "it is old", Remedy: "upgrade it"}, false, "multicast not measured", "\nnote: d2: the delay is not measured: it is old\n  remedy: upgrade it\n"},
+		{"a full queue", api.SyncPath{Transport: "cluster", DelayMS: 900, Dropped: 7}, false, "cluster, 7 messages dropped 900 ms", ""},
+		{"without probes", api.SyncPath{Transport: "cluster"}, true, "cluster not measured", deaf + "\n  remedy: let its firewall accept the sync daemon's port on the daemon's interface\n"},
+	} {
+		c.agent.status, tt.path.Node = synced(), "d2"
+		n := c.agent.status.Nodes
+		n[0].Connections.Paths[0], n[1].Connections.Deaf = tt.path, tt.deaf
+		n[2].Connections.Paths = []api.SyncPath{{Node: "d2", Broken: true}} // of a former active director
+		lines := strings.SplitAfterN(c.must("", "status", "sync"), "\n", 5)
+		if row := strings.Join(strings.Fields(lines[2]), " "); !strings.Contains(row, "expiring "+tt.row+" backup") {
+			t.Errorf("%s: %s", tt.name, row)
+		}
+		c.want(tt.name, tt.faults, lines[4])
+	}
 }
 
 func TestStatusSyncCheck(t *testing.T) {
@@ -80,7 +108,13 @@ func TestStatusSyncCheck(t *testing.T) {
 		{"two standbys", func(n []api.NodeStatus) {
 			n[1].Connections, n[2].Connections = &api.ConnectionStatus{Problem: "no answer"}, &api.ConnectionStatus{Problem: "no answer"}
 		}, "lb: d2, d3: may lack connections: no answer\n"},
-		{"lost", func(n []api.NodeStatus) { n[1].State, n[1].Connections = api.StateUnreachable, nil }, "lb: d2: cannot be reached; see: ipvs-ha status\n"},
+		{"not measured", func(n []api.NodeStatus) { n[0].Connections.Paths[0].Problem = "it is old" }, ""},
+		{"a broken path", func(n []api.NodeStatus) {
+			n[0].Connections.Paths[1] = api.SyncPath{Node: "d3", Broken: true, Problem: "no answer", Remedy: "open it"}
+		}, "lb: d3: receives no sync messages, so the newest connections end in a failover: no answer; open it\n"},
+		{"lost", func(n []api.NodeStatus) {
+			n[1].State, n[1].Connections, n[0].Connections.Paths[0].Broken = api.StateUnreachable, nil, true
+		}, "lb: d2: cannot be reached; see: ipvs-ha status\n"},
 		{"an older release", func(n []api.NodeStatus) { n[2].Connections = nil }, "lb: d3: does not report which connections it knows; upgrade its agent, and see: ipvs-ha status\n"},
 	} {
 		c.agent.status = synced()

@@ -68,6 +68,16 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: {{ $labels.node }} may lack connections, which would end in a failover"
           description: "ipvs-ha status sync says why, with the remedy."
+      - alert: IpvsHaSyncBroken
+        # A peer that is down has other alerts, and a drained one is being worked on.
+        expr: >
+          ipvs_ha_sync_broken == 1
+          and on (cluster, peer) label_replace(ipvs_ha_drained == 0, "peer", "$1", "node", "(.*)")
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster }}: new connections of {{ $labels.node }} do not reach {{ $labels.peer }}, and would end in a failover"
+          description: "ipvs-ha status sync says why, with the remedy."
       - alert: IpvsHaNoFailureTolerated
         expr: min by (cluster) (ipvs_ha_failures_tolerated) < 1 and max by (cluster) (ipvs_ha_voters) > 2
         for: 10m

@@ -124,6 +124,25 @@ tests:
               summary: "lb: d2 may lack connections, which would end in a failover"
               description: "ipvs-ha status sync says why, with the remedy."
 
+  - name: sync to d2 breaks, first for a moment; d3 is down, and d4 is drained
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_sync_broken{cluster="lb",node="d1",peer="d2"}', values: '0 1 0x5 1x10'}
+      - {series: 'ipvs_ha_sync_broken{cluster="lb",node="d1",peer="d3"}', values: '1x20'}
+      - {series: 'ipvs_ha_sync_broken{cluster="lb",node="d1",peer="d4"}', values: '1x20'}
+      - {series: 'ipvs_ha_drained{cluster="lb",node="d2"}', values: '0x20'}
+      - {series: 'ipvs_ha_drained{cluster="lb",node="d4"}', values: '1x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: IpvsHaSyncBroken}
+      - {eval_time: 6m, alertname: IpvsHaSyncBroken}
+      - eval_time: 11m
+        alertname: IpvsHaSyncBroken
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d1, peer: d2, severity: ticket}
+            exp_annotations:
+              summary: "lb: new connections of d1 do not reach d2, and would end in a failover"
+              description: "ipvs-ha status sync says why, with the remedy."
+
   - name: one write in ten takes a second
     interval: 1m
     input_series:

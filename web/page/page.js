@@ -63,6 +63,19 @@ function drawFaults() {
     f.remedy && el("div", { class: "soft" }, "Remedy: ", f.remedy))));
 }
 
+/**
+ * Says how new connections reach a standby. The status is sent again only when a delay moves to another step of 0.2 s.
+ * @param {{transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} path
+ * @returns {string | HTMLElement}
+ */
+function pathText(path) {
+  const way = path.transport === "cluster" ? "over the cluster port" : "by multicast";
+  const problem = [path.problem, path.remedy].filter(Boolean).join("; ");
+  if (path.broken) return el("span", { class: "bad" }, `do not arrive ${way}: ${problem}`);
+  if (!path.delay_ms) return `${way}, delay not measured${problem && ": " + problem}`;
+  return `${way}, within ${Math.ceil(path.delay_ms / 200) / 5} s`;
+}
+
 function drawNodes() {
   const { nodes, revision } = view.status;
   fill($("#nodes"), nodes.map((n) => {
@@ -75,6 +88,8 @@ function drawNodes() {
       else if (n.state !== "active") lines.push(["can take over", n.eligible ? el("span", { class: "good" }, "yes") : el("span", { class: "bad" }, "no: " + n.obstacles.join("; "))]);
       lines.push(["table", n.applied_revision >= revision ? `revision ${n.applied_revision}` : el("span", { class: "warn" }, `revision ${n.applied_revision}, not yet ${revision}`)]);
       lines.push(["addresses", String(n.vip_count)], ["connection sync", n.sync_daemons.map((d) => d.state).join(" and ") || "off"]);
+      const path = nodes.find((from) => from.state === "active")?.connections?.paths?.find((p) => p.node === n.name);
+      if (path) lines.push(["new connections", pathText(path)]);
     }
     const state = n.state === "active" && !serves ? "not serving" : n.state;
     const buttons = n.role !== "director" ? [] : [
