@@ -22,8 +22,9 @@ type Kernel interface {
 	Daemons(ctx context.Context) ([]ipvs.Daemon, error)
 }
 
-// List writes what ipvsadm prints for c, whose verb is List or Save, byte for byte. There is one
-// exception: ipvsadm counts the connections and packets of real servers in 32 bits, List in 64.
+// List writes what ipvsadm prints for c, whose verb is List or Save, byte for byte. There are two
+// exceptions: ipvsadm counts the connections and packets of real servers in 32 bits, List in 64; and
+// List leaves out the service of ipvs.NudgeAddress and its connections, which no script expects.
 //
 // The error is an *Error if the service does not exist.
 func (c *Command) List(ctx context.Context, w io.Writer, k Kernel, names Names) error {
@@ -73,6 +74,9 @@ func (l *lister) all(write func(ipvs.ServiceEntry, []ipvs.DestinationEntry)) err
 		mergeSort(services, func(a, b ipvs.ServiceEntry) int32 { return compareServices(a.Key, b.Key) })
 	}
 	for _, s := range services {
+		if s.Key == ipvs.ServiceAt(ipvs.TCP, ipvs.NudgeAddress) {
+			continue
+		}
 		err := l.with(s, write)
 		if errors.Is(err, os.ErrNotExist) { // deleted since
 			err = nil

@@ -31,7 +31,9 @@ func (l *lister) connections() error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", connectionsFile, err)
 		}
-		l.connection(c)
+		if c.Virtual != ipvs.NudgeAddress {
+			l.connection(c)
+		}
 	}
 	if err := lines.Err(); err != nil {
 		return fmt.Errorf("list the connections: %w", err)

@@ -84,7 +84,20 @@ func (o *options) ipvsadm(cmd *cobra.Command, c *ipvsadm.Command) error {
 	case ipvsadm.SetTimeouts:
 		return o.ipvsadmTimeouts(cmd, c)
 	}
+	if skipsInternal(cmd, c) {
+		return nil
+	}
 	return o.ipvsadmChange(cmd, c)
+}
+
+// skipsInternal reports whether c would add a service that directors add themselves, or one of its servers, and
+// says so. The rules that ipvsadm saves on a director have such lines.
+func skipsInternal(cmd *cobra.Command, c *ipvsadm.Command) bool {
+	skip := c.Service.Key.IsInternal() && (c.Verb == ipvsadm.AddService || c.Verb == ipvsadm.AddServer)
+	if skip {
+		fmt.Fprintf(cmd.ErrOrStderr(), "ipvsadm: left out: the directors add %s and its servers themselves\n", c.Service.Key)
+	}
+	return skip
 }
 
 // explainDaemons prints that the agents run the sync daemons. The exit status stays 0, because scripts

@@ -182,3 +182,14 @@ services:
 	c.must(out, "apply", "-f", "-")
 	c.must(c.must(rules, "import", "ipvsadm", "-", "-o", "json"), "apply", "-f", "-")
 }
+
+func TestSavedRulesOfADirector(t *testing.T) {
+	const rules = "-A -t 127.255.255.255:9 -s rr\n-a -t 127.255.255.255:9 -r 192.0.0.8:9 -g -w 1\n-A -t 10.9.0.100:80 -s rr\n"
+	c := newCLI(t)
+	for _, args := range []string{"ipvsadm -R", "ipvsadm -A -t 127.255.255.255:9", "import ipvsadm -"} {
+		out, errOut, code := c.run(rules, strings.Fields(args)...)
+		if out += c.must("", "get"); code != exitOK || !strings.Contains(errOut, "left out") || strings.Contains(out, "127.") || !strings.Contains(out, "10.9.0.100:80") {
+			t.Errorf("%s: exit %d, %s%s", args, code, errOut, out)
+		}
+	}
+}

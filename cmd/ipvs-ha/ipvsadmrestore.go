@@ -63,7 +63,9 @@ func (o *options) ipvsadmRestore(cmd *cobra.Command) error {
 			explainDaemons(cmd)
 			continue
 		}
-		lines = append(lines, line)
+		if !skipsInternal(cmd, line.Command) {
+			lines = append(lines, line)
+		}
 	}
 	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 		for try := 1; ; try++ {
