@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -26,6 +27,7 @@ type node struct {
 	join    string // addresses of cluster.join; empty = those of a lab of three
 	cluster string // additional keys of "cluster", each after a comma
 	sync    string // the same for "sync"
+	noSync  bool   // the configuration has no key "sync"
 	config  string // additional lines of the configuration
 	nice    int    // negative: the agent has priority over the rest of the lab
 	uid     uint32 // 0 = root
@@ -42,7 +44,7 @@ func (n *node) configure() {
 	}
 	config := fmt.Sprintf("node: %s\nrole: %s\ndata_dir: %s\ncluster: {name: lb, address: %s, join: [%s], expect: %d%s}\napi: {socket: %s}\n%s",
 		n.name, role, n.dir, n.address, cmp.Or(n.join, "10.9.0.11, 10.9.0.12, 10.9.0.13"), n.expect, n.cluster, n.socket, n.config)
-	if role == "director" && !n.lab.vipOnly {
+	if role == "director" && !n.lab.vipOnly && !n.noSync {
 		config += "sync: {interface: eth0" + n.sync + "}\n"
 	}
 	if err := os.WriteFile(n.dir+".yaml", []byte(config), 0o644); err != nil {
@@ -168,10 +170,13 @@ func (n *node) mustApply(input string, args ...string) string {
 	return out
 }
 
-// ipvsadm runs ipvsadm in the node's namespace.
+// nudgeLines are the lines of ipvsadm about the internal service that makes the master daemon send promptly.
+var nudgeLines = regexp.MustCompile(`(?m)^.* (127\.255\.255\.255|192\.0\.0\.8):9\b.*\n`)
+
+// ipvsadm runs ipvsadm in the node's namespace. It leaves out nudgeLines.
 func (n *node) ipvsadm(args ...string) string {
 	n.lab.t.Helper()
-	return n.lab.runIn(n.ns, "ipvsadm", args...)
+	return nudgeLines.ReplaceAllString(n.lab.runIn(n.ns, "ipvsadm", args...), "")
 }
 
 // awaitKernel waits until the node's kernel has the table want.

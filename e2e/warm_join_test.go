@@ -94,25 +94,28 @@ func (w *warmLab) join(t *testing.T, others int) {
 // checkFilled fails the test unless both directors have all connections of fill, with the same servers.
 func (w *warmLab) checkFilled(count int) {
 	w.t.Helper()
+	if first, second := w.d1.filledServers(), w.d2.filledServers(); len(second) != count || !maps.Equal(first, second) {
+		w.t.Errorf("the directors differ: d1 has %d of %d connections, d2 has %d", len(first), count, len(second))
+	}
+}
+
+// filledServers returns the server of each client in 10.8.0.0/16 that the node's kernel knows.
+func (n *node) filledServers() map[netip.AddrPort]netip.AddrPort {
+	n.lab.t.Helper()
 	table := conns.NewTable(conns.BPF, func() ipvs.Table { return ipvs.Table{} }) // ipvsadm would need minutes
 	defer table.Close()
 	clients := netip.MustParsePrefix("10.8.0.0/16")
-	read := func(n *node) map[netip.AddrPort]netip.AddrPort {
-		servers := make(map[netip.AddrPort]netip.AddrPort, count)
-		err := inNamespace(n.ns, func() error {
-			return table.Each(w.t.Context(), func(c *conns.Connection) error {
-				if clients.Contains(c.Client.Addr()) {
-					servers[c.Client] = c.Server
-				}
-				return nil
-			})
+	servers := map[netip.AddrPort]netip.AddrPort{}
+	err := inNamespace(n.ns, func() error {
+		return table.Each(n.lab.t.Context(), func(c *conns.Connection) error {
+			if clients.Contains(c.Client.Addr()) {
+				servers[c.Client] = c.Server
+			}
+			return nil
 		})
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		return servers
+	})
+	if err != nil {
+		n.lab.t.Fatal(err)
 	}
-	if first, second := read(w.d1), read(w.d2); len(second) != count || !maps.Equal(first, second) {
-		w.t.Errorf("the directors differ: d1 has %d of %d connections, d2 has %d", len(first), count, len(second))
-	}
+	return servers
 }

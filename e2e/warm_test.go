@@ -330,7 +330,7 @@ func (o *opener) stop(count int) []session {
 func TestWarmWithoutMulticast(t *testing.T) {
 	onlyInCampaign(t)
 	t.Parallel()
-	c := newCluster(t, syncTable, "wan")
+	c := newCluster(t, syncTable+"sync: {transport: multicast}\n", "wan")
 	for _, last := range []string{"21", "22"} {
 		c.realServer("r"+last, "10.9.0."+last, "10.9.0.100", "10.9.0.101")
 	}
