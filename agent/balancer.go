@@ -90,7 +90,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	b.director = director.New(director.Config{
 		Settings: cfg, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker,
-		Notices: append([]func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault}, b.others.Notices()...),
+		Notices: append([]func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault, b.connections.Fault}, b.others.Notices()...),
 		Role:    current, Loop: b.loop, Path: b.path, Connections: b.connections, Events: e, Record: b.tenure.Record,
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
@@ -111,7 +111,7 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	group.Go(func() error { return b.tracker.Run(ctx) })
 	group.Go(func() error { return b.director.Run(host) })
 	b.checker.Start(ctx, host, group)
-	b.connections.Start(ctx, group)
+	b.connections.Start(ctx, host, group)
 	group.Go(func() error { return b.path.Run(host) })
 	if b.kernel.onHost() && b.path.TakesVIPs() {
 		group.Go(func() error { return b.sweeper.Run(host) })

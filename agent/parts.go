@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -87,6 +88,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.OnGrant = func(took time.Duration) { a.recorder.Lease(took); a.pace.Granted(took) }
 	settings.OnWrite = func(took time.Duration) { a.recorder.Disk(took); a.pace.Wrote(took) }
 	if cfg.Role == configs.Director {
+		settings.Sync = func(ctx context.Context, from string, conn net.Conn) { a.balancer.connections.Serve(ctx, from, conn) }
 		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }
 		settings.Pair.Announce, settings.Pair.PeerDeaf = a.prompter.Announce, a.prompter.AnswerAll
 	}

@@ -187,6 +187,9 @@ type NodeStatus struct {
 	AppliedRevision uint64            `json:"applied_revision"` // of the table in its kernel; for a witness, in its log
 	SyncDaemons     []ipvs.Daemon     `json:"sync_daemons"`
 	Connections     *ConnectionStatus `json:"connections,omitempty"`
+	// SyncPaths lists how the active director's sync records reach each other director, by name. It is here, not
+	// in Connections, because programs may compare values of ConnectionStatus.
+	SyncPaths       []SyncPath        `json:"sync_paths,omitempty"`
 	VIPs            []netip.Addr      `json:"vips"`                   // virtual addresses on the host; the first 1000
 	VIPCount        int               `json:"vip_count"`              // number of virtual addresses on the host
 	Fence           string            `json:"fence"`                  // shut, open, off or unknown; empty: the node takes no VIPs

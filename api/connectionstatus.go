@@ -14,10 +14,6 @@ type ConnectionStatus struct {
 	Repaired Repaired `json:"repaired"`           // since the agent started
 	Dropped  uint64   `json:"dropped"`            // sync messages dropped because the backup daemon's socket was full, since the daemon started
 	Deaf     bool     `json:"deaf"`               // a standby: no messages from the active director's sync daemon arrive
-
-	// Paths lists how the records of this director's master daemon reach each other director, by name. It is empty
-	// on a director that sends none.
-	Paths []SyncPath `json:"paths,omitempty"`
 }
 
 // A SyncPath is the way of a director's sync records to one other director.

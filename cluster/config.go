@@ -94,6 +94,9 @@ type Config struct {
 	// concurrently, but only one call runs at a time per member and method. It must return when ctx ends, which
 	// is soon after the caller has closed its stream. Nil: all streams fail.
 	Stream func(ctx context.Context, from, method string, w io.Writer) error
+	// Sync serves the connections that members open with Node.DialSync, concurrently. The connection is closed
+	// when Sync returns, and when ctx ends. Nil: it is closed at once.
+	Sync func(ctx context.Context, from string, conn net.Conn)
 	// OnChange is called when State may have changed, from any goroutine. It
 	// must not block. May be nil.
 	OnChange func()

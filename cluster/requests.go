@@ -80,6 +80,11 @@ func (n *Node) refuse(from peer.Preface) string {
 	switch from.Stream {
 	case peer.StreamRequest, peer.StreamBytes:
 		return ""
+	case peer.StreamSync:
+		if err := n.checkMember(from); err != nil {
+			return "the caller is not a member, as far as this node knows"
+		}
+		return ""
 	case peer.StreamRaft:
 		if rec.ClusterID == "" {
 			return n.bootstrap.accept(from.ClusterID)
@@ -97,6 +102,10 @@ func (n *Node) serve(ctx context.Context, conn net.Conn, from peer.Preface) {
 	switch from.Stream {
 	case peer.StreamRaft:
 		n.streams.Serve(conn)
+	case peer.StreamSync:
+		if n.cfg.Sync != nil {
+			n.cfg.Sync(ctx, from.ID, conn)
+		}
 	case peer.StreamBytes:
 		peer.ServeBytes(ctx, conn, func(ctx context.Context, method string, w io.Writer) error {
 			return n.answerStream(ctx, from, method, w)

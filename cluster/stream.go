@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -27,7 +28,7 @@ func (n *Node) Stream(ctx context.Context, id, method string) (io.ReadCloser, er
 	e := n.entryOf(id)
 	conn, err := n.dial(ctx, peer.StreamBytes, id, e.Address)
 	switch {
-	case errors.Is(err, ErrRefused) && strings.Contains(err.Error(), unknownStream):
+	case refusedAsUnknown(err):
 		return nil, fmt.Errorf("%s is an older release, which cannot answer %q; update it", e.Name, method)
 	case err != nil:
 		return nil, unreachable(err)
@@ -37,6 +38,21 @@ func (n *Node) Stream(ctx context.Context, id, method string) (io.ReadCloser, er
 		return nil, unanswered(method, e, err)
 	}
 	return r, nil
+}
+
+// DialSync opens a connection to the Config.Sync of the member with that id, encrypted if the cluster has a secret. The
+// caller must close it. The error matches errors.ErrUnsupported if the member is an older release.
+func (n *Node) DialSync(ctx context.Context, id string) (net.Conn, error) {
+	conn, err := n.dial(ctx, peer.StreamSync, id, n.entryOf(id).Address)
+	if refusedAsUnknown(err) {
+		return nil, errors.ErrUnsupported
+	}
+	return conn, err
+}
+
+// refusedAsUnknown reports whether a dial has failed because the member does not know the stream type.
+func refusedAsUnknown(err error) bool {
+	return errors.Is(err, ErrRefused) && strings.Contains(err.Error(), unknownStream)
 }
 
 // answerStream serves one stream.

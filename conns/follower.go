@@ -23,6 +23,8 @@ const (
 	// A pause is idleShare times as long as the CPU time that this host needs to read its table. The active
 	// director reads an equally large table and also sends it, so each standby costs it less than 2 % of a CPU.
 	idleShare = 80
+	// hurry divides the pause after lost messages. Directors that lose some all the time are overloaded already.
+	hurry = 10
 )
 
 // A Target says where a [Follower] copies connections from, and how it reaches its kernel.
@@ -60,6 +62,7 @@ type Follower struct {
 	target  Target
 	stop    context.CancelFunc // ends the current round; nil = there is none
 	changed notify.Change      // target has changed
+	hurried notify.Change      // records were lost
 
 	status  atomic.Pointer[Status]
 	unknown map[key]int // see comparison; only Run uses it
@@ -81,6 +84,9 @@ func (f *Follower) Set(t Target) {
 	f.changed.Tell()
 }
 
+// Hurry tells the Follower that sync messages were lost. The next round then begins early. Hurry does not block.
+func (f *Follower) Hurry() { f.hurried.Tell() }
+
 // Status returns the result of the latest round.
 func (f *Follower) Status() Status {
 	if s := f.status.Load(); s != nil {
@@ -92,24 +98,30 @@ func (f *Follower) Status() Status {
 // Run copies connections until ctx ends. It returns nil.
 func (f *Follower) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		changed := f.changed.Next()
+		changed, hurried := f.changed.Next(), f.hurried.Next()
 		target, round, stop := f.begin(ctx)
-		var pause <-chan time.Time
+		var pause, least <-chan time.Time
 		if target.Active != "" {
 			status := f.round(round, target)
 			if round.Err() == nil {
 				f.status.Store(&status)
-				pause = time.After(status.Pause)
+				pause, least = time.After(status.Pause), time.After(status.Pause/hurry)
 			}
 		} else {
 			f.unknown = nil
 			f.status.Store(&Status{Counts: f.Status().Counts})
 		}
 		stop()
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		case <-pause:
+		for waits, early := true, (<-chan time.Time)(nil); waits; {
+			waits = false
+			select {
+			case <-ctx.Done():
+			case <-changed:
+			case <-pause:
+			case <-early:
+			case <-hurried:
+				waits, hurried, early = true, nil, least
+			}
 		}
 	}
 	return nil

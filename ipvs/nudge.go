@@ -10,7 +10,7 @@ var NudgeAddress = netip.MustParseAddrPort("127.255.255.255:9")
 // The kernel forwards no packet from a loopback address to another host, so those to this service end inside IPVS,
 // before any firewall sees them. The destination is the dummy address of RFC 7600.
 var nudgeService = &Service{
-	Key: ServiceKey{Family: IPv4, Protocol: TCP, Addr: NudgeAddress.Addr(), Port: NudgeAddress.Port()}, Scheduler: "rr",
+	Key: ServiceAt(TCP, NudgeAddress), Scheduler: "rr", NoVIP: true,
 	Destinations: []Destination{{Addr: netip.MustParseAddrPort("192.0.0.8:9"), Forward: DRoute, Weight: 1}},
 }
 

@@ -6,13 +6,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"strconv"
+	"syscall"
 	"time"
 
 	"golang.org/x/net/bpf"
-	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -20,7 +21,7 @@ import (
 
 const (
 	// burst bounds the memory used by messages queued for the backup daemon. Its socket holds
-	// 212,992 bytes unless the host is configured differently. A packet takes up to 1.75 times its size.
+	// 212,992 bytes unless the host is configured differently.
 	burst = 145_000
 	// readTimeout is how long the backup daemon may take to read a burst.
 	readTimeout = time.Second
@@ -38,13 +39,14 @@ type Injector struct {
 	in     *net.UDPConn // receives the marks
 	inode  string       // of in
 	to     *net.UDPAddr
+	id     uint32 // in its marks; those of other Injectors must not pile up in its socket
 	waits  int    // memory used by messages that the daemon may not have read yet
 	marks  uint64 // sent
 }
 
 // OpenInjector returns an Injector for a running backup daemon, as the kernel lists it.
 func OpenInjector(d ipvs.Daemon) (_ *Injector, err error) {
-	i := &Injector{daemon: d, to: &net.UDPAddr{IP: d.Group.AsSlice(), Port: int(d.Port), Zone: d.Interface}}
+	i := &Injector{daemon: d, id: rand.Uint32(), to: &net.UDPAddr{IP: d.Group.AsSlice(), Port: int(d.Port), Zone: d.Interface}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(fmt.Errorf("open a socket for the backup daemon on %s: %w", d.Interface, err), i.Close())
@@ -53,7 +55,7 @@ func OpenInjector(d ipvs.Daemon) (_ *Injector, err error) {
 	if i.in, err = joinGroup(d); err != nil {
 		return nil, err
 	}
-	if err := onlyMarks(i.in); err != nil {
+	if err := i.onlyMarks(); err != nil {
 		return nil, err
 	}
 	if err := control(i.in, func(fd int) error {
@@ -101,10 +103,13 @@ func (i *Injector) Close() error {
 
 // Send sends a message to the backup daemon. It never waits for the daemon; see Ready.
 func (i *Injector) Send(message []byte) error {
-	i.waits += len(message) * 7 / 4
+	i.waits += memory(len(message))
 	_, err := i.out.WriteToUDP(message, i.to)
 	return err
 }
+
+// memory returns how much of a socket's buffer a message of that size takes at most.
+func memory(size int) int { return max(size*7/4, 2304) }
 
 // Ready returns at once if the daemon's socket has room for a message of that size, and otherwise when
 // the daemon has read all messages. If size is 0, it always waits until then. It returns an error
@@ -114,7 +119,7 @@ func (i *Injector) Send(message []byte) error {
 // sends a mark, which another socket receives, and which the daemon ignores. Without it, packets may
 // still be in flight while the daemon's socket is empty.
 func (i *Injector) Ready(ctx context.Context, size int) error {
-	if i.waits == 0 || size > 0 && i.waits+size*7/4 <= burst {
+	if i.waits == 0 || size > 0 && i.waits+memory(size) <= burst {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -152,6 +157,7 @@ func (i *Injector) awaitMark(ctx context.Context) error {
 	i.marks++
 	mark := make([]byte, markLength)
 	mark[1] = uint8(i.daemon.SyncID)
+	binary.BigEndian.PutUint32(mark[4:], i.id)
 	binary.BigEndian.PutUint64(mark[8:], i.marks)
 	deadline, _ := ctx.Deadline()
 	if err := i.in.SetReadDeadline(deadline); err != nil {
@@ -170,22 +176,19 @@ func (i *Injector) awaitMark(ctx context.Context) error {
 	}
 }
 
-// onlyMarks makes the kernel drop all packets to a socket that do not have the size of a mark.
-func onlyMarks(c *net.UDPConn) error {
-	filter, err := bpf.Assemble([]bpf.Instruction{
+// onlyMarks makes the kernel drop all packets to i.in but the marks of i.
+func (i *Injector) onlyMarks() error {
+	return setFilter(i.in,
 		bpf.LoadExtension{Num: bpf.ExtLen},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: udpHeader + markLength, SkipFalse: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: udpHeader + markLength, SkipFalse: 3},
+		bpf.LoadAbsolute{Off: udpHeader + 4, Size: 4},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: i.id, SkipFalse: 1},
 		bpf.RetConstant{Val: udpHeader + markLength},
-		bpf.RetConstant{Val: 0},
-	})
-	if err != nil {
-		return err
-	}
-	return ipv4.NewPacketConn(c).SetBPF(filter) // the option is the same for IPv6
+		bpf.RetConstant{Val: 0})
 }
 
 // control calls f with the file descriptor of c.
-func control(c *net.UDPConn, f func(fd int) error) error {
+func control(c syscall.Conn, f func(fd int) error) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return err

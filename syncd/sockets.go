@@ -11,16 +11,26 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A socket is a UDP socket of this host that receives the messages for a sync daemon.
+// A socket is a UDP socket of this host that receives or sends the messages of a sync daemon.
 type socket struct {
+	local  string // address and port, as the kernel lists them
 	inode  string
 	queued uint64 // unread bytes
 	drops  uint64 // packets that did not fit into the queue
 }
 
+// The columns with the addresses of a socket.
+const (
+	localColumn  = 1
+	remoteColumn = 2
+)
+
 // readSockets returns the sockets that are bound to d's group and port, the daemon's own
 // included.
-func readSockets(d ipvs.Daemon) ([]socket, error) {
+func readSockets(d ipvs.Daemon) ([]socket, error) { return socketsWith(d, localColumn) }
+
+// socketsWith returns the sockets that have d's group and port in that column.
+func socketsWith(d ipvs.Daemon, column int) ([]socket, error) {
 	name := "/proc/thread-self/net/udp"
 	if d.Group.Is6() {
 		name += "6"
@@ -36,7 +46,7 @@ func readSockets(d ipvs.Daemon) ([]socket, error) {
 	for lines.Scan() {
 		// sl local_address rem_address st tx_queue:rx_queue tr:when retrnsmt uid timeout inode ref pointer drops
 		columns := strings.Fields(lines.Text())
-		if len(columns) < 13 || columns[1] != address {
+		if len(columns) < 13 || columns[column] != address {
 			continue
 		}
 		_, queue, _ := strings.Cut(columns[4], ":")
@@ -48,7 +58,7 @@ func readSockets(d ipvs.Daemon) ([]socket, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		sockets = append(sockets, socket{inode: columns[9], queued: queued, drops: drops})
+		sockets = append(sockets, socket{local: columns[localColumn], inode: columns[9], queued: queued, drops: drops})
 	}
 	return sockets, lines.Err()
 }

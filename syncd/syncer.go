@@ -207,7 +207,7 @@ func (s *Syncer) ensure(ctx context.Context, want ipvs.Daemon, status *Status) e
 		return fmt.Errorf("start the %s daemon: look up interface %s: %w", want.State, want.Interface, err)
 	}
 	if current, runs := find(status.Daemons, want.State); runs {
-		if s.starts[want.State] == (Start{Index: index, Wanted: want, Reported: current}) {
+		if s.starts[want.State] == (Start{Index: index, Wanted: want, Reported: current}) && !s.mute(current) {
 			return nil
 		}
 		if err := s.stop(ctx, want.State, status); err != nil {
@@ -226,6 +226,12 @@ func (s *Syncer) ensure(ctx context.Context, want ipvs.Daemon, status *Status) e
 	}
 	status.Started++
 	return s.confirm(ctx, want, index, status)
+}
+
+// mute reports whether a running daemon can no longer send. Only the real host can tell.
+func (s *Syncer) mute(d ipvs.Daemon) bool {
+	host, ok := s.interfaces.(Host)
+	return ok && host.lostSource(d)
 }
 
 // confirm reads the started daemon back and stores it in starts.

@@ -7,6 +7,7 @@ package syncd
 
 import (
 	"hash/fnv"
+	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -33,6 +34,26 @@ func (r Role) String() string {
 	return "none"
 }
 
+// Loopback is the interface of daemons whose messages stay on this host, where the agent carries them. Every
+// firewall accepts its packets, and no other host can send any.
+const Loopback = "lo"
+
+// loopbackGroup is the group of a master on Loopback. The backup daemon has another one, so that it does not receive
+// its own host's records.
+var loopbackGroup = netip.MustParseAddr("224.0.0.82")
+
+// Interface returns the interface on which a director runs the daemons for t. configured is its sync.interface. The
+// result is "" if it has none, and if t has no services or allows only multicast.
+func Interface(t ipvs.Table, configured string) string {
+	switch transport := t.Sync().Transport; {
+	case transport == ipvs.SyncMulticast, transport == ipvs.SyncAuto && configured != "":
+		return configured
+	case t.Len() == 0:
+		return ""
+	}
+	return Loopback
+}
+
 // Want returns the daemons that must run on iface in a role, a master first. Settings that are zero in
 // the table's sync stay zero, and the kernel chooses them. A backup accepts the large messages of this
 // host's agent (see Injector), whatever the size of those that masters send.
@@ -56,6 +77,9 @@ func Want(role Role, t ipvs.Table, cluster, iface string) []ipvs.Daemon {
 	}
 	master := d
 	master.State = ipvs.Master
+	if iface == Loopback { // it has no IPv6 multicast
+		master.Group, d.Group = loopbackGroup, netip.Addr{}
+	}
 	d.MaxLen = max(d.MaxLen, conns.MaxMessage)
 	if role == Standby {
 		return []ipvs.Daemon{d}

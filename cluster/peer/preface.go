@@ -18,6 +18,7 @@ const (
 	StreamRaft    = "raft"    // hashicorp/raft messages; see [Streams]
 	StreamRequest = "request" // requests and answers, see [Client] and [ServeRequests]
 	StreamBytes   = "bytes"   // one answer of any length, see [Receive] and [ServeBytes]
+	StreamSync    = "sync"    // the agents' connection sync, in both directions
 )
 
 // A Preface is the first message of a connection. The caller sends it. Its JSON form is at

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/livesync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/conns"
@@ -24,10 +25,15 @@ func (s *Sync) openConnections() {
 		Fetch: func(ctx context.Context, active string) (io.ReadCloser, error) {
 			return s.node.Stream(ctx, active, peers.ConnectionStream)
 		},
-		Table: s.table,
+		Table: conns.WithoutNudges(s.table),
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
 		Open:  func(b ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(b) },
 	}
+	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, s.standby.Hurry)
+	s.sender = livesync.NewSender(livesync.Config{
+		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed,
+		Master: func() ipvs.Daemon { return s.daemon(ipvs.Master) }, Table: func() ipvs.Table { return s.replica.State().Table() },
+	})
 }
 
 // Follow makes this director copy the connections of the node with the id active, if the role of its daemons allows
@@ -60,5 +66,5 @@ func (s *Sync) Stream(ctx context.Context, w io.Writer) error {
 	if s.role.Lease() <= boottime.Now() {
 		return errors.New("this director is not the active one")
 	}
-	return conns.Write(ctx, w, s.table)
+	return conns.Write(ctx, w, conns.WithoutNudges(s.table))
 }

@@ -1,6 +1,7 @@
 // Package connsync makes sure that this kernel knows the connections of the active director, and says whether it does.
 //
-// The kernel's sync daemons, which the converge loop runs, carry most connections. This package closes the gaps:
+// The kernel's sync daemons, which the converge loop runs, carry most connections, helped by package livesync. This
+// package closes the gaps:
 //   - copy.go gives a standby the connections that the daemons have not delivered;
 //   - handover.go gives the newest ones to the next director in a planned move;
 //   - synced.go decides when a standby knows enough to be eligible;

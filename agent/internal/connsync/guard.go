@@ -162,7 +162,7 @@ func (g *syncGuard) want() syncSenders {
 		g.foreign = time.Now()
 	}
 	daemon := g.backup()
-	if daemon == (ipvs.Daemon{}) || time.Since(g.foreign) < syncGuardRound {
+	if daemon == (ipvs.Daemon{}) || daemon.Interface == syncd.Loopback || time.Since(g.foreign) < syncGuardRound {
 		return syncSenders{}
 	}
 	var from []netip.Addr

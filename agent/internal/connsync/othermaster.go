@@ -40,7 +40,7 @@ func (s *Sync) findMasters(ctx context.Context) error {
 		master := s.onlyMaster()
 		settled := master == before // before that, the former active director may still send
 		before = master
-		if !settled || master == (ipvs.Daemon{}) {
+		if !settled || master == (ipvs.Daemon{}) || master.Interface == syncd.Loopback {
 			continue
 		}
 		from, err := syncd.ListenForMaster(ctx, master, listenForMasters, nil)

@@ -74,18 +74,27 @@ func (s *Sync) receive(ctx context.Context, r reception) reception {
 	if backup == (ipvs.Daemon{}) {
 		return r
 	}
-	own := func(a netip.Addr) bool {
-		local, err := vip.IsLocal(a)
-		return err == nil && local
-	}
-	from, err := syncd.ListenForMaster(ctx, backup, listenForMasters, own)
+	heard, err := s.listen(ctx, backup)
 	if err == nil {
 		r.dropped, err = syncd.Dropped(backup)
 	}
 	if err != nil {
 		s.log.Debug("search for sync messages", "error", err)
 	}
-	return r.after(from.IsValid(), boottime.Now(), s.standby.Status())
+	return r.after(heard, boottime.Now(), s.standby.Status())
+}
+
+// listen reports whether messages of the active director reach the backup daemon. It waits for one only if the
+// Receiver has heard none: an older release, or one without prompt sync, only multicasts.
+func (s *Sync) listen(ctx context.Context, backup ipvs.Daemon) (heard bool, err error) {
+	if heard := s.receiver.Heard(mastersEvery); heard || backup.Interface == syncd.Loopback {
+		return heard, nil
+	}
+	from, err := syncd.ListenForMaster(ctx, backup, listenForMasters, func(a netip.Addr) bool {
+		local, err := vip.IsLocal(a)
+		return err == nil && local
+	})
+	return from.IsValid(), err
 }
 
 // after returns r after a search for messages, successful or not. Connections that a standby lacks before the first

@@ -22,6 +22,7 @@ const (
 // A Report is what status shows about connection sync. A nil field has nothing to show.
 type Report struct {
 	Connections *api.ConnectionStatus
+	Paths       []api.SyncPath
 	Unproven    *fault.Fault // of a standby that may lack connections
 	OtherMaster *fault.Fault // of another cluster with the same sync id
 }
@@ -31,11 +32,22 @@ func (s *Sync) Report(r role.Role) (report Report) {
 	if s.standby != nil {
 		f := s.knowledge(r)
 		report.Connections, report.Unproven = f.status(), f.fault()
+		if r.Active { // a former master only sends what it still holds
+			report.Paths = s.sender.Paths()
+		}
 	}
 	if other := s.knownMaster(); other != nil {
 		report.OtherMaster = other.fault()
 	}
 	return report
+}
+
+// Fault returns why this active director's records do not reach another director, or nil.
+func (s *Sync) Fault() *fault.Fault {
+	if s.sender == nil || !s.role.Get().Active {
+		return nil
+	}
+	return s.sender.Fault()
 }
 
 // A knowledge is the input for the status of the connections that a director's kernel knows. Its times are since
@@ -58,8 +70,10 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 		now: boottime.Now(), since: max(s.started, r.Since), active: r.Active, table: s.replica.State().Table(),
 		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: s.received(),
 	}
-	for _, t := range loop.Traffic {
-		f.entries += int(t.Entries)
+	for key, t := range loop.Traffic {
+		if key.Addr != ipvs.NudgeAddress.Addr() {
+			f.entries += int(t.Entries)
+		}
 	}
 	return f
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/livesync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -49,8 +51,11 @@ type Sync struct {
 	log     *slog.Logger
 	started time.Duration // when the agent started, as time since boot
 
-	standby *conns.Follower // copies the active director's connections; nil = this host's kernel is a fake
-	table   *conns.Table    // the connections of this host's kernel; nil = the kernel is a fake
+	// These are nil if this host's kernel is a fake.
+	standby  *conns.Follower // copies the active director's connections
+	table    *conns.Table    // the connections of this host's kernel
+	sender   *livesync.Sender
+	receiver *livesync.Receiver
 
 	source   conns.Target // where this director copies connections from; Follow writes it
 	progress progress     // whether the kernel knows the connections; Poll writes it
@@ -71,15 +76,23 @@ func New(c Config) *Sync {
 	return s
 }
 
-// Start starts the goroutines of s in group. They run until ctx ends.
-func (s *Sync) Start(ctx context.Context, group *errgroup.Group) {
+// Start starts the goroutines of s in group. They run until ctx ends; the one that a handover needs, until host ends.
+func (s *Sync) Start(ctx, host context.Context, group *errgroup.Group) {
 	if s.kernel == nil {
 		return
 	}
+	group.Go(func() error { return s.sender.Run(host) })
 	group.Go(func() error { return s.findMasters(ctx) })
 	group.Go(func() error { return s.standby.Run(ctx) })
 	group.Go(func() error { return s.guardSync(ctx) })
 	group.Go(func() error { return s.watchReception(ctx) })
+}
+
+// Serve receives the sync records of the member with the id from; see cluster.Config.Sync.
+func (s *Sync) Serve(ctx context.Context, from string, conn net.Conn) {
+	if s.receiver != nil {
+		s.receiver.Serve(ctx, from, conn)
+	}
 }
 
 // Close releases what s needs to read the kernel's connections.
@@ -91,9 +104,11 @@ func (s *Sync) Close() error {
 }
 
 // backup returns the backup daemon of this host, or a zero Daemon if none is running.
-func (s *Sync) backup() ipvs.Daemon {
+func (s *Sync) backup() ipvs.Daemon { return s.daemon(ipvs.Backup) }
+
+func (s *Sync) daemon(state ipvs.DaemonState) ipvs.Daemon {
 	for _, daemon := range s.loop.Status().Daemons {
-		if daemon.State == ipvs.Backup {
+		if daemon.State == state {
 			return daemon
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
 const (
@@ -53,10 +54,12 @@ func synchronises(t ipvs.Table) bool { return t.Len() > 0 && !t.Sync().Disabled 
 // hears reports whether the kernel can receive connections: a sync daemon is running, its interface is up, and the
 // cluster has an active director, whose kernel sends them. Without services there are no connections to miss.
 func (s *Sync) hears() bool {
-	if s.replica.State().Table().Len() == 0 {
+	table := s.replica.State().Table()
+	if table.Len() == 0 {
 		return true
 	}
-	down := slices.ContainsFunc(s.tracker.Faults(), func(f fault.Fault) bool { return f.Object == s.cfg.Sync.Interface })
+	name := syncd.Interface(table, s.cfg.Sync.Interface)
+	down := slices.ContainsFunc(s.tracker.Faults(), func(f fault.Fault) bool { return f.Object == name })
 	return !down && len(s.loop.Status().Daemons) > 0 && s.node.State().Active != ""
 }
 
@@ -81,4 +84,6 @@ func (s *Sync) Poll() (synced bool) {
 }
 
 // Needed reports whether a standby must know the connections of t before it is eligible.
-func (s *Sync) Needed(t ipvs.Table) bool { return synchronises(t) && s.cfg.Sync.Interface != "" }
+func (s *Sync) Needed(t ipvs.Table) bool {
+	return synchronises(t) && syncd.Interface(t, s.cfg.Sync.Interface) != ""
+}

@@ -38,6 +38,7 @@ type Connections interface {
 	Poll() (synced bool)
 	Needed(t ipvs.Table) bool
 	HandOver(ctx context.Context, next string, limit time.Duration) (complete bool)
+	Flush(ctx context.Context, next string) (confirmed bool)
 	Report(r role.Role) connsync.Report
 }
 
@@ -93,7 +94,7 @@ func New(c Config) *Director {
 	}
 	d.owner = &owner{
 		path: c.Path, role: c.Role, length: c.Settings.Cluster.Timings().Lease,
-		fitness: d.Fitness, record: c.Record, handOver: c.Connections.HandOver, leased: d.wake.Tell,
+		fitness: d.Fitness, record: c.Record, handOver: c.Connections.HandOver, flush: c.Connections.Flush, leased: d.wake.Tell,
 	}
 	return d
 }

@@ -67,6 +67,7 @@ func (c *fakeConnections) Follow(active string, _ syncd.Role) bool {
 
 func (*fakeConnections) Poll() bool                                           { return true }
 func (*fakeConnections) Needed(ipvs.Table) bool                               { return true }
+func (*fakeConnections) Flush(context.Context, string) bool                   { return true }
 func (*fakeConnections) HandOver(context.Context, string, time.Duration) bool { return true }
 func (*fakeConnections) Report(role.Role) connsync.Report                     { return connsync.Report{} }
 

@@ -84,6 +84,8 @@ type follower struct {
 		table ipvs.Table
 	}
 
+	nudged struct{ given, result ipvs.Table } // the last call of withInternal
+
 	number uint64      // of the first value with the role given; see reconcile.Loop.Set
 	dueBy  time.Time   // when the VIPs stop waiting for the sync daemons of that role
 	due    *time.Timer // fires at dueBy
@@ -164,12 +166,22 @@ func (f *follower) leads(state cluster.State) bool {
 func (f *follower) desired(role syncd.Role) reconcile.Desired {
 	state := f.replica.State()
 	return reconcile.Desired{
-		Table:     f.real.withService(f.table(state)),
+		Table:     f.withInternal(f.table(state)),
 		Revision:  state.Revision(),
 		Role:      role,
-		Interface: f.cfg.Sync.Interface,
+		Interface: syncd.Interface(state.Table(), f.cfg.Sync.Interface),
 		Cluster:   f.cfg.Cluster.Name,
 	}
+}
+
+// withInternal returns t with the services that this director needs for itself. Equal tables must be the same object.
+func (f *follower) withInternal(t ipvs.Table) ipvs.Table {
+	if with := f.real.withService(t); !t.Nudged() {
+		return with
+	} else if !with.Same(f.nudged.given) {
+		f.nudged.given, f.nudged.result = with, with.WithNudgeService()
+	}
+	return f.nudged.result
 }
 
 // table returns the table for the kernel: the operator's, changed by drains and by health check verdicts. The

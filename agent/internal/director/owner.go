@@ -37,7 +37,9 @@ type owner struct {
 	// handOver gives the connections that the next owner does not know yet to the node with that
 	// id, and reports whether it gave all of them within limit.
 	handOver func(ctx context.Context, next string, limit time.Duration) bool
-	leased   func() // called when this node has acquired or lost a lease; must not block
+	// flush gives that node the connections that have been established since.
+	flush  func(ctx context.Context, next string) bool
+	leased func() // called when this node has acquired or lost a lease; must not block
 
 	// handedOver means that the last Leave called handOver. If Leave is late, Release does not wait for it.
 	handedOver atomic.Bool
@@ -104,14 +106,16 @@ func (o *owner) Leave(ctx context.Context, next string) {
 	if o.handOver(ctx, next, limit) {
 		return
 	}
-	// The table is too large or too busy. New TCP connections already go to the next owner, so waiting lets
-	// handshakes and short requests finish. A busy master daemon also sends the rest in that time, because
-	// it holds back only a message that is not full.
+	// The table is too large to find the handshakes in progress, or next cannot confirm a flush. New TCP connections
+	// already go to the next owner, so waiting lets the handshakes finish.
 	select {
 	case <-lingered:
 	case <-resigned:
 	case <-ctx.Done():
 	}
+	ctx, cancel := context.WithTimeout(ctx, min(time.Until(end)/2, maxLinger))
+	defer cancel()
+	o.flush(ctx, next)
 }
 
 // Release implements cluster.Owner. It waits until this host stops accepting packets for the VIPs. Then it gives

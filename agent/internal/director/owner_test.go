@@ -128,7 +128,9 @@ func TestOwnerHandsOverOnce(t *testing.T) {
 func TestOwnerLingers(t *testing.T) {
 	for complete, want := range map[bool]time.Duration{true: 0, false: 150 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
+			var flushed time.Time
 			o := &owner{
+				flush:    func(context.Context, string) bool { flushed = time.Now(); return true },
 				path:     &fakePath{relay: func() bool { return true }},
 				handOver: func(context.Context, string, time.Duration) bool { return complete },
 			}
@@ -137,6 +139,9 @@ func TestOwnerLingers(t *testing.T) {
 			began := time.Now()
 			if o.Leave(ctx, "d2"); time.Since(began) != want {
 				t.Errorf("complete handover: %t: left after %v, want %v", complete, time.Since(began), want)
+			}
+			if !complete && flushed.Sub(began) != want {
+				t.Error("the connections that were established meanwhile were not flushed")
 			}
 		})
 	}

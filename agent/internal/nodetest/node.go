@@ -6,6 +6,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 
@@ -93,6 +94,9 @@ func (n *Node) Stream(_ context.Context, id, method string) (io.ReadCloser, erro
 	answer, err := n.handler(id, method, nil)
 	return io.NopCloser(bytes.NewReader(answer)), err
 }
+
+// DialSync implements peers.Node. No member answers.
+func (n *Node) DialSync(context.Context, string) (net.Conn, error) { return nil, io.EOF }
 
 // Propose implements replica.Node.
 func (n *Node) Propose(_ context.Context, entry []byte) (uint64, []byte, error) {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -21,6 +22,7 @@ type Node interface {
 	Required() (requires, by string)
 	Call(ctx context.Context, id, method string, body []byte) ([]byte, error)
 	Stream(ctx context.Context, id, method string) (io.ReadCloser, error)
+	DialSync(ctx context.Context, id string) (net.Conn, error)
 }
 
 // AskActive sends a request to the active director, and decodes the answer into answer. A director that holds

@@ -1,0 +1,146 @@
+package livesync
+
+import (
+	"context"
+	"encoding/binary"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// maxQueued is the number of messages that wait for one director: 160,000 records at the default size. The
+	// links share the messages.
+	maxQueued = 4096
+	// redial is the pause before the next attempt to open a link. It doubles, up to a beat.
+	redial = 50 * time.Millisecond
+)
+
+// A link carries messages to one director. A slow director fills only its own queue.
+type link struct {
+	id    string
+	queue chan []byte
+	stop  context.CancelFunc
+
+	// session.mu guards these.
+	name      string
+	reachable bool
+	path      path
+	streaming bool // the last result of path.streams
+	gap       bool // messages were lost, and the director has not been told
+}
+
+// offer queues a message if the director needs it. It does not block. The caller holds session.mu.
+func (l *link) offer(message []byte) {
+	if !l.streaming {
+		return
+	}
+	select {
+	case l.queue <- message:
+	default:
+		l.lose(1)
+	}
+}
+
+// lose notes lost messages. The caller holds session.mu.
+func (l *link) lose(messages uint64) {
+	l.path.dropped += messages
+	l.gap = true
+}
+
+// keep keeps the link open until ctx ends.
+func (s *session) keep(ctx context.Context, l *link) {
+	for pause := redial; ; pause = min(2*pause, beat) {
+		began := time.Now()
+		err := s.connect(ctx, l)
+		if time.Since(began) > brokenAfter {
+			pause = redial
+		}
+		s.update(func() { l.path.linked, l.path.failure = false, err })
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		// Late records would undo newer ones. The comparison that follows the gap is more accurate.
+		s.update(func() {
+			for l.gap = true; len(l.queue) > 0; {
+				<-l.queue
+				l.lose(1)
+			}
+		})
+	}
+}
+
+// connect opens the link, and serves it until it fails.
+func (s *session) connect(ctx context.Context, l *link) error {
+	conn, err := s.node.DialSync(ctx, l.id)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	group, ctx := errgroup.WithContext(ctx)
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	w := newWire(conn)
+	s.update(func() { l.path.linked, l.path.refusal = true, "" })
+	group.Go(func() error { return s.send(ctx, l, w) })
+	group.Go(func() error { return s.hear(l, w) })
+	return group.Wait()
+}
+
+// send writes the queue to w. Messages that wait together share a packet.
+func (s *session) send(ctx context.Context, l *link, w *wire) error {
+	w.write(kindHello, binary.BigEndian.AppendUint16(nil, s.sender)...)
+	tick := time.NewTicker(beat)
+	defer tick.Stop()
+	for {
+		if len(l.queue) == 0 && s.takeGap(l) { // after the messages, so that the comparison finds few
+			w.write(kindGap)
+		}
+		if err := w.flush(); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+			if w.write(kindBeat); s.takeGap(l) {
+				w.write(kindGap)
+			}
+		case message := <-l.queue:
+			w.write(kindMessage, message...)
+			for range len(l.queue) {
+				w.write(kindMessage, <-l.queue...)
+			}
+		}
+	}
+}
+
+func (s *session) takeGap(l *link) (gap bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gap, l.gap = l.gap, false
+	return gap
+}
+
+// hear reads the director's confirmations.
+func (s *session) hear(l *link, w *wire) error {
+	for {
+		k, content, err := w.read()
+		if err != nil {
+			return err
+		}
+		s.update(func() {
+			switch now := time.Now(); {
+			case k == kindBeat:
+				if l.path.refusal = string(content); len(content) == 0 {
+					l.path.beaten = now
+				}
+			case (k == kindHeardMulticast || k == kindHeardStream) && len(content) == 1:
+				if p := s.probes[int(content[0])%len(s.probes)]; p.count != 0 {
+					l.path.confirm(p.count, p.sent, now, k == kindHeardMulticast)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,120 @@
+package livesync
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
+)
+
+const (
+	// deafAfter is how long a director may confirm no probe by multicast before it gets the stream: two are lost by then.
+	deafAfter = 2*beat + 200*time.Millisecond
+	// brokenAfter is how long a path may go without a sign that it works.
+	brokenAfter = 3 * time.Second
+)
+
+// An origin is what all paths of a Sender share.
+type origin struct {
+	master    ipvs.Daemon
+	transport ipvs.SyncTransport // SyncAuto only if the daemon's messages leave the host
+	nudged    bool               // the table asks for prompt sync
+
+	nudging   error     // why nudges fail
+	capturing error     // why the daemon's messages cannot be read
+	captured  time.Time // when a probe was last read
+}
+
+// probes reports whether the directors get probes to confirm.
+func (o origin) probes() bool { return o.nudged && o.nudging == nil }
+
+// A path is what a Sender knows about the way to one director. It does no I/O and reads no clock.
+type path struct {
+	began   time.Time
+	linked  bool
+	failure error     // why the last link ended, or could not be opened; nil before the first attempt has failed
+	beaten  time.Time // when the Receiver last said that it can use messages
+	refusal string    // why it cannot
+
+	multicast time.Time     // when it last confirmed a probe that came by multicast
+	confirmed time.Time     // the same, for either way
+	newest    uint64        // the newest probe that it has confirmed
+	delay     time.Duration // of that probe
+
+	dropped uint64
+}
+
+// streams reports whether the director needs the stream. A path starts with it, so that nothing is lost
+// while the first probe is under way. With multicast as the alternative, a dead link does not keep the Capture open.
+func (p *path) streams(o origin, now time.Time) bool {
+	if o.transport != ipvs.SyncAuto {
+		return o.transport == ipvs.SyncCluster
+	}
+	return (p.linked || p.failure == nil) && now.Sub(p.multicast) > deafAfter
+}
+
+// confirm records that a probe, which was sent at the given time, has reached the director's backup daemon.
+func (p *path) confirm(probe uint64, sent, now time.Time, multicast bool) {
+	if p.confirmed = now; multicast {
+		p.multicast = now
+	}
+	if probe > p.newest { // a record may wait for the next nudge
+		p.newest, p.delay = probe, nudgeEvery+now.Sub(sent)
+	}
+}
+
+// status describes the path.
+func (p *path) status(o origin, now time.Time) api.SyncPath {
+	s := api.SyncPath{Transport: string(ipvs.SyncMulticast), Dropped: p.dropped}
+	streams := p.streams(o, now)
+	if streams {
+		s.Transport = string(ipvs.SyncCluster)
+	}
+	recent := func(t time.Time) bool { return now.Sub(t) <= brokenAfter }
+	switch older := errors.Is(p.failure, errors.ErrUnsupported) && !p.linked; {
+	case o.probes() && recent(p.confirmed):
+		s.DelayMS = p.delay.Milliseconds()
+	case older && !streams:
+		s.Problem, s.Remedy = "it runs an older release, which confirms nothing", "upgrade it"
+	case older:
+		s.Broken, s.Problem, s.Remedy = true, "it runs an older release, which receives only multicast", "upgrade it, or set sync.interface on all directors"
+	case recent(p.began):
+		s.Problem = "not measured yet"
+	case !o.probes() && recent(p.beaten) && (!streams || o.capturing == nil):
+		s.Problem = "prompt sync is off, so records may be 3 s late"
+		if o.nudging != nil {
+			s.Problem, s.Remedy = fmt.Sprintf("records may be 3 s late, because the master daemon cannot be nudged: %v", o.nudging), giveNetRaw
+		}
+	default:
+		s.Broken = true
+		s.Problem, s.Remedy = p.cause(o, streams, recent(o.captured))
+	}
+	return s
+}
+
+const giveNetRaw = "give the agent CAP_NET_RAW"
+
+// cause returns why a path is broken, and the remedy.
+func (p *path) cause(o origin, streams, captured bool) (problem, remedy string) {
+	switch {
+	case !p.linked:
+		return fmt.Sprintf("no connection to its cluster port: %v", p.failure), "start the agent there, or repair the network"
+	case p.refusal != "":
+		return p.refusal, "see the faults of that director: ipvs-ha status"
+	case !streams:
+		return "it does not hear the multicast on " + o.master.Interface,
+			"allow multicast between the directors (firewalls, sync.interface, IGMP snooping), or remove sync.transport from the table"
+	case o.capturing != nil:
+		return fmt.Sprintf("the master daemon's messages cannot be read: %v", o.capturing), giveNetRaw
+	case !captured:
+		return "the master daemon on " + o.master.Interface + " sends nothing", "let this host's firewall send UDP to " + o.master.Group.String() +
+			", and keep the sysctl net.ipv4.vs.sync_version at 1"
+	case o.master.Interface != syncd.Loopback:
+		return "its firewall keeps the sync messages from its backup daemon", fmt.Sprintf(
+			"let it accept UDP to %s, port %d, or set sync: {transport: cluster} in the table", o.master.Group, o.master.Port)
+	}
+	return "its firewall keeps the sync messages from its backup daemon", "let it accept packets on lo, and on its sync.interface to the sync group"
+}

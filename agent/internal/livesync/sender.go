@@ -1,0 +1,146 @@
+package livesync
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
+)
+
+// A Node is the part of peers.Node that a Sender uses.
+type Node interface {
+	State() cluster.State
+	DialSync(ctx context.Context, id string) (net.Conn, error)
+}
+
+// Config holds what a Sender needs. The functions must be quick.
+type Config struct {
+	Kernel  Kernel
+	Node    Node
+	Master  func() ipvs.Daemon // the running daemon, as the kernel lists it; zero = none
+	Table   func() ipvs.Table
+	Changed func() <-chan struct{} // returns a channel that is closed when Master or Table may have changed
+}
+
+// A Sender gets the records of this host's master daemon to the other directors. It is safe for concurrent use.
+type Sender struct {
+	cfg     Config
+	session atomic.Pointer[session] // nil = there is nothing to send; Run writes it
+}
+
+// NewSender returns a Sender.
+func NewSender(c Config) *Sender { return &Sender{cfg: c} }
+
+// Run works while a master daemon runs and the table has services, until ctx ends. It returns nil.
+func (s *Sender) Run(ctx context.Context) error {
+	for ctx.Err() == nil {
+		changed, o := s.cfg.Changed(), s.origin()
+		if o == (origin{}) {
+			select {
+			case <-ctx.Done():
+			case <-changed:
+			}
+			continue
+		}
+		current := newSession(s.cfg, o)
+		s.session.Store(current)
+		current.run(ctx, s.cfg.Changed, func() bool { return s.origin() == o })
+		s.session.Store(nil)
+	}
+	return nil
+}
+
+// origin returns the settings of the session that must run, or a zero origin.
+func (s *Sender) origin() origin {
+	master, table := s.cfg.Master(), s.cfg.Table()
+	if master == (ipvs.Daemon{}) || table.Len() == 0 {
+		return origin{}
+	}
+	o := origin{master: master, transport: table.Sync().Transport, nudged: table.Nudged()}
+	if master.Interface == syncd.Loopback && o.transport == ipvs.SyncAuto {
+		o.transport = ipvs.SyncCluster
+	}
+	return o
+}
+
+// CanFlush reports whether the director with that id is likely to confirm a Flush.
+func (s *Sender) CanFlush(id string) bool {
+	current := s.session.Load()
+	if current == nil {
+		return false
+	}
+	current.mu.Lock()
+	defer current.mu.Unlock()
+	l := current.links[id]
+	return l != nil && l.path.linked && current.ordered && current.origin.probes() && time.Since(l.path.confirmed) <= deafAfter
+}
+
+// Flush makes the daemon send all records that it holds. It reports whether the director with that id has confirmed
+// them before ctx ended.
+func (s *Sender) Flush(ctx context.Context, id string) bool {
+	current := s.session.Load()
+	if current == nil || !s.CanFlush(id) {
+		return false
+	}
+	current.mu.Lock()
+	l, before := current.links[id], current.count
+	current.mu.Unlock()
+	select {
+	case current.urgent <- struct{}{}:
+	default: // a probe is about to be sent
+	}
+	for l != nil {
+		changed := current.changed.Next()
+		current.mu.Lock()
+		linked, confirmed := l.path.linked, l.path.newest > before
+		current.mu.Unlock()
+		if confirmed || !linked {
+			return confirmed
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return false
+}
+
+// Paths describes the way to each other director, sorted by name.
+func (s *Sender) Paths() []api.SyncPath { return s.paths(func(*link) bool { return true }) }
+
+func (s *Sender) paths(wanted func(*link) bool) (paths []api.SyncPath) {
+	current := s.session.Load()
+	if current == nil {
+		return nil
+	}
+	current.mu.Lock()
+	defer current.mu.Unlock()
+	for _, l := range current.links {
+		if wanted(l) {
+			p := l.path.status(current.origin, time.Now())
+			p.Node = l.name
+			paths = append(paths, p)
+		}
+	}
+	slices.SortFunc(paths, func(a, b api.SyncPath) int { return cmp.Compare(a.Node, b.Node) })
+	return paths
+}
+
+// Fault returns the first broken path to a director that is reachable, or nil. An unreachable one is a fault of its own.
+func (s *Sender) Fault() *fault.Fault {
+	for _, p := range s.paths(func(l *link) bool { return l.reachable }) {
+		if p.Broken {
+			return &fault.Fault{Code: fault.SyncPath, Message: "new connections do not reach " + p.Node + ": " + p.Problem, Remedy: p.Remedy}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,233 @@
+package livesync
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
+)
+
+// nudgeEvery is the time between two nudges while IPVS has traffic.
+const nudgeEvery = 50 * time.Millisecond
+
+// A session is the work of a Sender for one master daemon.
+type session struct {
+	kernel Kernel
+	node   Node
+	sender uint16        // in the tokens
+	urgent chan struct{} // asks for a probe at once
+	work   sync.WaitGroup
+
+	// These belong to the goroutine that calls run.
+	nudger  Nudger // nil = not open
+	capture *capture
+
+	mu      sync.Mutex
+	origin  origin
+	ordered bool   // a confirmed probe confirms all earlier records
+	count   uint64 // of probes
+	probes  [syncd.TokenNumbers]probe
+	links   map[string]*link // by id
+	changed notify.Change    // of these fields
+}
+
+// A probe is a token that the nudges have carried.
+type probe struct {
+	count uint64 // 0 = none yet
+	sent  time.Time
+}
+
+// A capture is an open Capture, with the goroutine that reads it.
+type capture struct {
+	Capture
+	ended chan error
+}
+
+func newSession(c Config, o origin) *session {
+	return &session{
+		kernel: c.Kernel, node: c.Node, origin: o, sender: uint16(rand.Uint32()), urgent: make(chan struct{}, 1), links: map[string]*link{},
+	}
+}
+
+// update makes a change under the lock, and decides anew which directors get the stream.
+func (s *session) update(change func()) {
+	s.mu.Lock()
+	defer s.changed.Tell()
+	defer s.mu.Unlock()
+	change()
+	now := time.Now()
+	for _, l := range s.links {
+		streams := l.path.streams(s.origin, now)
+		if streams && !l.streaming && !l.path.multicast.IsZero() { // it has stopped hearing the multicast
+			l.gap = true
+		}
+		l.streaming = streams
+	}
+}
+
+// run nudges and streams until ctx ends, or until current returns false. It calls current when changed fires.
+func (s *session) run(ctx context.Context, changed func() <-chan struct{}, current func() bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer s.work.Wait()
+	defer cancel()
+	defer s.closeCapture()
+	defer s.closeNudger()
+	every := beat
+	if s.origin.nudged {
+		every = nudgeEvery
+	}
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	var next time.Time // of the next probe
+	for wake, ticked := changed(), true; current(); {
+		if now := time.Now(); ticked && !now.Before(next) {
+			next = now.Add(beat - every/2)
+			s.followMembers(ctx)
+			s.followLinks()
+			s.nudge(true, false)
+		} else if ticked && s.nudger != nil && s.nudger.Needed() {
+			s.nudge(false, false)
+		}
+		ticked = false
+		select {
+		case <-ctx.Done():
+			return
+		case <-wake:
+			wake = changed()
+		case <-s.urgent:
+			s.nudge(true, true)
+		case <-tick.C:
+			ticked = true
+		}
+	}
+}
+
+// followMembers keeps a link to each other director.
+func (s *session) followMembers(ctx context.Context) {
+	members := s.node.State().Members
+	s.update(func() {
+		before := s.links
+		s.links = make(map[string]*link, len(before))
+		for _, m := range members {
+			if m.Local || m.Witness || m.Waiting != "" {
+				continue
+			}
+			l := before[m.ID]
+			if delete(before, m.ID); l == nil {
+				ctx, stop := context.WithCancel(ctx)
+				l = &link{id: m.ID, queue: make(chan []byte, maxQueued), stop: stop, path: path{began: time.Now()}}
+				s.work.Go(func() { s.keep(ctx, l) })
+			}
+			l.name, l.reachable, s.links[m.ID] = m.Name, m.Reachable, l
+		}
+		for _, l := range before {
+			l.stop()
+		}
+	})
+}
+
+// nudge nudges the daemon, if the table allows that. With renew, the nudge is a new probe.
+func (s *session) nudge(renew, urgent bool) {
+	if !s.origin.nudged {
+		return
+	}
+	var err error
+	if s.nudger == nil {
+		if s.nudger, err = s.kernel.Nudger(s.origin.master); err != nil {
+			s.nudger = nil
+			s.update(func() { s.origin.nudging = err })
+			return
+		}
+	}
+	if renew {
+		s.update(func() {
+			s.count++
+			s.probes[s.count%syncd.TokenNumbers] = probe{s.count, time.Now()}
+			s.origin.nudging, s.ordered = nil, s.nudger.Ordered()
+		})
+	}
+	if err = s.nudger.Nudge(syncd.Token{Sender: s.sender, Number: uint8(s.count % syncd.TokenNumbers)}, urgent); err != nil {
+		s.closeNudger()
+		s.update(func() { s.origin.nudging = err })
+	}
+}
+
+func (s *session) closeNudger() {
+	if s.nudger != nil {
+		_ = s.nudger.Close() // it only sends
+		s.nudger = nil
+	}
+}
+
+// followLinks keeps the Capture open while a director needs the stream, and only then.
+func (s *session) followLinks() {
+	var needed bool
+	var dropped uint64
+	var failure error
+	if c := s.capture; c != nil {
+		if dropped, _ = c.Dropped(); len(c.ended) > 0 {
+			failure = s.closeCapture()
+		}
+	}
+	s.update(func() {
+		for _, l := range s.links {
+			if needed = needed || l.streaming; l.streaming && (dropped > 0 || failure != nil) {
+				l.lose(dropped)
+			}
+		}
+	})
+	if !needed {
+		_ = s.closeCapture() // the result of closing it
+	} else if s.capture == nil {
+		opened, err := s.kernel.Capture(s.origin.master)
+		if s.update(func() { s.origin.capturing = err }); err == nil {
+			c := &capture{opened, make(chan error, 1)}
+			s.capture = c
+			s.work.Go(func() { c.ended <- s.forward(c) })
+		}
+	}
+}
+
+// closeCapture returns why the Capture has ended.
+func (s *session) closeCapture() error {
+	c := s.capture
+	if s.capture = nil; c == nil {
+		return nil
+	}
+	_ = c.Close() // it only reads
+	return <-c.ended
+}
+
+// forward offers the daemon's messages to the links. Of the nudges, only the first record of each probe travels.
+func (s *session) forward(c Capture) error {
+	var last syncd.Token
+	for {
+		message, err := c.Next()
+		if err != nil {
+			return err
+		}
+		clients, token, nudged := syncd.WithoutNudges(message)
+		renewed := nudged && token != last
+		if clients == nil && !renewed {
+			continue
+		}
+		clients = bytes.Clone(clients)
+		s.mu.Lock()
+		for _, l := range s.links {
+			if clients != nil {
+				l.offer(clients)
+			}
+			if renewed && (l.path.linked || l.path.failure == nil) { // a probe for a dead link is no loss
+				l.offer(token.Message(s.origin.master.SyncID))
+			}
+		}
+		if renewed {
+			last, s.origin.captured = token, time.Now()
+		}
+		s.mu.Unlock()
+	}
+}
