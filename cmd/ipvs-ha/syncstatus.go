@@ -228,7 +228,7 @@ func syncFaults(s api.Status) (list []api.Fault) {
 		if path.Problem != "" && !path.Broken {
 			list = joinFault(list, api.Fault{
 				Code: "unmeasured", Severity: api.Note, Nodes: []string{n.Name},
-				Message: "the delay is not measured: " + path.Problem, Remedy: path.Remedy,
+				Message: "the delay is unknown: " + path.Problem, Remedy: path.Remedy,
 			})
 		}
 		c := n.Connections

@@ -77,7 +77,7 @@ func TestStatusSyncPaths(t *testing.T) {
 		row, faults string
 	}{
 		{"broken", api.SyncPath{Transport: "cluster", DelayMS: 58, Broken: true, Problem: "no answer", Remedy: "open it"}, true, "cluster broken", deaf + ": no answer\n  remedy: open it\n"},
-		{"an older release", api.SyncPath{Transport: "multicast", Problem: "it is old", Remedy: "upgrade it"}, false, "multicast not measured", "\nnote: d2: the delay is not measured: it is old\n  remedy: upgrade it\n"},
+		{"an older release", api.SyncPath{Transport: "multicast", Problem: "it is old", Remedy: "upgrade it"}, false, "multicast not measured", "\nnote: d2: the delay is unknown: it is old\n  remedy: upgrade it\n"},
 		{"a full queue", api.SyncPath{Transport: "cluster", DelayMS: 900, Dropped: 7}, false, "cluster, 7 messages dropped 900 ms", ""},
 		{"without probes", api.SyncPath{Transport: "cluster"}, true, "cluster not measured", deaf + "\n  remedy: let its firewall accept the sync daemon's port on the daemon's interface\n"},
 	} {

@@ -72,7 +72,7 @@ function pathText(path) {
   const way = path.transport === "cluster" ? "over the cluster port" : "by multicast";
   const problem = [path.problem, path.remedy].filter(Boolean).join("; ");
   if (path.broken) return el("span", { class: "bad" }, `do not arrive ${way}: ${problem}`);
-  if (!path.delay_ms) return `${way}, delay not measured${problem && ": " + problem}`;
+  if (!path.delay_ms) return `${way}, delay unknown${problem && ": " + problem}`;
   return `${way}, within ${Math.ceil(path.delay_ms / 200) / 5} s`;
 }
 
