@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
 
@@ -32,6 +33,6 @@ func kubeProxy(r reconcile.Restored, now time.Time, runs func() bool) *fault.Fau
 	return &fault.Fault{
 		Code:    fault.KubeProxy,
 		Message: fmt.Sprintf("kube-proxy is in IPVS mode on this host, and services keep vanishing from the kernel, such as %s", r.Service),
-		Remedy:  fmt.Sprintf("add the addresses of all services%s to ipvs.excludeCIDRs of kube-proxy, and restart it", example),
+		Remedy:  fmt.Sprintf("add the addresses of all services%s to ipvs.excludeCIDRs of kube-proxy, also %s/32 for connection sync, and restart it", example, ipvs.NudgeAddress.Addr()),
 	}
 }

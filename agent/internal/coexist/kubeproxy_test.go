@@ -24,7 +24,7 @@ func TestKubeProxy(t *testing.T) {
 	} {
 		r := reconcile.Restored{Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")), Last: now, Before: tt.before}
 		f := kubeProxy(r, now, func() bool { return tt.runs })
-		if (f != nil) != tt.fault || f != nil && !strings.Contains(f.Remedy, "10.9.0.100/32, to ipvs.excludeCIDRs") {
+		if (f != nil) != tt.fault || f != nil && !strings.Contains(f.Remedy, "10.9.0.100/32, to ipvs.excludeCIDRs of kube-proxy, also 127.255.255.255/32") {
 			t.Errorf("%s: %+v", tt.name, f)
 		}
 	}
