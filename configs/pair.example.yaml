@@ -7,7 +7,5 @@ cluster:
   join: [10.9.0.11, 10.9.0.12]
   pair: true
   secret_file: /etc/ipvs-ha/secret
-sync:
-  interface: eth0
 vip:
   interface: eth0

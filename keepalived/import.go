@@ -173,7 +173,7 @@ func (c *converter) finishSync() {
 	case len(c.doc.Services) == 0:
 		c.doc.Sync = &ipvs.Sync{Disabled: true}
 	case c.router.sync == "" && c.doc.Sync == nil && len(c.router.instances) > 0:
-		c.notes.add(Differs, c.places[c.doc.Services[0].Key], "lvs_sync_daemon", "the file has none, so keepalived does not synchronise connections. The directors do, by multicast on sync.interface; to turn connection sync off, add sync: {enabled: false} to the table")
+		c.notes.add(Differs, c.places[c.doc.Services[0].Key], "lvs_sync_daemon", "the file has none, so keepalived does not synchronise connections. The directors do; to turn connection sync off, add sync: {enabled: false} to the table")
 	}
 }
 

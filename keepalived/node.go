@@ -100,7 +100,7 @@ func (c agents) director() string {
 		sync = r.main
 	}
 	if len(c.doc.Services) > 0 {
-		fmt.Fprintf(&b, "sync: {interface: %s}\n", yamlText(sync))
+		fmt.Fprintf(&b, "sync: {interface: %s} # to receive keepalived's connections\n", yamlText(sync))
 	}
 	fmt.Fprintf(&b, "vip: {interface: %s", yamlText(r.main))
 	if len(c.networks) > 0 {

@@ -92,7 +92,7 @@ func kernelRules(ctx context.Context) ([]byte, error) {
 	if timeouts != kernelTimeouts {
 		ipvsadm.WriteTimeouts(&b, timeouts)
 	}
-	for _, d := range daemons {
+	for _, d := range multicasting(daemons) {
 		ipvsadm.WriteDaemon(&b, d)
 	}
 	if err := ipvsadm.Write(&b, table); err != nil {

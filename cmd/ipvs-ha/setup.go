@@ -32,6 +32,7 @@ type setup struct {
 	cluster string
 	iface   string // to the other nodes
 	vip     string // for virtual addresses, or none
+	sync    string // for multicast sync, or none
 	others  string // on the first node: the other nodes, or none
 	witness string // on the first node: the witness, or none
 	track   []string
@@ -56,6 +57,10 @@ terminal, --others is required, and the other questions get their default answer
 Two machines fail over without a third one if they are a pair. The dialogue offers that;
 without a terminal, add --pair.
 
+Connections are synced over the cluster port. To take over from keepalived, the directors
+must hear its multicast: add --sync-interface. If this host's kernel runs a sync daemon,
+its interface is the default.
+
 The secret is in the file "secret" next to the configuration. The command replaces no
 files unless you add --force. An existing secret is kept, unless --secret gives another.`,
 		Example: `  ipvs-ha setup
@@ -73,6 +78,7 @@ files unless you add --force. An existing secret is kept, unless --secret gives 
 	flags.StringVar(&s.cluster, "cluster", "", "`name` of the cluster (default lb)")
 	flags.StringVar(&s.iface, "interface", "", "`interface` to the other nodes (default: that of the default route, or of an address in --join)")
 	flags.StringVar(&s.vip, "vip", "", "`interface` for virtual addresses, or none (default: the same interface)")
+	flags.StringVar(&s.sync, "sync-interface", "", "`interface` for connection sync by multicast, or none (default: that of a running sync daemon, else none)")
 	flags.StringVar(&s.others, "others", "", "on the first node: `addresses` of the other nodes, separated by commas, or none")
 	flags.StringVar(&s.witness, "witness-address", "", "on the first node of two directors: `address` of the witness, or none (default none)")
 	flags.StringVar(&s.join, "join", "", "on the other nodes: `addresses` of all nodes, separated by commas")
@@ -109,6 +115,9 @@ func (s *setup) run(cmd *cobra.Command) error {
 		node.Name, err = hostName(s.name)
 	}
 	if err != nil {
+		return err
+	}
+	if node.Sync, err = s.syncInterface(cmd); err != nil {
 		return err
 	}
 	if s.isWitness && len(s.track) > 0 { // the directors' line, with --witness added
@@ -152,7 +161,7 @@ func (s *setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 	if err != nil {
 		return nodefiles.Node{}, usagef("setup: %w", err)
 	}
-	n.Address, n.Sync = own.Address, own.Name
+	n.Address, s.iface = own.Address, own.Name
 	if n.VIP, err = hostnet.ForVIPs(q.ask(s.vip, "Interface for the virtual addresses, or none", own.Name)); err != nil {
 		return nodefiles.Node{}, usagef("setup: %w", err)
 	}
@@ -237,7 +246,6 @@ func (s *setup) next(hosts hostnet.Interfaces) (nodefiles.Node, error) {
 	if n.IsWitness {
 		return n, nil
 	}
-	n.Sync = own.Name
 	if n.VIP, err = hostnet.ForVIPs(cmp.Or(s.vip, own.Name)); err != nil {
 		return nodefiles.Node{}, usagef("setup: %w", err)
 	}
@@ -251,16 +259,19 @@ func (s *setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 		fmt.Fprintf(out, "this director tracks %s\n", entry)
 	}
 	if s.join == "" && len(n.Join) > 1 {
-		vip := ""
-		if n.VIP != n.Sync {
-			vip = " --vip " + cmp.Or(n.VIP, "none")
+		interfaces := ""
+		if sync := cmp.Or(n.Sync, s.sync); sync != "" {
+			interfaces = " --sync-interface " + sync
+		}
+		if n.VIP != s.iface {
+			interfaces += " --vip " + cmp.Or(n.VIP, "none")
 		}
 		line := fmt.Sprintf("ipvs-ha setup --join %s --cluster %s --secret %s", n.JoinList(), n.Cluster, strings.Fields(text)[0])
 		where := "every other node"
 		if n.Pair { // before the secret, so that a line that is cut short does not lose it
 			where, line = n.Join[1].String(), strings.Replace(line, " --join", " --pair --join", 1)
 		}
-		fmt.Fprintf(out, "\nOn %s, run this line as root. It contains the cluster's secret:\n  %s%s%s\n", where, line, n.TrackFlags(), vip)
+		fmt.Fprintf(out, "\nOn %s, run this line as root. It contains the cluster's secret:\n  %s%s%s\n", where, line, n.TrackFlags(), interfaces)
 		if len(n.Witness) > 0 {
 			fmt.Fprintf(out, "On the witness, %s, run:\n  %s --witness\n", n.Witness[0], line)
 		}
@@ -271,6 +282,12 @@ func (s *setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 			fmt.Fprintf(out, "%sFor a pair, run this command again with --pair --force.\n", pairOrWitness)
 		}
 		fmt.Fprintln(out, "To add a witness later, run the line above on the witness, with --witness at the end.")
+	}
+	if len(n.Join) > 1 || s.join != "" {
+		fmt.Fprintln(out, "\nFirewalls must pass ports 7400 and 7401, TCP and UDP, between all nodes.")
+		if n.Sync != "" {
+			fmt.Fprintf(out, "Directors must also accept the sync daemon's multicast on %s, by default UDP port 8848.\n", n.Sync)
+		}
 	}
 	fmt.Fprintln(out, "\nStart each node, in any order, and look at the cluster:\n  systemctl enable --now ipvs-ha\n  ipvs-ha status")
 }

@@ -43,8 +43,8 @@ func TestSetupOfThreeDirectors(t *testing.T) {
 	if got := one.Cluster; got.Name != "lb" || got.Address.String() != "127.0.0.1" || got.Expect != 3 || strings.Join(got.Join, " ") != "127.0.0.1 10.9.0.12 ::2" {
 		t.Errorf("first node: %+v", got)
 	}
-	if one.Sync.Interface != "lo" || one.VIP.Interface != "lo" {
-		t.Errorf("interfaces %q and %q, want lo", one.Sync.Interface, one.VIP.Interface)
+	if one.Sync.Interface != "" || one.VIP.Interface != "lo" {
+		t.Errorf("interfaces %q and %q, want none and lo", one.Sync.Interface, one.VIP.Interface)
 	}
 	next, two, more := c.setUp(printed(t, out, false)...)
 	if strings.Contains(more, "--secret") {
@@ -146,6 +146,7 @@ func TestSetupMistakes(t *testing.T) {
 		{"--others 127.0.0.1 --interface lo", "127.0.0.1 is in the list of nodes twice"},
 		{"--others none --interface eth99", `no interface "eth99" that is up`},
 		{"--others none --interface lo --vip eth99", `no interface "eth99" for virtual addresses`},
+		{"--others none --interface lo --sync-interface eth99", `--sync-interface: no interface "eth99" that is up`},
 		{"--others none --interface lo --node d_1", `node: "d_1" has a character other than`},
 		{"--others 10.9.0.12 --interface lo --witness-address 10.9.0.13,10.9.0.14", "want one address or none: there are several"},
 		{"--pair --interface lo --others none", "a pair needs the address of the other node"},

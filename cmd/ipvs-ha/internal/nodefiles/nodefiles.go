@@ -30,7 +30,7 @@ type Node struct {
 	Witness   []netip.Addr // at most one; only the first node knows it
 	IsWitness bool
 	Pair      bool     // replaces Expect
-	Sync      string   // interface; empty on a witness
+	Sync      string   // interface; empty: none
 	VIP       string   // interface; empty: none
 	Track     []string // entries, as YAML
 }
