@@ -84,7 +84,6 @@ func TestStatusSyncPaths(t *testing.T) {
 		c.agent.status, tt.path.Node = synced(), "d2"
 		n := c.agent.status.Nodes
 		n[0].Connections.Paths[0], n[1].Connections.Deaf = tt.path, tt.deaf
-		n[2].Connections.Paths = []api.SyncPath{{Node: "d2", Broken: true}} // of a former active director
 		lines := strings.SplitAfterN(c.must("", "status", "sync"), "\n", 5)
 		if row := strings.Join(strings.Fields(lines[2]), " "); !strings.Contains(row, "expiring "+tt.row+" backup") {
 			t.Errorf("%s: %s", tt.name, row)
@@ -109,6 +108,9 @@ func TestStatusSyncCheck(t *testing.T) {
 			n[1].Connections, n[2].Connections = &api.ConnectionStatus{Problem: "no answer"}, &api.ConnectionStatus{Problem: "no answer"}
 		}, "lb: d2, d3: may lack connections: no answer\n"},
 		{"not measured", func(n []api.NodeStatus) { n[0].Connections.Paths[0].Problem = "it is old" }, ""},
+		{"a former active director", func(n []api.NodeStatus) {
+			n[0].Connections.Paths, n[2].Connections.Paths = nil, []api.SyncPath{{Node: "d2", Broken: true}}
+		}, ""},
 		{"a broken path", func(n []api.NodeStatus) {
 			n[0].Connections.Paths[1] = api.SyncPath{Node: "d3", Broken: true, Problem: "no answer", Remedy: "open it"}
 		}, "lb: d3: receives no sync messages, so the newest connections end in a failover: no answer; open it\n"},
