@@ -1091,6 +1091,7 @@ components:
         applied_revision: {type: integer, description: "The newest revision that is completely in the kernel; for a witness, in its log."}
         sync_daemons: {type: array, items: {$ref: "#/components/schemas/Daemon"}}
         connections: {$ref: "#/components/schemas/ConnectionStatus"}
+        sync_paths: {type: array, items: {$ref: "#/components/schemas/SyncPath"}, description: "One for each other director. Missing on a director that sends no records."}
         vips: {type: array, items: {type: string}, description: "The virtual addresses on the host; the first 1000."}
         vip_count: {type: integer, description: "Number of virtual addresses on the host."}
         fence: {type: string, description: "shut, open, off or unknown: whether packets to virtual addresses pass. Empty when the node takes no virtual addresses."}
@@ -1130,7 +1131,6 @@ components:
         repaired: {$ref: "#/components/schemas/Repaired"}
         dropped: {type: integer, description: "Sync messages for which the socket of the backup daemon had no room, since the daemon's start."}
         deaf: {type: boolean, description: "No messages of the active director's sync daemon reach this standby."}
-        paths: {type: array, items: {$ref: "#/components/schemas/SyncPath"}, description: "One for each other director. Missing on a director that sends no records."}
     SyncPath:
       type: object
       description: The way of a director's sync records to one other director.

@@ -51,9 +51,9 @@ func (s *streams) statusSource() func(context.Context) []message {
 		status.Serving = status.Serving.withoutAge()
 		for i := range status.Nodes {
 			n := &status.Nodes[i]
-			n.Serving = n.Serving.withoutAge()
+			n.Serving, n.SyncPaths = n.Serving.withoutAge(), coarse(n.SyncPaths)
 			if n.Connections != nil {
-				n.Connections = &ConnectionStatus{Known: n.Connections.Known, Paths: coarse(n.Connections.Paths)}
+				n.Connections = &ConnectionStatus{Known: n.Connections.Known}
 			}
 		}
 		now := newMessage("status", status).data

@@ -271,7 +271,7 @@ func TestAllSeriesFromTheStart(t *testing.T) {
 func TestRulesUseExistingMetrics(t *testing.T) {
 	known := map[string]bool{}
 	s := lone(t)
-	s.Status.Connections.Paths = []api.SyncPath{{Node: "b", DelayMS: 1}}
+	s.Status.SyncPaths = []api.SyncPath{{Node: "b", DelayMS: 1}}
 	for series := range read(t, identity, s) {
 		name, _, _ := strings.Cut(series, " ")
 		known[name] = true
@@ -334,7 +334,7 @@ func TestPair(t *testing.T) {
 
 func TestSyncPaths(t *testing.T) {
 	s := director(t, 1, 1)
-	s.Status.Connections.Paths = []api.SyncPath{
+	s.Status.SyncPaths = []api.SyncPath{
 		{Node: "d2", Transport: "multicast", DelayMS: 52},
 		{Node: "d3", Transport: "cluster", DelayMS: 58, Dropped: 7, Broken: true},
 		{Node: "d4", Transport: "cluster"},

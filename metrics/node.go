@@ -147,7 +147,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	for _, m := range c.metrics {
 		to <- prometheus.MustNewConstMetric(m.Desc, m.kind, m.value(&s))
 	}
-	collectSyncPaths(to, s.connections().Paths)
+	collectSyncPaths(to, s.Status.SyncPaths)
 	for _, path := range s.Cluster.Pair.Paths {
 		up := 0.0
 		if path.Problem == "" {

@@ -61,7 +61,7 @@ func testCluster(t *testing.T, browser *chromium) {
 	} {
 		c.mu.Lock()
 		c.status.Nodes = slices.Clone(c.status.Nodes)
-		c.status.Nodes[0].Connections = &api.ConnectionStatus{Paths: []api.SyncPath{step.path}}
+		c.status.Nodes[0].SyncPaths = []api.SyncPath{step.path}
 		c.mu.Unlock()
 		p.shows("#nodes [data-key=d2]", step.want)
 	}

@@ -76,8 +76,7 @@ type syncedDirector struct {
 	State       string                `json:"state"`
 	Connections *api.ConnectionStatus `json:"connections,omitempty"`
 	SyncDaemons []ipvs.Daemon         `json:"sync_daemons"`
-
-	path api.SyncPath // from the active director, whose Connections have it too
+	Path        api.SyncPath          `json:"path,omitzero"` // from the active director
 }
 
 func newSyncReport(s api.Status) syncReport {
@@ -93,10 +92,10 @@ func newSyncReport(s api.Status) syncReport {
 // pathTo returns the path from the active director to n, or the zero value if none is known.
 func pathTo(s api.Status, n api.NodeStatus) api.SyncPath {
 	for _, from := range s.Nodes {
-		if from.State != api.StateActive || from.Connections == nil || n.State == api.StateUnreachable {
+		if from.State != api.StateActive || n.State == api.StateUnreachable {
 			continue
 		}
-		for _, p := range from.Connections.Paths {
+		for _, p := range from.SyncPaths {
 			if p.Node == n.Name {
 				return p
 			}
@@ -120,11 +119,11 @@ func (r syncReport) print(out io.Writer) error {
 				daemons += fmt.Sprintf(", %d messages dropped", c.Dropped)
 			}
 		}
-		transport := orDash(d.path.Transport)
-		if d.path.Dropped > 0 {
-			transport += fmt.Sprintf(", %d messages dropped", d.path.Dropped)
+		transport := orDash(d.Path.Transport)
+		if d.Path.Dropped > 0 {
+			transport += fmt.Sprintf(", %d messages dropped", d.Path.Dropped)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.State, entries, knows, repaired, transport, delayText(d.path), orDash(daemons))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.State, entries, knows, repaired, transport, delayText(d.Path), orDash(daemons))
 	}
 	if err := w.Flush(); err != nil {
 		return err

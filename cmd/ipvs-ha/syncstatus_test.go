@@ -18,9 +18,10 @@ func synced() api.Status {
 	return api.Status{Cluster: "lb", Nodes: []api.NodeStatus{
 		{
 			Name: "d1", Role: api.RoleDirector, State: api.StateActive, SyncDaemons: []ipvs.Daemon{master},
-			Connections: &api.ConnectionStatus{Entries: 50_000, Buckets: 4096, Known: true, Paths: []api.SyncPath{
+			Connections: &api.ConnectionStatus{Entries: 50_000, Buckets: 4096, Known: true},
+			SyncPaths: []api.SyncPath{
 				{Node: "d2", Transport: "multicast", DelayMS: 52}, {Node: "d3", Transport: "cluster", DelayMS: 58},
-			}},
+			},
 		},
 		{
 			Name: "d2", Role: api.RoleDirector, State: api.StateStandby, SyncDaemons: []ipvs.Daemon{backup},
@@ -42,12 +43,12 @@ d1    active   50000        -                     -                          -  
 d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  multicast  52 ms  backup on eth0 id 7, 3 messages dropped
 d3    standby  50000        all 50001, 1 min ago  1 elsewhere, 2 stale       cluster    58 ms  backup on eth0 id 7
 `, c.must("", "status", "sync"))
-	if out := c.must("", "status", "sync", "-o", "json"); !strings.Contains(out, `"known_ms": 1234`) || !strings.Contains(out, `"faults": []`) {
+	if out := c.must("", "status", "sync", "-o", "json"); !strings.Contains(out, `"known_ms": 1234`) || !strings.Contains(out, `"delay_ms": 58`) || !strings.Contains(out, `"faults": []`) {
 		t.Errorf("as JSON: %s", out)
 	}
 
 	s := synced()
-	s.Nodes[0].Connections.Entries, s.Nodes[0].Connections.Paths = 65_537, nil // an older release
+	s.Nodes[0].Connections.Entries, s.Nodes[0].SyncPaths = 65_537, nil // an older release
 	s.Nodes[1].Connections.Deaf, s.Nodes[1].SyncDaemons[0].Interface = true, "eth1"
 	*s.Nodes[2].Connections = api.ConnectionStatus{Entries: 61, Problem: "d1 cannot read its connections", Remedy: "give it CAP_BPF"}
 	c.agent.status = s
@@ -83,7 +84,7 @@ func TestStatusSyncPaths(t *testing.T) {
 	} {
 		c.agent.status, tt.path.Node = synced(), "d2"
 		n := c.agent.status.Nodes
-		n[0].Connections.Paths[0], n[1].Connections.Deaf = tt.path, tt.deaf
+		n[0].SyncPaths[0], n[1].Connections.Deaf = tt.path, tt.deaf
 		lines := strings.SplitAfterN(c.must("", "status", "sync"), "\n", 5)
 		if row := strings.Join(strings.Fields(lines[2]), " "); !strings.Contains(row, "expiring "+tt.row+" backup") {
 			t.Errorf("%s: %s", tt.name, row)
@@ -107,15 +108,15 @@ func TestStatusSyncCheck(t *testing.T) {
 		{"two standbys", func(n []api.NodeStatus) {
 			n[1].Connections, n[2].Connections = &api.ConnectionStatus{Problem: "no answer"}, &api.ConnectionStatus{Problem: "no answer"}
 		}, "lb: d2, d3: may lack connections: no answer\n"},
-		{"not measured", func(n []api.NodeStatus) { n[0].Connections.Paths[0].Problem = "it is old" }, ""},
+		{"not measured", func(n []api.NodeStatus) { n[0].SyncPaths[0].Problem = "it is old" }, ""},
 		{"a former active director", func(n []api.NodeStatus) {
-			n[0].Connections.Paths, n[2].Connections.Paths = nil, []api.SyncPath{{Node: "d2", Broken: true}}
+			n[0].SyncPaths, n[2].SyncPaths = nil, []api.SyncPath{{Node: "d2", Broken: true}}
 		}, ""},
 		{"a broken path", func(n []api.NodeStatus) {
-			n[0].Connections.Paths[1] = api.SyncPath{Node: "d3", Broken: true, Problem: "no answer", Remedy: "open it"}
+			n[0].SyncPaths[1] = api.SyncPath{Node: "d3", Broken: true, Problem: "no answer", Remedy: "open it"}
 		}, "lb: d3: receives no sync messages, so the newest connections end in a failover: no answer; open it\n"},
 		{"lost", func(n []api.NodeStatus) {
-			n[1].State, n[1].Connections, n[0].Connections.Paths[0].Broken = api.StateUnreachable, nil, true
+			n[1].State, n[1].Connections, n[0].SyncPaths[0].Broken = api.StateUnreachable, nil, true
 		}, "lb: d2: cannot be reached; see: ipvs-ha status\n"},
 		{"an older release", func(n []api.NodeStatus) { n[2].Connections = nil }, "lb: d3: does not report which connections it knows; upgrade its agent, and see: ipvs-ha status\n"},
 	} {

@@ -88,7 +88,7 @@ function drawNodes() {
       else if (n.state !== "active") lines.push(["can take over", n.eligible ? el("span", { class: "good" }, "yes") : el("span", { class: "bad" }, "no: " + n.obstacles.join("; "))]);
       lines.push(["table", n.applied_revision >= revision ? `revision ${n.applied_revision}` : el("span", { class: "warn" }, `revision ${n.applied_revision}, not yet ${revision}`)]);
       lines.push(["addresses", String(n.vip_count)], ["connection sync", n.sync_daemons.map((d) => d.state).join(" and ") || "off"]);
-      const path = nodes.find((from) => from.state === "active")?.connections?.paths?.find((p) => p.node === n.name);
+      const path = nodes.find((from) => from.state === "active")?.sync_paths?.find((p) => p.node === n.name);
       if (path) lines.push(["new connections", pathText(path)]);
     }
     const state = n.state === "active" && !serves ? "not serving" : n.state;
