@@ -261,3 +261,25 @@ func TestFollowerWithABusyTable(t *testing.T) {
 		}
 	})
 }
+
+// TestFollowerHurries: after lost messages the next round begins early, but not at once.
+func TestFollowerHurries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		active, own := newKernel(t), newKernel(t)
+		f := follow(t, active, own)
+		f.Set(Target{"d1", backup})
+		synctest.Wait()
+		first := f.Status()
+		active.mu.Lock()
+		active.entries["new"] = new(tcp(1, serverA))
+		active.mu.Unlock()
+		f.Hurry()
+		if synctest.Wait(); f.Status().Told != first.Told {
+			t.Error("a round began without a pause")
+		}
+		time.Sleep(minPause / hurry)
+		if synctest.Wait(); len(own.servers()) != 1 {
+			t.Errorf("no early round: %+v", f.Status())
+		}
+	})
+}

@@ -1,0 +1,135 @@
+package livesync
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func TestPaths(t *testing.T) {
+	multicast, late := ipvs.Sync{Transport: ipvs.SyncMulticast}, ipvs.Sync{NoPrompt: true}
+	for name, c := range map[string]struct {
+		iface     string
+		sync      ipvs.Sync
+		d2        host
+		transport string
+		captures  bool
+		broken    bool
+		problem   string
+	}{
+		"no interface":       {"lo", ipvs.Sync{}, host{}, "cluster", true, false, ""},
+		"multicast works":    {"eth0", ipvs.Sync{}, host{}, "multicast", false, false, ""},
+		"deaf":               {"eth0", ipvs.Sync{}, host{deaf: true}, "cluster", true, false, ""},
+		"deaf without auto":  {"eth0", multicast, host{deaf: true}, "multicast", false, true, "does not hear the multicast on eth0"},
+		"firewall":           {"eth0", ipvs.Sync{}, host{firewalled: true}, "cluster", true, true, "firewall"},
+		"down":               {"eth0", ipvs.Sync{}, host{down: true}, "multicast", false, true, "connection refused"},
+		"frozen":             {"lo", ipvs.Sync{}, host{frozen: true}, "cluster", true, true, ""},
+		"older":              {"eth0", ipvs.Sync{}, host{older: true}, "multicast", false, false, "older release"},
+		"older, no iface":    {"lo", ipvs.Sync{}, host{older: true}, "cluster", true, true, "older release"},
+		"not prompt":         {"eth0", late, host{}, "cluster", true, false, "prompt sync is off"},
+		"not prompt, frozen": {"lo", late, host{frozen: true}, "cluster", true, true, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLab(t, c.iface, c.sync)
+				h := l.hosts["d2"]
+				h.deaf, h.firewalled, h.older, h.down, h.frozen = c.d2.deaf, c.d2.firewalled, c.d2.older, c.d2.down, c.d2.frozen
+				l.start()
+				time.Sleep(5 * time.Second)
+				p := l.path("d2")
+				if p.Transport != c.transport || p.Broken != c.broken || !strings.Contains(p.Problem, c.problem) || (l.Fault() != nil) != c.broken {
+					t.Errorf("%+v; fault: %v", p, l.Fault())
+				}
+				if measured := c.problem == "" && !c.broken; (p.DelayMS > 0) != measured || (p.Problem == "") != measured || l.CanFlush("d2") != measured {
+					t.Errorf("%+v; can flush: %t", p, l.CanFlush("d2"))
+				}
+				l.do(func() {
+					if (l.captured != nil) != c.captures || (l.nudges == 0) != c.sync.NoPrompt || l.nudges > 15 {
+						t.Errorf("capturing: %t; %d nudges without traffic", l.captured != nil, l.nudges)
+					}
+				})
+				if c.sync.NoPrompt {
+					return
+				}
+				l.open(3)
+				time.Sleep(nudgeEvery + time.Millisecond)
+				if l.lacks("d3") > 0 || !c.broken && l.lacks("d2") > 0 {
+					t.Errorf("d2 lacks %d connections, d3 %d", l.lacks("d2"), l.lacks("d3"))
+				}
+			})
+		})
+	}
+}
+
+// TestMulticastFailsAndReturns: the stream replaces it within 2 s, and the standby is told to compare.
+func TestMulticastFailsAndReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "eth0", ipvs.Sync{})
+		l.start()
+		for _, deaf := range []bool{true, false} {
+			l.do(func() { l.hosts["d2"].deaf = deaf })
+			time.Sleep(2*time.Second - nudgeEvery)
+			l.open(1)
+			time.Sleep(nudgeEvery + time.Millisecond)
+			if p := l.path("d2"); l.lacks("d2") > 0 || (p.Transport == "cluster") != deaf || l.path("d3").Transport != "multicast" {
+				t.Errorf("deaf: %t: lacks %d; %+v", deaf, l.lacks("d2"), l.Paths())
+			}
+		}
+		l.do(func() {
+			if d2, d3 := l.hosts["d2"].gaps, l.hosts["d3"].gaps; d2 != 1 || d3 != 0 || l.captured != nil {
+				t.Errorf("%d and %d comparisons, want 1 and 0; capturing: %t", d2, d3, l.captured != nil)
+			}
+		})
+	})
+}
+
+// TestFrozenStandby: its queue is bounded, it delays no other, and afterwards it is told to compare.
+func TestFrozenStandby(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "lo", ipvs.Sync{})
+		l.hosts["d2"].frozen = true
+		l.start()
+		for range 3 {
+			l.open(maxQueued / 2)
+			time.Sleep(nudgeEvery + time.Millisecond)
+			if l.lacks("d3") > 0 {
+				t.Fatalf("d3 lacks %d connections", l.lacks("d3"))
+			}
+		}
+		l.do(func() { l.hosts["d2"].frozen = false })
+		time.Sleep(stall + 3*beat)
+		if p := l.path("d2"); p.Broken || p.DelayMS == 0 || p.Dropped < 3*maxQueued/2 {
+			t.Errorf("%+v", p)
+		}
+		l.do(func() {
+			if h := l.hosts["d2"]; h.gaps == 0 || len(h.clients) > 0 {
+				t.Errorf("%d comparisons, %d late records", h.gaps, len(h.clients))
+			}
+		})
+	})
+}
+
+func TestFlush(t *testing.T) {
+	for _, iface := range []string{"lo", "eth0"} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, iface, ipvs.Sync{})
+			l.start()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			for range 40 { // more than there are tokens
+				if l.open(5); !l.Flush(ctx, "d2") || l.lacks("d2") > 0 {
+					t.Fatalf("%s: d2 lacks %d connections after a flush", iface, l.lacks("d2"))
+				}
+				synctest.Wait()
+			}
+			l.do(func() { l.hosts["d2"].firewalled = true })
+			if l.open(1); l.Flush(ctx, "d2") {
+				t.Errorf("%s: a flush succeeded although nothing arrived", iface)
+			}
+		})
+	}
+}
