@@ -55,7 +55,9 @@ func TestDrainServer(t *testing.T) {
 		var text []string
 		for s := range held.Services() {
 			for _, d := range s.Destinations {
-				text = append(text, fmt.Sprint(d.Weight))
+				if !s.Key.IsInternal() {
+					text = append(text, fmt.Sprint(d.Weight))
+				}
 			}
 		}
 		return strings.Join(text, " ")

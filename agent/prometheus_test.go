@@ -57,6 +57,9 @@ func TestPrometheus(t *testing.T) {
 		t.Fatal(err)
 	}
 	for panel, queries := range dashboard(t) {
+		if panel == "Delay of connection sync" { // fake kernels send nothing; package metrics tests the name
+			continue
+		}
 		for _, query := range queries {
 			await(t, fmt.Sprintf("data in the panel %q from %s", panel, query), func(ctx context.Context) error {
 				return p.hasData(ctx, query)

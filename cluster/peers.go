@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -69,7 +70,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 		state := n.State()
 		state.LeaderAge = 0
 		if !reflect.DeepEqual(state, last) {
-			n.warnOfTimings(last, state)
+			warnOfTimings(n.log, last, state)
 			last = state
 			n.cfg.OnChange()
 		}
@@ -99,11 +100,11 @@ func pause(ctx context.Context, d time.Duration) {
 
 // warnOfTimings logs each member whose timings differ from this node's and did not do so in
 // last.
-func (n *Node) warnOfTimings(last, state State) {
+func warnOfTimings(log *slog.Logger, last, state State) {
 	for _, m := range state.Members {
 		known := slices.ContainsFunc(last.Members, func(o Member) bool { return o.ID == m.ID && o.OtherTimings == m.OtherTimings })
 		if m.OtherTimings != "" && !known {
-			n.log.Warn("a member's timings differ from this node's; all nodes need the same profile", "node", m.Name, "there", m.OtherTimings)
+			log.Warn("a member's timings differ from this node's; all nodes need the same profile", "node", m.Name, "there", m.OtherTimings)
 		}
 	}
 }
