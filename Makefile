@@ -41,7 +41,7 @@ export IPVS_HA_KERNEL = $(KERNEL)
 
 .NOTPARALLEL:
 .PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long
-.PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
+.PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' Makefile
@@ -227,6 +227,15 @@ bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and wh
 	IPVS_HA_BENCH_COMMAND='make bench-join CONNECTIONS=$(CONNECTIONS) BITS=$(BITS)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_CONNECTIONS=$(CONNECTIONS) \
 	$(on-lab) -run '^$$' -bench BenchmarkJoin -benchtime 1x -timeout 20m \
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=$(BITS) --mem 4096 --timeout 1200 $(lab-files) --' ./e2e
+
+# PART: loss, delay, cpu or burst. One case: make bench-sync PART=loss/keepalived
+bench-sync: override PACE = 0
+bench-sync: RUNS = 3
+bench-sync: build guest ## which young connections survive, compared with keepalived; the delay and cost of sync; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-sync$(call given,RUNS PART)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkSync/$(PART)' -benchtime 1x -timeout 1h \
+		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

@@ -176,12 +176,7 @@ func startActive(binary, fence string) func(*testing.B, *lab, []netip.Addr) stri
 		for _, n := range l.nodes {
 			n.cluster = ", profile: wan" // no lease may end during a measurement
 		}
-		// The agents inherit this thread's timer slack. Without one, Go's runtime takes half of the emulator's time.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(2*time.Millisecond), 0, 0, 0); err != nil {
-			b.Fatal(err)
-		}
+		slacken(b)
 		l.startAll()
 		l.awaitRoles()
 		d.mustApply(table.String(), "apply", "-f", "-", "--timeout", patience.String())
@@ -233,4 +228,13 @@ func packetTable(rows []packetRow) string {
 		table.WriteString("\n")
 	}
 	return table.String()
+}
+
+// slacken gives a timer slack to the agents that this goroutine starts. Without one, Go's runtime takes half of the
+// emulator's time. The thread ends with the goroutine.
+func slacken(b *testing.B) {
+	runtime.LockOSThread()
+	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(2*time.Millisecond), 0, 0, 0); err != nil {
+		b.Fatal(err)
+	}
 }

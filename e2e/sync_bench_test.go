@@ -1,0 +1,331 @@
+package e2e_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// A syncCase is a way to run connection sync.
+type syncCase struct {
+	name      string
+	settings  string // in the table
+	transport string // that the active director must report; empty = no promise is checked
+	prepare   func(*syncLab)
+}
+
+var syncCases = []syncCase{
+	{"multicast", "", "multicast", func(*syncLab) {}},
+	{"multicast dropped", "", "cluster", func(s *syncLab) { s.t.Cleanup(s.dropMulticast()) }},
+	{"no settings", "", "cluster", (*syncLab).withoutSyncInterface},
+	{"not prompt", plainMulticast, "", func(*syncLab) {}},
+}
+
+func (c syncCase) start(b *testing.B, pair bool) (s *syncLab, active *node) {
+	s = newSyncLab(b, c.settings, pair)
+	c.prepare(s)
+	s.system.start()
+	if active = s.awaitReady(); c.transport != "" {
+		s.awaitPaths(active, c.transport)
+	}
+	return s, active
+}
+
+// BenchmarkSync measures connection sync, and prints a table for docs/benchmarks.md. It fails if a figure is
+// beyond its limit.
+func BenchmarkSync(b *testing.B) {
+	timed(b)
+	var f figureTable
+	defer f.print(b, "sync")
+	b.Run("loss", func(b *testing.B) { benchLoss(b, &f) })
+	b.Run("delay", func(b *testing.B) {
+		for _, c := range syncCases {
+			b.Run(c.name, func(b *testing.B) { benchDelay(b, &f, c) })
+		}
+	})
+	b.Run("cpu", func(b *testing.B) { benchSyncCPU(b, &f) })
+	b.Run("burst", func(b *testing.B) { benchBurst(b, &f) })
+}
+
+func benchLoss(b *testing.B, f *figureTable) {
+	losses, err := strconv.Atoi(os.Getenv("IPVS_HA_RUNS"))
+	if err != nil || losses < 1 {
+		b.Fatalf("IPVS_HA_RUNS=%s: must be a number of runs", os.Getenv("IPVS_HA_RUNS"))
+	}
+	measure := func(b *testing.B, s *syncLab, name string, promised bool) {
+		for _, rate := range []int{2, 50} {
+			var sum share
+			for range losses {
+				s.opened++ // the youngest connection has each family in turn
+				if why := s.lose(rate, &sum); why != nil && promised {
+					s.logs()
+					b.Error(why)
+				}
+			}
+			f.add(b, fmt.Sprintf("survivors at %d connections/s", rate), name, "%v", sum)
+		}
+	}
+	for _, c := range syncCases {
+		for _, size := range []string{"three", "pair"} {
+			if name := size + " " + c.name; size == "three" || c.transport != "" {
+				b.Run(name, func(b *testing.B) {
+					slacken(b)
+					s, _ := c.start(b, size == "pair")
+					measure(b, s, name, c.transport != "")
+				})
+			}
+		}
+	}
+	b.Run("keepalived", func(b *testing.B) {
+		k := newLab(b, "k1", "k2").keepalived("1")
+		k.more = pairVIP6 + "/128\n"
+		k.services += virtualServer(pairVIP6, "rr", 6, "connect_timeout 3", "2001:db8::21", "2001:db8::22")
+		s := k.addYoungHosts(k)
+		k.start()
+		measure(b, s, "keepalived", false)
+	})
+}
+
+func benchDelay(b *testing.B, f *figureTable, c syncCase) {
+	const limit = 150 * time.Millisecond
+	s, active := c.start(b, false)
+	for _, load := range []struct{ rate, count int }{{2, 30}, {50, 300}} {
+		s.awaitSame()
+		all := s.delays(load.rate, load.count, s.others(active)...)
+		status, err := active.sees(active)
+		if err != nil {
+			b.Fatal(err)
+		}
+		var own []int64
+		for _, p := range status.SyncPaths {
+			own = append(own, p.DelayMS)
+		}
+		f.add(b, fmt.Sprintf("delay at %d connections/s", load.rate), c.name, "median %s, worst %s; the agent reports %v ms",
+			milliseconds(percentile(all, 0.5)), milliseconds(slices.Max(all)), own)
+		if c.transport != "" && slices.Max(all) > limit {
+			b.Errorf("the worst delay is over %v", limit)
+		}
+	}
+	if c.transport == "multicast" {
+		s.awaitSame()
+		defer s.dropMulticast()()
+		worst := slices.Max(s.delays(50, 200, s.others(active)...))
+		f.add(b, "delay when the network begins to drop multicast", c.name, "worst %s", milliseconds(worst))
+	}
+}
+
+// floodTable has a service whose packets leave the directors by a dummy interface.
+const floodTable = youngTable + `
+  - service: tcp://10.9.0.100:81
+    scheduler: rr
+    destinations: [{address: "10.10.0.21:81"}]
+`
+
+var floodService = netip.MustParseAddrPort("10.9.0.100:81")
+
+// newFloodLab starts directors with a secret, and returns a sender to the active one.
+func newFloodLab(b *testing.B, settings string) (*syncLab, *sender) {
+	s := newSyncLab(b, "", false)
+	secret := s.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
+	for _, n := range s.nodes {
+		n.cluster += secret
+		s.runIn(n.ns, "ip", "link", "add", "out", "type", "dummy")
+		s.configure(n.ns, "out", netlink.LinkSetUp)
+		s.address(n.ns, "out", "10.10.0.1/24")
+	}
+	s.system.start()
+	s.system.owner().mustApply(floodTable+settings, "apply", "-f", "-", "--wait", "all")
+	return s, s.newSender(s.awaitReady())
+}
+
+const tcpSYN, tcpRST, tcpACK = 0x02, 0x04, 0x10
+
+// segments sends floodService a segment with each of the flags, from the client with this number.
+func (s *sender) segments(client int, flags ...byte) {
+	const ports = 50_000
+	ip := []byte{0x45, 0, 0, 40, 0, 0, 0x40, 0, 64, unix.IPPROTO_TCP, 0, 0, 10, 8, 0, byte(client / ports), 10, 9, 0, 100}
+	binary.BigEndian.PutUint16(ip[10:], checksum(ip))
+	tcp := make([]byte, 20) // with direct routing, a director does not look at the checksum
+	binary.BigEndian.PutUint16(tcp, uint16(10_000+client%ports))
+	binary.BigEndian.PutUint16(tcp[2:], floodService.Port())
+	for _, f := range flags {
+		tcp[12], tcp[13] = 5<<4, f
+		if _, err := unix.Write(s.socket, slices.Concat([]byte(s.to), []byte{2, 0, 0, 0, 0, 50, 0x08, 0x00}, ip, tcp)); err != nil {
+			s.director.lab.t.Fatal(err)
+		}
+	}
+}
+
+// churn opens and resets rate connections a second. They reuse 1,000 clients, so that comparisons stay cheap.
+func (s *sender) churn(rate int, lasts time.Duration) {
+	const every = 10 * time.Millisecond
+	began, client := time.Now(), 0
+	for at := time.Duration(0); at < lasts; at += every {
+		time.Sleep(time.Until(began.Add(at)))
+		for range rate / int(time.Second/every) {
+			s.segments(client%1000, tcpSYN, tcpACK, tcpRST)
+			client++
+		}
+	}
+}
+
+// busyShare returns the share of the guest's only processor that all hosts, kernel included, use during do.
+func busyShare(b *testing.B, do func()) float64 {
+	// The scheduler counts the nanoseconds for which tasks have run. /proc/stat has only hundredths of a second.
+	read := func() (ns float64) {
+		_, line, _ := strings.Cut(fileText(b, "/proc/schedstat"), "\ncpu0 ")
+		ns, err := strconv.ParseFloat(strings.Fields(line)[6], 64)
+		if err != nil {
+			b.Fatal(err)
+		}
+		return ns
+	}
+	began, before := time.Now(), read()
+	do()
+	return (read() - before) / float64(time.Since(began))
+}
+
+// benchSyncCPU measures the same directors with one setting after the other.
+func benchSyncCPU(b *testing.B, f *figureTable) {
+	const rate, records = 5000, 2 // connections a second; records of each: established, and closed
+	s, flood := newFloodLab(b, plainMulticast)
+	active := flood.director
+	type cost struct{ idle, agent, trickle, loaded float64 }
+	measure := func(settings, transport string) (c cost) {
+		active.mustApply(floodTable+settings, "apply", "-f", "-", "--wait", "all")
+		if transport != "" {
+			s.awaitPaths(active, transport)
+		}
+		time.Sleep(11 * time.Second) // closed connections expire
+		const rest = 15 * time.Second
+		before := active.processorTime()
+		c.idle = busyShare(b, func() { time.Sleep(rest) })
+		c.agent = (active.processorTime() - before).Seconds() / rest.Seconds()
+		c.trickle = busyShare(b, func() { flood.churn(100, 5*time.Second) })
+		flood.churn(rate, time.Second)
+		c.loaded = busyShare(b, func() { flood.churn(rate, 5*time.Second) })
+		b.Logf("%s%+v", settings, c)
+		return c
+	}
+
+	stop := s.others(active)[0].capture(active)
+	flood.churn(rate, time.Second)
+	sent := 0
+	for _, p := range stop() {
+		if p[9] == unix.IPPROTO_UDP && binary.BigEndian.Uint16(p[22:]) == 8848 {
+			sent += int(p[28+4])
+		}
+	}
+	if want := rate * records; sent < want*95/100 || sent > want*105/100 {
+		b.Fatalf("%d connections have made %d records, want about %d", rate, sent, want)
+	}
+
+	since := time.Now()
+	plain, prompt, stream := measure(plainMulticast, ""), measure("", "multicast"), measure("sync: {transport: cluster}\n", "cluster")
+	off := measure("sync: {enabled: false}\n", "")
+	s.checkStayedActive(active, since)
+	each := func(c cost) float64 { return (c.loaded - c.idle - (off.loaded - off.idle)) * 1e6 / (rate * records) }
+	f.add(b, "CPU for a record, all hosts", "not prompt", "%.1f µs", each(plain))
+	for i, c := range []cost{prompt, stream} {
+		name := []string{"multicast", "cluster"}[i]
+		f.add(b, "CPU for a record, all hosts", name, "%.1f µs, %.2f times as much", each(c), each(c)/each(plain))
+		f.add(b, "more idle CPU than when not prompt", name, "all three hosts %.2f %%, the active director's agent %.2f %%", 100*(c.idle-plain.idle), 100*(c.agent-plain.agent))
+		f.add(b, "the same at 100 connections/s", name, "all three hosts %.2f %%", 100*(c.trickle-plain.trickle))
+		if each(c) > 2.5*each(plain) {
+			b.Errorf("%s: a record costs more than 2.5 times as much as by plain multicast", name)
+		}
+		if c.agent-plain.agent > 0.01 {
+			b.Errorf("%s: an idle director spends over 1 %% of a CPU", name)
+		}
+	}
+}
+
+// benchBurst opens connections as quickly as the guest can, and then again while one standby is frozen.
+func benchBurst(b *testing.B, f *figureTable) {
+	const count = 100_000
+	s, flood := newFloodLab(b, "sync: {transport: cluster}\ntimeouts: {tcp: 2m}\n")
+	active := flood.director
+	standbys := s.others(active)
+	s.awaitPaths(active, "cluster")
+	time.Sleep(10 * time.Second)
+	memory := func() (mib []float64) {
+		for _, n := range append([]*node{active}, standbys...) {
+			var kib float64
+			_, line, _ := strings.Cut(fileText(b, fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid)), "RssAnon:")
+			if _, err := fmt.Sscan(line, &kib); err != nil {
+				b.Fatal(err)
+			}
+			mib = append(mib, kib/1024)
+		}
+		return mib
+	}
+	// learn returns how long the nodes take from now on to have that many connections.
+	learn := func(want int, nodes ...*node) string {
+		began := time.Now()
+		for _, n := range nodes {
+			k := n.kernel()
+			s.await("connections on "+n.name, func() error {
+				if has := established(b, k, floodService); has != want {
+					return fmt.Errorf("%d of %d", has, want)
+				}
+				return nil
+			})
+		}
+		return milliseconds(time.Since(began))
+	}
+	burst := func(first int) string {
+		began := time.Now()
+		for i := range count {
+			flood.segments(first+i, tcpSYN, tcpACK)
+		}
+		return milliseconds(time.Since(began))
+	}
+
+	since, before := time.Now(), memory()
+	took := burst(0)
+	f.add(b, "100,000 connections in "+took, "cluster", "both standbys have all %s later", learn(count, standbys...))
+	_ = standbys[0].cmd.Process.Signal(syscall.SIGSTOP)
+	took = burst(count)
+	other, peak := learn(2*count, standbys[1]), memory()
+	time.Sleep(3 * time.Second)
+	_ = standbys[0].cmd.Process.Signal(syscall.SIGCONT)
+	f.add(b, "100,000 more in "+took+", with a frozen standby", "cluster", "the other has all %s later, the frozen one %s after it continues", other, learn(2*count, standbys[0]))
+	status, err := active.sees(active)
+	b.Logf("%+v, %v", status.SyncPaths, err)
+	want := active.filledServers()
+	for _, n := range standbys {
+		if has := n.filledServers(); len(has) != 2*count || !maps.Equal(has, want) {
+			b.Errorf("%s has %d connections, and they differ from the %d of %s", n.name, len(has), len(want), active.name)
+		}
+	}
+	s.checkStayedActive(active, since)
+
+	// Go returns memory after a collection, which an idle program starts every two minutes.
+	began, after := time.Now(), memory()
+	back := func() bool {
+		for i := range after {
+			if after[i] > before[i]+4 {
+				return false
+			}
+		}
+		return true
+	}
+	for ; !back() && time.Since(began) < 6*time.Minute; after = memory() {
+		time.Sleep(10 * time.Second)
+	}
+	f.add(b, "anonymous memory of the agents, the active one first", "cluster", "%.0f MiB before, %.0f after the bursts, %.0f after %v", before, peak, after, time.Since(began).Round(time.Second))
+	if !back() {
+		b.Error("an agent has kept more than 4 MiB")
+	}
+}

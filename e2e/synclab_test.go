@@ -1,0 +1,269 @@
+package e2e_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
+)
+
+const youngTable = `
+services:
+  - service: tcp://10.9.0.100:80
+    scheduler: rr
+    destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]
+  - service: tcp://[2001:db8::100]:80
+    scheduler: rr
+    destinations: [{address: "[2001:db8::21]:80"}, {address: "[2001:db8::22]:80"}]
+`
+
+var youngServices = [2]netip.AddrPort{netip.MustParseAddrPort("10.9.0.100:80"), netip.MustParseAddrPort("[2001:db8::100]:80")}
+
+const (
+	safeAge = 300 * time.Millisecond // with prompt sync, a connection of this age survives a host loss
+
+	plainMulticast = "sync: {transport: multicast, prompt: false}\n" // the kernel's sync without the agent's help
+)
+
+// A syncLab has directors for youngTable, their real servers, and the client 10.9.0.60.
+type syncLab struct {
+	*lab
+	system system
+	client string
+	opened int // connections so far; they use the services in turn
+}
+
+// newSyncLab returns a lab of three directors, or of a pair, that has not started. settings is added to the table.
+func newSyncLab(t testing.TB, settings string, pair bool) *syncLab {
+	t.Helper()
+	if !pair {
+		c := newCluster(t, youngTable+settings, "lan")
+		return c.addYoungHosts(c)
+	}
+	c := cluster{newLab(t, "d1", "d2")}
+	for _, n := range c.nodes {
+		n.makeHalf()
+	}
+	if err := os.WriteFile(c.table(), []byte(youngTable+settings), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return c.addYoungHosts(c)
+}
+
+func (l *lab) addYoungHosts(s system) *syncLab {
+	l.t.Helper()
+	for _, last := range []string{"21", "22"} {
+		r := l.realServer("r"+last, "10.9.0."+last, pairVIP)
+		l.address(r.ns, "eth0", "2001:db8::"+last+"/64")
+		l.address(r.ns, "lo", pairVIP6+"/128")
+	}
+	if len(l.nodes) == 2 { // a pair needs a gateway
+		return &syncLab{lab: l, system: s, client: l.routed().near}
+	}
+	l.addIPv6()
+	client := l.prefix + "c"
+	l.host(client, "10.9.0.60")
+	l.address(client, "eth0", "2001:db8::60/64")
+	return &syncLab{lab: l, system: s, client: client}
+}
+
+func (s *syncLab) withoutSyncInterface() {
+	for _, n := range s.nodes {
+		n.noSync = true
+	}
+}
+
+// closeFirewalls makes the directors drop all input but that of docs/firewall.md, without the port for multicast.
+func (s *syncLab) closeFirewalls() {
+	s.t.Helper()
+	for _, n := range s.nodes {
+		s.runIn(n.ns, "nft", `table inet wall { chain input { type filter hook input priority 0; policy drop
+			ip daddr `+pairVIP+` tcp dport 80 accept
+			ip6 daddr `+pairVIP6+` tcp dport 80 accept
+			ct state established accept
+			iif lo accept
+			icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept
+			meta l4proto { tcp, udp } th dport { 7400, 7401 } accept; }; }`)
+	}
+}
+
+func (s *syncLab) dropMulticast() (mend func()) { return s.drop("ip daddr 224.0.0.81") }
+
+// awaitReady waits until every standby could take over, and the client is served. It returns the active director.
+func (s *syncLab) awaitReady() *node {
+	s.t.Helper()
+	s.system.awaitWhole()
+	if _, ours := s.system.(cluster); ours {
+		for _, n := range s.others(s.system.owner()) {
+			s.awaitWarm(n)
+			if len(s.nodes) == 2 {
+				s.await("rules of a pair on "+n.name, n.paired)
+			}
+		}
+	}
+	s.awaitEcho(s.client, pairVIP)
+	s.awaitEcho(s.client, pairVIP6)
+	return s.system.owner()
+}
+
+// awaitPaths waits until the active director reports a working path with this transport to every standby.
+func (s *syncLab) awaitPaths(active *node, transport string) {
+	s.t.Helper()
+	s.await("sync by "+transport, func() error {
+		own, err := active.sees(active)
+		paths := own.SyncPaths
+		if err == nil && (len(paths) != len(s.nodes)-1 || slices.ContainsFunc(paths, func(p api.SyncPath) bool { return p.Broken || p.Transport != transport })) {
+			err = fmt.Errorf("%+v", paths)
+		}
+		return err
+	})
+}
+
+// openNext opens an idle connection, which stays open until the test ends.
+func (s *syncLab) openNext() session {
+	s.t.Helper()
+	to := youngServices[s.opened%2]
+	s.opened++
+	return session{to, time.Now(), s.open(s.client, to.String())}
+}
+
+// A share counts the connections that have survived, for IPv4 and IPv6.
+type share struct{ alive, of [2]int }
+
+func (s share) String() string {
+	return fmt.Sprintf("IPv4 %d of %d, IPv6 %d of %d", s.alive[0], s.of[0], s.alive[1], s.of[1])
+}
+
+// lose opens rate connections a second for 1.8 s, and then disconnects the active director until another one serves.
+// It adds the connections that had reached safeAge to sum. The youngest of them has only just reached it.
+func (s *syncLab) lose(rate int, sum *share) (why error) {
+	s.t.Helper()
+	const span = 1500 * time.Millisecond
+	former := s.awaitReady()
+	cable, err := netlink.LinkByName(former.ns)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	time.Sleep(rand.N(time.Second)) // any phase of the directors' timers
+	var sessions []session
+	began, every := time.Now(), time.Second/time.Duration(rate)
+	counted := 1 + int(span/every)
+	for at := time.Duration(0); at < span+safeAge; at += every {
+		time.Sleep(time.Until(began.Add(at)))
+		sessions = append(sessions, s.openNext())
+	}
+	sessions = sessions[:counted]
+	time.Sleep(time.Until(sessions[counted-1].opened.Add(safeAge)))
+	if err := netlink.LinkSetDown(cable); err != nil {
+		s.t.Fatal(err)
+	}
+	s.awaitEcho(s.client, pairVIP)
+	s.awaitEcho(s.client, pairVIP6)
+	lost, why := dead(sessions)
+	for _, one := range sessions {
+		family := slices.Index(youngServices[:], one.to)
+		sum.of[family]++
+		if !slices.Contains(lost, one) {
+			sum.alive[family]++
+		}
+	}
+	if err := netlink.LinkSetUp(cable); err != nil {
+		s.t.Fatal(err)
+	}
+	return why
+}
+
+// established returns how many established connections of these services a kernel has.
+func established(t testing.TB, k *kernel.Client, services ...netip.AddrPort) (sum int) {
+	for _, service := range services {
+		destinations, err := k.Destinations(t.Context(), ipvs.ServiceAt(ipvs.TCP, service))
+		if err != nil {
+			t.Error(err)
+		}
+		for _, d := range destinations {
+			sum += int(d.ActiveConnections)
+		}
+	}
+	return sum
+}
+
+// kernel returns a client of the node's kernel, which is closed when the test ends.
+func (n *node) kernel() (k *kernel.Client) {
+	n.lab.t.Helper()
+	if err := inNamespace(n.ns, func() (err error) { k, err = kernel.Dial(); return err }); err != nil {
+		n.lab.t.Fatal(err)
+	}
+	n.lab.t.Cleanup(func() { _ = k.Close() })
+	return k
+}
+
+// delays opens count connections at random intervals, rate a second. For each of them and each standby, it returns
+// the time from the SYN until the standby's kernel counts the connection. It asks no agent. No connection may
+// end meanwhile, and the standbys must know all earlier ones.
+func (s *syncLab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
+	s.t.Helper()
+	var polling sync.WaitGroup
+	defer polling.Wait()
+	every := time.Second / time.Duration(rate)
+	end := time.Now().Add(2*every*time.Duration(count) + patience)
+	arrivals := make([][]time.Time, len(standbys))
+	for i, n := range standbys {
+		k := n.kernel()
+		before := established(s.t, k, youngServices[:]...)
+		polling.Go(func() {
+			for ; len(arrivals[i]) < count && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+				for has := established(s.t, k, youngServices[:]...) - before; len(arrivals[i]) < has; {
+					arrivals[i] = append(arrivals[i], time.Now()) // records keep their order
+				}
+			}
+		})
+	}
+	opened := make([]time.Time, count)
+	for i := range opened {
+		time.Sleep(every/2 + rand.N(every))
+		opened[i] = s.openNext().opened
+	}
+	polling.Wait()
+	for i, times := range arrivals {
+		if len(times) != count {
+			s.logs()
+			s.t.Fatalf("%s has learned %d connections, want %d", standbys[i].name, len(times), count)
+		}
+		for j, at := range times {
+			if at.Before(opened[j]) {
+				s.t.Fatalf("%s counts connection %d before it was opened", standbys[i].name, j)
+			}
+			all = append(all, at.Sub(opened[j]))
+		}
+	}
+	return all
+}
+
+// awaitSame waits until the kernels of all directors have the same number of established connections.
+func (s *syncLab) awaitSame() {
+	s.t.Helper()
+	var kernels []*kernel.Client
+	for _, n := range s.nodes {
+		kernels = append(kernels, n.kernel())
+	}
+	s.awaitWithin(comparing, "the same connections in all kernels", func() error {
+		var counts []int
+		for _, k := range kernels {
+			counts = append(counts, established(s.t, k, youngServices[:]...))
+		}
+		if slices.Min(counts) != slices.Max(counts) {
+			return fmt.Errorf("%v", counts)
+		}
+		return nil
+	})
+}
