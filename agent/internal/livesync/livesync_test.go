@@ -80,8 +80,8 @@ func TestMulticastFailsAndReturns(t *testing.T) {
 			}
 		}
 		l.do(func() {
-			if d2, d3 := l.hosts["d2"].gaps, l.hosts["d3"].gaps; d2 != 1 || d3 != 0 || l.captured != nil {
-				t.Errorf("%d and %d comparisons, want 1 and 0; capturing: %t", d2, d3, l.captured != nil)
+			if d2, d3 := l.hosts["d2"].gaps, l.hosts["d3"].gaps; d2 == 0 || d2 > 2 || d3 != 0 || l.captured != nil {
+				t.Errorf("%d and %d comparisons, want 1 or 2, and 0; capturing: %t", d2, d3, l.captured != nil)
 			}
 		})
 	})

@@ -184,7 +184,13 @@ func (s *session) followLinks() {
 		_ = s.closeCapture() // the result of closing it
 	} else if s.capture == nil {
 		opened, err := s.kernel.Capture(s.origin.master)
-		if s.update(func() { s.origin.capturing = err }); err == nil {
+		s.update(func() {
+			s.origin.capturing = err
+			for _, l := range s.links { // a comparison before this moment may have been too early
+				l.gap = l.gap || l.streaming && err == nil && s.count > 0
+			}
+		})
+		if err == nil {
 			c := &capture{opened, make(chan error, 1)}
 			s.capture = c
 			s.work.Go(func() { c.ended <- s.forward(c) })
