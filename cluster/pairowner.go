@@ -202,7 +202,7 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 	s.Rival = now < p.rivalUntil
 	status := p.paths.Status(now, pathPatience+p.length)
 	for _, path := range status.Paths {
-		if path.Name == "gateway" { // any real one has its address in the name
+		if path.Name == beacon.NoGateway {
 			s.NoGateway = true
 			continue
 		}

@@ -14,9 +14,12 @@ type Status struct {
 	Isolated []string
 }
 
+// NoGateway is the name of the Path that stands for the gateways if there is none.
+const NoGateway = "gateway"
+
 // Path is one way to the peer and back.
 type Path struct {
-	Name    string // "cluster port", "link eth0", "gateway 10.9.0.1"; "gateway" if there is none
+	Name    string // "cluster port", "link eth0", "gateway 10.9.0.1", or NoGateway
 	Problem string // "": it works in both directions
 }
 
@@ -65,7 +68,7 @@ func (p *Paths) Status(now, within time.Duration) Status {
 		}
 	}
 	if len(gateways) == 0 {
-		gateways = []Path{{"gateway", problemNoGateway}}
+		gateways = []Path{{NoGateway, problemNoGateway}}
 	}
 	status.Paths = append(status.Paths, gateways...)
 	return status
