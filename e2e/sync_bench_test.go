@@ -33,6 +33,7 @@ var syncCases = []syncCase{
 }
 
 func (c syncCase) start(b *testing.B, pair bool) (s *syncLab, active *node) {
+	slacken(b)
 	s = newSyncLab(b, c.settings, pair)
 	c.prepare(s)
 	s.system.start()
@@ -80,7 +81,6 @@ func benchLoss(b *testing.B, f *figureTable) {
 		for _, size := range []string{"three", "pair"} {
 			if name := size + " " + c.name; size == "three" || c.transport != "" {
 				b.Run(name, func(b *testing.B) {
-					slacken(b)
 					s, _ := c.start(b, size == "pair")
 					measure(b, s, name, c.transport != "")
 				})
@@ -135,11 +135,11 @@ const floodTable = youngTable + `
 var floodService = netip.MustParseAddrPort("10.9.0.100:81")
 
 // newFloodLab starts directors with a secret, and returns a sender to the active one.
-func newFloodLab(b *testing.B, settings string) (*syncLab, *sender) {
+func newFloodLab(b *testing.B, profile, settings string) (*syncLab, *sender) {
 	s := newSyncLab(b, "", false)
 	secret := s.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
 	for _, n := range s.nodes {
-		n.cluster += secret
+		n.cluster = ", profile: " + profile + secret
 		s.runIn(n.ns, "ip", "link", "add", "out", "type", "dummy")
 		s.configure(n.ns, "out", netlink.LinkSetUp)
 		s.address(n.ns, "out", "10.10.0.1/24")
@@ -199,7 +199,7 @@ func busyShare(b *testing.B, do func()) float64 {
 // benchSyncCPU measures the same directors with one setting after the other.
 func benchSyncCPU(b *testing.B, f *figureTable) {
 	const rate, records = 5000, 2 // connections a second; records of each: established, and closed
-	s, flood := newFloodLab(b, plainMulticast)
+	s, flood := newFloodLab(b, "lan", plainMulticast)
 	active := flood.director
 	type cost struct{ idle, agent, trickle, loaded float64 }
 	measure := func(settings, transport string) (c cost) {
@@ -251,10 +251,12 @@ func benchSyncCPU(b *testing.B, f *figureTable) {
 	}
 }
 
-// benchBurst opens connections as quickly as the guest can, and then again while one standby is frozen.
+// benchBurst opens many connections, and then again while one standby is frozen. The sender and the three hosts
+// fill their only processor, and stall each other for longer than a lease of the profile lan.
 func benchBurst(b *testing.B, f *figureTable) {
-	const count = 100_000
-	s, flood := newFloodLab(b, "sync: {transport: cluster}\ntimeouts: {tcp: 2m}\n")
+	const count, rate = 100_000, 20_000
+	slacken(b)
+	s, flood := newFloodLab(b, "wan", "sync: {transport: cluster}\ntimeouts: {tcp: 2m}\n")
 	active := flood.director
 	standbys := s.others(active)
 	s.awaitPaths(active, "cluster")
@@ -287,7 +289,14 @@ func benchBurst(b *testing.B, f *figureTable) {
 	burst := func(first int) string {
 		began := time.Now()
 		for i := range count {
+			if i%200 == 0 {
+				time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / rate)))
+			}
 			flood.segments(first+i, tcpSYN, tcpACK)
+		}
+		if has := established(b, active.kernel(), floodService); has != first+count {
+			s.logs()
+			b.Fatalf("the active director has accepted %d of %d connections", has, first+count)
 		}
 		return milliseconds(time.Since(began))
 	}

@@ -252,13 +252,17 @@ func (s *syncLab) delays(rate, count int, standbys ...*node) (all []time.Duratio
 // awaitSame waits until the kernels of all directors have the same number of established connections.
 func (s *syncLab) awaitSame() {
 	s.t.Helper()
+	last := localAddress(s.open(s.client, youngServices[0].String())) // no earlier record is under way when this one has arrived
 	var kernels []*kernel.Client
 	for _, n := range s.nodes {
 		kernels = append(kernels, n.kernel())
 	}
 	s.awaitWithin(comparing, "the same connections in all kernels", func() error {
 		var counts []int
-		for _, k := range kernels {
+		for i, k := range kernels {
+			if s.nodes[i].connections()[last].state != "ESTABLISHED" {
+				return fmt.Errorf("%s lacks the one from %s", s.nodes[i].name, last)
+			}
 			counts = append(counts, established(s.t, k, youngServices[:]...))
 		}
 		if slices.Min(counts) != slices.Max(counts) {
