@@ -190,6 +190,7 @@ type NodeStatus struct {
 	// SyncPaths lists how the active director's sync records reach each other director, by name. It is here, not
 	// in Connections, because programs may compare values of ConnectionStatus.
 	SyncPaths       []SyncPath        `json:"sync_paths,omitempty"`
+	Groups          []GroupStatus     `json:"groups,omitempty"`       // one for each group of the table
 	VIPs            []netip.Addr      `json:"vips"`                   // virtual addresses on the host; the first 1000
 	VIPCount        int               `json:"vip_count"`              // number of virtual addresses on the host
 	Fence           string            `json:"fence"`                  // shut, open, off or unknown; empty: the node takes no VIPs

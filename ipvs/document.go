@@ -13,6 +13,7 @@ type Document struct {
 	Sync     *Sync     `json:"sync,omitempty"`
 	Timeouts *Timeouts `json:"timeouts,omitempty"`
 	VIPs     *VIPs     `json:"vips,omitempty"`
+	Groups   Groups    `json:"groups,omitempty"`
 	Checks   Checks    `json:"checks,omitempty"`
 	Services []Service `json:"services"`
 }
@@ -40,7 +41,7 @@ func (t Table) Settings() Document {
 	if t.vips.Listed {
 		doc.VIPs = &t.vips
 	}
-	doc.Checks = t.checks
+	doc.Groups, doc.Checks = t.groups, t.checks
 	return doc
 }
 
@@ -82,7 +83,7 @@ func (d Document) Table() (Table, error) {
 		return Table{}, err
 	}
 	t := b.Table()
-	t.sync, t.checks = sync, checks
+	t.sync, t.groups, t.checks = sync, d.Groups, checks
 	if d.Timeouts != nil {
 		t.timeouts = *d.Timeouts
 	}

@@ -14,6 +14,7 @@ type Table struct {
 	sync     Sync
 	timeouts Timeouts
 	vips     VIPs                   // normalized
+	groups   Groups                 // normalized
 	checks   Checks                 // normalized
 	services *iradix.Tree[*Service] // by ServiceKey.sortable; nil = empty. The services are never modified
 	last     *edit                  // the last change of services; nil = unknown
@@ -92,7 +93,7 @@ func (t Table) Checks() Checks { return t.checks }
 
 // WithoutServices returns a table with the settings of t.
 func (t Table) WithoutServices() Table {
-	return Table{sync: t.sync, timeouts: t.timeouts, vips: t.vips, checks: t.checks}
+	return Table{sync: t.sync, timeouts: t.timeouts, vips: t.vips, groups: t.groups, checks: t.checks}
 }
 
 // Len returns the number of services.
@@ -141,12 +142,12 @@ func (t Table) Bare() Table {
 // Same reports whether t and o are the same object, without comparing their contents. Apply and
 // Replace return the original table if nothing changes. Other equal tables may not be the same.
 func (t Table) Same(o Table) bool {
-	return t.services == o.services && t.sync == o.sync && t.timeouts == o.timeouts && t.vips.Equal(o.vips) && t.checks.Equal(o.checks)
+	return t.services == o.services && t.sync == o.sync && t.timeouts == o.timeouts && t.vips.Equal(o.vips) && t.groups.Equal(o.groups) && t.checks.Equal(o.checks)
 }
 
 // Equal reports whether t and o are the same in every service and setting.
 func (t Table) Equal(o Table) bool {
-	if t.sync != o.sync || t.timeouts != o.timeouts || !t.vips.Equal(o.vips) || !t.checks.Equal(o.checks) || t.Len() != o.Len() {
+	if t.sync != o.sync || t.timeouts != o.timeouts || !t.vips.Equal(o.vips) || !t.groups.Equal(o.groups) || !t.checks.Equal(o.checks) || t.Len() != o.Len() {
 		return false
 	}
 	for a, b := range Unshared(t, o) {
@@ -179,6 +180,7 @@ func (t Table) Replace(o Table) Table {
 		changed, moved = true, moved || hostsDiffer(have, want)
 	}
 	next.sync, next.timeouts, next.vips, next.checks, next.counts = o.sync, o.timeouts, o.vips, o.checks, o.counts
+	next.groups = o.groups
 	if changed {
 		next.services, next.last = services.CommitOnly(), nil
 	}

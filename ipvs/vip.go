@@ -192,14 +192,14 @@ func (v VIPs) normalize() VIPs {
 }
 
 // VIPs returns the virtual addresses, sorted, IPv4 first. With auto, these are the addresses of
-// the services, without link-local and loopback addresses. The caller may modify the result.
+// the services, without link-local and loopback addresses, and without those of groups. The caller may modify the result.
 func (t Table) VIPs() []VIP {
 	if t.vips.Listed {
 		return slices.Clone(t.vips.List)
 	}
 	var vips []VIP
 	for s := range t.Services() {
-		if p := hostPrefix(s.Key.Addr); s.Key.FWMark == 0 && !s.NoVIP && checkVIP(p) == nil {
+		if p := hostPrefix(s.Key.Addr); s.Key.FWMark == 0 && !s.NoVIP && checkVIP(p) == nil && t.GroupOf(s.Key.Addr) == nil {
 			vips = append(vips, VIP{Prefix: p})
 		}
 	}
@@ -212,13 +212,13 @@ func (t Table) ListsVIPs() bool { return t.vips.Listed }
 
 // LeavesVIPs reports whether the table lists no virtual addresses, instead of using auto. Another
 // load balancer, such as keepalived, may then hold them.
-func (t Table) LeavesVIPs() bool { return t.ListsVIPs() && len(t.VIPs()) == 0 }
+func (t Table) LeavesVIPs() bool { return t.ListsVIPs() && len(t.VIPs()) == 0 && len(t.groups) == 0 }
 
 // SameVIPs reports whether t and o, one derived from the other, are known to have the
 // same virtual addresses. It does not visit the services, and may return false for equal
 // addresses.
 func (t Table) SameVIPs(o Table) bool {
-	return t.vips.Equal(o.vips) && (t.vips.Listed || t.hosts == o.hosts)
+	return t.vips.Equal(o.vips) && (t.vips.Listed || t.hosts == o.hosts && t.groups.Equal(o.groups))
 }
 
 // hostsDiffer reports whether s and o may contribute different addresses to VIPs. nil means no

@@ -54,6 +54,7 @@ const (
 	NotSynced          Code = "cold"                 // the kernel does not know the connections yet
 	Unproven           Code = "unproven"             // for several minutes, nothing has proven that a standby knows the connections
 	ServersUnreachable Code = "servers-unreachable"  // other directors reach real servers that this one cannot
+	Anycast            Code = "anycast"              // this director cannot announce an address of a group
 	SyncPath           Code = "sync-path"            // this director's sync records do not reach another director
 	SyncID             Code = "sync-id"              // another cluster's master sync daemon has the same sync id
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table

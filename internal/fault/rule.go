@@ -128,6 +128,7 @@ var rules = map[Code]Rule{
 	NotSynced:          {Severity: Note, Class: ClassNotSynced, Remedy: lookAgain},
 	Unproven:           {Severity: Note, Remedy: "see: ipvs-ha status sync"},
 	ServersUnreachable: {Severity: Attention, Class: ClassIsolated, Remedy: repairServers},
+	Anycast:            {Severity: Attention, AlertAfter: brief},
 	SyncPath:           {Severity: Attention, AlertAfter: brief, Remedy: "see: ipvs-ha status sync"},
 	SyncID:             {Severity: Attention, Remedy: "set a different sync.id in the table of one cluster"},
 	Foreign:            {Severity: Note},

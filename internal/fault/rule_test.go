@@ -41,7 +41,7 @@ func TestEveryCodeHasARule(t *testing.T) {
 func TestCodesOfStatus(t *testing.T) {
 	for code, want := range map[Code]Code{
 		NoIPVS: "no-ipvs", Kernel: "kernel", NotProgrammed: "kernel", NoScheduler: "no-scheduler", Refused: "refused", Sync: "sync",
-		Disk: "disk", SyncID: "sync-id", SyncPath: "sync-path", Sysctl: "sysctl", Record: "record", VIP: "vips", VIPFence: "vips", VIPAddresses: "vips", VIPAnnouncements: "vips",
+		Disk: "disk", SyncID: "sync-id", SyncPath: "sync-path", Anycast: "anycast", Sysctl: "sysctl", Record: "record", VIP: "vips", VIPFence: "vips", VIPAddresses: "vips", VIPAnnouncements: "vips",
 		VIPRecord: "vips", VIPRoutes: "vips", VIPAnswers: "vips", VIPLink: "vip-link", TrackedInterface: "tracked", TrackedGateway: "tracked",
 		TrackedProcess: "tracked", TrackedFile: "tracked", TrackedCheck: "tracked", TrackedUnknown: "tracked",
 		CatchingUp: "catching-up", NoVIPInterface: "no-vip-interface", NoLease: "no-lease", Takeover: "takeover", Drained: "drained",

@@ -16,6 +16,7 @@ type Role struct {
 	CaughtUp bool               // with the leader, since the agent started: the converge loop has a table
 	Synced   bool               // this host's kernel knows the connections
 	Active   bool               // this host may own the VIPs while its lease is valid
+	Serves   bool               // routers prefer this host for a group of anycast addresses
 	Prepared bool               // this node leads, and its sync daemons match the active role
 	Term     uint64             // raft's
 	Since    time.Duration      // since boot: when active or term last changed; 0 = before CaughtUp
