@@ -14,6 +14,7 @@ type newcomers struct {
 	limit time.Duration // for serving one
 	stop  chan struct{}
 	done  sync.WaitGroup
+	stay  sync.RWMutex // while it is locked, served clients do not disconnect
 
 	mu     sync.Mutex
 	served map[netip.AddrPort][]time.Time // start times of served connections
@@ -104,6 +105,8 @@ func (n *newcomers) come(to netip.AddrPort) {
 		if time.Since(came) >= time.Second {
 			note(n.slow)
 		}
+		n.stay.RLock()
+		defer n.stay.RUnlock()
 	})
 }
 

@@ -1,6 +1,8 @@
 package e2e_test
 
 import (
+	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"strconv"
@@ -40,6 +42,7 @@ func TestUnnoticedMovesOfServices(t *testing.T) {
 		every = 10 * time.Millisecond
 	}
 	w := newWarmLab(t, func(n *node) { n.cluster, n.nice = ", allow_two_voters: true, profile: "+profile, 0 })
+	w.lengthenBacklog()
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.moveUnnoticed(t, func() {
@@ -49,6 +52,42 @@ func TestUnnoticedMovesOfServices(t *testing.T) {
 		}
 		w.awaitWarm(standby)
 	}, every, heldServices...)
+	// A server that has missed a client's reset keeps the connection. A later client with the same port then has to
+	// retransmit its SYN, but there may be no such client.
+	for _, server := range []string{"r21", "r22", "n21", "n22"} {
+		w.await("end of all connections on "+server, func() error {
+			if left := w.runIn(w.prefix+server, "ss", "-Htn", "state", "established"); strings.TrimSpace(left) != "" {
+				return errors.New(left)
+			}
+			return nil
+		})
+	}
+}
+
+// lengthenBacklog makes room for more packets between the hosts of a guest. They all share one queue for each
+// processor, by default of 1,000 packets. It overflows when a move has delayed the clients, and they all send at once.
+func (l *lab) lengthenBacklog() {
+	l.t.Helper()
+	if os.Getenv("IPVS_HA_GUEST") != "" { // the setting is for the whole machine
+		l.run("sysctl", "-qw", "net.core.netdev_max_backlog=100000")
+	}
+}
+
+// backlogDrops returns how many packets this machine has dropped because that queue was full.
+func (l *lab) backlogDrops() (drops uint64) {
+	l.t.Helper()
+	stat, err := os.ReadFile("/proc/net/softnet_stat")
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	for line := range strings.Lines(string(stat)) {
+		var processed, dropped uint64
+		if _, err := fmt.Sscanf(line, "%x %x", &processed, &dropped); err != nil {
+			l.t.Fatal(err)
+		}
+		drops += dropped
+	}
+	return drops
 }
 
 // moveUnnoticed moves the active role in all planned ways while clients on the host c2 connect. Every
@@ -60,14 +99,21 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 	n, _ := runs(t)
 	moves, served := max(n, len(ways)), 0
 	var lasted time.Duration
+	dropped := c.backlogDrops()
 	awaitReady()
 	for move := range moves {
 		what, began := ways[move%len(ways)], time.Now()
 		clients := c.newcomersWithin(patience, client, every, to...)
 		clients.awaitServed(c.lab, began)
 		former, repeated := c.owner(), c.repeatedHandshakes(client)
-		c.strike(what, former)
-		c.awaitOther(former)
+		func() {
+			if what == transfer { // no sync records of ending connections then push the youngest ones out of the kernel
+				clients.stay.Lock()
+				defer clients.stay.Unlock()
+			}
+			c.strike(what, former)
+			c.awaitOther(former)
+		}()
 		c.heal(what, former)
 		awaitReady()
 		end := clients.awaitServed(c.lab, time.Now())
@@ -82,6 +128,7 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 			t.Errorf("move %d, %s of %s: %d clients were not served, the first one at %v", move+1, what, former.name, len(failures), failures[0])
 		}
 		if t.Failed() {
+			t.Logf("the machine has dropped %d packets between the hosts: net.core.netdev_max_backlog", c.backlogDrops()-dropped)
 			c.logs()
 			t.FailNow()
 		}
