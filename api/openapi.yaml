@@ -646,6 +646,7 @@ components:
         sync: {$ref: "#/components/schemas/Sync"}
         timeouts: {$ref: "#/components/schemas/Timeouts"}
         vips: {$ref: "#/components/schemas/VIPs"}
+        groups: {$ref: "#/components/schemas/Groups"}
         checks: {$ref: "#/components/schemas/Checks"}
         services: {type: array, items: {$ref: "#/components/schemas/Service"}}
     Sync:
@@ -748,6 +749,20 @@ components:
         tunnel: {$ref: "#/components/schemas/Tunnel"}
         checks: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/CheckName"}, description: "Instead of those of the service."}
         backup: {type: boolean, default: false, description: "Serves only while the service is below its quorum, or no other destination is healthy."}
+    Groups:
+      type: object
+      description: The groups of anycast addresses, by their names. They have at most 1024 addresses in all. An address is in one group at most, and then not in vips.
+      maxProperties: 256
+      additionalProperties: {$ref: "#/components/schemas/Group"}
+    Group:
+      type: object
+      additionalProperties: false
+      required: [vips, everywhere]
+      properties:
+        vips: {type: array, minItems: 1, items: {type: string}, description: "Addresses without a prefix length."}
+        everywhere: {type: boolean, description: "Must be true: every director announces the addresses."}
+        serve: {type: string, enum: [all, one], default: all, description: "With one, routers prefer the active director, and the others are in reserve."}
+        fallback: {type: string, enum: [best, none], default: best, description: "With none, a director that does not serve announces nothing."}
     CheckName: {type: string, pattern: "^[a-z0-9._-]{1,64}$", description: "The name of a health check. tcp and ping need no definition."}
     Checks:
       type: object
@@ -906,7 +921,7 @@ components:
       additionalProperties: false
       required: [op]
       properties:
-        op: {type: string, enum: [add-service, set-service, delete-service, add-destination, set-destination, delete-destination, set-sync, set-timeouts, set-vips, set-checks]}
+        op: {type: string, enum: [add-service, set-service, delete-service, add-destination, set-destination, delete-destination, set-sync, set-timeouts, set-vips, set-checks, set-groups]}
         key: {$ref: "#/components/schemas/ServiceKey"}
         service: {$ref: "#/components/schemas/Service"}
         destination: {$ref: "#/components/schemas/Destination"}
@@ -914,6 +929,7 @@ components:
         sync: {$ref: "#/components/schemas/Sync"}
         timeouts: {$ref: "#/components/schemas/Timeouts"}
         vips: {$ref: "#/components/schemas/VIPs"}
+        groups: {$ref: "#/components/schemas/Groups"}
         checks: {$ref: "#/components/schemas/Checks"}
     WriteResult:
       type: object
@@ -1001,7 +1017,7 @@ components:
       description: The changes by this write. Missing when nothing has changed, and when the write was repeated.
       required: [settings, added, changed, deleted]
       properties:
-        settings: {type: boolean, description: "Whether sync, timeouts, vips or checks changed."}
+        settings: {type: boolean, description: "Whether sync, timeouts, vips, groups or checks changed."}
         added: {type: integer, description: "Number of new services."}
         changed: {type: integer, description: "Number of services whose settings or destinations changed."}
         deleted: {type: integer, description: "Number of deleted services."}
@@ -1069,6 +1085,14 @@ components:
         kind: {type: string, description: "The entry's key, such as process or http."}
         name: {type: string, description: "What it tracks, without arguments and queries."}
         primary: {type: boolean, description: "The entry marks the primary."}
+    GroupStatus:
+      type: object
+      description: The state of a group of anycast addresses on one director.
+      required: [name, state]
+      properties:
+        name: {type: string}
+        state: {type: string, description: "serving: routers prefer this director. reserve: they use it only if no director serves. withdrawn: it announces nothing."}
+        reason: {type: string, description: "Why the director does not serve all addresses of the group."}
     NodeStatus:
       type: object
       required: [name, role, state, eligible, obstacles, drained, preference, raft, voter, applied_revision, sync_daemons, vips, vip_count, fence, foreign, foreign_services, drift_repaired, errors, faults]
@@ -1092,6 +1116,7 @@ components:
         sync_daemons: {type: array, items: {$ref: "#/components/schemas/Daemon"}}
         connections: {$ref: "#/components/schemas/ConnectionStatus"}
         sync_paths: {type: array, items: {$ref: "#/components/schemas/SyncPath"}, description: "One for each other director. Missing on a director that sends no records."}
+        groups: {type: array, items: {$ref: "#/components/schemas/GroupStatus"}, description: "One for each group of anycast addresses. Missing if the table has none."}
         vips: {type: array, items: {type: string}, description: "The virtual addresses on the host; the first 1000."}
         vip_count: {type: integer, description: "Number of virtual addresses on the host."}
         fence: {type: string, description: "shut, open, off or unknown: whether packets to virtual addresses pass. Empty when the node takes no virtual addresses."}

@@ -114,6 +114,7 @@ func TestOpenAPISchemas(t *testing.T) {
 		"DrainedServer":    reflect.TypeFor[DrainedServer](),
 		"DrainResult":      reflect.TypeFor[DrainResult](),
 		"Connections":      reflect.TypeFor[Connections](),
+		"GroupStatus":      reflect.TypeFor[GroupStatus](),
 		"Whoami":           reflect.TypeFor[Whoami](),
 		"Token":            reflect.TypeFor[access.Token](),
 		"NewToken":         reflect.TypeFor[NewToken](),

@@ -90,6 +90,7 @@ func formatYAML(doc ipvs.Document) []byte {
 	if doc.VIPs != nil {
 		writeVIPs(&b, *doc.VIPs)
 	}
+	writeGroups(&b, doc.Groups)
 	writeChecks(&b, doc.Checks)
 	if len(doc.Services) == 0 {
 		b.WriteString("services: []\n")

@@ -9,6 +9,10 @@ var required = map[string]string{
 	"services[].persistence.timeout":    "want the time that a client stays with its destination, such as 5m",
 	"services[].destinations[].address": `want an address such as "10.9.0.21:80"`,
 	"vips[].address":                    "want an address such as 10.9.0.100",
+	"groups":                            "omit the key if there are no groups",
+	"groups.NAME":                       "want a group such as {vips: [192.0.2.6], everywhere: true}",
+	"groups.NAME.vips":                  "want a list of addresses such as [192.0.2.6]",
+	"groups.NAME.everywhere":            "want true",
 	"checks.TABLE":                      "omit the key if there are no definitions",
 	"checks.NAME":                       "want a check such as {http: {path: /healthz}}",
 	"checks.NAME.KIND":                  "write {} for the defaults",
@@ -28,6 +32,8 @@ var examples = map[string]string{
 	"hooks":                            "{active: [/usr/local/bin/announce, up]}",
 	"reconcile":                        "{interval: 10s}",
 	"timeouts":                         "{tcp: 15m}",
+	"groups":                           "{edge: {vips: [192.0.2.6], everywhere: true}}",
+	"groups.NAME":                      "{vips: [192.0.2.6], everywhere: true}",
 	"vips[].routes[]":                  "{to: default, via: 10.9.0.1}",
 	"vips[].rules[]":                   "{from: 10.9.0.100, table: 100}",
 	"vips[]":                           "{address: 10.9.0.100}",
@@ -48,11 +54,16 @@ var (
 	kindInPath  = regexp.MustCompile(`^checks\..+\.(tcp|tls|http|grpc|dns|udp|ping|smtp|exec)$`)
 )
 
-// anywhere strips list indexes and check names from path, so that it can be looked up in the
+// groupInPath matches the path of a group, or of one of its keys.
+var groupInPath = regexp.MustCompile(`^groups\..*?(\.vips|\.everywhere|\.serve|\.fallback)?$`)
+
+// anywhere strips list indexes and the names of checks and groups from path, so that it can be looked up in the
 // "required" and "examples" maps.
 func (f *file) anywhere(path string) string {
 	switch {
 	case !f.isTable: // "checks" has other keys there
+	case groupInPath.MatchString(path):
+		return groupInPath.ReplaceAllString(path, "groups.NAME$1")
 	case path == "checks":
 		return "checks.TABLE"
 	case checkInPath.MatchString(path):

@@ -65,6 +65,7 @@ func tableKeys(doc *ipvs.Document) []key {
 				f.failAt(n, path, "want auto or a list, not "+kind(n))
 			}
 		}},
+		{name: "groups", read: groups(&doc.Groups)},
 		{name: "checks", read: checks(&doc.Checks)},
 		{name: "services", read: mappings(&doc.Services, ipvs.Service{}, "service", serviceKeys)},
 	}

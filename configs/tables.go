@@ -17,7 +17,7 @@ type TableFile struct {
 }
 
 // ParseTables is like ParseTable for a table in several files, whose order does not matter. A service or a VIP may be in
-// only one file. A check, sync and timeouts may be repeated if they are the same. No file may be empty, and at least
+// only one file. A check, a group, sync and timeouts may be repeated if they are the same. No file may be empty, and at least
 // one must have the key "services".
 func ParseTables(files ...TableFile) (ipvs.Document, error) {
 	switch len(files) {
@@ -91,6 +91,12 @@ func (m *merger) read(f *file) {
 		}
 	}
 	slices.SortFunc(m.doc.Checks, func(a, b ipvs.Check) int { return strings.Compare(a.Name, b.Name) })
+	for _, g := range doc.Groups {
+		if m.setting(f, "groups."+g.Name, func() bool { return slices.ContainsFunc(m.doc.Groups, g.Equal) }) {
+			m.doc.Groups = append(m.doc.Groups, g)
+		}
+	}
+	sortGroups(m.doc.Groups)
 	if doc.VIPs != nil {
 		if m.setting(f, "vips", func() bool { return doc.VIPs.Listed == m.doc.VIPs.Listed }) {
 			m.doc.VIPs = &ipvs.VIPs{Listed: doc.VIPs.Listed}

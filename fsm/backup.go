@@ -144,7 +144,7 @@ func (b *Backup) unpack(packed []byte) error {
 // Empty reports whether the table of b serves nothing: it has no destination, and lists no VIP.
 func (b *Backup) Empty() bool {
 	doc := b.State.table.Document()
-	return DefaultLossLimit(doc) == LossLimit{} && len(b.State.table.WithoutServices().VIPs()) == 0
+	return DefaultLossLimit(doc) == LossLimit{} && len(b.State.table.WithoutServices().AllVIPs()) == 0
 }
 
 // Replaces returns why the file of b must not take the place of an earlier one, or nil.

@@ -14,12 +14,15 @@ type commit struct {
 	Sync     *ipvs.Sync     `json:"sync,omitempty"`
 	Timeouts *ipvs.Timeouts `json:"timeouts,omitempty"`
 	VIPs     *ipvs.VIPs     `json:"vips,omitempty"`
+	Groups   ipvs.Groups    `json:"groups,omitempty"`
 	Checks   ipvs.Checks    `json:"checks,omitempty"`
 }
 
 func (m commit) check(Command) error { return m.stageName.check() }
 
-func (m commit) level() int { return Replace{Sync: m.Sync, VIPs: m.VIPs, Checks: m.Checks}.level() }
+func (m commit) level() int {
+	return Replace{Sync: m.Sync, VIPs: m.VIPs, Groups: m.Groups, Checks: m.Checks}.level()
+}
 
 // apply removes the stage and replaces the table. With an error that matches ErrNotStaged
 // it changes nothing, and result.Staged is the number of parts that are present.
@@ -32,7 +35,7 @@ func (m commit) apply(s State, c Command, result *Result) (State, error) {
 	if err != nil {
 		return s, err
 	}
-	doc.Sync, doc.Timeouts, doc.VIPs, doc.Checks = m.Sync, m.Timeouts, m.VIPs, m.Checks
+	doc.Sync, doc.Timeouts, doc.VIPs, doc.Groups, doc.Checks = m.Sync, m.Timeouts, m.VIPs, m.Groups, m.Checks
 	c.Request = doc
 	return s.after(c, result)
 }

@@ -14,7 +14,7 @@ func (e Edit) check(Command) error {
 
 func (e Edit) level() int {
 	for _, c := range e {
-		if extendsSync(c.Sync) || extendsVIPs(c.VIPs) || c.Checks != nil && extendsChecks(*c.Checks) {
+		if extendsSync(c.Sync) || extendsVIPs(c.VIPs) || c.Groups != nil || c.Op == ipvs.SetGroups || c.Checks != nil && extendsChecks(*c.Checks) {
 			return levelExtended
 		}
 	}

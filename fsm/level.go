@@ -23,7 +23,7 @@ const (
 	levelHistory = 2
 	// levelTokens allows API tokens, and changes that are limited to a part of the table.
 	levelTokens = 3
-	// levelExtended allows restores, the routes, rules and labels of VIPs, and further fields of
+	// levelExtended allows restores, groups, the routes, rules and labels of VIPs, and further fields of
 	// checks and sync. Only a request that uses one of them may need it: other clusters can still downgrade.
 	levelExtended = 4
 )

@@ -14,7 +14,7 @@ type Replace ipvs.Document
 func (r Replace) check(Command) error { return nil }
 
 func (r Replace) level() int {
-	if extendsSync(r.Sync) || extendsVIPs(r.VIPs) || extendsChecks(r.Checks) {
+	if extendsSync(r.Sync) || extendsVIPs(r.VIPs) || len(r.Groups) > 0 || extendsChecks(r.Checks) {
 		return levelExtended
 	}
 	if len(r.Checks) > 0 || anyUsesChecks(r.Services) {

@@ -39,6 +39,7 @@ type snapshotHead struct {
 	Sync     *ipvs.Sync     `json:"sync,omitempty"`
 	Timeouts *ipvs.Timeouts `json:"timeouts,omitempty"`
 	VIPs     *ipvs.VIPs     `json:"vips,omitempty"`
+	Groups   ipvs.Groups    `json:"groups,omitempty"`
 	Checks   ipvs.Checks    `json:"checks,omitempty"`
 
 	Level     int        `json:"level,omitempty"`
@@ -79,7 +80,7 @@ func (s State) encode(w io.Writer) error {
 	doc := s.table.Settings()
 	head := snapshotHead{
 		V: Version, Revision: s.revision, Index: s.index, Ahead: s.ahead, Services: s.table.Len(), Answers: len(s.answers),
-		Sync: doc.Sync, Timeouts: doc.Timeouts, VIPs: doc.VIPs, Checks: doc.Checks,
+		Sync: doc.Sync, Timeouts: doc.Timeouts, VIPs: doc.VIPs, Groups: doc.Groups, Checks: doc.Checks,
 	}
 	for _, section := range sections {
 		section.head(s, &head)
@@ -113,7 +114,7 @@ func readSnapshot(r io.Reader) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	doc := ipvs.Document{Sync: head.Sync, Timeouts: head.Timeouts, VIPs: head.VIPs, Checks: head.Checks}
+	doc := ipvs.Document{Sync: head.Sync, Timeouts: head.Timeouts, VIPs: head.VIPs, Groups: head.Groups, Checks: head.Checks}
 	for range head.Services {
 		var s ipvs.Service
 		if err := lines.next(&s); err != nil {

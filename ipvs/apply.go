@@ -24,7 +24,7 @@ func (t Table) Apply(changes ...Change) (Table, error) {
 		}
 	}
 	next := e.finish()
-	if err := errors.Join(next.checkWhole(), e.checkReferences(t.checks)); err != nil {
+	if err := errors.Join(next.checkWhole(), e.checkReferences(t)); err != nil {
 		return Table{}, err
 	}
 	if e.changesProbeServices(t.checks) {
@@ -146,6 +146,12 @@ func (e *editor) apply(c Change) error {
 		}
 		e.table.vips = c.VIPs.normalize()
 		return c.VIPs.Validate()
+	case SetGroups:
+		if c.Groups == nil {
+			return invalidf("%s: the groups are missing", c)
+		}
+		e.table.groups = c.Groups.normalize()
+		return c.Groups.Validate()
 	case SetChecks:
 		if c.Checks == nil {
 			return invalidf("%s: the definitions are missing", c)
@@ -233,16 +239,22 @@ func (e *editor) applyDestination(c Change) error {
 	return nil
 }
 
-// checkReferences reports checks that are used, but not defined after the changes. before are the
-// definitions before the changes.
-func (e *editor) checkReferences(before Checks) error {
+// checkReferences reports what does not fit the checks and groups after the changes, such as a check that is used but
+// not defined. before is the table before the changes.
+func (e *editor) checkReferences(before Table) error {
 	var errs []error
+	if len(e.table.groups) > 0 && !e.table.SameVIPs(before) {
+		errs = append(errs, e.table.groups.checkApart(e.table.vips))
+	}
 	check := func(s *Service) {
 		if err := s.checkReferences(e.table.checks); err != nil {
 			errs = append(errs, named(s.Key.String(), err))
 		}
+		if err := e.table.groups.checkForwarding(s); err != nil {
+			errs = append(errs, named(s.Key.String(), err))
+		}
 	}
-	if !e.table.checks.Equal(before) {
+	if !e.table.checks.Equal(before.checks) || !e.table.groups.Equal(before.groups) {
 		for s := range e.table.Services() {
 			if e.touched[s.Key] == nil {
 				check(s)

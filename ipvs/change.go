@@ -18,6 +18,7 @@ const (
 	SetTimeouts       Op = "set-timeouts"
 	SetVIPs           Op = "set-vips"
 	SetChecks         Op = "set-checks" // replaces all definitions
+	SetGroups         Op = "set-groups" // replaces all groups
 )
 
 // Change is one edit of a table. The same type is used for edits by users, log entries, the
@@ -32,6 +33,7 @@ type Change struct {
 	Timeouts    *Timeouts      `json:"timeouts,omitempty"`    // SetTimeouts
 	VIPs        *VIPs          `json:"vips,omitempty"`        // SetVIPs
 	Checks      *Checks        `json:"checks,omitempty"`      // SetChecks
+	Groups      *Groups        `json:"groups,omitempty"`      // SetGroups
 }
 
 // Target returns the address of the destination that c changes, or false if c does not change
@@ -51,7 +53,7 @@ func (c Change) Target() (netip.AddrPort, bool) {
 // String names the operation and its object.
 func (c Change) String() string {
 	switch c.Op {
-	case SetSync, SetTimeouts, SetVIPs, SetChecks:
+	case SetSync, SetTimeouts, SetVIPs, SetChecks, SetGroups:
 		return string(c.Op)
 	}
 	s := string(c.Op) + " " + c.Key.String()

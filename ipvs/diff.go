@@ -17,6 +17,9 @@ func Diff(have, want Table) []Change {
 	if !have.vips.Equal(want.vips) {
 		first = append(first, Change{Op: SetVIPs, VIPs: &want.vips})
 	}
+	if !have.groups.Equal(want.groups) {
+		first = append(first, Change{Op: SetGroups, Groups: &want.groups})
+	}
 	if !have.checks.Equal(want.checks) {
 		first = append(first, Change{Op: SetChecks, Checks: &want.checks})
 	}

@@ -4,7 +4,7 @@ import "net/netip"
 
 // Difference counts the differences between two tables.
 type Difference struct {
-	Settings bool `json:"settings"` // sync, timeouts, vips or checks differ
+	Settings bool `json:"settings"` // sync, timeouts, vips, groups or checks differ
 	Added    int  `json:"added"`    // services that only the second table has
 	Changed  int  `json:"changed"`  // services that both have, with different settings or destinations
 	Deleted  int  `json:"deleted"`  // services that only the first table has
@@ -12,7 +12,7 @@ type Difference struct {
 
 // Difference counts the differences between t and next. It takes as long as Unshared.
 func (t Table) Difference(next Table) Difference {
-	d := Difference{Settings: t.sync != next.sync || t.timeouts != next.timeouts || !t.vips.Equal(next.vips) || !t.checks.Equal(next.checks)}
+	d := Difference{Settings: t.sync != next.sync || t.timeouts != next.timeouts || !t.vips.Equal(next.vips) || !t.groups.Equal(next.groups) || !t.checks.Equal(next.checks)}
 	for have, want := range Unshared(t, next) {
 		switch {
 		case have == nil:
@@ -57,10 +57,10 @@ func (t Table) releasedVIPs(next Table) map[netip.Addr]bool {
 		return nil
 	}
 	released := map[netip.Addr]bool{}
-	for _, vip := range t.VIPs() {
+	for _, vip := range t.AllVIPs() {
 		released[vip.Prefix.Addr()] = true
 	}
-	for _, vip := range next.VIPs() {
+	for _, vip := range next.AllVIPs() {
 		delete(released, vip.Prefix.Addr())
 	}
 	return released

@@ -59,8 +59,14 @@ func (d Document) Table() (Table, error) {
 	if d.Timeouts != nil {
 		f.addAll("timeouts", d.Timeouts.Validate())
 	}
+	if err := d.Groups.Validate(); err != nil {
+		f.addAll("", err)
+		d.Groups = nil // they may be too many to search
+	}
+	groups := d.Groups.normalize()
 	if d.VIPs != nil {
 		f.addAll("", d.VIPs.Validate())
+		f.addAll("", groups.checkApart(*d.VIPs))
 	}
 	f.addAll("", d.Checks.Validate())
 	checks := d.Checks.normalize()
@@ -72,6 +78,9 @@ func (d Document) Table() (Table, error) {
 	for i, s := range d.Services {
 		n := s.Normalize()
 		d.checkService(&f, i, &n, sync, checks)
+		if err := groups.checkForwarding(&d.Services[i]); err != nil {
+			f.add(fmt.Sprintf("services[%d]", i), err)
+		}
 		if first, twice := seen[n.Key]; twice {
 			f.addf(fmt.Sprintf("services[%d].service", i), "duplicate: %s is also services[%d]", n.Key, first)
 			continue
@@ -83,7 +92,7 @@ func (d Document) Table() (Table, error) {
 		return Table{}, err
 	}
 	t := b.Table()
-	t.sync, t.groups, t.checks = sync, d.Groups, checks
+	t.sync, t.groups, t.checks = sync, groups, checks
 	if d.Timeouts != nil {
 		t.timeouts = *d.Timeouts
 	}

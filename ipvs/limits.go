@@ -7,6 +7,8 @@ const (
 	MaxDestinations        = 200_000   // of all services
 	MaxServiceDestinations = 10_000    // of one service; changing a destination copies all destinations of its service
 	MaxVIPs                = 1024      // in VIPs.List; the number of addresses taken from services is not limited
+	MaxGroups              = 256       // groups of anycast addresses
+	MaxGroupVIPs           = 1024      // addresses of all groups
 	MaxName                = 64        // bytes of a name
 	MaxComment             = 256       // bytes of a comment
 	MaxNetwork             = 15        // characters of a network's name

@@ -152,6 +152,9 @@ func (s Scope) complete(d Document, t Table) Document {
 	if d.VIPs == nil {
 		d.VIPs = settings.VIPs
 	}
+	if d.Groups == nil {
+		d.Groups = settings.Groups
+	}
 	if d.Checks == nil {
 		d.Checks = settings.Checks
 	}

@@ -215,10 +215,10 @@ func (t Table) ListsVIPs() bool { return t.vips.Listed }
 func (t Table) LeavesVIPs() bool { return t.ListsVIPs() && len(t.VIPs()) == 0 && len(t.groups) == 0 }
 
 // SameVIPs reports whether t and o, one derived from the other, are known to have the
-// same virtual addresses. It does not visit the services, and may return false for equal
+// same virtual addresses and groups. It does not visit the services, and may return false for equal
 // addresses.
 func (t Table) SameVIPs(o Table) bool {
-	return t.vips.Equal(o.vips) && (t.vips.Listed || t.hosts == o.hosts && t.groups.Equal(o.groups))
+	return t.vips.Equal(o.vips) && t.groups.Equal(o.groups) && (t.vips.Listed || t.hosts == o.hosts)
 }
 
 // hostsDiffer reports whether s and o may contribute different addresses to VIPs. nil means no
