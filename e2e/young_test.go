@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -141,7 +142,7 @@ func (n *node) metrics() string {
 	n.lab.t.Helper()
 	client := http.Client{Timeout: patience, Transport: &http.Transport{
 		DisableKeepAlives: true,
-		Dial:              func(_, _ string) (net.Conn, error) { return net.Dial("unix", n.socket) },
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", n.socket) },
 	}}
 	answer, err := client.Get("http://localhost/metrics")
 	if err != nil {
