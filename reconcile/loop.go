@@ -5,10 +5,12 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/grouped"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -62,13 +64,14 @@ type Config struct {
 // Loop makes a kernel match the newest Desired. Run is the only writer of the kernel and of the
 // ownership record. The other methods are safe for concurrent use.
 type Loop struct {
-	kernel    Kernel
-	sysctls   Sysctls // nil: not changed
-	exclusive bool
-	interval  time.Duration
-	jitter    func(time.Duration) time.Duration // shortens by up to a quarter, so that hosts do not scan in step
-	log       *slog.Logger
-	wake      notify.Ping
+	kernel     Kernel
+	sysctls    Sysctls // nil: not changed
+	sloppyPath string  // see sloppyNote
+	exclusive  bool
+	interval   time.Duration
+	jitter     func(time.Duration) time.Duration // shortens by up to a quarter, so that hosts do not scan in step
+	log        *slog.Logger
+	wake       notify.Ping
 
 	// The fields up to mu belong to Run.
 	ownership   *ownershipRecord
@@ -76,6 +79,7 @@ type Loop struct {
 	syncer      *syncd.Syncer
 	schedule    schedule
 	applied     appliedState
+	anycast     grouped.TCP
 	drifted     int // objects repaired in this round
 	restored    Restored
 	scanning    *scan          // scan in progress; nil = none
@@ -116,7 +120,7 @@ func New(c Config) (*Loop, error) {
 	l := &Loop{
 		kernel: c.Kernel, sysctls: c.Sysctls, exclusive: c.Exclusive, interval: c.DriftInterval, log: c.Logger,
 		jitter: func(d time.Duration) time.Duration { return d - rand.N(d/4+1) },
-		wake:   notify.NewPing(), ownership: record,
+		wake:   notify.NewPing(), ownership: record, sloppyPath: filepath.Join(c.DataDir, sloppyName),
 		applied: appliedState{written: written{}, failing: map[ipvs.ServiceKey]bool{}, unapplied: unapplied{}},
 		syncer:  syncd.New(c.Kernel, c.Interfaces, record.starts, record.saveStarts),
 	}

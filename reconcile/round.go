@@ -37,6 +37,7 @@ type appliedState struct {
 	written   written                  // additions and edits by the last repair and since
 	lastRead  time.Time                // when the scan of the last repair had read the kernel; zero before the first
 	traffic   ipvs.Traffic             // counters at lastRead
+	needs     needs                    // of the table for which the sysctls were set last
 	tuned     map[string]bool          // sysctls that have had the wanted value since the last repair
 	warnings  []fault.Fault            // sysctls that could not be set
 
@@ -187,7 +188,7 @@ func (l *Loop) applyDifference(ctx context.Context, d Desired, found *scan) (kno
 			conflict = true
 		}
 	}
-	if first || want.Checked() && !from.Checked() {
+	if l.sysctls != nil && l.needsOf(want) != l.applied.needs {
 		l.reconcileSysctls(want) // connections begin, and a server may fail, before the next repair
 	}
 	if a.stalled {

@@ -19,6 +19,20 @@ const SyncRefresh = 10 * time.Second
 // A sysctl is a setting under net.ipv4.vs and its value.
 type sysctl struct{ name, value string }
 
+// needs are the properties of a table that decide which sysctls the loop sets.
+type needs struct {
+	services bool
+	checks   bool // and health checks
+	groups   bool // and anycast addresses
+	sloppy   bool // see grouped.TCP.Hashed
+}
+
+// needsOf returns the needs of table. It takes time proportional to the changes since the last call.
+func (l *Loop) needsOf(table ipvs.Table) needs {
+	l.anycast.Follow(table)
+	return needs{usesIPVS(table), table.Checked(), usesIPVS(table) && len(table.Groups()) > 0, l.anycast.Hashed()}
+}
+
 // tunings are the sysctls that the loop sets, grouped by purpose. The loop writes the sysctls
 // of a group in order and stops at the first error: with a sync_threshold of "3 0" but no
 // refresh period, the kernel sends each connection only once (ip_vs_sync_conn_needed in
@@ -26,19 +40,27 @@ type sysctl struct{ name, value string }
 var tunings = []struct {
 	sysctls []sysctl
 	without string // effect of the kernel's defaults
-	checked bool   // only for tables with health checks
+	needed  func(needs) bool
 }{
 	{
 		[]sysctl{{"sync_refresh_period", strconv.Itoa(int(SyncRefresh / time.Second))}, {"sync_threshold", "3 0"}},
-		"standbys lose connections that are alive but rarely send packets", false,
+		"standbys lose connections that are alive but rarely send packets", func(n needs) bool { return n.services },
 	},
 	{
 		[]sysctl{{"expire_quiescent_template", "1"}},
-		"persistent clients still open connections to destinations of weight 0", false,
+		"persistent clients still open connections to destinations of weight 0", func(n needs) bool { return n.services },
 	},
 	{
 		[]sysctl{{"expire_nodest_conn", "1"}},
-		"clients that are connecting to a server when it fails do not get another one", true,
+		"clients that are connecting to a server when it fails do not get another one", func(n needs) bool { return n.checks },
+	},
+	{
+		[]sysctl{{"schedule_icmp", "1"}},
+		"transfers hang when \"packet too big\" reaches another director than their connection", func(n needs) bool { return n.groups },
+	},
+	{
+		[]sysctl{{sloppyTCP, "1"}},
+		"connections break if they move to another director during their handshake", func(n needs) bool { return n.sloppy },
 	},
 }
 
@@ -66,27 +88,35 @@ func (HostSysctls) SetSysctl(name, value string) error {
 	return os.WriteFile(filepath.Join(sysctlDir, name), []byte(value), 0)
 }
 
-// reconcileSysctls sets the sysctls that differ from what table needs. It never reverts a sysctl
-// that is no longer needed. An error is only a warning, because the table works without the sysctls.
+// reconcileSysctls sets the sysctls that differ from what table needs. Of those that are no longer
+// needed, it reverts only sloppy_tcp. An error is only a warning, because the table works without the sysctls.
 // Once a sysctl has had the desired value, any difference comes from another program and counts as
 // drift.
 func (l *Loop) reconcileSysctls(table ipvs.Table) {
 	if l.sysctls == nil {
 		return
 	}
-	if !usesIPVS(table) {
-		l.applied.warnings = nil
-		return
-	}
+	n, kernel := l.needsOf(table), sloppyNote{l.sysctls, l.sloppyPath}
 	var faults []fault.Fault
 	var changed, restored []string
 	tuned := map[string]bool{}
+	if !n.sloppy {
+		if set, err := kernel.revert(); err != nil {
+			faults = append(faults, fault.Fault{
+				Code: fault.Sysctl, Object: "sysctl net.ipv4.vs." + sloppyTCP,
+				Message: fmt.Sprintf("%v: connections that move to this director may go to the wrong server", err),
+				Remedy:  "make /proc/sys writable for the agent, or run: sysctl -w" + assignments([]sysctl{{sloppyTCP, "0"}}),
+			})
+		} else if set {
+			changed = append(changed, sloppyTCP+"=0")
+		}
+	}
 	for _, t := range tunings {
-		if t.checked && !table.Checked() {
+		if !t.needed(n) {
 			continue
 		}
 		for _, s := range t.sysctls {
-			set, err := s.reconcile(l.sysctls)
+			set, err := s.reconcile(kernel)
 			if err != nil {
 				faults = append(faults, fault.Fault{
 					Code: fault.Sysctl, Object: "sysctl net.ipv4.vs." + s.name, Message: fmt.Sprintf("%v: %s", err, t.without),
@@ -110,7 +140,7 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 	if len(changed) > 0 {
 		l.log.Info("set sysctls of net.ipv4.vs", "sysctls", changed)
 	}
-	l.applied.tuned, l.applied.warnings = tuned, faults
+	l.applied.needs, l.applied.tuned, l.applied.warnings = n, tuned, faults
 }
 
 // reconcile sets s if its value differs. It reports whether it changed the value.
