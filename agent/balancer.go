@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/coexist"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
@@ -35,6 +36,7 @@ type balancer struct {
 	kernel      hostKernel
 	loop        *reconcile.Loop
 	path        ingress.Path
+	announcer   *anycast.Keeper // nil: the agent does not own this host's network
 	tracker     *track.Tracker
 	hooks       *hooks.Runner
 	sweeper     *stranded.Sweeper
@@ -87,11 +89,16 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 		Table: func() ipvs.Table { return r.State().Table() }, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
 		VIPs: func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
+	var announcer director.Announcer
+	if k.onHost() && !opts.Dev {
+		b.announcer = anycast.New(cfg.VIP.Allow, log.With("part", "anycast"))
+		announcer = b.announcer
+	}
 	b.director = director.New(director.Config{
 		Settings: cfg, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker,
 		Notices: append([]func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault, b.connections.Fault}, b.others.Notices()...),
-		Role:    current, Loop: b.loop, Path: b.path, Connections: b.connections, Events: e, Record: b.tenure.Record,
+		Role:    current, Loop: b.loop, Path: b.path, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.meter = traffic.New(traffic.Config{
@@ -113,6 +120,9 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	b.checker.Start(ctx, host, group)
 	b.connections.Start(ctx, host, group)
 	group.Go(func() error { return b.path.Run(host) })
+	if b.announcer != nil {
+		group.Go(func() error { return b.announcer.Run(host) })
+	}
 	if b.kernel.onHost() && b.path.TakesVIPs() {
 		group.Go(func() error { return b.sweeper.Run(host) })
 	}

@@ -64,11 +64,11 @@ func unknownRequest(method string) error {
 
 // stream answers another agent's request for a stream.
 func (a *Agent) stream(ctx context.Context, _, method string, w io.Writer) error {
-	if method != peers.ConnectionStream {
+	if method != peers.ConnectionStream && method != peers.GroupStream {
 		return fmt.Errorf("unknown stream %q; is the peer a newer version?", method)
 	}
 	if a.balancer == nil {
 		return connsync.ErrNoConnections
 	}
-	return a.balancer.connections.Stream(ctx, w)
+	return a.balancer.connections.Stream(ctx, method, w)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -21,8 +22,15 @@ import (
 // packets to the next owner is removed when it expires. The guard of the backup sync daemon is also removed,
 // because nothing would tell it about new members. The table stays. An agent running with the same configuration
 // would restore all of them. Release succeeds if there is nothing to remove.
-func Release(ctx context.Context, cfg configs.Config) error {
-	released := vip.Release(cfg.DataDir)
+//
+// The host stops serving groups, but stays in reserve for them.
+func Release(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, false) }
+
+// ReleaseAll is like Release, but the host also stops announcing and accepting the addresses of groups.
+func ReleaseAll(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, true) }
+
+func release(ctx context.Context, cfg configs.Config, all bool) error {
+	released := errors.Join(vip.Release(cfg.DataDir), unlessWitness(cfg.Role, anycast.Release(all)))
 	var guard fence.SyncGuard
 	defer guard.Close()
 	return errors.Join(released, unlessWitness(cfg.Role, guard.Remove()), unlessWitness(cfg.Role, stopMaster(ctx)), vip.EndRelay(ctx))

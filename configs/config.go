@@ -367,8 +367,8 @@ func (c *Config) check(f *file) {
 	if c.VIP.Interface == "" && len(c.VIP.Networks) > 0 {
 		f.failf("vip.networks", alone)
 	}
-	if c.VIP.Interface == "" && len(c.VIP.Allow) > 0 {
-		f.failf("vip.allow", alone)
+	if c.Role == Witness && len(c.VIP.Allow) > 0 {
+		f.failf("vip.allow", "is for directors: a witness takes no virtual addresses")
 	}
 }
 

@@ -181,7 +181,7 @@ func TestConfigRefuses(t *testing.T) {
 		{"too many networks", minimal + "vip:\n  interface: eth0\n  networks:\n" + manyNetworks.String(), "c.yaml:69: vip.networks.n64: more than 64 networks"},
 		{"fence", minimal + "vip: {interface: eth0, fence: none}", "c.yaml:2: vip.fence: \"none\" is not one of [auto bpf nft off]"},
 		{"networks without interface", minimal + "vip: {networks: {inside: eth1}}", "c.yaml:2: vip.networks: needs vip.interface; without it"},
-		{"allow without interface", minimal + "vip: {allow: [10.9.0.0/24]}", "c.yaml:2: vip.allow: needs vip.interface; without it"},
+		{"allow on a witness", minimal + "role: witness\nvip: {allow: [10.9.0.0/24]}", "vip.allow: is for directors"},
 		{"witness with vip", "cluster: {name: lb, address: 10.9.0.11, expect: 3, join: [10.9.0.12]}\nrole: witness\nvip: {interface: eth0}", "c.yaml:3: vip.interface: is for directors"},
 		{"track a name", minimal + "track: [eth1]", "c.yaml:2: track[0]: want a mapping such as {interface: eth1}, not \"eth1\""},
 		{"track nothing", minimal + "track: [{}]", "c.yaml:2: track[0]: want exactly one of interface, gateway, process, unit, tcp, http, exec, file"},

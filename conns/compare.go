@@ -16,8 +16,9 @@ type comparison struct {
 	interval    uint32 // seconds until the next round
 	// unknown counts the consecutive rounds in which the active director did not have an entry, although
 	// this kernel did.
-	unknown map[key]int
-	partial bool // active contains only the entries that the previous comparison found wrong
+	unknown  map[key]int
+	onlyAdds bool // see Follower.OnlyAdds
+	partial  bool // active contains only the entries that the previous comparison found wrong
 }
 
 // A finding is the result of a comparison.
@@ -40,10 +41,14 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 		return f, err
 	}
 	buffer := make(record, 0, maxRecord)
-	end := func(r record) error {
+	expire := func(r record, seconds uint32) error {
 		buffer = append(buffer[:0], r...)
-		binary.BigEndian.PutUint32(buffer[20:], 1)
+		binary.BigEndian.PutUint32(buffer[20:], seconds)
 		return teach(buffer)
+	}
+	end, add := func(r record) error { return expire(r, 1) }, teach
+	if c.onlyAdds { // a copy must not outlive its original, or the directors would give it to each other for ever
+		add = func(r record) error { return expire(r, r.left()-c.age) }
 	}
 	err = c.active.each(func(_ int, r record) error {
 		k := r.key()
@@ -54,7 +59,7 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 			}
 			f.Missing++
 			f.wrong.addRecord(r)
-			return teach(r)
+			return add(r)
 		}
 		if offset == matched { // the list in /proc repeats entries while others are added
 			return nil
@@ -65,6 +70,7 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 		}
 		offsets[k] = matched
 		switch {
+		case c.onlyAdds && (!own.sameServer(r) || own.closing() || r.closing() || r.left() <= own.left()+c.age):
 		case !own.sameServer(r):
 			f.Elsewhere++
 			f.wrong.addRecord(r)
@@ -72,15 +78,15 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 				return end(own)
 			}
 			return teach(r)
-		case own.flags()&unbound != 0: // the kernel forwards it, but does not count it for its destination
+		case own.flags()&unbound != 0 && !c.onlyAdds: // the kernel forwards it, but does not count it for its destination
 			return teach(r)
 		case own.left() < 3*c.interval && own.left()+c.interval < r.left():
 			f.Expiring++
-			return teach(r)
+			return add(r)
 		}
 		return nil
 	})
-	if err != nil || c.partial {
+	if err != nil || c.partial || c.onlyAdds {
 		return f, err
 	}
 	// The remaining entries exist only in this kernel. They get two more rounds: some are newer than the

@@ -47,7 +47,7 @@ type Daemon interface {
 // the two tables in rounds, because the kernels' sync forgets some connections and
 // loses messages.
 //
-// Set the exported fields before Run, and do not change them later. All are required.
+// Set the exported fields before Run, and do not change them later. The functions and Table are required.
 type Follower struct {
 	// Fetch opens the stream that the node with that id writes with [Write].
 	Fetch func(ctx context.Context, active string) (io.ReadCloser, error)
@@ -57,6 +57,9 @@ type Follower struct {
 	Empty func() bool
 	// Open returns a connection to the backup daemon.
 	Open func(ipvs.Daemon) (Daemon, error)
+	// OnlyAdds is for a kernel that carries connections itself. It gets the entries that it lacks, and longer
+	// timeouts, but none of its entries is replaced or removed.
+	OnlyAdds bool
 
 	mu      sync.Mutex
 	target  Target
@@ -127,6 +130,14 @@ func (f *Follower) Run(ctx context.Context) error {
 	return nil
 }
 
+// Round compares once, for a caller that chooses its own targets and pauses, and does not call Run. Status returns the
+// same result afterwards.
+func (f *Follower) Round(ctx context.Context, target Target) Status {
+	status := f.round(ctx, target)
+	f.status.Store(&status)
+	return status
+}
+
 // begin returns the newest target, and a context that ends when the target changes.
 func (f *Follower) begin(ctx context.Context) (Target, context.Context, context.CancelFunc) {
 	f.mu.Lock()
@@ -154,7 +165,7 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	told, err := f.fetch(ctx, target.Active, to)
 	proven := false
 	if err == nil {
-		proven, err = f.repair(ctx, to, &s, comparison{active: told, unknown: f.unknown}, began)
+		proven, err = f.repair(ctx, to, &s, comparison{active: told, unknown: f.unknown, onlyAdds: f.OnlyAdds}, began)
 	}
 	err = errors.Join(err, to.close())
 	s.Failure = err
@@ -178,7 +189,7 @@ func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapsho
 		return nil, fmt.Errorf("read the connections of the active director: %w", err)
 	}
 	arrived := to.add
-	if f.fetched || !f.Empty() {
+	if f.fetched || f.OnlyAdds || !f.Empty() {
 		arrived = func(record) error { return nil }
 	}
 	f.fetched = true

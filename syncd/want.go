@@ -59,7 +59,8 @@ func Interface(t ipvs.Table, configured string) string {
 // host's agent (see Injector), whatever the size of those that masters send.
 //
 // The active director also runs the backup daemon if the table lists no VIPs. Another load balancer,
-// such as keepalived, may then hold the addresses, and may send its connections.
+// such as keepalived, may then hold the addresses, and may send its connections. With groups, every director
+// carries connections, and runs both daemons.
 func Want(role Role, t ipvs.Table, cluster, iface string) []ipvs.Daemon {
 	sync := t.Sync()
 	if sync.Disabled || role == None {
@@ -81,11 +82,11 @@ func Want(role Role, t ipvs.Table, cluster, iface string) []ipvs.Daemon {
 		master.Group, d.Group = loopbackGroup, netip.Addr{}
 	}
 	d.MaxLen = max(d.MaxLen, conns.MaxMessage)
+	if len(t.Groups()) > 0 || role == Active && t.LeavesVIPs() {
+		return []ipvs.Daemon{master, d}
+	}
 	if role == Standby {
 		return []ipvs.Daemon{d}
-	}
-	if t.LeavesVIPs() {
-		return []ipvs.Daemon{master, d}
 	}
 	return []ipvs.Daemon{master}
 }

@@ -12,6 +12,7 @@ import (
 
 func releaseCommand() *cobra.Command {
 	var file string
+	var all bool
 	cmd := &cobra.Command{
 		Use:   "release --config FILE",
 		Short: "Remove the VIPs, fence and master sync daemon that a stopped agent left",
@@ -23,7 +24,10 @@ all packets to the VIPs, and the command fails. The master sync daemon stops 3 s
 when it has sent its buffered connections. If this host is still relaying packets to the next
 active director, the command waits up to 2 s for that to end. The IPVS table and a backup sync
 daemon stay.
-If this host is a real server too, its VIPs on lo and the fence also stay.`,
+If this host is a real server too, its VIPs on lo and the fence also stay.
+
+The host stops serving groups of anycast addresses, but stays in reserve: routers use it if no
+director serves. With --all it announces nothing, as is right for a host that leaves for good.`,
 		Example: "  ipvs-ha release --config /etc/ipvs-ha/config.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -36,9 +40,13 @@ If this host is a real server too, its VIPs on lo and the fence also stay.`,
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), api.DefaultTimeout)
 			defer cancel()
+			if all {
+				return agent.ReleaseAll(ctx, cfg)
+			}
 			return agent.Release(ctx, cfg)
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration `file` of the agent")
+	cmd.Flags().BoolVar(&all, "all", false, "also remove the reserve addresses of groups")
 	return cmd
 }

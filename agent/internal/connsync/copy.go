@@ -21,17 +21,15 @@ func (s *Sync) openConnections() {
 		source = conns.Proc
 	}
 	s.table = conns.NewTable(source, func() ipvs.Table { return s.replica.State().Table() })
+	open := func(b ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(b) }
 	s.standby = &conns.Follower{
-		Fetch: func(ctx context.Context, active string) (io.ReadCloser, error) {
-			return s.node.Stream(ctx, active, peers.ConnectionStream)
-		},
-		Table: conns.WithoutNudges(s.table),
+		Fetch: fetch(s.node, peers.ConnectionStream), Table: s.connections(false), Open: open,
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
-		Open:  func(b ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(b) },
 	}
-	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, s.standby.Hurry)
+	s.mesh.follower = &conns.Follower{Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true}
+	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true) })
 	s.sender = livesync.NewSender(livesync.Config{
-		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed,
+		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed, Serves: func() bool { return s.role.Get().Serves },
 		Master: func() ipvs.Daemon { return s.daemon(ipvs.Master) }, Table: func() ipvs.Table { return s.replica.State().Table() },
 	})
 }
@@ -58,13 +56,39 @@ func (s *Sync) copies(active string, daemons syncd.Role) conns.Target {
 	return conns.Target{Active: active, Daemon: daemon}
 }
 
-// Stream writes all connections of the active director to w, for peers.ConnectionStream.
-func (s *Sync) Stream(ctx context.Context, w io.Writer) error {
-	if s.table == nil {
+// Stream writes this kernel's connections to w: those of groups for peers.GroupStream, and all others for
+// peers.ConnectionStream, which only the active director answers.
+func (s *Sync) Stream(ctx context.Context, stream string, w io.Writer) error {
+	ofGroups := stream == peers.GroupStream
+	switch {
+	case s.table == nil:
 		return ErrNoConnections
-	}
-	if s.role.Lease() <= boottime.Now() {
+	case !ofGroups && s.role.Lease() <= boottime.Now():
 		return errors.New("this director is not the active one")
 	}
-	return conns.Write(ctx, w, conns.WithoutNudges(s.table))
+	return conns.Write(ctx, w, s.connections(ofGroups))
+}
+
+// connections returns a Reader of this kernel's connections to the addresses of groups, or of all others.
+func (s *Sync) connections(ofGroups bool) conns.Reader { return part{s, ofGroups} }
+
+type part struct {
+	*Sync
+	ofGroups bool
+}
+
+// Each implements conns.Reader.
+func (p part) Each(ctx context.Context, each func(*conns.Connection) error) error {
+	table := p.replica.State().Table()
+	return p.table.Each(ctx, func(c *conns.Connection) error {
+		if c.Virtual == ipvs.NudgeAddress || (table.GroupOf(c.Virtual.Addr()) != nil) != p.ofGroups {
+			return nil
+		}
+		return each(c)
+	})
+}
+
+// fetch returns a function that opens one of the streams of connections.
+func fetch(node peers.Node, stream string) func(context.Context, string) (io.ReadCloser, error) {
+	return func(ctx context.Context, id string) (io.ReadCloser, error) { return node.Stream(ctx, id, stream) }
 }

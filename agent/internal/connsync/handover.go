@@ -25,10 +25,10 @@ func (s *Sync) HandOver(ctx context.Context, next string, limit time.Duration) (
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if !s.sender.CanFlush(next) {
-		return s.give(ctx, next, conns.WithoutNudges(s.table), limit)
+		return s.give(ctx, next, s.connections(false), limit)
 	}
 	// The handshakes come first, because the daemon sends those that complete meanwhile.
-	given := s.give(ctx, next, conns.Opening(conns.WithoutNudges(s.table)), limit/2)
+	given := s.give(ctx, next, conns.Opening(s.connections(false)), limit/2)
 	return s.Flush(ctx, next) && given
 }
 

@@ -1,6 +1,7 @@
 package connsync
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -32,7 +33,7 @@ func (s *Sync) Report(r role.Role) (report Report) {
 	if s.standby != nil {
 		f := s.knowledge(r)
 		report.Connections, report.Unproven = f.status(), f.fault()
-		if r.Active { // a former master only sends what it still holds
+		if s.carries(r) {
 			report.Paths = s.sender.Paths()
 		}
 	}
@@ -42,9 +43,14 @@ func (s *Sync) Report(r role.Role) (report Report) {
 	return report
 }
 
-// Fault returns why this active director's records do not reach another director, or nil.
+// carries reports whether a director in role r may get new connections. A former master only sends what it still holds.
+func (s *Sync) carries(r role.Role) bool {
+	return r.Active || len(s.replica.State().Table().Groups()) > 0
+}
+
+// Fault returns why this director's records do not reach another director, or nil.
 func (s *Sync) Fault() *fault.Fault {
-	if s.sender == nil || !s.role.Get().Active {
+	if s.sender == nil || !s.carries(s.role.Get()) {
 		return nil
 	}
 	return s.sender.Fault()
@@ -60,6 +66,7 @@ type knowledge struct {
 	daemon    bool // a sync daemon runs
 	entries   int  // of the kernel's connection table at the last scan
 	compared  conns.Status
+	merged    conns.Status // of groups; zero without any
 	reception reception
 }
 
@@ -69,6 +76,9 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 	f := knowledge{
 		now: boottime.Now(), since: max(s.started, r.Since), active: r.Active, table: s.replica.State().Table(),
 		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: s.received(),
+	}
+	if len(f.table.Groups()) > 0 {
+		f.merged = s.mesh.follower.Status()
 	}
 	for key, t := range loop.Traffic {
 		if key.Addr != ipvs.NudgeAddress.Addr() {
@@ -81,7 +91,7 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 // known reports whether this kernel is proven to know all connections of the active director.
 func (f knowledge) known() bool {
 	c := f.compared
-	return f.active || f.table.Len() == 0 || c.Proven != 0 && f.now-c.Proven <= proofGrace+3*(c.Took+c.Pause)
+	return f.table.Len() == 0 || f.merged.Failure == nil && (f.active || c.Proven != 0 && f.now-c.Proven <= proofGrace+3*(c.Took+c.Pause))
 }
 
 // problem returns why this kernel is not proven to know the connections, and what an operator can do.
@@ -95,8 +105,8 @@ func (f knowledge) problem() (message, remedy string) {
 		return "the table lists no VIPs, so another load balancer may have the connections", ""
 	case !f.daemon:
 		return "the sync daemon is not running", "see: ipvs-ha status"
-	case c.Failure != nil:
-		return strings.ReplaceAll(c.Failure.Error(), "\n", "; "), "" // the error includes the remedy
+	case c.Failure != nil, f.merged.Failure != nil:
+		return strings.ReplaceAll(cmp.Or(c.Failure, f.merged.Failure).Error(), "\n", "; "), "" // the error includes the remedy
 	case c.Began == 0:
 		return "the connections have not been compared with those of the active director yet", "check again in a moment"
 	}
@@ -121,9 +131,11 @@ func (f knowledge) status() *api.ConnectionStatus {
 		Entries: f.entries, Buckets: f.reception.buckets, Known: f.known(), Repaired: api.Repaired(c.Counts),
 		Dropped: f.reception.dropped, Deaf: !f.active && f.reception.deaf(f.now, c.Counts.Missing),
 	}
+	s.Repaired.Missing += f.merged.Counts.Missing
+	s.Repaired.Expiring += f.merged.Counts.Expiring
 	s.Problem, s.Remedy = f.problem()
 	if !f.active && c.Began != 0 {
-		s.Entries, s.Compared = c.Own, c.Told
+		s.Entries, s.Compared = c.Own+f.merged.Own, c.Told+f.merged.Told
 		if c.Proven != 0 {
 			s.KnownMS = max((f.now - c.Proven).Milliseconds(), 1)
 		}

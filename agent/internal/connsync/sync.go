@@ -57,6 +57,7 @@ type Sync struct {
 	sender   *livesync.Sender
 	receiver *livesync.Receiver
 
+	mesh     mesh
 	source   conns.Target // where this director copies connections from; Follow writes it
 	progress progress     // whether the kernel knows the connections; Poll writes it
 
@@ -84,6 +85,7 @@ func (s *Sync) Start(ctx, host context.Context, group *errgroup.Group) {
 	group.Go(func() error { return s.sender.Run(host) })
 	group.Go(func() error { return s.findMasters(ctx) })
 	group.Go(func() error { return s.standby.Run(ctx) })
+	group.Go(func() error { return s.mergeConnections(ctx) })
 	group.Go(func() error { return s.guardSync(ctx) })
 	group.Go(func() error { return s.watchReception(ctx) })
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -37,6 +38,7 @@ type Connections interface {
 	Follow(active string, daemons syncd.Role) (waits bool)
 	Poll() (synced bool)
 	Needed(t ipvs.Table) bool
+	Warm(inTouch bool) (warm bool, waits string)
 	HandOver(ctx context.Context, next string, limit time.Duration) (complete bool)
 	Flush(ctx context.Context, next string) (confirmed bool)
 	Report(r role.Role) connsync.Report
@@ -58,6 +60,7 @@ type Config struct {
 	Role        *role.Current
 	Loop        *reconcile.Loop
 	Path        ingress.Path
+	Announcer   Announcer // nil = this host announces no groups
 	Connections Connections
 	Events      *events.Log
 	Record      func(cluster.Tenure) // see cluster.Owner
@@ -76,6 +79,7 @@ type Director struct {
 	role        *role.Current // Run writes it
 	loop        *reconcile.Loop
 	path        ingress.Path
+	announcer   Announcer
 	connections Connections
 	events      *events.Log
 
@@ -83,14 +87,16 @@ type Director struct {
 	wake    notify.Change // makes Run look again
 	started time.Duration // when the agent started, as time since boot
 
-	isolated atomic.Pointer[[]fault.Fault] // Run writes it; see noteIsolation
+	isolated atomic.Pointer[[]fault.Fault]     // Run writes it; see noteIsolation
+	groups   atomic.Pointer[[]api.GroupStatus] // Run writes it
+	leaving  atomic.Bool                       // see LeaveGroups
 }
 
 // New returns a Director.
 func New(c Config) *Director {
 	d := &Director{
 		cfg: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices,
-		role: c.Role, loop: c.Loop, path: c.Path, connections: c.Connections, events: c.Events, started: boottime.Now(),
+		role: c.Role, loop: c.Loop, path: c.Path, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
 	}
 	d.owner = &owner{
 		path: c.Path, role: c.Role, length: c.Settings.Cluster.Timings().Lease,

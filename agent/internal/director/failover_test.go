@@ -65,6 +65,7 @@ func (c *fakeConnections) Follow(active string, _ syncd.Role) bool {
 	return false
 }
 
+func (*fakeConnections) Warm(bool) (bool, string)                             { return true, "" }
 func (*fakeConnections) Poll() bool                                           { return true }
 func (*fakeConnections) Needed(ipvs.Table) bool                               { return true }
 func (*fakeConnections) Flush(context.Context, string) bool                   { return true }

@@ -46,9 +46,13 @@ func (d *Director) Run(ctx context.Context) error {
 	}
 	for {
 		changed, rounds, owning, verdicts, woken := d.replica.Changed(), d.loop.Changed(), d.path.Changed(), d.servers.Changed(), d.wake.Next()
+		var announced <-chan struct{}
+		if d.announcer != nil {
+			announced = d.announcer.Changed()
+		}
 		s := f.update()
 		awaitsBackup := !s.leads && f.waits
-		if s.leads == s.mayOwn() && !awaitsBackup { // nothing waits for the sync daemons
+		if s.leads == s.mayOwn() && !awaitsBackup && (f.group.programmed || len(f.group.groups) == 0) { // nothing waits for the kernel
 			rounds = nil
 		}
 		select {
@@ -57,6 +61,7 @@ func (d *Director) Run(ctx context.Context) error {
 		case <-changed:
 		case <-rounds:
 		case <-owning:
+		case <-announced:
 		case <-verdicts:
 		case <-woken:
 		case <-f.due.C:
@@ -72,8 +77,9 @@ type follower struct {
 	next  role.Role         // the newest role, which Run publishes
 	given reconcile.Desired // the last value given to the converge loop
 	real  realServer        // the VIPs for which this director is also a real server
-	holds bool              // this node keeps the lease without a quorum, and is not half of a pair
-	alone bool              // this half of a pair serves alone
+	group groupState
+	holds bool // this node keeps the lease without a quorum, and is not half of a pair
+	alone bool // this half of a pair serves alone
 
 	waits bool // this director copies no connections, perhaps for lack of a backup daemon
 
@@ -110,6 +116,7 @@ func (f *follower) update() roleState {
 			f.next.VIPs = f.path.Place(d.Table, f.next.VIPs)
 		}
 		f.given, f.next.CaughtUp = d, true
+		f.group.give(d, asked)
 	}
 	s.daemons, s.overdue = f.loop.Status().Seen >= f.number, !time.Now().Before(f.dueBy)
 	f.next = f.next.In(s.mayOwn(), state.Term, boottime.Now())
@@ -122,6 +129,8 @@ func (f *follower) update() roleState {
 		f.noteHold()
 	}
 	f.noteAlone(state)
+	f.next.Serves = f.announce(state) // after the VIPs, for which a failover waits
+	f.role.Set(f.next)
 	return s
 }
 

@@ -53,6 +53,7 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	synced := d.connections.Report(role)
 	status.Connections, c.unproven, c.master = synced.Connections, synced.Unproven, synced.OtherMaster
 	status.SyncPaths = synced.Paths
+	c.notices = append(c.notices, d.reportGroups(status)...)
 	status.Faults = c.faults()
 	return c.leads && c.active && !fitness.Barred && !slices.ContainsFunc(status.Faults, func(f api.Fault) bool { return f.Blocks })
 }

@@ -38,6 +38,10 @@ const (
 	AddressRestored     = "address-restored"
 	ForeignAnnouncement = "foreign-announcement"
 
+	Serving   = "serving" // a group of anycast addresses
+	Reserve   = "reserve"
+	Withdrawn = "withdrawn"
+
 	ServersDown = "servers-down" // only on the active director
 	ServersUp   = "servers-up"
 

@@ -22,8 +22,15 @@ const (
 	kindHeardMulticast kind = 4
 	kindHeardStream    kind = 5
 
-	// From both, every beat. That of a Receiver says why it cannot use messages, or is empty.
+	// From both, every beat. That of a Sender has one byte of flags. That of a Receiver says why it cannot use
+	// messages, or is empty.
 	kindBeat kind = 6
+)
+
+// The flags of a Sender's beat.
+const (
+	flagServes = 1 << iota // its director serves a group
+	flagWorks              // its records reach this Receiver's daemon
 )
 
 const (

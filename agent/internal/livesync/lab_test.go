@@ -99,6 +99,7 @@ func newLab(t *testing.T, iface string, settings ipvs.Sync) *lab {
 	}
 	l.Sender = NewSender(Config{
 		Kernel: l, Node: l, Master: func() ipvs.Daemon { return l.master }, Table: func() ipvs.Table { return table },
+		Serves:  func() bool { return true },
 		Changed: func() <-chan struct{} { return nil },
 	})
 	return l

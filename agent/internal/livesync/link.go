@@ -91,6 +91,7 @@ func (s *session) connect(ctx context.Context, l *link) error {
 // send writes the queue to w. Messages that wait together share a packet.
 func (s *session) send(ctx context.Context, l *link, w *wire) error {
 	w.write(kindHello, binary.BigEndian.AppendUint16(nil, s.sender)...)
+	w.write(kindBeat, s.flags(l))
 	tick := time.NewTicker(beat)
 	defer tick.Stop()
 	for {
@@ -104,7 +105,7 @@ func (s *session) send(ctx context.Context, l *link, w *wire) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick.C:
-			if w.write(kindBeat); s.takeGap(l) {
+			if w.write(kindBeat, s.flags(l)); s.takeGap(l) {
 				w.write(kindGap)
 			}
 		case message := <-l.queue:
@@ -114,6 +115,18 @@ func (s *session) send(ctx context.Context, l *link, w *wire) error {
 			}
 		}
 	}
+}
+
+func (s *session) flags(l *link) (flags byte) {
+	if s.serves() {
+		flags |= flagServes
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l.path.works(s.origin, time.Now()) {
+		flags |= flagWorks
+	}
+	return flags
 }
 
 func (s *session) takeGap(l *link) (gap bool) {

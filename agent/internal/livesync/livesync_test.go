@@ -47,6 +47,10 @@ func TestPaths(t *testing.T) {
 				if measured := c.problem == "" && !c.broken; (p.DelayMS > 0) != measured || (p.Problem == "") != measured || l.CanFlush("d2") != measured {
 					t.Errorf("%+v; can flush: %t", p, l.CanFlush("d2"))
 				}
+				linked := !c.d2.down && !c.d2.older && !c.d2.frozen
+				if got, want := h.receiver.Senders()["d1"], (Peer{Serves: linked, Works: linked && !c.broken}); got != want || l.Works("d2") != want.Works {
+					t.Errorf("d2 was told %+v, want %+v", got, want)
+				}
 				l.do(func() {
 					if (l.captured != nil) != c.captures || (l.nudges == 0) != c.sync.NoPrompt || l.nudges > 15 {
 						t.Errorf("capturing: %t; %d nudges without traffic", l.captured != nil, l.nudges)

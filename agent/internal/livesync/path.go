@@ -66,6 +66,14 @@ func (p *path) confirm(probe uint64, sent, now time.Time, multicast bool) {
 	}
 }
 
+// works reports whether records reach the director now, as far as that can be known without probes.
+func (p *path) works(o origin, now time.Time) bool {
+	if o.probes() {
+		return p.linked && now.Sub(p.confirmed) <= deafAfter
+	}
+	return p.linked && now.Sub(p.beaten) <= deafAfter && (o.capturing == nil || !p.streams(o, now))
+}
+
 // status describes the path.
 func (p *path) status(o origin, now time.Time) api.SyncPath {
 	s := api.SyncPath{Transport: string(ipvs.SyncMulticast), Dropped: p.dropped}

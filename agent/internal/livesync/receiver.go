@@ -48,6 +48,7 @@ type caller struct {
 	sender  uint16
 	heard   chan confirmation
 	last    map[kind]uint8         // the last confirmations; Receiver.mu guards it
+	flags   atomic.Uint32          // of its last beat
 	refusal atomic.Pointer[string] // why its messages cannot be used; nil = they can
 }
 
@@ -67,6 +68,24 @@ func (r *Receiver) Heard(within time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return time.Since(r.heard) <= within
+}
+
+// A Peer is what the Sender of another director last said.
+type Peer struct {
+	Serves bool // that director serves a group
+	Works  bool // its records reach this host
+}
+
+// Senders returns the Senders that are linked, by id.
+func (r *Receiver) Senders() map[string]Peer {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	peers := make(map[string]Peer, len(r.callers))
+	for id, c := range r.callers {
+		flags := c.flags.Load()
+		peers[id] = Peer{Serves: flags&flagServes != 0, Works: flags&flagWorks != 0}
+	}
+	return peers
 }
 
 // Serve serves the link from the member with the id from, until it fails or ctx ends.
@@ -121,6 +140,9 @@ func (r *Receiver) receive(ctx context.Context, c *caller, w *wire) error {
 		case k == kindGap:
 			r.lost()
 		case k == kindBeat:
+			if len(content) > 0 {
+				c.flags.Store(uint32(content[0]))
+			}
 			c.note(r.feed(ctx, nil))
 		case k == kindMessage && len(content) > 0:
 			if err := r.feed(ctx, content); c.note(err) {

@@ -27,6 +27,7 @@ type Config struct {
 	Node    Node
 	Master  func() ipvs.Daemon // the running daemon, as the kernel lists it; zero = none
 	Table   func() ipvs.Table
+	Serves  func() bool            // this director serves a group
 	Changed func() <-chan struct{} // returns a channel that is closed when Master or Table may have changed
 }
 
@@ -71,8 +72,13 @@ func (s *Sender) origin() origin {
 	return o
 }
 
+// Works reports whether records reach the director with that id.
+func (s *Sender) Works(id string) bool { return s.works(id, false) }
+
 // CanFlush reports whether the director with that id is likely to confirm a Flush.
-func (s *Sender) CanFlush(id string) bool {
+func (s *Sender) CanFlush(id string) bool { return s.works(id, true) }
+
+func (s *Sender) works(id string, confirms bool) bool {
 	current := s.session.Load()
 	if current == nil {
 		return false
@@ -80,7 +86,7 @@ func (s *Sender) CanFlush(id string) bool {
 	current.mu.Lock()
 	defer current.mu.Unlock()
 	l := current.links[id]
-	return l != nil && l.path.linked && current.ordered && current.origin.probes() && time.Since(l.path.confirmed) <= deafAfter
+	return l != nil && l.path.works(current.origin, time.Now()) && (!confirms || current.ordered && current.origin.probes())
 }
 
 // Flush makes the daemon send all records that it holds. It reports whether the director with that id has confirmed

@@ -18,6 +18,7 @@ const nudgeEvery = 50 * time.Millisecond
 type session struct {
 	kernel Kernel
 	node   Node
+	serves func() bool
 	sender uint16        // in the tokens
 	urgent chan struct{} // asks for a probe at once
 	work   sync.WaitGroup
@@ -49,7 +50,7 @@ type capture struct {
 
 func newSession(c Config, o origin) *session {
 	return &session{
-		kernel: c.Kernel, node: c.Node, origin: o, sender: uint16(rand.Uint32()), urgent: make(chan struct{}, 1), links: map[string]*link{},
+		kernel: c.Kernel, node: c.Node, serves: c.Serves, origin: o, sender: uint16(rand.Uint32()), urgent: make(chan struct{}, 1), links: map[string]*link{},
 	}
 }
 

@@ -21,3 +21,7 @@ const (
 // ConnectionStream is the stream between agents that carries all connections of the active director. See
 // conns.Write.
 const ConnectionStream = "connections"
+
+// GroupStream is like ConnectionStream, but carries the connections of groups, which that one leaves out. Any director
+// answers it.
+const GroupStream = "group-connections"

@@ -1,0 +1,152 @@
+package anycast
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+)
+
+// renew is the time between two rounds. Each renews the served addresses, and repairs what other programs have changed.
+const renew = time.Second
+
+// Status says where the host has the addresses. Nobody writes to the memory that it refers to.
+type Status struct {
+	On     map[netip.Addr]string // the best interface that has each
+	Faults []fault.Fault
+}
+
+// Serves reports whether any address is served.
+func (s Status) Serves() bool {
+	for _, on := range s.On {
+		if on == Serve {
+			return true
+		}
+	}
+	return false
+}
+
+// A Keeper makes the interfaces match the newest wishes. Run is their only writer. The other methods are safe for
+// concurrent use, and do not block.
+type Keeper struct {
+	network network
+	allow   []netip.Prefix
+	log     *slog.Logger
+	wake    notify.Ping
+
+	mu      sync.Mutex
+	known   bool // Set has been called
+	wishes  []Wish
+	until   time.Duration
+	status  Status
+	changed notify.Change // of status
+}
+
+// New returns a Keeper for this host, which takes only addresses within allow.
+func New(allow []netip.Prefix, log *slog.Logger) *Keeper {
+	return &Keeper{network: &kernel{}, allow: allow, log: log, wake: notify.NewPing()}
+}
+
+// Set replaces the wishes, which the caller must not modify afterwards. Nothing is served after until, a time since boot.
+// Before the first Set, the addresses of an earlier agent stay in reserve.
+func (k *Keeper) Set(wishes []Wish, until time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.known || !slices.Equal(wishes, k.wishes) {
+		k.wake.Send()
+	}
+	k.known, k.wishes, k.until = true, wishes, until
+}
+
+// Status returns the result of the last round.
+func (k *Keeper) Status() Status {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.status
+}
+
+// Changed returns a channel that is closed when Status changes. To miss no change, call it first.
+func (k *Keeper) Changed() <-chan struct{} { return k.changed.Next() }
+
+// Run works until ctx ends, and leaves the addresses in reserve. It returns nil.
+func (k *Keeper) Run(ctx context.Context) error {
+	k.withdraw() // a crashed agent's
+	defer k.withdraw()
+	for again := (<-chan time.Time)(nil); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-k.wake:
+		case <-again:
+		}
+		if again = nil; k.round() {
+			again = time.After(renew)
+		}
+	}
+}
+
+func (k *Keeper) withdraw() {
+	if err := stopServing(k.network); err != nil {
+		k.log.Warn("routers may prefer this host for a few more seconds", "error", err)
+	}
+}
+
+// round makes the host match the wishes. It reports whether there is anything to look after.
+func (k *Keeper) round() (busy bool) {
+	k.mu.Lock()
+	wishes, serves, before := k.wishes, boottime.Now() < k.until, k.status
+	k.mu.Unlock()
+	s := Status{On: before.On}
+	if h, err := k.network.read(); err != nil {
+		s.Faults = []fault.Fault{{Code: fault.Anycast, Object: "groups", Message: err.Error(), Remedy: "see the agent's log; the agent tries again"}}
+	} else {
+		s = k.apply(h, makePlan(h, wishes, k.allow, serves))
+	}
+	fresh := fault.Date(s.Faults, before.Faults, time.Now())
+	if len(fresh) > 0 {
+		k.log.Warn("cannot announce an address of a group", "object", fresh[0].Object, "error", fresh[0].Message, "count", len(fresh))
+	}
+	if len(fresh) > 0 || len(s.Faults) != len(before.Faults) || !maps.Equal(s.On, before.On) {
+		k.mu.Lock()
+		k.status = s
+		k.mu.Unlock()
+		k.changed.Tell()
+	}
+	return len(wishes)+len(s.On)+len(s.Faults) > 0
+}
+
+// apply carries out p on h.
+func (k *Keeper) apply(h host, p plan) Status {
+	s := Status{On: map[netip.Addr]string{}, Faults: p.refused}
+	change := func(at place, err error, present bool) {
+		if err == nil {
+			h.places[at] = present
+			return
+		}
+		s.Faults = append(s.Faults, fault.Fault{
+			Code: fault.Anycast, Object: "vip " + at.addr.String(), Message: err.Error(),
+			Remedy: "the agent needs CAP_NET_ADMIN and the module dummy, and for IPv6 the sysctl disable_ipv6 at 0",
+		})
+	}
+	for _, at := range p.add {
+		change(at, k.network.add(at), true)
+	}
+	for _, at := range p.remove {
+		change(at, k.network.remove(at), false)
+	}
+	for _, on := range []string{Hidden, Reserve, Serve} {
+		for at, present := range h.places {
+			if present && at.on == on {
+				s.On[at.addr] = on
+			}
+		}
+	}
+	return s
+}

@@ -1,0 +1,105 @@
+// Package anycast tells this host's routing daemon, such as BIRD or FRR, which addresses of groups to announce.
+//
+// The signal is an address on one of three interfaces, because addresses can expire and IPv4 routes cannot. There is no
+// lease, fence or ARP: any number of directors may accept the same address.
+package anycast
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// The interfaces. An address that is served is also on one of the other two, so that the host still accepts its
+// packets while the routers change their paths.
+const (
+	Serve   = "ipvs-serve"   // announce it; the address expires unless the agent renews it
+	Reserve = "ipvs-reserve" // announce it as a last resort; the address outlives the agent
+	Hidden  = "ipvs-hidden"  // do not announce it; local programs can still bind it
+)
+
+var interfaces = []string{Reserve, Hidden, Serve}
+
+// A Wish says what this host must do with an address.
+type Wish struct {
+	Addr    netip.Addr
+	Serve   bool
+	Reserve bool // false: it is hidden when it is not served
+	// Waits means that the kernel may lack the address's services. The address stays if the host has it, but is not added.
+	Waits bool
+}
+
+// A place is an address on one of the interfaces.
+type place struct {
+	on   string
+	addr netip.Addr
+}
+
+// A host is what a Keeper has read from the kernel.
+type host struct {
+	places  map[place]bool
+	subnets []subnet // of other interfaces
+}
+
+type subnet struct {
+	prefix netip.Prefix
+	on     string
+}
+
+// A plan is the way from a host to the wishes. The additions come first, so that no packet is refused in between.
+type plan struct {
+	add, remove []place // add includes the served addresses that must be renewed
+	refused     []fault.Fault
+}
+
+// makePlan returns the changes that h needs. Without serves, no address is served.
+func makePlan(h host, wishes []Wish, allow []netip.Prefix, serves bool) (p plan) {
+	wanted := map[place]bool{}
+	for _, w := range wishes {
+		if f := refuse(h, w.Addr, allow); f != nil {
+			p.refused = append(p.refused, *f)
+			continue
+		}
+		if w.Waits && !h.places[place{Reserve, w.Addr}] && !h.places[place{Hidden, w.Addr}] {
+			continue
+		}
+		base := place{Hidden, w.Addr}
+		if w.Reserve {
+			base.on = Reserve
+		}
+		if wanted[base] = true; !h.places[base] {
+			p.add = append(p.add, base)
+		}
+		if served := (place{Serve, w.Addr}); w.Serve && serves {
+			wanted[served] = true
+			p.add = append(p.add, served)
+		}
+	}
+	for at := range h.places {
+		if !wanted[at] {
+			p.remove = append(p.remove, at)
+		}
+	}
+	// The served ones first: the routers should leave before the host stops accepting.
+	slices.SortFunc(p.remove, func(a, b place) int { return slices.Index(interfaces, b.on) - slices.Index(interfaces, a.on) })
+	return p
+}
+
+// refuse returns why this host must not have an address, or nil.
+func refuse(h host, a netip.Addr, allow []netip.Prefix) *fault.Fault {
+	f := &fault.Fault{Code: fault.Anycast, Object: "vip " + a.String()}
+	if !slices.ContainsFunc(allow, func(p netip.Prefix) bool { return p.Contains(a) }) {
+		f.Message, f.Remedy = "not announced: it is outside vip.allow", "add its network to vip.allow in the configuration, and restart the agent"
+		return f
+	}
+	for _, s := range h.subnets {
+		if s.prefix.Contains(a) { // all directors would answer ARP for it
+			f.Message = fmt.Sprintf("not announced: it is in the subnet %s of %s", s.prefix, s.on)
+			f.Remedy = "choose an address that only routers lead to, or list it under vips"
+			return f
+		}
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package connsync
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// linkTime is how long a director waits for the links of another that is reachable, but has not said that it serves.
+// That one may have no working kernel.
+const linkTime = 5 * time.Second
+
+// A partner is another reachable director, as sync sees it.
+type partner struct {
+	id, name string
+	serves   bool // a group, by its own word
+	linked   bool // records travel in both directions
+}
+
+// warmth decides when a director may begin to serve groups: the records of all serving directors arrive, its own reach
+// them, and a comparison that began after that has finished. It does no I/O and reads no clock. Times are since boot.
+type warmth struct {
+	began    time.Duration   // when the director last had to start over
+	linked   time.Duration   // since when the links have worked; 0 = they do not
+	compared map[string]bool // since then, by id
+	failing  bool            // the last comparison has failed
+	warm     bool
+	waits    string // why not
+}
+
+// step returns the partner to compare with next, if that is what the director waits for. Once warm, it stays so.
+func (w *warmth) step(now time.Duration, partners []partner) (compare string) {
+	if w.warm {
+		return ""
+	}
+	for _, p := range partners {
+		if !p.linked && (p.serves || now-w.began < linkTime) {
+			w.linked, w.waits = 0, "connection sync with "+p.name+" does not work yet"
+			return ""
+		}
+	}
+	if w.linked == 0 {
+		w.linked, w.compared, w.failing = now, map[string]bool{}, false
+	}
+	// A serving director knows all connections. Without one, each reserve may have some of its own.
+	var lacking []partner
+	for _, p := range partners {
+		if p.serves && w.compared[p.id] {
+			w.warm = true
+		} else if p.linked && !w.compared[p.id] {
+			lacking = append(lacking, p)
+		}
+	}
+	patience := proofTime
+	if w.failing {
+		patience = warmUp
+	}
+	if w.warm = w.warm || len(lacking) == 0 || now-w.linked >= patience; w.warm {
+		w.waits = ""
+		return ""
+	}
+	next := lacking[max(slices.IndexFunc(lacking, func(p partner) bool { return p.serves }), 0)]
+	w.waits = "copying the connections of " + next.name
+	return next.id
+}
+
+// note records the result of a comparison that step has asked for.
+func (w *warmth) note(id string, proven, failed bool) {
+	w.compared[id], w.failing = proven, failed
+}
+
+// after returns the linked partner that follows the one with that id, or "" if there is none.
+func after(partners []partner, id string) string {
+	linked := slices.DeleteFunc(slices.Clone(partners), func(p partner) bool { return !p.linked })
+	if len(linked) == 0 {
+		return ""
+	}
+	slices.SortFunc(linked, func(a, b partner) int { return cmp.Compare(a.id, b.id) })
+	return linked[max(slices.IndexFunc(linked, func(p partner) bool { return p.id > id }), 0)].id
+}

@@ -1,0 +1,224 @@
+package director
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+)
+
+const (
+	// minTouch is how long a director serves groups without word from a leader, unless elections take longer. Its table
+	// and its connections may be stale after that.
+	minTouch = 3 * time.Second
+	// leaveTime is how long a stopping agent still syncs after it has stopped serving, while the routers change their paths.
+	leaveTime = time.Second
+)
+
+// Announcer is the part of *anycast.Keeper that a Director uses.
+type Announcer interface {
+	Set(wishes []anycast.Wish, until time.Duration)
+	Status() anycast.Status
+	Changed() <-chan struct{}
+}
+
+// An offer is what decides which addresses of groups this director announces.
+type offer struct {
+	obstacle string                         // why it serves none; "" = nothing
+	active   bool                           // it is the active director
+	waits    bool                           // the kernel may lack the services of new addresses
+	down     map[netip.Addr]ipvs.ServiceKey // a service that is down, by address
+}
+
+// wish returns what the host must do with an address of g, and why it must not serve it.
+func (o offer) wish(g ipvs.Group, a netip.Addr) (w anycast.Wish, reason string) {
+	switch service, down := o.down[a]; {
+	case o.obstacle != "":
+		reason = o.obstacle
+	case g.NoFallback && down: // so that another site takes over
+		reason = service.String() + " is down"
+	case g.ServeOne && !o.active:
+		reason = "only the active director serves (serve: one)"
+	}
+	return anycast.Wish{Addr: a, Serve: reason == "", Reserve: !g.NoFallback, Waits: o.waits}, reason
+}
+
+// status describes g on a host.
+func (o offer) status(g ipvs.Group, host anycast.Status) api.GroupStatus {
+	s := api.GroupStatus{Name: g.Name, State: api.GroupWithdrawn}
+	for _, a := range g.VIPs {
+		if host.On[a] == anycast.Serve {
+			s.State = api.GroupServing
+			continue
+		}
+		if host.On[a] == anycast.Reserve && s.State != api.GroupServing {
+			s.State = api.GroupReserve
+		}
+		if s.Reason != "" {
+			continue
+		}
+		_, s.Reason = o.wish(g, a)
+		if i := slices.IndexFunc(host.Faults, func(f fault.Fault) bool { return f.Object == "vip "+a.String() }); i >= 0 {
+			s.Reason = sentence(host.Faults[i])
+		}
+		s.Reason = cmp.Or(s.Reason, "about to serve")
+	}
+	return s
+}
+
+// groupObstacle returns the most serious fault that keeps this director from serving groups, or "". Those of the VIPs
+// that the active director holds do not, and groups have a warmth of their own.
+func (h eligibility) groupObstacle() string {
+	if bar := h.bar(); bar != nil {
+		return sentence(*bar)
+	}
+	var worst fault.Class
+	var reason string
+	for _, f := range h.faults() {
+		if class := f.Class(h.now, h.active) &^ (fault.ClassNoVIPs | fault.ClassLinkDown | fault.ClassNotSynced); class > worst {
+			worst, reason = class, sentence(f)
+		}
+	}
+	return reason
+}
+
+// groupState is the follow loop's memory of the groups.
+type groupState struct {
+	groups     ipvs.Groups // of the last table given to the converge loop
+	revision   uint64      // of the first table with these groups
+	number     uint64      // of that value; see reconcile.Loop.Set
+	programmed bool        // the kernel has that table
+	told       map[string]string
+}
+
+// give notes a value that the converge loop has got.
+func (s *groupState) give(d reconcile.Desired, number uint64) {
+	if !d.Table.Groups().Equal(s.groups) {
+		s.groups, s.revision, s.number, s.programmed = d.Table.Groups(), d.Revision, number, false
+	}
+}
+
+// waits reports whether the kernel may still lack the table, or as much of it as it accepts.
+func (s *groupState) waits(k reconcile.Status) bool {
+	partly := k.Seen >= s.number && k.ErrorCount > 0 &&
+		!slices.ContainsFunc(k.Errors, func(f fault.Fault) bool { return f.Code.Rule().Class == fault.ClassNotServing })
+	s.programmed = s.programmed || len(s.groups) == 0 || !k.LastFull.IsZero() && (k.AppliedRevision >= s.revision || partly)
+	return !s.programmed
+}
+
+// announce brings the announcer up to date, and reports whether this director serves a group.
+func (f *follower) announce(state cluster.State) (serves bool) {
+	if f.announcer == nil {
+		return false
+	}
+	groups := f.group.groups
+	if len(groups) == 0 {
+		f.announcer.Set(nil, 0)
+		f.publishGroups(nil)
+		return false
+	}
+	touch := max(minTouch, 2*f.cfg.Cluster.Timings().Election)
+	o := f.offer(state.Holds || state.LeaderAge >= 0 && state.LeaderAge < touch)
+	var wishes []anycast.Wish
+	var list []api.GroupStatus
+	host := f.announcer.Status()
+	for _, g := range groups {
+		for _, a := range g.VIPs {
+			w, _ := o.wish(g, a)
+			wishes = append(wishes, w)
+		}
+		list = append(list, o.status(g, host))
+	}
+	f.announcer.Set(wishes, boottime.Now()+minTouch) // in case this loop hangs
+	f.publishGroups(list)
+	return host.Serves()
+}
+
+// offer gathers the input for the wishes.
+func (f *follower) offer(inTouch bool) offer {
+	h := f.eligibility(f.next)
+	o := offer{obstacle: h.groupObstacle(), active: f.next.Active, waits: f.group.waits(h.kernel)}
+	warm, waits := f.connections.Warm(inTouch)
+	switch {
+	case f.leaving.Load():
+		o.obstacle = "the agent is stopping"
+	case !inTouch:
+		o.obstacle = "no leader is heard"
+	case o.obstacle == "" && !warm:
+		o.obstacle = waits
+	}
+	if slices.ContainsFunc(f.group.groups, func(g ipvs.Group) bool { return g.NoFallback }) {
+		o.down = map[netip.Addr]ipvs.ServiceKey{}
+		for v := range f.replica.State().Effective().Verdicts().All() { // the log's, so that all directors agree
+			if v.Down {
+				o.down[v.Key.Addr] = v.Key
+			}
+		}
+	}
+	return o
+}
+
+// publishGroups publishes the state of the groups, and adds an event for those whose state has changed.
+func (f *follower) publishGroups(list []api.GroupStatus) {
+	if len(list) == 0 && len(f.group.told) == 0 {
+		return
+	}
+	f.groups.Store(&list)
+	before := f.group.told
+	f.group.told = make(map[string]string, len(list))
+	changed := map[string][]api.GroupStatus{}
+	for _, g := range list {
+		if f.group.told[g.Name] = g.State; g.State != cmp.Or(before[g.Name], api.GroupWithdrawn) {
+			changed[g.State] = append(changed[g.State], g)
+		}
+	}
+	for state, kind := range map[string]string{api.GroupServing: events.Serving, api.GroupReserve: events.Reserve, api.GroupWithdrawn: events.Withdrawn} {
+		if groups := changed[state]; len(groups) > 0 {
+			cause := "group " + reply.AndMore(groups[0].Name, len(groups))
+			if groups[0].Reason != "" {
+				cause += ": " + groups[0].Reason
+			}
+			f.events.Add(api.Event{Kind: kind, Cause: cause})
+		}
+	}
+}
+
+// reportGroups adds the groups to status, and returns their faults, one for each cause.
+func (d *Director) reportGroups(status *api.NodeStatus) (faults []fault.Fault) {
+	if list := d.groups.Load(); list != nil {
+		status.Groups = *list
+	}
+	if d.announcer == nil {
+		return nil
+	}
+	for _, g := range grouped(d.announcer.Status().Faults, func(f fault.Fault) string { return f.Message }) {
+		g.Object = reply.AndMore(g.Object, g.count)
+		faults = append(faults, g.Fault)
+	}
+	return faults
+}
+
+// LeaveGroups makes this director stop serving groups for good. If it has served any, LeaveGroups returns when the
+// routers have had time to notice. The agent must keep syncing until then.
+func (d *Director) LeaveGroups(ctx context.Context) {
+	d.leaving.Store(true)
+	d.wake.Tell()
+	if d.announcer == nil || !d.announcer.Status().Serves() {
+		return
+	}
+	select {
+	case <-time.After(leaveTime):
+	case <-ctx.Done():
+	}
+}
