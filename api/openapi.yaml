@@ -1000,16 +1000,18 @@ components:
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
     VIPChange:
       type: object
-      description: The virtual addresses that a change adds and removes. Missing when there are none.
+      description: The virtual addresses that a change adds, removes and moves. Missing when there are none.
       properties:
         added: {type: array, items: {type: string}}
         removed: {type: array, items: {type: string}}
+        grouped: {type: array, items: {type: string}, description: "They move from the active director to an anycast group."}
+        ungrouped: {type: array, items: {type: string}, description: "They move from an anycast group to the active director."}
     Warning:
       type: object
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, no-server, mixed-forward, odd-check or odd-sync. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, no-server, mixed-forward, odd-check, odd-sync, no-anycast or odd-anycast. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:

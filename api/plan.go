@@ -31,10 +31,13 @@ type Plan struct {
 	Alone    string     `json:"alone,omitempty"` // the half of a pair that serves alone; see OnAlone
 }
 
-// VIPChange lists the virtual addresses that a change adds and removes, sorted.
+// VIPChange lists the virtual addresses that a change adds, removes and moves, sorted.
 type VIPChange struct {
 	Added   []netip.Addr `json:"added,omitempty"`
 	Removed []netip.Addr `json:"removed,omitempty"`
+
+	Grouped   []netip.Addr `json:"grouped,omitempty"`   // they move from the active director to an anycast group
+	Ungrouped []netip.Addr `json:"ungrouped,omitempty"` // they move the other way
 }
 
 // Warning is a way in which a change may stop traffic.

@@ -30,7 +30,7 @@ func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Ta
 		return plan, err
 	}
 	plan = impact.Of(tableOnly{have}, tableOnly{want})
-	if !have.Equal(want) && have.Checked() || len(impact.Ask(have, want, false).VIPs()) > 0 {
+	if !have.Equal(want) && have.Checked() || !impact.Ask(have, want, false).Empty() {
 		plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.Unchecked, Message: "new VIPs and the health of servers were not checked: " + reason})
 	}
 	return plan, nil
@@ -61,9 +61,9 @@ func needsForce(p api.Plan) bool {
 }
 
 // withVIPs adds the VIPs to the summary of a change. An added VIP is named only if no service explains it, or if
-// another one goes.
+// another one goes or moves.
 func withVIPs(text string, d *ipvs.Difference, c *api.VIPChange) string {
-	if c == nil || len(c.Removed) == 0 && d != nil && d.Added > 0 {
+	if c == nil || len(c.Removed)+len(c.Grouped)+len(c.Ungrouped) == 0 && d != nil && d.Added > 0 {
 		return text
 	}
 	return text + "; " + impact.Describe(c)

@@ -20,14 +20,17 @@ type Question struct {
 	Changed []ipvs.VIP `json:"changed,omitempty"`
 	Kept    []ipvs.VIP `json:"kept,omitempty"`
 
-	listed  bool         // the table lists its VIPs
-	omitted []ipvs.VIP   // added or changed, but beyond maxExamined
-	routed  []netip.Addr // those of Changed whose traffic depends on routes or rules so far
+	Anycast AnycastQuestion `json:"anycast,omitzero"`
+
+	listed    bool         // the table lists its VIPs
+	omitted   []ipvs.VIP   // added or changed, but beyond maxExamined
+	routed    []netip.Addr // those of Changed whose traffic depends on routes or rules so far
+	ungrouped []netip.Addr // those of Added that are in a group so far
 }
 
 // Ask returns the question about the VIPs that a change adds or alters and, if all is set, about the others too.
 func Ask(before, after ipvs.Table, all bool) Question {
-	q := Question{listed: after.ListsVIPs()}
+	q := Question{listed: after.ListsVIPs(), Anycast: askAnycast(before, after, all)}
 	if !all && before.SameVIPs(after) {
 		return q
 	}
@@ -47,13 +50,21 @@ func Ask(before, after ipvs.Table, all bool) Question {
 			}
 		default:
 			q.Added = append(q.Added, v)
+			if before.GroupOf(v.Prefix.Addr()) != nil {
+				q.ungrouped = append(q.ungrouped, v.Prefix.Addr())
+			}
 		}
 	}
 	q.Kept = q.Kept[:min(len(q.Kept), maxExamined-len(q.Added)-len(q.Changed))]
 	return q
 }
 
-// VIPs returns all VIPs of q, the kept ones last.
+// Empty reports whether there is nothing to ask.
+func (q Question) Empty() bool {
+	return len(q.VIPs())+len(q.Anycast.VIPs())+len(q.Anycast.Servers) == 0
+}
+
+// VIPs returns the VIPs of q that are in no group, the kept ones last.
 func (q Question) VIPs() []ipvs.VIP { return slices.Concat(q.Added, q.Changed, q.Kept) }
 
 // An Answer has the findings of one director. It can take the VIPs that are missing.
@@ -71,6 +82,9 @@ type Finding struct {
 	Subnet   string     `json:"subnet,omitempty"`   // why it does not fit the director's subnets
 	Diverts  string     `json:"diverts,omitempty"`  // which route or rule would catch the cluster's packets
 	Absent   netip.Addr `json:"absent,omitzero"`    // a next hop that does not answer
+
+	Unsuited bool `json:"unsuited,omitempty"` // with Obstacle: anycast would do harm on this director
+	Server   bool `json:"server,omitempty"`   // the director has the address, which is among AnycastQuestion.Servers
 }
 
 // A Member is a node of the cluster with its answer. A witness has neither Answer nor Silent.
@@ -89,12 +103,16 @@ func (q Question) Judge(members []Member) []api.Warning {
 		warn := func(code string, blocks bool, format string, args ...any) {
 			w.add(a, api.Warning{Code: code, Blocks: blocks, Message: fmt.Sprintf(format, args...)})
 		}
+		ungrouped := slices.Contains(q.ungrouped, a)
 		t := count(a, members)
+		if ungrouped {
+			t = count(a, withoutGroup(a, members))
+		}
 		// With auto, a service may well be on an address that something else provides.
-		wanted := q.listed || t.abstaining < len(t.unable)
+		wanted := q.listed || ungrouped || t.abstaining < len(t.unable)
 		switch {
 		case fresh && t.owner != "" && (t.able > 0 || q.listed):
-			warn(NodeAddress, true, "this is the own address of %s, which would be cut off; choose a free address", t.owner)
+			warn(NodeAddress, true, ownAddress, t.owner)
 		case t.able == 0 && len(t.unable) > 0 && len(t.present) == 0 && wanted && (fresh || len(t.silent) == 0):
 			warn(NoDirector, fresh, "no director can take the address (%s)", t.unable)
 		case !fresh || len(t.unable) == 0:
@@ -129,18 +147,36 @@ func (q Question) Judge(members []Member) []api.Warning {
 	for _, v := range q.omitted {
 		w.add(v.Prefix.Addr(), api.Warning{Code: Unchecked, Message: fmt.Sprintf("not checked, because the limit is %d for one change; see ipvs-ha status", maxExamined)})
 	}
-	return w.list("VIP")
+	q.Anycast.judge(&w, members)
+	return append(w.list("VIP"), q.Anycast.judgeServers(members)...)
+}
+
+const ownAddress = "this is the own address of %s, which would be cut off; choose a free address"
+
+// withoutGroup returns the findings about a for the time when the directors have removed it from the interfaces of its
+// group. Until then it looks like the address of another program.
+func withoutGroup(a netip.Addr, members []Member) []Member {
+	members = slices.Clone(members)
+	for i, m := range members {
+		if f := m.Answer[a]; f.Present {
+			if f.Present = false; !f.Abstains {
+				f.Obstacle = ""
+			}
+			members[i].Answer = Answer{a: f}
+		}
+	}
+	return members
 }
 
 // A tally combines the findings of all members about one VIP.
 type tally struct {
-	able, abstaining         int
-	routing                  int // those of able that accept its routes and rules
-	unable, silent, unrouted reasons
-	diverted, odd            reasons
-	absent                   []netip.Addr
-	present                  []string
-	owner, rival             string
+	able, abstaining, unsuited int
+	routing                    int // those of able that accept its routes and rules
+	unable, silent, unrouted   reasons
+	diverted, odd              reasons
+	absent                     []netip.Addr
+	present                    []string
+	owner, rival               string
 }
 
 func count(a netip.Addr, members []Member) (t tally) {
@@ -162,6 +198,9 @@ func count(a netip.Addr, members []Member) (t tally) {
 		}
 		if f.Abstains {
 			t.abstaining++
+		}
+		if f.Unsuited {
+			t.unsuited++
 		}
 		if f.Obstacle == "" && m.Answer != nil {
 			t.able++

@@ -15,7 +15,7 @@ func OfBackup(b *fsm.Backup) api.BackupInfo {
 	s := b.State
 	return api.BackupInfo{
 		Cluster: b.Cluster, Node: b.Node, Time: b.Time, Revision: s.Revision(), Services: s.Table().Len(),
-		VIPCount: len(s.Table().VIPs()), Drains: len(s.Effective().Drains().List()), Tokens: len(s.Tokens()),
+		VIPCount: len(s.Table().AllVIPs()), Drains: len(s.Effective().Drains().List()), Tokens: len(s.Tokens()),
 	}
 }
 

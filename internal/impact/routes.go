@@ -16,7 +16,7 @@ func lostRoutes(before, after ipvs.Table) []api.Warning {
 		return nil
 	}
 	var w warnings
-	has := after.VIPs()
+	has := after.AllVIPs()
 	routes, selected := map[uint32][]netip.Prefix{}, map[uint32]bool{} // by table
 	for _, v := range has {
 		for _, r := range v.Routes.Items() {

@@ -35,7 +35,7 @@ func Of(before, after State) api.Plan {
 			}
 		} else if next.ListsVIPs() && want.Key.FWMark == 0 && !bool(want.NoVIP) {
 			if listed == nil {
-				listed = next.VIPs()
+				listed = next.AllVIPs()
 			}
 			_, found := find(listed, want.Key.Addr)
 			unserved = !found && len(listed) > 0 // an empty list leaves all addresses to another program
@@ -58,6 +58,7 @@ func Of(before, after State) api.Plan {
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)
 	plan.Warnings = append(plan.Warnings, oddSync(old, next)...)
+	plan.Warnings = append(plan.Warnings, oddAnycast(old, next)...)
 	return plan
 }
 

@@ -11,14 +11,23 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// VIPs returns the addresses that only one of the tables has, or nil if there are none.
+// VIPs returns the addresses that only one of the tables has, and those that enter or leave the groups, or nil if there are none.
 func VIPs(before, after ipvs.Table) *api.VIPChange {
 	if before.SameVIPs(after) {
 		return nil
 	}
-	had, has := before.VIPs(), after.VIPs()
+	had, has := before.AllVIPs(), after.AllVIPs()
 	c := api.VIPChange{Added: missing(has, had), Removed: missing(had, has)}
-	if len(c.Added)+len(c.Removed) == 0 {
+	for _, v := range has {
+		a := v.Prefix.Addr()
+		was, is := before.GroupOf(a) != nil, after.GroupOf(a) != nil
+		if _, stays := find(had, a); stays && is && !was {
+			c.Grouped = append(c.Grouped, a)
+		} else if was && !is {
+			c.Ungrouped = append(c.Ungrouped, a)
+		}
+	}
+	if len(c.Added)+len(c.Removed)+len(c.Grouped)+len(c.Ungrouped) == 0 {
 		return nil
 	}
 	return &c
@@ -33,7 +42,7 @@ func missing(these, in []ipvs.VIP) (list []netip.Addr) {
 	return list
 }
 
-// find searches a result of ipvs.Table.VIPs.
+// find searches a result of ipvs.Table.VIPs or AllVIPs.
 func find(vips []ipvs.VIP, a netip.Addr) (int, bool) {
 	return slices.BinarySearchFunc(vips, a, func(v ipvs.VIP, a netip.Addr) int { return v.Prefix.Addr().Compare(a) })
 }
@@ -46,6 +55,12 @@ func Describe(c *api.VIPChange) string {
 	}
 	if c != nil && len(c.Added) > 0 {
 		parts = append(parts, named("VIP", c.Added)+" added")
+	}
+	if c != nil && len(c.Grouped) > 0 {
+		parts = append(parts, named("VIP", c.Grouped)+" moved from the active director to an anycast group")
+	}
+	if c != nil && len(c.Ungrouped) > 0 {
+		parts = append(parts, named("VIP", c.Ungrouped)+" moved from an anycast group to the active director")
 	}
 	return strings.Join(parts, ", ")
 }

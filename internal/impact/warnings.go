@@ -26,6 +26,8 @@ const (
 	Diverts      = "diverts"       // a route or a rule catches the packets between the nodes
 	OddCheck     = "odd-check"     // a check is valid, but hardly does what was meant
 	OddSync      = "odd-sync"      // sync.transport defeats another setting
+	NoAnycast    = "no-anycast"    // a director is not suited for an anycast address or service
+	OddAnycast   = "odd-anycast"   // a service works badly on several directors at once
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
 )
 

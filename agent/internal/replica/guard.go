@@ -18,7 +18,7 @@ import (
 func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Plan, error) {
 	before := r.machine.State()
 	after, err := before.Preview(c)
-	// Most writes are edits that leave the VIPs alone. They cannot be refused here, and need not ask the leader.
+	// Most writes are edits that leave the VIPs alone. They need not ask the leader.
 	if err != nil || len(w.Changes) == 0 || !before.Table().SameVIPs(after.Table()) {
 		if behind := r.awaitCommitted(ctx); behind != nil && !errors.Is(err, ipvs.ErrInvalid) {
 			return api.Plan{}, reply.Problem(behind)
@@ -33,6 +33,9 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	}
 	if err != nil {
 		return api.Plan{}, reply.Problem(err)
+	}
+	if err := r.admitGroups(ctx, after); err != nil {
+		return api.Plan{}, err
 	}
 	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
 	var blocks []string
@@ -59,7 +62,7 @@ func limitVIPs(w api.Write, limit *fsm.LossLimit, before, after ipvs.Table) erro
 	switch {
 	case w.AllowDeletes != nil:
 		limit = &fsm.LossLimit{Services: *w.AllowDeletes}
-	case w.Rollback != nil && (len(after.VIPs()) == 0 || after.Len() == 0 && before.Len() > 0):
+	case w.Rollback != nil && (len(after.AllVIPs()) == 0 || after.Len() == 0 && before.Len() > 0):
 		limit = &fsm.LossLimit{}
 	case limit == nil:
 		return nil

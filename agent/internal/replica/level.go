@@ -15,18 +15,8 @@ import (
 // levels. The error names the members that do not support the level.
 func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) error {
 	level := c.Level()
-	if r.machine.State().Level() >= level {
-		return nil
-	}
-	// The state and the list of members may be stale.
-	if err := r.tryCatchUp(ctx); err != nil {
-		return reply.Problem(err)
-	}
-	if r.machine.State().Level() >= level {
-		return nil
-	}
-	if old := tooOld(r.node.State().Members, level); len(old) > 0 {
-		return api.NewProblem(api.Refused, "nothing was changed: this change uses features that need a newer release on every member:\n"+strings.Join(old, "\n"))
+	if err := r.checkMembers(ctx, level, "features that"); err != nil || r.machine.State().Level() >= level {
+		return err
 	}
 	_, _, err := r.commit(ctx, fsm.Command{ID: api.NewID(), By: c.By, Request: fsm.Raise(level)})
 	if err != nil {
@@ -34,6 +24,27 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) error {
 	}
 	r.log.Info("the cluster has a new level: its members can no longer return to an older release", "level", level)
 	return nil
+}
+
+// checkMembers returns an error unless the cluster has the level, or can be raised to it. what needs the level.
+func (r *Replica) checkMembers(ctx context.Context, level int, what string) error {
+	if r.machine.State().Level() >= level {
+		return nil
+	}
+	// The state and the list of members may be stale.
+	if err := r.tryCatchUp(ctx); err != nil {
+		return reply.Problem(err)
+	}
+	if old := tooOld(r.node.State().Members, level); len(old) > 0 && r.machine.State().Level() < level {
+		return api.NewProblem(api.Refused, "nothing was changed: this change uses "+what+" need a newer release on every member:\n"+strings.Join(old, "\n"))
+	}
+	return nil
+}
+
+// admitGroups refuses a state with groups while a member is too old for them. It comes before the directors are asked,
+// because an older one would ignore the question, and so seem to agree.
+func (r *Replica) admitGroups(ctx context.Context, s fsm.State) error {
+	return r.checkMembers(ctx, fsm.Command{Request: fsm.Replace{Groups: s.Table().Groups()}}.Level(), "groups, which")
 }
 
 // settleLimit enforces the limit of lost services here, and leaves it out of c, while a member may run

@@ -43,6 +43,9 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if err != nil {
 		return api.Plan{}, reply.Problem(err)
 	}
+	if err := r.admitGroups(ctx, after); err != nil {
+		return api.Plan{}, err
+	}
 	plan := r.foresee(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
 	plan.Alone = alone
 	return plan, nil
@@ -51,7 +54,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 // foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.
 func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool) api.Plan {
 	plan := impact.Of(before, after)
-	if q := impact.Ask(before.Table(), after.Table(), all); len(q.VIPs()) > 0 {
+	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
 		plan.Warnings = append(q.Judge(r.askDirectors(ctx, q)), plan.Warnings...)
 	}
 	return plan
