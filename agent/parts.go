@@ -80,6 +80,9 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.OnRepair = func(from string) {
 		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})
 	}
+	settings.OnSwap = func(in, out, why string) {
+		a.events.Add(api.Event{Kind: events.VoteMoved, Cause: in + " votes instead of " + out + ": " + why})
+	}
 	settings.Pair.Recovered = func(dead string) {
 		a.events.Add(api.Event{Kind: events.Recovered, Cause: "an operator declared " + dead + " dead; this node is the only member, and accepts changes"})
 	}

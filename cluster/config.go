@@ -77,6 +77,9 @@ type Config struct {
 	Replica Replica
 	// OnRepair is called after this node's state was replaced with that of the named member. May be nil.
 	OnRepair func(from string)
+	// OnSwap is called on the leader when the member named in has got the vote of the member named out, for the
+	// reason why. It must not block. May be nil.
+	OnSwap func(in, out, why string)
 	// Version names this node's release, for people. The other members see it as Member.Version.
 	Version string
 	// Requires is what this node requires of every director that serves; "": nothing. The cluster does not
@@ -112,6 +115,7 @@ type Config struct {
 	Logger *slog.Logger // nil discards
 
 	writeLimit time.Duration // 0: the constant writeLimit
+	lostAfter  time.Duration // 0: the constant lostAfter, or four elections if they take longer
 }
 
 // withDefaults validates c and returns it with defaults filled in.
@@ -183,6 +187,12 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.OnRepair == nil {
 		c.OnRepair = func(string) {}
+	}
+	if c.OnSwap == nil {
+		c.OnSwap = func(_, _, _ string) {}
+	}
+	if c.lostAfter == 0 {
+		c.lostAfter = max(lostAfter, 4*c.Profile.Election)
 	}
 	if c.OnGrant == nil {
 		c.OnGrant = func(time.Duration) {}

@@ -10,7 +10,8 @@
 //	peerMonitor  which nodes answer?            peers.go
 //	joiner       is this node a member?         join.go
 //	bootstrap    which nodes form a cluster?    bootstrap.go, bootstrapvote.go
-//	membership   who is a member, who votes?    members.go, admission.go
+//	membership   who is a member?               members.go, admission.go
+//	seating      which members vote?            seating.go; the rules are in seats.go
 //	leadership   which node should lead?        leadership.go
 //	proposer     what is committed?             propose.go
 //	forwarder    where is the leader?           forward.go
@@ -19,7 +20,7 @@
 //	saver        which snapshots may remain?    snapshots.go
 //	raftState    what does raft know?           raftstate.go
 //
-// Membership and leadership act only on the leader, in one goroutine (leaderloop.go).
+// Membership, seating and leadership act only on the leader, in one goroutine (leaderloop.go).
 //
 // # Goroutines
 //

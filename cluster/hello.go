@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
@@ -28,6 +29,8 @@ type hello struct {
 	Pending   []pendingNode  `json:"waiters,omitempty"` // set by the leader
 	// MemberCommitted is the highest Committed that each member has reported, by id.
 	MemberCommitted map[string]uint64 `json:"heard,omitempty"`
+	// Told is the fitness that a voter would report with a lease, in which improvements come late. Nil: use Fitness.
+	Told *Fitness `json:"told,omitempty"`
 	// Weighs means that the node's release knows Fitness.Weights.
 	Weighs bool `json:"weighs,omitempty"`
 	// Pair is PairConfig.Wanted. Paired means that the node follows the rules of a pair.
@@ -69,6 +72,9 @@ func (n *Node) hello() hello {
 		return h
 	}
 	h.Committed, h.LastIndex, h.Term, h.Fitness = r.CommitIndex(), r.LastIndex(), r.CurrentTerm(), n.fitness()
+	if n.cfg.Profile.Lease != 0 {
+		h.Told = new(readLease(n.lease, (*lease.Machine).Told))
+	}
 	if leader := n.raft.leader(); leader.ID != "" {
 		h.Leader = &leader
 	}

@@ -17,7 +17,7 @@ const (
 // A task runs on the leader loop.
 type task func(ctx context.Context)
 
-// runLeader is the leader loop. While this node leads, it promotes non-voters, transfers
+// runLeader is the leader loop. While this node leads, it decides who votes, transfers
 // leadership to a fitter director, and runs tasks one at a time. It acts on the current state,
 // not on events. A leadership change wakes it. If a wake-up is lost, it acts when the interval has
 // passed.
@@ -37,6 +37,7 @@ func (n *Node) runLeader(ctx context.Context) error {
 		timer.Reset(leaderInterval)
 		if !n.raft.isLeader() {
 			timer.Reset(followInterval)
+			n.seating.follow()
 			n.proposer.blockedSince.Store(nil)
 			continue
 		}
@@ -47,7 +48,7 @@ func (n *Node) runLeader(ctx context.Context) error {
 			n.proposer.blockedSince.Store(nil)
 		}
 		n.members.finishRecovery(ctx)
-		n.members.promote(ctx)
+		n.seating.adjust(ctx)
 		n.leadership.transferToFitter()
 		n.half.followOwner()
 	}

@@ -22,8 +22,9 @@ const byOperator = "an operator asked for it"
 type leadership struct {
 	*base
 	lease    *leaseRunner
-	failed   time.Time // when an automatic transfer last failed
-	failures int       // automatic transfers that have failed in a row
+	giveVote func(context.Context, entry) error // see seating.giveVote
+	failed   time.Time                          // when an automatic transfer last failed
+	failures int                                // automatic transfers that have failed in a row
 }
 
 // shortReason returns the most serious reason, and how many others there are. The full list could
@@ -152,8 +153,6 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string) ([]byte, err
 		return nil, err
 	case e.ID == l.id:
 		return []byte(l.id), checkFitness(hello{entry: e, Fitness: own}, own)
-	case s.Suffrage != raft.Voter:
-		return nil, fmt.Errorf("%w: %s is not a voter yet", ErrRefused, e.Name)
 	case e.Witness && (someDirector || !l.cfg.Witness):
 		return nil, fmt.Errorf("%w: %s is a witness, and a director is up", ErrRefused, e.Name)
 	}
@@ -168,6 +167,11 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string) ([]byte, err
 	}
 	if err := checkFitness(h, own); err != nil {
 		return nil, err
+	}
+	if s.Suffrage != raft.Voter {
+		if err := l.giveVote(ctx, e); err != nil {
+			return nil, err
+		}
 	}
 	return []byte(e.ID), l.transferTo(e, byOperator)
 }

@@ -9,14 +9,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
 // maxRemoved bounds membership.removed.
 const maxRemoved = 256
 
-// A membership decides, on the leader, which nodes are members and which members are voters.
+// A membership decides, on the leader, which nodes are members.
 // Only the leader loop calls the methods that change raft's configuration.
 type membership struct {
 	*base
@@ -27,37 +26,6 @@ type membership struct {
 
 	mu      sync.Mutex
 	pending map[string]pendingNode // by id
-}
-
-// promote promotes one caught-up non-voter to voter.
-func (m *membership) promote(ctx context.Context) {
-	if m.refuseThird() != "" {
-		return
-	}
-	for _, s := range m.raft.servers() {
-		if s.Suffrage != raft.Nonvoter {
-			continue
-		}
-		e := m.raft.member(s)
-		hctx, cancel := context.WithTimeout(ctx, askTimeout)
-		h, err := m.requests.hello(hctx, e.ID, e.Address)
-		cancel()
-		// A node below the level must have joined just before the level was raised.
-		if err != nil || !m.raft.caughtUp(h.LastIndex) || h.Level < m.cfg.MinLevel() {
-			continue
-		}
-		cctx, cancel := context.WithTimeout(ctx, changeTimeout+lease.SoleLease)
-		err = m.changeVoters(cctx, func(r *raft.Raft) raft.IndexFuture {
-			return r.AddVoter(s.ID, s.Address, 0, changeTimeout)
-		})
-		cancel()
-		if err != nil {
-			m.log.Warn("promotion to voter failed", "node", e.Name, "error", err)
-		} else {
-			m.log.Info("promoted to voter", "node", e.Name, "id", e.ID)
-		}
-		return
-	}
 }
 
 // remove serves methodRemove.
@@ -174,7 +142,7 @@ func (m *membership) removeServer(ctx context.Context, id raft.ServerID) error {
 	})
 }
 
-// checkQuorum refuses the removal of a voter unless a majority of the remaining voters
+// checkQuorum refuses the removal or demotion of a voter unless a majority of the remaining voters
 // answers. Raft counts votes by the new configuration at once, so the removal itself could
 // otherwise never be committed.
 func (m *membership) checkQuorum(ctx context.Context, removed raft.ServerID) error {

@@ -11,7 +11,7 @@ import (
 )
 
 // Transfer transfers leadership to the member with that name or id. If nameOrID is "", it
-// chooses the best director. It returns once that member leads. A witness is refused while a
+// chooses the best director. It returns once that member leads. A non-voter gets a vote first. A witness is refused while a
 // director could lead. Any member may call it. Errors match ErrNotFound, ErrRefused,
 // ErrNoLeader or ErrUnknown.
 func (n *Node) Transfer(ctx context.Context, nameOrID string) error {

@@ -56,7 +56,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 		forced := n.joiner.forced.Swap(false)
 		settled := n.joiner.settled()
 		waiting := ""
-		if !settled || forced {
+		if !settled || forced || !n.wasMember() { // a non-voter learns only from the leader's answer that it is a member for good
 			var err error
 			waiting, err = n.joiner.step(ctx, before, slices.Collect(maps.Values(answers)), n.peers.refused)
 			if err != nil {

@@ -29,6 +29,7 @@ const (
 	methodTransfer  = "transfer"   // name or id -> the new leader's id; to the leader
 	methodRemove    = "remove"     // name or id; to the leader
 	methodReplace   = "replace"    // name or id; to the leader
+	methodSwap      = "swap"       // swap; from the leader to the voters
 	methodDigests   = "digests"    // -> []Digest
 	methodRepair    = "repair"     // name or id of the member whose state the node adopts
 	methodCall      = "call"       // to the Config.Handler of the node
@@ -147,6 +148,8 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return n.lease.answerPoll(from.ID, request.Body)
 	case methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace:
 		return n.serveAsLeader(ctx, request.Method, request.Body)
+	case methodSwap:
+		return nil, n.seating.answerSwap(request.Body)
 	case methodDigests:
 		return n.auditor.answerDigests()
 	case methodRepair:

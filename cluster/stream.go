@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxAnswering = 8               // streams that a node sends at once
+	maxAnswering = 16              // streams that a node sends at once: all other directors may compare connections together
 	formerStream = 3 * time.Second // for the same caller's previous stream to end
 )
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/hostnet"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 )
@@ -175,11 +176,26 @@ func (s *setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 		}
 	}
 	n.Join = slices.Concat([]netip.Addr{own.Address}, others, n.Witness)
-	n.Expect = len(n.Join)
+	n.Expect = expected(n.Join, own.Address)
 	if err := q.ctx.Err(); err != nil {
 		return nodefiles.Node{}, errDeclined
 	}
 	return n, checkDifferent(n.Join)
+}
+
+// maxExpect is the highest cluster.expect.
+const maxExpect = 7
+
+// expected returns cluster.expect for the node at own, which is in join. Of a long list only the first nodes create
+// the cluster: if all could, they might create two.
+func expected(join []netip.Addr, own netip.Addr) int {
+	switch {
+	case len(join) <= maxExpect:
+		return len(join)
+	case slices.Index(join, own) < cluster.WantedVoters:
+		return cluster.WantedVoters
+	}
+	return 0
 }
 
 // third gives n a witness, makes it half of a pair, or neither. Only a person gets a pair by default: a
@@ -229,7 +245,7 @@ func (s *setup) next(hosts hostnet.Interfaces) (nodefiles.Node, error) {
 	n := nodefiles.Node{Cluster: s.cluster, Join: join, IsWitness: s.isWitness, Pair: s.pair}
 	own, listed := hosts.With(join)
 	if listed {
-		n.Expect = len(join)
+		n.Expect = expected(join, own.Address)
 	}
 	if s.iface != "" || !listed {
 		named, err := hosts.Named(cmp.Or(s.iface, hosts.Standard()))

@@ -114,6 +114,23 @@ func TestSetupOfLaterNode(t *testing.T) {
 	}
 }
 
+func TestSetupOfManyDirectors(t *testing.T) {
+	c := newCLI(t)
+	_, first, _ := c.setUp("--interface", "lo", "--others", "::2,::3,::4,::5,::6,::7,::8")
+	if first.Cluster.Expect != 5 {
+		t.Errorf("first node: %+v", first.Cluster)
+	}
+	for join, want := range map[string]int{
+		"::2,::3,::4,::5,127.0.0.1,::6,::7,::8": 5,
+		"::2,::3,::4,::5,::6,127.0.0.1,::7,::8": 0,
+		"::2,::3,::4,::5,::6,::7,127.0.0.1":     7,
+	} {
+		if _, cfg, _ := c.setUp("--join", join, "--cluster", "lb", "--secret", strings.Repeat("s", 43)); cfg.Cluster.Expect != want {
+			t.Errorf("%s: expect %d, want %d", join, cfg.Cluster.Expect, want)
+		}
+	}
+}
+
 func TestSetupReplacesNothing(t *testing.T) {
 	c := newCLI(t)
 	dir, _, _ := c.setUp("--interface", "lo", "--others", "none")

@@ -52,6 +52,8 @@ const (
 	Restored   = "restored"    // a backup; only on the node that received it
 	Repaired   = "repaired"    // this node's replicated state was replaced
 
+	VoteMoved = "vote-moved" // from a voter to a non-voter; only on the leader
+
 	Recovered  = "recovered"  // this half of a pair has left its dead peer behind
 	Superseded = "superseded" // this node is that peer
 )

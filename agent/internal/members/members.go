@@ -111,7 +111,7 @@ func (ms *Manager) isSyncing(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, status.Timeout)
 	defer cancel()
 	return slices.ContainsFunc(ms.node.State().Members, func(m cluster.Member) bool {
-		return (node == "" || node == m.Name || node == m.ID) && m.Voter && reply.HasFault(ms.reporter.Member(ctx, m).Faults, fault.NotSynced)
+		return (node == "" && m.Voter || node == m.Name || node == m.ID) && reply.HasFault(ms.reporter.Member(ctx, m).Faults, fault.NotSynced)
 	})
 }
 

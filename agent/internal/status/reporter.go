@@ -118,7 +118,8 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	}
 	status.Complete()
 	status.Voter = m.Voter
-	if !m.Voter && !m.Witness && status.State != api.StateUnreachable {
+	// With enough voters, a director gets a vote when it needs one.
+	if voters, _ := (view{state: r.node.State()}).quorum(); voters < cluster.WantedVoters && !m.Voter && !m.Witness && status.State != api.StateUnreachable {
 		status.Eligible, status.Obstacles = false, append(status.Obstacles, "not a voter yet")
 	}
 	return status

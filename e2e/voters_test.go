@@ -1,0 +1,129 @@
+package e2e_test
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// awaitSeats waits until asked reports all nodes of the lab, the running ones as eligible, and five of these as the
+// only voters. It returns the voters and the other running nodes.
+func (l *lab) awaitSeats(asked *node) (voters, others []*node) {
+	l.t.Helper()
+	l.await("five voters", func() error {
+		voters, others = nil, nil
+		s, err := asked.status()
+		if err != nil {
+			return err
+		}
+		for _, m := range s.Nodes {
+			switch n := l.node(m.Name); {
+			case n == nil || n.cmd == nil && m.Voter || n.cmd != nil && !m.Eligible:
+				return fmt.Errorf("%s: voter %t, obstacles %q", m.Name, m.Voter, m.Obstacles)
+			case m.Voter:
+				voters = append(voters, n)
+			case n.cmd != nil && m.Raft != "non-voter":
+				return fmt.Errorf("%s is a %s", m.Name, m.Raft)
+			case n.cmd != nil:
+				others = append(others, n)
+			}
+		}
+		if len(s.Nodes) != len(l.nodes) || len(voters) != 5 {
+			return fmt.Errorf("%d voters among %d nodes", len(voters), len(s.Nodes))
+		}
+		return nil
+	})
+	return voters, others
+}
+
+var packetCount = regexp.MustCompile(`packets (\d+)`)
+
+// leaseMessages returns how many lease messages a second the nodes receive together. No other datagrams go to the
+// cluster port.
+func (l *lab) leaseMessages(nodes []*node) (rate float64) {
+	l.t.Helper()
+	began := map[*node]time.Time{}
+	for _, n := range nodes {
+		began[n] = time.Now()
+		l.runIn(n.ns, "nft", "add table ip count; add chain ip count in { type filter hook input priority 0; }; add rule ip count in udp dport 7400 counter")
+	}
+	time.Sleep(2 * time.Second) // the length of the measurement
+	for _, n := range nodes {
+		packets, err := strconv.Atoi(packetCount.FindStringSubmatch(l.runIn(n.ns, "nft", "list chain ip count in"))[1])
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		rate += float64(packets) / time.Since(began[n]).Seconds()
+		l.runIn(n.ns, "nft", "delete table ip count")
+	}
+	return rate
+}
+
+// TestSixteenDirectors grows a cluster from 5 to 16 directors, and replaces a voter.
+func TestSixteenDirectors(t *testing.T) {
+	var names []string
+	for i := range 16 {
+		names = append(names, fmt.Sprintf("d%d", i+1))
+	}
+	l := newLab(t, names...)
+	for i, n := range l.nodes {
+		n.config, n.cluster = "vip: {interface: eth0}\n", ", timing: {lease: 1500ms, heartbeat: 3s, election: 3s, leader_lease: 1500ms, transport: 3s}"
+		if i >= 3 {
+			n.expect = 0
+		}
+	}
+	five := l.part(l.nodes[:5]...)
+	five.startAll()
+	five.awaitSeats(l.nodes[0])
+	l.part(l.nodes[5:]...).startAll()
+	voters, others := l.awaitSeats(l.nodes[0])
+
+	others[0].mustApply(l.vipTable(), "apply", "-f", "-")
+	l.await("the change on all nodes, and no fault", func() error {
+		s, err := others[1].status()
+		if err != nil {
+			return err
+		}
+		for _, m := range s.Nodes {
+			if m.AppliedRevision == 0 || m.AppliedRevision != s.Revision {
+				return fmt.Errorf("%s has revision %d of %d", m.Name, m.AppliedRevision, s.Revision)
+			}
+		}
+		if s.Serving == nil || slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Severity != api.Note }) {
+			return fmt.Errorf("serving: %+v, faults: %+v", s.Serving, s.Faults)
+		}
+		return nil
+	})
+
+	// Five nodes exchange a request and a grant with each of four followers, six times a lease. A busy machine sends fewer.
+	const ofFive = 2 * 4 * 6 / 1.5
+	all, spare := l.leaseMessages(voters), l.leaseMessages(others)
+	t.Logf("lease messages a second: %.0f to the 5 voters, %.0f to the 11 others; 5 nodes need %.0f", all, spare, ofFive)
+	if all == 0 || all > 1.5*ofFive || spare > 0 {
+		t.Error("that is not the number of lease messages of five nodes")
+	}
+
+	lost := voters[slices.IndexFunc(voters, func(n *node) bool { return n != l.awaitLeader() })]
+	lost.kill(syscall.SIGKILL)
+	began := time.Now()
+	l.awaitSeats(others[0])
+	t.Logf("%s was replaced after %s", lost.name, time.Since(began).Round(time.Second))
+	l.await("an event", func() error {
+		out, _ := others[0].ha("events")
+		if !strings.Contains(out, " votes instead of "+lost.name+": "+lost.name+" has not answered") {
+			return fmt.Errorf("events:\n%s", out)
+		}
+		return nil
+	})
+	lost.start()
+	if _, others = l.awaitSeats(lost); !slices.Contains(others, lost) {
+		t.Errorf("%s votes again", lost.name)
+	}
+}
