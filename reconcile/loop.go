@@ -36,7 +36,8 @@ type Kernel interface {
 // Desired is the state that the kernel of this host must have.
 type Desired struct {
 	Table     ipvs.Table
-	Revision  uint64 // of Table
+	Written   ipvs.Table // the operator's table, before verdicts and drains; needed only with groups
+	Revision  uint64     // of Table
 	Role      syncd.Role
 	Interface string // for the sync daemons; an empty name is an error while sync is enabled
 	Cluster   string // name of the cluster, which determines the default sync id
@@ -80,6 +81,7 @@ type Loop struct {
 	schedule    schedule
 	applied     appliedState
 	anycast     grouped.TCP
+	weights     lastWeights
 	drifted     int // objects repaired in this round
 	restored    Restored
 	scanning    *scan          // scan in progress; nil = none

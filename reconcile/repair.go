@@ -84,6 +84,9 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 	}
 
 	a, ownershipErr := l.write(ctx, want, found.plan.Changes, found.plan.NewlyOwned)
+	for _, c := range a.done {
+		l.weights.forget(c.Key)
+	}
 	for _, c := range unsupported {
 		a.refuse(c, errUnsupported)
 		l.applied.failing[c.Key] = true

@@ -117,6 +117,7 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 		latest.Role = newest.Role
 		l.reconcileDaemons(ctx, latest)
 	}
+	l.setLastWeights(ctx, d)
 	if l.scanPending {
 		o.full = false // the next scan completes the request
 	}

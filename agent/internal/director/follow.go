@@ -176,6 +176,7 @@ func (f *follower) desired(role syncd.Role) reconcile.Desired {
 	state := f.replica.State()
 	return reconcile.Desired{
 		Table:     f.withInternal(f.table(state)),
+		Written:   state.Table(),
 		Revision:  state.Revision(),
 		Role:      role,
 		Interface: syncd.Interface(state.Table(), f.cfg.Sync.Interface),
