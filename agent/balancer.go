@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/attach"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/coexist"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
@@ -37,6 +38,7 @@ type balancer struct {
 	loop        *reconcile.Loop
 	path        ingress.Path
 	announcer   *anycast.Keeper // nil: the agent does not own this host's network
+	attacher    *attach.Attacher
 	tracker     *track.Tracker
 	hooks       *hooks.Runner
 	sweeper     *stranded.Sweeper
@@ -72,6 +74,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	}
 	current := &role.Current{}
 	b.tracker = newTracker(cfg, proberConfig(cfg, node.ID(), r), log)
+	b.attacher = attach.New(cfg, b.path, current, log.With("part", "attach"))
 	b.hooks = hooks.New(cfg, e, log.With("part", "hooks"))
 	b.sweeper = stranded.New(stranded.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
@@ -96,7 +99,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	}
 	b.director = director.New(director.Config{
 		Settings: cfg, InMemory: k.inMemory,
-		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker,
+		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
 		Notices: append([]func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault, b.connections.Fault}, b.others.Notices()...),
 		Role:    current, Loop: b.loop, Path: b.path, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 	})
@@ -123,6 +126,7 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	if b.announcer != nil {
 		group.Go(func() error { return b.announcer.Run(host) })
 	}
+	group.Go(func() error { return b.attacher.Run(host) })
 	if b.kernel.onHost() && b.path.TakesVIPs() {
 		group.Go(func() error { return b.sweeper.Run(host) })
 	}

@@ -143,6 +143,7 @@ type VIP struct {
 	Networks  map[string]string // interfaces by ipvs.VIP.Network, for addresses that name a network; at most 64
 	Allow     []netip.Prefix    // masked, at most 64; empty: the subnets of the interface
 	Fence     Fence
+	Attach    Attach
 }
 
 // Tracked is an object that a director needs to be eligible. Either one of the first four fields is set,
@@ -212,7 +213,7 @@ func Default() Config {
 		DataDir:   "/var/lib/ipvs-ha",
 		Cluster:   Cluster{Port: 7400, GossipPort: 7401, Profile: LAN, OnQuorumLoss: Release, Succession: true},
 		Sync:      Sync{Reader: Auto},
-		VIP:       VIP{Fence: AutoFence},
+		VIP:       VIP{Fence: AutoFence, Attach: Attach{Timeout: 90 * time.Second}},
 		Ownership: Shared,
 		Reconcile: Reconcile{Interval: 10 * time.Second, Sysctls: true},
 		Checks:    Checks{Socket: "/run/ipvs-ha-checker/checker.sock"},
@@ -354,6 +355,7 @@ func (c *Config) check(f *file) {
 	if c.Role == Witness && c.VIP.Interface != "" {
 		f.failf("vip.interface", "is for directors: a witness takes no virtual addresses")
 	}
+	c.checkAttach(f)
 	if c.Role == Witness && len(c.Track) > 0 {
 		f.failf("track", "is for directors: a witness is never active")
 	}

@@ -135,6 +135,15 @@ vip:
   #       failover.
   fence: auto
 
+  # In a cloud: the commands that move the address in IPVS_HA_VIP to this host. The
+  # default is none. "ipvs-ha checker" runs them; restart it after a change.
+  attach:
+    run: [/usr/local/bin/vip, attach]
+    # Exits with 0: attached here; 1: not here; anything else: unknown.
+    verify: [/usr/local/bin/vip, verify]
+    # How long an address may take to arrive before this director hands over. 1s to 10m.
+    timeout: 90s
+
 # What this director needs to be eligible, at most 32 objects. The default is none. A
 # director that lacks one of them hands over to one that lacks none; if all lack it,
 # nothing moves.

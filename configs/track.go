@@ -189,6 +189,9 @@ func (c Config) Commands() map[string][]string {
 	for _, command := range c.Hooks.Commands() {
 		all[CommandName(command)] = command
 	}
+	if a := c.VIP.Attach; a.On() {
+		all[CommandName(a.Run)], all[CommandName(a.Verify)] = a.Run, a.Verify
+	}
 	return all
 }
 

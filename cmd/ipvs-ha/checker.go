@@ -20,9 +20,9 @@ func checkerCommand() *cobra.Command {
 		Use:   "checker --config FILE",
 		Short: "Run the commands in the configuration for this host's agent",
 		Long: `Run commands for this host's agent, until SIGTERM or SIGINT. The agent asks for them
-on a unix socket. The commands are those of checks.commands, track and hooks in the agent's
-configuration. To apply a changed configuration, restart the checker. If the agent stops at
-the same time, the checker first runs its last hooks.
+on a unix socket. The commands are those of checks.commands, track, hooks and vip.attach in the
+agent's configuration. To apply a changed configuration, restart the checker. If the agent
+stops at the same time, the checker first runs its last hooks.
 
 Commands run as the checker's user. The systemd unit ipvs-ha-checker runs it as
 an unprivileged user. Run it as root only if a command needs that.`,

@@ -23,6 +23,9 @@ const (
 	MaxRunning = 64               // commands at once; the rest wait
 	maxTime    = 15 * time.Minute // per command; clients give up sooner
 
+	// MaxAttaching is the number of commands of vip.attach that run at once, besides MaxRunning.
+	MaxAttaching = 8
+
 	maxConnections = 4 * MaxRunning
 	maxRequest     = 64 << 10 // bytes
 	headerTimeout  = 5 * time.Second
@@ -36,18 +39,22 @@ type Checker struct {
 	// call Client.Hold and run its last hooks. Set it before Run.
 	Linger time.Duration
 
-	commands map[string][]string
-	log      *slog.Logger
-	running  chan struct{} // one element for each command
-	telling  chan struct{} // one element while a command of a hook runs
-	holds    atomic.Int32
-	released notify.Change // holds has decreased
+	commands  map[string][]string
+	log       *slog.Logger
+	running   chan struct{} // one element for each command
+	telling   chan struct{} // one element while a command of a hook runs
+	attaching chan struct{} // one element for each command of vip.attach
+	holds     atomic.Int32
+	released  notify.Change // holds has decreased
 }
 
 // NewChecker returns a Checker for commands by name. Each command consists of an absolute path and
 // arguments.
 func NewChecker(commands map[string][]string, log *slog.Logger) *Checker {
-	return &Checker{commands: commands, log: log, running: make(chan struct{}, MaxRunning), telling: make(chan struct{}, 1)}
+	return &Checker{
+		commands: commands, log: log,
+		running: make(chan struct{}, MaxRunning), telling: make(chan struct{}, 1), attaching: make(chan struct{}, MaxAttaching),
+	}
 }
 
 // Run serves requests on a unix socket at path until ctx ends, then kills the commands that are still running
@@ -110,6 +117,8 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 	slots := c.running
 	if q.isHook() { // it waits until the previous one is dead, but not for health checks
 		slots = c.telling
+	} else if q.sets("IPVS_HA_VIP") { // a failover waits for it
+		slots = c.attaching
 	}
 	select {
 	case slots <- struct{}{}:

@@ -55,6 +55,16 @@ func (c *Client) Tell(ctx context.Context, name string, args, env []string) erro
 	return c.mark(end.failure())
 }
 
+// Ask is like Tell, and also returns the exit status. That is 0 with an error if the command did not exit by itself.
+func (c *Client) Ask(ctx context.Context, name string, env []string) (status int, err error) {
+	end, err := c.run(ctx, request{Run: name, Env: env})
+	if err != nil {
+		return 0, c.mark(err)
+	}
+	end.Output = strings.TrimSpace(end.Output) // an error message may follow an empty line
+	return end.Status, c.mark(end.failure())
+}
+
 // mark makes errors whose cause is on this host match noResult.
 func (c *Client) mark(err error) error {
 	var host hostError

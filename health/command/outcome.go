@@ -19,8 +19,10 @@ type request struct {
 }
 
 // isHook reports whether the command is for a change of the director's state.
-func (q request) isHook() bool {
-	return slices.ContainsFunc(q.Env, func(v string) bool { return strings.HasPrefix(v, "IPVS_HA_STATE=") })
+func (q request) isHook() bool { return q.sets("IPVS_HA_STATE") }
+
+func (q request) sets(variable string) bool {
+	return slices.ContainsFunc(q.Env, func(v string) bool { return strings.HasPrefix(v, variable+"=") })
 }
 
 // environment returns the environment of the command, as NAME=VALUE.

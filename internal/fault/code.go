@@ -64,6 +64,14 @@ const (
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 )
 
+// Faults of vip.attach, from package agent.
+const (
+	Attaching     Code = "attaching"      // the provider has not confirmed that a VIP is attached to its owner
+	Attach        Code = "attach"         // the provider does not answer, or a VIP is late; that moves nothing
+	AttachFailed  Code = "attach-failed"  // a VIP did not arrive in time, so another director should try
+	AttachUnknown Code = "attach-unknown" // a standby keeps getting no answer from the provider
+)
+
 // Faults of a pair, based on its beacons.
 const (
 	ServesAlone Code = "serves-alone" // half of a pair serves without a majority

@@ -81,6 +81,7 @@ const (
 	repairTracked = "repair it, or correct vip.interface, sync.interface or track in the configuration"
 	startAgents   = "start the agent there, or repair the network"
 	repairServers = "repair the network between this director and the servers"
+	repairAttach  = "check the commands of vip.attach, their credentials and the provider"
 	seeHealth     = "see: ipvs-ha health"
 	repairLocal   = "repair it, or correct track in the configuration"
 	chooseState   = "compare ipvs-ha get --stale on these nodes, then: ipvs-ha members repair WRONG --from RIGHT"
@@ -109,6 +110,11 @@ var rules = map[Code]Rule{
 	VIPRouting:       {Severity: Attention, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
 	VIPServer:        {Severity: Attention, AlertAfter: brief, Group: VIP},
 	VIPAnswers:       {Severity: Attention, AlertAfter: brief, Group: VIP},
+
+	Attaching:     {Severity: Note, Remedy: lookAgain},
+	Attach:        {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: repairAttach}, // providers throttle
+	AttachFailed:  {Severity: Attention, Class: ClassNoVIPs, Whole: true, Group: Attach, Remedy: repairAttach + "; restart a standby's agent to make it eligible at once"},
+	AttachUnknown: {Severity: Attention, Class: ClassIncomplete, Group: Attach, Remedy: repairAttach},
 
 	TrackedInterface: {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Group: Tracked, Remedy: repairTracked},
 	TrackedGateway:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Group: Tracked, Remedy: repairTracked},

@@ -51,6 +51,7 @@ func TestCodesOfStatus(t *testing.T) {
 		Diverged: "diverged", Disputed: "disputed", Versions: "versions", NodeError: "node-error",
 		OldRelease: "old-release", NoDatagrams: "no-datagrams", DrainedServers: "drained-servers", Firewall: "firewall", KubeProxy: "kube-proxy",
 		NoHealthyServer: "no-healthy-server", FewHealthyServers: "few-healthy-servers", ServersDown: "servers-down", CheckIgnored: "check-ignored",
+		Attaching: "attaching", Attach: "attach", AttachFailed: "attach", AttachUnknown: "attach",
 		NoCheckResult: "no-check-result", ChecksLate: "checks-late", ServersUnreachable: "servers-unreachable", ServersMissed: "servers-unreachable",
 	} {
 		if got := code.Rule().Group; got != want {

@@ -55,6 +55,7 @@ type Config struct {
 	Servers Servers
 	Tracker *track.Tracker
 	Notices []func() *fault.Fault // of parts whose faults leave the director eligible; a result may be nil
+	Attach  func() []fault.Fault  // the faults of vip.attach; may be nil
 
 	// The Director drives these.
 	Role        *role.Current
@@ -76,6 +77,7 @@ type Director struct {
 	servers     Servers
 	tracker     *track.Tracker
 	notices     []func() *fault.Fault
+	attach      func() []fault.Fault
 	role        *role.Current // Run writes it
 	loop        *reconcile.Loop
 	path        ingress.Path
@@ -95,7 +97,7 @@ type Director struct {
 // New returns a Director.
 func New(c Config) *Director {
 	d := &Director{
-		cfg: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices,
+		cfg: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
 	}
 	d.owner = &owner{

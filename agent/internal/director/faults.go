@@ -39,6 +39,9 @@ func (c condition) faults() []api.Fault {
 		add(only(all, fault.CatchingUp)[0], true)
 	}
 	list = append(list, c.vipFaults(all)...)
+	for _, f := range c.attach {
+		add(f, f.Code == fault.Attaching)
+	}
 	for _, f := range c.tracked {
 		if f.Code == fault.NotPrimary {
 			continue // a replica is no fault

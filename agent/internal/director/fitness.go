@@ -30,8 +30,9 @@ type eligibility struct {
 	vips     vip.Status    // zero when this node takes no VIPs
 	unmapped []fault.Fault // VIPs without an interface on this node
 	tracked  []fault.Fault
-	primary  bool         // the VIPs follow a primary
-	replica  *fault.Fault // nil: none
+	attach   []fault.Fault // of vip.attach
+	primary  bool          // the VIPs follow a primary
+	replica  *fault.Fault  // nil: none
 }
 
 // Fitness returns the eligibility of this director. The cluster calls it many times a second.
@@ -84,6 +85,9 @@ func (d *Director) eligibility(r role.Role) eligibility {
 	if list := d.isolation(); len(list) > 0 {
 		h.tracked = slices.Concat(h.tracked, list)
 	}
+	if d.attach != nil {
+		h.attach = d.attach()
+	}
 	h.synced = !d.connections.Needed(state.Table()) || r.Synced
 	if m := r.VIPs; m != nil && m.Unfit {
 		h.unmapped = m.Refused
@@ -117,6 +121,7 @@ func (h eligibility) faults() []fault.Fault {
 		list = append(list, f)
 	}
 	list = append(list, h.vipFaults()...)
+	list = append(list, h.attach...)
 	if h.set.Drained {
 		list = append(list, fault.Fault{Code: fault.Drained, Message: "drained by the operator"})
 	}

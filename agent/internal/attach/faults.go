@@ -1,0 +1,61 @@
+package attach
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// offerTime is how long a director with some working addresses offers to hand over because of another address. After
+// that it stays: the others have failed too, and each new try would interrupt the addresses that work.
+const offerTime = 30 * time.Second
+
+// faults returns at most one fault of each code.
+func (r *rules) faults(now time.Time) (list []fault.Fault) {
+	owner, some := slices.ContainsFunc(r.list, func(a *address) bool { return a.owned }), r.someHere()
+	type group struct {
+		fault.Fault // the first
+		count       int
+	}
+	var groups []*group
+	add := func(a *address, code fault.Code, since time.Time, message func() string) {
+		i := slices.IndexFunc(groups, func(g *group) bool { return g.Code == code })
+		if i < 0 {
+			i, groups = len(groups), append(groups, &group{Fault: fault.Fault{Code: code, Object: "vip " + a.vip.String(), Message: message(), Since: since}})
+		}
+		groups[i].count++
+	}
+	for _, a := range r.list {
+		late := func() string { return fmt.Sprintf("not attached within %v: %s", r.timeout, a.obstacle()) }
+		unsure := func() string { return "cannot ask the provider: " + a.problem }
+		if a.attaching() {
+			add(a, fault.Attaching, a.since, func() string { return "attaching: " + a.obstacle() })
+		}
+		switch {
+		case a.gaveUp && r.hopeless(now, a, some) && (!some || now.Sub(a.failedAt) < offerTime):
+			add(a, fault.AttachFailed, a.failedAt, late)
+		case r.overdue(now, a):
+			add(a, fault.Attach, a.began, late)
+		case !owner && !a.failedAt.IsZero():
+			add(a, fault.AttachFailed, a.failedAt, func() string { return fmt.Sprintf("was not attached within %v when this director was active", r.timeout) })
+		case !owner && a.unknowns >= doubts:
+			add(a, fault.AttachUnknown, a.unknownAt, unsure)
+		case a.unknowns > 0 && !a.attaching():
+			add(a, fault.Attach, a.unknownAt, unsure)
+		}
+	}
+	for _, g := range groups {
+		g.Object = reply.AndMore(g.Object, g.count)
+		list = append(list, g.Fault)
+	}
+	return list
+}
+
+// obstacle says why a is not attached yet.
+func (a *address) obstacle() string { return cmp.Or(a.refusal, a.problem, waiting) }
+
+const waiting = "the provider has not confirmed the move"
