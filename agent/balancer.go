@@ -105,11 +105,11 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.meter = traffic.New(traffic.Config{
-		Name: cfg.Node, Replica: r, Role: current, Kernel: k.ipvs, Counter: counter, Loop: b.loop, Checker: b.checker,
+		Name: cfg.Node, Node: node, Replica: r, Role: current, Kernel: k.ipvs, Counter: counter, Loop: b.loop, Checker: b.checker,
 	})
 	b.explainer = why.New(why.Config{
 		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker, Others: b.others,
-		Counter: counter, OnHost: k.onHost(), Blocked: b.director.Blocked, Logger: log,
+		Counter: counter, OnHost: k.onHost(), Blocked: b.director.Blocked, Groups: b.director.Groups, Logger: log,
 	})
 	return b, nil
 }

@@ -58,7 +58,7 @@ func (e endpoints) Services(ctx context.Context, query api.ServicesQuery) (api.S
 
 // Why implements api.Agent.
 func (e endpoints) Why(ctx context.Context, query api.WhyQuery) (api.Why, error) {
-	return why.Ask(ctx, e.node, query)
+	return why.Ask(ctx, e.node, e.State().Table(), query)
 }
 
 // serve starts the listeners of the API in group.

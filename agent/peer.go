@@ -21,7 +21,11 @@ func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]by
 		}
 		return a.replica.Applied(ctx, body, loop)
 	case peers.Status:
-		return json.Marshal(a.reporter.Own())
+		status := a.reporter.Own()
+		if a.balancer != nil {
+			a.balancer.meter.AddRates(ctx, status.Groups)
+		}
+		return json.Marshal(status)
 	case peers.Events:
 		return peers.Answer(ctx, method, body, a.collector.Own)
 	}
@@ -36,6 +40,12 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 	switch method {
 	case peers.Connections:
 		return peers.Answer(ctx, method, body, b.meter.Connections)
+	case peers.OwnConnections:
+		return peers.Answer(ctx, method, body, b.meter.OwnConnections)
+	case peers.OwnTraffic:
+		return peers.Answer(ctx, method, body, b.meter.OwnTraffic)
+	case peers.OwnWhy:
+		return peers.Answer(ctx, method, body, b.explainer.Own)
 	case peers.Services:
 		return peers.Answer(ctx, method, body, b.meter.Services)
 	case peers.Why:

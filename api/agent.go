@@ -170,6 +170,8 @@ type Status struct {
 	Faults   []Fault      `json:"faults"`            // each cause once, most serious first
 	Nodes    []NodeStatus `json:"nodes"`
 	Warnings []string     `json:"warnings"` // the faults of the cluster as a whole, as text
+	// Groups lists the groups of anycast addresses. Serving and VIPCount do not cover them.
+	Groups []GroupSummary `json:"groups,omitempty"`
 }
 
 // NodeStatus is the state of one node.
@@ -243,6 +245,8 @@ type MemberSettings struct {
 type MemberConfigured struct {
 	Changed     bool   `json:"changed"`                // false: the director already had these settings
 	StillActive string `json:"still_active,omitempty"` // why no other director has taken over from the drained one; empty: it is not active
+	// Unserved names the groups that the drained director has left, but no other serves, and says why.
+	Unserved string `json:"unserved,omitempty"`
 }
 
 // Member is a node of the cluster, or a node that is waiting to join.

@@ -26,7 +26,7 @@ type DrainResult struct {
 
 // Connections counts the connections of a real server.
 type Connections struct {
-	Node      string `json:"node"`      // the active director, whose kernel has them
+	Node      string `json:"node"`      // the active director, whose kernel has them; with groups, a director that still sends new ones, if any
 	Open      uint64 `json:"open"`      // for UDP, flows that have not timed out
 	Receiving int    `json:"receiving"` // destinations that still get new connections
 }

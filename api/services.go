@@ -44,7 +44,8 @@ type ServicesQuery struct {
 	Limit   int           `json:"limit,omitempty"`   // 1 to MaxServices; 0: DefaultServices
 }
 
-// ServicesReport lists virtual services with their health and traffic, as the active director sees them.
+// ServicesReport lists virtual services with their health and traffic, as the active director sees them. The
+// traffic of a group's services is that of all directors.
 type ServicesReport struct {
 	Node     string         `json:"node"`          // the active director
 	Revision uint64         `json:"revision"`      // of the table
@@ -53,6 +54,8 @@ type ServicesReport struct {
 	Trouble  int            `json:"trouble"`       // those of Total with a fault
 	Services []ServiceState `json:"services"`
 	Alone    string         `json:"alone,omitempty"` // the half of a pair that serves alone; see OnAlone
+	// Unknown names the directors whose share of the groups' traffic is missing, because they did not answer.
+	Unknown []string `json:"unknown,omitempty"`
 }
 
 // ServiceState is the state of a virtual service. Rates are averages over the last few seconds.

@@ -2,8 +2,11 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
 // Severity is the severity of a Fault.
@@ -11,7 +14,7 @@ type Severity string
 
 // The severities, most serious first.
 const (
-	Outage    Severity = "outage"    // no director is serving
+	Outage    Severity = "outage"    // no director is serving, or none announces a group
 	Attention Severity = "attention" // an operator must act: service, failover or writes are impaired, or the next failure is an outage
 	Note      Severity = "note"      // planned, temporary, or informational
 )
@@ -63,14 +66,37 @@ type Serving struct {
 }
 
 // Headline returns one line that names the serving director and says how long it has been serving and why. If none
-// is serving, the line gives the cause and the remedy.
+// is serving, the line gives the cause and the remedy. It also says which directors serve the groups.
 func (s Status) Headline() string {
-	outage := s.Outage()
+	outage, groups := s.Outage(), s.groupsHeadline()
 	switch {
-	case outage != nil && outage.Code == FaultCutOff:
-		return fmt.Sprintf("%s: NOBODY SERVES as far as this node can see: %s", s.Cluster, outage)
 	case outage != nil:
-		return fmt.Sprintf("%s: NOBODY SERVES: %s", s.Cluster, outage)
+		return s.OutageLine(*outage)
+	case groups == "":
+		return s.activeHeadline()
+	case s.VIPCount == 0:
+		return s.Cluster + ": " + groups
+	}
+	return s.activeHeadline() + "; " + groups
+}
+
+// OutageLine returns one line that says what nobody serves, with the cause and the remedy.
+func (s Status) OutageLine(f Fault) string {
+	what, certain := "", f.Code != FaultCutOff
+	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return f.Object == "group "+g.Name }); i >= 0 && f.Code == string(fault.GroupWithdrawn) {
+		what, certain, f.Object = " "+f.Object, len(s.Groups[i].Unknown) == 0, ""
+	} else if len(s.Groups) > 0 {
+		what = " the VIPs outside groups"
+	}
+	if !certain {
+		what += " as far as this node can see"
+	}
+	return fmt.Sprintf("%s: NOBODY SERVES%s: %s", s.Cluster, what, f)
+}
+
+// activeHeadline describes the active director.
+func (s Status) activeHeadline() string {
+	switch {
 	case s.Serving == nil:
 		return s.Cluster + ": NOBODY SERVES"
 	case s.Services+s.VIPCount == 0:
@@ -88,7 +114,8 @@ func (s Status) Headline() string {
 	return line
 }
 
-// Outage returns the fault that keeps all directors from serving, or nil if a director is serving.
+// Outage returns the fault that keeps all directors from serving, or nil if a director is serving. With groups,
+// it is the first of possibly several outages.
 func (s Status) Outage() *Fault {
 	if len(s.Faults) > 0 && s.Faults[0].Severity == Outage {
 		return &s.Faults[0]

@@ -52,6 +52,7 @@ func (s *streams) statusSource() func(context.Context) []message {
 		for i := range status.Nodes {
 			n := &status.Nodes[i]
 			n.Serving, n.SyncPaths = n.Serving.withoutAge(), coarse(n.SyncPaths)
+			n.Groups = coarseGroups(n.Groups)
 			if n.Connections != nil {
 				n.Connections = &ConnectionStatus{Known: n.Connections.Known}
 			}
@@ -72,6 +73,22 @@ func coarse(paths []SyncPath) []SyncPath {
 	for i, p := range paths {
 		p.DelayMS, p.Dropped = (p.DelayMS+stepMS-1)/stepMS*stepMS, 0
 		list[i] = p
+	}
+	return list
+}
+
+// coarseGroups returns groups without ages, and with packet rates as the web page shows them: one digit, rounded down.
+func coarseGroups(groups []GroupStatus) []GroupStatus {
+	list := slices.Clone(groups)
+	for i := range list {
+		g := &list[i]
+		if g.Seconds = 0; g.Traffic != nil {
+			rate, step := g.Traffic.PacketsPerSecond, uint64(1)
+			for rate/step >= 10 {
+				step *= 10
+			}
+			g.Traffic = &GroupTraffic{PacketsPerSecond: rate / step * step}
+		}
 	}
 	return list
 }

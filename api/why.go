@@ -24,14 +24,16 @@ type Why struct {
 	Client   netip.Addr   `json:"client"`
 	Services []WhyService `json:"services"`          // in the order of their keys
 	Missing  string       `json:"missing,omitempty"` // why some of the client's connections may be missing; empty: all are known
+	Nodes    []string     `json:"nodes,omitempty"`   // with groups: all directors that answered
 }
 
 // WhyService reports whether a service works for a client.
 type WhyService struct {
 	Service ipvs.ServiceKey `json:"service"`
 	Name    string          `json:"name,omitempty"`
-	Facts   []string        `json:"facts"`  // in the order in which a packet encounters them
-	Causes  []Cause         `json:"causes"` // why connections fail; empty: nothing is wrong on the director
+	Facts   []string        `json:"facts"`           // in the order in which a packet encounters them
+	Causes  []Cause         `json:"causes"`          // why connections fail; empty: nothing is wrong on the director
+	Nodes   []string        `json:"nodes,omitempty"` // with groups: the directors that may get the client's packets; Facts and Causes are theirs
 }
 
 // Cause is a reason why a client's connections fail.

@@ -58,7 +58,8 @@ func ofNode() []metric {
 		series(gauge, "table_revision", "Revision of the table on this node.", func(s *Sample) uint64 { return s.Revision }),
 		series(gauge, "table_services", "Virtual services in the table.", func(s *Sample) int { return s.Table.Len() }),
 		series(gauge, "table_destinations", "Destinations in the table.", func(s *Sample) int { return s.Table.Destinations() }),
-		series(gauge, "table_vips", "Virtual addresses in the table. The active director has all of them; see ipvs_ha_vips.", func(s *Sample) int { return len(s.Table.VIPs()) }),
+		series(gauge, "table_vips", "Virtual addresses in the table, outside groups. The active director has all of them; see ipvs_ha_vips.", func(s *Sample) int { return len(s.Table.VIPs()) }),
+		series(gauge, "table_groups", "Groups of anycast addresses in the table.", func(s *Sample) int { return len(s.Table.Groups()) }),
 	}
 }
 
@@ -136,7 +137,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, m := range c.metrics {
 		to <- m.Desc
 	}
-	for _, d := range []*prometheus.Desc{beaconPath, syncTransport, syncDelay, syncDropped, syncBroken} {
+	for _, d := range []*prometheus.Desc{beaconPath, syncTransport, syncDelay, syncDropped, syncBroken, groupServing, groupAnnounced, groupPackets, groupConnections} {
 		to <- d
 	}
 }
@@ -147,6 +148,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	for _, m := range c.metrics {
 		to <- prometheus.MustNewConstMetric(m.Desc, m.kind, m.value(&s))
 	}
+	collectGroups(to, &s)
 	collectSyncPaths(to, s.Status.SyncPaths)
 	for _, path := range s.Cluster.Pair.Paths {
 		up := 0.0

@@ -19,8 +19,8 @@ var colors = []struct {
 	color string
 	parts *regexp.Regexp
 }{
-	{red, regexp.MustCompile(`(?m)^-.*$|NOBODY SERVES|  (down|unreachable|not serving)\b`)},
-	{green, regexp.MustCompile(`(?m)^\+.*$|  (active|up)\b`)},
+	{red, regexp.MustCompile(`(?m)^-.*$|NOBODY SERVES|  (down|unreachable|not serving|withdrawn)\b`)},
+	{green, regexp.MustCompile(`(?m)^\+.*$|  (active|up|serving)\b`)},
 	{yellow, regexp.MustCompile(`(?m)^attention:`)},
 }
 

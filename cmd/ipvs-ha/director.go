@@ -16,10 +16,20 @@ import (
 )
 
 // stillActiveError reports a committed drain of a director that no other can replace.
-type stillActiveError struct{ node, reason string }
+type stillActiveError struct {
+	node string
+	api.MemberConfigured
+}
 
-func (e *stillActiveError) Error() string {
-	return fmt.Sprintf("ipvs-ha: %s is drained but still active, because no other director can take over:\n  %s\n", e.node, strings.ReplaceAll(e.reason, "\n", "\n  "))
+func (e *stillActiveError) Error() (text string) {
+	indented := func(lines string) string { return "\n  " + strings.ReplaceAll(lines, "\n", "\n  ") + "\n" }
+	if e.StillActive != "" {
+		text = "ipvs-ha: " + e.node + " is drained but still active, because no other director can take over:" + indented(e.StillActive)
+	}
+	if e.Unserved != "" {
+		text += "ipvs-ha: " + e.node + " is drained, but other directors have not taken over its groups:" + indented(e.Unserved)
+	}
+	return text
 }
 
 func drainCommand(o *options) *cobra.Command {
@@ -28,13 +38,14 @@ func drainCommand(o *options) *cobra.Command {
 		Short: "Move the active role away from a director, for maintenance",
 		Long: `Move the active role away from a director, for maintenance, and wait until another
 director is active. NODE stays drained until undrain, even if it restarts. A drained
-director is active only while no other director is eligible.
+director is active only while no other director is eligible. It serves no group of anycast
+addresses: the command waits until others serve them.
 
 A director that has just started learns the connections first, which takes a few seconds. The
 command waits for that, so --timeout is 30 s unless you set it.
 
 The exit status is 4 if NODE is drained but still active, because no other director can
-take over.`,
+take over, or if no other director serves one of its groups.`,
 		Example: "  ipvs-ha drain d1",
 		Args:    namedArgs,
 		RunE:    func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args[0], true) },
@@ -63,8 +74,8 @@ func (o *options) drain(cmd *cobra.Command, node string, drained bool) error {
 			return api.NewProblem(api.NotFound, fmt.Sprintf("%v; to drain a real server, run: ipvs-ha destination drain %s", err, node))
 		case err != nil:
 			return err
-		case configured.StillActive != "":
-			return &stillActiveError{node, configured.StillActive}
+		case configured.StillActive != "" || configured.Unserved != "":
+			return &stillActiveError{node, configured}
 		case drained:
 			return o.printResult(cmd, configured, node+" is drained and not active")
 		}

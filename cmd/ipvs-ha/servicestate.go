@@ -31,8 +31,9 @@ func listServicesCommand(o *options) *cobra.Command {
 TEXT, list only services that have it in their key or name.
 
 SERVERS is the number of destinations, and UP the number of those that get new connections
-and do not fail their checks. The traffic is that of the active director. With droute and
-tunnel, replies to clients bypass it, so OUT/S is 0.`,
+and do not fail their checks. The traffic is that of the active director, or of all
+directors for the address of a group. With droute and tunnel, replies to clients bypass
+the directors, so OUT/S is 0.`,
 		Example: `  ipvs-ha service list
   ipvs-ha service list shop --sort bytes -o wide`,
 		Args: namedArgs,
@@ -93,7 +94,15 @@ func servicesSummary(r api.ServicesReport, now time.Time) string {
 	} else if age > freshTraffic {
 		text += fmt.Sprintf("; traffic as of %s ago", api.Age(int64(age.Seconds())))
 	}
+	if len(r.Unknown) > 0 {
+		text += "; " + unknownShares(r)
+	}
 	return text
+}
+
+// unknownShares names the directors whose traffic is missing in r.
+func unknownShares(r api.ServicesReport) string {
+	return "the traffic of " + strings.Join(r.Unknown, ", ") + " is unknown and not included"
 }
 
 func showServiceCommand(o *options) *cobra.Command {
@@ -115,7 +124,11 @@ SERVICE is a key, such as tcp://10.9.0.100:80, or the name of a service.`,
 				return report, err
 			}
 			return show(o, cmd, &f, get, func(out io.Writer, r api.ServicesReport) error {
-				return printService(out, settings, r.Services[0], time.Now())
+				err := printService(out, settings, r.Services[0], time.Now())
+				if len(r.Unknown) > 0 {
+					fmt.Fprintf(out, "\nattention: %s\n", unknownShares(r))
+				}
+				return err
 			})
 		},
 	}

@@ -33,7 +33,8 @@ func statusCommand(o *options) *cobra.Command {
 
 The first line names the active director, how long it has served and why it took over.
 If no director is serving, the line gives the cause and its remedy. The other faults follow,
-each with its nodes and remedy, and then a table of all nodes.
+each with its nodes and remedy, and then a table of all nodes. For each group of anycast
+addresses, status lists who serves and who is in reserve, with their packet rates.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
 and exits with status 1 if there are any. It ignores faults that clear within 2 s, such
@@ -86,7 +87,7 @@ func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *a
 	err = o.print(cmd, cmd.OutOrStdout(), format, faults, func(out io.Writer) error {
 		return printLines(out, faults, func(f api.Fault) string {
 			if f.Severity == api.Outage {
-				return status.Headline()
+				return status.OutageLine(f)
 			}
 			return fmt.Sprintf("%s: %s", status.Cluster, f)
 		})
@@ -98,7 +99,7 @@ func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *a
 }
 
 func printStatus(out io.Writer, s api.Status, wide bool) error {
-	fmt.Fprintln(out, s.Headline())
+	fmt.Fprintln(out, strings.Join(headlines(s), "\n"))
 	printFaults(out, s.Faults)
 	fmt.Fprintln(out)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -110,9 +111,24 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d\n", s.Revision, s.Services, s.VIPCount)
+	anycast := ""
+	if len(s.Groups) > 0 {
+		fmt.Fprintln(out)
+		if err := printGroups(out, s); err != nil {
+			return err
+		}
+		count := 0
+		for _, g := range s.Groups {
+			count += g.VIPCount
+		}
+		anycast = fmt.Sprintf(", and %d in groups", count)
+	}
+	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d%s\n", s.Revision, s.Services, s.VIPCount, anycast)
 	if !wide {
 		return nil
+	}
+	for _, g := range s.Groups {
+		fmt.Fprintf(out, "group %s: %s\n", g.Name, joinFirst(g.VIPs, g.VIPCount))
 	}
 	for _, n := range s.Nodes {
 		if len(n.ForeignServices) > 0 {
@@ -123,6 +139,17 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 		}
 	}
 	return nil
+}
+
+// headlines returns the headline, and a line for each further outage.
+func headlines(s api.Status) []string {
+	lines := []string{s.Headline()}
+	for i, f := range s.Faults {
+		if i > 0 && f.Severity == api.Outage {
+			lines = append(lines, s.OutageLine(f))
+		}
+	}
+	return lines
 }
 
 // printFaults prints the faults that are not in the headline, each with its remedy.
@@ -185,8 +212,11 @@ func daemonsText(daemons []ipvs.Daemon) string {
 
 // state returns the state of a node for display.
 func state(n api.NodeStatus) string {
-	if n.State == api.StateActive && n.Serving == nil {
+	switch {
+	case n.State == api.StateActive && n.Serving == nil:
 		return "not serving"
+	case n.State == api.StateStandby && n.ServesGroups():
+		return api.GroupServing
 	}
 	return n.State
 }

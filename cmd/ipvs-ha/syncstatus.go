@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -35,7 +36,8 @@ differed from the active director's since the agent started:
 
 TRANSPORT is how new connections reach a standby: by multicast, or over the cluster port.
 DELAY is the longest time that this takes, as last measured. A failure of the active
-director may drop connections that are younger.
+director may drop connections that are younger. With groups of anycast addresses, all
+directors send connections, and these columns show the worst path to each.
 
 --check is for monitoring: it prints only the standbys that may lack connections, or that
 new ones do not reach, and exits with status 1 if there are any. It ignores problems that
@@ -76,32 +78,72 @@ type syncedDirector struct {
 	State       string                `json:"state"`
 	Connections *api.ConnectionStatus `json:"connections,omitempty"`
 	SyncDaemons []ipvs.Daemon         `json:"sync_daemons"`
-	Path        api.SyncPath          `json:"path,omitzero"` // from the active director
+	Path        api.SyncPath          `json:"path,omitzero"` // from the active director; with groups, the worst from any director
+
+	learns bool   // from other directors
+	shown  string // State, for display
 }
 
 func newSyncReport(s api.Status) syncReport {
 	r := syncReport{Directors: []syncedDirector{}, Faults: append(lackingStandbys(s), syncFaults(s)...)}
 	for _, n := range s.Nodes {
 		if n.Role == api.RoleDirector {
-			r.Directors = append(r.Directors, syncedDirector{n.Name, n.State, n.Connections, n.SyncDaemons, pathTo(s, n)})
+			r.Directors = append(r.Directors, syncedDirector{n.Name, n.State, n.Connections, n.SyncDaemons, pathTo(s, n), learns(s, n), syncState(n)})
 		}
 	}
 	return r
 }
 
-// pathTo returns the path from the active director to n, or the zero value if none is known.
-func pathTo(s api.Status, n api.NodeStatus) api.SyncPath {
+// learns reports whether n must know the connections of other directors.
+func learns(s api.Status, n api.NodeStatus) bool {
+	return n.State != api.StateActive || len(s.Groups) > 0
+}
+
+// syncState is like state, but an active director is always called so: it runs the master daemon.
+func syncState(n api.NodeStatus) string {
+	if n.State == api.StateActive {
+		return n.State
+	}
+	return state(n)
+}
+
+// pathTo returns the path from the active director to n, or the zero value if none is known. With groups all directors
+// send, and it returns the worst path.
+func pathTo(s api.Status, n api.NodeStatus) (worst api.SyncPath) {
+	var senders []string // whose paths have the problem of worst
+	var dropped uint64
 	for _, from := range s.Nodes {
-		if from.State != api.StateActive || n.State == api.StateUnreachable {
+		if from.State != api.StateActive && len(s.Groups) == 0 || n.State == api.StateUnreachable {
 			continue
 		}
 		for _, p := range from.SyncPaths {
-			if p.Node == n.Name {
-				return p
+			if p.Node != n.Name {
+				continue
+			}
+			dropped += p.Dropped
+			if worst.Node == "" || badness(p) > badness(worst) {
+				worst, senders = p, nil
+			}
+			if p.Problem == worst.Problem {
+				senders = append(senders, from.Name)
 			}
 		}
 	}
-	return api.SyncPath{}
+	if worst.Dropped = dropped; len(s.Groups) > 0 && worst.Problem != "" {
+		worst.Problem = "from " + strings.Join(senders, ", ") + ": " + worst.Problem
+	}
+	return worst
+}
+
+// badness orders paths: by delay, then those that are not measured, then broken ones.
+func badness(p api.SyncPath) int64 {
+	switch {
+	case p.Broken:
+		return math.MaxInt64
+	case p.DelayMS == 0:
+		return math.MaxInt64 - 1
+	}
+	return p.DelayMS
 }
 
 func (r syncReport) print(out io.Writer) error {
@@ -112,7 +154,7 @@ func (r syncReport) print(out io.Writer) error {
 		daemons := daemonsText(d.SyncDaemons)
 		if c := d.Connections; c != nil {
 			entries, repaired = fmt.Sprint(c.Entries), repairedText(c.Repaired)
-			if d.State != api.StateActive {
+			if d.learns {
 				knows = knowsText(*c)
 			}
 			if c.Dropped > 0 {
@@ -123,7 +165,7 @@ func (r syncReport) print(out io.Writer) error {
 		if d.Path.Dropped > 0 {
 			transport += fmt.Sprintf(", %d messages dropped", d.Path.Dropped)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.State, entries, knows, repaired, transport, delayText(d.Path), orDash(daemons))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.shown, entries, knows, repaired, transport, delayText(d.Path), orDash(daemons))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -192,7 +234,7 @@ func unprovenStandbys(s api.Status) []api.Fault {
 	for _, n := range s.Nodes {
 		f := api.Fault{Code: "unproven", Severity: api.Attention, Nodes: []string{n.Name}}
 		switch c := n.Connections; {
-		case n.Role != api.RoleDirector || n.State == api.StateActive:
+		case n.Role != api.RoleDirector || !learns(s, n):
 			continue
 		case n.State == api.StateUnreachable:
 			f.Message, f.Remedy = "cannot be reached", "see: ipvs-ha status"

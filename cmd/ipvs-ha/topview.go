@@ -15,6 +15,9 @@ import (
 // topFaults is the number of cluster faults that top shows.
 const topFaults = 4
 
+// topGroupRows is the number of lines that top spends on the groups.
+const topGroupRows = 8
+
 // A focus is what the user of top wants to see.
 type focus struct {
 	order    api.ServicesOrder
@@ -75,7 +78,8 @@ func (t *topView) press(key string) (quit bool) {
 // lines returns the text of the view: its head, the rows of its table with the column names first,
 // and the index of the selected service's row.
 func (t *topView) lines(now time.Time) (head, table []string, selected int) {
-	head = []string{t.status.Headline()}
+	head = headlines(t.status)
+	head = head[:min(len(head), topFaults)]
 	faults := slices.DeleteFunc(t.status.NeedsAttention(), func(f api.Fault) bool { return f.Severity == api.Outage }) // in the headline
 	for _, f := range faults[:min(len(faults), topFaults)] {
 		head = append(head, fmt.Sprintf("%s: %s", f.Severity, f))
@@ -85,6 +89,15 @@ func (t *topView) lines(now time.Time) (head, table []string, selected int) {
 	}
 	if t.err != nil {
 		head = append(head, "ipvs-ha: "+strings.ReplaceAll(message(t.err), "\n", "; "))
+	}
+	if len(t.status.Groups) > 0 {
+		var groups strings.Builder
+		_ = printGroups(&groups, t.status) // never fails
+		rows := strings.Split(strings.TrimSuffix(groups.String(), "\n"), "\n")
+		if len(rows) > topGroupRows {
+			rows = append(rows[:topGroupRows-1], "and more; see: ipvs-ha status")
+		}
+		head = append(append(head, ""), rows...)
 	}
 	order := map[api.ServicesOrder]string{
 		api.OrderConnections: "most connections first", api.OrderBytes: "most bytes first", api.OrderTrouble: "faults first",

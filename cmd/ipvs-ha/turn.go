@@ -25,6 +25,7 @@ If several nodes run this command at the same time, they take turns. The package
 the agent in this way after an upgrade.
 
 A director is drained first, so that another one has the VIPs, and undrained afterwards.
+With groups of anycast addresses, a node gets its turn only while all other directors serve.
 VIPs that follow a primary stay with it: nobody has them while its agent is stopped.
 The exit status is 1 if the node gets no turn in time, and then COMMAND does not run.`,
 		Example: `  ipvs-ha turn -- systemctl restart ipvs-ha

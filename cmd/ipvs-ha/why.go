@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net/netip"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +26,8 @@ gateway. Run the command while the client is trying to connect, or shortly after
 SERVICE, why looks at the services that the client has connections to.
 
 The active director answers. It looks for the client in its kernel's connections for at
-most 3 seconds, and says if that was not enough for all of them.`,
+most 3 seconds, and says if that was not enough for all of them. For the address of a
+group, all directors that serve the group answer.`,
 		Example: `  ipvs-ha why 198.51.100.7 web
   ipvs-ha why 198.51.100.7`,
 		Args: namedArgs,
@@ -78,11 +81,15 @@ func printWhy(out io.Writer, why api.Why) {
 			}
 		}
 		if len(s.Causes) == 0 {
-			fmt.Fprintf(out, "nothing is wrong on %s\n", why.Node)
+			fmt.Fprintf(out, "nothing is wrong on %s\n", cmp.Or(strings.Join(s.Nodes, ", "), why.Node))
 		}
 	}
 	if len(why.Services) == 0 {
-		fmt.Fprintf(out, "%s has no connection of %s; name a service to learn more: ipvs-ha why %s SERVICE\n", why.Node, why.Client, why.Client)
+		none := why.Node + " has no"
+		if len(why.Nodes) > 1 {
+			none = "none of " + strings.Join(why.Nodes, ", ") + " has a"
+		}
+		fmt.Fprintf(out, "%s connection of %s; name a service to learn more: ipvs-ha why %s SERVICE\n", none, why.Client, why.Client)
 	}
 	if why.Missing != "" {
 		fmt.Fprintf(out, "\nattention: connections of the client may be missing: %s\n", why.Missing)

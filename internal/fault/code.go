@@ -72,6 +72,13 @@ const (
 	AttachUnknown Code = "attach-unknown" // a standby keeps getting no answer from the provider
 )
 
+// Faults of a group of anycast addresses, based on what all directors report.
+const (
+	GroupWithdrawn Code = "group-withdrawn" // no director announces the group
+	GroupInReserve Code = "group-reserve"   // no director serves the group, and routers use the reserves
+	NoPackets      Code = "no-packets"      // a serving director gets no packets, although others do
+)
+
 // Faults of a pair, based on its beacons.
 const (
 	ServesAlone Code = "serves-alone" // half of a pair serves without a majority

@@ -177,6 +177,10 @@ var rules = map[Code]Rule{
 	Versions:     {Severity: Note, Remedy: "finish the upgrade, one node at a time"},
 	NodeError:    {Severity: Attention},
 
+	GroupWithdrawn: {Severity: Attention, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
+	GroupInReserve: {Severity: Attention, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
+	NoPackets:      {Severity: Attention, Remedy: "check the BGP session and the export filter there, and that the routers use several paths"},
+
 	ServesAlone: {Severity: Attention, Remedy: startAgents},
 	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
 	NoGateway:   {Severity: Note, Remedy: "add a default route, if the network has a router"},

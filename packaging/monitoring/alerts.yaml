@@ -4,15 +4,40 @@ groups:
   - name: ipvs-ha
     rules:
       - alert: IpvsHaNobodyServes
-        # The second part is for a cluster whose metrics have all disappeared.
+        # Groups of anycast addresses need no active director. The last part is for a cluster whose metrics have all disappeared.
         expr: >
           max by (cluster) (ipvs_ha_serving) == 0
+          unless (max by (cluster) (ipvs_ha_table_groups) > 0 and max by (cluster) (ipvs_ha_table_vips) == 0)
           or (max by (cluster) (max_over_time(ipvs_ha_serving[15m])) unless max by (cluster) (ipvs_ha_serving))
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: no director serves"
           description: "Run ipvs-ha status on any node. It names the cause and the remedy."
+      - alert: IpvsHaGroupWithdrawn
+        expr: max by (cluster, group) (ipvs_ha_group_announced) == 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: no director announces group {{ $labels.group }}"
+          description: "Run ipvs-ha status on any node. It says why for each director."
+      - alert: IpvsHaGroupInReserve
+        expr: max by (cluster, group) (ipvs_ha_group_serving) == 0 and max by (cluster, group) (ipvs_ha_group_announced) == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: only reserves carry group {{ $labels.group }}"
+          description: "Run ipvs-ha status on any node. It says why for each director."
+      - alert: IpvsHaDirectorGetsNoPackets
+        # Routers spread flows. With few of them, a director may get none by chance.
+        expr: >
+          ipvs_ha_group_packet_rate == 0 and ipvs_ha_group_serving == 1
+          and on (cluster, group) sum by (cluster, group) (ipvs_ha_group_connection_rate) >= 5 * sum by (cluster, group) (ipvs_ha_group_serving)
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.node }} serves group {{ $labels.group }}, but gets no packets"
+          description: "Check its BGP session and export filter, and that the routers use several paths."
       - alert: IpvsHaTwoActiveDirectors
         expr: sum by (cluster) (ipvs_ha_active) > 1
         for: 1m
@@ -48,12 +73,12 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $value }} services have no healthy destination with a weight"
           description: "Run ipvs-ha health. It lists the destinations that are down."
       - alert: IpvsHaKernelDiffers
-        expr: ipvs_ha_kernel_converged == 0 and on (cluster, node) ipvs_ha_active == 1
+        expr: ipvs_ha_kernel_converged == 0 and on (cluster, node) (ipvs_ha_active == 1 or ipvs_ha_group_serving == 1)
         for: 2m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: the kernel of the active director {{ $labels.node }} does not match the table"
-          description: "ipvs-ha status lists the objects and the kernel's errors. ipvs-ha transfer makes another director active."
+          description: "ipvs-ha status lists the objects and the kernel's errors. ipvs-ha drain moves the traffic to other directors."
       - alert: IpvsHaNoStandby
         expr: sum by (cluster) (ipvs_ha_eligible) < 2 and count by (cluster) (ipvs_ha_eligible) > 1
         for: 10m

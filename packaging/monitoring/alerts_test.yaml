@@ -214,3 +214,83 @@ tests:
             exp_annotations:
               summary: "lb: the beacon path link eth0 of d2 does not work"
               description: "ipvs-ha status says why. If the other paths fail too, both directors serve."
+
+  - name: groups need no active director, but other addresses do
+    interval: 15s
+    input_series:
+      - {series: 'ipvs_ha_serving{cluster="anycast",node="d1"}', values: '0x40'}
+      - {series: 'ipvs_ha_table_groups{cluster="anycast",node="d1"}', values: '1x40'}
+      - {series: 'ipvs_ha_table_vips{cluster="anycast",node="d1"}', values: '0x40'}
+      - {series: 'ipvs_ha_serving{cluster="both",node="d1"}', values: '0x40'}
+      - {series: 'ipvs_ha_table_groups{cluster="both",node="d1"}', values: '1x40'}
+      - {series: 'ipvs_ha_table_vips{cluster="both",node="d1"}', values: '2x40'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: IpvsHaNobodyServes
+        exp_alerts:
+          - exp_labels: {cluster: both, severity: page}
+            exp_annotations:
+              summary: "both: no director serves"
+              description: "Run ipvs-ha status on any node. It names the cause and the remedy."
+
+  - name: a group is served, then in reserve, then withdrawn
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d1",group="edge"}', values: '1x4 0x10'}
+      - {series: 'ipvs_ha_group_announced{cluster="lb",node="d1",group="edge"}', values: '1x9 0x5'}
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d2",group="edge"}', values: '0x15'}
+      - {series: 'ipvs_ha_group_announced{cluster="lb",node="d2",group="edge"}', values: '0x15'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: IpvsHaGroupInReserve}
+      - {eval_time: 9m, alertname: IpvsHaGroupWithdrawn}
+      - {eval_time: 14m, alertname: IpvsHaGroupInReserve}
+      - eval_time: 9m
+        alertname: IpvsHaGroupInReserve
+        exp_alerts:
+          - exp_labels: {cluster: lb, group: edge, severity: page}
+            exp_annotations:
+              summary: "lb: only reserves carry group edge"
+              description: "Run ipvs-ha status on any node. It says why for each director."
+      - eval_time: 14m
+        alertname: IpvsHaGroupWithdrawn
+        exp_alerts:
+          - exp_labels: {cluster: lb, group: edge, severity: page}
+            exp_annotations:
+              summary: "lb: no director announces group edge"
+              description: "Run ipvs-ha status on any node. It says why for each director."
+
+  - name: a serving director without packets is suspect only while the others get many connections
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d1",group="edge"}', values: '1x40'}
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d2",group="edge"}', values: '1x40'}
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d3",group="edge"}', values: '0x40'}
+      - {series: 'ipvs_ha_group_packet_rate{cluster="lb",node="d1",group="edge"}', values: '9000x40'}
+      - {series: 'ipvs_ha_group_packet_rate{cluster="lb",node="d2",group="edge"}', values: '0x40'}
+      - {series: 'ipvs_ha_group_packet_rate{cluster="lb",node="d3",group="edge"}', values: '0x40'}
+      - {series: 'ipvs_ha_group_connection_rate{cluster="lb",node="d1",group="edge"}', values: '9x19 10x20'}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: IpvsHaDirectorGetsNoPackets}
+      - eval_time: 35m
+        alertname: IpvsHaDirectorGetsNoPackets
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d2, group: edge, severity: ticket}
+            exp_annotations:
+              summary: "lb: d2 serves group edge, but gets no packets"
+              description: "Check its BGP session and export filter, and that the routers use several paths."
+
+  - name: the kernel of a director that serves a group differs
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d2",group="edge"}', values: '1x5'}
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d3",group="edge"}', values: '0x5'}
+      - {series: 'ipvs_ha_kernel_converged{cluster="lb",node="d2"}', values: '0x5'}
+      - {series: 'ipvs_ha_kernel_converged{cluster="lb",node="d3"}', values: '0x5'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: IpvsHaKernelDiffers
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d2, severity: page}
+            exp_annotations:
+              summary: "lb: the kernel of the active director d2 does not match the table"
+              description: "ipvs-ha status lists the objects and the kernel's errors. ipvs-ha drain moves the traffic to other directors."

@@ -19,13 +19,18 @@ import (
 const drainPoll = 50 * time.Millisecond
 
 // Configure implements api.Agent. It commits an operator's settings for a director. If they
-// drain the director, Configure waits until another director is active.
+// drain the director, Configure waits until another director is active, and others serve its groups.
 func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSettings) (api.MemberConfigured, error) {
 	m, err := ms.director(node)
 	if err != nil {
 		return api.MemberConfigured{}, err
 	}
 	before := ms.replica.State().Director(m.Name)
+	drains := s.Drained != nil && *s.Drained
+	var carried []string
+	if drains {
+		carried = ms.carried(ctx, m)
+	}
 	_, _, err = ms.replica.Propose(ctx, fsm.Command{
 		V: fsm.Version, ID: api.NewID(), By: s.By,
 		Request: fsm.Configure{{Node: m.Name, Drained: s.Drained, Preference: s.Preference}},
@@ -37,8 +42,11 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		return api.MemberConfigured{}, err
 	}
 	configured := api.MemberConfigured{Changed: ms.replica.State().Director(m.Name) != before}
-	if s.Drained != nil && *s.Drained {
+	if drains {
 		configured.StillActive = ms.awaitDrained(ctx, m)
+	}
+	if drains && len(carried) > 0 {
+		configured.Unserved = ms.awaitGroups(ctx, m, carried)
 	}
 	return configured, nil
 }

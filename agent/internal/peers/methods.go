@@ -15,6 +15,11 @@ const (
 	TakeOver    = "take-over"   // connections -> nothing; to the node that gets the lease next
 	Receive     = "receive"     // []vip.Uplink of the owner of the VIPs -> []vip.Uplink; to the node that gets the lease next
 
+	// With groups, traffic passes all directors, and each answers for itself.
+	OwnTraffic     = "own-traffic"     // traffic.Question -> traffic.Share
+	OwnConnections = "own-connections" // ipvs.Target -> servers.Counts
+	OwnWhy         = "own-why"         // api.WhyQuery -> why.Opinion
+
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 )
 

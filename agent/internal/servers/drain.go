@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -53,7 +52,7 @@ func (i Inspector) changeDrains(ctx context.Context, by string, t ipvs.Target, r
 	return api.DrainResult{Changed: before != (len(request.Add) > 0), Services: i.replica.State().Table().Covered(t)}, nil
 }
 
-// awaitDrainApplied waits until the active director sends no new connections to t. If ctx ends first, it returns
+// awaitDrainApplied waits until the directors send no new connections to t. If ctx ends first, it returns
 // the reason. It asks the kernel, because a drain does not change the table's revision.
 func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target) (reason string) {
 	ctx, cancel := reply.InTime(ctx)
@@ -74,10 +73,4 @@ func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target) (reason
 		case <-time.After(drainPoll):
 		}
 	}
-}
-
-// Connections implements api.Agent.
-func (i Inspector) Connections(ctx context.Context, t ipvs.Target) (c api.Connections, err error) {
-	err = peers.AskActive(ctx, i.node, peers.Connections, t, &c)
-	return c, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // A view is the cluster as one node sees it.
@@ -20,6 +21,9 @@ type view struct {
 	state cluster.State
 	level int              // of the replicated state
 	nodes []api.NodeStatus // of state.Members, in the same order
+
+	groups ipvs.Groups // of the table
+	vips   int         // virtual addresses of the table, outside groups
 }
 
 // judge returns the serving director, or nil, and all faults, most serious first. Nodes with the same fault share
@@ -44,9 +48,16 @@ func (v view) judge() (*api.Serving, []api.Fault) {
 			list = join(list, f)
 		}
 	}
-	if serving == nil && (len(list) == 0 || list[0].Severity != api.Outage) {
+	if v.onlyGroups() { // they need no active director
+		for i := range list {
+			if list[i].Severity == api.Outage {
+				list[i].Severity = api.Attention
+			}
+		}
+	} else if serving == nil && (len(list) == 0 || list[0].Severity != api.Outage) {
 		list = v.blame(list)
 	}
+	list = append(list, v.groupFaults()...)
 	rank := map[api.Severity]int{api.Outage: 0, api.Attention: 1, api.Note: 2}
 	slices.SortStableFunc(list, func(a, b api.Fault) int { return cmp.Compare(rank[a.Severity], rank[b.Severity]) })
 	for i := range list {
@@ -184,7 +195,11 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		}
 		f.Blocks = n.Role == api.RoleDirector
 		if voters, missing := v.quorum(); voters > 2 && m.Voter && serving != nil && voters-len(missing) == voters/2+1 {
-			f.Message += fmt.Sprintf("; with %d of %d voters left, losing one more stops traffic and blocks changes", voters-len(missing), voters)
+			loss := "stops traffic and blocks changes"
+			if !v.needsMajority() {
+				loss = "blocks changes and leaves the groups to the reserves"
+			}
+			f.Message += fmt.Sprintf("; with %d of %d voters left, losing one more %s", voters-len(missing), voters, loss)
 		}
 		return []api.Fault{f}
 	}

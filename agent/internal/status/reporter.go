@@ -88,7 +88,12 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 		status.Nodes = []api.NodeStatus{r.Own()}
 	}
 	compareTracks(status.Nodes)
-	status.Serving, status.Faults = view{node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: status.Nodes}.judge()
+	v := view{
+		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: status.Nodes,
+		groups: replicated.Table().Groups(), vips: status.VIPCount,
+	}
+	status.Serving, status.Faults = v.judge()
+	status.Groups = v.summaries()
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
 	status.Faults = append(status.Faults, api.MixedVersions(Members(state))...)

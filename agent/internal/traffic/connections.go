@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -16,17 +17,27 @@ func (m *Meter) Connections(ctx context.Context, t ipvs.Target) (api.Connections
 	if !m.role.Get().Active {
 		return api.Connections{}, peers.ErrNotActive
 	}
+	c, err := m.OwnConnections(ctx, t)
+	return api.Connections{Node: m.name, Open: c.Ordinary.Open + c.Spread.Open, Receiving: c.Ordinary.Receiving + c.Spread.Receiving}, err
+}
+
+// OwnConnections serves peers.OwnConnections.
+func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (counts servers.Counts, err error) {
 	if m.sampler.counter == nil {
-		return api.Connections{}, errors.New("this node has no kernel that counts connections")
+		return counts, errors.New("this node has no kernel that counts connections")
 	}
-	c := api.Connections{Node: m.name}
-	for _, key := range m.replica.State().Table().Covered(t) {
+	table := m.replica.State().Table()
+	for _, key := range table.Covered(t) {
+		c := &counts.Ordinary
+		if table.Spread(key) {
+			c = &counts.Spread
+		}
 		entries, err := m.sampler.counter.Destinations(ctx, key)
 		if errors.Is(err, os.ErrNotExist) && !errors.Is(err, kernel.ErrNoModule) { // the kernel has refused the service
 			continue
 		}
 		if err != nil {
-			return api.Connections{}, err
+			return servers.Counts{}, err
 		}
 		for _, e := range entries {
 			if t.Covers(key, e.Addr) {
@@ -37,7 +48,7 @@ func (m *Meter) Connections(ctx context.Context, t ipvs.Target) (api.Connections
 			}
 		}
 	}
-	return c, nil
+	return counts, nil
 }
 
 // openConnections returns the number of connections that a client may still use. Inactive TCP and SCTP connections

@@ -15,6 +15,7 @@ import (
 type load struct {
 	effective ipvs.Effective         // as this director follows it
 	traffic   ipvs.Traffic           // in this kernel
+	others    others                 // the groups' traffic on the other directors
 	refused   map[string]fault.Fault // why the kernel refuses a service or one of its destinations, by the service's key
 }
 
@@ -75,13 +76,11 @@ var orders = map[api.ServicesOrder]func(a, b *api.ServiceState) int{
 
 // state returns the state of a service of the operator's table, without its destinations.
 func (l load) state(s *ipvs.Service) api.ServiceState {
-	traffic, verdict := l.traffic[s.Key], l.effective.Verdicts().Of(s.Key)
+	traffic, verdict := ofService(l.traffic[s.Key]).plus(l.others.services[s.Key], l.others.synced), l.effective.Verdicts().Of(s.Key)
 	one := api.ServiceState{
 		Service: s.Key, Name: s.Name, Scheduler: s.Scheduler, Servers: len(s.Destinations),
-		ConnectionsPerSecond: traffic.Rates.Connections, IncomingBytesPerSecond: traffic.Rates.InBytes, OutgoingBytesPerSecond: traffic.Rates.OutBytes,
-	}
-	for _, d := range traffic.Destinations {
-		one.Open += openConnections(s.Key, d.ActiveConnections, d.InactiveConnections)
+		ConnectionsPerSecond: traffic.Connections, IncomingBytesPerSecond: traffic.In, OutgoingBytesPerSecond: traffic.Out,
+		Open: openConnections(s.Key, traffic.Active, traffic.Inactive),
 	}
 	for _, d := range l.effective.Table().Service(s.Key).Destinations {
 		if d.Weight > 0 && verdict.Share(d.Addr) > 0 {

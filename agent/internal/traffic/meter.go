@@ -6,7 +6,9 @@ package traffic
 
 import (
 	"context"
+	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
@@ -22,6 +24,7 @@ type Counter interface {
 // Config holds what a Meter needs.
 type Config struct {
 	Name    string // of this node
+	Node    peers.Node
 	Replica *replica.Replica
 	Role    role.Reader
 	Kernel  reconcile.Kernel
@@ -33,6 +36,7 @@ type Config struct {
 // A Meter reports the traffic through this director's kernel.
 type Meter struct {
 	name    string
+	node    peers.Node
 	replica *replica.Replica
 	role    role.Reader
 	loop    *reconcile.Loop
@@ -40,10 +44,16 @@ type Meter struct {
 	sampler *sampler
 }
 
+// all returns the counters of all services in this kernel, and the time at which they were read.
+func (m *Meter) all(ctx context.Context, t ipvs.Table) (ipvs.Traffic, time.Time) {
+	scan := m.loop.Status()
+	return m.sampler.all(ctx, t.Len()+t.Destinations()+scan.ForeignCount, scan)
+}
+
 // New returns a Meter.
 func New(c Config) *Meter {
 	return &Meter{
-		name: c.Name, replica: c.Replica, role: c.Role, loop: c.Loop, checker: c.Checker,
+		name: c.Name, node: c.Node, replica: c.Replica, role: c.Role, loop: c.Loop, checker: c.Checker,
 		sampler: &sampler{kernel: c.Kernel, counter: c.Counter, turn: make(chan struct{}, 1)},
 	}
 }

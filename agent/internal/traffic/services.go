@@ -11,7 +11,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Ask asks the active director for the services of t that query selects.
+// Ask asks the active director for the services of t that query selects. Groups have traffic without an active
+// director, so any director answers then.
 func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQuery) (report api.ServicesReport, err error) {
 	if query.Service != "" {
 		key, err := findService(t, query.Service)
@@ -21,6 +22,13 @@ func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQ
 		query.Service = key.String()
 	}
 	err = peers.AskActive(ctx, node, peers.Services, query, &report)
+	if len(t.Groups()) > 0 && api.KindOf(err) == api.NoLeader {
+		for _, m := range peers.Directors(node.State()) {
+			if r := peers.Ask[api.ServicesReport](ctx, node, m, peers.Services, query); r.Err == nil {
+				return r.Result, nil
+			}
+		}
+	}
 	return report, err
 }
 
@@ -51,12 +59,13 @@ func findService(t ipvs.Table, text string) (ipvs.ServiceKey, error) {
 // Services serves peers.Services.
 func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.ServicesReport, error) {
 	state := m.replica.State()
-	scan := m.loop.Status()
 	l := load{effective: m.checker.Effective(state)}
-	l.refuse(scan.Errors)
+	l.refuse(m.loop.Status().Errors)
 	report := api.ServicesReport{Node: m.name, Revision: state.Revision()}
 	if query.Service == "" {
-		l.traffic, report.Time = m.sampler.all(ctx, state.Table().Len()+state.Table().Destinations()+scan.ForeignCount, scan)
+		l.traffic, report.Time = m.all(ctx, state.Table())
+		l.others = askOthers(ctx, m.node, state.Table(), Question{})
+		l.others.qualify(&report)
 		l.list(state.Table(), query, &report)
 		return report, nil
 	}
@@ -64,11 +73,13 @@ func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.Serv
 	if err != nil {
 		return api.ServicesReport{}, err
 	}
+	l.others = askOthers(ctx, m.node, state.Table(), Question{Service: &key})
 	one, read, err := m.describe(ctx, state.Table().Service(key), l)
 	if err != nil {
 		return api.ServicesReport{}, err
 	}
 	report.Time, report.Total, report.Services = read, 1, []api.ServiceState{one}
+	l.others.qualify(&report)
 	if one.Fault != "" {
 		report.Trouble = 1
 	}
@@ -85,11 +96,11 @@ func (m *Meter) describe(ctx context.Context, s *ipvs.Service, l load) (api.Serv
 	entries, read := m.sampler.one(ctx, s.Key)
 	one := l.state(s)
 	for _, h := range health.Servers {
-		e := entries[h.Address]
+		e := ofDestination(entries[h.Address]).plus(l.others.destinations[h.Address], l.others.synced)
 		d := api.DestinationState{
 			Address: h.Address, Name: h.Name, State: h.State, Reason: h.Cause(), Since: h.Since, Backup: h.Backup, Weight: h.Weight, Serving: h.Serving,
-			Active: e.ActiveConnections, Inactive: e.InactiveConnections,
-			ConnectionsPerSecond: e.Stats.Rates.Connections, IncomingBytesPerSecond: e.Stats.Rates.InBytes, OutgoingBytesPerSecond: e.Stats.Rates.OutBytes,
+			Active: e.Active, Inactive: e.Inactive,
+			ConnectionsPerSecond: e.Connections, IncomingBytesPerSecond: e.In, OutgoingBytesPerSecond: e.Out,
 		}
 		if drain, found := l.effective.Drains().Covering(s.Key, h.Address); found {
 			d.Reason, d.Since = drain.Reason, drain.Since

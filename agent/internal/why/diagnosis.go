@@ -130,6 +130,7 @@ func (d diagnosis) judgeAbsence(f *findings) {
 func (d diagnosis) judgeAddress(f *findings) {
 	switch a := d.address; {
 	case d.key.FWMark != 0:
+	case d.table.GroupOf(d.key.Addr) != nil: // see carriers
 	case !a.managed:
 		f.fact("%s does not take %s itself: other programs bring its packets there", d.node, d.key.Addr)
 	case a.fault != "":

@@ -45,6 +45,7 @@ type Config struct {
 	Counter traffic.Counter // this host's kernel; nil = it cannot count
 	OnHost  bool            // the kernel is no fake, and lists its connections
 	Blocked func() string   // why the director is not serving; "" = it is
+	Groups  func() []api.GroupStatus
 	Logger  *slog.Logger
 }
 
@@ -57,8 +58,13 @@ type Explainer struct {
 // New returns an Explainer.
 func New(c Config) *Explainer { return &Explainer{cfg: c, listing: make(chan struct{}, 1)} }
 
-// Ask asks the active director.
-func Ask(ctx context.Context, node peers.Node, query api.WhyQuery) (why api.Why, err error) {
+// Ask asks the active director, or all directors if the client may use a group of t.
+func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.WhyQuery) (why api.Why, err error) {
+	if len(t.Groups()) > 0 && (query.Service == nil || t.Spread(*query.Service)) {
+		ctx, cancel := context.WithTimeout(ctx, opinionTime)
+		defer cancel()
+		return combine(t, query, peers.AskAll[Opinion](ctx, node, peers.Directors(node.State()), peers.OwnWhy, query))
+	}
 	err = peers.AskActive(ctx, node, peers.Why, query, &why)
 	return why, err
 }
@@ -68,7 +74,14 @@ func (e *Explainer) Explain(ctx context.Context, query api.WhyQuery) (api.Why, e
 	if !e.cfg.Role.Get().Active {
 		return api.Why{}, peers.ErrNotActive
 	}
-	why := api.Why{Node: e.cfg.Name, Client: query.Client}
+	o, err := e.Own(ctx, query)
+	return o.Why, err
+}
+
+// Own serves peers.OwnWhy.
+func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error) {
+	o := Opinion{Why: api.Why{Node: e.cfg.Name, Client: query.Client}, Active: e.cfg.Role.Get().Active, Groups: e.cfg.Groups()}
+	why := &o.Why
 	state := e.cfg.Replica.State()
 	known, err := e.flowsOf(ctx, state.Table(), query.Client)
 	if err != nil {
@@ -87,6 +100,7 @@ func (e *Explainer) Explain(ctx context.Context, query api.WhyQuery) (api.Why, e
 			table: state.Table(), drains: state.Effective().Drains(), history: state.History(),
 			flows: known[keys[n]], partial: err != nil, others: others, sysctls: readSysctls(query.Client),
 		}
+		o.Flows = append(o.Flows, len(d.flows))
 		group.Go(func() error {
 			err := e.examine(ctx, &d)
 			why.Services[n] = d.judge()
@@ -94,7 +108,7 @@ func (e *Explainer) Explain(ctx context.Context, query api.WhyQuery) (api.Why, e
 		})
 	}
 	err = group.Wait()
-	return why, err
+	return o, err
 }
 
 // examine adds to d the state of a service on this host.
@@ -105,8 +119,10 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis) error {
 	if to.table.Service(to.key) == nil {
 		return nil
 	}
-	to.blocked = e.cfg.Blocked()
-	e.examineAddress(ctx, to)
+	if to.table.GroupOf(to.key.Addr) == nil && e.cfg.Role.Get().Active { // a group has no lease, fence or ARP
+		to.blocked = e.cfg.Blocked()
+		e.examineAddress(ctx, to)
+	}
 	to.missing = errors.New("it lists no destinations")
 	if e.cfg.Counter != nil {
 		to.servers, to.missing = e.cfg.Counter.Destinations(ctx, to.key)

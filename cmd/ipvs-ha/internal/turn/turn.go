@@ -2,6 +2,7 @@
 package turn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,6 +92,9 @@ func (t *Turn) take(ctx context.Context) error {
 	if configured.StillActive != "" && status.Nodes[own].Primary != api.PrimaryYes { // no replica may take over from a primary
 		return errors.New("no other director can take over: " + configured.StillActive)
 	}
+	if configured.Unserved != "" && status.Nodes[own].Primary != api.PrimaryYes {
+		return errors.New("no other director has taken over: " + configured.Unserved)
+	}
 	if status, err = t.Client.Status(ctx); err != nil {
 		return err
 	}
@@ -115,6 +119,22 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 			return fmt.Errorf("%s is drained", n.Name)
 		case n.Role == api.RoleDirector && !n.Fit():
 			return fmt.Errorf("%s is not eligible: %s", n.Name, strings.Join(n.Obstacles, "; "))
+		}
+	}
+	return t.othersServe(status)
+}
+
+// othersServe returns an error that names a director that should serve a group, but does not. A director that has
+// had its turn is eligible a little before it serves again.
+func (t *Turn) othersServe(status api.Status) error {
+	for _, g := range status.Groups {
+		if g.ServeOne && len(g.Serving) > 0 || len(g.Serving)+len(g.Reserve)+len(g.Unknown) == 0 { // or there is nothing to lose
+			continue
+		}
+		for _, n := range status.Nodes {
+			if own := n.Group(g.Name); n.Name != t.Node && n.Role == api.RoleDirector && !n.Barred() && own.State != api.GroupServing {
+				return fmt.Errorf("%s does not serve group %s: %s", n.Name, g.Name, cmp.Or(own.Reason, "it does not know the group yet"))
+			}
 		}
 	}
 	return nil

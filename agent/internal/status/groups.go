@@ -1,0 +1,124 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A director without packets is suspect once routers have had time to learn its route, and if the others get more
+// than chance explains. The rates are per second and serving director.
+const (
+	routeSeconds    = 30 // BGP's usual advertisement interval
+	manyConnections = 5  // routers spread flows, so only many flows must reach everybody
+	manyPackets     = 10 // these may belong to a single flow, and are worth only a note
+)
+
+// summaries returns what the directors do for each group.
+func (v view) summaries() (list []api.GroupSummary) {
+	for _, g := range v.groups {
+		list = append(list, v.summary(g))
+	}
+	return list
+}
+
+func (v view) summary(g ipvs.Group) api.GroupSummary {
+	s := api.GroupSummary{
+		Name: g.Name, VIPs: g.VIPs[:min(len(g.VIPs), api.MaxGroupVIPs)], VIPCount: len(g.VIPs), ServeOne: g.ServeOne,
+		Serving: []string{}, Reserve: []string{}, Withdrawn: []string{}, Unknown: []string{},
+	}
+	for i, n := range v.nodes {
+		if n.Role != api.RoleDirector || i < len(v.state.Members) && v.state.Members[i].Waiting != "" {
+			continue
+		}
+		switch n.Group(g.Name).State {
+		case api.GroupServing:
+			s.Serving = append(s.Serving, n.Name)
+		case api.GroupReserve:
+			s.Reserve = append(s.Reserve, n.Name)
+		case api.GroupWithdrawn:
+			s.Withdrawn = append(s.Withdrawn, n.Name)
+		default:
+			s.Unknown = append(s.Unknown, n.Name)
+		}
+	}
+	return s
+}
+
+// onlyGroups reports whether all addresses are served without a lease.
+func (v view) onlyGroups() bool { return len(v.groups) > 0 && v.vips == 0 }
+
+// needsMajority reports whether traffic stops without a majority.
+func (v view) needsMajority() bool {
+	return !v.onlyGroups() || slices.ContainsFunc(v.groups, func(g ipvs.Group) bool { return g.NoFallback })
+}
+
+// groupFaults returns the faults of the groups that only the state of all directors reveals.
+func (v view) groupFaults() (list []api.Fault) {
+	for _, s := range v.summaries() {
+		var f api.Fault
+		switch {
+		case len(s.Serving) > 0:
+			if f = v.starved(s); len(f.Nodes) == 0 {
+				continue
+			}
+		case len(s.Reserve) > 0 && len(s.Unknown) > 0:
+			f = reply.Fault(fault.GroupInReserve, "no reachable director serves it, so routers may use the reserves ("+v.reasons(s)+")")
+		case len(s.Reserve) > 0:
+			f = reply.Fault(fault.GroupInReserve, "no director serves it, so routers use the reserves ("+v.reasons(s)+")")
+		default:
+			f = reply.Fault(fault.GroupWithdrawn, "no director announces it ("+v.reasons(s)+")")
+			f.Severity = api.Outage
+		}
+		f.Object = "group " + s.Name
+		list = append(list, f)
+	}
+	return list
+}
+
+// reasons says why the directors do not serve a group.
+func (v view) reasons(s api.GroupSummary) string {
+	var causes []api.Fault
+	for _, n := range v.nodes {
+		if g := n.Group(s.Name); g.State != "" {
+			causes = join(causes, api.Fault{Nodes: []string{n.Name}, Message: g.Reason})
+		}
+	}
+	if len(s.Unknown) > 0 {
+		causes = append(causes, api.Fault{Nodes: s.Unknown, Message: "unknown"})
+	}
+	var texts []string
+	for _, c := range causes {
+		texts = append(texts, reply.SomeOf(c.Nodes)+": "+c.Message)
+	}
+	return strings.Join(texts, "; ")
+}
+
+// starved returns a fault whose nodes serve a group, but get none of its packets. The agent cannot see BGP sessions,
+// so this is the only sign of a broken one.
+func (v view) starved(s api.GroupSummary) api.Fault {
+	f := reply.Fault(fault.NoPackets, "serves, but gets no packets while other directors do; its BGP session is probably down")
+	var packets, connections uint64
+	for _, n := range v.nodes {
+		g := n.Group(s.Name)
+		if t := g.Traffic; t != nil {
+			packets, connections = packets+t.PacketsPerSecond, connections+t.ConnectionsPerSecond
+			if g.State == api.GroupServing && t.PacketsPerSecond == 0 && g.Seconds-t.AgeSeconds >= routeSeconds {
+				f.Nodes = append(f.Nodes, n.Name)
+			}
+		}
+	}
+	switch serving := uint64(len(s.Serving)); {
+	case connections >= manyConnections*serving:
+	case packets >= manyPackets*serving:
+		f.Severity, f.Message = api.Note, "serves, but gets no packets while other directors do; with so few new connections, that may be chance"
+	default:
+		f.Nodes = nil
+	}
+	return f
+}

@@ -1,0 +1,152 @@
+package traffic
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+const (
+	// shareTimeout is how long another director may take to report its share.
+	shareTimeout = 2 * sampleTimeout
+	// ratesTimeout is how long a status report waits for the kernel. A late report counts as none.
+	ratesTimeout = 200 * time.Millisecond
+)
+
+// A Question asks a director for its share of the groups' traffic.
+type Question struct {
+	Service *ipvs.ServiceKey `json:"service,omitempty"` // for the destinations of this service; nil: for all services
+}
+
+// A Share is the groups' traffic on one director. It leaves out idle services.
+type Share struct {
+	Age          time.Duration           `json:"age,omitempty"` // of the counters
+	Services     []part[ipvs.ServiceKey] `json:"services,omitempty"`
+	Destinations []part[netip.AddrPort]  `json:"destinations,omitempty"`
+}
+
+// A part is the traffic of one service or destination. The names are short, because a table may be large.
+type part[Key any] struct {
+	Key Key `json:"k"`
+	figures
+}
+
+type figures struct {
+	Connections uint64 `json:"c,omitempty"` // per second, like the bytes
+	In          uint64 `json:"i,omitempty"`
+	Out         uint64 `json:"o,omitempty"`
+	Active      uint32 `json:"a,omitempty"` // connections
+	Inactive    uint32 `json:"n,omitempty"`
+}
+
+func ofService(t ipvs.ServiceTraffic) figures {
+	f := figures{Connections: t.Rates.Connections, In: t.Rates.InBytes, Out: t.Rates.OutBytes}
+	for _, d := range t.Destinations {
+		f.Active, f.Inactive = f.Active+d.ActiveConnections, f.Inactive+d.InactiveConnections
+	}
+	return f
+}
+
+func ofDestination(e ipvs.DestinationEntry) figures {
+	return figures{e.Stats.Rates.Connections, e.Stats.Rates.InBytes, e.Stats.Rates.OutBytes, e.ActiveConnections, e.InactiveConnections}
+}
+
+// plus returns the traffic of two directors together.
+func (f figures) plus(o figures, synced bool) figures {
+	return figures{
+		f.Connections + o.Connections, f.In + o.In, f.Out + o.Out,
+		peers.AddConnections(f.Active, o.Active, synced), peers.AddConnections(f.Inactive, o.Inactive, synced),
+	}
+}
+
+// OwnTraffic serves peers.OwnTraffic.
+func (m *Meter) OwnTraffic(ctx context.Context, q Question) (share Share, err error) {
+	var read time.Time
+	if q.Service != nil {
+		var entries map[netip.AddrPort]ipvs.DestinationEntry
+		entries, read = m.sampler.one(ctx, *q.Service)
+		for address, e := range entries {
+			share.Destinations = append(share.Destinations, part[netip.AddrPort]{address, ofDestination(e)})
+		}
+	} else {
+		var traffic ipvs.Traffic
+		table := m.replica.State().Table()
+		traffic, read = m.all(ctx, table)
+		for key, t := range traffic {
+			if f := ofService(t); f != (figures{}) && table.Spread(key) {
+				share.Services = append(share.Services, part[ipvs.ServiceKey]{key, f})
+			}
+		}
+	}
+	if read.IsZero() {
+		return Share{}, errors.New("the kernel has not reported its counters")
+	}
+	share.Age = time.Since(read)
+	return share, nil
+}
+
+// others is the groups' traffic on all other directors together.
+type others struct {
+	synced       bool // all directors have entries for all connections
+	services     map[ipvs.ServiceKey]figures
+	destinations map[netip.AddrPort]figures
+	age          time.Duration // of the oldest counters
+	unknown      []string      // directors that did not answer
+}
+
+// askOthers collects the shares of the other directors. Without groups it asks nobody.
+func askOthers(ctx context.Context, node peers.Node, t ipvs.Table, q Question) (o others) {
+	if len(t.Groups()) == 0 || q.Service != nil && !t.Spread(*q.Service) {
+		return o
+	}
+	o = others{synced: !t.Sync().Disabled, services: map[ipvs.ServiceKey]figures{}, destinations: map[netip.AddrPort]figures{}}
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
+	defer cancel()
+	directors := slices.DeleteFunc(peers.Directors(node.State()), func(m cluster.Member) bool { return m.Local })
+	for _, r := range peers.AskAll[Share](ctx, node, directors, peers.OwnTraffic, q) {
+		if r.Err != nil {
+			o.unknown = append(o.unknown, r.Node)
+			continue
+		}
+		o.age = max(o.age, r.Result.Age)
+		for _, p := range r.Result.Services {
+			o.services[p.Key] = o.services[p.Key].plus(p.figures, o.synced)
+		}
+		for _, p := range r.Result.Destinations {
+			o.destinations[p.Key] = o.destinations[p.Key].plus(p.figures, o.synced)
+		}
+	}
+	return o
+}
+
+// qualify tells the reader of report how complete and how old the shares are.
+func (o others) qualify(report *api.ServicesReport) {
+	report.Unknown = o.unknown
+	if read := time.Now().Add(-o.age); read.Before(report.Time) {
+		report.Time = read
+	}
+}
+
+// AddRates adds to groups what their services receive on this director.
+func (m *Meter) AddRates(ctx context.Context, groups []api.GroupStatus) {
+	table := m.replica.State().Table()
+	if len(groups) == 0 || table.Len() == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, ratesTimeout)
+	defer cancel()
+	traffic, read := m.all(ctx, table)
+	rates := table.GroupRates(traffic)
+	for i, g := range groups {
+		if r, found := rates[g.Name]; found {
+			groups[i].Traffic = &api.GroupTraffic{PacketsPerSecond: r.InPackets, ConnectionsPerSecond: r.Connections, AgeSeconds: int64(time.Since(read) / time.Second)}
+		}
+	}
+}
