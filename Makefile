@@ -30,6 +30,8 @@ on-lab    = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(on-kernel)
 # Comparisons with keepalived need its binary, in the guest too.
 with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=$$(PATH=$$PATH:/usr/sbin command -v keepalived) && export IPVS_HA_KEEPALIVED
 lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo --file $(CURDIR)/docs/health.md
+# The anycast tests take the routing daemons' configurations from the manual.
+routing-files = --file $(CURDIR)/docs/anycast.md --file $(CURDIR)/.guest/bird2 $(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr)
 
 # Describes the machine, to accompany the figures.
 host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/^ *//; s/ / x /')$(if $(PACE), (PACE=$(PACE)))
@@ -38,9 +40,11 @@ host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/
 export IPVS_HA_PACE = $(PACE)
 # The guest's version of Linux, if not the distribution's default: make e2e KERNEL=6.12
 export IPVS_HA_KERNEL = $(KERNEL)
+# The directors' routing daemon, if not BIRD: make anycast-test ROUTING=frr RUN='TestAnycast$$'
+export IPVS_HA_ROUTING = $(ROUTING)
 
 .NOTPARALLEL:
-.PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long
+.PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test bench-anycast
 .PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
@@ -54,6 +58,11 @@ package: build ## deb, rpm and the container image for witnesses, for amd64 and 
 
 demo: build guest ## three directors on a real kernel, from bootstrap to failover
 	$(GUEST) --file bin/ipvs-ha --file e2e/demo -- e2e/demo
+
+# With a constant speed, because BFD takes a stalled emulator for a lost host.
+demo-anycast: PACE = 0
+demo-anycast: build guest ## three active directors behind a router with BIRD; one is lost, and no connection breaks
+	$(GUEST) --file bin/ipvs-ha $(routing-files) -- e2e/demo-anycast
 
 KERNELS ?= default 6.12
 test: ## everything that CI runs, with a summary; the kernel tests run on each of KERNELS
@@ -98,7 +107,7 @@ install-test: build guest ## the deb on three Debian hosts with systemd: install
 WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|FenceIsIdle|FenceLapses|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedLinkLocal|TrackedPrimary|TrackedPrimaryBindsAll|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairStatus.*|PairFaults|PairBootsAloneWithTheLastChange|PairWithIPv6Only|PairWithASecret|PairWithTwoInterfaces|PairPlannedMoves
-WITHOUT_IPVS := $(WITHOUT_IPVS)|PairRecover.*|PairGrowsAndShrinks|PairKeyOnOneNode|SixteenDirectors
+WITHOUT_IPVS := $(WITHOUT_IPVS)|PairRecover.*|PairGrowsAndShrinks|PairKeyOnOneNode|SixteenDirectors|AnycastWithoutServices|AnycastBesideOneOwner
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
@@ -107,7 +116,7 @@ native: build guest ## the VIPs and clusters without services, in namespaces of 
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
-kernel e2e upgrade-test: PACE = 1
+kernel e2e anycast-test upgrade-test: PACE = 1
 KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./syncd ./vip ./agent/internal/stranded
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
 	$(call report,pkgname) e2e/guest/test --guest --timeout 600 -- $(KERNEL_PACKAGES) \
@@ -119,8 +128,12 @@ precompile:
 
 e2e: build guest ## whole clusters with IPVS, in the guest
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) \
-		e2e/guest/test --guest --timeout 2730 $(lab-files) --file $$IPVS_HA_KEEPALIVED -- ./e2e \
+		e2e/guest/test --guest --timeout 2730 $(lab-files) $(routing-files) --file $$IPVS_HA_KEEPALIVED -- ./e2e \
 		-test.timeout=45m '$(if $(RUN),-test.run=$(RUN),-test.skip=$(WITHOUT_IPVS))'
+
+anycast-test: build guest ## all tests of anycast in the guest, also those that make test leaves out
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ANYCAST=all $(call report,testname) \
+		e2e/guest/test --guest --timeout 900 $(lab-files) $(routing-files) -- ./e2e '-test.run=$(or $(RUN),^TestAnycast)'
 
 linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_SEED=$(SEED) IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
 	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults
@@ -236,6 +249,13 @@ bench-sync: build guest ## which young connections survive, compared with keepal
 	IPVS_HA_BENCH_COMMAND='make bench-sync$(call given,RUNS PART)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) \
 	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkSync/$(PART)' -benchtime 1x -timeout 1h \
 		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+
+# One number of directors: make bench-anycast PART=4
+bench-anycast: override PACE = 0
+bench-anycast: build guest ## 2, 4 and 8 active directors: their shares, the cost of sync, and what a host loss breaks; prints a table
+	IPVS_HA_BENCH_COMMAND='make bench-anycast$(call given,PART ROUTING)' IPVS_HA_BENCH_HOST="$(host)" \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkAnycast/$(PART)' -benchtime 1x -timeout 1h \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=16 --timeout 360 $(lab-files) $(routing-files) --' ./e2e
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

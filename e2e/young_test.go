@@ -65,10 +65,13 @@ func TestSyncTransports(t *testing.T) {
 	s.checkLoss(2)
 }
 
+// paced reports whether the clock counts instructions.
+func paced() bool { return os.Getenv("IPVS_HA_PACE") != "" }
+
 // timed skips the rest of a test unless the clock counts instructions. On a real clock, a busy machine misses any deadline.
 func timed(t testing.TB) {
 	t.Helper()
-	if os.Getenv("IPVS_HA_PACE") == "" {
+	if !paced() {
 		t.Skip("the rest needs a guest with a constant speed: PACE=1")
 	}
 }

@@ -1,0 +1,124 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// BenchmarkAnycast measures several numbers of active directors, and prints a table for docs/benchmarks.md. It fails
+// if a figure is beyond its limit.
+func BenchmarkAnycast(b *testing.B) {
+	timed(b)
+	var f figureTable
+	defer f.print(b, "directors")
+	for _, count := range []int{2, 4, 8} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			slacken(b)
+			a := newAnycastLab(b, count, 5)
+			for _, n := range a.nodes {
+				n.cluster = unhurried // all share one processor
+			}
+			add := func(what, format string, args ...any) { f.add(b, what, fmt.Sprint(count), format, args...) }
+			a.start(edge("") + tunnelled("tcp", echoPort, byLoad, 1))
+			a.measureLoss(add, "`wlc` with sync", "", byLoad)
+			a.measureLoss(add, "`mh` without sync", withoutSync, byFlow)
+			a.measureSyncCPU(b, add)
+		})
+	}
+}
+
+// measureLoss opens connections, changes the servers, opens more, and disconnects a director when the last is safeAge old.
+func (a *anycastLab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) {
+	const old, young, silenceLimit = 270, 30, 400 * time.Millisecond
+	table := func(weights ...int) string {
+		return settings + edge("") + tunnelled("tcp", echoPort, scheduler, weights...) + tunnelled("udp", echoPort, scheduler, weights...)
+	}
+	a.apply(table(1, 1, 1, 1))
+	a.awaitServing(a.directors...)
+	sessions := a.openMany(old)
+	a.apply(table(0, 1, 1, 1, 1))
+	lost := a.awaitLeader()
+	flows := a.flowsDuring(12*len(a.directors), 20*time.Millisecond, func() {
+		for range young / 2 {
+			time.Sleep(20 * time.Millisecond)
+			sessions = append(sessions, a.openMany(2)...)
+		}
+		a.mature(sessions)
+		a.unplug(lost)
+		a.awaitRoute(a.but(lost)...)
+	})
+	broken, why := dead(sessions)
+	add("broken by a host loss, "+name, "%d of %d", len(broken), len(sessions))
+	if settings == "" {
+		add("longest silence of a flow", "%s", milliseconds(flows.silence))
+		if why != nil || flows.silence > silenceLimit || flows.lost == 0 {
+			a.logs()
+			a.t.Errorf("flows: %+v, want some loss and at most %v of silence; connections: %v", flows, silenceLimit, why)
+		}
+	}
+	for _, s := range sessions {
+		_ = s.conn.Close()
+	}
+	a.cable(lost.ns, "up")
+	a.awaitState(api.GroupServing, a.directors...)
+}
+
+// measureSyncCPU sends new UDP flows, which make one sync record each, with and without sync.
+func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, args ...any)) {
+	const rate, lasts, every, discardPort = 1000, 5 * time.Second, 10 * time.Millisecond, 9
+	to := netip.AddrPortFrom(anycastVIPs[0], discardPort)
+	port := 1024
+	churn := func() {
+		err := inNamespace(a.client, func() error {
+			for began, at := time.Now(), time.Duration(0); at < lasts; at += every {
+				time.Sleep(time.Until(began.Add(at)))
+				for range rate * every / time.Second {
+					port++
+					conn, err := net.DialUDP("udp", &net.UDPAddr{IP: net.IPv4(10, 6, 0, 1), Port: port}, net.UDPAddrFromAddrPort(to))
+					if err != nil {
+						return err
+					}
+					_, _ = conn.Write([]byte{0})
+					_ = conn.Close()
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	measure := func(settings string) (all float64, agents []float64) {
+		a.apply(settings + edge("") + tunnelled("udp", discardPort, byFlow, 1, 1, 1, 1))
+		a.awaitServing(a.directors...)
+		time.Sleep(3 * time.Second)
+		var before []time.Duration
+		for _, n := range a.directors {
+			before = append(before, n.processorTime())
+		}
+		all = busyShare(b, churn)
+		for i, n := range a.directors {
+			agents = append(agents, float64(n.processorTime()-before[i])/float64(lasts))
+		}
+		return all, agents
+	}
+	without, agentsWithout := measure(withoutSync)
+	with, agents := measure("")
+	var shares []string
+	for i, n := range a.directors {
+		agents[i] -= agentsWithout[i]
+		shares = append(shares, fmt.Sprintf("%.1f", 100*float64(n.scheduled(ipvs.UDP, to))/float64(port-1024)))
+	}
+	add("each director's share of 10,000 flows", "%s %%", strings.Join(shares, ", "))
+	add("CPU for sync at 1,000 flows/s, mean of a director with its kernel", "%.1f %%", 100*(with-without)/float64(len(a.directors)))
+	add("of that in each agent", "%.1f to %.1f %%", 100*slices.Min(agents), 100*slices.Max(agents))
+	b.Logf("the processor was %.0f %% busy", 100*with)
+}

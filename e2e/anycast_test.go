@@ -1,0 +1,189 @@
+package e2e_test
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// TestAnycast takes directors away in every way, while a client holds connections that only sync can save: the
+// scheduler is wlc, and the servers have changed.
+func TestAnycast(t *testing.T) {
+	table := func(weights ...int) string {
+		return edge("") + tunnelled("tcp", echoPort, byLoad, weights...) + tunnelled("udp", echoPort, byLoad, weights...)
+	}
+	a := newAnycastLab(t, 3, 3)
+	a.start(table(1, 1))
+	sessions := a.openMany(200)
+	a.apply(table(0, 1, 1))
+	a.checkSpread()
+
+	lost := a.awaitLeader()
+	sessions = append(sessions, a.openMany(20)...)
+	a.mature(sessions, a.directors...)
+	a.unplug(lost)
+	a.awaitRoute(a.but(lost)...)
+	a.checkAlive("loss of the leader's host", sessions)
+
+	a.awaitServing(a.but(lost)...)
+	sessions = append(sessions, a.openMany(20)...) // it must learn these before it serves
+	a.cable(lost.ns, "up")
+	a.awaitRoute(a.directors...)
+	a.checkAlive("its return", sessions)
+	a.awaitServing(a.directors...)
+
+	drained := a.awaitLeader()
+	flows := a.flowsDuring(24, 20*time.Millisecond, func() {
+		drained.mustHA("drain", drained.name)
+		a.awaitRoute(a.but(drained)...)
+	})
+	if flows.lost != 0 {
+		t.Errorf("a drain has lost %d of %d datagrams", flows.lost, flows.sent)
+	}
+	a.checkAlive("drain", sessions)
+	drained.mustHA("undrain", drained.name)
+	a.awaitServing(a.directors...)
+
+	killed, began := a.but(a.awaitLeader())[0], time.Now()
+	killed.kill(syscall.SIGKILL)
+	a.awaitRoute(a.but(killed)...)
+	left := time.Since(began)
+	t.Logf("the director of a killed agent has left the route after %v", left)
+	if paced() && left > 7*time.Second {
+		t.Error("that is later than 7 s")
+	}
+	a.checkAlive("killed agent", sessions)
+
+	for _, n := range a.but(killed) {
+		n.kill(syscall.SIGKILL)
+	}
+	a.awaitRoute(a.directors...) // all are in reserve
+	a.checkAlive("all agents killed", append(sessions, a.openMany(30)...))
+}
+
+// checkSpread fails the test unless each director has scheduled connections of each family.
+func (a *anycastLab) checkSpread() {
+	a.t.Helper()
+	for _, n := range a.directors {
+		for _, vip := range anycastVIPs {
+			if n.scheduled(ipvs.TCP, netip.AddrPortFrom(vip, echoPort)) == 0 {
+				a.t.Errorf("%s has got no connection to %s", n.name, vip)
+			}
+		}
+	}
+}
+
+// TestAnycastWithoutServices puts a program on the directors behind the addresses, and tries the keys of a group.
+func TestAnycastWithoutServices(t *testing.T) {
+	alongside(t)
+	a := newAnycastLab(t, 3, 0)
+	stop := map[*node]func(){}
+	for _, n := range a.directors {
+		n.config += fmt.Sprintf("track: [{tcp: \"127.0.0.1:%d\"}]\n", namePort)
+		n.cluster = unhurried
+		stop[n] = a.announce(n.ns, namePort, n.name)
+	}
+	a.start(edge("") + "  []\n")
+	a.checkAnswers(a.directors...)
+
+	broken := a.but(a.awaitLeader())[0]
+	stop[broken]()
+	a.awaitState(api.GroupReserve, broken)
+	a.awaitServing(a.but(broken)...)
+	a.checkAnswers(a.but(broken)...)
+	for _, n := range a.but(broken) {
+		stop[n]()
+	}
+	a.awaitState(api.GroupReserve, a.directors...)
+	a.awaitRoute(a.directors...) // a shared fault withdraws nothing
+
+	a.apply(edge(", fallback: none") + "  []\n")
+	a.awaitState(api.GroupWithdrawn, a.directors...)
+	a.awaitRoute()
+	for _, n := range a.directors {
+		a.announce(n.ns, namePort, n.name)
+	}
+	a.awaitServing(a.directors...)
+
+	a.apply(edge(", serve: one") + "  []\n")
+	former := a.awaitOnlyLeader()
+	a.checkAnswers(former)
+	a.unplug(former)
+	a.lab = a.part(a.but(former)...)
+	a.await("another leader", func() error {
+		if s, err := a.nodes[0].status(); err != nil || s.Leader == former.name {
+			return fmt.Errorf("%s leads: %v", s.Leader, err)
+		}
+		return nil
+	})
+	a.checkAnswers(a.awaitOnlyLeader())
+}
+
+// awaitOnlyLeader waits until the router uses only the leader, and returns it.
+func (a *anycastLab) awaitOnlyLeader() (leader *node) {
+	a.t.Helper()
+	a.await("route to the leader alone", func() error {
+		leader = a.awaitLeader()
+		return a.routes(anycastVIPs, leader)
+	})
+	return leader
+}
+
+// checkAnswers fails the test unless exactly these directors answer the clients of each address.
+func (a *anycastLab) checkAnswers(directors ...*node) {
+	a.t.Helper()
+	var want []string
+	for _, n := range directors {
+		want = append(want, n.name)
+	}
+	for _, vip := range anycastVIPs {
+		names := map[string]bool{}
+		for client := 1; client <= 60; client++ { // one of three is left out once in 10^10 runs
+			names[a.nameOf(client, vip)] = true
+		}
+		if got := slices.Sorted(maps.Keys(names)); !slices.Equal(got, want) {
+			a.t.Errorf("%s: %v answer, want %v", vip, got, want)
+		}
+	}
+}
+
+// TestAnycastBesideOneOwner follows "One owner, announced by route" in docs/anycast.md, in a table that has a group too.
+func TestAnycastBesideOneOwner(t *testing.T) {
+	alongside(t)
+	owned := []netip.Addr{netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("2001:db8:f::7")}
+	kind := "dummy"
+	if native {
+		kind = "ifb" // it does the same here, and this kernel may lack the other
+	}
+	a := newAnycastLab(t, 3, 0)
+	for _, n := range a.directors {
+		a.ip(n.ns, "link add vip0 up type "+kind)
+		n.config, n.cluster = a.manual("yaml")[1], unhurried
+		a.announce(n.ns, namePort, n.name)
+	}
+	direct := a.manual("bird")[1]
+	a.start(fmt.Sprintf("vips: [{address: %q}, {address: %q}]\n", owned[0], owned[1])+edge("")+"  []\n", strings.Replace(direct, `, "vip0"`, "", 1), direct)
+	owns := func(n *node) {
+		t.Helper()
+		a.await("route to the owner", func() error { return a.routes(owned, n) })
+		for _, vip := range owned {
+			if got := a.nameOf(1, vip); got != n.name {
+				t.Errorf("%s answers at %s, want %s", got, vip, n.name)
+			}
+		}
+		a.awaitServing(a.directors...)
+	}
+	first := a.awaitLeader()
+	owns(first)
+	next := a.but(first)[0]
+	first.mustHA("transfer", next.name, "--timeout", "1m")
+	owns(next)
+}

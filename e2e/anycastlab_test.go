@@ -1,0 +1,326 @@
+package e2e_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+var anycastVIPs = []netip.Addr{netip.MustParseAddr("192.0.2.6"), netip.MustParseAddr("2001:db8:f::6")}
+
+// The ports of the real servers.
+const (
+	echoPort = 80 // TCP and UDP
+	namePort = 81 // sends the name of the host
+	bulkPort = 82 // sends bulkSize bytes
+
+	bulkSize = 20_000
+)
+
+// An anycastLab is a router that hashes addresses and ports, with a network for each of these:
+//
+//	director N   10.1.N.2     2001:db8:N::2
+//	server N     10.8.0.2N    2001:db8:88::2N   behind tunnels
+//	the client   10.7.0.2     2001:db8:77::2    also has 10.6.0.0/24 and 2001:db8:66::/64
+type anycastLab struct {
+	*lab
+	directors      []*node
+	router, client string
+	servers        []*backend
+	behind         map[int]*node // by the index of the router's interface
+	steered        bool
+}
+
+// newAnycastLab starts no agent and no routing daemon. Two directors get a witness.
+func newAnycastLab(t testing.TB, directors, servers int) *anycastLab {
+	t.Helper()
+	l := newLab(t)
+	a := &anycastLab{lab: l, router: l.prefix + "rt", client: l.prefix + "c", behind: map[int]*node{}}
+	l.namespace(a.router)
+	l.sysctl(a.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
+		"net.ipv4.fib_multipath_hash_policy=3", "net.ipv6.fib_multipath_hash_policy=3", // 1 would take the hash of the client's socket
+		"net.ipv4.fib_multipath_hash_fields=0x37", "net.ipv6.fib_multipath_hash_fields=0x37")
+	for i := 1; i <= max(directors, 3); i++ {
+		name := fmt.Sprint("d", i)
+		if i > directors {
+			name = "w1"
+		}
+		// With a bridge in between, the router keeps its carrier when the host is lost, and only BFD tells it.
+		bridge, device := fmt.Sprintf("%sn%d", l.bridge, i), fmt.Sprint("eth", i)
+		v4, v6 := fmt.Sprintf("10.1.%d.", i), fmt.Sprintf("2001:db8:%d::", i)
+		l.addBridge(bridge)
+		l.link(bridge, a.router, device, v4+"1/24", v6+"1/64")
+		n := l.newNode(name, v4+"2", l.prefix+name)
+		n.join, n.noSync, n.nice = "10.1.1.2, 10.1.2.2, 10.1.3.2", true, -15
+		a.attach(bridge, n.ns, v4, v6, "2")
+		l.configure(a.router, device, func(link netlink.Link) error { a.behind[link.Attrs().Index] = n; return nil })
+		l.nodes = append(l.nodes, n)
+		if i <= directors {
+			n.config = `vip: {allow: [192.0.2.0/24, "2001:db8:f::/64"]}` + "\n"
+			a.directors = append(a.directors, n)
+		}
+	}
+	l.addBridge(l.bridge + "c")
+	l.link(l.bridge+"c", a.router, "ethc", "10.7.0.1/24", "2001:db8:77::1/64")
+	a.attach(l.bridge+"c", a.client, "10.7.0.", "2001:db8:77::", "2", "route add local 10.6.0.0/24 dev lo", "route add local 2001:db8:66::/64 dev lo")
+	l.sysctl(a.client, "net.ipv6.ip_nonlocal_bind=1")
+	a.ip(a.router, "route add 10.6.0.0/24 via 10.7.0.2", "route add 2001:db8:66::/64 via 2001:db8:77::2")
+	l.link(l.bridge, a.router, "eths", "10.8.0.1/24", "2001:db8:88::1/64")
+	for i := 1; i <= servers; i++ {
+		a.addServer(i)
+	}
+	return a
+}
+
+// attach adds a host whose router has the address 1 in both networks, and runs further commands of ip there.
+func (a *anycastLab) attach(bridge, ns, v4, v6, last string, commands ...string) {
+	a.t.Helper()
+	a.namespace(ns)
+	a.link(bridge, ns, "eth0", v4+last+"/24", v6+last+"/64")
+	a.ip(ns, append(commands, "route add default via "+v4+"1", "route add ::/0 via "+v6+"1")...)
+}
+
+func (a *anycastLab) ip(ns string, commands ...string) {
+	a.t.Helper()
+	a.runIn(ns, "ip", "-batch", a.write("ip.batch", strings.Join(commands, "\n")+"\n"))
+}
+
+func (a *anycastLab) addServer(number int) {
+	a.t.Helper()
+	name := fmt.Sprint("r", number)
+	ns := a.prefix + name
+	if number == 1 {
+		a.run("modprobe", "-a", "ipip", "ip6_tunnel")
+	}
+	a.attach(a.bridge, ns, "10.8.0.", "2001:db8:88::", fmt.Sprint(20+number), "link set tunl0 up", "link set ip6tnl0 up")
+	a.address(ns, "lo", anycastVIPs[0].String()+"/32", anycastVIPs[1].String()+"/128")
+	a.sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+	a.servers = append(a.servers, a.serve(ns))
+	a.announce(ns, namePort, name)
+	a.announce(ns, bulkPort, strings.Repeat("x", bulkSize))
+	for _, vip := range anycastVIPs {
+		var conn *net.UDPConn
+		if err := inNamespace(ns, func() (err error) {
+			conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip, echoPort)))
+			return err
+		}); err != nil {
+			a.t.Fatal(err)
+		}
+		a.t.Cleanup(func() { _ = conn.Close() })
+		go func() {
+			for packet := make([]byte, 64); ; {
+				size, from, err := conn.ReadFromUDPAddrPort(packet)
+				if err != nil {
+					return
+				}
+				_, _ = conn.WriteToUDPAddrPort(packet[:size], from)
+			}
+		}()
+	}
+}
+
+// announce runs a server that sends each client a text, and closes the connection.
+func (l *lab) announce(ns string, port int, text string) (stop func()) {
+	l.t.Helper()
+	var listener net.Listener
+	if err := inNamespace(ns, func() (err error) {
+		listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", fmt.Sprint(":", port))
+		return err
+	}); err != nil {
+		l.t.Fatal(err)
+	}
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go func() {
+				defer conn.Close()
+				_, _ = io.WriteString(conn, text)
+			}()
+		}
+	}()
+	stop = func() { _ = listener.Close() }
+	l.t.Cleanup(stop)
+	return stop
+}
+
+// fetch returns what a port of the VIP sends to the client address with this number, from 1 to 254.
+func (a *anycastLab) fetch(client int, vip netip.Addr, port uint16, within time.Duration) (string, error) {
+	from := fmt.Sprint("2001:db8:66::", client)
+	if vip.Is4() {
+		from = fmt.Sprint("10.6.0.", client)
+	}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Deadline: time.Now().Add(within), KeepAlive: -1}
+	var conn net.Conn
+	if err := inNamespace(a.client, func() (err error) {
+		conn, err = dialer.Dial("tcp", netip.AddrPortFrom(vip, port).String())
+		return err
+	}); err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(dialer.Deadline)
+	text, err := io.ReadAll(conn)
+	return string(text), err
+}
+
+// nameOf returns the host that answers a new connection of a client.
+func (a *anycastLab) nameOf(client int, vip netip.Addr) string {
+	a.t.Helper()
+	name, err := a.fetch(client, vip, namePort, patience)
+	if err != nil {
+		a.logs()
+		a.t.Fatal(err)
+	}
+	return name
+}
+
+// edge returns the start of a table: the group with further keys, each after a comma.
+func edge(keys string) string {
+	return fmt.Sprintf("groups: {edge: {vips: [%q, %q], everywhere: true%s}}\nservices:\n", anycastVIPs[0], anycastVIPs[1], keys)
+}
+
+// tunnelled returns a service on each anycast address, whose servers have these weights.
+func tunnelled(protocol string, port int, keys string, weights ...int) (services string) {
+	for family, network := range []string{"10.8.0.%d:%d", "[2001:db8:88::%d]:%d"} {
+		var destinations []string
+		for i, weight := range weights {
+			destinations = append(destinations, fmt.Sprintf("{address: %q, forward: tunnel, weight: %d}", fmt.Sprintf(network, 21+i, port), weight))
+		}
+		services += fmt.Sprintf("  - {service: \"%s://%s\", %s, destinations: [%s]}\n",
+			protocol, netip.AddrPortFrom(anycastVIPs[family], uint16(port)), keys, strings.Join(destinations, ", "))
+	}
+	return services
+}
+
+const (
+	byLoad    = "scheduler: wlc"
+	byFlow    = "scheduler: mh, flags: [mh-port, mh-fallback]"
+	byAddress = "scheduler: mh, flags: [mh-fallback]"
+
+	withoutSync = "sync: {enabled: false}\n"
+)
+
+// start starts the routing daemons and the agents, and waits until all directors serve the table.
+func (a *anycastLab) start(table string, routingEdits ...string) {
+	a.t.Helper()
+	a.startRouting(routingEdits...)
+	a.startAll()
+	a.await("table", func() error { // a new cluster may change its leader at first
+		if out, code := a.awaitLeader().haInput(table, "apply", "-f", "-", "--wait", "all"); code != 0 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	a.awaitServing(a.directors...)
+}
+
+func (a *anycastLab) apply(table string) {
+	a.t.Helper()
+	a.awaitLeader().mustApply(table, "apply", "-f", "-", "--wait", "all")
+}
+
+// awaitState waits until each of the directors reports this state of the group.
+func (a *anycastLab) awaitState(state string, directors ...*node) {
+	a.t.Helper()
+	for _, n := range directors {
+		a.await("state "+state+" of "+n.name, func() error {
+			own, err := n.sees(n)
+			if err == nil && (len(own.Groups) != 1 || own.Groups[0].State != state) {
+				err = fmt.Errorf("%+v", own)
+			}
+			return err
+		})
+	}
+}
+
+// awaitServing waits until these directors serve, and the router uses exactly them.
+func (a *anycastLab) awaitServing(directors ...*node) {
+	a.t.Helper()
+	a.awaitState(api.GroupServing, directors...)
+	a.awaitRoute(directors...)
+}
+
+// but returns the directors except these.
+func (a *anycastLab) but(these ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(a.directors), func(n *node) bool { return slices.Contains(these, n) })
+}
+
+// openMany opens connections to both anycast addresses in turn. They stay open until the test ends.
+func (a *anycastLab) openMany(count int) (sessions []session) {
+	a.t.Helper()
+	for i := range count {
+		to := netip.AddrPortFrom(anycastVIPs[i%2], echoPort)
+		sessions = append(sessions, session{to, time.Now(), a.open(a.client, to.String())})
+	}
+	return sessions
+}
+
+// checkAlive ends the test unless all sessions answer.
+func (a *anycastLab) checkAlive(after string, sessions []session) {
+	a.t.Helper()
+	lost, why := dead(sessions)
+	if why != nil {
+		a.logs()
+		a.t.Fatalf("%s: %d of %d connections broke:\n%v", after, len(lost), len(sessions), why)
+	}
+	a.t.Logf("%s: all %d connections survived", after, len(sessions))
+}
+
+// mature waits until the directors must know the sessions. On a real clock, no age guarantees that.
+func (a *anycastLab) mature(sessions []session, directors ...*node) {
+	a.t.Helper()
+	if paced() {
+		time.Sleep(time.Until(sessions[len(sessions)-1].opened.Add(safeAge)))
+		return
+	}
+	a.awaitKnown(sessions, directors...)
+}
+
+// awaitKnown waits until the kernels of the directors have the sessions.
+func (a *anycastLab) awaitKnown(sessions []session, directors ...*node) {
+	a.t.Helper()
+	for _, n := range directors {
+		a.awaitWithin(comparing, "all connections on "+n.name, func() error {
+			has := n.connections()
+			for _, s := range sessions {
+				if from := localAddress(s.conn); has[from].state != "ESTABLISHED" {
+					return fmt.Errorf("the one from %s is %+v", from, has[from])
+				}
+			}
+			return nil
+		})
+	}
+}
+
+// scheduled returns for how many connections to a service the director has chosen the server itself.
+func (n *node) scheduled(protocol ipvs.Protocol, service netip.AddrPort) int {
+	n.lab.t.Helper()
+	entry, err := n.kernel().Service(n.lab.t.Context(), ipvs.ServiceAt(protocol, service))
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return int(entry.Stats.Connections)
+}
+
+// unplug disconnects a host at once; cable first starts two programs.
+func (a *anycastLab) unplug(n *node) {
+	a.t.Helper()
+	cable, err := netlink.LinkByName(n.ns)
+	if err == nil {
+		err = netlink.LinkSetDown(cable)
+	}
+	if err != nil {
+		a.t.Fatal(err)
+	}
+}

@@ -1,0 +1,71 @@
+package e2e_test
+
+import (
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// A flowReport describes what several UDP flows have suffered.
+type flowReport struct {
+	sent, lost int
+	silence    time.Duration // the longest time between two echoes of one flow
+}
+
+// flowsDuring sends a datagram at every interval on each of count flows to the anycast addresses, while do runs.
+func (a *anycastLab) flowsDuring(count int, interval time.Duration, do func()) (r flowReport) {
+	a.t.Helper()
+	const straggling = 2 * time.Second // an echo that takes longer is lost
+	conns := make([]*net.UDPConn, count)
+	for i := range conns {
+		if err := inNamespace(a.client, func() (err error) {
+			conns[i], err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(anycastVIPs[i%2], echoPort)))
+			return err
+		}); err != nil {
+			a.t.Fatal(err)
+		}
+		defer conns[i].Close()
+	}
+	var (
+		mu      sync.Mutex
+		running sync.WaitGroup
+		stop    = make(chan struct{})
+	)
+	for _, conn := range conns {
+		running.Go(func() {
+			for packet, last := make([]byte, 1), time.Now(); ; last = time.Now() {
+				if _, err := conn.Read(packet); err != nil {
+					return // also after an ICMP error; the rest then counts as lost
+				}
+				mu.Lock()
+				r.lost, r.silence = r.lost-1, max(r.silence, time.Since(last))
+				mu.Unlock()
+			}
+		})
+	}
+	running.Go(func() {
+		for tick := time.Tick(interval); ; {
+			for _, conn := range conns {
+				_, _ = conn.Write([]byte{0})
+			}
+			mu.Lock()
+			r.sent, r.lost = r.sent+count, r.lost+count
+			mu.Unlock()
+			select {
+			case <-tick:
+			case <-stop:
+				for _, conn := range conns {
+					_ = conn.SetReadDeadline(time.Now().Add(straggling))
+				}
+				return
+			}
+		}
+	})
+	defer running.Wait()
+	defer close(stop)
+	time.Sleep(5 * interval)
+	do()
+	time.Sleep(5 * interval)
+	return r
+}

@@ -1,0 +1,218 @@
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// routerConfig is BIRD's configuration on the router, without its sessions.
+const routerConfig = `
+router id 10.8.0.1;
+protocol device {}
+protocol bfd { interface "*" { interval 100 ms; multiplier 3; }; }
+protocol kernel { ipv4 { export all; }; merge paths on; }
+protocol kernel { ipv6 { export all; }; merge paths on; }
+template bgp director { local as 65000; bfd on; passive on; error wait time 1, 1; }
+`
+
+// manual returns the code blocks of docs/anycast.md that have this language.
+func (l *lab) manual(language string) (blocks []string) {
+	l.t.Helper()
+	for _, rest := range strings.Split(fileText(l.t, "../docs/anycast.md"), "```"+language+"\n")[1:] {
+		block, _, _ := strings.Cut(rest, "```")
+		blocks = append(blocks, block)
+	}
+	if len(blocks) == 0 {
+		l.t.Fatalf("docs/anycast.md has no block of %s", language)
+	}
+	return blocks
+}
+
+// unpacked returns the path of a file that e2e/guest/install has unpacked.
+func (l *lab) unpacked(name string) string {
+	l.t.Helper()
+	path, err := filepath.Abs("../.guest/" + name)
+	if err == nil {
+		_, err = os.Stat(path)
+	}
+	if err != nil {
+		l.t.Fatalf("%v; run: make guest", err)
+	}
+	return path
+}
+
+func (l *lab) write(name, text string) (path string) {
+	l.t.Helper()
+	path = filepath.Join(l.dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		l.t.Fatal(err)
+	}
+	return path
+}
+
+// daemon runs a routing daemon until the test ends. It has priority, because a late BFD packet withdraws a route.
+func (l *lab) daemon(ns string, cmd *exec.Cmd) {
+	l.t.Helper()
+	var output strings.Builder
+	cmd.Stdout, cmd.Stderr = &output, &output
+	process := &node{lab: l, ns: ns, nice: -18, cmd: cmd}
+	process.run()
+	l.t.Cleanup(func() {
+		process.cleanup()
+		if l.t.Failed() {
+			l.t.Logf("%s on %s:\n%s", filepath.Base(cmd.Path), ns, output.String())
+		}
+	})
+}
+
+func (l *lab) startBIRD(ns, config string) {
+	l.t.Helper()
+	file := l.write(ns+".bird", "log stderr all;\n"+config)
+	l.daemon(ns, exec.Command(l.unpacked("bird2/usr/sbin/bird"), "-f", "-c", file, "-s", file+".ctl"))
+}
+
+// frrAccounts adds the user and the groups without which FRR does not start.
+var frrAccounts = sync.OnceValue(func() error {
+	return exec.Command("sh", "-ec", `echo frr:x:101:101::/:/bin/false >>/etc/passwd
+		printf '%s\n' frr:x:101: frrvty:x:102:frr >>/etc/group
+		mkdir -p -m 777 /var/tmp /run/frr /etc/frr; : >/etc/frr/vtysh.conf`).Run()
+})
+
+func (l *lab) startFRR(ns, config string) {
+	l.t.Helper()
+	onlyInGuest(l.t)
+	dir := filepath.Join(l.dir, ns+".frr")
+	if err := errors.Join(frrAccounts(), os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)); err != nil {
+		l.t.Fatal(err)
+	}
+	command := func(program string, args ...string) *exec.Cmd {
+		cmd := exec.Command(l.unpacked("frr/usr/"+program), append([]string{"--vty_socket", dir}, args...)...)
+		cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+l.unpacked("frr/usr/lib/x86_64-linux-gnu/frr"))
+		return cmd
+	}
+	for _, name := range []string{"zebra", "bfdd", "bgpd"} {
+		args := []string{"-f", "/dev/null", "-i", dir + "/" + name + ".pid", "-z", dir + "/zserv", "-P", "0", "--log", "stdout"}
+		if name == "bfdd" {
+			args = append(args, "--bfdctl", dir+"/bfdd.sock")
+		}
+		l.daemon(ns, command("lib/frr/"+name, args...))
+		l.await(name+" on "+ns, func() error { _, err := os.Stat(dir + "/" + name + ".vty"); return err })
+	}
+	if out, err := command("bin/vtysh", "-f", l.write(ns+".conf", config)).CombinedOutput(); err != nil {
+		l.t.Fatalf("vtysh on %s: %v\n%s", ns, err, out)
+	}
+}
+
+// startRouting starts the router's BIRD, and on each director the daemon that IPVS_HA_ROUTING names, with the
+// configuration of the manual. edits are pairs of an old and a new text.
+func (a *anycastLab) startRouting(edits ...string) {
+	a.t.Helper()
+	language, start := "bird", a.startBIRD
+	switch chosen := os.Getenv("IPVS_HA_ROUTING"); chosen {
+	case "", "bird":
+	case "frr":
+		language, start = chosen, a.startFRR
+	default:
+		a.t.Fatalf("IPVS_HA_ROUTING=%s: must be bird or frr", chosen)
+	}
+	config := routerConfig
+	for i := range a.directors {
+		config += fmt.Sprintf("protocol bgp from director { neighbor 10.1.%d.2 as 65001; ipv4 { import all; export none; }; }\n", i+1)
+		config += fmt.Sprintf("protocol bgp from director { neighbor 2001:db8:%d::2 as 65001; ipv6 { import all; export none; }; }\n", i+1)
+	}
+	a.startBIRD(a.router, config)
+	config = strings.NewReplacer(edits...).Replace(a.manual(language)[0])
+	for i, n := range a.directors {
+		start(n.ns, strings.NewReplacer("10.1.1.", fmt.Sprintf("10.1.%d.", i+1), "2001:db8:1::", fmt.Sprintf("2001:db8:%d::", i+1)).Replace(config))
+	}
+}
+
+// nextHops returns the names of the directors to which the router sends an address, sorted.
+func (a *anycastLab) nextHops(vip netip.Addr) (names []string, err error) {
+	family := unix.AF_INET6
+	if vip.Is4() {
+		family = unix.AF_INET
+	}
+	err = inNamespace(a.router, func() error {
+		routes, err := netlink.RouteListFiltered(family, &netlink.Route{Dst: netlink.NewIPNet(vip.AsSlice())}, netlink.RT_FILTER_DST)
+		for _, r := range routes {
+			for _, hop := range append(r.MultiPath, &netlink.NexthopInfo{LinkIndex: r.LinkIndex}) {
+				if n := a.behind[hop.LinkIndex]; n != nil {
+					names = append(names, n.name)
+				}
+			}
+		}
+		return err
+	})
+	slices.Sort(names)
+	return names, err
+}
+
+// routes returns an error unless the router sends each of the addresses to exactly these directors.
+func (a *anycastLab) routes(vips []netip.Addr, to ...*node) error {
+	var want []string
+	for _, n := range to {
+		want = append(want, n.name)
+	}
+	slices.Sort(want)
+	for _, vip := range vips {
+		if got, err := a.nextHops(vip); err != nil || !slices.Equal(got, want) {
+			return errors.Join(fmt.Errorf("the router sends %s to %v, want %v", vip, got, want), err)
+		}
+	}
+	return nil
+}
+
+// awaitRoute waits until the router sends both anycast addresses to exactly these directors.
+func (a *anycastLab) awaitRoute(to ...*node) {
+	a.t.Helper()
+	a.await("route", func() error { return a.routes(anycastVIPs, to...) })
+}
+
+// A detour makes the router send the packets for the anycast addresses that match an nft expression to one director.
+type detour struct {
+	match string
+	to    *node
+}
+
+// steer replaces the detours. The first that matches counts; other packets follow BGP.
+func (a *anycastLab) steer(detours ...detour) {
+	a.t.Helper()
+	rules := "add table inet steer; delete table inet steer; table inet steer { chain in { type filter hook prerouting priority mangle;\n"
+	for _, d := range detours {
+		for _, vip := range []string{"ip daddr " + anycastVIPs[0].String(), "ip6 daddr " + anycastVIPs[1].String()} {
+			rules += fmt.Sprintf("%s %s meta mark set %d accept\n", vip, d.match, slices.Index(a.directors, d.to)+1)
+		}
+	}
+	a.runIn(a.router, "nft", rules+"}; }")
+	if a.steered {
+		return
+	}
+	a.steered = true
+	for i := range a.directors {
+		a.runIn(a.router, "ip", "-6", "rule", "add", "fwmark", fmt.Sprint(i+1), "table", fmt.Sprint(i+1))
+a.ip(a.router, strings.ReplaceAll(`rule add fwmark N table N
+			route add default via 10.1.N.2 table N
+			route add ::/0 via 2001:db8:N::2 table N`, "N", fmt.Sprint(i+1)))
+	}
+}
+
+// sever makes the router drop the packets that match any of the nft expressions, instead of those of the last call.
+func (a *anycastLab) sever(matches ...string) {
+	a.t.Helper()
+	rules := "add table inet sever; delete table inet sever; table inet sever { chain through { type filter hook forward priority 0;\n"
+	for _, m := range matches {
+		rules += m + " drop\n"
+	}
+	a.runIn(a.router, "nft", rules+"}; }")
+}
