@@ -78,3 +78,37 @@ func TestComparison(t *testing.T) {
 		})
 	}
 }
+
+// TestComparisonThatOnlyAdds: a kernel that carries connections loses none, and no copy outlives its original.
+func TestComparisonThatOnlyAdds(t *testing.T) {
+	left := func(seconds uint32) func(*Connection) {
+		return func(c *Connection) { c.Left = seconds }
+	}
+	open := with(tcp(1, serverA), left(500))
+	closed := with(open, func(c *Connection) { c.Flags |= Inactive })
+	for _, tt := range []struct {
+		name       string
+		other, own []Connection
+		timeouts   []uint32
+	}{
+		{"missing", []Connection{open}, nil, []uint32{497}},
+		{"about to expire", []Connection{open}, []Connection{with(open, left(29))}, []uint32{497}},
+		{"another server", []Connection{with(tcp(1, serverB), left(500))}, []Connection{with(open, left(29))}, nil},
+		{"template of another server", []Connection{template(1, serverA)}, []Connection{template(1, serverB)}, nil},
+		{"closed here", []Connection{open}, []Connection{with(closed, left(29))}, nil},
+		{"closed there", []Connection{closed}, []Connection{with(open, left(29))}, nil},
+		{"unknown there", nil, []Connection{open}, nil},
+	} {
+		c := comparison{
+			active: snapshotOf(t, tt.other...), own: snapshotOf(t, tt.own...), age: 3, interval: 10, onlyAdds: true,
+			unknown: map[key]int{snapshotOf(t, open).at(0).key(): staleAfter},
+		}
+		var timeouts []uint32
+		if _, err := c.run(func(r record) error { timeouts = append(timeouts, r.timeout()); return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(tt.timeouts, timeouts); diff != "" {
+			t.Errorf("%s: timeouts of the records, -want +have\n%s", tt.name, diff)
+		}
+	}
+}

@@ -486,3 +486,16 @@ func TestHost(t *testing.T) {
 		t.Errorf("a missing interface: %v", err)
 	}
 }
+
+func TestWantWithGroups(t *testing.T) {
+	groups := ipvs.Groups{{Name: "edge", VIPs: []netip.Addr{netip.MustParseAddr("192.0.2.6")}, Everywhere: true}}
+	table, err := ipvs.Document{Groups: groups}.Table()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, role := range []Role{Active, Standby} {
+		if d := Want(role, table, "lb", "eth0"); len(d) != 2 || d[0].State != ipvs.Master || d[1].State != ipvs.Backup {
+			t.Errorf("%s: %+v, want both daemons", role, d)
+		}
+	}
+}

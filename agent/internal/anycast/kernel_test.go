@@ -1,0 +1,74 @@
+package anycast
+
+import (
+	"log/slog"
+	"math"
+	"net/netip"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestKernelInterfaces(t *testing.T) {
+	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
+		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
+	}
+	runtime.LockOSThread() // the thread ends with the test
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		t.Fatal(err)
+	}
+	ip := func(arguments string) string {
+		t.Helper()
+		out, err := exec.Command("ip", strings.Fields(arguments)...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("ip %s: %v: %s", arguments, err, out)
+		}
+		return string(out)
+	}
+	// has checks the host's addresses against one pattern each.
+	has := func(what string, patterns ...string) {
+		t.Helper()
+		list := ip("-oneline address show up scope global")
+		if strings.Count(list, "\n") != len(patterns) {
+			t.Fatalf("%s: want %d addresses:\n%s", what, len(patterns), list)
+		}
+		for _, p := range patterns {
+			if !regexp.MustCompile(p).MatchString(list) {
+				t.Errorf("%s: nothing matches %q:\n%s", what, p, list)
+			}
+		}
+	}
+	const (
+		serve4   = `ipvs-serve +inet 192.0.2.6/32 scope .*valid_lft [1-5]sec`
+		serve6   = `ipvs-serve +inet6 2001:db8::6/128 scope .*deprecated.*valid_lft [1-5]sec`
+		reserve4 = `ipvs-reserve +inet 192.0.2.6/32 metric 1000 .*valid_lft forever`
+		hidden6  = `ipvs-hidden +inet6 2001:db8::6/128 .*valid_lft forever`
+	)
+	k := New(allowed, slog.New(slog.DiscardHandler))
+	k.Set(nil, 0)
+	if k.round(); strings.Contains(ip("link"), "ipvs-") {
+		t.Fatal("interfaces exist without groups")
+	}
+	k.Set([]Wish{{Addr: addr, Serve: true, Reserve: true}, {Addr: netip.MustParseAddr("2001:db8::6"), Serve: true}}, math.MaxInt64)
+	for _, damage := range []string{"link", "link set ipvs-serve down", "link delete ipvs-reserve", "address flush dev ipvs-hidden"} {
+		ip(damage)
+		if k.round(); len(k.Status().Faults) > 0 {
+			t.Fatalf("after ip %s: %+v", damage, k.Status().Faults)
+		}
+		has("after ip "+damage, serve4, serve6, reserve4, hidden6)
+	}
+	if err := Release(false); err != nil {
+		t.Fatal(err)
+	}
+	has("released", reserve4, hidden6)
+	for range 2 {
+		if err := Release(true); err != nil || strings.Contains(ip("link"), "ipvs-") {
+			t.Fatalf("release all: %v\n%s", err, ip("link"))
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package director
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+)
+
+var anycastVIP = netip.MustParseAddr("192.0.2.6")
+
+func TestGroupWishes(t *testing.T) {
+	down := map[netip.Addr]ipvs.ServiceKey{anycastVIP: {}}
+	for _, c := range []struct {
+		name           string
+		offer          offer
+		group          ipvs.Group
+		serve, reserve bool
+	}{
+		{"a standby", offer{}, ipvs.Group{}, true, true},
+		{"drained", offer{obstacle: "drained", active: true}, ipvs.Group{}, false, true},
+		{"drained, no fallback", offer{obstacle: "drained"}, ipvs.Group{NoFallback: true}, false, false},
+		{"a service is down", offer{down: down}, ipvs.Group{}, true, true},
+		{"a service is down, no fallback", offer{down: down}, ipvs.Group{NoFallback: true}, false, false},
+		{"serve one, a standby", offer{}, ipvs.Group{ServeOne: true}, false, true},
+		{"serve one, active", offer{active: true}, ipvs.Group{ServeOne: true}, true, true},
+	} {
+		if w, reason := c.offer.wish(c.group, anycastVIP); w.Serve != c.serve || w.Reserve != c.reserve || (reason == "") != c.serve {
+			t.Errorf("%s: %+v, %q", c.name, w, reason)
+		}
+	}
+}
+
+// The status says what the host has, not what the director wishes.
+func TestGroupStatus(t *testing.T) {
+	g := ipvs.Group{Name: "edge", VIPs: []netip.Addr{anycastVIP}}
+	on := func(name string) anycast.Status { return anycast.Status{On: map[netip.Addr]string{anycastVIP: name}} }
+	refused := anycast.Status{Faults: []fault.Fault{{Code: fault.Anycast, Object: "vip 192.0.2.6", Message: "refused"}}}
+	for _, c := range []struct {
+		obstacle      string
+		host          anycast.Status
+		state, reason string
+	}{
+		{"", on(anycast.Serve), api.GroupServing, ""},
+		{"", on(anycast.Reserve), api.GroupReserve, "about to serve"},
+		{"drained", on(anycast.Reserve), api.GroupReserve, "drained"},
+		{"drained", on(anycast.Hidden), api.GroupWithdrawn, "drained"},
+		{"", refused, api.GroupWithdrawn, "vip 192.0.2.6: refused"},
+	} {
+		if s := (offer{obstacle: c.obstacle}).status(g, c.host); s.State != c.state || s.Reason != c.reason {
+			t.Errorf("%+v: %+v, want %s, %q", c.host, s, c.state, c.reason)
+		}
+	}
+}
+
+func TestGroupObstacle(t *testing.T) {
+	fit := eligibility{now: time.Now(), caughtUp: true, kernel: reconcile.Status{LastFull: time.Now()}}
+	fit.vips.Down = []string{"eth0"} // concerns only the VIPs with one owner
+	if got := fit.groupObstacle(); got != "" {
+		t.Errorf("a fit director does not serve: %s", got)
+	}
+	for name, spoil := range map[string]func(*eligibility){
+		"drained":        func(h *eligibility) { h.set.Drained = true },
+		"behind":         func(h *eligibility) { h.caughtUp = false },
+		"not programmed": func(h *eligibility) { h.kernel.LastFull = time.Time{} },
+		"not primary":    func(h *eligibility) { h.tracked = []fault.Fault{{Code: fault.NotPrimary, Message: "replica"}} },
+	} {
+		h := fit
+		if spoil(&h); h.groupObstacle() == "" {
+			t.Errorf("%s: the director serves", name)
+		}
+	}
+}
+
+// A new address would answer clients with resets until the kernel has its services.
+func TestGroupWaitsForTheKernel(t *testing.T) {
+	table, err := ipvs.Document{Groups: ipvs.Groups{{Name: "edge", VIPs: []netip.Addr{anycastVIP}, Everywhere: true}}}.Table()
+	if err != nil {
+		t.Fatal(err)
+	}
+	failing := func(code fault.Code) reconcile.Status {
+		return reconcile.Status{LastFull: time.Now(), AppliedRevision: 6, Seen: 3, ErrorCount: 1, Errors: []fault.Fault{{Code: code}}}
+	}
+	for name, c := range map[string]struct {
+		kernel reconcile.Status
+		waits  bool
+	}{
+		"an older table":        {reconcile.Status{LastFull: time.Now(), AppliedRevision: 6, Seen: 2}, true},
+		"this table":            {reconcile.Status{LastFull: time.Now(), AppliedRevision: 7, Seen: 3}, false},
+		"all but one service":   {failing(fault.NoScheduler), false},
+		"a kernel that refuses": {failing(fault.NoIPVS), true},
+	} {
+		var s groupState
+		s.give(reconcile.Desired{Table: table, Revision: 7}, 3)
+		if got := s.waits(c.kernel); got != c.waits {
+			t.Errorf("%s: waits is %t", name, got)
+		}
+	}
+}
