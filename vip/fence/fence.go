@@ -11,9 +11,8 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 // MinPermit is the shortest permit: two kernel ticks. Some kernels treat a timeout below one
@@ -25,9 +24,7 @@ const TableName = "ipvs-ha"
 
 // IsUnsupported reports whether err means that the kernel lacks nftables. Depending on what is
 // missing, the kernel returns one of three errors.
-func IsUnsupported(err error) bool {
-	return errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL)
-}
+func IsUnsupported(err error) bool { return nft.IsUnsupported(err) }
 
 func isGone(err error) bool { return errors.Is(err, os.ErrNotExist) }
 

@@ -11,13 +11,15 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 // NFT is the fence in nftables, in the network namespace of the calling thread. The zero value is
 // ready to use, by one goroutine at a time. Each call ends within a few seconds. Errors match
 // os.ErrNotExist if the fence is missing or incomplete.
 type NFT struct {
-	nft      client
+	nft      nft.Client
 	content  *content // nil: another process built the fence, if anybody
 	owner    bool     // Permit was called, and neither Shut nor Build since
 	receives bool     // Receive was called, and Shut has not been called since
@@ -30,12 +32,12 @@ type content struct {
 }
 
 // Close closes the sockets. The next call opens new ones.
-func (f *NFT) Close() { f.nft.close() }
+func (f *NFT) Close() { f.nft.Close() }
 
 // Covered returns the addresses that the fence covers.
 func (f *NFT) Covered() (addrs []netip.Addr, err error) {
 	there := false
-	_, err = f.nft.read(inetTable, func(c *nftables.Conn) (err error) {
+	_, err = f.nft.Read(inetTable, func(c *nftables.Conn) (err error) {
 		if there, err = hasSet(c, vips4); there {
 			addrs, err = readAddresses(c, vips4, vips6)
 		}
@@ -60,14 +62,14 @@ func hasSet(c *nftables.Conn, want *nftables.Set) (bool, error) {
 func (f *NFT) Build(addrs []netip.Addr, r RealServer) error {
 	build := func(c *nftables.Conn) error {
 		for _, t := range fenceTables {
-			removeTable(c, t)
+			nft.RemoveTable(c, t)
 			c.AddTable(t)
 		}
 		return addFence(c, addrs, r)
 	}
-	err := f.nft.commit(build)
+	err := f.nft.Commit(build)
 	if errors.Is(err, os.ErrDeadlineExceeded) { // the kernel made it wait, and its reply is lost; a stopping agent has no later chance
-		err = f.nft.commit(build)
+		err = f.nft.Commit(build)
 	}
 	if IsUnsupported(err) || isGone(err) {
 		return fmt.Errorf("build the fence: requires nftables with nft_fib_inet, and Linux 5.4 or newer (vip.fence: off works without them): %w", err)
@@ -112,11 +114,11 @@ func (f *NFT) Change(cover, uncover []netip.Addr) error {
 		next[a] = true
 	}
 	covered := slices.Collect(maps.Keys(next))
-	err = f.nft.commit(func(c *nftables.Conn) error {
-		if err := vipKeys(uncover).remove(c); err != nil {
+	err = f.nft.Commit(func(c *nftables.Conn) error {
+		if err := vipKeys(uncover).Remove(c); err != nil {
 			return err
 		}
-		if err := vipKeys(cover).add(c, 0); err != nil {
+		if err := vipKeys(cover).Add(c, 0); err != nil {
 			return err
 		}
 		c.FlushChain(advertisements)
@@ -136,7 +138,7 @@ func (f *NFT) Permit(end time.Time, d time.Duration) error {
 	if d < MinPermit {
 		return fmt.Errorf("permit for %s: %w", d, os.ErrInvalid)
 	}
-	err := f.nft.commit(func(c *nftables.Conn) error {
+	err := f.nft.Commit(func(c *nftables.Conn) error {
 		err := permitUntil(c, end, d)
 		if !f.owner {
 			setRouting(c, true)
@@ -152,7 +154,7 @@ func (f *NFT) Permit(end time.Time, d time.Duration) error {
 
 // Shut ends the permit, and admits no relayed packets.
 func (f *NFT) Shut() error {
-	err := f.nft.commit(func(c *nftables.Conn) error {
+	err := f.nft.Commit(func(c *nftables.Conn) error {
 		revokePermits(c)
 		if f.owner {
 			setRouting(c, false)
@@ -166,16 +168,17 @@ func (f *NFT) Shut() error {
 		return fmt.Errorf("shut the fence: %w", err)
 	}
 	f.owner, f.receives = false, false
-	f.nft.gen = 0 // the transaction changes the generation only if there was a permit, which may have expired
+	f.nft.Forget() // the transaction changes the generation only if there was a permit, which may have expired
 	return nil
 }
 
 // Remove removes the fence. It returns nil if there is none.
 func (f *NFT) Remove() error {
-	if err := f.nft.remove(fenceTables...); err != nil {
+	if err := f.nft.Remove(fenceTables...); err != nil {
 		return fmt.Errorf("remove the fence: %w", err)
 	}
-	f.content, f.nft.gen = nil, 0
+	f.content = nil
+	f.nft.Forget()
 	return nil
 }
 
@@ -186,12 +189,12 @@ func (f *NFT) Check() error {
 	if err != nil {
 		return err
 	}
-	return f.nft.verify(func() layout {
+	return f.nft.Verify(func() nft.Layout {
 		l := now.server.layout()
-		l.tables = fenceTables
-		maps.Copy(l.contents, vipKeys(now.covered))
-		chunks := (len(l.contents[vips6]) + maxElements - 1) / maxElements
-		l.chains = slices.Concat(l.chains, fenceChains, routing(f.owner), permitChains(time.Time{}), []chain{{advertisements, make([][]expr.Any, chunks)}})
+		l.Tables = fenceTables
+		maps.Copy(l.Contents, vipKeys(now.covered))
+		chunks := (len(l.Contents[vips6]) + nft.MaxElements - 1) / nft.MaxElements
+		l.Chains = slices.Concat(l.Chains, fenceChains, routing(f.owner), permitChains(time.Time{}), []nft.Chain{{Chain: advertisements, Rules: make([][]expr.Any, chunks)}})
 		return l
 	})
 }
@@ -199,6 +202,6 @@ func (f *NFT) Check() error {
 // Generation returns a number that changes with each change of the host's ruleset. It does not wait for
 // other programs' transactions.
 func (f *NFT) Generation() (_ uint32, err error) {
-	defer f.nft.closeAfter(&err)
-	return f.nft.generation()
+	defer f.nft.CloseAfter(&err)
+	return f.nft.Generation()
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 // A permitPart lets the packets of one table pass while this host is the owner. It is an element for
@@ -31,14 +32,14 @@ var (
 
 // permitChains returns the chains that hold the end of the permit. The rules for arriving packets are inverted,
 // because the chain's policy accepts them faster than a verdict.
-func permitChains(end time.Time) []chain {
-	return []chain{
-		{prerouting, [][]expr.Any{
+func permitChains(end time.Time) []nft.Chain {
+	return []nft.Chain{
+		{Chain: prerouting, Rules: [][]expr.Any{
 			rule(forIP.key, notInSet(permit), goTo(unpermitted)),
 			rule(clock(expr.CmpOpGte, end), goTo(unpermitted)),
 		}},
-		{lease, [][]expr.Any{forIP.acceptUntil(end)}},
-		{arpLease, [][]expr.Any{forARP.acceptUntil(end)}},
+		{Chain: lease, Rules: [][]expr.Any{forIP.acceptUntil(end)}},
+		{Chain: arpLease, Rules: [][]expr.Any{forARP.acceptUntil(end)}},
 	}
 }
 
@@ -70,12 +71,12 @@ func permitUntil(c *nftables.Conn, end time.Time, d time.Duration) error {
 	revokePermits(c)
 	d = timeout(d, boottime.Tick(), boottime.SinceTick())
 	for _, p := range permits {
-		if err := addKeys(c, p.set, p.keys, d); err != nil {
+		if err := nft.AddKeys(c, p.set, p.keys, d); err != nil {
 			return err
 		}
 	}
 	for _, ch := range permitChains(end) {
-		ch.rewrite(c)
+		ch.Rewrite(c)
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 var (
@@ -30,7 +32,7 @@ var (
 
 	lease          = &nftables.Chain{Table: inetTable, Name: "lease"}
 	arpLease       = &nftables.Chain{Table: arpTable, Name: "lease"}
-	prerouting     = baseChain(inetTable, "prerouting", nftables.ChainHookPrerouting, beforeAll)
+	prerouting     = nft.BaseChain(inetTable, "prerouting", nftables.ChainHookPrerouting, beforeAll)
 	unpermitted    = &nftables.Chain{Table: inetTable, Name: "unpermitted"}
 	foreign        = &nftables.Chain{Table: inetTable, Name: "foreign"} // see routing
 	toVIP          = &nftables.Chain{Table: inetTable, Name: "to-vip"}
@@ -52,8 +54,8 @@ const (
 // fenceChains are the chains whose rules never change. On the owner, a forwarded packet meets only the
 // permit and the first rule of output. No rule uses connection tracking, because that would switch it on for
 // all packets.
-var fenceChains = []chain{
-	{toVIP, [][]expr.Any{
+var fenceChains = []nft.Chain{
+	{Chain: toVIP, Rules: [][]expr.Any{
 		relayed,
 		// Packets for the real server on this host: see RealServer.
 		rule(marked(ForwardedMark), accept),
@@ -67,17 +69,17 @@ var fenceChains = []chain{
 		rule(isLocal(expr.CmpOpEq), dropped),
 		jump(foreign),
 	}},
-	{unpermitted, [][]expr.Any{
+	{Chain: unpermitted, Rules: [][]expr.Any{
 		rule(family(ipv4), destination4, inSet(vips4), jump(toVIP)),
 		rule(family(ipv6), destination6, inSet(vips6), jump(toVIP)),
 	}},
 	// A packet whose destination is no longer the VIP was translated, as for a container's port.
-	{routed, [][]expr.Any{
+	{Chain: routed, Rules: [][]expr.Any{
 		drop(ipv4, destination4, notInSet(vips4)),
 		drop(ipv6, destination6, notInSet(vips6)),
 		tag(0),
 	}},
-	{baseChain(inetTable, "output", nftables.ChainHookOutput, beforeAll), [][]expr.Any{
+	{Chain: nft.BaseChain(inetTable, "output", nftables.ChainHookOutput, beforeAll), Rules: [][]expr.Any{
 		// IPVS sends its packets through this hook. Only they have a link layer header already.
 		rule(load(l2, 12, 2), compare(expr.CmpOpNeq, []byte{0, 0}), pass),
 		jump(lease),
@@ -92,7 +94,7 @@ var fenceChains = []chain{
 		drop(ipv6, source6, inSet(vips6)),
 		rule(icmpv6(neighbourAdvertisement), jump(advertisements)),
 	}},
-	{baseChain(arpTable, "output", nftables.ChainHookRef(1), beforeAll), [][]expr.Any{ // NF_ARP_OUT
+	{Chain: nft.BaseChain(arpTable, "output", nftables.ChainHookRef(1), beforeAll), Rules: [][]expr.Any{ // NF_ARP_OUT
 		jump(arpLease),
 		asked,
 		// ARP requests and replies with a VIP as the sender.
@@ -106,12 +108,12 @@ func isLocal(op expr.CmpOp) []expr.Any {
 }
 
 // diversions stop the packets that a standby was to route to the owner, and that go elsewhere.
-var diversions = []chain{
-	{baseChain(inetTable, "translated", nftables.ChainHookPrerouting, afterDNAT), [][]expr.Any{
+var diversions = []nft.Chain{
+	{Chain: nft.BaseChain(inetTable, "translated", nftables.ChainHookPrerouting, afterDNAT), Rules: [][]expr.Any{
 		rule(tagged(routedTag), jump(routed)),
 	}},
 	// A policy rule for a mark can deliver packets without the address, as for TPROXY or a firewall-mark service.
-	{baseChain(inetTable, "delivered", nftables.ChainHookInput, beforeAll), [][]expr.Any{
+	{Chain: nft.BaseChain(inetTable, "delivered", nftables.ChainHookInput, beforeAll), Rules: [][]expr.Any{
 		drop(ipv4, destination4, inSet(vips4), isLocal(expr.CmpOpNeq)),
 		drop(ipv6, destination6, inSet(vips6), isLocal(expr.CmpOpNeq)),
 	}},
@@ -119,21 +121,21 @@ var diversions = []chain{
 
 // routing returns the chains for packets to a VIP that is not on this host. A standby routes them to the owner, unless
 // they are diverted. An owner saves the hooks for that, and so drops them all if its permit runs out.
-func routing(owner bool) []chain {
+func routing(owner bool) []nft.Chain {
 	if owner {
-		return []chain{{foreign, [][]expr.Any{dropped}}}
+		return []nft.Chain{{Chain: foreign, Rules: [][]expr.Any{dropped}}}
 	}
-	return append([]chain{{foreign, [][]expr.Any{tag(routedTag)}}}, diversions...)
+	return append([]nft.Chain{{Chain: foreign, Rules: [][]expr.Any{tag(routedTag)}}}, diversions...)
 }
 
 func setRouting(c *nftables.Conn, owner bool) {
 	if owner {
 		for _, ch := range diversions {
-			ch.remove(c)
+			ch.Remove(c)
 		}
 	}
 	for _, ch := range routing(owner) {
-		ch.replace(c)
+		ch.Replace(c)
 	}
 }
 
@@ -148,25 +150,25 @@ func addFence(c *nftables.Conn, addrs []netip.Addr, r RealServer) error {
 		c.AddChain(ch)
 	}
 	for _, ch := range fenceChains {
-		ch.add(c)
+		ch.Add(c)
 	}
 	for _, ch := range slices.Concat(routing(false), permitChains(time.Unix(0, 0))) { // a kernel that cannot end a permit on time fails here
-		ch.add(c)
+		ch.Add(c)
 	}
-	if err := addKeys(c, tunnels, tunnelTypes, 0); err != nil {
+	if err := nft.AddKeys(c, tunnels, tunnelTypes, 0); err != nil {
 		return err
 	}
 	if err := r.add(c); err != nil {
 		return err
 	}
-	if err := vipKeys(addrs).add(c, 0); err != nil {
+	if err := vipKeys(addrs).Add(c, 0); err != nil {
 		return err
 	}
 	return addAdvertisements(c, addrs)
 }
 
 // vipKeys returns the set elements that cover addrs.
-func vipKeys(addrs []netip.Addr) contents {
+func vipKeys(addrs []netip.Addr) nft.Contents {
 	keys := addressKeys(addrs, vips4, vips6)
 	keys[arpVIPs] = keys[vips4]
 	return keys
@@ -179,13 +181,13 @@ func addAdvertisements(c *nftables.Conn, addrs []netip.Addr) error {
 	target := nftables.TypeInteger
 	target.Bytes = 16
 	id := uint32(firstID)
-	for chunk := range slices.Chunk(vipKeys(addrs)[vips6], maxElements) {
+	for chunk := range slices.Chunk(vipKeys(addrs)[vips6], nft.MaxElements) {
 		id++
 		s := &nftables.Set{ID: id, Table: inetTable, Name: "__set%d", KeyType: target, Anonymous: true, Constant: true}
-		if err := c.AddSet(s, elements(chunk, 0)); err != nil {
+		if err := c.AddSet(s, nft.Elements(chunk, 0)); err != nil {
 			return err
 		}
-		addRule(c, advertisements, rule(load(l4, 8, 16), []expr.Any{&expr.Lookup{SourceRegister: register, SetName: s.Name, SetID: s.ID}}, dropped))
+		nft.AddRule(c, advertisements, rule(load(l4, 8, 16), []expr.Any{&expr.Lookup{SourceRegister: register, SetName: s.Name, SetID: s.ID}}, dropped))
 	}
 	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 // ForwardedMark is the mark of packets that the fence admits for a RealServer.
@@ -61,11 +63,11 @@ var (
 )
 
 // serverChains do not depend on the permit. Only a host that is a real server has them.
-var serverChains = []chain{
-	{baseChain(inetTable, "server-input", nftables.ChainHookInput, beforeAll), [][]expr.Any{
+var serverChains = []nft.Chain{
+	{Chain: nft.BaseChain(inetTable, "server-input", nftables.ChainHookInput, beforeAll), Rules: [][]expr.Any{
 		rule(tagged(AdmittedTag), tag(0), setMark),
 	}},
-	{baseChain(inetTable, "server-output", nftables.ChainHookOutput, beforeAll-1), [][]expr.Any{
+	{Chain: nft.BaseChain(inetTable, "server-output", nftables.ChainHookOutput, beforeAll-1), Rules: [][]expr.Any{
 		// A program on this host that connects to a VIP of its real server reaches this real server.
 		rule(family(ipv4), toLoopback(expr.CmpOpEq), marked(0), destination4, inSet(served4), setMark),
 		rule(family(ipv6), toLoopback(expr.CmpOpEq), marked(0), destination6, inSet(served6), setMark),
@@ -85,11 +87,11 @@ func toLoopback(op expr.CmpOp) []expr.Any {
 	return rule(meta(expr.MetaKeyOIFTYPE), compare(op, native16(unix.ARPHRD_LOOPBACK)))
 }
 
-func (r RealServer) layout() layout {
-	l := layout{contents: addressKeys(r.VIPs, served4, served6)}
-	l.contents[directors] = macKeys(r.Directors)
+func (r RealServer) layout() nft.Layout {
+	l := nft.Layout{Contents: addressKeys(r.VIPs, served4, served6)}
+	l.Contents[directors] = macKeys(r.Directors)
 	if len(r.VIPs) > 0 {
-		l.chains = slices.Clone(serverChains)
+		l.Chains = slices.Clone(serverChains)
 	}
 	return l
 }
@@ -97,19 +99,19 @@ func (r RealServer) layout() layout {
 // add adds the chains, and fills the sets, which must be empty.
 func (r RealServer) add(c *nftables.Conn) error {
 	l := r.layout()
-	for _, ch := range l.chains {
-		ch.add(c)
+	for _, ch := range l.Chains {
+		ch.Add(c)
 	}
-	return l.contents.add(c, 0)
+	return l.Contents.Add(c, 0)
 }
 
 // Admit makes the fence admit the packets that r describes, instead of those of the last call.
 func (f *NFT) Admit(r RealServer) error {
 	now, err := f.known()
 	if err == nil {
-		err = f.nft.commit(func(c *nftables.Conn) error {
+		err = f.nft.Commit(func(c *nftables.Conn) error {
 			for _, ch := range serverChains {
-				ch.remove(c)
+				ch.Remove(c)
 			}
 			for _, s := range serverSets {
 				c.FlushSet(s)
@@ -127,7 +129,7 @@ func (f *NFT) Admit(r RealServer) error {
 // Admitted returns the RealServer of the last call of Build, Admit or Accompany. It is empty if there is no fence,
 // or if an older release built it.
 func (f *NFT) Admitted() (r RealServer, err error) {
-	_, err = f.nft.read(inetTable, func(c *nftables.Conn) error {
+	_, err = f.nft.Read(inetTable, func(c *nftables.Conn) error {
 		there, err := hasSet(c, directors)
 		if !there {
 			return err
@@ -135,7 +137,7 @@ func (f *NFT) Admitted() (r RealServer, err error) {
 		if r.VIPs, err = readAddresses(c, served4, served6); err != nil {
 			return err
 		}
-		keys, err := readKeys(c, directors)
+		keys, err := nft.ReadKeys(c, directors)
 		for _, key := range keys {
 			if len(key) == len(MAC{}) {
 				r.Directors = append(r.Directors, MAC(key))
@@ -154,19 +156,19 @@ func (f *NFT) Accompany(r RealServer) error {
 		return f.Remove()
 	}
 	if f.content == nil || len(f.content.covered) > 0 || !r.Equal(f.content.server) {
-		f.nft.gen = 0
+		f.nft.Forget()
 	}
 	f.content = &content{server: r}
-	err := f.nft.verify(func() layout {
+	err := f.nft.Verify(func() nft.Layout {
 		l := r.layout()
-		l.tables, l.absent = []*nftables.Table{inetTable}, []*nftables.Table{arpTable}
-		l.chains = append(l.chains, chain{Chain: lease})
+		l.Tables, l.Absent = []*nftables.Table{inetTable}, []*nftables.Table{arpTable}
+		l.Chains = append(l.Chains, nft.Chain{Chain: lease})
 		return l
 	})
 	if err != nil {
-		err = f.nft.commit(func(c *nftables.Conn) error {
+		err = f.nft.Commit(func(c *nftables.Conn) error {
 			for _, t := range fenceTables {
-				removeTable(c, t)
+				nft.RemoveTable(c, t)
 			}
 			c.AddTable(inetTable)
 			c.AddChain(lease) // empty, unless a saved fence was loaded

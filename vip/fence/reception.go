@@ -9,6 +9,8 @@ import (
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 // A director that is about to take over the VIPs gets packets from the Relay of the former one before
@@ -56,13 +58,13 @@ func solicitFrom(index int, source netip.Addr) []expr.Any {
 // Receive makes the fence admit packets that the former director relays, for the duration d. It replaces
 // the hardware addresses of the last call. linkLocal contains this host's own IPv6 addresses, by interface index.
 func (f *NFT) Receive(from []MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
-	err := f.nft.commit(func(c *nftables.Conn) error {
+	err := f.nft.Commit(func(c *nftables.Conn) error {
 		stopReceiving(c)
 		c.FlushChain(solicit)
 		for index, source := range linkLocal {
-			addRule(c, solicit, solicitFrom(index, source))
+			nft.AddRule(c, solicit, solicitFrom(index, source))
 		}
-		return contents{relays: macKeys(from), receiving: ipKeys, arpReceiving: arpKeys}.add(c, d)
+		return nft.Contents{relays: macKeys(from), receiving: ipKeys, arpReceiving: arpKeys}.Add(c, d)
 	})
 	if err != nil {
 		return fmt.Errorf("admit packets that the former director relays: %w", err)

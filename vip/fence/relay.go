@@ -11,6 +11,8 @@ import (
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 // A Relay passes packets for VIPs on to the director that takes the VIPs over. The packets leave by
@@ -121,8 +123,8 @@ func (f *NFT) TryRelay() error {
 // RelayNew replaces the relay, in one transaction. For the duration d, it sends new TCP connections to the
 // next director. All other packets stay here.
 func (f *NFT) RelayNew(r Relay, d time.Duration) error {
-	err := f.nft.commit(func(c *nftables.Conn) error {
-		removeTable(c, relayTable)
+	err := f.nft.Commit(func(c *nftables.Conn) error {
+		nft.RemoveTable(c, relayTable)
 		c.AddTable(relayTable)
 		for _, of := range []*relayFamily{relay4, relay6} {
 			of.moved.Timeout = d
@@ -133,14 +135,14 @@ func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 			}
 		}
 		for _, p := range r.Ports {
-			ch := baseChain(relayTable, p.Interface, nftables.ChainHookIngress, beforeAll)
+			ch := nft.BaseChain(relayTable, p.Interface, nftables.ChainHookIngress, beforeAll)
 			ch.Device = p.Interface
 			// An interface in promiscuous mode also receives packets for other hosts. The packet's type does
 			// not tell, because the BPF fence changes it.
 			others := rule(load(l2, 0, 6), compare(expr.CmpOpNeq, p.MAC[:]), pass)
-			chain{ch, slices.Concat([][]expr.Any{others}, relay4.rules(p), relay6.rules(p))}.add(c)
+			nft.Chain{Chain: ch, Rules: slices.Concat([][]expr.Any{others}, relay4.rules(p), relay6.rules(p))}.Add(c)
 		}
-		return addressKeys(r.VIPs, relay4.vips, relay6.vips).add(c, d)
+		return addressKeys(r.VIPs, relay4.vips, relay6.vips).Add(c, d)
 	})
 	if err != nil {
 		return fmt.Errorf("relay new connections to the next director: %w", err)
@@ -150,8 +152,8 @@ func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 
 // RelayAll makes the relay send all packets to the VIPs to the next director, for the duration d.
 func (f *NFT) RelayAll(vips []netip.Addr, d time.Duration) error {
-	err := f.nft.commit(func(c *nftables.Conn) error {
-		return addressKeys(vips, relay4.all, relay6.all).add(c, d)
+	err := f.nft.Commit(func(c *nftables.Conn) error {
+		return addressKeys(vips, relay4.all, relay6.all).Add(c, d)
 	})
 	if err != nil {
 		return fmt.Errorf("relay all packets to the next director: %w", err)
@@ -161,8 +163,8 @@ func (f *NFT) RelayAll(vips []netip.Addr, d time.Duration) error {
 
 // EndRelay removes the relay. It returns nil if there is none.
 func (f *NFT) EndRelay() error {
-	err := f.nft.commit(func(c *nftables.Conn) error {
-		removeTable(c, relayTable)
+	err := f.nft.Commit(func(c *nftables.Conn) error {
+		nft.RemoveTable(c, relayTable)
 		return nil
 	})
 	if err != nil && !IsUnsupported(err) {
@@ -174,7 +176,7 @@ func (f *NFT) EndRelay() error {
 // RelayEnds returns how much longer the relay of this process or of an earlier one will last; 0 = it has
 // ended. exists is false if there is no relay.
 func (f *NFT) RelayEnds() (left time.Duration, exists bool, err error) {
-	exists, err = f.nft.read(relayTable, func(c *nftables.Conn) error {
+	exists, err = f.nft.Read(relayTable, func(c *nftables.Conn) error {
 		for _, s := range []*nftables.Set{relay4.vips, relay4.all, relay6.vips, relay6.all} {
 			elements, err := c.GetSetElements(s)
 			if err != nil && !errors.Is(err, unix.ENOENT) {

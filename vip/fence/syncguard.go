@@ -10,6 +10,8 @@ import (
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 // syncPorts is the largest number of UDP ports that a sync daemon uses (sysctl net.ipv4.vs.sync_ports).
@@ -17,7 +19,7 @@ const syncPorts = 64
 
 var (
 	syncTable = &nftables.Table{Name: TableName + "-sync", Family: nftables.TableFamilyINet}
-	syncInput = baseChain(syncTable, "input", nftables.ChainHookInput, beforeAll)
+	syncInput = nft.BaseChain(syncTable, "input", nftables.ChainHookInput, beforeAll)
 )
 
 // A SyncGuard drops messages to this host's sync daemon unless they come from a member of the cluster
@@ -27,8 +29,8 @@ var (
 // The guard has a table of its own, in the network namespace of the calling thread. The zero value is
 // ready to use, by one goroutine at a time. Each call ends within a few seconds.
 type SyncGuard struct {
-	nft  client
-	want *layout // of the last Build; nil = no guard
+	nft  nft.Client
+	want *nft.Layout // of the last Build; nil = no guard
 }
 
 // Build replaces the guard in one transaction. The group and the first port are those of the daemon.
@@ -40,27 +42,27 @@ func (g *SyncGuard) Build(group netip.AddrPort, senders []netip.Addr) error {
 		of, destination, source = ipv6, destination6, source6
 		members.KeyType = nftables.TypeIP6Addr
 	}
-	keys := contents{members: nil}
+	keys := nft.Contents{members: nil}
 	for _, a := range senders {
 		if a.Is4() == group.Addr().Is4() {
 			keys[members] = append(keys[members], a.AsSlice())
 		}
 	}
-	input := chain{syncInput, [][]expr.Any{drop(of,
+	input := nft.Chain{Chain: syncInput, Rules: [][]expr.Any{drop(of,
 		destination, equal(group.Addr().AsSlice()),
 		protocol(expr.CmpOpEq, unix.IPPROTO_UDP), load(l4, 2, 2), between(group.Port(), syncPorts),
 		source, notInSet(members),
 		fromAnotherHost,
 	)}}
-	g.want = &layout{tables: []*nftables.Table{syncTable}, chains: []chain{input}, contents: keys}
-	err := g.nft.commit(func(c *nftables.Conn) error {
-		removeTable(c, syncTable)
+	g.want = &nft.Layout{Tables: []*nftables.Table{syncTable}, Chains: []nft.Chain{input}, Contents: keys}
+	err := g.nft.Commit(func(c *nftables.Conn) error {
+		nft.RemoveTable(c, syncTable)
 		c.AddTable(syncTable)
 		if err := c.AddSet(members, nil); err != nil {
 			return err
 		}
-		input.add(c)
-		return keys.add(c, 0)
+		input.Add(c)
+		return keys.Add(c, 0)
 	})
 	switch {
 	case isGone(err):
@@ -72,25 +74,25 @@ func (g *SyncGuard) Build(group netip.AddrPort, senders []netip.Addr) error {
 }
 
 // Exists reports whether there is a guard.
-func (g *SyncGuard) Exists() (bool, error) { return g.nft.exists(syncTable) }
+func (g *SyncGuard) Exists() (bool, error) { return g.nft.Exists(syncTable) }
 
 // Check returns nil if the kernel has what the last call of Build or Remove asked for, and nothing from a
 // saved ruleset.
 func (g *SyncGuard) Check() error {
-	return g.nft.verify(func() layout { return *cmp.Or(g.want, &layout{absent: []*nftables.Table{syncTable}}) })
+	return g.nft.Verify(func() nft.Layout { return *cmp.Or(g.want, &nft.Layout{Absent: []*nftables.Table{syncTable}}) })
 }
 
 // Remove removes the guard. It returns nil if there is none.
 func (g *SyncGuard) Remove() error {
 	g.want = nil
-	if err := g.nft.remove(syncTable); err != nil {
+	if err := g.nft.Remove(syncTable); err != nil {
 		return fmt.Errorf("remove the guard of the sync daemon: %w", err)
 	}
 	return nil
 }
 
 // Close closes the sockets. The next call opens new ones.
-func (g *SyncGuard) Close() { g.nft.close() }
+func (g *SyncGuard) Close() { g.nft.Close() }
 
 // fromAnotherHost matches packets whose source is not an address of this host.
 var fromAnotherHost = []expr.Any{

@@ -146,6 +146,15 @@ func testStrays(t *testing.T, network, vip, bracketed, client, server, suffix st
 	h.apply(table)
 	expect("a SYN", 80, syn, true)
 	expect("a port without a service", 25, ack, true)
+	local, err := net.Listen("tcp", net.JoinHostPort(vip, "53"))
+	h.must(err)
+	defer local.Close()
+	conn, err := net.DialTimeout("tcp", local.Addr().String(), patience)
+	h.must(err)
+	h.must(conn.Close())
+	if rules := h.shell("nft list ruleset"); strings.Count(rules, "counter packets") != strings.Count(rules, "counter packets 0 ") {
+		t.Errorf("the guard has handled packets of a local server:\n%s", rules)
+	}
 	began := time.Now()
 	expect("an unknown flow", 80, ack, false)
 	for !h.isReset(port, 80, ack) {

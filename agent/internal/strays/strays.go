@@ -12,25 +12,25 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/grouped"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
-	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
-// interval is the time between checks of the table and the host's ruleset.
+// interval is the time between checks of the host's ruleset.
 const interval = time.Second
 
 // Config holds what a Keeper needs.
 type Config struct {
-	Table  func() (t ipvs.Table, known bool) // until it is known, the guard of an earlier run stays
-	Logger *slog.Logger
+	Table   func() (t ipvs.Table, known bool) // until it is known, the guard of an earlier run stays
+	Changed func() <-chan struct{}            // closed when Table may have changed
+	Logger  *slog.Logger
 }
 
-// A Keeper maintains a fence.StrayGuard while the table needs one.
+// A Keeper maintains a guard while the table needs one.
 type Keeper struct {
 	cfg   Config
 	fault atomic.Pointer[fault.Fault]
 
 	// These belong to Run.
-	guard    fence.StrayGuard
+	guard    guard
 	services grouped.TCP
 	written  bool // the last attempt succeeded
 	wanted   bool // in that attempt
@@ -48,12 +48,14 @@ func (k *Keeper) Run(ctx context.Context) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
+		changed := k.cfg.Changed()
 		if table, known := k.cfg.Table(); known {
 			k.update(table)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-changed:
 		case <-tick.C:
 		}
 	}
@@ -97,7 +99,7 @@ func (k *Keeper) report(err error, wanted bool) {
 		Remedy: "load the kernel module nf_tables, or use the scheduler mh for all TCP services of the groups",
 	}
 	if !wanted {
-		f.Message, f.Remedy = err.Error(), "run: nft delete table inet "+fence.TableName+"-strays"
+		f.Message, f.Remedy = err.Error(), "run: nft delete table inet "+strayTable.Name
 	}
 	if before := k.Fault(); before != nil {
 		f.Since = before.Since
@@ -109,7 +111,7 @@ func (k *Keeper) report(err error, wanted bool) {
 
 // Remove removes the guard from this host. It returns nil if there is none.
 func Remove() error {
-	var guard fence.StrayGuard
-	defer guard.Close()
-	return guard.Remove()
+	var g guard
+	defer g.Close()
+	return g.Remove()
 }

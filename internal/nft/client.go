@@ -1,4 +1,5 @@
-package fence
+// Package nft writes and verifies the nftables tables of this program.
+package nft
 
 import (
 	"encoding/binary"
@@ -19,43 +20,43 @@ const (
 	bufferSize = 32 << 20
 )
 
-// A client talks to nftables in the network namespace of the calling thread.
+// A Client talks to nftables in the network namespace of the calling thread.
 //
 // The sockets stay open, because closing one after a transaction takes tens of milliseconds: the
 // kernel waits until no CPU can see the objects that the transaction removed. After a failure the client
 // opens new sockets, so that a late reply is not mistaken for the reply to the next request.
-type client struct {
+type Client struct {
 	conn      *nftables.Conn // nil: not open
 	socket    *netlink.Conn  // the socket of conn
 	genSocket *netlink.Conn  // for reading the ruleset's generation; nil: not open
 	gen       uint32         // generation of the ruleset after the last transaction; 0 = unknown
 }
 
-// read calls do with the connection if the table exists, and reports whether it does.
-func (f *client) read(t *nftables.Table, do func(*nftables.Conn) error) (exists bool, err error) {
-	defer f.closeAfter(&err)
+// Read calls do with the connection if the table exists, and reports whether it does.
+func (f *Client) Read(t *nftables.Table, do func(*nftables.Conn) error) (exists bool, err error) {
+	defer f.CloseAfter(&err)
 	conn, err := f.open()
 	if IsUnsupported(err) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
-	if found, err := findTable(conn, t); found == nil {
+	if found, err := FindTable(conn, t); found == nil {
 		return false, err
 	}
 	return true, do(conn)
 }
 
-// exists reports whether the kernel has the table.
-func (f *client) exists(t *nftables.Table) (bool, error) {
-	return f.read(t, func(*nftables.Conn) error { return nil })
+// Exists reports whether the kernel has the table.
+func (f *Client) Exists(t *nftables.Table) (bool, error) {
+	return f.Read(t, func(*nftables.Conn) error { return nil })
 }
 
-// remove removes those of the tables that exist. If none does, it makes no transaction.
-func (f *client) remove(tables ...*nftables.Table) error {
+// Remove removes those of the tables that exist. If none does, it makes no transaction.
+func (f *Client) Remove(tables ...*nftables.Table) error {
 	var there []*nftables.Table
 	for _, t := range tables {
-		if exists, err := f.exists(t); err != nil {
+		if exists, err := f.Exists(t); err != nil {
 			return err
 		} else if exists {
 			there = append(there, t)
@@ -64,16 +65,16 @@ func (f *client) remove(tables ...*nftables.Table) error {
 	if len(there) == 0 {
 		return nil
 	}
-	return f.commit(func(c *nftables.Conn) error {
+	return f.Commit(func(c *nftables.Conn) error {
 		for _, t := range there {
-			removeTable(c, t)
+			RemoveTable(c, t)
 		}
 		return nil
 	})
 }
 
 // open returns the connection for transactions, with a new deadline.
-func (f *client) open() (*nftables.Conn, error) {
+func (f *Client) open() (*nftables.Conn, error) {
 	if f.conn == nil {
 		conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
 			f.socket = c
@@ -103,8 +104,8 @@ func enlarge(c *netlink.Conn) error {
 	})
 }
 
-// close closes the sockets. The next call opens new ones.
-func (f *client) close() {
+// Close closes the sockets. The next call opens new ones.
+func (f *Client) Close() {
 	if f.conn != nil {
 		_ = f.conn.CloseLasting()
 		f.conn, f.socket = nil, nil
@@ -115,9 +116,9 @@ func (f *client) close() {
 	}
 }
 
-// commit runs a transaction that fill adds requests to. After a timeout or ENOBUFS, the kernel may have
+// Commit runs a transaction that fill adds requests to. After a timeout or ENOBUFS, the kernel may have
 // carried it out all the same.
-func (f *client) commit(fill func(*nftables.Conn) error) error {
+func (f *Client) Commit(fill func(*nftables.Conn) error) error {
 	conn, err := f.open()
 	if err == nil {
 		err = fill(conn)
@@ -126,7 +127,7 @@ func (f *client) commit(fill func(*nftables.Conn) error) error {
 		err = conn.Flush()
 	}
 	if err != nil {
-		f.closeAfter(&err)
+		f.CloseAfter(&err)
 		f.gen = 0
 		return err // ENOENT matches os.ErrNotExist
 	}
@@ -139,19 +140,19 @@ func (f *client) commit(fill func(*nftables.Conn) error) error {
 	return nil
 }
 
-// closeAfter closes the sockets after an error, to discard queued requests and late replies. If the
-// kernel has replied that the fence is missing, there are none, and the owner has no time to lose.
-func (f *client) closeAfter(err *error) {
-	if *err != nil && (!isGone(*err) || errors.Is(*err, os.ErrDeadlineExceeded)) {
-		f.close()
+// CloseAfter closes the sockets after an error, to discard queued requests and late replies. If the
+// kernel has replied that the table is missing, there are none, and the owner has no time to lose.
+func (f *Client) CloseAfter(err *error) {
+	if *err != nil && (!errors.Is(*err, os.ErrNotExist) || errors.Is(*err, os.ErrDeadlineExceeded)) {
+		f.Close()
 	}
 }
 
-// verify compares the tables with what want returns. It reads them only if another program has changed
+// Verify compares the tables with what want returns. It reads them only if another program has changed
 // the ruleset since the last call.
-func (f *client) verify(want func() layout) (err error) {
-	defer f.closeAfter(&err)
-	gen, err := f.generation()
+func (f *Client) Verify(want func() Layout) (err error) {
+	defer f.CloseAfter(&err)
+	gen, err := f.Generation()
 	if err != nil {
 		return fmt.Errorf("read the ruleset's generation: %w", err)
 	}
@@ -169,9 +170,9 @@ func (f *client) verify(want func() layout) (err error) {
 	return nil
 }
 
-// generation returns the generation of the ruleset. Each transaction that changes the ruleset
+// Generation returns the generation of the ruleset. Each transaction that changes the ruleset
 // increments it.
-func (f *client) generation() (uint32, error) {
+func (f *Client) Generation() (uint32, error) {
 	if f.genSocket == nil {
 		conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 		if err != nil {
@@ -205,4 +206,12 @@ func (f *client) generation() (uint32, error) {
 		}
 	}
 	return gen, attributes.Err()
+}
+
+// Forget makes the next call of Verify read the tables.
+func (f *Client) Forget() { f.gen = 0 }
+
+// IsUnsupported reports whether err means that the kernel lacks nftables.
+func IsUnsupported(err error) bool {
+	return errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL)
 }

@@ -1,4 +1,4 @@
-package fence
+package strays
 
 import (
 	"cmp"
@@ -12,6 +12,8 @@ import (
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 const (
@@ -23,23 +25,26 @@ const (
 	afterIPVS = 200 // IPVS takes its packets at 99, so they cost nothing here
 
 	tcpSYN, tcpRST = 0x02, 0x04
+
+	l3, l4   = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
+	register = unix.NFT_REG_1
 )
 
 var (
-	strayTable = &nftables.Table{Name: TableName + "-strays", Family: nftables.TableFamilyINet}
-	strays4    = strayFamilyOf(ipv4, "4", nftables.TypeIPAddr, 12)
-	strays6    = strayFamilyOf(ipv6, "6", nftables.TypeIP6Addr, 8)
+	strayTable = &nftables.Table{Name: "ipvs-ha-strays", Family: nftables.TableFamilyINet}
+	strays4    = strayFamilyOf(unix.NFPROTO_IPV4, "4", nftables.TypeIPAddr, 12)
+	strays6    = strayFamilyOf(unix.NFPROTO_IPV6, "6", nftables.TypeIP6Addr, 8)
 )
 
-// A StrayGuard drops TCP packets from the middle of a connection that IPVS does not know, for the first second of each
+// A guard drops TCP packets from the middle of a connection that IPVS does not know, for the first second of each
 // flow. The host would reset the connection, although another director's record of it may be on its way. With the
 // guard, the client's retransmission finds the entry.
 //
 // The guard has a table of its own, in the network namespace of the calling thread. The zero value is
 // ready to use, by one goroutine at a time. Each call ends within a few seconds.
-type StrayGuard struct {
-	nft  client
-	want *layout // of the last Build; nil = no guard
+type guard struct {
+	nft  nft.Client
+	want *nft.Layout // of the last Build; nil = no guard
 }
 
 // A strayFamily holds the guard's objects for one address family.
@@ -47,7 +52,7 @@ type strayFamily struct {
 	services, hosts *nftables.Set // addresses with a port, and those with a service on all ports
 	waiting, seen   *nftables.Set // flows
 	input           [][]expr.Any  // its rules in the base chain
-	flows           chain
+	flows           nft.Chain
 }
 
 // strayFamilyOf returns the objects of a family whose header has the source address at an offset, and the destination
@@ -70,19 +75,24 @@ func strayFamilyOf(of byte, suffix string, address nftables.SetDatatype, offset 
 	}
 	source, destination := expr.Payload{Base: l3, Offset: offset, Len: address.Bytes}, expr.Payload{Base: l3, Offset: offset + address.Bytes, Len: address.Bytes}
 	sourcePort, destinationPort := expr.Payload{Base: l4, Len: 2}, expr.Payload{Base: l4, Offset: 2, Len: 2}
-	tcp := rule(family(of), protocol(expr.CmpOpEq, unix.IPPROTO_TCP))
-	flow := rule(tcp, concatenate(source, sourcePort, destination, destinationPort))
-	f.flows = chain{&nftables.Chain{Table: strayTable, Name: "flows" + suffix}, [][]expr.Any{
-		rule(flow, inSet(f.waiting), dropped),
-		rule(flow, inSet(f.seen), accept),
-		rule(flow, addTo(f.seen), flow[len(tcp):], addTo(f.waiting), dropped), // a full set ends the rule
+	tcp := slices.Concat(metaIs(expr.MetaKeyNFPROTO, of), metaIs(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP))
+	dropped := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
+	accept := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept}}
+	flow := slices.Concat(tcp, concatenate(source, sourcePort, destination, destinationPort))
+	f.flows = nft.Chain{Chain: &nftables.Chain{Table: strayTable, Name: "flows" + suffix}, Rules: [][]expr.Any{
+		slices.Concat(flow, inSet(f.waiting), dropped),
+		slices.Concat(flow, inSet(f.seen), accept),
+		slices.Concat(flow, addTo(f.seen), flow[len(tcp):], addTo(f.waiting), dropped), // a full set ends the rule
 	}}
-	stray := rule(tcp, load(l4, 13, 1), []expr.Any{
+	stray := slices.Concat(tcp, []expr.Any{
+		&expr.Payload{DestRegister: register, Base: l4, Offset: 13, Len: 1},
 		&expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}},
-	}, equal([]byte{0}))
+		&expr.Cmp{Register: register, Data: []byte{0}},
+	})
+	toFlows := []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: f.flows.Name}}
 	f.input = [][]expr.Any{
-		rule(stray, concatenate(destination, destinationPort), inSet(f.services), goTo(f.flows.Chain)),
-		rule(stray, concatenate(destination), inSet(f.hosts), goTo(f.flows.Chain)),
+		slices.Concat(stray, concatenate(destination, destinationPort), inSet(f.services), toFlows),
+		slices.Concat(stray, concatenate(destination), inSet(f.hosts), toFlows),
 	}
 	return f
 }
@@ -98,14 +108,22 @@ func concatenate(fields ...expr.Payload) (loads []expr.Any) {
 	return loads
 }
 
+func metaIs(key expr.MetaKey, value byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: key, Register: register}, &expr.Cmp{Register: register, Data: []byte{value}}}
+}
+
+func inSet(s *nftables.Set) []expr.Any {
+	return []expr.Any{&expr.Lookup{SourceRegister: register, SetName: s.Name}}
+}
+
 func addTo(s *nftables.Set) []expr.Any {
 	return []expr.Any{&expr.Dynset{SrcRegKey: register, SetName: s.Name, Operation: unix.NFT_DYNSET_OP_ADD}}
 }
 
 // Build makes the guard cover these TCP services, in one transaction. Port 0 means all ports. A guard that is
 // intact keeps the flows that it has seen.
-func (g *StrayGuard) Build(services []netip.AddrPort) error {
-	keys := contents{strays4.services: nil, strays4.hosts: nil, strays6.services: nil, strays6.hosts: nil}
+func (g *guard) Build(services []netip.AddrPort) error {
+	keys := nft.Contents{strays4.services: nil, strays4.hosts: nil, strays6.services: nil, strays6.hosts: nil}
 	for _, s := range services {
 		f, key := &strays6, s.Addr().AsSlice()
 		if s.Addr().Is4() {
@@ -117,17 +135,17 @@ func (g *StrayGuard) Build(services []netip.AddrPort) error {
 			keys[f.services] = append(keys[f.services], append(binary.BigEndian.AppendUint16(key, s.Port()), 0, 0))
 		}
 	}
-	input := chain{baseChain(strayTable, "input", nftables.ChainHookInput, afterIPVS), slices.Concat(strays4.input, strays6.input)}
+	input := nft.Chain{Chain: nft.BaseChain(strayTable, "input", nftables.ChainHookInput, afterIPVS), Rules: slices.Concat(strays4.input, strays6.input)}
 	intact := g.want != nil && g.Check() == nil
-	g.want = &layout{tables: []*nftables.Table{strayTable}, chains: []chain{strays4.flows, strays6.flows, input}, contents: keys}
-	err := g.nft.commit(func(c *nftables.Conn) error {
+	g.want = &nft.Layout{Tables: []*nftables.Table{strayTable}, Chains: []nft.Chain{strays4.flows, strays6.flows, input}, Contents: keys}
+	err := g.nft.Commit(func(c *nftables.Conn) error {
 		if intact {
 			for s := range keys {
 				c.FlushSet(s)
 			}
-			return keys.add(c, 0)
+			return keys.Add(c, 0)
 		}
-		removeTable(c, strayTable)
+		nft.RemoveTable(c, strayTable)
 		c.AddTable(strayTable)
 		for _, f := range []strayFamily{strays4, strays6} {
 			for _, s := range []*nftables.Set{f.services, f.hosts, f.waiting, f.seen} {
@@ -136,10 +154,10 @@ func (g *StrayGuard) Build(services []netip.AddrPort) error {
 				}
 			}
 		}
-		for _, ch := range g.want.chains {
-			ch.add(c)
+		for _, ch := range g.want.Chains {
+			ch.Add(c)
 		}
-		return keys.add(c, 0)
+		return keys.Add(c, 0)
 	})
 	if err != nil {
 		return fmt.Errorf("build the nftables table %s: %w", strayTable.Name, err)
@@ -149,18 +167,18 @@ func (g *StrayGuard) Build(services []netip.AddrPort) error {
 
 // Check returns nil if the kernel has what the last call of Build or Remove asked for, and nothing from a
 // saved ruleset.
-func (g *StrayGuard) Check() error {
-	return g.nft.verify(func() layout { return *cmp.Or(g.want, &layout{absent: []*nftables.Table{strayTable}}) })
+func (g *guard) Check() error {
+	return g.nft.Verify(func() nft.Layout { return *cmp.Or(g.want, &nft.Layout{Absent: []*nftables.Table{strayTable}}) })
 }
 
 // Remove removes the guard. It returns nil if there is none.
-func (g *StrayGuard) Remove() error {
+func (g *guard) Remove() error {
 	g.want = nil
-	if err := g.nft.remove(strayTable); err != nil {
+	if err := g.nft.Remove(strayTable); err != nil {
 		return fmt.Errorf("remove the nftables table %s: %w", strayTable.Name, err)
 	}
 	return nil
 }
 
 // Close closes the sockets. The next call opens new ones.
-func (g *StrayGuard) Close() { g.nft.close() }
+func (g *guard) Close() { g.nft.Close() }
