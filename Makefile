@@ -117,7 +117,7 @@ native: build guest ## the VIPs and clusters without services, in namespaces of 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
 kernel e2e anycast-test upgrade-test: PACE = 1
-KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./syncd ./vip ./agent/internal/stranded ./agent/internal/anycast
+KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./syncd ./vip ./agent/internal/stranded ./agent/internal/anycast ./agent/internal/strays
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
 	$(call report,pkgname) e2e/guest/test --guest --timeout 600 -- $(KERNEL_PACKAGES) \
 		-test.timeout=10m '-test.run=$(or $(RUN),^Test(Real|Kernel))'

@@ -20,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/stranded"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/strays"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/why"
@@ -38,6 +39,7 @@ type balancer struct {
 	loop        *reconcile.Loop
 	path        ingress.Path
 	announcer   *anycast.Keeper // nil: the agent does not own this host's network
+	strays      *strays.Keeper  // runs with announcer
 	attacher    *attach.Attacher
 	tracker     *track.Tracker
 	hooks       *hooks.Runner
@@ -92,6 +94,10 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 		Table: func() ipvs.Table { return r.State().Table() }, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
 		VIPs: func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
+	b.strays = strays.New(strays.Config{
+		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.State().Table(), known },
+		Changed: r.Changed, Logger: log.With("part", "anycast"),
+	})
 	var announcer director.Announcer
 	if k.onHost() && !opts.Dev {
 		b.announcer = anycast.New(cfg.VIP.Allow, log.With("part", "anycast"))
@@ -100,7 +106,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	b.director = director.New(director.Config{
 		Settings: cfg, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
-		Notices: append([]func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault, b.connections.Fault}, b.others.Notices()...),
+		Notices: append([]func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault, b.connections.Fault, b.strays.Fault}, b.others.Notices()...),
 		Role:    current, Loop: b.loop, Path: b.path, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
@@ -125,6 +131,7 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	group.Go(func() error { return b.path.Run(host) })
 	if b.announcer != nil {
 		group.Go(func() error { return b.announcer.Run(host) })
+		group.Go(func() error { return b.strays.Run(host) })
 	}
 	group.Go(func() error { return b.attacher.Run(host) })
 	if b.kernel.onHost() && b.path.TakesVIPs() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/strays"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -31,6 +32,9 @@ func ReleaseAll(ctx context.Context, cfg configs.Config) error { return release(
 
 func release(ctx context.Context, cfg configs.Config, all bool) error {
 	released := errors.Join(vip.Release(cfg.DataDir), unlessWitness(cfg.Role, anycast.Release(all)))
+	if all { // a director in reserve still gets connections from the others
+		released = errors.Join(released, unlessWitness(cfg.Role, strays.Remove()))
+	}
 	var guard fence.SyncGuard
 	defer guard.Close()
 	return errors.Join(released, unlessWitness(cfg.Role, guard.Remove()), unlessWitness(cfg.Role, stopMaster(ctx)), vip.EndRelay(ctx))

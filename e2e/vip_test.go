@@ -109,6 +109,14 @@ func TestReleaseWithoutAnAgent(t *testing.T) {
 	if got := n.ipvsadm("-Sn"); !strings.Contains(got, "-A -t 10.9.0.100:80") {
 		t.Errorf("the table is gone:\n%s", got)
 	}
+	// A director in reserve for a group needs this table, so only --all removes it.
+	l.runIn(n.ns, "nft", "add", "table", "inet", "ipvs-ha-strays")
+	for _, all := range []bool{false, true} {
+		l.runIn(n.ns, os.Getenv("IPVS_HA_BIN"), "release", fmt.Sprintf("--all=%t", all), "--config", n.dir+".yaml")
+		if out := l.runIn(n.ns, "nft", "list", "tables"); strings.Contains(out, "ipvs-ha-strays") == all {
+			t.Errorf("release --all=%t leaves the tables %q", all, out)
+		}
+	}
 	p.awaitOwner(l, n.name)
 	p.check("kill -9 and release")
 }

@@ -47,6 +47,6 @@ director serves. With --all it announces nothing, as is right for a host that le
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration `file` of the agent")
-	cmd.Flags().BoolVar(&all, "all", false, "also remove the reserve addresses of groups")
+	cmd.Flags().BoolVar(&all, "all", false, "also remove the reserve addresses of groups, and their nftables table")
 	return cmd
 }
