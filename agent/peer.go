@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
 
@@ -53,7 +54,7 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 	case peers.Health:
 		return peers.Answer(ctx, method, body, b.checker.Health)
 	case peers.Examine:
-		return peers.Answer(ctx, method, body, b.path.Examine)
+		return peers.Answer(ctx, method, body, b.examine)
 	case peers.Reach:
 		return peers.Answer(ctx, method, body, b.checker.Reach)
 	case peers.Reconcile:
@@ -66,6 +67,15 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 		return b.director.ReceiveRelayed(ctx, body)
 	}
 	return nil, unknownRequest(method)
+}
+
+// examine answers a question about VIPs, both inside and outside groups.
+func (b *balancer) examine(ctx context.Context, q impact.Question) (impact.Answer, error) {
+	answer, err := b.path.Examine(ctx, q)
+	if err == nil && b.announcer != nil {
+		err = b.announcer.Examine(q.Anycast, answer)
+	}
+	return answer, err
 }
 
 func unknownRequest(method string) error {

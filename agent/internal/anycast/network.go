@@ -29,7 +29,8 @@ type network interface {
 
 // kernel is the network of the calling thread's namespace.
 type kernel struct {
-	indexes map[string]int // of the interfaces that exist and are up, as of the last read
+	indexes  map[string]int // of the interfaces that exist and are up, as of the last read
+	readOnly bool           // read sets no interface up
 }
 
 // read tries again if a change has interrupted a list.
@@ -43,7 +44,7 @@ func (k *kernel) read() (h host, err error) {
 }
 
 func (k *kernel) readOnce() (host, error) {
-	h := host{places: map[place]bool{}}
+	h := host{places: map[place]bool{}, others: map[netip.Addr]bool{}}
 	links, err := netlink.LinkList()
 	if err != nil {
 		return h, fmt.Errorf("list the interfaces: %w", err)
@@ -51,7 +52,7 @@ func (k *kernel) readOnce() (host, error) {
 	names := map[int]string{}
 	k.indexes = map[string]int{}
 	for _, l := range links {
-		if a := l.Attrs(); slices.Contains(interfaces, a.Name) {
+		if a := l.Attrs(); slices.Contains(interfaces, a.Name) && !k.readOnly {
 			if err := setUp(l); err != nil {
 				return h, err
 			}
@@ -66,6 +67,9 @@ func (k *kernel) readOnce() (host, error) {
 	for _, a := range addresses {
 		addr, _ := netip.AddrFromSlice(a.IP)
 		bits, _ := a.Mask.Size()
+		if !slices.Contains(interfaces, names[a.LinkIndex]) {
+			h.others[addr.Unmap()] = true
+		}
 		switch prefix, on := netip.PrefixFrom(addr.Unmap(), bits), names[a.LinkIndex]; {
 		case !prefix.IsSingleIP():
 			h.subnets = append(h.subnets, subnet{prefix.Masked(), on})

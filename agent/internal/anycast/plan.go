@@ -40,7 +40,8 @@ type place struct {
 // A host is what a Keeper has read from the kernel.
 type host struct {
 	places  map[place]bool
-	subnets []subnet // of other interfaces
+	subnets []subnet            // of other interfaces
+	others  map[netip.Addr]bool // their addresses
 }
 
 type subnet struct {
@@ -87,16 +88,22 @@ func makePlan(h host, wishes []Wish, allow []netip.Prefix, serves bool) (p plan)
 	return p
 }
 
+const notAnnounced = "not announced: "
+
+func allows(allow []netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(allow, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
 // refuse returns why this host must not have an address, or nil.
 func refuse(h host, a netip.Addr, allow []netip.Prefix) *fault.Fault {
 	f := &fault.Fault{Code: fault.Anycast, Object: "vip " + a.String()}
-	if !slices.ContainsFunc(allow, func(p netip.Prefix) bool { return p.Contains(a) }) {
-		f.Message, f.Remedy = "not announced: it is outside vip.allow", "add its network to vip.allow in the configuration, and restart the agent"
+	if !allows(allow, a) {
+		f.Message, f.Remedy = notAnnounced+"it is outside vip.allow", "add its network to vip.allow in the configuration, and restart the agent"
 		return f
 	}
 	for _, s := range h.subnets {
 		if s.prefix.Contains(a) { // all directors would answer ARP for it
-			f.Message = fmt.Sprintf("not announced: it is in the subnet %s of %s", s.prefix, s.on)
+			f.Message = fmt.Sprintf(notAnnounced+"it is in the subnet %s of %s", s.prefix, s.on)
 			f.Remedy = "choose an address that only routers lead to, or list it under vips"
 			return f
 		}
