@@ -112,6 +112,7 @@ func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, 
 	}
 	without, agentsWithout := measure(withoutSync)
 	with, agents := measure("")
+	time.Sleep(3 * time.Second) // for the kernel's counters
 	var shares []string
 	for i, n := range a.directors {
 		agents[i] -= agentsWithout[i]

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // TestAnycast takes directors away in every way, while a client holds connections that only sync can save: the
@@ -24,7 +23,7 @@ func TestAnycast(t *testing.T) {
 	a.start(table(1, 1))
 	sessions := a.openMany(200)
 	a.apply(table(0, 1, 1))
-	a.checkSpread()
+	a.awaitScheduled(echoPort, a.directors...)
 
 	lost := a.awaitLeader()
 	sessions = append(sessions, a.openMany(20)...)
@@ -67,18 +66,6 @@ func TestAnycast(t *testing.T) {
 	}
 	a.awaitRoute(a.directors...) // all are in reserve
 	a.checkAlive("all agents killed", append(sessions, a.openMany(30)...))
-}
-
-// checkSpread fails the test unless each director has scheduled connections of each family.
-func (a *anycastLab) checkSpread() {
-	a.t.Helper()
-	for _, n := range a.directors {
-		for _, vip := range anycastVIPs {
-			if n.scheduled(ipvs.TCP, netip.AddrPortFrom(vip, echoPort)) == 0 {
-				a.t.Errorf("%s has got no connection to %s", n.name, vip)
-			}
-		}
-	}
 }
 
 // TestAnycastWithoutServices puts a program on the directors behind the addresses, and tries the keys of a group.

@@ -303,7 +303,23 @@ func (a *anycastLab) awaitKnown(sessions []session, directors ...*node) {
 	}
 }
 
-// scheduled returns for how many connections to a service the director has chosen the server itself.
+// awaitScheduled waits until each of the directors has chosen servers for a TCP port of both anycast addresses.
+func (a *anycastLab) awaitScheduled(port uint16, directors ...*node) {
+	a.t.Helper()
+	a.await("scheduled connections", func() error {
+		for _, n := range directors {
+			for _, vip := range anycastVIPs {
+				if n.scheduled(ipvs.TCP, netip.AddrPortFrom(vip, port)) == 0 {
+					return fmt.Errorf("%s has none to %s", n.name, vip)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// scheduled returns for how many connections to a service the director has chosen the server itself. Linux 6.1 updates
+// that number every 2 s.
 func (n *node) scheduled(protocol ipvs.Protocol, service netip.AddrPort) int {
 	n.lab.t.Helper()
 	entry, err := n.kernel().Service(n.lab.t.Context(), ipvs.ServiceAt(protocol, service))

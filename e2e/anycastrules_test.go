@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // TestAnycastRules tries what must hold because a flow's packets may pass any director. Each part applies its own table.
@@ -120,11 +119,7 @@ func (a *anycastLab) checkTooBig() {
 			a.t.Fatalf("client %d has got %d bytes: %v", client, len(text), err)
 		}
 	}
-	for _, vip := range anycastVIPs {
-		if a.directors[1].scheduled(ipvs.TCP, netip.AddrPortFrom(vip, bulkPort)) == 0 {
-			a.t.Errorf("d2 has passed on no ICMP error for %s", vip)
-		}
-	}
+	a.awaitScheduled(bulkPort, a.directors[1]) // it has got the errors
 }
 
 const synOnly = "tcp flags & (syn | ack) == syn"

@@ -201,7 +201,7 @@ func (a *anycastLab) steer(detours ...detour) {
 	a.steered = true
 	for i := range a.directors {
 		a.runIn(a.router, "ip", "-6", "rule", "add", "fwmark", fmt.Sprint(i+1), "table", fmt.Sprint(i+1))
-a.ip(a.router, strings.ReplaceAll(`rule add fwmark N table N
+		a.ip(a.router, strings.ReplaceAll(`rule add fwmark N table N
 			route add default via 10.1.N.2 table N
 			route add ::/0 via 2001:db8:N::2 table N`, "N", fmt.Sprint(i+1)))
 	}
