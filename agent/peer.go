@@ -57,6 +57,8 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 		return peers.Answer(ctx, method, body, b.examine)
 	case peers.Reach:
 		return peers.Answer(ctx, method, body, b.checker.Reach)
+	case peers.Shortfall:
+		return json.Marshal(b.checker.Shortfall())
 	case peers.Reconcile:
 		return nil, b.loop.Now(ctx)
 	case peers.TakeOver:

@@ -29,6 +29,8 @@ type Servers interface {
 	Verdicts() *ipvs.Verdicts
 	Effective(state fsm.State) ipvs.Effective
 	CutOff() *fault.Fault
+	SetAble(able bool)
+	StandsAside() string
 	Faults(active bool) []fault.Fault
 	Changed() <-chan struct{}
 }

@@ -36,6 +36,7 @@ type Announcer interface {
 // An offer is what decides which addresses of groups this director announces.
 type offer struct {
 	obstacle string                         // why it serves none; "" = nothing
+	aside    string                         // why it leaves the traffic to directors that reach more servers
 	active   bool                           // it is the active director
 	waits    bool                           // the kernel may lack the services of new addresses
 	down     map[netip.Addr]ipvs.ServiceKey // a service that is down, by address
@@ -46,6 +47,8 @@ func (o offer) wish(g ipvs.Group, a netip.Addr) (w anycast.Wish, reason string) 
 	switch service, down := o.down[a]; {
 	case o.obstacle != "":
 		reason = o.obstacle
+	case o.aside != "" && !g.ServeOne: // there, nobody serves in its place until it hands over
+		reason = o.aside
 	case g.NoFallback && down: // so that another site takes over
 		reason = service.String() + " is down"
 	case g.ServeOne && !o.active:
@@ -78,7 +81,7 @@ func (o offer) status(g ipvs.Group, host anycast.Status) api.GroupStatus {
 }
 
 // groupObstacle returns the most serious fault that keeps this director from serving groups, or "". Those of the VIPs
-// that the active director holds do not, and groups have a warmth of their own.
+// that the active director holds do not. Groups have a warmth of their own, and their own rule for unreachable servers.
 func (h eligibility) groupObstacle() string {
 	if bar := h.bar(); bar != nil {
 		return sentence(*bar)
@@ -86,6 +89,9 @@ func (h eligibility) groupObstacle() string {
 	var worst fault.Class
 	var reason string
 	for _, f := range h.faults() {
+		if f.Code == fault.ServersUnreachable {
+			continue
+		}
 		if class := f.Class(h.now, h.active) &^ (fault.ClassNoVIPs | fault.ClassLinkDown | fault.ClassNotSynced); class > worst {
 			worst, reason = class, sentence(f)
 		}
@@ -158,6 +164,8 @@ func (f *follower) offer(inTouch bool) offer {
 	case o.obstacle == "" && !warm:
 		o.obstacle = waits
 	}
+	f.servers.SetAble(o.obstacle == "")
+	o.aside = f.servers.StandsAside()
 	if slices.ContainsFunc(f.group.groups, func(g ipvs.Group) bool { return g.NoFallback }) {
 		o.down = map[netip.Addr]ipvs.ServiceKey{}
 		for v := range f.replica.State().Effective().Verdicts().All() { // the log's, so that all directors agree

@@ -27,6 +27,8 @@ func TestGroupWishes(t *testing.T) {
 		{"drained, no fallback", offer{obstacle: "drained"}, ipvs.Group{NoFallback: true}, false, false},
 		{"a service is down", offer{down: down}, ipvs.Group{}, true, true},
 		{"a service is down, no fallback", offer{down: down}, ipvs.Group{NoFallback: true}, false, false},
+		{"misses servers", offer{aside: "cannot reach"}, ipvs.Group{}, false, true},
+		{"serve one, misses servers", offer{aside: "cannot reach", active: true}, ipvs.Group{ServeOne: true}, true, true},
 		{"serve one, a standby", offer{}, ipvs.Group{ServeOne: true}, false, true},
 		{"serve one, active", offer{active: true}, ipvs.Group{ServeOne: true}, true, true},
 	} {
@@ -61,6 +63,7 @@ func TestGroupStatus(t *testing.T) {
 func TestGroupObstacle(t *testing.T) {
 	fit := eligibility{now: time.Now(), caughtUp: true, kernel: reconcile.Status{LastFull: time.Now()}}
 	fit.vips.Down = []string{"eth0"} // concerns only the VIPs with one owner
+	fit.tracked = []fault.Fault{{Code: fault.ServersUnreachable, Message: "at most half may leave for this"}}
 	if got := fit.groupObstacle(); got != "" {
 		t.Errorf("a fit director does not serve: %s", got)
 	}

@@ -19,6 +19,7 @@ const (
 	OwnTraffic     = "own-traffic"     // traffic.Question -> traffic.Share
 	OwnConnections = "own-connections" // ipvs.Target -> servers.Counts
 	OwnWhy         = "own-why"         // api.WhyQuery -> why.Opinion
+	Shortfall      = "shortfall"       // nothing -> servers.Shortfall
 
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 )

@@ -24,6 +24,21 @@ import (
 // server before a failover.
 const standbyPace = 10
 
+// servingPace replaces standbyPace while there are groups, whose traffic a standby carries too. It is the fastest pace
+// at which exec checks run only on the active director.
+const servingPace = 2
+
+// paceOf returns how many times slower than configured a director probes.
+func paceOf(active bool, t ipvs.Table) int {
+	switch {
+	case active:
+		return 1
+	case len(t.Groups()) > 0:
+		return servingPace
+	}
+	return standbyPace
+}
+
 // A Checker checks the real servers of the table from this director.
 //
 // The active director applies its verdicts to its own kernel at once. It also reports them to the
@@ -39,7 +54,7 @@ type Checker struct {
 	events  *events.Log
 
 	verdicts  atomic.Pointer[ipvs.Verdicts] // of the active director; nil = this node is not active; run writes it
-	changed   notify.Change                 // of verdicts, blind and cutOff
+	changed   notify.Change                 // of verdicts, blind, cutOff and short.reason
 	compared  notify.Change                 // secondOpinion has a new answer
 	questions chan []health.Target          // size 1: for other directors; see secondOpinion
 	queries   chan func(*judge.Judge)       // run calls them
@@ -47,6 +62,7 @@ type Checker struct {
 	newest    atomic.Pointer[survey]        // for status; nil = none yet; observe writes it
 	blind     atomic.Bool                   // other directors reach servers that this one cannot; secondOpinion writes it
 	cutOff    atomic.Pointer[fault.Fault]   // only this director cannot reach some servers; nil = unknown; secondOpinion writes it
+	short     shortfall
 }
 
 // Config holds what a Checker needs.
@@ -76,6 +92,7 @@ func (c *Checker) Start(ctx, host context.Context, group *errgroup.Group) {
 	group.Go(func() error { return c.report(ctx) })
 	group.Go(func() error { return c.secondOpinion(ctx) })
 	group.Go(func() error { return c.observe(ctx) })
+	group.Go(func() error { return c.watchShortfall(ctx) })
 }
 
 // Verdicts returns this director's own verdicts, or nil if it is not active. The pointer changes only with them.
@@ -84,7 +101,7 @@ func (c *Checker) Verdicts() *ipvs.Verdicts { return c.verdicts.Load() }
 // CutOff returns a fault if only this director cannot reach some servers, otherwise nil.
 func (c *Checker) CutOff() *fault.Fault { return c.cutOff.Load() }
 
-// Changed returns a channel that is closed when Verdicts or CutOff may have changed.
+// Changed returns a channel that is closed when Verdicts, CutOff or StandsAside may have changed.
 func (c *Checker) Changed() <-chan struct{} { return c.changed.Next() }
 
 // Faults returns the faults of the real servers and their checks, unless they were found in the other role.
@@ -128,11 +145,8 @@ func (c *Checker) run(ctx context.Context) error {
 				work.Again++
 			}
 			active = r.Active
-			work.Checks, work.Targets, work.Pace = state.Table().Checks(), j.Targets(), standbyPace
+			work.Checks, work.Targets, work.Pace = state.Table().Checks(), j.Targets(), paceOf(active, state.Table())
 			work.Undamped = j.Undamped()
-			if active {
-				work.Pace = 1
-			}
 			c.prober.Set(work)
 			j.Advance(now)
 			c.publish(active, j.Verdicts())

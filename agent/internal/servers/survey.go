@@ -21,6 +21,8 @@ type survey struct {
 	verdicts ipvs.Verdicts
 	down     map[netip.AddrPort]downServer
 	faults   []fault.Fault // for status
+
+	downInGroups map[netip.AddrPort]downServer // like down, but only from the services of groups
 }
 
 // A downServer is a real server that fails its checks. Servers without a weight do not count.
@@ -37,7 +39,7 @@ const surveyBatch = 200
 // look fills s with the results behind its verdicts. It visits only the services that are not
 // healthy. servers returns the destinations of services, as the judge describes them.
 func (s *survey) look(servers func([]ipvs.ServiceKey) [][]judge.Server) {
-	s.down = map[netip.AddrPort]downServer{}
+	s.down, s.downInGroups = map[netip.AddrPort]downServer{}, map[netip.AddrPort]downServer{}
 	var weak weakServices
 	batch, listed := make([]ipvs.ServiceKey, 0, surveyBatch), make([]bool, 0, surveyBatch)
 	flush := func() {
@@ -75,6 +77,9 @@ func (s *survey) add(k ipvs.ServiceKey, servers []judge.Server, listed bool) {
 		}
 		one.listed = one.listed && listed
 		s.down[server.Address] = one
+		if _, found := s.downInGroups[server.Address]; !found && s.table.GroupOf(k.Addr) != nil {
+			s.downInGroups[server.Address] = downServer{service: k, server: server}
+		}
 	}
 }
 

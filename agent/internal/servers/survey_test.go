@@ -159,7 +159,7 @@ func TestSuspects(t *testing.T) {
 	known := ipvs.Verdicts{}.With(ipvs.ServiceVerdict{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")), Verdict: ipvs.Verdict{
 		Shares: []ipvs.Share{{Address: netip.MustParseAddrPort("10.9.0.22:80")}},
 	}})
-	servers, targets := s.suspects(known)
+	servers, targets := s.suspects(s.down, known)
 	if want := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.21:80")}; !slices.Equal(servers, want) || len(targets) != 1 || targets[0].Address.Addr() != want[0].Addr() {
 		t.Errorf("%v: %v, want %v", servers, targets, want)
 	}

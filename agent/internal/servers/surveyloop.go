@@ -104,7 +104,7 @@ func (c *Checker) survey(ctx context.Context) *survey {
 // missed returns a fault if this standby cannot reach servers that the active director reaches. A failover would
 // then make them unavailable to clients. A standby's slower probes lag behind, so both directors probe again.
 func (c *Checker) missed(ctx context.Context, s *survey) []fault.Fault {
-	suspects, question := s.suspects(c.replica.State().Effective().Verdicts())
+	suspects, question := s.suspects(s.down, c.replica.State().Effective().Verdicts())
 	if len(suspects) == 0 || c.cutOff.Load() != nil { // status already lists the fault
 		return nil
 	}
@@ -123,11 +123,11 @@ func (c *Checker) missed(ctx context.Context, s *survey) []fault.Fault {
 	return []fault.Fault{{Code: fault.ServersMissed, Message: fmt.Sprintf("cannot reach %s, but %s can", firstFew(missed), active)}}
 }
 
-// suspects returns the first servers that fail on this director, although the cluster's verdicts give
+// suspects returns the first of the servers that are down on this director, although the cluster's verdicts give
 // them connections, and the target of each.
-func (s *survey) suspects(verdicts ipvs.Verdicts) (list []netip.AddrPort, targets []health.Target) {
-	for _, addr := range slices.SortedFunc(maps.Keys(s.down), netip.AddrPort.Compare) {
-		one := s.down[addr]
+func (s *survey) suspects(down map[netip.AddrPort]downServer, verdicts ipvs.Verdicts) (list []netip.AddrPort, targets []health.Target) {
+	for _, addr := range slices.SortedFunc(maps.Keys(down), netip.AddrPort.Compare) {
+		one := down[addr]
 		check, found := s.table.Checks().Find(one.server.Check)
 		if !found || check.Exec != nil || one.server.New || verdicts.Of(one.service).Share(addr) == 0 {
 			continue
