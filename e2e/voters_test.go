@@ -66,7 +66,7 @@ func (l *lab) leaseMessages(nodes []*node) (rate float64) {
 	return rate
 }
 
-// TestSixteenDirectors grows a cluster from 5 to 16 directors, and replaces a voter.
+// TestSixteenDirectors grows a cluster from 5 to 16 directors, replaces a voter, and makes a non-voter active.
 func TestSixteenDirectors(t *testing.T) {
 	var names []string
 	for i := range 16 {
@@ -74,7 +74,7 @@ func TestSixteenDirectors(t *testing.T) {
 	}
 	l := newLab(t, names...)
 	for i, n := range l.nodes {
-		n.config, n.cluster = "vip: {interface: eth0}\n", ", timing: {lease: 1500ms, heartbeat: 3s, election: 3s, leader_lease: 1500ms, transport: 3s}"
+		n.config, n.cluster = "vip: {interface: eth0, allow: [10.9.0.0/24, 192.0.2.0/24]}\n", unhurried
 		if i >= 3 {
 			n.expect = 0
 		}
@@ -84,8 +84,9 @@ func TestSixteenDirectors(t *testing.T) {
 	five.awaitSeats(l.nodes[0])
 	l.part(l.nodes[5:]...).startAll()
 	voters, others := l.awaitSeats(l.nodes[0])
+	l.awaitSeats(others[0]) // it refuses groups until it has heard from all members
 
-	others[0].mustApply(l.vipTable(), "apply", "-f", "-")
+	others[0].mustApply(l.vipTable()+"\ngroups: {edge: {vips: [192.0.2.6], everywhere: true}}", "apply", "-f", "-")
 	l.await("the change on all nodes, and no fault", func() error {
 		s, err := others[1].status()
 		if err != nil {
@@ -95,6 +96,9 @@ func TestSixteenDirectors(t *testing.T) {
 			if m.AppliedRevision == 0 || m.AppliedRevision != s.Revision {
 				return fmt.Errorf("%s has revision %d of %d", m.Name, m.AppliedRevision, s.Revision)
 			}
+			if len(m.Groups) != 1 || m.Groups[0].State != api.GroupServing {
+				return fmt.Errorf("%s does not serve the group: %+v", m.Name, m.Groups)
+			}
 		}
 		if s.Serving == nil || slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Severity != api.Note }) {
 			return fmt.Errorf("serving: %+v, faults: %+v", s.Serving, s.Faults)
@@ -103,14 +107,16 @@ func TestSixteenDirectors(t *testing.T) {
 	})
 
 	// Five nodes exchange a request and a grant with each of four followers, six times a lease. A busy machine sends fewer.
-	const ofFive = 2 * 4 * 6 / 1.5
+	const ofFive = 2 * 4 * 6 / 0.9 // the lease of unhurried, in seconds
 	all, spare := l.leaseMessages(voters), l.leaseMessages(others)
 	t.Logf("lease messages a second: %.0f to the 5 voters, %.0f to the 11 others; 5 nodes need %.0f", all, spare, ofFive)
 	if all == 0 || all > 1.5*ofFive || spare > 0 {
 		t.Error("that is not the number of lease messages of five nodes")
 	}
 
-	lost := voters[slices.IndexFunc(voters, func(n *node) bool { return n != l.awaitLeader() })]
+	p := l.newProbe("10.9.0.100")
+	owner := p.awaitOwner(l, "nobody")
+	lost := voters[slices.IndexFunc(voters, func(n *node) bool { return n.name != owner })]
 	lost.kill(syscall.SIGKILL)
 	began := time.Now()
 	l.awaitSeats(others[0])
@@ -126,4 +132,13 @@ func TestSixteenDirectors(t *testing.T) {
 	if _, others = l.awaitSeats(lost); !slices.Contains(others, lost) {
 		t.Errorf("%s votes again", lost.name)
 	}
+
+	l.await("a transfer to a non-voter", func() error {
+		if out, code := others[0].ha("transfer", lost.name); code != 0 || p.owner() != lost.name {
+			return fmt.Errorf("exit %d, owner %q: %s", code, p.owner(), out)
+		}
+		return nil
+	})
+	l.awaitSeats(lost)
+	p.check("changes of the voters")
 }

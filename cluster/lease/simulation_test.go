@@ -33,6 +33,7 @@ var scenarios = []scenario{
 	{name: "two and a witness", nodes: 3, voters: 3, witness: true},
 	{name: "changing timings", nodes: 3, voters: 3, profiles: true},
 	{name: "changing voters", nodes: 5, voters: 3, membership: true},
+	{name: "five of seven", nodes: 7, voters: 5, membership: true},
 	{name: "one that grows", nodes: 3, voters: 1, membership: true},
 	{name: "changing voters that hold", nodes: 4, voters: 2, membership: true, hold: true},
 	{name: "short leases", nodes: 3, voters: 3, profile: "rack"},
