@@ -11,7 +11,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
-	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -92,7 +91,7 @@ type Director struct {
 	started time.Duration // when the agent started, as time since boot
 
 	isolated atomic.Pointer[[]fault.Fault]     // Run writes it; see noteIsolation
-	groups   atomic.Pointer[[]api.GroupStatus] // Run writes it
+	groups   atomic.Pointer[[]publishedGroup] // Run writes it
 	leaving  atomic.Bool                       // see LeaveGroups
 }
 

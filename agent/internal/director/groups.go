@@ -105,7 +105,6 @@ type groupState struct {
 	revision   uint64      // of the first table with these groups
 	number     uint64      // of that value; see reconcile.Loop.Set
 	programmed bool        // the kernel has that table
-	told       map[string]string
 }
 
 // give notes a value that the converge loop has got.
@@ -177,20 +176,48 @@ func (f *follower) offer(inTouch bool) offer {
 	return o
 }
 
+// A publishedGroup is the state of a group, and the time at which it began.
+type publishedGroup struct {
+	api.GroupStatus
+	since time.Time
+}
+
+func (d *Director) publishedGroups() []publishedGroup {
+	if list := d.groups.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// Groups returns what this director does for the groups. The caller may modify the result.
+func (d *Director) Groups() (list []api.GroupStatus) {
+	for _, g := range d.publishedGroups() {
+		if g.State == api.GroupServing {
+			g.Seconds = int64(time.Since(g.since) / time.Second)
+		}
+		list = append(list, g.GroupStatus)
+	}
+	return list
+}
+
 // publishGroups publishes the state of the groups, and adds an event for those whose state has changed.
 func (f *follower) publishGroups(list []api.GroupStatus) {
-	if len(list) == 0 && len(f.group.told) == 0 {
+	before := map[string]publishedGroup{}
+	for _, g := range f.publishedGroups() {
+		before[g.Name] = g
+	}
+	if len(list) == 0 && len(before) == 0 {
 		return
 	}
-	f.groups.Store(&list)
-	before := f.group.told
-	f.group.told = make(map[string]string, len(list))
+	published := make([]publishedGroup, len(list))
 	changed := map[string][]api.GroupStatus{}
-	for _, g := range list {
-		if f.group.told[g.Name] = g.State; g.State != cmp.Or(before[g.Name], api.GroupWithdrawn) {
-			changed[g.State] = append(changed[g.State], g)
+	for i, g := range list {
+		published[i] = publishedGroup{g, before[g.Name].since}
+		if g.State != cmp.Or(before[g.Name].State, api.GroupWithdrawn) {
+			published[i].since, changed[g.State] = time.Now(), append(changed[g.State], g)
 		}
 	}
+	f.groups.Store(&published)
 	for state, kind := range map[string]string{api.GroupServing: events.Serving, api.GroupReserve: events.Reserve, api.GroupWithdrawn: events.Withdrawn} {
 		if groups := changed[state]; len(groups) > 0 {
 			cause := "group " + reply.AndMore(groups[0].Name, len(groups))
@@ -204,9 +231,7 @@ func (f *follower) publishGroups(list []api.GroupStatus) {
 
 // reportGroups adds the groups to status, and returns their faults, one for each cause.
 func (d *Director) reportGroups(status *api.NodeStatus) (faults []fault.Fault) {
-	if list := d.groups.Load(); list != nil {
-		status.Groups = *list
-	}
+	status.Groups = d.Groups()
 	if d.announcer == nil {
 		return nil
 	}

@@ -81,13 +81,6 @@ func (d *Director) Blocked() string {
 	return ""
 }
 
-// Groups returns what this director does for the groups.
-func (d *Director) Groups() []api.GroupStatus {
-	var status api.NodeStatus
-	d.Report(&status, d.node.State())
-	return status.Groups
-}
-
 // Sample returns the state of this director for its metrics. serves is the result of Report.
 func (d *Director) Sample(state fsm.State, serves bool) *metrics.Director {
 	return &metrics.Director{
