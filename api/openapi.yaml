@@ -1000,12 +1000,19 @@ components:
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
     VIPChange:
       type: object
-      description: The virtual addresses that a change adds, removes and moves. Missing when there are none.
+      description: The virtual addresses that a change adds, removes and moves, and the groups that it affects. Missing when there are none.
       properties:
         added: {type: array, items: {type: string}}
         removed: {type: array, items: {type: string}}
         grouped: {type: array, items: {type: string}, description: "They move from the active director to an anycast group."}
         ungrouped: {type: array, items: {type: string}, description: "They move from an anycast group to the active director."}
+        groups: {type: array, items: {$ref: "#/components/schemas/GroupChange"}, description: "The groups that differ, sorted by name."}
+    GroupChange:
+      type: object
+      required: [name, change]
+      properties:
+        name: {type: string}
+        change: {type: string, description: "As text: added, removed, or changed with the details."}
     Warning:
       type: object
       description: A way in which a change may stop traffic.
@@ -1037,11 +1044,25 @@ components:
         leader: {type: string, description: "A node's name; empty when there is no leader."}
         revision: {type: integer}
         services: {type: integer, description: "Virtual services in the table."}
-        vip_count: {type: integer, description: "Virtual addresses in the table."}
+        vip_count: {type: integer, description: "Virtual addresses in the table, outside groups."}
         serving: {$ref: "#/components/schemas/Serving"}
-        faults: {type: array, items: {$ref: "#/components/schemas/Fault"}, description: "Each cause once for all nodes that have it, most serious first. The first fault is an outage when no director serves."}
+        faults: {type: array, items: {$ref: "#/components/schemas/Fault"}, description: "Each cause once for all nodes that have it, most serious first. The first fault is an outage when no director serves the addresses outside groups, or none announces a group."}
         nodes: {type: array, items: {$ref: "#/components/schemas/NodeStatus"}}
         warnings: {type: array, items: {type: string}, description: "The faults of the cluster as a whole, as text."}
+        groups: {type: array, items: {$ref: "#/components/schemas/GroupSummary"}, description: "The groups of anycast addresses. Missing if the table has none."}
+    GroupSummary:
+      type: object
+      description: The names of the directors, by what they do for a group of anycast addresses.
+      required: [name, vips, vip_count, serving, reserve, withdrawn, unknown]
+      properties:
+        name: {type: string}
+        vips: {type: array, maxItems: 100, items: {type: string}, description: "The group's first addresses."}
+        vip_count: {type: integer, description: "All its addresses."}
+        serve_one: {type: boolean, description: "Only the active director is meant to serve."}
+        serving: {type: array, items: {type: string}}
+        reserve: {type: array, items: {type: string}}
+        withdrawn: {type: array, items: {type: string}}
+        unknown: {type: array, items: {type: string}, description: "They cannot be reached, or do not know the group yet."}
     Serving:
       type: object
       description: The director that serves. It has the lease, and its kernel balances traffic. Missing when no director serves.
@@ -1095,6 +1116,16 @@ components:
         name: {type: string}
         state: {type: string, description: "serving: routers prefer this director. reserve: they use it only if no director serves. withdrawn: it announces nothing."}
         reason: {type: string, description: "Why the director does not serve all addresses of the group."}
+        seconds: {type: integer, description: "Since the director began to serve the group. Missing if it does not serve it."}
+        traffic: {$ref: "#/components/schemas/GroupTraffic"}
+    GroupTraffic:
+      type: object
+      description: What the services of a group receive on one director, averaged over the last few seconds. Missing if it is not known, as for a group without services.
+      required: [packets_per_second, connections_per_second, age_seconds]
+      properties:
+        packets_per_second: {type: integer, minimum: 0}
+        connections_per_second: {type: integer, minimum: 0}
+        age_seconds: {type: integer, description: "Since the director read the counters."}
     NodeStatus:
       type: object
       required: [name, role, state, eligible, obstacles, drained, preference, raft, voter, applied_revision, sync_daemons, vips, vip_count, fence, foreign, foreign_services, drift_repaired, errors, faults]
@@ -1245,6 +1276,7 @@ components:
       properties:
         changed: {type: boolean, description: "False when the director already had these settings."}
         still_active: {type: string, description: "Why no other director has taken over from the drained one. Missing when the director is not active."}
+        unserved: {type: string, description: "The groups that other directors have not taken over from the drained one, and why."}
     HealthReport:
       type: object
       description: The results of the active director's checks, which decide who gets new connections.
@@ -1287,7 +1319,8 @@ components:
         total: {type: integer, description: "Services that match the query, with or without a fault, also above its limit."}
         trouble: {type: integer, description: "Those of total with a fault."}
         alone: {type: string, description: "The half of a pair that serves alone. Missing otherwise."}
-        services: {type: array, items: {$ref: "#/components/schemas/ServiceState"}}
+        services: {type: array, items: {$ref: "#/components/schemas/ServiceState"}, description: "The traffic of a group's services is that of all directors."}
+        unknown: {type: array, items: {type: string}, description: "Directors that did not answer, so that their share of the groups' traffic is missing."}
     ServiceState:
       type: object
       description: Rates are averages of the last seconds.
@@ -1376,7 +1409,7 @@ components:
       type: object
       required: [node, open, receiving]
       properties:
-        node: {type: string, description: "The active director, whose kernel has these connections."}
+        node: {type: string, description: "The active director, whose kernel has these connections. With groups, a director that still sends new ones, if there is any."}
         open: {type: integer, minimum: 0, description: "Open connections. For UDP, flows that have not timed out."}
         receiving: {type: integer, minimum: 0, description: "Destinations that still get new connections."}
     Why:
@@ -1387,6 +1420,7 @@ components:
         client: {type: string}
         services: {type: array, maxItems: 10, items: {$ref: "#/components/schemas/WhyService"}}
         missing: {type: string, description: "Why connections of the client may be missing."}
+        nodes: {type: array, items: {type: string}, description: "With groups: all directors that answered."}
     WhyService:
       type: object
       required: [service, facts, causes]
@@ -1395,6 +1429,7 @@ components:
         name: {type: string}
         facts: {type: array, items: {type: string}, description: "In the order in which a packet meets them."}
         causes: {type: array, items: {$ref: "#/components/schemas/Cause"}, description: "Why connections fail. Empty: nothing is wrong on the director."}
+        nodes: {type: array, items: {type: string}, description: "With groups: the directors that may get the client's packets. The facts and causes are theirs."}
     Cause:
       type: object
       required: [code, message]
@@ -1421,7 +1456,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         from: {type: string, description: "The moment from which the first step is counted."}

@@ -31,13 +31,21 @@ type Plan struct {
 	Alone    string     `json:"alone,omitempty"` // the half of a pair that serves alone; see OnAlone
 }
 
-// VIPChange lists the virtual addresses that a change adds, removes and moves, sorted.
+// VIPChange lists the virtual addresses that a change adds, removes and moves, sorted, and the groups that it affects.
 type VIPChange struct {
 	Added   []netip.Addr `json:"added,omitempty"`
 	Removed []netip.Addr `json:"removed,omitempty"`
 
 	Grouped   []netip.Addr `json:"grouped,omitempty"`   // they move from the active director to an anycast group
 	Ungrouped []netip.Addr `json:"ungrouped,omitempty"` // they move the other way
+
+	Groups []GroupChange `json:"groups,omitempty"` // sorted by name
+}
+
+// GroupChange is what a change does to a group of anycast addresses.
+type GroupChange struct {
+	Name   string `json:"name"`
+	Change string `json:"change"` // as text: "added", "removed", or "changed" with the details
 }
 
 // Warning is a way in which a change may stop traffic.

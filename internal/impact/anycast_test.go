@@ -79,13 +79,15 @@ func TestChangesOfGroups(t *testing.T) {
 		before, after, want string
 		lost                int
 	}{
-		{none, edge + none, "VIP 192.0.2.6 added", 0},
-		{edge + none, none, "VIP 192.0.2.6 removed", 1},
-		{edge + anycast("", 1), anycast("", 1) + "vips: []", "VIP 192.0.2.6 removed", 1},
+		{none, edge + none, "group edge added, VIP 192.0.2.6 added", 0},
+		{edge + none, none, "group edge removed, VIP 192.0.2.6 removed", 1},
+		{edge + anycast("", 1), anycast("", 1) + "vips: []", "group edge removed, VIP 192.0.2.6 removed", 1},
 		{edge + anycast("", 1), edge + none, "", 1},
-		{edge + none, strings.Replace(edge, "edge", "renamed", 1) + none, "", 0},
-		{none + listed, edge + none, "VIP 192.0.2.6 moved from the active director to an anycast group", 0},
-		{edge + anycast("", 1), anycast("", 1), "VIP 192.0.2.6 moved from an anycast group to the active director", 0},
+		{edge + none, strings.Replace(edge, "edge", "renamed", 1) + none, "group edge removed, group renamed added", 0},
+		{edge + none, strings.Replace(edge, "true", "true, serve: one, fallback: none", 1) + none, "group edge changed (serve: one, fallback: none)", 0},
+		{edge + none, strings.Replace(edge, ".6", ".7", 1) + none, "group edge changed (gains VIP 192.0.2.7, loses VIP 192.0.2.6), VIP 192.0.2.6 removed, VIP 192.0.2.7 added", 1},
+		{none + listed, edge + none, "group edge added, VIP 192.0.2.6 moved from the active director to an anycast group", 0},
+		{edge + anycast("", 1), anycast("", 1), "group edge removed, VIP 192.0.2.6 moved from an anycast group to the active director", 0},
 	} {
 		before, after := table(t, tt.before), table(t, tt.after)
 		if got, lost := Describe(VIPs(before, after)), Deleted(before, after).Total(); got != tt.want || lost != tt.lost {

@@ -11,13 +11,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// VIPs returns the addresses that only one of the tables has, and those that enter or leave the groups, or nil if there are none.
+// VIPs returns the addresses that only one of the tables has, and those that enter or leave the groups, and the groups
+// that differ, or nil if there are none.
 func VIPs(before, after ipvs.Table) *api.VIPChange {
 	if before.SameVIPs(after) {
 		return nil
 	}
 	had, has := before.AllVIPs(), after.AllVIPs()
-	c := api.VIPChange{Added: missing(has, had), Removed: missing(had, has)}
+	c := api.VIPChange{Added: missing(has, had), Removed: missing(had, has), Groups: groupChanges(before.Groups(), after.Groups())}
 	for _, v := range has {
 		a := v.Prefix.Addr()
 		was, is := before.GroupOf(a) != nil, after.GroupOf(a) != nil
@@ -27,7 +28,7 @@ func VIPs(before, after ipvs.Table) *api.VIPChange {
 			c.Ungrouped = append(c.Ungrouped, a)
 		}
 	}
-	if len(c.Added)+len(c.Removed)+len(c.Grouped)+len(c.Ungrouped) == 0 {
+	if len(c.Added)+len(c.Removed)+len(c.Grouped)+len(c.Ungrouped)+len(c.Groups) == 0 {
 		return nil
 	}
 	return &c
@@ -50,6 +51,9 @@ func find(vips []ipvs.VIP, a netip.Addr) (int, bool) {
 // Describe returns a text such as "VIP 10.9.0.100 removed", and "" for nil.
 func Describe(c *api.VIPChange) string {
 	var parts []string
+	if c != nil && len(c.Groups) > 0 {
+		parts = append(parts, describeGroups(c.Groups))
+	}
 	if c != nil && len(c.Removed) > 0 {
 		parts = append(parts, named("VIP", c.Removed)+" removed")
 	}

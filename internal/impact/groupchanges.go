@@ -1,0 +1,71 @@
+package impact
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// namedGroups is the number of groups that the text of a change names.
+const namedGroups = 3
+
+// groupChanges lists the groups that differ.
+func groupChanges(before, after ipvs.Groups) (list []api.GroupChange) {
+	former := map[string]ipvs.Group{}
+	for _, g := range before {
+		former[g.Name] = g
+	}
+	for _, g := range after {
+		if was, found := former[g.Name]; !found {
+			list = append(list, api.GroupChange{Name: g.Name, Change: "added"})
+		} else if !was.Equal(g) {
+			list = append(list, api.GroupChange{Name: g.Name, Change: "changed (" + groupDetails(was, g) + ")"})
+		}
+		delete(former, g.Name)
+	}
+	for name := range former {
+		list = append(list, api.GroupChange{Name: name, Change: "removed"})
+	}
+	slices.SortFunc(list, func(a, b api.GroupChange) int { return strings.Compare(a.Name, b.Name) })
+	return list
+}
+
+// groupDetails names the new values of a group's keys, and the addresses that it gains and loses.
+func groupDetails(was, is ipvs.Group) string {
+	var parts []string
+	if was.ServeOne != is.ServeOne {
+		parts = append(parts, map[bool]string{false: "serve: all", true: "serve: one"}[is.ServeOne])
+	}
+	if was.NoFallback != is.NoFallback {
+		parts = append(parts, map[bool]string{false: "fallback: best", true: "fallback: none"}[is.NoFallback])
+	}
+	if gained := without(is.VIPs, was.VIPs); len(gained) > 0 {
+		parts = append(parts, "gains "+named("VIP", gained))
+	}
+	if lost := without(was.VIPs, is.VIPs); len(lost) > 0 {
+		parts = append(parts, "loses "+named("VIP", lost))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func without(these, sorted []netip.Addr) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(these), func(a netip.Addr) bool {
+		_, found := slices.BinarySearchFunc(sorted, a, netip.Addr.Compare)
+		return found
+	})
+}
+
+func describeGroups(list []api.GroupChange) string {
+	var parts []string
+	for _, g := range list[:min(len(list), namedGroups)] {
+		parts = append(parts, "group "+g.Name+" "+g.Change)
+	}
+	if more := len(list) - namedGroups; more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(parts, ", ")
+}
