@@ -1,5 +1,6 @@
 // The questions before a change. Each says what happens to connections.
 
+import { servedGroups } from "./groups.js";
 import { consequences } from "./warnings.js";
 
 const $ = (selector) => document.querySelector(selector);
@@ -7,20 +8,22 @@ const $ = (selector) => document.querySelector(selector);
 // The changes that the page can make. Each returns its question and the function that makes the change, which returns a sentence.
 const changes = {
   "drain-director": ({ node }, { status }, request) => {
-    const active = status.serving?.node === node;
+    const active = status.serving?.node === node, groups = servedGroups(status.nodes.find((n) => n.name === node));
     return {
       title: `Drain ${node}?`,
-      text: (active ? "Another director takes over now. Open connections continue, and new ones may wait for a moment. " : "Connections are not affected. ") +
+      text: (active ? "Another director takes over now. Open connections continue, and new ones may wait for a moment. " : groups ? "" : "Connections are not affected. ") +
+        (groups && `${node} stops serving its groups (${groups}), and routers move their connections to the other directors. `) +
         `Until you undrain ${node}, it serves only if no other director can.`,
       verb: "Drain",
       async run() {
-        const { still_active: reason } = await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: true } });
-        return reason ? `${node} is drained, but still active: ${reason}` : `${node} is drained.`;
+        const { still_active: reason, unserved } = await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: true } });
+        return (reason ? `${node} is drained, but still active: ${reason}` : `${node} is drained.`) + (unserved ? ` Others have not taken over ${unserved}` : "");
       },
     };
   },
-  "undrain-director": ({ node }, _, request) => ({
-    title: `Undrain ${node}?`, text: `${node} can take over again. The active director stays, and connections are not affected.`, verb: "Undrain",
+  "undrain-director": ({ node }, { status }, request) => ({
+    title: `Undrain ${node}?`, verb: "Undrain",
+    text: `${node} can take over again. The active director stays, and ${status.groups ? `routers may move connections of the groups to ${node}` : "connections are not affected"}.`,
     async run() {
       await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: false } });
       return `${node} is not drained any more.`;

@@ -1,6 +1,7 @@
 // The page of a cluster. A stream brings its state; draw shows the newest one.
 import { el, fill, say, span, clock, amount, trend } from "./draw.js";
 import { vipChanges } from "./warnings.js";
+import { groupRows, groupsHeadline, outageHeadline, pathTo, servedGroups } from "./groups.js";
 import { ask } from "./ask.js";
 
 const $ = (selector) => document.querySelector(selector);
@@ -35,10 +36,13 @@ async function request(method, path, { body, headers } = {}) {
 
 function drawServing() {
   const s = view.status, outage = s.faults.find((f) => f.severity === "outage"), empty = s.services + s.vip_count === 0;
+  const groups = groupsHeadline(s), onlyGroups = groups.text && s.vip_count === 0;
   let headline = "Nobody serves", reason = "", state = "outage";
   if (outage) {
-    if (outage.code === "cut-off") headline = "Nobody serves, as far as this node can see";
+    headline = outageHeadline(s, outage);
     reason = [cause(outage), outage.remedy].filter(Boolean).join("; ");
+  } else if (onlyGroups) {
+    [headline, state] = [groups.text, ""];
   } else if (s.serving && empty) {
     [headline, reason, state] = ["Nothing to serve", `The table is empty. ${s.serving.node} is ready.`, "unknown"];
   } else if (s.serving?.alone) {
@@ -46,20 +50,22 @@ function drawServing() {
   } else if (s.serving) {
     [headline, reason, state] = [`${s.serving.node} serves`, [`for ${span(Date.now() - view.begun)}`, s.serving.cause].filter(Boolean).join(": "), ""];
   }
+  if (groups.text && !outage && !onlyGroups) reason += `. ${groups.text}`;
+  if (groups.weak && !state) state = "weak";
   say($("#headline"), headline);
   say($("#reason"), reason);
   $("#serving").className = state;
   $("#cluster").textContent = s.cluster;
-  document.title = `${s.serving && !outage ? s.serving.node : "NOBODY SERVES"} – ${s.cluster}`;
+  document.title = `${state === "outage" ? "NOBODY SERVES" : onlyGroups ? headline : s.serving.node} – ${s.cluster}`;
 }
 
 const cause = (f) => [f.nodes?.join(", "), f.object, f.message].filter(Boolean).join(": ");
 
 function drawFaults() {
-  const faults = view.status.faults.filter((f) => f.severity !== "outage");
+  const faults = view.status.faults.filter((f, i) => i > 0 || f.severity !== "outage"); // the headline has the first outage
   $("#faults").hidden = faults.length === 0;
   fill($("#faults ul"), faults.map((f) => el("li", { class: f.severity },
-    el("b", { class: f.severity === "note" ? "soft" : "warn" }, f.severity === "note" ? "Note" : "Attention"), cause(f),
+    el("b", { class: { note: "soft", outage: "bad" }[f.severity] ?? "warn" }, { note: "Note", outage: "Outage" }[f.severity] ?? "Attention"), cause(f),
     f.remedy && el("div", { class: "soft" }, "Remedy: ", f.remedy))));
 }
 
@@ -76,22 +82,28 @@ function pathText(path) {
   return `${way}, within ${Math.ceil(path.delay_ms / 200) / 5} s`;
 }
 
+function drawGroups() {
+  $("#groups").hidden = !view.status.groups;
+  fill($("#groups tbody"), groupRows(view.status));
+}
+
 function drawNodes() {
   const { nodes, revision } = view.status;
   fill($("#nodes"), nodes.map((n) => {
-    const serves = n.state === "active" && n.serving, lines = [];
+    const groups = servedGroups(n), serves = n.state === "active" ? n.serving : groups, lines = [];
     if (n.state === "unreachable") lines.push(["answer", n.errors[0]?.message ?? "none"]);
     else if (n.role === "witness") lines.push(["task", "votes; takes no traffic"]);
     else {
+      if (n.groups) lines.push(["serves groups", groups || "none"]);
       if (n.primary) lines.push(["primary", n.primary]);
       if (n.primary === "no" && n.obstacles.length === 1) lines.push(["can take over", "when it is the primary"]);
       else if (n.state !== "active") lines.push(["can take over", n.eligible ? el("span", { class: "good" }, "yes") : el("span", { class: "bad" }, "no: " + n.obstacles.join("; "))]);
       lines.push(["table", n.applied_revision >= revision ? `revision ${n.applied_revision}` : el("span", { class: "warn" }, `revision ${n.applied_revision}, not yet ${revision}`)]);
       lines.push(["addresses", String(n.vip_count)], ["connection sync", n.sync_daemons.map((d) => d.state).join(" and ") || "off"]);
-      const path = nodes.find((from) => from.state === "active")?.sync_paths?.find((p) => p.node === n.name);
+      const path = pathTo(view.status, n.name);
       if (path) lines.push(["new connections", pathText(path)]);
     }
-    const state = n.state === "active" && !serves ? "not serving" : n.state;
+    const state = n.state === "active" && !serves ? "not serving" : n.state === "standby" && serves ? "serving" : n.state;
     const buttons = n.role !== "director" ? [] : [
       may("drain-director") && button(n.drained ? "undrain-director" : "drain-director", n.drained ? "Undrain" : "Drain", n.name, { "data-node": n.name }),
       may("transfer") && n.state === "standby" && n.eligible && button("transfer", "Make active", n.name, { "data-node": n.name }),
@@ -106,6 +118,7 @@ function drawNodes() {
 function drawServices() {
   const report = view.services;
   $("#count").value = report ? `${report.services.length === report.total ? "" : `${report.services.length} of `}${report.total.toLocaleString()} services, ${report.trouble || "none"} faulty` : "";
+  if (report?.unknown) $("#count").value += `; the traffic of ${report.unknown.join(", ")} is unknown and not included`;
   const rows = (report?.services ?? []).flatMap((s) => {
     const details = view.open.get(s.service), name = s.name || s.service;
     const row = el("tr", { "data-key": s.service },
@@ -163,7 +176,7 @@ function drawHistory() {
 // seconds reads a duration of the API, such as 5m or 1h30m.
 const seconds = (text) => [...String(text).matchAll(/(\d+)([hms]?)/g)].reduce((sum, [, n, unit]) => sum + n * ({ h: 3600, m: 60 }[unit] ?? 1), 0);
 
-const grave = { active: "good", "servers-up": "good", "servers-down": "bad", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn" };
+const grave = { active: "good", serving: "good", reserve: "warn", withdrawn: "bad", "servers-up": "good", "servers-down": "bad", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn" };
 
 function drawEvents() {
   fill($("#events tbody"), newest(view.events.map((e) => el("tr", { "data-key": e.id },
@@ -174,7 +187,7 @@ function drawEvents() {
 function draw() {
   if (!view.status) return;
   const focused = document.activeElement;
-  [drawServing, drawFaults, drawNodes, drawServices, drawHistory, drawEvents].forEach((part) => part());
+  [drawServing, drawFaults, drawGroups, drawNodes, drawServices, drawHistory, drawEvents].forEach((part) => part());
   if (focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true }); // its row has moved
 }
 

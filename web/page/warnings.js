@@ -1,14 +1,16 @@
 // What the agent says about a change that may stop traffic.
 
-/** @typedef {{vips?: {added?: string[], removed?: string[]}, warnings?: {message: string}[]}} Plan */
+/** @typedef {{vips?: {added?: string[], removed?: string[], grouped?: string[], ungrouped?: string[], groups?: {name: string, change: string}[]}, warnings?: {message: string}[]}} Plan */
 
 /**
- * Names the VIPs that a change removes and adds.
+ * Names the groups that a change affects, and the VIPs that it removes and adds.
  * @param {Plan} plan
  * @returns {string[]}
  */
 export function vipChanges({ vips }) {
-  return Object.entries(vips ?? {}).map(([verb, list]) => `VIP ${list.slice(0, 8).join(", ")}${list.length > 8 ? ` and ${list.length - 8} more` : ""} ${verb}`);
+  const { groups = [], ...addresses } = vips ?? {};
+  const some = (/** @type {string[]} */ list) => `${list.slice(0, 8).join(", ")}${list.length > 8 ? ` and ${list.length - 8} more` : ""}`;
+  return [some(groups.map((g) => `group ${g.name} ${g.change}`)), ...Object.entries(addresses).map(([verb, list]) => `VIP ${some(list)} ${verb}`)].filter(Boolean);
 }
 
 /**

@@ -1,0 +1,95 @@
+// Groups of anycast addresses, which several directors serve at once.
+import { el, amount } from "./draw.js";
+
+/**
+ * @typedef {{name: string, state: string, reason?: string, traffic?: {packets_per_second: number}}} GroupStatus
+ * @typedef {{node: string, delay_ms?: number, broken: boolean}} Path
+ * @typedef {{name: string, state: string, groups?: GroupStatus[], sync_paths?: Path[]}} Member
+ * @typedef {{name: string, vips: string[], vip_count: number, serving: string[], reserve: string[], withdrawn: string[], unknown: string[]}} Group
+ * @typedef {{nodes: Member[], groups?: Group[], vip_count: number}} Status
+ */
+
+const named = 3; // groups in a sentence, and addresses in a row
+
+/**
+ * Joins the first items of a list, and counts the others.
+ * @param {string[]} list
+ * @param {string} separator
+ * @param {number} count of all items
+ * @returns {string}
+ */
+const some = (list, separator, count = list.length) => [...list.slice(0, named), ...(count > named ? [`and ${count - named} more`] : [])].join(separator);
+
+/**
+ * Says which directors carry the groups. It leaves out those that nobody announces: they are outages.
+ * @param {Status} status
+ * @returns {{text: string, weak: boolean}} weak: only reserves carry one of them
+ */
+export function groupsHeadline({ groups = [] }) {
+  const weak = groups.filter((g) => g.serving.length === 0 && g.reserve.length > 0).map((g) => `Only reserves carry group ${g.name}`);
+  const served = groups.filter((g) => g.serving.length > 0).map(({ name, serving, reserve, withdrawn, unknown }) =>
+    (serving.length === 1 ? `${serving[0]} serves group ${name}` : `${serving.length} of ${[serving, reserve, withdrawn, unknown].flat().length} directors serve group ${name}`));
+  return { text: some([...weak, ...served], "; "), weak: weak.length > 0 };
+}
+
+/**
+ * Says what nobody serves in an outage.
+ * @param {Status} status
+ * @param {{code: string, object?: string}} outage
+ * @returns {string}
+ */
+export function outageHeadline({ groups = [] }, { code, object }) {
+  const group = groups.find((g) => code === "group-withdrawn" && object === `group ${g.name}`);
+  const what = group ? ` group ${group.name}` : groups.length > 0 ? " the VIPs outside groups" : "";
+  return `Nobody serves${what}${code === "cut-off" || group?.unknown.length ? ", as far as this node can see" : ""}`;
+}
+
+/**
+ * Names the groups that a director serves; empty if there are none.
+ * @param {Member | undefined} node
+ * @returns {string}
+ */
+export const servedGroups = (node) => some((node?.groups ?? []).filter((g) => g.state === "serving").map((g) => g.name), ", ");
+
+/**
+ * Returns the way in which new connections reach a director. With groups all directors send, and it returns the worst.
+ * @param {Status} status
+ * @param {string} name
+ * @returns {Path | undefined}
+ */
+export function pathTo({ nodes, groups }, name) {
+  const badness = (/** @type {Path} */ p) => (p.broken ? Number.MAX_SAFE_INTEGER : p.delay_ms || Number.MAX_SAFE_INTEGER - 1);
+  return nodes.filter((from) => groups || from.state === "active").flatMap((from) => from.sync_paths ?? [])
+    .filter((p) => p.node === name).sort((a, b) => badness(b) - badness(a))[0];
+}
+
+/**
+ * Rounds a rate down. The status is sent again only when its first digit changes.
+ * @param {number} packets per second
+ * @returns {string}
+ */
+function rateText(packets) {
+  const step = 10 ** (String(packets).length - 1);
+  return `${step > 1 ? "at least " : ""}${amount(packets - packets % step)} packets/s`;
+}
+
+/**
+ * Returns a row for each state that directors have in each group.
+ * @param {Status} status
+ * @returns {Element[]}
+ */
+export function groupRows({ nodes, groups = [] }) {
+  const look = { serving: "good", reserve: "warn", withdrawn: "bad", unknown: "bad" };
+  return groups.flatMap((g) => {
+    const states = /** @type {(keyof typeof look)[]} */ (Object.keys(look)).filter((state) => g[state].length > 0);
+    const director = (/** @type {string} */ name) => {
+      const own = nodes.find((n) => n.name === name)?.groups?.find((o) => o.name === g.name);
+      const rate = own?.traffic?.packets_per_second;
+      const details = [rate !== undefined && rateText(rate), own?.reason].filter(Boolean).join("; ");
+      return el("div", {}, name, details && el("span", { class: "soft" }, `: ${details}`));
+    };
+    return states.map((state, i) => el("tr", { "data-key": `${g.name} ${state}` },
+      i === 0 && el("th", { scope: "row", rowspan: states.length }, g.name, el("div", {}, el("code", { class: "soft" }, some(g.vips, ", ", g.vip_count)))),
+      el("td", { class: look[state] }, state), el("td", {}, g[state].map(director))));
+  });
+}
