@@ -42,11 +42,15 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		return api.MemberConfigured{}, err
 	}
 	configured := api.MemberConfigured{Changed: ms.replica.State().Director(m.Name) != before}
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	if len(carried) > 0 {
+		if configured.Unserved = ms.awaitGroups(ctx, m, carried); configured.Unserved != "" {
+			giveUp() // this may be an outage, which the operator must learn of now
+		}
+	}
 	if drains {
 		configured.StillActive = ms.awaitDrained(ctx, m)
-	}
-	if drains && len(carried) > 0 {
-		configured.Unserved = ms.awaitGroups(ctx, m, carried)
 	}
 	return configured, nil
 }

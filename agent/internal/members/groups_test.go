@@ -1,0 +1,32 @@
+package members
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+func TestHandoverOfGroup(t *testing.T) {
+	node := func(name, state string) api.NodeStatus {
+		if state == "" {
+			return api.NodeStatus{Name: name}
+		}
+		return api.NodeStatus{Name: name, Groups: []api.GroupStatus{{Name: "edge", State: state, Reason: "cold"}}}
+	}
+	for _, tt := range []struct {
+		own, other, want string
+		announced        bool
+	}{
+		{api.GroupReserve, api.GroupServing, "", true},
+		{api.GroupServing, api.GroupServing, "d1 still serves it", true},
+		{"", api.GroupServing, "d1 does not answer, and may still serve it", true},
+		{api.GroupReserve, "", "the reserves, which may include d1\n  d2: does not answer", true},
+		{api.GroupWithdrawn, api.GroupWithdrawn, "nobody announces it\n  d2: cold", false},
+	} {
+		lines, announced := handover("edge", node("d1", tt.own), []api.NodeStatus{node("d2", tt.other)})
+		if got := strings.Join(lines, "\n"); !strings.HasSuffix(got, tt.want) || (got == "") != (tt.want == "") || announced != tt.announced {
+			t.Errorf("%+v: %q, %v", tt, got, announced)
+		}
+	}
+}
