@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"net/netip"
 	"os"
 	"regexp"
@@ -80,13 +81,14 @@ func parse(t *testing.T, id Identity, text io.Reader) map[string]float64 {
 	values := map[string]float64{}
 	for name, f := range families {
 		for _, m := range f.Metric {
-			key := name
+			key, labels := name, map[string]string{}
 			for _, l := range m.Label {
+				labels[l.GetName()] = l.GetValue()
 				if l.GetName() != "cluster" && l.GetName() != "node" {
 					key += " " + l.GetValue()
 				}
 			}
-			if len(m.Label) < 2 || m.Label[0].GetValue() != id.Cluster || m.Label[1].GetValue() != id.Node {
+			if labels["cluster"] != id.Cluster || labels["node"] != id.Node {
 				t.Errorf("%s has the labels %v", name, m.Label)
 			}
 			values[key] = value(m)
@@ -272,7 +274,9 @@ func TestRulesUseExistingMetrics(t *testing.T) {
 	known := map[string]bool{}
 	s := lone(t)
 	s.Status.SyncPaths = []api.SyncPath{{Node: "b", DelayMS: 1}}
-	for series := range read(t, identity, s) {
+	all := read(t, identity, s)
+	maps.Copy(all, read(t, identity, withGroups(t, director(t, 0, 0))))
+	for series := range all {
 		name, _, _ := strings.Cut(series, " ")
 		known[name] = true
 		if strings.HasSuffix(name, "_seconds") { // may be a histogram

@@ -1,0 +1,75 @@
+package status
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// inGroup adds the group edge, in which the nodes have these states; "" = the node does not report it.
+func (v view) inGroup(states ...string) view {
+	v.groups = ipvs.Groups{{Name: "edge"}}
+	for i, state := range states {
+		if state != "" {
+			v.nodes[i].Groups = []api.GroupStatus{{Name: "edge", State: state}}
+		}
+		if state != "" && state != api.GroupServing {
+			v.nodes[i].Groups[0].Reason = "a reason"
+		}
+	}
+	return v
+}
+
+func TestGroups(t *testing.T) {
+	const serving, reserve, withdrawn = api.GroupServing, api.GroupReserve, api.GroupWithdrawn
+	three := func() view { return cast("d1", "d2", "d3") }
+	cutOff := func(state string, vips int) view {
+		v := three().lose("d2", "d3").inGroup(state)
+		v.state.Leader, v.state.Active, v.state.ActiveName, v.nodes[0].Serving, v.vips = "", "", "", nil, vips
+		return v
+	}
+	beside := three().inGroup(serving, reserve, reserve)
+	beside.vips = 1
+	rates := func(seconds int64, packets, connections uint64) view {
+		v := three().inGroup(serving, serving, serving)
+		for i := range 2 {
+			v.nodes[i].Groups[0].Traffic = &api.GroupTraffic{PacketsPerSecond: packets, ConnectionsPerSecond: connections}
+		}
+		v.nodes[2].Groups[0].Traffic, v.nodes[2].Groups[0].Seconds = &api.GroupTraffic{}, seconds
+		return v
+	}
+	const all = "lb: 3 of 3 directors serve group edge"
+	for name, tt := range map[string]struct {
+		view     view
+		headline string // its start
+		faults   []string
+	}{
+		"a witness":       {cast("d1", "d2", "w1").inGroup(serving, serving), "lb: 2 of 2 directors serve group edge", nil},
+		"beside a VIP":    {beside, "lb: d1 has been serving for 4 min: succeeded d9, whose lease ended; d1 serves group edge", nil},
+		"one lost":        {three().lose("d3").inGroup(serving, serving), "lb: 2 of 3 directors serve group edge", []string{"attention unreachable [d3]"}},
+		"reserves":        {three().inGroup(reserve, reserve, withdrawn), "lb: only reserves carry group edge", []string{"attention group-reserve []"}},
+		"withdrawn":       {three().inGroup(withdrawn, withdrawn, withdrawn), "lb: NOBODY SERVES group edge: no director announces it (d1, d2, d3: a reason)", []string{"outage group-withdrawn []"}},
+		"cut off":         {cutOff(reserve, 0), "lb: only reserves carry group edge", []string{"attention cut-off [d2 d3]", "attention group-reserve []"}},
+		"cut off, no one": {cutOff(withdrawn, 0), "lb: NOBODY SERVES group edge as far as this node can see", []string{"outage group-withdrawn []", "attention cut-off [d2 d3]"}},
+		"cut off, a VIP":  {cutOff(reserve, 1), "lb: NOBODY SERVES the VIPs outside groups as far as", []string{"outage cut-off [d2 d3]", "attention group-reserve []"}},
+		"no packets":      {rates(60, 100, 10), all, []string{"attention no-packets [d3]"}},
+		"few flows":       {rates(60, 100, 0), all, []string{"note no-packets [d3]"}},
+		"idle":            {rates(60, 1, 0), all, nil},
+		"a new route":     {rates(5, 100, 10), all, nil},
+	} {
+		s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Groups: tt.view.summaries()}
+		s.Serving, s.Faults = tt.view.judge()
+		var faults []string
+		for _, f := range s.Faults {
+			faults = append(faults, fmt.Sprint(f.Severity, " ", f.Code, " ", f.Nodes))
+		}
+		if diff := cmp.Diff(tt.faults, faults); diff != "" || !strings.HasPrefix(s.Headline(), tt.headline) {
+			t.Errorf("%s: %q, want %q\n%s", name, s.Headline(), tt.headline, diff)
+		}
+	}
+}
