@@ -1,12 +1,16 @@
 package reconcile
 
 import (
+	"fmt"
+	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
@@ -82,4 +86,46 @@ func TestSysctlsOfGroups(t *testing.T) {
 		}
 		stop()
 	})
+}
+
+// TestKernelSysctlsOfGroups sends an ACK of an unknown connection, which only mh may pass on to a server.
+func TestKernelSysctlsOfGroups(t *testing.T) {
+	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
+		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
+	}
+	shell(t, "ip link add any0 type dummy && ip addr add 10.8.0.250/24 dev any0 && ip link set any0 up && ip route add 198.51.100.0/24 dev any0")
+	defer shell(t, "ipvsadm -C; ip link del any0; echo 0 >"+sysctlDir+"/schedule_icmp")
+	k, err := kernel.Dial()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	l, stop := runLoop(t, Config{Kernel: k, Sysctls: HostSysctls{}, DataDir: t.TempDir(), Exclusive: true})
+	defer stop()
+	const vip = "198.51.100.6"
+	conn, err := net.Dial("ip4:tcp", vip)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for i, scheduler := range []string{"wlc", "mh", "wlc"} {
+		d := Desired{Table: withGroup(t, vip, parseService(t, "tcp://"+vip+":80,"+scheduler+",10.8.0.1")), Revision: uint64(i + 1)}
+		l.Set(d)
+		if err := l.WaitApplied(t.Context(), d.Revision); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := conn.Write([]byte{0: 0x40, 1: byte(i), 3: 80, 12: 5 << 4, 13: 0x10, 19: 0}); err != nil {
+			t.Fatal(err)
+		}
+		entries, err := os.ReadFile("/proc/net/ip_vs_conn")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if scheduled := strings.Contains(string(entries), fmt.Sprintf(" 40%02X C6336406 ", i)); scheduled != (scheduler == "mh") {
+			t.Errorf("step %d, %s: scheduled is %t", i, scheduler, scheduled)
+		}
+		if icmp, err := os.ReadFile(sysctlDir + "/schedule_icmp"); string(icmp) != "1\n" {
+			t.Errorf("step %d: schedule_icmp is %q, %v", i, icmp, err)
+		}
+	}
 }

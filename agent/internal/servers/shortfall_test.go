@@ -133,3 +133,25 @@ func TestMissedInGroups(t *testing.T) {
 		}
 	}
 }
+
+// TestLastPlace: d2 misses fewer servers than d1, but takes the only place while d1 decides.
+func TestLastPlace(t *testing.T) {
+	var d2 []Shortfall // its next answers
+	c := &Checker{name: "d1", node: nodetest.New(func(id, _ string, _ []byte) ([]byte, error) {
+		s := Shortfall{Able: true}
+		if id == "d2" {
+			s, d2 = d2[0], d2[min(1, len(d2)-1):]
+		}
+		return json.Marshal(s)
+	})}
+	c.SetAble(true)
+	c.short.missed.Store(2)
+	d2 = []Shortfall{{Able: true, Missed: 1}, {Able: true, Missed: 1, Claims: true}}
+	if c.mayStandAside(t.Context()) || c.Shortfall().Claims {
+		t.Error("d1 stands aside together with d2")
+	}
+	d2 = []Shortfall{{Able: true, Missed: 1}}
+	if !c.mayStandAside(t.Context()) || !c.Shortfall().Claims {
+		t.Error("d1 does not take the place that d2 has given up")
+	}
+}
