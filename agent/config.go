@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
@@ -29,22 +28,7 @@ func Check(cfg configs.Config) error {
 		_, unread := r.Target()
 		err = errors.Join(err, unread)
 	}
-	return errors.Join(err, checkCertificate(cfg), checkTick(cfg), checkProgram("run", cfg.VIP.Attach.Run), checkProgram("verify", cfg.VIP.Attach.Verify))
-}
-
-// checkProgram returns an error if a command of vip.attach cannot start. No traffic would reach this director.
-func checkProgram(key string, command []string) error {
-	if len(command) == 0 {
-		return nil
-	}
-	switch info, err := os.Stat(command[0]); {
-	case errors.Is(err, os.ErrPermission): // the checker is another user
-	case err != nil:
-		return fmt.Errorf("vip.attach.%s: %w; correct the path, and write each argument as its own list item", key, err)
-	case info.IsDir() || info.Mode()&0o111 == 0:
-		return fmt.Errorf("vip.attach.%s: %s is not executable; correct the path, or run chmod +x", key, command[0])
-	}
-	return nil
+	return errors.Join(err, checkCertificate(cfg), checkTick(cfg))
 }
 
 // checkTick returns an error if the kernel's tick is too long for the leases.

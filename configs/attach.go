@@ -1,6 +1,9 @@
 package configs
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Attach holds the commands by which a cloud moves a virtual address to this host. Both are set, or neither.
 type Attach struct {
@@ -22,6 +25,9 @@ func (c *Config) checkAttach(f *file) {
 	}
 	if len(c.VIP.Attach.Verify) == 0 {
 		f.failf("vip.attach", "needs verify, the command that exits with 0 if an address is attached to this host, and with 1 if it is not")
+	}
+	if a := c.VIP.Attach; a.On() && slices.Equal(a.Run, a.Verify) {
+		f.failf("vip.attach.verify", "is the same as run; standbys verify too, and would take the addresses away")
 	}
 	if c.VIP.Interface == "" {
 		f.failf("vip.attach", "needs vip.interface; without it this node takes no virtual addresses")

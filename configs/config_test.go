@@ -47,7 +47,7 @@ func TestConfigDefaults(t *testing.T) {
 			Name: "lb", Address: netip.MustParseAddr("10.9.0.11"), Port: 7400, GossipPort: 7401, Expect: 1, Profile: LAN, OnQuorumLoss: Release, Succession: true,
 		},
 		Sync:      Sync{Reader: "auto"},
-		VIP:       VIP{Fence: "auto"},
+		VIP:       VIP{Fence: "auto", Attach: Attach{Timeout: 90 * time.Second}},
 		Ownership: Shared,
 		Reconcile: Reconcile{Interval: 10 * time.Second, Sysctls: true},
 		Checks:    Checks{Socket: "/run/ipvs-ha-checker/checker.sock"},
@@ -66,7 +66,7 @@ role: director
 data_dir: /srv/lb
 cluster: {name: west, address: "2001:db8::2", port: 1, gossip_port: 65535, join: [10.9.0.11, "10.9.0.12:7500", "[2001:db8::3]:7400"], expect: 2, profile: wan, secret_file: /etc/s, timing: {lease: 1s, heartbeat: 3s, election: 4s, leader_lease: 1250ms, stagger: 90ms, transport: 2s, commit: 30ms}, on_quorum_loss: hold, allow_two_voters: true, succession: false}
 sync: {interface: bond0.100, reader: proc}
-vip: {interface: eth0, networks: {inside: eth1, 7: vlan.7}, allow: [10.9.0.0/24, 10.9.1.1, "2001:db8::/64"], fence: off}
+vip: {interface: eth0, networks: {inside: eth1, 7: vlan.7}, allow: [10.9.0.0/24, 10.9.1.1, "2001:db8::/64"], fence: off, attach: {run: [/vip, attach], verify: [/vip, verify], timeout: 2m}}
 track: [{interface: eth1}, {gateway: 10.9.0.1}, {gateway: "2001:db8::1", interval: 5s}]
 ownership: exclusive
 reconcile: {interval: 1m}
@@ -93,7 +93,7 @@ api: {socket: /tmp/a.sock, listen: "[::]:7402", certificate: /api.pem, key: /api
 		VIP: VIP{
 			Interface: "eth0", Networks: map[string]string{"inside": "eth1", "7": "vlan.7"},
 			Allow: []netip.Prefix{netip.MustParsePrefix("10.9.0.0/24"), netip.MustParsePrefix("10.9.1.1/32"), netip.MustParsePrefix("2001:db8::/64")},
-			Fence: "off",
+			Fence: "off", Attach: Attach{Run: []string{"/vip", "attach"}, Verify: []string{"/vip", "verify"}, Timeout: 2 * time.Minute},
 		},
 		Track:     []Tracked{{Interface: "eth1"}, gateway("10.9.0.1", 0), gateway("2001:db8::1", 5*time.Second)},
 		Ownership: Exclusive,
@@ -300,6 +300,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	}
 	want.Cluster.Timing, want.Cluster.SecretFile = got.Cluster.Timing, got.Cluster.SecretFile
 	want.VIP.Interface, want.VIP.Networks, want.VIP.Allow, want.Track = got.VIP.Interface, got.VIP.Networks, got.VIP.Allow, got.Track
+	want.VIP.Attach.Run, want.VIP.Attach.Verify = got.VIP.Attach.Run, got.VIP.Attach.Verify
 	want.Checks.Commands, want.Checks.CA, want.Checks.Certificates = got.Checks.Commands, got.Checks.CA, got.Checks.Certificates
 	want.API.Listen, want.API.Metrics, want.API.Certificate, want.API.Key = got.API.Listen, got.API.Metrics, got.API.Certificate, got.API.Key
 	want.Notify, want.Hooks = got.Notify, Hooks{got.Hooks.Active, got.Hooks.Standby, want.Hooks.Timeout, got.Hooks.KeepalivedArguments, got.Hooks.Fault, got.Hooks.Stop}

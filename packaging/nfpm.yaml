@@ -30,6 +30,8 @@ contents:
 
   - {src: packaging/monitoring/alerts.yaml, dst: /usr/share/ipvs-ha/alerts.yaml}
   - {src: packaging/monitoring/dashboard.json, dst: /usr/share/ipvs-ha/dashboard.json}
+  - {src: packaging/attach/aws, dst: /usr/share/ipvs-ha/attach/aws, file_info: {mode: 0755}}
+  - {src: packaging/attach/hetzner, dst: /usr/share/ipvs-ha/attach/hetzner, file_info: {mode: 0755}}
 
   - {src: configs/reference.yaml, dst: /usr/share/doc/ipvs-ha/examples/config.yaml}
   - {src: configs/table.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/table.yaml}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
 func membersCommand(o *options) *cobra.Command {
@@ -99,7 +101,8 @@ func transferCommand(o *options) *cobra.Command {
 line. Unlike drain, transfer does not keep the old leader from taking over again.
 
 A director that has just started learns the connections first, which takes a few seconds. The
-command waits for that, so --timeout is 30 s unless you set it.`,
+command waits for that, and in a cloud until the VIPs are attached, so --timeout is 30 s unless
+you set it.`,
 		Example: "  ipvs-ha transfer d2",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -120,7 +123,16 @@ command waits for that, so --timeout is 30 s unless you set it.`,
 					return err
 				}
 				took := time.Since(began).Round(time.Millisecond)
-				if node := awaitServing(ctx, client); node != "" {
+				node, attaching := awaitServing(ctx, client)
+				switch {
+				case attaching != nil && node == "":
+					return fmt.Errorf("%s leads, but has not attached the VIPs yet (%s); see: ipvs-ha status", attaching.Nodes[0], attaching.Message)
+				case attaching != nil && node != attaching.Nodes[0]:
+					return fmt.Errorf("%s could not attach the VIPs (%s), and %s serves", attaching.Nodes[0], attaching.Message, node)
+				case attaching != nil:
+					took = time.Since(began).Round(time.Millisecond)
+				}
+				if node != "" {
 					fmt.Fprintf(cmd.OutOrStdout(), "%s serves, after %s\n", node, took)
 				} else {
 					fmt.Fprintln(cmd.OutOrStdout(), "the leader is not serving yet; see: ipvs-ha status")
@@ -133,17 +145,26 @@ command waits for that, so --timeout is 30 s unless you set it.`,
 
 // awaitServing returns the name of the leader once it is serving, a few milliseconds after its
 // election. It returns "" if that takes too long, because a leader without ip_vs never serves.
-func awaitServing(ctx context.Context, client *api.Client) string {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	for ctx.Err() == nil {
-		status, err := client.Status(ctx)
-		if err == nil && status.Serving != nil && status.Serving.Node == status.Leader {
-			return status.Leader
+// While a cloud moves the VIPs it waits until ctx ends, and also returns the last such fault of the first leader.
+func awaitServing(ctx context.Context, client *api.Client) (node string, attaching *api.Fault) {
+	const patience = 2 * time.Second
+	for began, pause := time.Now(), 20*time.Millisecond; ctx.Err() == nil && (attaching != nil || time.Since(began) < patience); time.Sleep(pause) {
+		asked, cancel := context.WithTimeout(ctx, patience)
+		status, err := client.Status(asked)
+		cancel()
+		if err != nil {
+			continue
 		}
-		time.Sleep(20 * time.Millisecond)
+		if status.Serving != nil && status.Serving.Node == status.Leader {
+			return status.Leader, attaching
+		}
+		for _, f := range status.Faults {
+			if f.Code == string(fault.Attaching) && slices.Equal(f.Nodes, []string{status.Leader}) && (attaching == nil || attaching.Nodes[0] == status.Leader) {
+				attaching, pause = &f, 100*time.Millisecond
+			}
+		}
 	}
-	return ""
+	return "", attaching
 }
 
 // moveTimeout is the default of --timeout for commands that move the VIPs. It is longer than a

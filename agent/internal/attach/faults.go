@@ -17,6 +17,7 @@ const offerTime = 30 * time.Second
 // faults returns at most one fault of each code.
 func (r *rules) faults(now time.Time) (list []fault.Fault) {
 	owner, some := slices.ContainsFunc(r.list, func(a *address) bool { return a.owned }), r.someHere()
+	serves := slices.ContainsFunc(r.list, func(a *address) bool { return a.attached })
 	type group struct {
 		fault.Fault // the first
 		count       int
@@ -32,7 +33,8 @@ func (r *rules) faults(now time.Time) (list []fault.Fault) {
 	for _, a := range r.list {
 		late := func() string { return fmt.Sprintf("not attached within %v: %s", r.timeout, a.obstacle()) }
 		unsure := func() string { return "cannot ask the provider: " + a.problem }
-		if a.attaching() {
+		// One address that never arrives, such as a mistyped one, does not hide that the others are served.
+		if a.attaching() && !(serves && r.overdue(now, a)) {
 			add(a, fault.Attaching, a.since, func() string { return "attaching: " + a.obstacle() })
 		}
 		switch {
@@ -41,7 +43,9 @@ func (r *rules) faults(now time.Time) (list []fault.Fault) {
 		case r.overdue(now, a):
 			add(a, fault.Attach, a.began, late)
 		case !owner && !a.failedAt.IsZero():
-			add(a, fault.AttachFailed, a.failedAt, func() string { return fmt.Sprintf("was not attached within %v when this director was active", r.timeout) })
+			add(a, fault.AttachFailed, a.failedAt, func() string {
+				return fmt.Sprintf("was not attached within %v when this director was active", r.timeout)
+			})
 		case !owner && a.unknowns >= doubts:
 			add(a, fault.AttachUnknown, a.unknownAt, unsure)
 		case a.unknowns > 0 && !a.attaching():

@@ -11,8 +11,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
-// reportPair adds this node's half of a pair, and its faults, to the status of this node.
-func reportPair(status *api.NodeStatus, state cluster.State) {
+// reportPair adds this node's half of a pair, and its faults, to the status of this node. A cloud passes only IP.
+func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 	p := state.Pair
 	if p.Obstacle != "" {
 		f := reply.Fault(fault.PairKey, p.Obstacle)
@@ -40,6 +40,8 @@ func reportPair(status *api.NodeStatus, state cluster.State) {
 			f.Object = "beacon path " + path.Name
 			if strings.HasPrefix(path.Name, "gateway") { // many healthy networks lack it, such as a separate cluster network
 				f.Severity, f.Remedy = api.Note, "if you can, let the gateway route UDP to cluster.port between the two directors"
+			} else if cloud && strings.HasPrefix(path.Name, "link") {
+				f.Severity, f.Remedy = api.Note, "most clouds lack this path, so prefer a witness to a pair"
 			}
 			status.Faults = append(status.Faults, f)
 		}

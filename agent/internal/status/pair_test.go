@@ -15,7 +15,7 @@ func (v view) paired(p cluster.PairState) view {
 	v.state.Pair = p
 	for i, m := range v.state.Members {
 		if m.Local {
-			reportPair(&v.nodes[i], v.state)
+			reportPair(&v.nodes[i], v.state, false)
 		}
 	}
 	return v
@@ -26,7 +26,7 @@ func TestPair(t *testing.T) {
 	broken := []cluster.PairPath{{Name: "cluster port"}, {Name: "link eth0", Problem: "silent"}}
 	oneKey := cast("d1", "d2")
 	oneKey.state.Pair = cluster.PairState{Wanted: true, Obstacle: "cluster.pair has no effect"}
-	reportPair(&oneKey.nodes[0], oneKey.state)
+	reportPair(&oneKey.nodes[0], oneKey.state, false)
 	outdated := cast("d2", "d1").paired(cluster.PairState{PeerAlone: true, PeerServes: true, HearsPeer: true, HeardByPeer: true})
 	outdated.nodes[0].Pair = &api.PairStatus{}
 	for name, tt := range map[string]struct {

@@ -172,7 +172,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	if f := r.replica.Fault(); f != nil {
 		status.Faults = append(status.Faults, reply.Lasting(*f, time.Now(), status.Serving != nil))
 	}
-	reportPair(&status, state)
+	reportPair(&status, state, r.cfg.VIP.Attach.On())
 	r.pace.report(&status, r.cfg.Cluster.Timings())
 	return status
 }

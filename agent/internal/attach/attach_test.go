@@ -1,0 +1,79 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+type fixedHost vip.Status
+
+func (h fixedHost) Status() vip.Status       { return vip.Status(h) }
+func (h fixedHost) Changed() <-chan struct{} { return nil }
+
+type checkerFunc func(name string, env []string) (int, error)
+
+func (f checkerFunc) Ask(_ context.Context, name string, env []string) (int, error) {
+	return f(name, env)
+}
+
+func settings() configs.Config {
+	cfg := configs.Default()
+	cfg.VIP.Attach.Run, cfg.VIP.Attach.Verify = []string{"/vip", "attach"}, []string{"/vip", "verify"}
+	return cfg
+}
+
+func TestOwnerIsAttachingBeforeRunHasLooked(t *testing.T) {
+	owner := fixedHost{Owner: true, Held: []netip.Addr{vip1}, HeldCount: 1}
+	if got := New(settings(), owner, nil, nil).Faults(); len(got) != 1 || got[0].Code != fault.Attaching {
+		t.Errorf("with vip.attach: %v", got)
+	}
+	if got := New(configs.Default(), owner, nil, nil).Faults(); len(got) > 0 {
+		t.Errorf("without: %v", got)
+	}
+}
+
+func TestOnlyHeldAddressesOfAnOwnerAreClaimed(t *testing.T) {
+	r := role.Role{VIPs: &ingress.Placement{Addresses: []vip.Address{{Prefix: netip.PrefixFrom(vip1, 32)}, {Prefix: netip.PrefixFrom(vip2, 32)}}}}
+	for _, owner := range []bool{false, true} { // a prepared successor holds the addresses too
+		if got := claims(r, vip.Status{Owner: owner, Held: []netip.Addr{vip2}}); !slices.Equal(got, []claim{{vip1, false}, {vip2, owner}}) {
+			t.Errorf("owner: %t: %v", owner, got)
+		}
+	}
+}
+
+func TestExitStatuses(t *testing.T) {
+	failed := errors.New("failed")
+	for _, tt := range []struct {
+		verb    verb
+		status  int
+		err     error
+		answer  answer
+		problem string
+	}{
+		{verify, 0, nil, here, ""},
+		{verify, 1, failed, elsewhere, ""},
+		{verify, 2, failed, unknown, "vip.attach.verify: failed"},
+		{verify, 0, context.DeadlineExceeded, unknown, "vip.attach.verify: the command was killed after 20s"},
+		{run, 1, failed, unknown, "vip.attach.run: failed"},
+	} {
+		a := &Attacher{cfg: settings(), checker: checkerFunc(func(name string, env []string) (int, error) {
+			if command := settings().Commands()[name]; (command[1] == "verify") != (tt.verb == verify) ||
+				!slices.Contains(env, "IPVS_HA_VIP=192.0.2.1") || !slices.Contains(env, "IPVS_HA_TERM=7") {
+				t.Errorf("%s runs %v with %v", tt.verb, command, env)
+			}
+			return tt.status, tt.err
+		})}
+		if got := a.execute(t.Context(), job{verb: tt.verb, vip: vip1, term: 7}); got.answer != tt.answer || got.problem != tt.problem {
+			t.Errorf("%+v: got %+v", tt, got)
+		}
+	}
+}

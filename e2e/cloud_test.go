@@ -1,0 +1,306 @@
+package e2e_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const (
+	cloudVIP     = "192.0.2.7"
+	cloudGateway = "10.7.0.1"
+)
+
+// provider is the command of a fake cloud: provider DIRECTORY ROUTER ADDRESS VERB. An address is attached to the host
+// that the router sends it to. Files in the directory cause trouble.
+const provider = `cd "$1" || exit 2
+if [ -e outage ]; then echo "$IPVS_HA_NODE" >>unanswered; echo "503 service unavailable"; exit 2; fi
+case $4 in
+attach)
+	echo "$IPVS_HA_NODE $IPVS_HA_TERM" >>requests
+	if [ -e "denied-$IPVS_HA_NODE" ]; then echo "403 access denied"; exit 1; fi
+	[ -e queued ] || ip -n "$2" route replace "$IPVS_HA_VIP" via "$3" ;;
+verify)
+	route=$(ip -n "$2" route show "$IPVS_HA_VIP") || exit 2
+	case $route in *"via $3 "*) exit 0 ;; *) exit 1 ;; esac ;;
+esac
+`
+
+// A cloud has no layer 2 network. Each host has one /32 address and its own link to a router, which is also the
+// client. The router never asks for a VIP by ARP, and answers only for its own address.
+type cloud struct {
+	*lab
+	router string
+}
+
+// newCloud starts no agent. attach has more keys of vip.attach, each after a comma. Two directors are a pair.
+func newCloud(t *testing.T, attach string, names ...string) *cloud {
+	t.Helper()
+	l := newLab(t)
+	l.vipOnly = true
+	c := &cloud{lab: l, router: l.prefix + "r"}
+	l.namespace(c.router)
+	l.sysctl(c.router, "net.ipv4.ip_forward=1")
+	script := l.write("provider", provider)
+	for i, name := range names {
+		n := l.newNode(name, fmt.Sprintf("10.9.0.%d", 11+i), l.prefix+name)
+		l.nodes = append(l.nodes, n)
+		l.namespace(n.ns)
+		l.runIn(c.router, "ip", "link", "add", name, "up", "type", "veth", "peer", "name", "eth0", "netns", n.ns)
+		l.address(c.router, name, cloudGateway+"/32")
+		l.runIn(n.ns, "ip", "link", "set", "eth0", "up")
+		l.address(n.ns, "eth0", n.address+"/32")
+		l.runIn(c.router, "ip", "route", "add", n.address, "dev", name)
+		l.runIn(n.ns, "ip", "route", "add", cloudGateway, "dev", "eth0")
+		l.defaultRoutes(n.ns, cloudGateway)
+		l.serve(n.ns)
+		if len(names) == 2 {
+			n.makeHalf()
+		}
+		command := fmt.Sprintf("/bin/sh, %s, %s, %s, %s", script, l.dir, c.router, n.address)
+		n.cluster += unhurried
+		n.config = fmt.Sprintf("checks: {socket: %s.checker}\nvip: {interface: eth0, allow: [192.0.2.0/24], attach: {run: [%s, attach], verify: [%[2]s, verify]%s}}\n",
+			n.dir, command, attach)
+	}
+	return c
+}
+
+// start returns the director that serves cloudVIP, and the standbys.
+func (c *cloud) start() (owner *node, standbys []*node) {
+	c.t.Helper()
+	c.startAll()
+	for _, n := range c.nodes {
+		n.checker()
+	}
+	for _, n := range c.nodes {
+		c.awaitEligible(n, "")
+	}
+	if out := c.awaitLeader().mustApply(tableOfVIPs(cloudVIP), "apply", "-f", "-"); strings.Contains(out, "warning") {
+		c.t.Errorf("a cloud's address looks like a mistake:\n%s", out)
+	}
+	owner = c.awaitServed(nil)
+	return owner, c.others(owner)
+}
+
+// awaitServed waits until a director other than not is active, has the address from the provider, and answers on it.
+func (c *cloud) awaitServed(not *node) (owner *node) {
+	c.t.Helper()
+	c.await("active director with the address", func() error {
+		if owner = c.attachedTo(); owner == nil || owner == not {
+			return errors.New("the provider has not moved it")
+		}
+		if code := owner.active(); code != http.StatusOK {
+			return fmt.Errorf("/active on %s answers %d", owner.name, code)
+		}
+		return nil
+	})
+	c.awaitEcho(c.router, cloudVIP)
+	return owner
+}
+
+func (c *cloud) attachedTo() *node {
+	route := c.runIn(c.router, "ip", "route", "show", cloudVIP)
+	for _, n := range c.nodes {
+		if strings.Contains(route, "via "+n.address+" ") {
+			return n
+		}
+	}
+	return nil
+}
+
+// complete carries out a request of n that the provider has accepted earlier.
+func (c *cloud) complete(n *node) {
+	c.runIn(c.router, "ip", "route", "replace", cloudVIP, "via", n.address)
+}
+
+// trouble creates one of the provider's files.
+func (c *cloud) trouble(name string) (mend func()) {
+	path := c.write(name, "")
+	return func() {
+		if err := os.Remove(path); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// record returns what the provider has written to one of its files.
+func (c *cloud) record(name string) string {
+	text, _ := os.ReadFile(filepath.Join(c.dir, name)) // missing before the first line
+	return string(text)
+}
+
+// active returns the status code of /active, or 0 without an answer.
+func (n *node) active() int {
+	client := http.Client{Timeout: patience, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", n.socket) },
+	}}
+	answer, err := client.Get("http://localhost/active")
+	if err != nil {
+		return 0
+	}
+	defer answer.Body.Close()
+	return answer.StatusCode
+}
+
+// checkSlowTransfer moves the VIP while the provider takes its time.
+func (c *cloud) checkSlowTransfer(from, to *node) {
+	c.t.Helper()
+	mend := c.trouble("queued")
+	before := strings.Count(c.record("requests"), to.name)
+	var out strings.Builder
+	transfer := exec.CommandContext(c.t.Context(), os.Getenv("IPVS_HA_BIN"), "transfer", to.name, "--timeout", "2m", "--api", "unix://"+from.socket)
+	transfer.Stdout, transfer.Stderr = &out, &out
+	ended := make(chan error, 1)
+	go func() { ended <- transfer.Run() }()
+	from.awaitStatus(to.name + ": vip " + cloudVIP + ": attaching")
+	c.await("a repeated request", func() error { // 5 s after the first, which is longer than transfer waits on other networks
+		for _, n := range c.nodes {
+			if code := n.active(); code != http.StatusServiceUnavailable {
+				c.t.Fatalf("/active on %s answers %d before the address has arrived", n.name, code)
+			}
+		}
+		if requests := c.record("requests"); strings.Count(requests, to.name) < before+2 {
+			return errors.New(requests)
+		}
+		return nil
+	})
+	select {
+	case err := <-ended:
+		c.t.Fatalf("transfer has not waited for the provider: %v: %s", err, &out)
+	default:
+	}
+	mend()
+	c.complete(to)
+	if err := <-ended; err != nil || !strings.Contains(out.String(), to.name+" serves, after") || to.active() != http.StatusOK {
+		c.t.Fatalf("transfer: %v: %s; /active answers %d", err, &out, to.active())
+	}
+	c.awaitEcho(c.router, cloudVIP)
+}
+
+// TestCloudMoves uses the default timeout: a slow transfer, a late request, and the loss of the owner.
+func TestCloudMoves(t *testing.T) {
+	t.Parallel()
+	c := newCloud(t, "", "d1", "d2", "d3")
+	former, standbys := c.start()
+	former.awaitNoFault()
+	owner := standbys[0]
+	c.checkSlowTransfer(former, owner)
+
+	late := time.Now()
+	c.complete(former)
+	if now := c.awaitServed(former); now != owner {
+		t.Errorf("a late request has moved the VIP from %s to %s", owner.name, now.name)
+	}
+	took := time.Since(late)
+	if t.Logf("a late request was repaired after %v", took); took > 10*time.Second {
+		t.Error("that is more than 10 s")
+	}
+
+	owner.kill(syscall.SIGKILL)
+	c.awaitServed(owner)
+}
+
+// TestCloudRefuses has a director whose requests fail, and then an API that answers nobody.
+func TestCloudRefuses(t *testing.T) {
+	t.Parallel()
+	const timeout = 4 * time.Second
+	c := newCloud(t, ", timeout: "+timeout.String(), "d1", "d2", "d3")
+	first, standbys := c.start()
+	denied := standbys[0]
+	c.trouble("denied-" + denied.name)
+	first.says(1, denied.name+` could not attach the VIPs (attaching: vip.attach.run: exit status 1: "403 access denied")`, "transfer", denied.name, "--timeout", "1m")
+	owner := c.awaitServed(denied)
+	c.awaitEligible(denied, "was not attached within 4s")
+	for _, n := range c.others(denied) {
+		c.awaitEligible(n, "") // so that the outage could move the VIP
+	}
+
+	requests := c.record("requests")
+	mend := c.trouble("outage")
+	c.await("unanswered questions for longer than the timeout", func() error {
+		if code := owner.active(); code != http.StatusOK {
+			t.Fatalf("/active on %s answers %d during an outage of the API", owner.name, code)
+		}
+		if unanswered := c.record("unanswered"); strings.Count(unanswered, owner.name) < 3 {
+			return errors.New(unanswered)
+		}
+		return nil
+	})
+	owner.says(0, `cannot ask the provider: vip.attach.verify: exit status 2: "503 service unavailable"`, "status")
+	mend()
+	if now := c.awaitServed(nil); now != owner || c.record("requests") != requests {
+		t.Errorf("the outage has moved the VIP from %s to %s, or caused requests:\n%s", owner.name, now.name, c.record("requests"))
+	}
+}
+
+// TestCloudFailsEverywhere lets each director try once. The last one stays, and succeeds after the repair.
+func TestCloudFailsEverywhere(t *testing.T) {
+	t.Parallel()
+	c := newCloud(t, ", timeout: 2s", "d1", "d2", "d3")
+	c.start()
+	var mends []func()
+	for _, n := range c.nodes {
+		mends = append(mends, c.trouble("denied-"+n.name))
+	}
+	c.runIn(c.router, "ip", "route", "del", cloudVIP)
+	for _, n := range c.nodes {
+		c.awaitEligible(n, "not attached within 2s")
+	}
+	last := c.awaitLeader()
+	before := c.record("requests")
+	c.await("another request", func() error {
+		if c.record("requests") == before {
+			return errors.New(before)
+		}
+		return nil
+	})
+	for _, mend := range mends {
+		mend()
+	}
+	if owner := c.awaitServed(nil); owner != last {
+		t.Errorf("the role has moved on from %s to %s:\n%s", last.name, owner.name, c.record("requests"))
+	}
+}
+
+// TestCloudPair moves the VIP by hand, through a split, and then to a half that serves alone.
+func TestCloudPair(t *testing.T) {
+	t.Parallel()
+	c := newCloud(t, "", "d1", "d2")
+	a, standbys := c.start()
+	b := standbys[0]
+	for _, n := range c.nodes {
+		c.await("rules of a pair on "+n.name, n.paired)
+	}
+	c.checkSlowTransfer(a, b)
+	c.awaitEligible(a, "")
+	a.awaitCheck()
+
+	c.runIn(c.router, "nft", "table ip wall { chain forward { type filter hook forward priority 0; policy drop; }; }")
+	c.awaitServed(b) // both serve, and take the address from each other
+	c.runIn(c.router, "nft", "delete table ip wall")
+	b = c.awaitLeader()
+	a = c.others(b)[0]
+	c.awaitServed(a)
+	c.awaitEligible(a, "")
+	a.awaitCheck()
+
+	c.trouble("queued")
+	b.kill(syscall.SIGKILL)
+	a.awaitStatus(a.name + ": vip " + cloudVIP + ": attaching")
+	if code := a.active(); code != http.StatusServiceUnavailable {
+		t.Errorf("/active answers %d before the address has arrived", code)
+	}
+	c.complete(a)
+	c.awaitServed(b)
+	a.awaitStatus(a.name + " serves alone")
+}
