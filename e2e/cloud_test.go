@@ -288,11 +288,11 @@ func TestCloudPair(t *testing.T) {
 	c.runIn(c.router, "nft", "table ip wall { chain forward { type filter hook forward priority 0; policy drop; }; }")
 	c.awaitServed(b) // both serve, and take the address from each other
 	c.runIn(c.router, "nft", "delete table ip wall")
-	b = c.awaitLeader()
-	a = c.others(b)[0]
-	c.awaitServed(a)
-	c.awaitEligible(a, "")
 	a.awaitCheck()
+	b.awaitCheck()
+	b = c.awaitServed(nil)
+	a = c.others(b)[0]
+	c.awaitEligible(a, "")
 
 	c.trouble("queued")
 	b.kill(syscall.SIGKILL)
