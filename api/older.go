@@ -130,6 +130,14 @@ func (c *Client) checkUnderstood(ctx context.Context, w Write) error {
 	return err
 }
 
+// explainOlder replaces the error with which an older agent refuses to decode groups.
+func explainOlder(err error) error {
+	if strings.Contains(err.Error(), `unknown field "groups"`) {
+		return NewProblem(Refused, "nothing was changed: this change uses groups, but the agent runs an older release; upgrade every member")
+	}
+	return err
+}
+
 // MixedVersions returns a note if the members do not all run the same version.
 func MixedVersions(members []Member) []Fault {
 	names := map[string][]string{}

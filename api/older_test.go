@@ -71,6 +71,20 @@ func TestWriteToFirstRelease(t *testing.T) {
 	}
 }
 
+func TestGroupsOnOlderAgent(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"type":"malformed","status":400,"detail":"request body: json: unknown field \"groups\""}`, http.StatusBadRequest)
+	}))
+	defer server.Close()
+	client := newClient("test", false, func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
+	})
+	_, err := client.Write(t.Context(), Write{Replace: &ipvs.Document{Groups: ipvs.Groups{{Name: "edge"}}}})
+	if KindOf(err) != Refused || !strings.Contains(err.Error(), "older release") {
+		t.Errorf("%v, want a refusal that names the cause", err)
+	}
+}
+
 func TestFirstReleaseSeenThroughTheSecond(t *testing.T) {
 	for node, serves := range map[string]bool{`"fence":"open"`: true, `"fence":"shut"`: false, `"fence":"open","pace":{}`: false} {
 		s, err := firstRelease(t, map[string]string{

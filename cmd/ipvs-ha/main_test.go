@@ -505,6 +505,13 @@ services:
 	}
 }
 
+func TestPlanOfGroupsOnOlderAgent(t *testing.T) {
+	_, text, code := newCLI(t).run("groups: {edge: {vips: [192.0.2.6], everywhere: true}}\nservices: []", "plan", "-f", "-")
+	if code != 1 || !strings.Contains(text, "has groups, but the agent runs an older release") {
+		t.Errorf("exit %d: %s", code, text)
+	}
+}
+
 func TestServiceAndDestination(t *testing.T) {
 	c := newCLI(t)
 	steps := []struct {

@@ -25,6 +25,9 @@ func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Ta
 		return err
 	})
 	if api.KindOf(err) == api.NotFound {
+		if len(want.Groups()) > 0 {
+			return plan, api.NewProblem(api.Refused, "this table has groups, but the agent runs an older release; upgrade every member")
+		}
 		reason = "the agent runs an older release"
 	} else if api.KindOf(err) != api.Forbidden {
 		return plan, err
