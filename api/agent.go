@@ -239,6 +239,8 @@ type MemberSettings struct {
 	Drained    *bool  `json:"drained,omitempty"`    // active only while no other director can be
 	Preference *int   `json:"preference,omitempty"` // 0 to 100; 50 by default
 	By         string `json:"by,omitempty"`         // the author's name, for display
+	// Exclusive refuses the change if another director is drained. All members must support groups.
+	Exclusive bool `json:"exclusive,omitempty"`
 }
 
 // MemberConfigured is the result of committed settings.

@@ -1269,6 +1269,7 @@ components:
       properties:
         drained: {type: boolean, description: "The director is active only while no other director can be."}
         preference: {type: integer, minimum: 0, maximum: 100, description: "Among equally healthy directors, the one with the highest preference takes over. The default is 50. A change causes no failover."}
+        exclusive: {type: boolean, description: "Refuse the change if another director is drained. Of several such drains at the same time, only one succeeds. All members must support groups."}
         by: {type: string, description: "The author's name. Only root may set it; for other callers it is the name of their user."}
     MemberConfigured:
       type: object

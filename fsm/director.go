@@ -34,6 +34,8 @@ type DirectorSetting struct {
 	Node       string `json:"node"` // its name, 1 to 63 bytes of a-z, 0-9, '.' and '-'
 	Drained    *bool  `json:"drained,omitempty"`
 	Preference *int   `json:"preference,omitempty"` // 0 to MaxPreference
+	// IfNotDrained refuses the whole request if this director is drained. It needs levelExtended.
+	IfNotDrained bool `json:"if_not_drained,omitempty"`
 }
 
 func (c Configure) check(Command) error {
@@ -50,9 +52,19 @@ func (c Configure) check(Command) error {
 	return errors.Join(errs...)
 }
 
-func (c Configure) level() int { return 0 }
+func (c Configure) level() int {
+	if slices.ContainsFunc(c, func(d DirectorSetting) bool { return d.IfNotDrained }) {
+		return levelExtended
+	}
+	return 0
+}
 
 func (c Configure) apply(s State, _ Command, _ *Result) (State, error) {
+	for _, d := range c {
+		if d.IfNotDrained && s.Director(d.Node).Drained {
+			return s, reject(Conflict, fmt.Errorf("%s is drained", d.Node))
+		}
+	}
 	directors, err := set(s.directors, c)
 	if err != nil {
 		return s, err
@@ -69,7 +81,7 @@ func (d DirectorSetting) check() error {
 	if d.Preference != nil && (*d.Preference < 0 || *d.Preference > MaxPreference) {
 		errs = append(errs, fmt.Errorf("preference %d of node %s: must be 0 to %d", *d.Preference, d.Node, MaxPreference))
 	}
-	if d.Drained == nil && d.Preference == nil {
+	if d.Drained == nil && d.Preference == nil && !d.IfNotDrained {
 		errs = append(errs, fmt.Errorf("node %s: nothing is set", d.Node))
 	}
 	return errors.Join(errs...)

@@ -17,7 +17,8 @@ func TestPrintGroups(t *testing.T) {
 		Groups: []api.GroupSummary{{Name: "edge", Serving: []string{"d1", "d2"}, Reserve: []string{"d3", "d4", "d5"}, Unknown: []string{"d6"}}},
 		Nodes: []api.NodeStatus{
 			node("d1", "", &api.GroupTraffic{PacketsPerSecond: 812}), node("d2", "", &api.GroupTraffic{}),
-			node("d3", "drained", nil), node("d4", "cold", nil), node("d5", "drained", nil), {Name: "d6"},
+			node("d3", "drained", nil), node("d4", "cold", nil), node("d5", "drained", nil),
+			{Name: "d6"},
 		},
 	}
 	var got strings.Builder

@@ -90,9 +90,9 @@ type Director struct {
 	wake    notify.Change // makes Run look again
 	started time.Duration // when the agent started, as time since boot
 
-	isolated atomic.Pointer[[]fault.Fault]     // Run writes it; see noteIsolation
+	isolated atomic.Pointer[[]fault.Fault]    // Run writes it; see noteIsolation
 	groups   atomic.Pointer[[]publishedGroup] // Run writes it
-	leaving  atomic.Bool                       // see LeaveGroups
+	leaving  atomic.Bool                      // see LeaveGroups
 }
 
 // New returns a Director.

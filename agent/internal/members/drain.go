@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -31,10 +32,13 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	if drains {
 		carried = ms.carried(ctx, m)
 	}
-	_, _, err = ms.replica.Propose(ctx, fsm.Command{
-		V: fsm.Version, ID: api.NewID(), By: s.By,
-		Request: fsm.Configure{{Node: m.Name, Drained: s.Drained, Preference: s.Preference}},
-	})
+	request := fsm.Configure{{Node: m.Name, Drained: s.Drained, Preference: s.Preference}}
+	for _, o := range peers.Directors(ms.node.State()) {
+		if s.Exclusive && o.Name != m.Name {
+			request = append(request, fsm.DirectorSetting{Node: o.Name, IfNotDrained: true})
+		}
+	}
+	_, _, err = ms.replica.Propose(ctx, fsm.Command{V: fsm.Version, ID: api.NewID(), By: s.By, Request: request})
 	if p := ms.aloneProblem(err, "a change to the drain or the preference of "+m.Name); p != nil {
 		return api.MemberConfigured{}, p
 	}

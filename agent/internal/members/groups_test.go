@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 )
 
 func TestHandoverOfGroup(t *testing.T) {
@@ -28,5 +30,21 @@ func TestHandoverOfGroup(t *testing.T) {
 		if got := strings.Join(lines, "\n"); !strings.HasSuffix(got, tt.want) || (got == "") != (tt.want == "") || announced != tt.announced {
 			t.Errorf("%+v: %q, %v", tt, got, announced)
 		}
+	}
+}
+
+func TestConditionalDrain(t *testing.T) {
+	node := nodetest.New(nil)
+	node.Elect("d1", "d1")
+	drain := func(name, other string) error {
+		request := fsm.Configure{{Node: name, Drained: new(true)}, {Node: other, IfNotDrained: true}}
+		_, _, err := node.Replica.Propose(t.Context(), fsm.Command{V: fsm.Version, ID: name, Request: request})
+		return err
+	}
+	if err := drain("d1", "d2"); err != nil || node.Replica.State().Level() != 4 {
+		t.Fatalf("the first drain: %v, at level %d", err, node.Replica.State().Level())
+	}
+	if err := drain("d2", "d1"); err == nil || !strings.Contains(err.Error(), "d1 is drained") || node.Replica.State().Director("d2").Drained {
+		t.Errorf("the second drain: %v", err)
 	}
 }

@@ -85,7 +85,8 @@ func (t *Turn) take(ctx context.Context) error {
 	}
 	t.drains = true // even if the answer is lost
 	drained := true
-	configured, err := t.Client.Configure(ctx, t.Node, api.MemberSettings{Drained: &drained, By: t.By})
+	// A drained director leaves its groups at once, so not even for a moment may all be drained.
+	configured, err := t.Client.Configure(ctx, t.Node, api.MemberSettings{Drained: &drained, By: t.By, Exclusive: len(status.Groups) > 0})
 	if err != nil {
 		return err
 	}
