@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -76,6 +77,10 @@ Exit status:
 				fmt.Fprintf(cmd.OutOrStdout(), "export IPVS_HA_API=unix://%s\n", cfg.API.Socket)
 			}
 			defer ignoreSignals(log, dev)()
+			// With transparent huge pages, the kernel takes back the memory that Go returns after a burst of connections.
+			if err := unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0); err != nil {
+				log.Debug("disable transparent huge pages", "error", err)
+			}
 			err = agent.Run(cmd.Context(), cfg, agent.Options{Logger: log, Version: currentVersion(), Dev: dev})
 			if errors.Is(err, context.Canceled) {
 				return nil
