@@ -37,7 +37,7 @@ func TestGroupsAreKept(t *testing.T) {
 	}
 	doc := largeDocument(1)
 	doc.Groups = someGroups()
-	staged := entries(t, Command{ID: "staged", Request: Replace(*doc)}, 4096)
+	staged := entries(t, Command{ID: "staged", Request: Replace(*doc)}, smallest)
 	if len(staged) < 2 {
 		t.Fatal("the table fits one entry")
 	}
