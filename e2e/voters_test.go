@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -84,9 +85,15 @@ func TestSixteenDirectors(t *testing.T) {
 	five.awaitSeats(l.nodes[0])
 	l.part(l.nodes[5:]...).startAll()
 	voters, others := l.awaitSeats(l.nodes[0])
-	l.awaitSeats(others[0]) // it refuses groups until it has heard from all members
 
-	others[0].mustApply(l.vipTable()+"\ngroups: {edge: {vips: [192.0.2.6], everywhere: true}}", "apply", "-f", "-")
+	table := l.vipTable() + "groups: {edge: {vips: [192.0.2.6], everywhere: true}}\n"
+	l.await("a plan", func() error { // a node refuses groups until it has heard from all members
+		if out, code := others[0].haInput(table, "plan", "-f", "-"); code != 0 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	others[0].mustApply(table, "apply", "-f", "-")
 	l.await("the change on all nodes, and no fault", func() error {
 		s, err := others[1].status()
 		if err != nil {
@@ -106,13 +113,20 @@ func TestSixteenDirectors(t *testing.T) {
 		return nil
 	})
 
-	// Five nodes exchange a request and a grant with each of four followers, six times a lease. A busy machine sends fewer.
+	// Five nodes exchange a request and a grant with each of four followers, six times a lease. 16 voters would need
+	// almost four times as many. A busy machine delays grants, so that the leader repeats some requests.
 	const ofFive = 2 * 4 * 6 / 0.9 // the lease of unhurried, in seconds
-	all, spare := l.leaseMessages(voters), l.leaseMessages(others)
-	t.Logf("lease messages a second: %.0f to the 5 voters, %.0f to the 11 others; 5 nodes need %.0f", all, spare, ofFive)
-	if all == 0 || all > 1.5*ofFive || spare > 0 {
-		t.Error("that is not the number of lease messages of five nodes")
+	if spare := l.leaseMessages(others); spare > 0 {
+		t.Errorf("the non-voters get %.1f lease messages a second", spare)
 	}
+	l.await("count of lease messages like that of five nodes", func() error {
+		rate := l.leaseMessages(voters)
+		text := fmt.Sprintf("%.0f lease messages a second; five nodes need %.0f", rate, ofFive)
+		if t.Log(text); rate == 0 || rate > 1.5*ofFive {
+			return errors.New(text)
+		}
+		return nil
+	})
 
 	p := l.newProbe("10.9.0.100")
 	owner := p.awaitOwner(l, "nobody")

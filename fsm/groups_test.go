@@ -14,8 +14,10 @@ func someGroups() ipvs.Groups {
 
 func TestLevelOfGroups(t *testing.T) {
 	for _, r := range []Request{
-		Edit{{Op: ipvs.SetGroups, Groups: new(someGroups())}}, Edit{{Op: ipvs.SetGroups, Groups: &ipvs.Groups{}}},
-		Replace{Groups: someGroups()}, commit{Groups: someGroups()},
+		Edit{{Op: ipvs.SetGroups, Groups: new(someGroups())}},
+		Edit{{Op: ipvs.SetGroups, Groups: &ipvs.Groups{}}},
+		Replace{Groups: someGroups()},
+		commit{Groups: someGroups()},
 	} {
 		if r.level() != 4 {
 			t.Errorf("%+v: level %d", r, r.level())
