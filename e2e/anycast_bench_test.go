@@ -37,14 +37,11 @@ func BenchmarkAnycast(b *testing.B) {
 
 // measureLoss opens connections, changes the servers, opens more, and disconnects a director when the last is safeAge old.
 func (a *anycastLab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) {
-	const old, young, silenceLimit = 270, 30, 400 * time.Millisecond
-	table := func(weights ...int) string {
-		return settings + edge("") + tunnelled("tcp", echoPort, scheduler, weights...) + tunnelled("udp", echoPort, scheduler, weights...)
-	}
-	a.apply(table(1, 1, 1, 1))
+	const old, young = 270, 30
+	a.apply(settings + echoes("", scheduler, 1, 1, 1, 1))
 	a.awaitServing(a.directors...)
 	sessions := a.openMany(old)
-	a.apply(table(0, 1, 1, 1, 1))
+	a.apply(settings + echoes("", scheduler, 0, 1, 1, 1, 1))
 	lost := a.awaitLeader()
 	flows := a.flowsDuring(12*len(a.directors), 20*time.Millisecond, func() {
 		for range young / 2 {

@@ -3,9 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -16,13 +14,10 @@ import (
 // TestAnycast takes directors away in every way, while a client holds connections that only sync can save: the
 // scheduler is wlc, and the servers have changed.
 func TestAnycast(t *testing.T) {
-	table := func(weights ...int) string {
-		return edge("") + tunnelled("tcp", echoPort, byLoad, weights...) + tunnelled("udp", echoPort, byLoad, weights...)
-	}
 	a := newAnycastLab(t, 3, 3)
-	a.start(table(1, 1))
+	a.start(echoes("", byLoad, 1, 1))
 	sessions := a.openMany(200)
-	a.apply(table(0, 1, 1))
+	a.apply(echoes("", byLoad, 0, 1, 1))
 	a.awaitScheduled(echoPort, a.directors...)
 
 	lost := a.awaitLeader()
@@ -40,13 +35,10 @@ func TestAnycast(t *testing.T) {
 	a.awaitServing(a.directors...)
 
 	drained := a.awaitLeader()
-	flows := a.flowsDuring(24, 20*time.Millisecond, func() {
+	a.checkNoLoss("a drain", func() {
 		drained.mustHA("drain", drained.name)
 		a.awaitRoute(a.but(drained)...)
 	})
-	if flows.lost != 0 {
-		t.Errorf("a drain has lost %d of %d datagrams", flows.lost, flows.sent)
-	}
 	a.checkAlive("drain", sessions)
 	drained.mustHA("undrain", drained.name)
 	a.awaitServing(a.directors...)
@@ -145,23 +137,17 @@ func (a *anycastLab) checkAnswers(directors ...*node) {
 // TestAnycastBesideOneOwner follows "One owner, announced by route" in docs/anycast.md, in a table that has a group too.
 func TestAnycastBesideOneOwner(t *testing.T) {
 	alongside(t)
-	owned := []netip.Addr{netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("2001:db8:f::7")}
-	kind := "dummy"
-	if native {
-		kind = "ifb" // it does the same here, and this kernel may lack the other
-	}
 	a := newAnycastLab(t, 3, 0)
+	a.allowOneOwner()
 	for _, n := range a.directors {
-		a.ip(n.ns, "link add vip0 up type "+kind)
-		n.config, n.cluster = a.manual("yaml")[1], unhurried
+		n.cluster = unhurried
 		a.announce(n.ns, namePort, n.name)
 	}
-	direct := a.manual("bird")[1]
-	a.start(fmt.Sprintf("vips: [{address: %q}, {address: %q}]\n", owned[0], owned[1])+edge("")+"  []\n", strings.Replace(direct, `, "vip0"`, "", 1), direct)
+	a.start(fmt.Sprintf("vips: [{address: %q}, {address: %q}]\n", ownedVIPs[0], ownedVIPs[1]) + edge("") + "  []\n")
 	owns := func(n *node) {
 		t.Helper()
-		a.await("route to the owner", func() error { return a.routes(owned, n) })
-		for _, vip := range owned {
+		a.await("route to the owner", func() error { return a.routes(ownedVIPs, n) })
+		for _, vip := range ownedVIPs {
 			if got := a.nameOf(1, vip); got != n.name {
 				t.Errorf("%s answers at %s, want %s", got, vip, n.name)
 			}

@@ -18,7 +18,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-var anycastVIPs = []netip.Addr{netip.MustParseAddr("192.0.2.6"), netip.MustParseAddr("2001:db8:f::6")}
+var (
+	anycastVIPs = []netip.Addr{netip.MustParseAddr("192.0.2.6"), netip.MustParseAddr("2001:db8:f::6")}
+	ownedVIPs   = []netip.Addr{netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("2001:db8:f::7")} // in no group
+)
 
 // The ports of the real servers.
 const (
@@ -41,6 +44,7 @@ type anycastLab struct {
 	servers        []*backend
 	behind         map[int]*node // by the index of the router's interface
 	steered        bool
+	oneOwner       bool // the directors can announce ownedVIPs
 }
 
 // newAnycastLab starts no agent and no routing daemon. Two directors get a witness.
@@ -84,6 +88,20 @@ func newAnycastLab(t testing.TB, directors, servers int) *anycastLab {
 	return a
 }
 
+// allowOneOwner prepares the directors as "One owner, announced by route" in docs/anycast.md says.
+func (a *anycastLab) allowOneOwner() {
+	a.t.Helper()
+	kind := "dummy"
+	if native {
+		kind = "ifb" // it does the same here, and this kernel may lack the other
+	}
+	a.oneOwner = true
+	for _, n := range a.directors {
+		a.ip(n.ns, "link add vip0 up type "+kind)
+		n.config = a.manual("yaml")[1]
+	}
+}
+
 // attach adds a host whose router has the address 1 in both networks, and runs further commands of ip there.
 func (a *anycastLab) attach(bridge, ns, v4, v6, last string, commands ...string) {
 	a.t.Helper()
@@ -105,7 +123,9 @@ func (a *anycastLab) addServer(number int) {
 		a.run("modprobe", "-a", "ipip", "ip6_tunnel")
 	}
 	a.attach(a.bridge, ns, "10.8.0.", "2001:db8:88::", fmt.Sprint(20+number), "link set tunl0 up", "link set ip6tnl0 up")
-	a.address(ns, "lo", anycastVIPs[0].String()+"/32", anycastVIPs[1].String()+"/128")
+	for _, vip := range slices.Concat(anycastVIPs, ownedVIPs) {
+		a.address(ns, "lo", netip.PrefixFrom(vip, vip.BitLen()).String())
+	}
 	a.sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
 	a.servers = append(a.servers, a.serve(ns))
 	a.announce(ns, namePort, name)
@@ -203,6 +223,11 @@ func tunnelled(protocol string, port int, keys string, weights ...int) (services
 	return services
 }
 
+// echoes returns a table with the group and the echo services.
+func echoes(groupKeys, serviceKeys string, weights ...int) string {
+	return edge(groupKeys) + tunnelled("tcp", echoPort, serviceKeys, weights...) + tunnelled("udp", echoPort, serviceKeys, weights...)
+}
+
 const (
 	byLoad    = "scheduler: wlc"
 	byFlow    = "scheduler: mh, flags: [mh-port, mh-fallback]"
@@ -212,9 +237,9 @@ const (
 )
 
 // start starts the routing daemons and the agents, and waits until all directors serve the table.
-func (a *anycastLab) start(table string, routingEdits ...string) {
+func (a *anycastLab) start(table string) {
 	a.t.Helper()
-	a.startRouting(routingEdits...)
+	a.startRouting()
 	a.startAll()
 	a.await("table", func() error { // a new cluster may change its leader at first
 		if out, code := a.awaitLeader().haInput(table, "apply", "-f", "-", "--wait", "all"); code != 0 {
@@ -227,7 +252,7 @@ func (a *anycastLab) start(table string, routingEdits ...string) {
 
 func (a *anycastLab) apply(table string) {
 	a.t.Helper()
-	a.awaitLeader().mustApply(table, "apply", "-f", "-", "--wait", "all")
+	a.awaitLeader().mustApply(table, "apply", "-f", "-", "--wait", "all", "--allow-deletes", "6")
 }
 
 // awaitState waits until each of the directors reports this state of the group.

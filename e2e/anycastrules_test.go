@@ -14,17 +14,34 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// TestAnycastRules tries what must hold because a flow's packets may pass any director. Each part applies its own table.
-func TestAnycastRules(t *testing.T) {
+// An anycastPart is a test that applies its own table, and leaves all directors running.
+type anycastPart struct {
+	name string
+	run  func(*anycastLab)
+}
+
+// runAnycastParts runs the parts in one lab.
+func runAnycastParts(t *testing.T, parts []anycastPart) {
 	if os.Getenv("IPVS_HA_ANYCAST") == "" {
 		t.Skip("only in make anycast-test")
 	}
 	a := newAnycastLab(t, 3, 3)
-	a.start(edge("") + tunnelled("tcp", echoPort, byLoad, 1, 1))
-	for _, part := range []struct {
-		name string
-		run  func(*anycastLab)
-	}{
+	a.allowOneOwner()
+	a.start(echoes("", byLoad, 1, 1))
+	for _, part := range parts {
+		t.Run(part.name, func(sub *testing.T) {
+			a.t = sub
+			defer func() { a.t = t }()
+			a.steer()
+			a.awaitRoute(a.directors...)
+			part.run(a)
+		})
+	}
+}
+
+// TestAnycastRules tries what must hold because a flow's packets may pass any director.
+func TestAnycastRules(t *testing.T) {
+	runAnycastParts(t, []anycastPart{
 		{"comparisons only add", (*anycastLab).checkOnlyAdds},
 		{"masq", (*anycastLab).checkMasq},
 		{"persistence", (*anycastLab).checkPersistence},
@@ -32,16 +49,7 @@ func TestAnycastRules(t *testing.T) {
 		{"moved handshake", (*anycastLab).checkMovedHandshake},
 		{"unknown packets", (*anycastLab).checkUnknownPackets},
 		{"one verdict", (*anycastLab).checkOneVerdict},
-	} {
-		whole := t
-		t.Run(part.name, func(t *testing.T) {
-			a.t = t
-			defer func() { a.t = whole }()
-			a.steer()
-			a.awaitServing(a.directors...)
-			part.run(a)
-		})
-	}
+	})
 }
 
 // checkOnlyAdds gives each director connections that no other one knows. Comparisons must spread them, and end none.

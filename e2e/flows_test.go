@@ -1,8 +1,10 @@
 package e2e_test
 
 import (
+	"errors"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"time"
 )
@@ -34,13 +36,19 @@ func (a *anycastLab) flowsDuring(count int, interval time.Duration, do func()) (
 	)
 	for _, conn := range conns {
 		running.Go(func() {
-			for packet, last := make([]byte, 1), time.Now(); ; last = time.Now() {
-				if _, err := conn.Read(packet); err != nil {
-					return // also after an ICMP error; the rest then counts as lost
-				}
+			for packet, last := make([]byte, 1), time.Now(); ; {
+				_, err := conn.Read(packet)
 				mu.Lock()
-				r.lost, r.silence = r.lost-1, max(r.silence, time.Since(last))
+				ended := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed)
+				if ended {
+					r.silence = max(r.silence, time.Since(last)-straggling)
+				} else if err == nil { // not an ICMP error
+					r.lost, r.silence, last = r.lost-1, max(r.silence, time.Since(last)), time.Now()
+				}
 				mu.Unlock()
+				if ended {
+					return
+				}
 			}
 		})
 	}
@@ -68,4 +76,12 @@ func (a *anycastLab) flowsDuring(count int, interval time.Duration, do func()) (
 	do()
 	time.Sleep(5 * interval)
 	return r
+}
+
+// checkNoLoss fails the test if a flow loses a datagram while do runs.
+func (a *anycastLab) checkNoLoss(what string, do func()) {
+	a.t.Helper()
+	if flows := a.flowsDuring(24, 20*time.Millisecond, do); flows.lost != 0 {
+		a.t.Errorf("%s has lost %d of %d datagrams", what, flows.lost, flows.sent)
+	}
 }

@@ -114,8 +114,8 @@ func (l *lab) startFRR(ns, config string) {
 }
 
 // startRouting starts the router's BIRD, and on each director the daemon that IPVS_HA_ROUTING names, with the
-// configuration of the manual. edits are pairs of an old and a new text.
-func (a *anycastLab) startRouting(edits ...string) {
+// configuration of the manual.
+func (a *anycastLab) startRouting() {
 	a.t.Helper()
 	language, start := "bird", a.startBIRD
 	switch chosen := os.Getenv("IPVS_HA_ROUTING"); chosen {
@@ -131,7 +131,13 @@ func (a *anycastLab) startRouting(edits ...string) {
 		config += fmt.Sprintf("protocol bgp from director { neighbor 2001:db8:%d::2 as 65001; ipv6 { import all; export none; }; }\n", i+1)
 	}
 	a.startBIRD(a.router, config)
-	config = strings.NewReplacer(edits...).Replace(a.manual(language)[0])
+	blocks := a.manual(language)
+	switch config = blocks[0]; {
+	case a.oneOwner && language == "bird":
+		config = strings.Replace(config, strings.Replace(blocks[1], `, "vip0"`, "", 1), blocks[1], 1)
+	case a.oneOwner:
+		config += blocks[1]
+	}
 	for i, n := range a.directors {
 		start(n.ns, strings.NewReplacer("10.1.1.", fmt.Sprintf("10.1.%d.", i+1), "2001:db8:1::", fmt.Sprintf("2001:db8:%d::", i+1)).Replace(config))
 	}
@@ -168,6 +174,16 @@ func (a *anycastLab) routes(vips []netip.Addr, to ...*node) error {
 	for _, vip := range vips {
 		if got, err := a.nextHops(vip); err != nil || !slices.Equal(got, want) {
 			return errors.Join(fmt.Errorf("the router sends %s to %v, want %v", vip, got, want), err)
+		}
+	}
+	return nil
+}
+
+// avoids returns an error unless the router sends both anycast addresses to other directors than n.
+func (a *anycastLab) avoids(n *node) error {
+	for _, vip := range anycastVIPs {
+		if got, err := a.nextHops(vip); err != nil || len(got) == 0 || slices.Contains(got, n.name) {
+			return errors.Join(fmt.Errorf("the router sends %s to %v", vip, got), err)
 		}
 	}
 	return nil
