@@ -276,6 +276,14 @@ func (a *anycastLab) awaitServing(directors ...*node) {
 	a.awaitRoute(directors...)
 }
 
+// awaitChecked waits until the leader has seen that many servers pass, for a TCP port of both anycast addresses.
+func (a *anycastLab) awaitChecked(port uint16, servers int) {
+	a.t.Helper()
+	for _, vip := range anycastVIPs {
+		a.awaitPassed(a.awaitLeader(), netip.AddrPortFrom(vip, port), servers)
+	}
+}
+
 // but returns the directors except these.
 func (a *anycastLab) but(these ...*node) []*node {
 	return slices.DeleteFunc(slices.Clone(a.directors), func(n *node) bool { return slices.Contains(these, n) })

@@ -98,12 +98,13 @@ func (a *anycastLab) checkFallback() {
 	const checked = byLoad + ", checks: [tcp]"
 	a.apply(edge(", fallback: none") + tunnelled("tcp", echoPort, checked, 1))
 	a.awaitServing(a.directors...)
+	a.awaitChecked(echoPort, 1)
 	a.servers[0].kill()
+	defer a.servers[0].start()
 	a.awaitState(api.GroupWithdrawn, a.directors...)
 	a.awaitRoute()
 	a.apply(edge("") + tunnelled("tcp", echoPort, checked, 1))
 	a.awaitServing(a.directors...)
-	a.servers[0].start()
 }
 
 func (a *anycastLab) checkServeOne() {

@@ -165,12 +165,7 @@ func (a *anycastLab) checkUnknownPackets() {
 // checkOneVerdict hides a server from more and more directors, and restarts one with an empty kernel while the server is down.
 func (a *anycastLab) checkOneVerdict() {
 	a.apply(edge("") + tunnelled("tcp", namePort, byAddress+", checks: [tcp]", 1, 1, 1))
-	a.await("verdicts", func() error {
-		if !slices.Contains(a.checkSameChoices(), "r1") {
-			return errors.New("r1 gets no client")
-		}
-		return nil
-	})
+	a.awaitChecked(namePort, 3)
 	hidden := func(directors ...*node) (matches []string) {
 		for _, n := range directors {
 			from := fmt.Sprintf("iifname eth%d ", slices.Index(a.directors, n)+1)

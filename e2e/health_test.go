@@ -42,11 +42,17 @@ func startChecked(t *testing.T) (checkedLab, cluster) {
 // awaitChecked waits until the director has seen each server pass. Only then does a failure count.
 func (c checkedLab) awaitChecked(n *node) {
 	c.t.Helper()
-	service := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(c.vip, 80))
-	c.await("a passed check of each server on "+n.name, func() error {
-		report, err := n.client().Health(c.t.Context(), api.HealthQuery{Service: &service})
+	c.awaitPassed(n, netip.AddrPortFrom(c.vip, 80), len(c.servers))
+}
+
+// awaitPassed is awaitChecked for any TCP service with that many servers.
+func (l *lab) awaitPassed(n *node, address netip.AddrPort, servers int) {
+	l.t.Helper()
+	service := ipvs.ServiceAt(ipvs.TCP, address)
+	l.await("a passed check of each server on "+n.name, func() error {
+		report, err := n.client().Health(l.t.Context(), api.HealthQuery{Service: &service})
 		unchecked := func(s api.ServerHealth) bool { return s.Since.IsZero() || s.Reason != "" }
-		if err == nil && (report.Count.Up != len(c.servers) || slices.ContainsFunc(report.Servers, unchecked)) {
+		if err == nil && (report.Count.Up != servers || slices.ContainsFunc(report.Servers, unchecked)) {
 			err = fmt.Errorf("%+v", report)
 		}
 		return err
