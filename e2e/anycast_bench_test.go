@@ -70,14 +70,18 @@ func (a *anycastLab) measureLoss(add func(what, format string, args ...any), nam
 
 // measureSyncCPU sends new UDP flows, which make one sync record each, with and without sync.
 func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, args ...any)) {
-	const rate, lasts, every, discardPort = 1000, 5 * time.Second, 10 * time.Millisecond, 9
+	const lasts, every, discardPort = 5 * time.Second, 10 * time.Millisecond, 9
+	rate := 1000
+	if len(a.directors) > 4 {
+		rate = 100 // more would fill the one processor that all share
+	}
 	to := netip.AddrPortFrom(anycastVIPs[0], discardPort)
 	port := 1024
 	churn := func() {
 		err := inNamespace(a.client, func() error {
 			for began, at := time.Now(), time.Duration(0); at < lasts; at += every {
 				time.Sleep(time.Until(began.Add(at)))
-				for range rate * every / time.Second {
+				for range rate / int(time.Second/every) {
 					port++
 					conn, err := net.DialUDP("udp", &net.UDPAddr{IP: net.IPv4(10, 6, 0, 1), Port: port}, net.UDPAddrFromAddrPort(to))
 					if err != nil {
@@ -115,8 +119,10 @@ func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, 
 		agents[i] -= agentsWithout[i]
 		shares = append(shares, fmt.Sprintf("%.1f", 100*float64(n.scheduled(ipvs.UDP, to))/float64(port-1024)))
 	}
-	add("each director's share of 10,000 flows", "%s %%", strings.Join(shares, ", "))
-	add("CPU for sync at 1,000 flows/s, mean of a director with its kernel", "%.1f %%", 100*(with-without)/float64(len(a.directors)))
-	add("of that in each agent", "%.1f to %.1f %%", 100*slices.Min(agents), 100*slices.Max(agents))
-	b.Logf("the processor was %.0f %% busy", 100*with)
+	add("each director's share of the flows", "%s %% of %d", strings.Join(shares, ", "), port-1024)
+	add("CPU for sync, mean of a director with its kernel", "%.1f %% at %d flows/s", 100*(with-without)/float64(len(a.directors)), rate)
+	add("CPU for sync in each agent", "%.1f to %.1f %%", 100*slices.Min(agents), 100*slices.Max(agents))
+	if b.Logf("the processor was %.0f %% busy", 100*with); with > 0.9 {
+		b.Error("that is too busy to measure the cost of sync")
+	}
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -70,7 +69,7 @@ func (l *lab) daemon(ns string, cmd *exec.Cmd) {
 	l.t.Cleanup(func() {
 		process.cleanup()
 		if l.t.Failed() {
-			l.t.Logf("%s on %s:\n%s", filepath.Base(cmd.Path), ns, output.String())
+			l.t.Logf("routing daemon on %s:\n%s", ns, output.String())
 		}
 	})
 }
@@ -81,35 +80,26 @@ func (l *lab) startBIRD(ns, config string) {
 	l.daemon(ns, exec.Command(l.unpacked("bird2/usr/sbin/bird"), "-f", "-c", file, "-s", file+".ctl"))
 }
 
-// frrAccounts adds the user and the groups without which FRR does not start.
-var frrAccounts = sync.OnceValue(func() error {
-	return exec.Command("sh", "-ec", `echo frr:x:101:101::/:/bin/false >>/etc/passwd
-		printf '%s\n' frr:x:101: frrvty:x:102:frr >>/etc/group
-		mkdir -p -m 777 /var/tmp /run/frr /etc/frr; : >/etc/frr/vtysh.conf`).Run()
-})
+// frrHost runs a command with the accounts and the directories without which FRR does not start. Other processes do not see them.
+const frrHost = `mount -o bind "$0/passwd" /etc/passwd; mount -o bind "$0/group" /etc/group
+	mount -t tmpfs frr /var; mkdir -p -m 777 /var/tmp /var/run/frr; exec "$@"`
 
 func (l *lab) startFRR(ns, config string) {
 	l.t.Helper()
-	onlyInGuest(l.t)
 	dir := filepath.Join(l.dir, ns+".frr")
-	if err := errors.Join(frrAccounts(), os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)); err != nil {
+	if err := errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)); err != nil {
 		l.t.Fatal(err)
 	}
-	command := func(program string, args ...string) *exec.Cmd {
-		cmd := exec.Command(l.unpacked("frr/usr/"+program), append([]string{"--vty_socket", dir}, args...)...)
+	l.write(ns+".frr/passwd", "root:x:0:0::/:/bin/sh\nfrr:x:101:101::/:/bin/false\n")
+	l.write(ns+".frr/group", "root:x:0:\nfrr:x:101:\nfrrvty:x:102:frr\n")
+	bfd, bgp, _ := strings.Cut(config, "\nexit\n") // each daemon reads its own part
+	for _, d := range []struct{ name, config string }{{"zebra", ""}, {"bfdd", bfd + "\nexit\n"}, {"bgpd", bgp}} {
+		file := l.write(ns+".frr/"+d.name, d.config)
+		cmd := exec.Command("unshare", "-m", "sh", "-ec", frrHost, dir, l.unpacked("frr/usr/lib/frr/"+d.name),
+			"-f", file, "-i", file+".pid", "-z", dir+"/zserv", "--vty_socket", dir, "-P", "0", "--log", "stdout")
 		cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+l.unpacked("frr/usr/lib/x86_64-linux-gnu/frr"))
-		return cmd
-	}
-	for _, name := range []string{"zebra", "bfdd", "bgpd"} {
-		args := []string{"-f", "/dev/null", "-i", dir + "/" + name + ".pid", "-z", dir + "/zserv", "-P", "0", "--log", "stdout"}
-		if name == "bfdd" {
-			args = append(args, "--bfdctl", dir+"/bfdd.sock")
-		}
-		l.daemon(ns, command("lib/frr/"+name, args...))
-		l.await(name+" on "+ns, func() error { _, err := os.Stat(dir + "/" + name + ".vty"); return err })
-	}
-	if out, err := command("bin/vtysh", "-f", l.write(ns+".conf", config)).CombinedOutput(); err != nil {
-		l.t.Fatalf("vtysh on %s: %v\n%s", ns, err, out)
+		l.daemon(ns, cmd)
+		l.await(d.name+" on "+ns, func() error { _, err := os.Stat(file + ".vty"); return err })
 	}
 }
 
