@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lifetime is that of a served address. A dead agent syncs no connections, so its host must leave the route soon.
-const lifetime = 5 * time.Second
-
-// metrics are those of the addresses on each interface. FRR exports only the best connected route for a prefix, and
-// of two with the same metric it may delete the wrong one.
-var metrics = map[string]uint32{Serve: 0, Reserve: 1000, Hidden: 2000}
+const (
+	// lifetime is that of a served address. A dead agent syncs no connections, so its host must leave the route soon.
+	lifetime = 5 * time.Second
+	// lastResort is the metric of the other addresses. FRR exports only the best connected route for a prefix.
+	lastResort = 1000
+)
 
 // A network reads and changes the interfaces of a host.
 type network interface {
@@ -111,16 +111,16 @@ func (k *kernel) add(p place) (err error) {
 			return err
 		}
 	}
-	var life nl.IfaCacheInfo
+	life, metric := nl.IfaCacheInfo{}, uint32(lastResort)
 	if life.Valid = math.MaxUint32; p.on == Serve {
-		life.Valid = uint32(lifetime / time.Second)
+		life.Valid, metric = uint32(lifetime/time.Second), 0
 	}
 	if p.addr.Is4() { // an IPv6 address stays deprecated, so that the host's own connections never use it
 		life.Prefered = life.Valid
 	}
 	request := k.request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, p) // the library's AddrAdd has no metric
 	request.AddData(nl.NewRtAttr(unix.IFA_CACHEINFO, life.Serialize()))
-	request.AddData(nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(metrics[p.on])))
+	request.AddData(nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(metric)))
 	if _, err := request.Execute(unix.NETLINK_ROUTE, 0); err != nil {
 		return fmt.Errorf("add it to %s: %w", p.on, err)
 	}
