@@ -84,7 +84,6 @@ func TestAnycastWithoutServices(t *testing.T) {
 	a.awaitState(api.GroupReserve, a.directors...)
 	a.awaitRoute(a.directors...) // a shared fault withdraws nothing
 
-	skipWithFRR(t)
 	a.apply(edge(", fallback: none") + "  []\n")
 	a.awaitState(api.GroupWithdrawn, a.directors...)
 	a.awaitRoute()

@@ -95,7 +95,6 @@ func (a *anycastLab) checkOrdinaryVIPs() {
 
 // checkFallback lets the only server of the services fail.
 func (a *anycastLab) checkFallback() {
-	skipWithFRR(a.t)
 	const checked = byLoad + ", checks: [tcp]"
 	a.apply(edge(", fallback: none") + tunnelled("tcp", echoPort, checked, 1))
 	a.awaitServing(a.directors...)

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -131,14 +130,6 @@ func (a *anycastLab) startRouting() {
 	}
 	for i, n := range a.directors {
 		start(n.ns, strings.NewReplacer("10.1.1.", fmt.Sprintf("10.1.%d.", i+1), "2001:db8:1::", fmt.Sprintf("2001:db8:%d::", i+1)).Replace(config))
-	}
-}
-
-// skipWithFRR skips the rest of a test that changes fallback, which FRR 8.4 does not follow; see docs/anycast.md.
-func skipWithFRR(t testing.TB) {
-	t.Helper()
-	if os.Getenv("IPVS_HA_ROUTING") == "frr" {
-		t.Skip("the rest changes fallback, and FRR 8.4 then deletes the wrong route")
 	}
 }
 

@@ -135,11 +135,11 @@ func (k *Keeper) apply(h host, p plan) Status {
 			Remedy: "the agent needs CAP_NET_ADMIN and the module dummy, and for IPv6 the sysctl disable_ipv6 at 0",
 		})
 	}
-	for _, at := range p.add {
-		change(at, k.network.add(at), true)
-	}
 	for _, at := range p.remove {
 		change(at, k.network.remove(at), false)
+	}
+	for _, at := range p.add {
+		change(at, k.network.add(at), true)
 	}
 	for _, on := range []string{Hidden, Reserve, Serve} {
 		for at, present := range h.places {

@@ -47,7 +47,7 @@ func TestPlan(t *testing.T) {
 		{name: "renewed", host: having(Reserve, Serve), wish: Wish{Addr: addr, Serve: true, Reserve: true}, want: "+ipvs-serve"},
 		{name: "drained", host: having(Reserve, Serve), wish: Wish{Addr: addr, Reserve: true}, want: "-ipvs-serve"},
 		{name: "old wishes", host: having(Reserve, Serve), wish: Wish{Addr: addr, Serve: true, Reserve: true}, expired: true, want: "-ipvs-serve"},
-		{name: "no fallback any more", host: having(Reserve), wish: Wish{Addr: addr}, want: "+ipvs-hidden -ipvs-reserve"},
+		{name: "no fallback any more", host: having(Reserve, Serve), wish: Wish{Addr: addr, Serve: true}, want: "-ipvs-serve -ipvs-reserve +ipvs-hidden +ipvs-serve"},
 		{name: "no services yet", host: having(), wish: Wish{Addr: addr, Serve: true, Reserve: true, Waits: true}},
 		{name: "restarted", host: having(Reserve), wish: Wish{Addr: addr, Reserve: true, Waits: true}},
 		{
@@ -59,11 +59,11 @@ func TestPlan(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := makePlan(c.host, []Wish{c.wish}, allowed, !c.expired)
 			var steps []string
-			for _, at := range p.add {
-				steps = append(steps, "+"+at.on)
-			}
 			for _, at := range p.remove {
 				steps = append(steps, "-"+at.on)
+			}
+			for _, at := range p.add {
+				steps = append(steps, "+"+at.on)
 			}
 			if got := strings.Join(steps, " "); got != c.want {
 				t.Errorf("%q, want %q", got, c.want)

@@ -23,7 +23,7 @@ const (
 // A network reads and changes the interfaces of a host.
 type network interface {
 	read() (host, error)
-	add(place) error // creates the interface if necessary
+	add(place) error // creates the interfaces if necessary
 	remove(place) error
 }
 
@@ -106,8 +106,11 @@ func create(name string) (index int, err error) {
 }
 
 func (k *kernel) add(p place) (err error) {
-	if k.indexes[p.on] == 0 {
-		if k.indexes[p.on], err = create(p.on); err != nil {
+	for _, name := range interfaces {
+		if k.indexes[name] != 0 {
+			continue
+		}
+		if k.indexes[name], err = create(name); err != nil {
 			return err
 		}
 	}

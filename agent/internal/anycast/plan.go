@@ -20,6 +20,7 @@ const (
 	Hidden  = "ipvs-hidden"  // do not announce it; local programs can still bind it
 )
 
+// interfaces is in the order of their indexes, in which a restarted FRR learns the addresses.
 var interfaces = []string{Reserve, Hidden, Serve}
 
 // A Wish says what this host must do with an address.
@@ -49,7 +50,8 @@ type subnet struct {
 	on     string
 }
 
-// A plan is the way from a host to the wishes. The additions come first, so that no packet is refused in between.
+// A plan is the way from a host to the wishes. The removals come first, and the served copy of an address is always the
+// newest: when one of several copies goes, FRR 8.4 forgets the newest, whichever it was.
 type plan struct {
 	add, remove []place // add includes the served addresses that must be renewed
 	refused     []fault.Fault
@@ -74,7 +76,7 @@ func makePlan(h host, wishes []Wish, allow []netip.Prefix, serves bool) (p plan)
 			p.add = append(p.add, base)
 		}
 		if served := (place{Serve, w.Addr}); w.Serve && serves {
-			wanted[served] = true
+			wanted[served] = h.places[base]
 			p.add = append(p.add, served)
 		}
 	}
