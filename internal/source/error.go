@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -32,18 +33,19 @@ type Error struct {
 	Text   string // the whole line
 }
 
-// Error returns "file:line: path: reason", and below it the line with a mark at the column.
+// Error returns "file:line: path: reason", and below it the line with a mark at the column. All parts
+// are escaped; see Escape.
 func (e *Error) Error() string {
 	var b strings.Builder
-	b.WriteString(e.File)
+	b.WriteString(Escape(e.File))
 	if e.Line > 0 {
 		fmt.Fprintf(&b, ":%d", e.Line)
 	}
 	b.WriteString(": ")
 	if e.Path != "" {
-		b.WriteString(e.Path + ": ")
+		b.WriteString(Escape(e.Path) + ": ")
 	}
-	b.WriteString(e.Reason)
+	b.WriteString(Escape(e.Reason))
 	if e.Line > 0 {
 		text, column := excerpt(e.Text, e.Column)
 		fmt.Fprintf(&b, "\n    %s\n    %*s", text, column, "^")
@@ -59,11 +61,10 @@ func (e *Error) Is(target error) bool { return target == ipvs.ErrInvalid }
 func excerpt(line string, column int) (string, int) {
 	const width = 120
 	text := []rune(strings.ReplaceAll(line, "\t", " "))
-	if len(text) <= width {
-		return string(text), column
-	}
-	start := min(max(0, column-width/2), len(text)-width)
-	return string(text[start : start+width]), column - start
+	start := max(0, min(column-width/2, len(text)-width))
+	text, column = text[start:min(start+width, len(text))], column-start
+	before := text[:min(max(column-1, 0), len(text))]
+	return Escape(string(text)), column + utf8.RuneCountInString(Escape(string(before))) - len(before)
 }
 
 // Join returns one error that lists errs in order of position, or nil if errs is
@@ -75,7 +76,7 @@ func Join(errs []*Error) error {
 	var all []error
 	for i, e := range errs {
 		if i == MaxErrors {
-			all = append(all, fmt.Errorf("%s: and %d more", e.File, len(errs)-MaxErrors))
+			all = append(all, fmt.Errorf("%s: and %d more", Escape(e.File), len(errs)-MaxErrors))
 			break
 		}
 		all = append(all, e)
