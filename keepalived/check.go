@@ -110,7 +110,7 @@ func (c checks) checkSetting(p *probe, s *statement) bool {
 			inner.done = c.connection(p, inner)
 		}
 	case keyword == "payload" && p.UDP != nil:
-		p.UDP.Send = ipvs.Payload("hex:" + octets(s.words[1:]))
+		p.UDP.Send = ipvs.Payload("hex:" + octets(s.args()))
 	case keyword == "require_reply" && p.UDP != nil:
 		p.UDP.Expect = "^"
 		if s.rest() != "" {

@@ -20,7 +20,7 @@ func standard(id string) definitions {
 }
 
 // define handles "$NAME=text". It returns false for other lines.
-func (r *reader) define(l line) bool {
+func (r *reader) define(l input) bool {
 	rest, ok := strings.CutPrefix(l.text, "$")
 	if !ok {
 		return false
@@ -71,7 +71,7 @@ func nameLength(text string) int {
 const maxReplacements = 1000
 
 // substitute replaces $NAME and ${NAME} in l. Lines after the first of a definition are read next.
-func (r *reader) substitute(l *line) {
+func (r *reader) substitute(l *input) {
 	changed := false
 	for at, count := 0, 0; at < len(l.text); {
 		next := strings.IndexByte(l.text[at:], '$')
@@ -79,7 +79,7 @@ func (r *reader) substitute(l *line) {
 			break
 		}
 		at += next
-		length, value := r.find(*l, l.text[at+1:])
+		length, value := r.find(l.line, l.text[at+1:])
 		if value == nil {
 			at++
 			continue
@@ -90,7 +90,7 @@ func (r *reader) substitute(l *line) {
 		}
 		r.steps++
 		if count++; count > maxReplacements || len(l.text)+len(text) > maxLine {
-			r.notes.add(Ignored, *l, "$", "the line is too long after its parameters are replaced")
+			r.notes.add(Ignored, l.line, "$", "the line is too long after its parameters are replaced")
 			l.text = ""
 			return
 		}

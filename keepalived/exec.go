@@ -13,7 +13,7 @@ const defaultRetryAfter = time.Second
 func (c checks) execSetting(p *probe, s *statement) bool {
 	switch s.keyword() {
 	case "misc_path":
-		args, rest := scriptOf(s.text)
+		args, rest := s.command()
 		if len(rest) > 0 {
 			c.notes.add(Ignored, s.line, "misc_path", "keepalived runs the command without arguments, because the line has no quotes around the whole command")
 		}

@@ -30,11 +30,11 @@ func (c *converter) timeouts(s *statement) {
 	if c.doc.Timeouts != nil {
 		t = c.doc.Timeouts
 	}
-	for i := 1; i < len(s.words); i += 2 {
-		to := map[string]*ipvs.Seconds{"tcp": &t.TCP, "tcpfin": &t.TCPFin, "udp": &t.UDP}[s.words[i]]
+	for i := 1; i <= s.count(); i += 2 {
+		to := map[string]*ipvs.Seconds{"tcp": &t.TCP, "tcpfin": &t.TCPFin, "udp": &t.UDP}[s.arg(i)]
 		n, err := strconv.ParseUint(s.arg(i+1), 10, 32)
 		if to == nil || err != nil || ipvs.Seconds(n) > ipvs.MaxConnectionTimeout {
-			c.notes.add(Ignored, s.line, s.keyword(), "%s %s is not valid", s.words[i], s.arg(i+1))
+			c.notes.add(Ignored, s.line, s.keyword(), "%s %s is not valid", s.arg(i), s.arg(i+1))
 			continue
 		}
 		*to = ipvs.Seconds(n)
@@ -53,8 +53,8 @@ func (c *converter) syncDaemon(s *statement) {
 	}
 	c.router.sync = s.arg(1)
 	var sync ipvs.Sync
-	for i := 2; i < len(s.words); i++ {
-		word := s.words[i]
+	for i := 2; i <= s.count(); i++ {
+		word := s.arg(i)
 		to := map[string]*int{"id": &sync.ID, "maxlen": &sync.MaxLen, "port": &sync.Port, "ttl": &sync.TTL}[word]
 		switch {
 		case to != nil:

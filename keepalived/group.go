@@ -13,7 +13,7 @@ import (
 func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 	for _, entry := range group.body {
 		entry.done = true
-		found, reason := entryKeys(entry.words)
+		found, reason := entryKeys(entry.fields())
 		if reason != "" {
 			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores this entry, because %s", reason)
 		}

@@ -29,7 +29,7 @@ type notifyScript struct {
 func (c agents) notifications(root *statement) {
 	for _, owner := range root.all("vrrp_instance", "vrrp_sync_group") {
 		for _, s := range owner.all("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify", "notify_deleted", "notify_master_rx_lower_pri") {
-			args, _ := scriptOf(s.text)
+			args, _ := s.command()
 			if len(args) == 0 {
 				c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because it has no command")
 				continue

@@ -75,8 +75,8 @@ func (c checks) url(u *statement) *ipvs.HTTPCheck {
 		case "status_code":
 			h.Status = c.statusCodes(s, h.Status)
 		case "regex":
-			if list := shellWords(s.text, true); len(list) == 2 {
-				pattern = list[1]
+			if list := s.escaped(); len(list) == 1 {
+				pattern = list[0]
 			} else {
 				c.notes.add(Ignored, s.line, "regex", "keepalived ignores this line, because it needs one word or quoted text")
 			}
@@ -120,7 +120,7 @@ func (c checks) digest(s *statement) string {
 
 // statusCodes adds the codes in s, like "200-299 301", to list.
 func (c checks) statusCodes(s *statement, list []ipvs.StatusRange) []ipvs.StatusRange {
-	for _, word := range s.words[1:] {
+	for _, word := range s.args() {
 		var r ipvs.StatusRange
 		if err := r.UnmarshalText([]byte(word)); err != nil {
 			c.notes.add(Ignored, s.line, "status_code", "keepalived ignores %s", strconv.Quote(word))
@@ -143,7 +143,7 @@ func (c checks) statusCodes(s *statement, list []ipvs.StatusRange) []ipvs.Status
 // regexOptions returns the options in Go syntax, such as "(?is)".
 func (c checks) regexOptions(s *statement) string {
 	flags := ""
-	for _, word := range s.words[1:] {
+	for _, word := range s.args() {
 		flag := map[string]string{"caseless": "i", "multiline": "m", "dotall": "s", "ungreedy": "U"}[word]
 		if flag == "" {
 			c.notes.add(Lost, s.line, "regex_options", "%s has no equivalent; check that the regular expression still matches", word)

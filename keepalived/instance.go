@@ -81,8 +81,8 @@ var flagsWithValue = []string{"dev", "brd", "broadcast", "scope", "label", "peer
 func (c agents) virtualAddress(entry *statement, interfaceName string) {
 	entry.done = true
 	text := ""
-	for i := 0; i < len(entry.words); i++ {
-		word := entry.words[i]
+	for i := 0; i <= entry.count(); i++ {
+		word := entry.arg(i)
 		switch {
 		case word == "dev":
 			i++
@@ -97,7 +97,7 @@ func (c agents) virtualAddress(entry *statement, interfaceName string) {
 	}
 	prefix, err := ipvs.ParsePrefix(text)
 	if err != nil {
-		c.notes.add(Ignored, entry.line, "virtual_ipaddress", "keepalived ignores %q, because it is not an address", strings.Join(entry.words, " "))
+		c.notes.add(Ignored, entry.line, "virtual_ipaddress", "keepalived ignores %q, because it is not an address", strings.Join(entry.fields(), " "))
 		return
 	}
 	vip := ipvs.VIPs{Listed: true, List: []ipvs.VIP{{Prefix: prefix}}}
@@ -128,9 +128,9 @@ func (c agents) peers(s *statement) {
 	for _, list := range s.all("unicast_peer") {
 		for _, entry := range list.body {
 			entry.done = true
-			a, err := netip.ParseAddr(entry.words[0])
+			a, err := netip.ParseAddr(entry.arg(0))
 			if err != nil || ipvs.CheckUnicast(a) != nil {
-				c.notes.add(Ignored, entry.line, "unicast_peer", "%q is not an address", entry.words[0])
+				c.notes.add(Ignored, entry.line, "unicast_peer", "%q is not an address", entry.arg(0))
 				continue
 			}
 			sameFamily := len(r.peers) == 0 || strings.Contains(r.peers[0], ":") == a.Is6()

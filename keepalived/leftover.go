@@ -95,6 +95,7 @@ func (c *converter) leftover(s *statement) {
 	_, drop := meaningless[name]
 	switch {
 	case name == "global_defs":
+		c.leftoverWords(s)
 		for _, inner := range s.body {
 			if !inner.done && !slices.Contains(usefulGlobals, inner.keyword()) {
 				markAll(inner)
@@ -104,6 +105,7 @@ func (c *converter) leftover(s *statement) {
 			c.leftover(inner)
 		}
 	case s.done:
+		c.leftoverWords(s)
 		for _, inner := range s.body {
 			c.leftover(inner)
 		}
@@ -121,6 +123,23 @@ func (c *converter) leftover(s *statement) {
 	}
 }
 
+// leftoverWords notes the arguments of a converted statement that the converter has not read.
+func (c *converter) leftoverWords(s *statement) {
+	unread := s.unread()
+	_, drop := meaningless[s.keyword()]
+	switch text := strings.Join(unread, " "); {
+	case len(unread) == 0:
+	case s.listed:
+		c.notes.add(Lost, s.line, s.in, "%q after %s is not converted", text, s.keyword())
+	case len(unread) < s.count() || len(s.body) > 0:
+		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %q at the end of the line", text)
+	case drop:
+		c.drop(s)
+	default:
+		c.notes.add(Lost, s.line, s.keyword(), "%q is not converted", text)
+	}
+}
+
 func isCommand(name string) bool {
 	return slices.Contains([]string{"notify_up", "notify_down", "quorum_up", "quorum_down"}, name)
 }
@@ -128,7 +147,7 @@ func isCommand(name string) bool {
 // commandLeftover notes a command for the state of real servers. Some have a purpose that needs no
 // command here.
 func (c *converter) commandLeftover(s *statement, kind Kind, text string) {
-	args, _ := scriptOf(s.text)
+	args, _ := s.command()
 	command := strings.Join(args, " ")
 	switch {
 	case stopsKeepalived(command):

@@ -17,15 +17,20 @@ const (
 // noBreakSpace gets into configurations that are copied from web pages.
 const noBreakSpace = "\u00a0"
 
-// A line is one line of the configuration, after comments are removed and definitions are replaced.
-// A brace that is not in quotes is always a line of its own.
+// A line is a place in the configuration.
 type line struct {
 	file    string
 	number  int    // from 1
 	written string // as in the file
-	text    string
 	comment string // before the line and at its end
 	order   int    // of reading, across files
+}
+
+// input is a line with its text, after comments are removed and definitions are replaced. A brace that
+// is not in quotes is always a line of its own.
+type input struct {
+	line
+	text string
 }
 
 // reader reads lines the way keepalived does.
@@ -36,7 +41,7 @@ type reader struct {
 	ids   []string // of lines with @ID, without duplicates
 
 	sources  []*lines    // open files, and expansions within them
-	rest     *line       // of a line with a brace
+	rest     *input      // of a line with a brace
 	defined  definitions // by name
 	defining *definition // receives the next lines
 	comment  []string    // lines of a comment before the next line
@@ -51,7 +56,7 @@ type lines struct {
 	number int         // of a file: lines read
 	list   []string    // of a definition: unread lines
 	repeat *repetition // instead of both
-	at     line        // the line that a definition or repetition replaces
+	at     input       // the line that a definition or repetition replaces
 }
 
 func (r *reader) open(name string, data []byte) {
@@ -60,8 +65,8 @@ func (r *reader) open(name string, data []byte) {
 }
 
 // all returns the whole configuration.
-func (r *reader) all() ([]line, error) {
-	var all []line
+func (r *reader) all() ([]input, error) {
+	var all []input
 	for {
 		if r.bytes > maxBytes {
 			return nil, errors.New("the files are larger than the limit of 32 MiB")
@@ -80,41 +85,41 @@ func (r *reader) all() ([]line, error) {
 }
 
 // next returns the next line, which may be empty, and false at the end.
-func (r *reader) next() (line, bool) {
+func (r *reader) next() (input, bool) {
 	r.steps++
-	var l line
+	var l input
 	if r.rest != nil {
 		l, r.rest = *r.rest, nil
 	} else {
 		var ok bool
 		if l, ok = r.raw(); !ok {
-			return line{}, len(r.sources) > 0
+			return input{}, len(r.sources) > 0
 		}
 	}
 	if r.defining != nil {
 		if !r.defining.extend(l.text) {
 			r.defining = nil
 		}
-		return line{}, true
+		return input{}, true
 	}
 	if !r.condition(&l) || r.define(l) || r.startRepetition(l) {
-		return line{}, true
+		return input{}, true
 	}
 	if !strings.HasPrefix(l.text, "~") {
 		r.substitute(&l)
 	}
 	if pattern, ok := includedPattern(l.text); ok {
-		r.include(l, pattern)
-		return line{}, true
+		r.include(l.line, pattern)
+		return input{}, true
 	}
 	return r.splitBrace(l), true
 }
 
 // raw returns the next line of the innermost source. It returns false when there is none, or when
 // the source has ended.
-func (r *reader) raw() (line, bool) {
+func (r *reader) raw() (input, bool) {
 	if len(r.sources) == 0 {
-		return line{}, false
+		return input{}, false
 	}
 	top := r.sources[len(r.sources)-1]
 	if top.repeat != nil {
@@ -133,24 +138,24 @@ func (r *reader) raw() (line, bool) {
 	}
 	if top.text == "" {
 		r.sources = r.sources[:len(r.sources)-1]
-		return line{}, false
+		return input{}, false
 	}
 	text, rest, _ := strings.Cut(top.text, "\n")
 	top.text = rest
 	top.number++
 	text = strings.TrimRight(text, "\r")
-	l := line{file: top.file, number: top.number, written: strings.TrimSpace(text), order: r.steps}
+	l := input{line: line{file: top.file, number: top.number, written: strings.TrimSpace(text), order: r.steps}}
 	if strings.Contains(text, noBreakSpace) {
-		r.notes.add(Ignored, l, "", "keepalived reads a no-break space as a letter, and ignores the line; the import reads it as a space")
+		r.notes.add(Ignored, l.line, "", "keepalived reads a no-break space as a letter, and ignores the line; the import reads it as a space")
 		text = strings.ReplaceAll(text, noBreakSpace, " ")
 	}
 	switch {
 	case text == "":
 		r.defining, r.comment = nil, nil // an empty line ends a definition
 	case len(text) > maxLine:
-		r.notes.add(Ignored, l, "", "keepalived ignores this line, because it has more than %d bytes", maxLine)
+		r.notes.add(Ignored, l.line, "", "keepalived ignores this line, because it has more than %d bytes", maxLine)
 	case strings.Contains(text, "\x00"):
-		r.notes.add(Ignored, l, "", "keepalived ignores this line, because it has a NUL byte")
+		r.notes.add(Ignored, l.line, "", "keepalived ignores this line, because it has a NUL byte")
 	default:
 		var comment string
 		l.text, comment = splitComment(text)
@@ -165,7 +170,7 @@ func (r *reader) raw() (line, bool) {
 }
 
 // condition handles "@ID text" and "@^ID text". It returns false if the line does not apply.
-func (r *reader) condition(l *line) bool {
+func (r *reader) condition(l *input) bool {
 	rest, ok := strings.CutPrefix(l.text, "@")
 	if !ok {
 		return true
@@ -196,7 +201,7 @@ func (r *reader) addID(id string) {
 
 // splitBrace returns the part of l before its first brace, or the brace itself, and keeps the rest
 // for the next line.
-func (r *reader) splitBrace(l line) line {
+func (r *reader) splitBrace(l input) input {
 	at := findBrace(l.text)
 	if at < 0 {
 		return l

@@ -35,7 +35,7 @@ func (p *repetition) step(defined definitions) (string, bool) {
 }
 
 // startRepetition handles ~SEQ and ~LST. It returns false for other lines.
-func (r *reader) startRepetition(l line) bool {
+func (r *reader) startRepetition(l input) bool {
 	var p *repetition
 	rest, isSequence := strings.CutPrefix(l.text, "~SEQ")
 	if isSequence {
@@ -48,7 +48,7 @@ func (r *reader) startRepetition(l line) bool {
 		p = valueList(rest)
 	}
 	if p == nil {
-		r.notes.add(Ignored, l, l.text[:4], "keepalived ignores this line, because its arguments are not valid")
+		r.notes.add(Ignored, l.line, l.text[:4], "keepalived ignores this line, because its arguments are not valid")
 		return true
 	}
 	r.sources = append(r.sources, &lines{at: l, repeat: p})
@@ -65,7 +65,7 @@ func arguments(text string) (inner, rest string, ok bool) {
 	return text[1:end], strings.TrimLeft(text[end+1:], " \t"), true
 }
 
-func (r *reader) sequence(l line, text string) *repetition {
+func (r *reader) sequence(l input, text string) *repetition {
 	p := &repetition{base: 10, by: 1}
 	if hex, ok := strings.CutPrefix(text, "x"); ok {
 		text, p.base = hex, 16

@@ -17,7 +17,7 @@ func (c agents) roles(root *statement) {
 		for _, list := range g.all("group") {
 			for _, entry := range list.body {
 				entry.done = true
-				for _, name := range entry.words {
+				for _, name := range entry.fields() {
 					grouped[name] = true
 				}
 			}

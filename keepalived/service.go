@@ -54,7 +54,7 @@ func (c *converter) virtualServer(s *statement) {
 		}
 		c.addService(v, k)
 	}
-	if slices.Contains(sampleServices, s.rest()) {
+	if slices.Contains(sampleServices, s.peek()) {
 		c.notes.add(Differs, s.line, "virtual_server", "this is an example in the default keepalived.conf; delete it if you do not use it")
 	}
 }
@@ -193,7 +193,7 @@ func (c *converter) persistence(v *virtual, s *statement) {
 	case "persistence_engine":
 		p.Engine = s.arg(1)
 	case "persistence_timeout":
-		if len(s.words) == 1 {
+		if s.count() == 0 {
 			p.Timeout = defaultPersistence
 			break
 		}
@@ -340,13 +340,5 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 			}
 			first.Destinations = append(first.Destinations, d)
 		}
-	}
-}
-
-// markAll marks everything in s as done.
-func markAll(s *statement) {
-	s.done = true
-	for _, inner := range s.body {
-		markAll(inner)
 	}
 }

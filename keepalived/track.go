@@ -27,7 +27,7 @@ func (c agents) tracks(root *statement) {
 		for _, list := range owner.all("track_interface", "track_script", "track_process", "track_file", "track_bfd") {
 			for _, entry := range list.body {
 				entry.done = true
-				name := entry.words[0]
+				name := entry.arg(0)
 				definition := map[string]map[string]*statement{"track_script": scripts, "track_process": processes, "track_file": files}[list.keyword()][name]
 				switch {
 				case list.keyword() == "track_interface":
@@ -104,7 +104,7 @@ func (c agents) trackDefinition(s *statement) {
 func (c agents) trackScript(s *statement) (yaml, text string) {
 	var args, rest []string
 	if script := s.last("script"); script != nil {
-		args, rest = scriptOf(script.text)
+		args, rest = script.command()
 		if len(rest) > 0 {
 			c.notes.add(Ignored, script.line, "script", "keepalived runs %s without arguments, because the line has no quotes around the whole command", strings.Join(args, " "))
 		}
@@ -174,7 +174,7 @@ func commandsOf(services *statement) string {
 	add = func(s *statement) {
 		for _, inner := range s.body {
 			if isCommand(inner.keyword()) {
-				b.WriteString(inner.text + "\n")
+				b.WriteString(inner.peek() + "\n")
 			}
 			add(inner)
 		}

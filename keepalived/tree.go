@@ -1,30 +1,94 @@
 package keepalived
 
 import (
+	"slices"
 	"strings"
 )
 
 // statement is a keyword with its arguments and, for a block or a list in braces, its content.
+//
+// Converters read it only through its methods, which record the words that they hand out. leftovers
+// names all other words in a note, so that nothing is lost silently.
 type statement struct {
 	line
-	words []string // the keyword first; in a list, the words of a value
-	body  []*statement
-	in    string // keyword of the block
-	done  bool   // a converter has used it, or has noted why not
+	body []*statement
+	in   string // keyword of the block
+	done bool   // a converter has used the first word, or has noted why not
+
+	verbatim string   // the text of the line
+	words    []string // the keyword first; in a list, the words of a value
+	consumed []bool   // for each word
+	listed   bool     // it is a value in a list
+}
+
+func newStatement(l input, words []string, in *statement) *statement {
+	return &statement{line: l.line, in: in.keyword(), verbatim: l.text, words: words, consumed: make([]bool, len(words))}
 }
 
 func (s *statement) keyword() string { return s.words[0] }
 
-// arg returns the argument with index i from 1, or "".
+// count returns the number of arguments.
+func (s *statement) count() int { return len(s.words) - 1 }
+
+// arg consumes and returns the argument with index i from 1, or "". Index 0 is the first word.
 func (s *statement) arg(i int) string {
-	if i < len(s.words) {
-		return s.words[i]
+	if i >= len(s.words) {
+		return ""
 	}
-	return ""
+	s.consumed[i] = true
+	return s.words[i]
 }
 
-// rest returns the arguments as text.
-func (s *statement) rest() string { return strings.Join(s.words[1:], " ") }
+// args consumes and returns all arguments. The caller converts each of them, or names it in a note.
+func (s *statement) args() []string { return s.fields()[1:] }
+
+// fields is like args, but includes the first word. It is for the values of a list.
+func (s *statement) fields() []string {
+	for i := range s.consumed {
+		s.consumed[i] = true
+	}
+	return slices.Clip(s.words)
+}
+
+// rest is like args, but returns a text.
+func (s *statement) rest() string { return strings.Join(s.args(), " ") }
+
+// peek returns the arguments as text, and consumes nothing. It is for decisions and messages.
+func (s *statement) peek() string { return strings.Join(s.words[1:], " ") }
+
+// command consumes a line like `notify "/path argument" user group`. It returns the program with its
+// arguments, and the words after them, which the caller converts or names in a note.
+func (s *statement) command() (args, rest []string) {
+	s.fields()
+	return scriptOf(s.verbatim)
+}
+
+// escaped is like args, for the keywords whose arguments may have single quotes and escape sequences.
+// It returns nil if a quote is not closed.
+func (s *statement) escaped() []string {
+	s.fields()
+	list := shellWords(s.verbatim, true)
+	return list[min(1, len(list)):]
+}
+
+// unread returns the arguments that nothing has consumed.
+func (s *statement) unread() (list []string) {
+	for i := 1; i < len(s.words); i++ {
+		if !s.consumed[i] {
+			list = append(list, s.words[i])
+		}
+	}
+	return list
+}
+
+// markAll consumes s and everything in it, after a note has said what happens to the whole.
+func markAll(s *statement) {
+	s.done = true
+	s.fields()
+	for _, inner := range s.body {
+		markAll(inner)
+	}
+}
 
 // all returns the statements with one of the names, in the order of the file, and marks them as done.
 func (s *statement) all(names ...string) (found []*statement) {
@@ -55,16 +119,16 @@ func (s *statement) has(name string) bool { return s.last(name) != nil }
 // any input: it skips words that it does not know, and an extra or missing brace moves the
 // statements after it into another block.
 type parser struct {
-	lines []line
+	lines []input
 	next  int
 	notes *notes
 	skip  block // keywords at the top level that belong to the other process
 	quiet bool  // the other process reports unknown keywords at the top level
 }
 
-func (p *parser) read() (line, bool) {
+func (p *parser) read() (input, bool) {
 	if p.next == len(p.lines) {
-		return line{}, false
+		return input{}, false
 	}
 	p.next++
 	return p.lines[p.next-1], true
@@ -72,7 +136,7 @@ func (p *parser) read() (line, bool) {
 
 // parse returns the statements at the top level.
 func (p *parser) parse(root block) *statement {
-	top := &statement{words: []string{""}}
+	top := &statement{words: []string{""}, consumed: []bool{true}}
 	p.block(top, root, 0)
 	return top
 }
@@ -109,16 +173,16 @@ func (p *parser) block(s *statement, known block, depth int) {
 		case name == "}" && depth > 0:
 			return
 		case name == "}":
-			p.report(l, "}", "the brace closes nothing")
+			p.report(l.line, "}", "the brace closes nothing")
 		case name == "{":
 			if before != "" && depth > 0 {
-				p.notes.add(Ignored, l, before, "it takes no block, so the closing brace ends %s", s.keyword())
+				p.notes.add(Ignored, l.line, before, "it takes no block, so the closing brace ends %s", s.keyword())
 			}
 		case found && inner == nil:
-			s.body = append(s.body, &statement{line: l, words: list, in: s.keyword()})
+			s.body = append(s.body, newStatement(l, list, s))
 			plain = name
 		case found:
-			child := &statement{line: l, words: list, in: s.keyword()}
+			child := newStatement(l, list, s)
 			s.body = append(s.body, child)
 			if len(inner) == 0 {
 				p.values(child)
@@ -126,9 +190,9 @@ func (p *parser) block(s *statement, known block, depth int) {
 				p.block(child, inner, depth+1)
 			}
 		case depth == 0 && other:
-			p.skipBlock(l, known)
+			p.skipBlock(l.line, known)
 		default:
-			p.unknown(l, name, s, known, depth)
+			p.unknown(l.line, name, s, known, depth)
 		}
 	}
 }
@@ -154,7 +218,9 @@ func (p *parser) values(s *statement) {
 		case l.text == "}":
 			return
 		default:
-			s.body = append(s.body, &statement{line: l, words: list, in: s.keyword()})
+			value := newStatement(l, list, s)
+			value.listed = true
+			s.body = append(s.body, value)
 		}
 	}
 }
@@ -181,7 +247,7 @@ func (p *parser) skipBlock(start line, root block) {
 		}
 		name, _, _ := strings.Cut(l.text, " ")
 		if _, swallowed := root[name]; swallowed && strings.HasPrefix(name, "v") {
-			p.notes.add(Ignored, l, name, "a closing brace is missing between line %d and this line, so keepalived ignores this block", start.number)
+			p.notes.add(Ignored, l.line, name, "a closing brace is missing between line %d and this line, so keepalived ignores this block", start.number)
 		}
 	}
 }

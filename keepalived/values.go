@@ -94,9 +94,9 @@ func (c *converter) forwarding(s *statement, old *forwarding) *forwarding {
 	default:
 		return ignored(strconv.Quote(s.arg(1)) + " is not NAT, DR or TUN")
 	}
-	for i := 2; i < len(s.words); i++ {
+	for i := 2; i <= s.count(); i++ {
 		var err error
-		switch word := s.words[i]; word {
+		switch word := s.arg(i); word {
 		case "type":
 			i++
 			err = f.tunnel.Type.UnmarshalText([]byte(s.arg(i)))
