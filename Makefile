@@ -108,10 +108,11 @@ WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLe
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedLinkLocal|TrackedPrimary|TrackedPrimaryBindsAll|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairStatus.*|PairFaults|PairBootsAloneWithTheLastChange|PairWithIPv6Only|PairWithASecret|PairWithTwoInterfaces|PairPlannedMoves
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairRecover.*|PairGrowsAndShrinks|PairKeyOnOneNode|Cloud.*|SixteenDirectors|AnycastWithoutServices|AnycastBesideOneOwner
+WITHOUT_IPVS := $(WITHOUT_IPVS)|OracleTrack.*
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
-	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- ./vip ./cluster/internal/beacon ./e2e \
+	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- ./vip ./cluster/internal/beacon ./e2e \
 		-test.parallel=6 '-test.run=$(or $(RUN),^TestKernel|$(WITHOUT_IPVS))'
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
