@@ -3,12 +3,11 @@ package configs
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -40,11 +39,7 @@ func FormatYAML(v any) ([]byte, error) {
 		return nil, err
 	}
 	useBlocks(&document)
-	var b bytes.Buffer
-	enc := yaml.NewEncoder(&b)
-	enc.SetIndent(2)
-	err = errors.Join(enc.Encode(&document), enc.Close())
-	return b.Bytes(), err
+	return yaml.Dump(&document, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
 }
 
 // useBlocks removes the braces and needless quotes of JSON.

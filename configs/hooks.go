@@ -3,7 +3,7 @@ package configs
 import (
 	"slices"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 func hook(to *[]string) reader {

@@ -136,7 +136,7 @@ func TestParseTableRefuses(t *testing.T) {
 		{"less indented", service("   scheduler: rr\n"), "t.yaml:3: did not find expected '-' indicator while parsing a block collection that begins in line 2\n       scheduler: rr\n       ^"},
 		{"tab", "services:\n\t- service: tcp://10.9.0.1:80\n", "t.yaml:2: found character that cannot start any token"},
 		{"octet of another encoding", service("    comment: \"ä\xe4\"\n"), "t.yaml:3: invalid trailing UTF-8 octet"},
-		{"control character", service("    comment: \"ä\x01\"\n"), "t.yaml:3: control characters are not allowed (value: 1)\n        comment: \"ä\x01\"\n                   ^"},
+		{"control character", service("    comment: \"ä\x01\"\n"), "t.yaml:3: control characters are not allowed (value: 1)\n        comment: \"ä\\x01\"\n                   ^"},
 		{"second document", "services: []\n---\nservices: []\n", "t.yaml:3: a second document"},
 	}
 	for _, tt := range tests {

@@ -11,8 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v3"
-	precise "go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -64,12 +63,10 @@ func parse(name string, data []byte) (*file, error) {
 	}
 }
 
-// failSyntax reports a syntax error. Version 4 of the parser gives its position. Version 3 reads valid
-// files, because version 4 keeps every token of a JSON file in memory.
+// failSyntax reports a syntax error.
 func (f *file) failSyntax(data []byte, err error) {
-	var docs []precise.Node
-	var e *precise.LoadError
-	if !errors.As(precise.Load(data, &docs, precise.WithAllDocuments()), &e) {
+	var e *yaml.LoadError
+	if !errors.As(err, &e) {
 		f.failAt(nil, "", strings.TrimPrefix(err.Error(), "yaml: "))
 		return
 	}
