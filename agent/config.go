@@ -95,6 +95,7 @@ func proberConfig(cfg configs.Config, id string, r *replica.Replica) health.Conf
 	}
 	return health.Config{
 		Seed: id, Networks: cfg.VIP.Networks, CAs: cfg.Checks.CA, Certificates: certificates,
+		Sources: cfg.Checks.Sources, IsVirtual: isVirtual(func() ipvs.Table { return r.State().Table() }),
 		Commands: command.NewClient(cfg.Checks.Socket, health.ErrNoResult),
 		ServiceMark: func(service ipvs.ServiceKey, server netip.AddrPort) uint32 {
 			return r.State().Effective().ProbeMark(service, server)

@@ -791,6 +791,7 @@ components:
         address: {type: string, description: "Probed instead of the destination's address."}
         port: {type: integer, minimum: 1, maximum: 65535, description: "Probed instead of the destination's port."}
         network: {type: string, pattern: "^[a-z0-9-]{1,15}$", description: "The probe leaves by the interface to which each node maps the name."}
+        source: {type: string, pattern: "^[a-z0-9._-]{1,64}$", description: "The probe comes from the address to which each node maps the name."}
         mark: {type: integer, minimum: 1, maximum: 4294967295, description: "The firewall mark of the probe's packets."}
         through: {type: string, enum: [server, service], default: server, description: "service means the address of the service, by way of the destination."}
     Duration: {type: string, description: "Whole milliseconds with a unit, like 500ms, 2s or 1m."}

@@ -43,6 +43,7 @@ func checkKeys(c *ipvs.Check) []key {
 		{name: "address", read: address(&c.Address, nil)},
 		{name: "port", read: number(&c.Port, 1, 65535)},
 		{name: "network", read: text(&c.Network, ipvs.CheckNetwork)},
+		{name: "source", read: text(&c.Source, nil)},
 		{name: "mark", read: number(&c.Mark, 1, math.MaxUint32)},
 		{name: "through", read: unmarshal(&c.Through)},
 	}

@@ -76,6 +76,9 @@ func drawChecks(t *rapid.T, words *rapid.Generator[string]) ipvs.Checks {
 		switch {
 		case rapid.Bool().Draw(t, "target"):
 			c.Address, c.Port, c.Network, c.Mark = mustAddr("2001:db8::1"), 65535, "007", 1<<32-1
+			if c.Exec == nil {
+				c.Source = name
+			}
 		case c.Ping == nil && c.Exec == nil:
 			c.Through = ipvs.ThroughService
 		}

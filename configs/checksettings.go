@@ -3,6 +3,8 @@ package configs
 import (
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -43,6 +45,28 @@ func (c *Config) certificate(name string) reader {
 			err = errors.New("needs certificate and key, which may be the same file")
 		}
 		addNamed(f, path, n, &c.Checks.Certificates, name, to, err)
+	}
+}
+
+// source reads an address, or a list with one of each family.
+func (c *Config) source(name string) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		var to []netip.Addr
+		read := address(new(netip.Addr), func(a netip.Addr) error {
+			if slices.ContainsFunc(to, func(o netip.Addr) bool { return o.Is4() == a.Is4() }) {
+				return fmt.Errorf("%s is the second %s address; a source has at most one of each family", a, ipvs.FamilyOf(a))
+			}
+			if a.Is6() && a.IsLinkLocalUnicast() {
+				return fmt.Errorf("%s is link-local; use another address of the interface", a)
+			}
+			to = append(to, a)
+			return ipvs.CheckUnicast(a)
+		})
+		if one := read; n.Kind == yaml.SequenceNode && len(n.Content) > 0 {
+			read = list(func(int) reader { return one })
+		}
+		read(f, path, n)
+		addNamed(f, path, n, &c.Checks.Sources, name, to, nil)
 	}
 }
 

@@ -176,6 +176,8 @@ type Checks struct {
 	CA           map[string]string      // PEM files by ipvs.TLSCheck.CA, absolute paths; at most 64
 	Certificates map[string]Certificate // by ipvs.TLSCheck.Cert; at most 64
 	Socket       string                 // absolute path of the checker's unix socket, at most 107 bytes
+
+	Sources map[string][]netip.Addr // by ipvs.Check.Source: an address of this host, or one of each family; at most 64
 }
 
 // Certificate names the PEM files of a client certificate. Both paths are absolute, and may be equal.

@@ -70,7 +70,7 @@ vip: {interface: eth0, networks: {inside: eth1, 7: vlan.7}, allow: [10.9.0.0/24,
 track: [{interface: eth1}, {gateway: 10.9.0.1}, {gateway: "2001:db8::1", interval: 5s}]
 ownership: exclusive
 reconcile: {interval: 1m}
-checks: {commands: {disk: [/bin/df, -h], web.v1: [/bin/true]}, ca: {a: /ca}, certificates: {b: {certificate: /crt, key: /key}}, socket: /tmp/c.sock}
+checks: {commands: {disk: [/bin/df, -h], web.v1: [/bin/true]}, ca: {a: /ca}, certificates: {b: {certificate: /crt, key: /key}}, sources: {a: 10.9.0.11, b: [10.9.0.11, "fd00::11"]}, socket: /tmp/c.sock}
 hooks: {active: [/bin/up, a b], standby: [/bin/down], timeout: 1m, keepalived_arguments: [GROUP, VG 1]}
 notify: ["https://user:password@example.org/x?y=1", "http://127.0.0.1:81"]
 api: {socket: /tmp/a.sock, listen: "[::]:7402", certificate: /api.pem, key: /api.key, metrics: "[::]:7403"}
@@ -103,6 +103,7 @@ api: {socket: /tmp/a.sock, listen: "[::]:7402", certificate: /api.pem, key: /api
 		Checks: Checks{
 			Commands: map[string][]string{"disk": {"/bin/df", "-h"}, "web.v1": {"/bin/true"}}, CA: map[string]string{"a": "/ca"},
 			Certificates: map[string]Certificate{"b": {"/crt", "/key"}}, Socket: "/tmp/c.sock",
+			Sources: map[string][]netip.Addr{"a": {mustAddr("10.9.0.11")}, "b": {mustAddr("10.9.0.11"), mustAddr("fd00::11")}},
 		},
 		Hooks:  Hooks{Active: []string{"/bin/up", "a b"}, Standby: []string{"/bin/down"}, Timeout: time.Minute, KeepalivedArguments: []string{"GROUP", "VG 1"}},
 		Notify: []string{"https://user:password@example.org/x?y=1", "http://127.0.0.1:81"},
@@ -302,6 +303,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	want.VIP.Interface, want.VIP.Networks, want.VIP.Allow, want.Track = got.VIP.Interface, got.VIP.Networks, got.VIP.Allow, got.Track
 	want.VIP.Attach.Run, want.VIP.Attach.Verify = got.VIP.Attach.Run, got.VIP.Attach.Verify
 	want.Checks.Commands, want.Checks.CA, want.Checks.Certificates = got.Checks.Commands, got.Checks.CA, got.Checks.Certificates
+	want.Checks.Sources = got.Checks.Sources
 	want.API.Listen, want.API.Metrics, want.API.Certificate, want.API.Key = got.API.Listen, got.API.Metrics, got.API.Certificate, got.API.Key
 	want.Notify, want.Hooks = got.Notify, Hooks{got.Hooks.Active, got.Hooks.Standby, want.Hooks.Timeout, got.Hooks.KeepalivedArguments, got.Hooks.Fault, got.Hooks.Stop}
 	if diff := cmp.Diff(want, got, compareAddr); diff != "" {

@@ -34,6 +34,7 @@ func checkPairs(c ipvs.Check) pairs {
 	p.optional("address", c.Address.IsValid(), strconv.Quote(c.Address.String()))
 	p.optional("port", c.Port != 0, c.Port)
 	p.optional("network", c.Network != "", strconv.Quote(c.Network))
+	p.optional("source", c.Source != "", plainOrQuoted(c.Source))
 	p.optional("mark", c.Mark != 0, c.Mark)
 	p.optional("through", c.Through != ipvs.ThroughServer, string(c.Through))
 	return p

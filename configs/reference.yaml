@@ -197,6 +197,9 @@ checks:
   certificates:
     probe: {certificate: /etc/ipvs-ha/probe.pem, key: /etc/ipvs-ha/probe.key}
 
+  # Source addresses of this director, by the names in source. The default is none.
+  sources: {inside: 10.9.0.11}
+
   # The unix socket of "ipvs-ha checker", which only root, the agent's user ipvs-ha
   # and the checker's own user may use.
   socket: /run/ipvs-ha-checker/checker.sock

@@ -108,7 +108,7 @@ func hasChecks(d ipvs.Destination) bool { return d.Checks != "" || d.Backup }
 
 // extendsChecks reports whether a definition has a field of levelExtended.
 func extendsChecks(checks ipvs.Checks) bool {
-	return slices.ContainsFunc(checks, func(c ipvs.Check) bool { return c.GRPC != nil && c.GRPC.Host != "" })
+	return slices.ContainsFunc(checks, func(c ipvs.Check) bool { return c.Source != "" || c.GRPC != nil && c.GRPC.Host != "" })
 }
 
 // extendsSync reports whether the document form of s, which may be nil, has a field of levelExtended.

@@ -150,6 +150,15 @@ func TestLevelOfGRPCHost(t *testing.T) {
 	}
 }
 
+func TestLevelOfSource(t *testing.T) {
+	checks := ipvs.Checks{{Name: "web", TCP: &ipvs.TCPCheck{}, Source: "inside"}}
+	for _, r := range []Request{Edit{{Op: ipvs.SetChecks, Checks: &checks}}, Replace{Checks: checks}, commit{Checks: checks}} {
+		if r.level() != levelExtended {
+			t.Errorf("%T: level %d, want %d", r, r.level(), levelExtended)
+		}
+	}
+}
+
 func TestLevelOfSync(t *testing.T) {
 	for text, want := range map[string]struct {
 		level  int

@@ -32,8 +32,10 @@ func (p *Prober) routeOf(c *ipvs.Check, t Target) (route, error) {
 			return r, noResult{fmt.Errorf("this director has no interface for the network %q: name it in the agent's configuration", c.Network)}
 		}
 	}
+	var err error
 	if c.Through != ipvs.ThroughService {
-		return r, nil
+		r.from, err = p.sourceOf(c, t.Address.Addr())
+		return r, err
 	}
 	if p.config.ServiceMark == nil {
 		return r, noResult{errors.New("this director cannot probe through services")}
@@ -51,7 +53,6 @@ func (p *Prober) routeOf(c *ipvs.Check, t Target) (route, error) {
 	if r.to.Port() == 0 {
 		r.to = netip.AddrPortFrom(r.to.Addr(), t.Address.Port())
 	}
-	var err error
 	r.from, err = sourceFor(t.Address)
 	return r, err
 }
@@ -211,6 +212,9 @@ func (a *attempt) noteRoute() {
 		return
 	}
 	text := "connect to " + a.to.String()
+	if a.from.IsValid() {
+		text += " from " + a.from.String()
+	}
 	if a.device != "" {
 		text += " by interface " + a.device
 	}

@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"sync"
 	"time"
@@ -244,11 +245,13 @@ func (l *loop) finish(p *probe, share uint8, err error) {
 		l.release(next, now)
 		started = next.index >= 0 // otherwise it was removed, and the one behind it must not wait forever
 	}
-	switch {
+	switch err = l.prober.outcome(&p.asked.check, p.target, err); {
 	case p.gone, l.rests(p.def):
 	case p.asked.version != p.def.version: // the answer to an old question
 		l.release(p, l.soon(p, now))
 		return
+	case errors.Is(err, errSourceElsewhere):
+		l.forget(p)
 	case err != nil && isLocal(err):
 		l.setMissing(p, reasonOf(err, 0))
 	default:

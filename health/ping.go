@@ -39,13 +39,14 @@ type pings struct {
 
 type pingRoute struct {
 	is6    bool
+	from   netip.Addr
 	mark   uint32
 	device string
 	index  int // of the interface; a new interface of the same name needs a new socket
 }
 
 func (p *pings) socket(r route) (*pingSocket, error) {
-	key := pingRoute{is6: r.to.Addr().Is6(), mark: r.mark, device: r.device}
+	key := pingRoute{is6: r.to.Addr().Is6(), from: r.from, mark: r.mark, device: r.device}
 	if r.device != "" {
 		device, err := netif.ByName(r.device)
 		if err != nil {
@@ -113,8 +114,12 @@ func listenPing(r route) (*pingSocket, error) {
 		var err error
 		return errors.Join(r.control(network, address, c), c.Control(func(fd uintptr) { err = errors.Join(filter(int(fd)), enlarge(int(fd))) }), err)
 	}}
+	local := ""
+	if r.from.IsValid() {
+		local = r.from.String()
+	}
 	var err error
-	if s.conn, err = config.ListenPacket(context.Background(), network, ""); err != nil {
+	if s.conn, err = config.ListenPacket(context.Background(), network, local); err != nil {
 		return nil, noResult{fmt.Errorf("open a socket for echo requests: %w", err)}
 	}
 	return s, nil

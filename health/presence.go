@@ -9,6 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 var errNoHost = errors.New("no answer, and the host does not answer pings either")
@@ -24,7 +26,7 @@ func (a *attempt) findHost(ctx context.Context) error {
 		return ctx.Err()
 	}
 	r := a.route
-	if a.from.IsValid() { // through a service, where this director itself would answer
+	if a.target.Service != (ipvs.ServiceKey{}) { // through a service, where this director itself would answer
 		r = route{to: a.target.Address, device: a.device}
 	}
 	socket, noPings := a.pings.socket(r)
@@ -78,7 +80,7 @@ type neighbour struct {
 
 // neighbourOf returns the zero value for a host behind a router, and for this director's own addresses.
 func neighbourOf(r route) (n neighbour, isOwn bool) {
-	ways, err := netlink.RouteGetWithOptions(r.to.Addr().AsSlice(), &netlink.RouteGetOptions{Oif: r.device, Mark: r.mark})
+	ways, err := netlink.RouteGetWithOptions(r.to.Addr().AsSlice(), &netlink.RouteGetOptions{Oif: r.device, Mark: r.mark, SrcAddr: r.from.AsSlice()})
 	if err != nil || len(ways) == 0 || ways[0].Gw != nil || ways[0].Via != nil {
 		return n, false
 	}

@@ -25,6 +25,11 @@ type Config struct {
 	// result. Any goroutine may call it.
 	ServiceMark func(service ipvs.ServiceKey, server netip.AddrPort) uint32
 	Logger      *slog.Logger // nil discards messages
+
+	Sources map[string][]netip.Addr // by the names that ipvs.Check.Source uses; at most one of each family
+	// IsVirtual reports whether an address moves between the directors. Probes from it rest while this host
+	// lacks it, and are not in Status.Missing. Any goroutine may call it.
+	IsVirtual func(netip.Addr) bool
 }
 
 // Certificate names the PEM files of a client certificate. Probes use a renewed file within a

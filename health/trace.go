@@ -40,7 +40,7 @@ func (p *Prober) Once(ctx context.Context, check ipvs.Check, target Target) Trac
 	var sockets pings
 	defer sockets.close()
 	a := &attempt{target: target, pings: &sockets, trace: &t}
-	err := p.ask(ctx, d, a, time.Duration(d.check.Timeout))
+	err := p.outcome(&d.check, target, p.ask(ctx, d, a, time.Duration(d.check.Timeout)))
 	go p.hangUp(context.WithoutCancel(ctx), a, &d.check)
 	t.Took = time.Since(t.start)
 	if err != nil {

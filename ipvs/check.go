@@ -36,6 +36,7 @@ type Check struct {
 	Network string     `json:"network,omitzero"` // leave by the interface that each director maps this name to; see VIP.Network
 	Mark    uint32     `json:"mark,omitzero"`    // SO_MARK of the probe's packets, for the operator's routing rules
 	Through Through    `json:"through,omitzero"`
+	Source  string     `json:"source,omitzero"` // name of a source address in each agent's configuration; empty = the host's routes decide
 }
 
 // Defaults of a Check.
@@ -152,6 +153,12 @@ func (c Check) Validate() error {
 	}
 	if c.Network != "" {
 		f.add("network", CheckNetwork(c.Network))
+	}
+	if c.Source != "" {
+		f.add("source", CheckCheckName(c.Source))
+		if c.Exec != nil || c.Through == ThroughService {
+			f.addf("source", "is not possible for exec, or with through: service")
+		}
 	}
 	if c.Mark >= FirstProbeMark && c.Mark <= ForwardedMark {
 		f.addf("mark", "%d is reserved, as all from %d to %d are", c.Mark, FirstProbeMark, ForwardedMark)
