@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -42,7 +43,7 @@ type balancer struct {
 	strays      *strays.Keeper  // runs with announcer
 	attacher    *attach.Attacher
 	tracker     *track.Tracker
-	hooks       *hooks.Runner
+	hooks       *hooks.Hooks
 	sweeper     *stranded.Sweeper
 	others      *coexist.Watcher
 	tenure      *tenure.Watcher
@@ -77,7 +78,6 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	current := &role.Current{}
 	b.tracker = newTracker(cfg, proberConfig(cfg, node.ID(), r), log)
 	b.attacher = attach.New(cfg, b.path, current, log.With("part", "attach"))
-	b.hooks = hooks.New(cfg, e, log.With("part", "hooks"))
 	b.sweeper = stranded.New(stranded.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
 		Members: func() []cluster.Member { return node.State().Members }, Table: func() ipvs.Table { return r.State().Table() },
@@ -87,6 +87,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 		Name: cfg.Node, Node: node, Replica: r, Role: current, Events: e,
 		Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "health"),
 	})
+	b.hooks = hooks.New(cfg, e, b.checker, log.With("part", "hooks"))
 	b.connections = connsync.New(connsync.Config{
 		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
 	})
@@ -106,7 +107,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 	b.director = director.New(director.Config{
 		Settings: cfg, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
-		Notices: append([]func() *fault.Fault{b.hooks.Fault, b.sweeper.Fault, b.connections.Fault, b.strays.Fault}, b.others.Notices()...),
+		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.connections.Fault, b.strays.Fault}, b.others.Notices()),
 		Role:    current, Loop: b.loop, Path: b.path, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 	})
 	counter, _ := k.ipvs.(traffic.Counter)

@@ -183,7 +183,8 @@ type Checks struct {
 // Certificate names the PEM files of a client certificate. Both paths are absolute, and may be equal.
 type Certificate struct{ Certificate, Key string }
 
-// Hooks are the commands that the checker runs when this director has become active or standby.
+// Hooks are the commands that the checker runs when the state of this director, a real server or a service
+// changes.
 type Hooks struct {
 	Active  []string      // an absolute path and arguments; empty: none
 	Standby []string      // the same
@@ -195,6 +196,12 @@ type Hooks struct {
 
 	Fault []string // like Active, for a standby that lacks something that it needs
 	Stop  []string // like Active, for an agent that stops
+
+	Then        map[string][][]string // the commands after the first, by the name of the hook; see Of
+	SkipStandby bool                  // Standby does not run before Fault and Stop
+
+	Servers, Services []HealthHook
+	FIFOs             []FIFO
 }
 
 // API says where the agent serves its API.

@@ -305,7 +305,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	want.Checks.Commands, want.Checks.CA, want.Checks.Certificates = got.Checks.Commands, got.Checks.CA, got.Checks.Certificates
 	want.Checks.Sources = got.Checks.Sources
 	want.API.Listen, want.API.Metrics, want.API.Certificate, want.API.Key = got.API.Listen, got.API.Metrics, got.API.Certificate, got.API.Key
-	want.Notify, want.Hooks = got.Notify, Hooks{got.Hooks.Active, got.Hooks.Standby, want.Hooks.Timeout, got.Hooks.KeepalivedArguments, got.Hooks.Fault, got.Hooks.Stop}
+	want.Notify, want.Hooks = got.Notify, Hooks{Active: got.Hooks.Active, Standby: got.Hooks.Standby, Timeout: want.Hooks.Timeout, KeepalivedArguments: got.Hooks.KeepalivedArguments, Fault: got.Hooks.Fault, Stop: got.Hooks.Stop}
 	if diff := cmp.Diff(want, got, compareAddr); diff != "" {
 		t.Errorf("reference.yaml shows another default (-default +reference)\n%s", diff)
 	}
@@ -314,7 +314,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 // TestKeysSetEveryField fails when a field of Config has no key.
 func TestKeysSetEveryField(t *testing.T) {
 	var c Config
-	if fields, keys := countFields(reflect.TypeOf(c)), len(c.keys()); fields != keys+1 { // notify sets two
+	if fields, keys := countFields(reflect.TypeOf(c)), len(c.keys()); fields != keys+2 { // notify sets two, and the hooks share Then
 		t.Errorf("Config has %d fields, and there are %d keys", fields, keys)
 	}
 }

@@ -1,10 +1,88 @@
 package configs
 
 import (
+	"fmt"
+	"net/netip"
+	"path/filepath"
 	"slices"
+	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
+
+// Limits of Hooks.
+const (
+	MaxHookCommands  = 64     // of one of active, standby, fault and stop
+	MaxHealthHooks   = 10_000 // entries of servers, and of services
+	MaxFIFOs         = 4
+	MaxFIFOInstances = 1024
+)
+
+// What a HealthHook takes for the state before the first.
+const (
+	AssumeUp      = "up"
+	AssumeDown    = "down"
+	AssumeNothing = "nothing"
+)
+
+// A HealthHook holds the commands for real servers or services that go up or down.
+type HealthHook struct {
+	Service    ipvs.ServiceKey // the zero value: all
+	Server     netip.AddrPort  // the zero value: all; port 0: all ports
+	Up, Down   []string        // an absolute path and arguments; empty: none
+	Assume     string          // AssumeUp, AssumeDown or AssumeNothing; no command runs for a first state that is the assumed one
+	DownAtStop bool            // what is up counts as down when the agent stops, or when it leaves the table
+}
+
+// A FIFO is a named pipe that gets a line in keepalived's format for each change.
+type FIFO struct {
+	Path              string
+	Reader            []string // a command that runs as long as the agent, and gets Path as one more argument; empty: none
+	Instances         []Instance
+	Servers, Services *HealthHook // without commands; nil: no such lines
+}
+
+// An Instance is a name under which a FIFO gets the state of this director.
+type Instance struct {
+	Name     string
+	Group    bool
+	Priority int // 1 to 255; 0 for a group
+}
+
+// commands reads a command, or a list of commands.
+func (h *Hooks) commands(name string, first *[]string) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		if n.Kind != yaml.SequenceNode || len(n.Content) == 0 || resolve(n.Content[0]).Kind != yaml.SequenceNode {
+			*first = commandAt(f, path, n)
+			return
+		}
+		var all [][]string
+		limited(MaxHookCommands, func(f *file, path string, n *yaml.Node) { all = append(all, commandAt(f, path, n)) })(f, path, n)
+		if len(all) > 0 {
+			*first = all[0]
+		}
+		if len(all) > 1 {
+			if h.Then == nil {
+				h.Then = map[string][][]string{}
+			}
+			h.Then[name] = all[1:]
+		}
+	}
+}
+
+// limited reads a list of at most limit entries.
+func limited(limit int, entry reader) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		if n.Kind == yaml.SequenceNode && len(n.Content) > limit {
+			f.failAt(n, path, fmt.Sprintf("has %d entries, the limit is %d", len(n.Content), limit))
+			return
+		}
+		list(func(int) reader { return entry })(f, path, n)
+	}
+}
 
 func hook(to *[]string) reader {
 	return func(f *file, path string, n *yaml.Node) { *to = commandAt(f, path, n) }
@@ -20,7 +98,141 @@ func keepalivedArguments(to *[]string) reader {
 	}
 }
 
+// edges returns the keys for the start and the stop.
+func (h *HealthHook) edges() []key {
+	return []key{
+		{name: "assume", read: word(&h.Assume, AssumeUp, AssumeDown, AssumeNothing)},
+		{name: "down_at_stop", read: boolean(&h.DownAtStop)},
+	}
+}
+
+// healthHooks reads hooks.servers or hooks.services.
+func healthHooks(to *[]HealthHook, servers bool) reader {
+	return limited(MaxHealthHooks, func(f *file, path string, n *yaml.Node) {
+		h := HealthHook{Assume: AssumeUp}
+		keys := []key{{name: "service", read: unmarshal(&h.Service)}}
+		if servers {
+			keys = append(keys, key{name: "server", read: scalar(h.setServer)})
+		}
+		keys = append(keys, key{name: "up", read: hook(&h.Up)}, key{name: "down", read: hook(&h.Down)})
+		before := len(f.errs)
+		f.keys(n, path, append(keys, h.edges()...))
+		switch {
+		case len(f.errs) > before:
+		case len(h.Up)+len(h.Down) == 0:
+			f.failAt(n, path, "needs up or down, such as {down: [/usr/local/bin/page]}")
+		case h.DownAtStop && len(h.Down) == 0:
+			f.failAt(n, path, "down_at_stop needs a command in down")
+		}
+		*to = append(*to, h)
+	})
+}
+
+func (h *HealthHook) setServer(s string) (err error) {
+	if a, err := netip.ParseAddr(s); err == nil {
+		h.Server = netip.AddrPortFrom(a, 0)
+		return nil
+	}
+	h.Server, err = ipvs.ParseAddrPort(s)
+	return err
+}
+
+func fifos(to *[]FIFO) reader {
+	return limited(MaxFIFOs, func(f *file, path string, n *yaml.Node) {
+		var p FIFO
+		before := len(f.errs)
+		f.keys(n, path, []key{
+			{name: "path", read: text(&p.Path, func(s string) error {
+				if err := checkArgument(s); err != nil {
+					return err
+				}
+				return checkPath(s)
+			})},
+			{name: "reader", read: hook(&p.Reader)},
+			{name: "instances", read: instances(&p.Instances)},
+			{name: "servers", read: fifoLines(&p.Servers)},
+			{name: "services", read: fifoLines(&p.Services)},
+		})
+		switch {
+		case len(f.errs) > before:
+		case p.Path == "":
+			f.failAt(n, path, "needs path, such as /run/ipvs-ha/notify.fifo")
+		case len(p.Instances) == 0 && p.Servers == nil && p.Services == nil:
+			f.failAt(n, path, "would get no lines; add instances: [{name: VI_1}], servers: true or services: true")
+		case slices.ContainsFunc(*to, func(o FIFO) bool { return filepath.Clean(o.Path) == filepath.Clean(p.Path) }):
+			f.failAt(n, path, "an earlier entry has the same path; merge them")
+		}
+		*to = append(*to, p)
+	})
+}
+
+// fifoLines reads true, false, or a mapping with the keys for the start and the stop.
+func fifoLines(to **HealthHook) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		h, on := &HealthHook{Assume: AssumeUp}, true
+		if n.Kind == yaml.MappingNode {
+			f.keys(n, path, h.edges())
+		} else {
+			boolean(&on)(f, path, n)
+		}
+		if on {
+			*to = h
+		}
+	}
+}
+
+func instances(to *[]Instance) reader {
+	return limited(MaxFIFOInstances, func(f *file, path string, n *yaml.Node) {
+		var name, group string
+		priority, before := 0, len(f.errs)
+		f.keys(n, path, []key{
+			{name: "name", read: text(&name, CheckInstanceName)},
+			{name: "group", read: text(&group, CheckInstanceName)},
+			{name: "priority", read: number(&priority, 1, 255)},
+		})
+		switch {
+		case len(f.errs) > before:
+		case (name == "") == (group == "") || group != "" && priority != 0:
+			f.failAt(n, path, "want {name: VI_1, priority: 100} or {group: VG_1}")
+		case name != "" && priority == 0:
+			priority = 100
+		}
+		*to = append(*to, Instance{Name: name + group, Group: group != "", Priority: priority})
+	})
+}
+
+// CheckInstanceName returns an error if name cannot be that of an Instance, because it would break a line of a FIFO.
+func CheckInstanceName(name string) error {
+	if name == "" || len(name) > 255 || strings.ContainsFunc(name, func(r rune) bool { return r == '"' || unicode.IsControl(r) }) {
+		return fmt.Errorf("%q is not a name of 1 to 255 bytes without quotes and control characters", name)
+	}
+	return nil
+}
+
+// Of returns the commands of the hook active, standby, fault or stop, in their order.
+func (h Hooks) Of(hook string) [][]string {
+	first := map[string][]string{"active": h.Active, "standby": h.Standby, "fault": h.Fault, "stop": h.Stop}[hook]
+	if len(first) == 0 {
+		return nil
+	}
+	return append([][]string{first}, h.Then[hook]...)
+}
+
 // Commands returns the commands that are set.
 func (h Hooks) Commands() [][]string {
-	return slices.DeleteFunc([][]string{h.Active, h.Standby, h.Fault, h.Stop}, func(c []string) bool { return len(c) == 0 })
+	all := slices.Concat(h.Of("active"), h.Of("standby"), h.Of("fault"), h.Of("stop"))
+	for _, one := range slices.Concat(h.Servers, h.Services) {
+		all = append(all, one.Up, one.Down)
+	}
+	for _, p := range h.FIFOs {
+		all = append(all, p.Reader)
+	}
+	return slices.DeleteFunc(all, func(c []string) bool { return len(c) == 0 })
+}
+
+// AtStop reports whether a stopping agent may need the checker.
+func (h Hooks) AtStop() bool {
+	return len(h.Standby)+len(h.Stop) > 0 ||
+		slices.ContainsFunc(slices.Concat(h.Servers, h.Services), func(one HealthHook) bool { return one.DownAtStop }) ||
+		slices.ContainsFunc(h.FIFOs, func(p FIFO) bool { return len(p.Reader) > 0 })
 }

@@ -216,6 +216,17 @@ hooks:
   fault: [/usr/local/bin/announce, fault]
   # Its agent stops. The default is none.
   stop: [/usr/local/bin/announce, stop]
+  # With false, standby does not run before fault and stop.
+  standby_first: true
+  # Commands for real servers that go up or down, such as
+  # {service: "tcp://10.9.0.100:80", server: 10.9.0.21, up: [/bin/a], down: [/bin/b]}.
+  # Without service or server, an entry is for all.
+  servers: []
+  # The same for services that gain or lose their quorum.
+  services: []
+  # Named pipes that get a line in keepalived's format for each change, such as
+  # {path: /run/ipvs-ha/notify.fifo, instances: [{name: VI_1}], servers: true, services: true}.
+  fifos: []
   # A command that runs longer is killed. 1s to 10m.
   timeout: 30s
   # For keepalived notify scripts: the type and the name of an instance. The commands

@@ -47,7 +47,7 @@ an unprivileged user. Run it as root only if a command needs that.`,
 			log.Info("started", "commands", slices.Sorted(maps.Keys(commands)), "socket", cfg.Checks.Socket)
 			warnOfPrograms(log, cfg)
 			checker := command.NewChecker(commands, log)
-			if len(cfg.Hooks.Standby)+len(cfg.Hooks.Stop) > 0 {
+			if cfg.Hooks.AtStop() {
 				checker.Linger = 2 * time.Second
 			}
 			return checker.Run(cmd.Context(), cfg.Checks.Socket)

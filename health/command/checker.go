@@ -26,6 +26,7 @@ const (
 	// MaxAttaching is the number of commands of vip.attach that run at once, besides MaxRunning.
 	MaxAttaching = 8
 
+	maxReading     = 8 // readers of FIFOs
 	maxConnections = 4 * MaxRunning
 	maxRequest     = 64 << 10 // bytes
 	headerTimeout  = 5 * time.Second
@@ -43,6 +44,8 @@ type Checker struct {
 	log       *slog.Logger
 	running   chan struct{} // one element for each command
 	telling   chan struct{} // one element while a command of a hook runs
+	reporting chan struct{} // one element while a command for a server or a service runs
+	reading   chan struct{} // one element for each reader of a FIFO
 	attaching chan struct{} // one element for each command of vip.attach
 	holds     atomic.Int32
 	released  notify.Change // holds has decreased
@@ -54,6 +57,7 @@ func NewChecker(commands map[string][]string, log *slog.Logger) *Checker {
 	return &Checker{
 		commands: commands, log: log,
 		running: make(chan struct{}, MaxRunning), telling: make(chan struct{}, 1), attaching: make(chan struct{}, MaxAttaching),
+		reporting: make(chan struct{}, 1), reading: make(chan struct{}, maxReading),
 	}
 }
 
@@ -115,9 +119,14 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), maxTime)
 	defer cancel()
 	slots := c.running
-	if q.isHook() { // it waits until the previous one is dead, but not for health checks
+	switch {
+	case q.sets("IPVS_HA_FIFO"): // it runs as long as the agent
+		ctx, slots = r.Context(), c.reading
+	case q.sets("IPVS_HA_SERVICE"): // there may be thousands, which must not delay a role's hook
+		slots = c.reporting
+	case q.isHook(): // it waits until the previous one is dead, but not for health checks
 		slots = c.telling
-	} else if q.sets("IPVS_HA_VIP") { // a failover waits for it
+	case q.sets("IPVS_HA_VIP"): // a failover waits for it
 		slots = c.attaching
 	}
 	select {

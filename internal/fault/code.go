@@ -59,7 +59,7 @@ const (
 	SyncID             Code = "sync-id"              // another cluster's master sync daemon has the same sync id
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
 	Stranded           Code = "stranded-connections" // connections of VIPs that have left this host could not be ended
-	Hook               Code = "hook"                 // the command for the last role change has failed
+	Hook               Code = "hook"                 // a hook has failed, lags or matches nothing
 	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 )

@@ -27,6 +27,7 @@ type commands struct {
 	started []string
 	takes   time.Duration
 	err     error
+	errs    map[string]error // by name, instead of err
 }
 
 func (c *commands) Hold(context.Context) {}
@@ -41,12 +42,20 @@ func (c *commands) Tell(ctx context.Context, name string, args, env []string) er
 			line = append(line, value)
 		}
 	}
+	for _, variable := range env {
+		if key, value, _ := strings.Cut(variable, "="); key == "IPVS_HA_SERVICE" || key == "IPVS_HA_SERVER" {
+			line = append(line, value)
+		}
+	}
 	if name != configs.CommandName([]string{"/bin/" + line[0]}) {
 		line = append(line, "by "+name)
 	}
 	c.mu.Lock()
 	c.started = append(c.started, strings.Join(append(line, args...), " "))
 	takes, err := c.takes, c.err
+	if own, ok := c.errs[name]; ok {
+		err = own
+	}
 	c.mu.Unlock()
 	select {
 	case <-time.After(takes):
@@ -68,7 +77,8 @@ type hookHost struct {
 	commands commands
 	cfg      configs.Config
 	events   *events.Log
-	hooks    *Runner
+	servers  fakeServers
+	hooks    *Hooks
 	lacks    atomic.Value // string
 	stop     func()
 }
@@ -85,7 +95,7 @@ func newHookHost(t *testing.T, dir string) *hookHost {
 func (h *hookHost) start() {
 	log := slog.New(slog.DiscardHandler)
 	h.events = events.NewLog("d1", nil, log)
-	h.hooks = &Runner{cfg: h.cfg, events: h.events, log: log, checker: &h.commands}
+	h.hooks = newHooks(host{h.cfg, h.events, log, &h.commands}, &h.servers)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- h.hooks.Run(ctx, ctx, func() (string, int) { return h.lacks.Load().(string), 70 }) }()
@@ -158,7 +168,7 @@ func TestHooks(t *testing.T) {
 		time.Sleep(time.Minute)
 		h.add(events.Standby, "8")
 		h.expect("a command that hangs is killed", "active 7", "standby 8")
-		if f := h.hooks.Fault(); f == nil || !strings.Contains(f.Message, "hooks.active: the command was killed after 30s; make it quicker, or raise hooks.timeout") {
+		if f := h.hooks.role.fault.Load(); f == nil || !strings.Contains(f.Message, "hooks.active: the command was killed after 30s; make it quicker, or raise hooks.timeout") {
 			t.Errorf("fault %v", f)
 		}
 		h.kill()
@@ -190,13 +200,13 @@ func TestHookWithoutChecker(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		const down = "standby start INSTANCE VI_1 FAULT 70"
 		h.expect("no checker", down, down, down)
-		if h.hooks.Fault() == nil {
+		if h.hooks.role.fault.Load() == nil {
 			t.Error("no fault")
 		}
 		h.commands.fail(nil)
 		time.Sleep(time.Minute)
 		h.expect("a checker", down)
-		if f := h.hooks.Fault(); f != nil {
+		if f := h.hooks.role.fault.Load(); f != nil {
 			t.Errorf("the fault stays: %v", f)
 		}
 		h.commands.fail(errors.New("exit status 1"))
@@ -256,7 +266,7 @@ func TestStopHook(t *testing.T) {
 		h.add(events.Standby, "2")
 		h.stop()
 		h.expect("an active director", "standby 2 GROUP G BACKUP 70", "stop end GROUP G STOP 70")
-		if f := h.hooks.Fault(); f != nil {
+		if f := h.hooks.role.fault.Load(); f != nil {
 			t.Errorf("slow commands were cut short: %v", f)
 		}
 	})
@@ -319,7 +329,7 @@ func TestFailureEndsWithItsState(t *testing.T) {
 			for _, kind := range []string{events.Standby, events.Active, events.Standby} {
 				h.add(kind, "")
 				synctest.Wait()
-				if f := h.hooks.Fault(); (f != nil) != (kind == events.Active) {
+				if f := h.hooks.role.fault.Load(); (f != nil) != (kind == events.Active) {
 					t.Errorf("%v, %s: fault %v", err, kind, f)
 				}
 			}

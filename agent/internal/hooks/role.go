@@ -1,0 +1,248 @@
+package hooks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// The hooks, named as in the configuration and in IPVS_HA_STATE.
+const (
+	onActive  = api.StateActive
+	onStandby = api.StateStandby
+	onFault   = "fault"
+	onStop    = "stop"
+)
+
+const (
+	// outdatedGrace is how long a stopping agent lets a running active or fault command go on.
+	outdatedGrace = 5 * time.Second
+	// checkerPatience is how long a stopping agent tries to reach the checker. systemd restarts one after 2 s.
+	checkerPatience = 3 * time.Second
+)
+
+// A roleRunner runs the commands for the state of this director.
+//
+// One command runs at a time, and only the newest state counts. The standby command undoes the active one. It is
+// therefore due from the moment at which the active command may have started, and comes before those for a fault
+// and a stop, unless hooks.standby_first is false.
+type roleRunner struct {
+	host
+	fault notice
+
+	standing Standing
+	roles
+	record  record
+	failed  string   // the hook that caused fault
+	partial progress // of the last call, if it has not finished
+}
+
+// roles follows the role of this director in its events.
+type roles struct {
+	position   int       // in the events
+	role, stop api.Event // the newest role change, and the event Stopping
+}
+
+// progress keeps the commands that have finished from running again when a call is repeated for another command.
+type progress struct {
+	call
+	ended map[int]error
+}
+
+// A call is one run of a hook.
+type call struct {
+	hook  string
+	event api.Event
+	lacks string
+}
+
+// run runs the commands. life ends when the time for the last ones is up.
+func (r *roleRunner) run(ctx, recording, life context.Context, standing Standing) {
+	if h := r.cfg.Hooks; len(h.Active)+len(h.Standby)+len(h.Fault)+len(h.Stop) == 0 {
+		return
+	}
+	r.standing, r.position, r.record = standing, r.events.Former(), openRecord(r.cfg.DataDir, r.log)
+	r.follow(ctx, recording, life)
+	r.finish(life)
+}
+
+// follow runs the commands that become due until recording ends.
+func (r *roleRunner) follow(ctx, recording, life context.Context) {
+	brief, end := events.Outliving(recording, outdatedGrace)
+	defer end()
+	for failures := 0; recording.Err() == nil; {
+		added := r.events.Added()
+		var again <-chan time.Time
+		if c, due := r.next(ctx.Err() != nil); due {
+			limit := brief
+			if c.hook == onStandby {
+				limit = life
+			}
+			if r.perform(limit, c) {
+				failures = 0
+				continue
+			}
+			again = time.After(time.Second << min(failures, 2))
+			failures++
+		} else if r.followsFaults() {
+			again = time.After(poll)
+		}
+		select {
+		case <-recording.Done():
+		case <-added:
+		case <-again:
+		}
+	}
+}
+
+// finish runs the last commands. The host has no VIPs by now, whatever the last event says.
+func (r *roleRunner) finish(ctx context.Context) {
+	r.read(r.events)
+	calls := []call{{hook: onStop, event: r.stop}}
+	if r.cfg.Hooks.SkipStandby {
+		r.record.set(handled{}) // the next start is a change, even without a command for stop
+	} else if r.record.State != onStandby && r.record.State != onFault {
+		calls = []call{r.standby(), calls[0]}
+	}
+	patience := checkerPatience
+	for _, c := range calls {
+		for len(r.cfg.Hooks.Of(c.hook)) > 0 && !r.perform(ctx, c) {
+			if patience <= 0 || ctx.Err() != nil {
+				r.log.Error("the agent stops although a hook has not run; keep the checker running until the agent has stopped", "hook", c.hook)
+				break
+			}
+			time.Sleep(time.Second)
+			patience -= time.Second
+		}
+	}
+}
+
+// read reads the new events.
+func (r *roles) read(log *events.Log) {
+	var list []api.Event
+	list, r.position = log.Since(r.position)
+	for _, e := range list {
+		switch e.Kind {
+		case events.Started, events.Active, events.Standby:
+			r.role = e
+		case events.Stopping:
+			r.stop = e
+		}
+	}
+}
+
+// followsFaults reports whether the commands can tell a fault from standby.
+func (r *roleRunner) followsFaults() bool {
+	return r.cfg.Hooks.SkipStandby || len(r.cfg.Hooks.Fault)+len(r.cfg.Hooks.KeepalivedArguments) > 0
+}
+
+func (r *roleRunner) standby() call {
+	c := call{hook: onStandby, event: r.role}
+	if r.followsFaults() {
+		c.lacks, _ = r.standing()
+	}
+	return c
+}
+
+// next returns the call that brings the commands closer to the state of this director.
+func (r *roleRunner) next(stopping bool) (c call, due bool) {
+	r.read(r.events)
+	told := r.record.handled
+	switch r.role.Kind {
+	case "":
+		return call{}, false
+	case events.Active:
+		return call{hook: onActive, event: r.role}, told.Event != r.role.ID && !stopping
+	}
+	c = r.standby()
+	skip, undone := r.cfg.Hooks.SkipStandby, told.State == onStandby || told.State == onFault
+	switch {
+	case !undone && (!skip || !stopping && c.lacks == ""):
+		return c, true
+	case stopping: // nothing tracks the faults any more
+		return c, false
+	case c.lacks == "":
+		c.event.Cause = "the fault has ended"
+		return c, told.Faulty
+	}
+	c.event.Cause = c.lacks
+	if len(r.cfg.Hooks.Fault) == 0 && len(r.cfg.Hooks.KeepalivedArguments) > 0 {
+		return c, !told.Faulty
+	}
+	c.hook = onFault
+	return c, told.State != onFault
+}
+
+// perform runs the commands of a hook. It returns false if one was interrupted, or has not started.
+func (r *roleRunner) perform(ctx context.Context, c call) bool {
+	var begun handled // what holds if a command is interrupted
+	if c.hook == onFault {
+		begun = handled{Event: c.event.ID, State: onStandby, Faulty: true}
+	}
+	r.record.set(begun)
+	if p := r.partial; p.hook != c.hook || p.event.ID != c.event.ID || (p.lacks == "") != (c.lacks == "") {
+		r.partial = progress{c, map[int]error{}}
+	}
+	var failure error
+	commands := r.cfg.Hooks.Of(c.hook)
+	for i, command := range commands {
+		err, ended := r.partial.ended[i]
+		if !ended {
+			began := time.Now()
+			err = r.execute(ctx, command, r.arguments(c), "IPVS_HA_STATE="+c.hook, "IPVS_HA_EVENT="+c.event.ID, "IPVS_HA_CAUSE="+c.event.Cause)
+			if err == nil {
+				r.log.Info("ran the role change command", "state", c.hook, "event", c.event.ID, "took", time.Since(began).Round(time.Millisecond))
+			}
+			if !unfinished(err) {
+				r.partial.ended[i] = err
+			}
+		}
+		if failure == nil && err != nil {
+			if failure = err; len(commands) > 1 {
+				failure = fmt.Errorf("command %d, %s: %w", i+1, command[0], err)
+			}
+		}
+	}
+	r.note(c.hook, failure)
+	if len(r.partial.ended) < len(commands) {
+		return false
+	}
+	r.partial = progress{}
+	r.record.set(handled{Event: c.event.ID, State: c.hook, Faulty: c.lacks != ""})
+	return true
+}
+
+// note reports the outcome of a hook.
+func (r *roleRunner) note(hook string, err error) {
+	if err == nil {
+		if hook != onFault || r.failed != onStandby { // both belong to one state
+			r.fault.Store(nil)
+		}
+		return
+	}
+	r.failed = hook
+	r.fault.set(r.log, fmt.Sprintf("hooks.%s: %v", hook, err))
+}
+
+// arguments returns the additional arguments of a command, as keepalived passes them.
+func (r *roleRunner) arguments(c call) []string {
+	if len(r.cfg.Hooks.KeepalivedArguments) == 0 {
+		return nil
+	}
+	state := "BACKUP"
+	switch {
+	case c.hook == onActive:
+		state = "MASTER"
+	case c.hook == onStop:
+		state = "STOP"
+	case c.lacks != "":
+		state = "FAULT"
+	}
+	_, preference := r.standing()
+	return append(slices.Clone(r.cfg.Hooks.KeepalivedArguments), state, strconv.Itoa(preference))
+}
