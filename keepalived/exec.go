@@ -1,82 +1,106 @@
 package keepalived
 
 import (
+	"fmt"
+	"net/netip"
 	"path"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-const defaultRetryAfter = time.Second
-
-// execSetting reads a setting of MISC_CHECK.
-func (c checks) execSetting(p *probe, s *statement) bool {
-	switch s.keyword() {
-	case "misc_path":
-		args, rest := s.command()
-		if len(rest) > 0 {
-			c.notes.add(Ignored, s.line, "misc_path", "keepalived runs the command without arguments, because the line has no quotes around the whole command")
+// miscCheck reads MISC_CHECK. It returns nothing if keepalived ignores the check.
+func (c checks) miscCheck(check *statement, p probe) []probe {
+	p.retries = 0
+	c.connections(&p, check)
+	for _, s := range check.all("misc_path") {
+		var rest []string
+		if p.command, rest = s.command(); len(rest) > 0 {
+			c.notes.add(Ignored, s.line, "misc_path", "keepalived does not pass %q to the command, because it is not inside the quotes around the command", strings.Join(rest, " "))
 		}
-		p.Exec.Args = args
-	case "misc_timeout":
-		if d, ok := c.seconds(s); ok {
-			p.timings.timeout = &d
-		}
-	case "misc_dynamic":
-		c.notes.add(Todo, s.line, "misc_dynamic", "let the script print weight=N%% as its first line, and exit with status 0 instead of N+2; N is a percentage of the weight in the table")
-	case "user":
-		c.notes.add(Differs, s.line, "user", "all commands of checks run as one user")
-	default:
-		return false
+		p.at = s.line
 	}
-	return true
+	if len(p.command) == 0 {
+		c.notes.add(Ignored, check.line, "MISC_CHECK", "keepalived ignores this check, because it has no command")
+		markAll(check)
+		return nil
+	}
+	for _, s := range check.all("misc_timeout") {
+		if n, ok := c.number(s, 0, 4294, false); ok && n > 0 {
+			p.timings.timeout = new(time.Duration(n) * time.Second)
+		}
+	}
+	for _, s := range check.all("misc_dynamic") {
+		p.dynamic = true
+		c.notes.add(Lost, s.line, "misc_dynamic", "the exit status still sets the weight, in steps of 1%% of the weight in the table, but never above it; give the server the highest weight that the script reports")
+	}
+	for _, s := range check.all("user") {
+		c.notes.add(Differs, s.line, "user", "the command runs as the checker's user, not as %s", s.rest())
+	}
+	return []probe{p}
 }
 
-// completeExec names the command of a MISC_CHECK, which the agents' configuration defines. It returns
-// false if there is no command.
-func (c checks) completeExec(r *server, s *statement, p *probe) bool {
-	args := p.Exec.Args
-	if len(args) == 0 {
-		c.notes.add(Ignored, s.line, "MISC_CHECK", "keepalived ignores this check, because it has no command")
-		return false
+// ownCommands is the number of commands with their arguments in the agents' configurations. Further ones
+// share a command for each program, and have their arguments in the table, where more people can read them.
+const ownCommands = maxNamed * 3 / 4
+
+// exec returns the check that runs the command of p for d, and defines the command. It returns nil if
+// there can be none.
+func (c checks) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
+	l, check := &c.local, &ipvs.ExecCheck{}
+	yaml, ok := commandOf(commandFor(p, d))
+	if l.commands[yaml] == "" && len(l.commands) >= ownCommands && !p.dynamic {
+		yaml, ok = commandOf(p.command[:1])
+		check.Args = p.command[1:]
 	}
-	p.Exec.Args = nil
-	args, shared := withVariables(args, r)
-	text := strings.Join(args, "\x00")
-	name := c.commands[text]
-	if name == "" {
-		base := commandName(args, shared)
-		name = base
-		for n := 2; c.commandNames[name]; n++ {
-			name = base + "-" + strconv.Itoa(n)
+	if l.commands[yaml] == "" {
+		if !ok || len(l.commands) == maxNamed {
+			c.notes.add(Lost, p.at, "MISC_CHECK", "the check is left out, and its server counts as up, because the command is too long, or because an agent has at most %d commands", maxNamed)
+			return nil
 		}
-		c.commands[text], c.commandNames[name] = name, true
-		c.notes.addYAML(Todo, s.line, "MISC_CHECK", commandYAML(name, args), "the table only names the command %s; define the command on each director. Its environment has only PATH, and the real server in IPVS_HA_ADDRESS and IPVS_HA_PORT", name)
+		if l.commands == nil {
+			l.commands = map[string]string{}
+			agents(c).noteChecker(p.at)
+		}
+		l.commands[yaml] = l.commandNames.next(commandName(p.command[0]))
 	}
-	p.Exec.Run, p.name = name, name
-	return true
+	//NOTECOMMAND
+	check.Run = l.commands[yaml]
+	return check
 }
 
-// withVariables replaces the address and port of r in args by variables, so that all real servers
-// share one command. The variables need a shell.
-func withVariables(args []string, r *server) ([]string, bool) {
-	shared := false
+// commandFor returns the command of p for d. Where it can, it takes the server from the environment, so
+// that the servers share one command; that needs a shell.
+func commandFor(p probe, d ipvs.Destination) []string {
+	script, shared := withVariables(p.command, d.Addr)
+	switch {
+	case p.dynamic: // a status from 2 is the weight plus 2
+		return []string{"/bin/sh", "-c", fmt.Sprintf(
+			`(exec %s) >/dev/null 2>&1; s=$?; [ $s -lt 2 ] && exit $s; p=$(((s - 2) * 100 / %d)); echo weight=$((p > 100 ? 100 : s > 2 && p < 1 ? 1 : p))%%`,
+			script, max(d.Weight, 1))}
+	case shared:
+		return []string{"/bin/sh", "-c", "exec " + script}
+	}
+	return p.command
+}
+
+// withVariables returns args as a line for sh, with variables for the server if args have its address.
+func withVariables(args []string, server netip.AddrPort) (script string, shared bool) {
 	words := make([]string, len(args))
 	for i, arg := range args {
 		words[i] = shellQuote(arg)
-		if i > 0 && arg == r.addr.Addr().String() {
+		if i > 0 && arg == server.Addr().String() {
 			words[i], shared = `"$IPVS_HA_ADDRESS"`, true
 		}
 	}
-	if !shared {
-		return args, false
-	}
 	for i, arg := range args {
-		if i > 0 && r.addr.Port() != 0 && arg == strconv.Itoa(int(r.addr.Port())) {
+		if shared && i > 0 && server.Port() != 0 && arg == strconv.Itoa(int(server.Port())) {
 			words[i] = `"$IPVS_HA_PORT"`
 		}
 	}
-	return []string{"/bin/sh", "-c", "exec " + strings.Join(words, " ")}, true
+	return strings.Join(words, " "), shared
 }
 
 func shellQuote(arg string) string {
@@ -87,11 +111,7 @@ func shellQuote(arg string) string {
 }
 
 // commandName returns a name for a command, from the file name of its program.
-func commandName(args []string, shell bool) string {
-	program := args[0]
-	if shell {
-		program, _, _ = strings.Cut(strings.TrimPrefix(args[2], "exec "), " ")
-	}
+func commandName(program string) string {
 	name := strings.ToLower(path.Base(program))
 	name = strings.TrimSuffix(name, path.Ext(name))
 	name = strings.Trim(strings.Map(func(r rune) rune {
@@ -104,9 +124,4 @@ func commandName(args []string, shell bool) string {
 		return "command"
 	}
 	return name
-}
-
-// commandYAML returns the part of the agent's configuration that defines a command of exec checks.
-func commandYAML(name string, args []string) string {
-	return "commands: {" + name + ": " + yamlList(args) + "}"
 }

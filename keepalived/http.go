@@ -2,76 +2,93 @@ package keepalived
 
 import (
 	"cmp"
+	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // httpCheck reads HTTP_GET or SSL_GET. Each url becomes a check of its own.
-func (c checks) httpCheck(r *server, s *statement, p probe) {
-	p.name, p.after = "http", 3*defaultRetryAfter
-	var tls *ipvs.TLSCheck
-	if s.keyword() == "SSL_GET" {
-		p.name, tls = "https", &ipvs.TLSCheck{}
-	}
-	sni := false
-	for _, inner := range s.body {
-		inner.done = true
-		switch inner.keyword() {
-		case "nb_get_retry":
-			if n, ok := c.number(inner, 0, 1<<31, false); ok {
-				p.timings.retries = &n
-			}
-		case "enable_sni":
-			sni, _ = c.boolean(inner)
-		case "sni_name":
-			sni = true
-			if tls != nil {
-				tls.ServerName = inner.arg(1)
-			}
-		case "url", "http_protocol", "fast_recovery", "tls_compliant":
-			// urls need the other settings; the rest has no effect on the result
+func (c checks) httpCheck(check *statement, p probe) (list []probe) {
+	p.name, p.after = "http", 3*time.Second
+	c.connections(&p, check)
+	name := ""
+	for _, s := range check.all("enable_sni", "sni_name") {
+		switch {
+		case check.keyword() != "SSL_GET":
+			c.ignore(s, "HTTP_GET uses no TLS")
+		case s.keyword() == "sni_name":
+			p.sni, name = true, cmp.Or(s.arg(1), name)
 		default:
-			inner.done = c.connection(&p, inner)
+			if value, ok := c.boolean(s); ok {
+				p.sni = value
+			}
 		}
 	}
-	urls := s.all("url")
-	if len(urls) == 0 {
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this check, because it has no url")
-	}
-	for _, u := range urls {
+	for _, u := range check.all("url") {
 		one := p
 		one.at = u.line
-		one.HTTP = c.url(u)
-		if one.HTTP == nil {
+		if one.HTTP = c.url(u); one.HTTP == nil {
 			continue
 		}
-		if tls != nil {
-			own := *tls
-			if sni && own.ServerName == "" {
-				own.ServerName = cmp.Or(one.HTTP.Host, p.timings.host, r.timings.host)
+		if check.keyword() == "SSL_GET" {
+			one.name, one.HTTP.TLS = "https", &ipvs.TLSCheck{Cert: c.clientCertificate()}
+			if p.sni {
+				one.HTTP.TLS.ServerName = name
 			}
-			one.HTTP.TLS = &own
 		}
-		r.probes = append(r.probes, one)
+		list = append(list, one)
 	}
+	if len(list) == 0 {
+		c.notes.add(Ignored, check.line, check.keyword(), "keepalived ignores this check, because it has no url")
+		markAll(check)
+	}
+	return list
+}
+
+// withHost returns the HTTP check of p with its inherited names: host is the nearest virtualhost, and outer
+// that of the virtual server. For SNI, keepalived passes over that of the real server.
+func (c checks) withHost(p probe, host, outer string) *ipvs.HTTPCheck {
+	h := *p.HTTP
+	h.Host = cmp.Or(h.Host, host)
+	if h.TLS == nil {
+		return &h
+	}
+	h.TLS = new(*h.TLS)
+	if p.sni {
+		h.TLS.ServerName = cmp.Or(h.TLS.ServerName, p.HTTP.Host, p.timings.host, outer)
+	}
+	if name, _, err := net.SplitHostPort(h.TLS.ServerName); err == nil {
+		h.TLS.ServerName = name
+	}
+	if h.TLS.ServerName == "" && h.Host != "" {
+		c.notes.add(Differs, p.at, "SSL_GET", "keepalived sends no server name (SNI); here the check sends the virtualhost")
+	}
+	return &h
 }
 
 // url reads the url block of a check. It returns nil if keepalived ignores the block.
 func (c checks) url(u *statement) *ipvs.HTTPCheck {
 	h := &ipvs.HTTPCheck{}
-	pattern, options, negative := "", "", false
+	pattern, negative := "", false
+	var options []string
 	for _, s := range u.body {
 		s.done = true
 		switch s.keyword() {
 		case "path":
 			h.Path = s.arg(1)
 		case "virtualhost":
-			h.Host = s.arg(1)
+			h.Host = cmp.Or(s.arg(1), h.Host)
 		case "digest":
-			h.MD5 = c.digest(s)
+			if h.MD5 != "" {
+				c.ignore(s, "the first digest counts")
+			} else {
+				h.MD5 = c.digest(s)
+			}
 		case "status_code":
 			h.Status = c.statusCodes(s, h.Status)
 		case "regex":
@@ -81,29 +98,34 @@ func (c checks) url(u *statement) *ipvs.HTTPCheck {
 				c.notes.add(Ignored, s.line, "regex", "keepalived ignores this line, because it needs one word or quoted text")
 			}
 		case "regex_options":
-			options = c.regexOptions(s)
+			options = append(options, s.args()...)
 		case "regex_no_match":
 			negative = true
-		case "regex_stack", "tls_compliant": // tuning
+		case "regex_stack": // tunes PCRE
+			markAll(s)
+			c.drop(s)
 		default:
 			s.done = false
 		}
 	}
 	if h.Path == "" {
 		c.notes.add(Ignored, u.line, "url", "keepalived ignores this url, because it has no path")
+		markAll(u)
 		return nil
 	}
 	if !strings.HasPrefix(h.Path, "/") {
 		c.notes.add(Differs, u.line, "path", "%q does not begin with /; the import adds it", h.Path)
 		h.Path = "/" + h.Path
 	}
-	if pattern != "" {
-		pattern = options + pattern
-		if negative {
-			h.NotBody = pattern
-		} else {
-			h.Body = pattern
+	switch {
+	case pattern == "":
+		for _, s := range u.all("regex_options", "regex_no_match", "regex_min_offset", "regex_max_offset") {
+			c.ignore(s, "the url has no regex")
 		}
+	case negative:
+		h.NotBody = c.regex(u, pattern, options)
+	default:
+		h.Body = c.regex(u, pattern, options)
 	}
 	return h
 }
@@ -140,18 +162,34 @@ func (c checks) statusCodes(s *statement, list []ipvs.StatusRange) []ipvs.Status
 	return joined
 }
 
-// regexOptions returns the options in Go syntax, such as "(?is)".
-func (c checks) regexOptions(s *statement) string {
+// regexFlags are keepalived's options as flags of RE2. Those without a flag do not change what RE2 matches.
+var regexFlags = map[string]string{
+	"caseless": "i", "multiline": "m", "dotall": "s", "ungreedy": "U",
+	"dollar_endonly": "", "utf": "", "never_ucp": "", "no_auto_capture": "", "no_auto_possess": "", "no_dotstar_anchor": "", "no_start_optimize": "",
+}
+
+// endsWithDollar matches a pattern whose last character is an anchor.
+var endsWithDollar = regexp.MustCompile(`(^|[^\\])(\\\\)*\$$`)
+
+// regex returns the pattern of the url u in the syntax of RE2, or "" if it has no equivalent.
+func (c checks) regex(u *statement, pattern string, options []string) string {
 	flags := ""
-	for _, word := range s.args() {
-		flag := map[string]string{"caseless": "i", "multiline": "m", "dotall": "s", "ungreedy": "U"}[word]
-		if flag == "" {
-			c.notes.add(Lost, s.line, "regex_options", "%s has no equivalent; check that the regular expression still matches", word)
+	for _, word := range options {
+		flag, known := regexFlags[word]
+		if !known {
+			c.notes.add(Lost, u.line, "regex_options", "%s has no equivalent; check that the regular expression still matches", word)
 		}
 		flags += flag
 	}
-	if flags == "" {
+	if _, err := regexp.Compile(pattern); err != nil {
+		c.notes.add(Lost, u.line, "regex", "the body is not compared with %q, because RE2 cannot read it: %v", pattern, err)
 		return ""
 	}
-	return "(?" + flags + ")"
+	if endsWithDollar.MatchString(pattern) && !slices.Contains(options, "multiline") && !slices.Contains(options, "dollar_endonly") {
+		pattern = strings.TrimSuffix(pattern, "$") + `\n?$` // PCRE also matches before a last line break
+	}
+	if flags != "" {
+		return "(?" + flags + ")" + pattern
+	}
+	return pattern
 }

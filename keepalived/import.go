@@ -8,6 +8,7 @@ package keepalived
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -35,10 +36,7 @@ func Read(data []byte, name string, o Options) (*Import, error) {
 		groupEntries: map[*statement][]ipvs.ServiceKey{},
 		index:        map[ipvs.ServiceKey]int{},
 		places:       map[ipvs.ServiceKey]line{},
-		checkNames:   map[string]string{},
-		usedNames:    map[string]bool{},
-		commands:     map[string]string{},
-		commandNames: map[string]bool{},
+		merged:       map[ipvs.ServiceKey]map[netip.AddrPort]bool{},
 		networks:     map[string]string{},
 	}
 	r := &reader{files: o.Files, id: o.ID, notes: c.notes, defined: standard(o.ID)}
@@ -100,13 +98,12 @@ type converter struct {
 	groupEntries map[*statement][]ipvs.ServiceKey
 	added        int // destinations, with duplicates
 
-	index        map[ipvs.ServiceKey]int  // in doc.Services
-	places       map[ipvs.ServiceKey]line // of the services
-	checkNames   map[string]string        // names of definitions by their JSON form
-	usedNames    map[string]bool          // of definitions
-	commands     map[string]string        // names of commands of exec checks by their arguments
-	commandNames map[string]bool
-	networks     map[string]string // interfaces by network
+	index    map[ipvs.ServiceKey]int                     // in doc.Services
+	places   map[ipvs.ServiceKey]line                    // of the services
+	merged   map[ipvs.ServiceKey]map[netip.AddrPort]bool // destinations of services with several definitions
+	defined  definedChecks
+	local    localChecks
+	networks map[string]string // interfaces by network
 
 	serviceCommands string // of quorum_up, notify_down and the like, as text
 
@@ -137,9 +134,18 @@ func (c *converter) virtualServers(root *statement) {
 			c.groups[group.arg(1)] = group
 		}
 	}
+	for _, block := range root.all("SSL") {
+		if old := c.local.ssl; old != nil {
+			c.ignore(old, "the last SSL block counts")
+		}
+		c.local.ssl = block
+	}
+	var first line
 	for _, s := range root.all("virtual_server") {
+		first = cmp.Or(first, s.line)
 		c.virtualServer(s)
 	}
+	checks{c}.finishLocalChecks(first)
 }
 
 // finish removes what a table cannot contain, so that the document is valid.

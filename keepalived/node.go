@@ -47,7 +47,7 @@ func (c agents) nodes() []Node {
 		if i == 0 && len(c.ids) == 0 {
 			title += ", the host of this keepalived.conf"
 		}
-		list = append(list, Node{title, c.cluster(address, addresses, size) + c.director()})
+		list = append(list, Node{title, c.cluster(address, addresses, size) + c.director() + checks(c).localYAML(address)})
 	}
 	if witness {
 		list = append(list, Node{"witness, on a third machine", "role: witness\n" + c.cluster("ADDRESS-OF-THE-WITNESS", addresses, size)})

@@ -73,12 +73,12 @@ func (c *converter) realServer(v *virtual, s *statement) {
 			return
 		}
 	}
-	if slices.ContainsFunc(v.servers, func(o *server) bool { return o.addr == addr }) {
+	if v.written[addr] {
 		c.notes.add(Ignored, s.line, "real_server", "%s is in this virtual server twice; the first one counts", s.rest())
 		markAll(s)
 		return
 	}
-	v.servers = append(v.servers, r)
+	v.servers, v.written[addr] = append(v.servers, r), true
 }
 
 // serverSetting reads a statement of a real_server. It returns false if nothing here depends on it.
@@ -124,16 +124,18 @@ func (c *converter) sorryServer(v *virtual, s *statement) *server {
 
 // addDestinations adds the destinations and checks of v to s.
 func (c *converter) addDestinations(v *virtual, s *ipvs.Service) {
-	drains := 0
+	drains, added := 0, make(map[netip.AddrPort]bool, len(v.servers))
+	s.Destinations = make([]ipvs.Destination, 0, len(v.servers))
 	for _, r := range v.servers {
 		d, ok := c.destination(v, r, s.Key)
 		if !ok {
 			continue
 		}
-		if slices.ContainsFunc(s.Destinations, func(o ipvs.Destination) bool { return o.Addr == d.Addr }) {
+		if added[d.Addr] {
 			c.notes.add(Ignored, r.line, "real_server", "%s is in this virtual server twice, because %s keeps the port; the first one counts", d.Addr, d.Forward)
 			continue
 		}
+		added[d.Addr] = true
 		if r.inhibits(v) {
 			drains++
 		}

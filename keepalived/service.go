@@ -25,13 +25,14 @@ type virtual struct {
 	weight   int64
 	inhibit  bool
 	servers  []*server
+	written  map[netip.AddrPort]bool // addresses of servers
 	sorry    *server
 }
 
 // virtualServer converts a virtual_server.
 func (c *converter) virtualServer(s *statement) {
 	s.done = true
-	v := &virtual{statement: s, weight: 1}
+	v := &virtual{statement: s, weight: 1, written: map[netip.AddrPort]bool{}}
 	if !c.addresses(v) {
 		markAll(s)
 		return
@@ -44,6 +45,7 @@ func (c *converter) virtualServer(s *statement) {
 	}
 	if len(v.servers) == 0 {
 		c.notes.add(Ignored, s.line, "virtual_server", "%s has no real server, so keepalived leaves it out", s.rest())
+		markAll(s)
 		return
 	}
 	c.complete(v)
@@ -58,6 +60,9 @@ func (c *converter) virtualServer(s *statement) {
 		c.notes.add(Differs, s.line, "virtual_server", "this is an example in the default keepalived.conf; delete it if you do not use it")
 	}
 }
+
+// schedulers are those that keepalived knows, in lower case only.
+var schedulers = strings.Fields("rr wrr lc wlc lblc lblcr sh mh dh fo ovf sed nq twos")
 
 // sampleServices are in the keepalived.conf that keepalived installs.
 var sampleServices = []string{"192.168.200.100 443", "10.10.10.2 1358", "10.10.10.3 1358"}
@@ -103,7 +108,7 @@ func (c *converter) addresses(v *virtual) bool {
 func (c *converter) setting(v *virtual, s *statement) bool {
 	switch s.keyword() {
 	case "lb_algo", "lvs_sched":
-		if err := ipvs.CheckScheduler(s.arg(1)); err != nil {
+		if !slices.Contains(schedulers, s.arg(1)) {
 			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because there is no scheduler %q; the scheduler is %s",
 				s.arg(1), cmp.Or(v.service.Scheduler, ipvs.DefaultScheduler))
 			break
@@ -153,16 +158,18 @@ func (c *converter) setting(v *virtual, s *statement) bool {
 	case "inhibit_on_failure":
 		v.inhibit = true
 	case "snmp_name":
-		if ipvs.CheckText(s.arg(1), ipvs.MaxName) == nil {
-			v.service.Name = s.arg(1)
+		if err := ipvs.CheckText(s.arg(1), ipvs.MaxName); err != nil {
+			c.notes.add(Differs, s.line, "snmp_name", "the service gets no name: %v", err)
+			break
 		}
+		v.service.Name = s.arg(1)
 	case "real_server":
 		c.realServer(v, s)
 	case "sorry_server":
 		v.sorry = c.sorryServer(v, s)
 	case "sorry_server_lvs_method":
 		if v.sorry == nil {
-			c.notes.add(Ignored, s.line, s.keyword(), "there is no sorry_server before it")
+			c.ignore(s, "there is no sorry_server before it")
 			break
 		}
 		v.sorry.forward = c.forwarding(s, v.sorry.forward)
@@ -227,6 +234,9 @@ func (c *converter) persistence(v *virtual, s *statement) {
 			p.Prefix = uint8(n)
 		}
 		p.Timeout = cmp.Or(p.Timeout, defaultPersistence)
+		if v.arg(1) == "fwmark" {
+			v.family = cmp.Or(family, ipvs.IPv6)
+		}
 	}
 }
 
@@ -257,7 +267,13 @@ func (c *converter) complete(v *virtual) {
 			s.Persistence.Timeout = defaultPersistence
 		}
 	}
+	if marked && v.protocol != 0 {
+		c.notes.add(Ignored, v.line, "protocol", "keepalived ignores %s, because a firewall mark stands for all protocols", v.protocol)
+	}
 	if s.Persistence.Timeout == 0 {
+		if engine := s.Persistence.Engine; engine != "" {
+			c.notes.add(Ignored, v.line, "persistence_engine", "%s has no effect without persistence_timeout", engine)
+		}
 		s.Persistence = ipvs.Persistence{}
 	}
 	if v.forward == nil {
@@ -297,6 +313,7 @@ func (c *converter) completeQuorum(v *virtual) {
 		h.Quorum = int32(sum)
 	}
 	if h.Hysteresis >= max(h.Quorum, 1) {
+		c.notes.add(Ignored, v.line, "hysteresis", "%d is not below the quorum, so keepalived takes %d", h.Hysteresis, max(h.Quorum, 1)-1)
 		h.Hysteresis = max(h.Quorum, 1) - 1
 	}
 	if h.Quorum == 1 {
@@ -329,9 +346,22 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 	}
 	first := &c.doc.Services[at]
 	c.notes.add(Ignored, v.line, "virtual_server", "%s is already defined in line %d; keepalived adds these real servers to that definition, and ignores the settings here", k, c.places[k].number)
+	known := c.merged[k]
+	if known == nil {
+		known = map[netip.AddrPort]bool{}
+		for _, d := range first.Destinations {
+			known[d.Addr] = true
+		}
+		c.merged[k] = known
+	}
 	for _, d := range s.Destinations {
-		known := slices.ContainsFunc(first.Destinations, func(o ipvs.Destination) bool { return o.Addr == d.Addr })
-		if !known && len(first.Destinations) < ipvs.MaxServiceDestinations {
+		switch {
+		case known[d.Addr]:
+		case len(first.Destinations) == ipvs.MaxServiceDestinations:
+			c.notes.add(Lost, v.line, "real_server", "real servers of %s are left out, because a service has at most %d", k, ipvs.MaxServiceDestinations)
+			return
+		default:
+			known[d.Addr] = true
 			if d.Checks == "" && first.Checks != s.Checks {
 				d.Checks = s.Checks
 				if d.Checks == "" {

@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"cmp"
 	"time"
 )
 
@@ -48,18 +49,27 @@ func (t *timings) read(c *converter, s *statement) bool {
 		to = &t.timeout
 	case "delay_before_retry":
 		to = &t.retryAfter
-	case "retry":
-		if n, ok := c.number(s, 0, 1<<31, false); ok {
+	case "retry", "nb_get_retry":
+		low, outer := int64(0), s.in == "virtual_server" || s.in == "real_server"
+		if outer {
+			low = 1
+		}
+		if n, ok := c.number(s, low, 1<<32-1, outer); ok {
 			t.retries = &n
 		}
 		return true
 	case "virtualhost":
-		t.host = s.arg(1)
+		if s.arg(1) == "" {
+			c.ignore(s, "the name is missing")
+		}
+		t.host = cmp.Or(s.arg(1), t.host)
 		return true
 	default:
 		return false
 	}
-	if d, ok := c.seconds(s); ok {
+	if d, ok := c.seconds(s); ok && d == 0 && to != &t.retryAfter {
+		c.ignore(s, "the time must be above 0")
+	} else if ok {
 		*to = &d
 	}
 	return true
