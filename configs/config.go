@@ -161,6 +161,15 @@ type Tracked struct {
 	Address netip.AddrPort // that Check probes; the port is 0 for ping
 
 	Primary bool // only a node on which the object passes may have the VIPs
+	Invert  bool // the object fails while its test passes; Check's rise and fall count the inverted results
+
+	// Match says how Process is compared: "" or "name" for the whole name. With "pattern" it is a regular
+	// expression for a part of the name, and with "command_line" for a part of the command line.
+	Match string
+
+	// If Counted, the number of processes, or the number in File, must be from Min to Max.
+	Counted  bool
+	Min, Max int32
 }
 
 // Reconcile says how the agent keeps the kernel equal to the table.

@@ -155,10 +155,16 @@ track:
   - {tcp: "127.0.0.1:80"}             # accepts connections
   - {http: "http://127.0.0.1/health", status: 200-299} # answers with this status
   - {file: /run/maintenance, absent: true} # does not exist; without absent: exists
+  - {file: /run/errors, min: 0, max: 9} # holds such a number; a missing file counts as 0
+  # match: name (the default), or a regular expression for a part of the name (pattern)
+  # or of the command line (command_line). min and max limit the number of processes.
+  - {process: "java .*app.jar", match: command_line, min: 2}
+  - {process: backup, invert: true}   # any form: fails while its test passes
   # The command exits with status 0. "ipvs-ha checker" runs it; restart it after a
   # change. All forms except interfaces may have these keys:
   # interval: time between two checks, 200ms to 1h. 1s; for files 250ms.
   # timeout:  of one probe, 10ms to 1m.
+  # retry_interval: between probes while failures are counted, 100ms to interval.
   # rise:     successes in a row that end a failure.
   # fall:     failures in a row that count as one. 1 for processes, units and files.
   - {exec: [/usr/local/bin/check-db, primary], interval: 1s, timeout: 1s, rise: 2, fall: 3}

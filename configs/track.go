@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -32,13 +34,13 @@ func (c *Config) tracked(i int) reader {
 			f.failAt(n, path, fmt.Sprintf("more than %d objects", maxTracked))
 			return
 		}
-		var t Tracked
+		t := Tracked{Min: math.MinInt32, Max: math.MaxInt32}
 		var status []ipvs.StatusRange
 		before := len(f.errs)
 		f.keys(n, path, []key{
 			{name: "interface", read: text(&t.Interface, checkInterface)},
 			{name: "gateway", read: t.gateway()},
-			{name: "process", read: text(&t.Process, checkProcess)},
+			{name: "process", read: text(&t.Process, func(string) error { return nil })}, // see checkProcess
 			{name: "unit", read: text(&t.Unit, checkUnit)},
 			{name: "tcp", read: t.tcp()},
 			{name: "http", read: text(new(string), t.http)},
@@ -46,9 +48,14 @@ func (c *Config) tracked(i int) reader {
 			{name: "file", read: text(&t.File, checkPath)},
 			{name: "absent", read: boolean(&t.Absent)},
 			{name: "primary", read: boolean(&t.Primary)},
+			{name: "invert", read: boolean(&t.Invert)},
+			{name: "match", read: text(&t.Match, checkMatch)},
+			{name: "min", read: number(&t.Min, math.MinInt32, math.MaxInt32)},
+			{name: "max", read: number(&t.Max, math.MinInt32, math.MaxInt32)},
 			{name: "status", read: statusRanges(&status)},
 			{name: "interval", read: unmarshal(&t.Check.Interval)},
 			{name: "timeout", read: unmarshal(&t.Check.Timeout)},
+			{name: "retry_interval", read: unmarshal(&t.Check.Retry)},
 			{name: "rise", read: number(&t.Check.Rise, 1, 100)},
 			{name: "fall", read: number(&t.Check.Fall, 1, 100)},
 		})
@@ -75,10 +82,36 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 		f.failAt(n, path, "want exactly one of "+strings.Join(trackForms, ", "))
 		return
 	}
-	for name, form := range map[string]string{"absent": "file", "status": "http"} {
-		if has(name) && forms[0] != form {
-			f.failf(joinPath(path, name), "is only for %s", form)
+	for _, key := range [][]string{
+		{"absent", "file"},
+		{"status", "http"},
+		{"match", "process"},
+		{"min", "process", "file"},
+		{"max", "process", "file"},
+		{"retry_interval", "gateway", "tcp", "http", "exec"},
+	} {
+		if has(key[0]) && !slices.Contains(key[1:], forms[0]) {
+			f.failf(joinPath(path, key[0]), "is only for %s", strings.Join(key[1:], ", "))
 		}
+	}
+	if forms[0] == "process" {
+		if err := checkProcess(t.Process, t.Match); err != nil {
+			f.failf(joinPath(path, "process"), "%v", err)
+		}
+		if !has("min") {
+			t.Min = min(1, max(t.Max, 0))
+		}
+	}
+	if t.Counted = has("min") || has("max"); !t.Counted {
+		t.Min, t.Max = 0, 0
+	}
+	switch {
+	case t.Min > t.Max:
+		f.failf(joinPath(path, "max"), "%d is less than min, %d", t.Max, t.Min)
+	case t.Counted && t.Absent:
+		f.failf(joinPath(path, "absent"), "cannot be combined with min or max, for which a missing file has the number 0")
+	case t.Invert && t.Primary:
+		f.failf(joinPath(path, "invert"), "cannot be combined with primary: true, because a node whose check is broken would count as the primary")
 	}
 	if t.Interface != "" {
 		for _, name := range []string{"interval", "timeout", "rise", "fall"} {
@@ -215,7 +248,21 @@ func statusRanges(to *[]ipvs.StatusRange) reader {
 // maxUnixName is the maximum length of process and unit names, in bytes.
 const maxUnixName = 255
 
-func checkProcess(s string) error {
+func checkMatch(s string) error {
+	if !slices.Contains([]string{"name", "pattern", "command_line"}, s) {
+		return fmt.Errorf("%q is not name, pattern or command_line", s)
+	}
+	return nil
+}
+
+func checkProcess(s, match string) error {
+	if match == "pattern" || match == "command_line" {
+		if s == "" || len(s) > maxUnixName {
+			return fmt.Errorf("want a regular expression of 1 to %d bytes", maxUnixName)
+		}
+		_, err := regexp.Compile(s)
+		return err
+	}
 	if s == "" || len(s) > maxUnixName || strings.Contains(s, "/") {
 		return fmt.Errorf("%q is not the name of a process; want one like haproxy, without its directory", s)
 	}

@@ -1,209 +1,307 @@
 package keepalived
 
 import (
+	"cmp"
 	"net/netip"
 	"net/url"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// recognize returns the entry of "track" that replaces a command, such as "process: haproxy" for
-// killall -0 haproxy. It returns "" for other commands.
-func recognize(args []string) string {
-	program := path.Base(args[0])
-	if (program == "sh" || program == "bash") && len(args) == 3 && args[1] == "-c" && !strings.ContainsAny(args[2], "|;&$`()<>\n") {
-		if inner := shellWords(args[2], true); len(inner) > 0 {
-			return recognize(inner)
-		}
-		return ""
+// A builtin is an entry of "track" that tests the same as a command. The zero value is none.
+type builtin struct {
+	keys   string        // such as "process: haproxy"
+	invert bool          // the command succeeds when the test fails
+	probed bool          // it uses the network
+	limit  time.Duration // after which the command gives up; 0 = never
+	pings  int           // the command fails if it loses this many, one each second
+	file   string        // that it tests
+}
+
+// recognize returns the replacement of a command, if every word of the command is understood.
+func recognize(args []string) builtin {
+	directory, program := path.Split(args[0])
+	if opensFile(args) {
+		return recognizeDevTCP(strings.Join(args, " "))
 	}
-	if (program == "bash" || program == "sh") && len(args) == 3 && args[1] == "-c" {
-		return recognizeDevTCP(args[2])
+	if !slices.Contains([]string{"", "/bin/", "/sbin/", "/usr/bin/", "/usr/sbin/"}, directory) {
+		return builtin{} // the administrator's own program may do anything
 	}
-	words, flags := operands(args[1:])
-	switch program {
-	case "killall", "pkill":
-		if slices.Contains(flags, "-0") && len(words) == 1 && !slices.Contains(flags, "-f") {
-			return processOf(words[0])
+	switch args = args[1:]; program {
+	case "sh", "bash":
+		if len(args) == 2 && args[0] == "-c" {
+			return recognizeShell(program, args[1])
 		}
-	case "pidof", "pgrep":
-		if len(words) == 1 && !slices.Contains(flags, "-f") {
-			return processOf(words[0])
+	case "killall":
+		if o, ok := parseOptions(args, "-0 -q --quiet", "-s --signal"); ok && len(o.operands) == 1 && o.signalZero() {
+			return processNamed(o.operands[0])
+		}
+	case "pidof":
+		if o, ok := parseOptions(args, "-s -q -x", ""); ok && len(o.operands) == 1 {
+			return processNamed(o.operands[0])
+		}
+	case "pgrep":
+		if o, ok := parseOptions(args, "-f --full -x --exact -a --list-full -l --list-name -c --count -n --newest -o --oldest", ""); ok {
+			return recognizePgrep(o)
+		}
+	case "pkill":
+		if o, ok := parseOptions(args, "-0 -f --full -x --exact", "--signal"); ok && o.signalZero() {
+			return recognizePgrep(o)
 		}
 	case "systemctl":
-		if len(words) == 2 && (words[0] == "is-active" || words[0] == "status") {
-			return unitOf(words[1])
+		if o, ok := parseOptions(args, "-q --quiet --no-pager", ""); ok && len(o.operands) == 2 && (o.operands[0] == "is-active" || o.operands[0] == "status") {
+			return unitNamed(o.operands[1])
 		}
 	case "service":
-		if len(words) == 2 && words[1] == "status" {
-			return unitOf(words[0])
+		if len(args) == 2 && args[1] == "status" {
+			return unitNamed(args[0])
 		}
 	case "ping", "ping6":
-		if a, err := netip.ParseAddr(last(words)); err == nil && ipvs.CheckUnicast(a) == nil {
-			return "gateway: " + yamlText(a.String())
-		}
+		return recognizePing(args)
 	case "nc", "ncat", "netcat":
-		if len(words) >= 2 && slices.ContainsFunc(flags, func(f string) bool { return strings.Contains(f, "z") }) && !slices.ContainsFunc(flags, func(f string) bool { return strings.Contains(f, "u") }) {
-			return tcpOf(words[len(words)-2], last(words))
+		if o, ok := parseOptions(args, "-z -v -n", "-w"); ok && o.has("-z") && len(o.operands) == 2 {
+			return o.limited(port(o.operands[0], o.operands[1]), "-w")
 		}
-	case "curl", "wget":
-		return recognizeHTTP(args)
-	case "test", "[", "!":
+	case "curl":
+		return recognizeCurl(args)
+	case "test":
 		return recognizeTest(args)
-	}
-	return ""
-}
-
-// operands separates the flags from the other words, and drops the values of common flags.
-func operands(args []string) (words, flags []string) {
-	for i := 0; i < len(args); i++ {
-		switch arg := args[i]; {
-		case !strings.HasPrefix(arg, "-") || arg == "-":
-			words = append(words, arg)
-		case arg == "-w" || arg == "-W" || arg == "-c" || arg == "-i" || arg == "-I":
-			if i+1 < len(args) {
-				i++
-			}
-			flags = append(flags, arg)
-		default:
-			flags = append(flags, arg)
+	case "[":
+		if n := len(args) - 1; n >= 0 && args[n] == "]" {
+			return recognizeTest(args[:n])
 		}
 	}
-	return words, flags
+	return builtin{}
 }
 
-func last(words []string) string {
-	if len(words) == 0 {
-		return ""
-	}
-	return words[len(words)-1]
+// options are the arguments of a command.
+type options struct {
+	values   map[string]string // by flag; "" for a flag without a value
+	operands []string
 }
 
-func processOf(name string) string {
-	if name = path.Base(name); strings.ContainsAny(name, "*?[]^$\\ /") || name == "." {
-		return ""
+// parseOptions reads arguments as getopt does. plain and valued list the flags without and with a value.
+// ok is false if there is another flag, or one is repeated.
+func parseOptions(args []string, plain, valued string) (o options, ok bool) {
+	o.values = map[string]string{}
+	for args = slices.Clone(args); len(args) > 0; {
+		arg := args[0]
+		args = args[1:]
+		if len(arg) < 2 || arg[0] != '-' {
+			o.operands = append(o.operands, arg)
+			continue
+		}
+		flag, value, attached := arg[:2], arg[2:], len(arg) > 2
+		if flag == "--" {
+			flag, value, attached = strings.Cut(arg, "=")
+		}
+		takesValue := slices.Contains(strings.Fields(valued), flag)
+		switch {
+		case o.has(flag):
+			return o, false
+		case takesValue && attached:
+		case takesValue && len(args) > 0:
+			value, args = args[0], args[1:]
+		case !slices.Contains(strings.Fields(plain), flag), attached && len(flag) > 2:
+			return o, false
+		case attached: // further flags
+			args, value = append([]string{"-" + value}, args...), ""
+		}
+		o.values[flag] = value
 	}
-	return "process: " + yamlText(name)
+	return o, true
 }
 
-func unitOf(name string) string {
-	if strings.ContainsAny(name, "/ ") || name == "" {
-		return ""
-	}
-	if !slices.Contains([]string{".service", ".socket", ".target", ".mount", ".timer", ".path"}, path.Ext(name)) {
-		name += ".service"
-	}
-	return "unit: " + yamlText(name)
+func (o options) has(flags ...string) bool {
+	return slices.ContainsFunc(flags, func(flag string) bool { _, has := o.values[flag]; return has })
 }
 
-func isLocal(host string) bool {
-	a, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && a.IsLoopback()
+// signalZero reports whether the command sends no real signal.
+func (o options) signalZero() bool {
+	signal := o.values["-s"] + o.values["--signal"]
+	return signal == "0" || signal == "" && o.has("-0")
 }
 
-func tcpOf(host, port string) string {
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || !isLocal(host) {
-		return ""
+// limited returns b with the shortest time in seconds that one of the flags has.
+func (o options) limited(b builtin, flags ...string) builtin {
+	for _, flag := range flags {
+		if !o.has(flag) {
+			continue
+		}
+		seconds, err := strconv.ParseFloat(o.values[flag], 64)
+		if err != nil || !(seconds >= 0.01 && seconds <= maxInterval.Seconds()) {
+			return builtin{}
+		}
+		d := time.Duration(seconds * float64(time.Second)).Round(time.Millisecond)
+		b.limit = min(d, cmp.Or(b.limit, d))
 	}
-	if host == "localhost" {
-		host = "127.0.0.1"
+	return b
+}
+
+var (
+	// discardedOutput matches redirections at the end of a line that leave the exit status as it is.
+	discardedOutput = regexp.MustCompile(`(\s+([12]?>\s*/dev/null|2>&1))+\s*$`)
+	// simpleCommand matches words that a shell does not expand.
+	simpleCommand = regexp.MustCompile(`^([\w ./:=@%+,!-]|'[^'\\]*'|"[^"\\$` + "`" + `]*"|\[ | \])+$`)
+	devTCP        = regexp.MustCompile(`^\s*(?::\s*|exec [3-9])?(?:<|>|<>)\s*/dev/tcp/([^/\s]+)/(\d+)\s*$`)
+)
+
+// recognizeShell recognizes the argument of sh -c.
+func recognizeShell(shell, script string) builtin {
+	script = discardedOutput.ReplaceAllString(script, "")
+	if b := recognizeDevTCP(script); b.keys != "" && shell == "bash" {
+		return b
 	}
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]"
+	script, not := strings.CutPrefix(strings.TrimSpace(script), "! ")
+	args := shellWords(script, false)
+	if len(args) == 0 || !simpleCommand.MatchString(script) {
+		return builtin{}
 	}
-	return "tcp: " + yamlText(host+":"+port)
+	b := recognize(args)
+	if not && b.probed { // a command that hangs fails, with and without the !
+		return builtin{}
+	}
+	b.invert = b.invert != not
+	return b
 }
 
 // recognizeDevTCP recognizes "</dev/tcp/HOST/PORT" of bash.
-func recognizeDevTCP(script string) string {
-	_, rest, ok := strings.Cut(script, "/dev/tcp/")
-	before, _, _ := strings.Cut(script, "/dev/tcp/")
-	host, rest, hasPort := strings.Cut(rest, "/")
-	port := rest[:len(rest)-len(strings.TrimLeft(rest, "0123456789"))]
-	if !ok || !hasPort || strings.Trim(before, " <>:") != "" && strings.TrimSpace(before) != "exec 3<>" || strings.ContainsAny(rest, "|;&$") {
-		return ""
+func recognizeDevTCP(script string) builtin {
+	if found := devTCP.FindStringSubmatch(script); found != nil {
+		return port(found[1], found[2])
 	}
-	return tcpOf(host, port)
+	return builtin{}
 }
 
-// recognizeHTTP recognizes curl and wget with a URL on this host and flags that do not change the
-// request.
-func recognizeHTTP(args []string) string {
-	var target string
-	status := "200-399"
-	if path.Base(args[0]) == "curl" && !slices.ContainsFunc(args[1:], failsOnError) {
-		status = "100-599"
+// Limits of process names.
+const (
+	maxComm    = 15 // the kernel keeps no more
+	maxPattern = 255
+)
+
+func processNamed(name string) builtin {
+	if name == "" || len(name) > maxPattern || strings.Contains(name, "/") { // a path names a program file
+		return builtin{}
 	}
-	for i := 1; i < len(args); i++ {
-		switch arg := args[i]; {
-		case slices.Contains([]string{"-o", "-m", "--max-time", "--connect-timeout", "-O", "-T", "-t", "--timeout", "--tries", "--retry"}, arg):
-			i++
-		case slices.Contains([]string{"-H", "--header", "-d", "--data", "-X", "--request", "-u", "--user", "-w", "--write-out", "--resolve", "-E", "--cert"}, arg):
-			return ""
-		case !strings.HasPrefix(arg, "-"):
-			if target != "" {
-				return ""
-			}
-			target = arg
+	return builtin{keys: "process: " + yamlText(name)}
+}
+
+// processLike returns the entry for a regular expression. match is "pattern" or "command_line".
+func processLike(pattern, match string) builtin {
+	if _, err := regexp.Compile(pattern); err != nil || pattern == "" || len(pattern) > maxPattern {
+		return builtin{}
+	}
+	return builtin{keys: "process: " + yamlText(pattern) + ", match: " + match}
+}
+
+// portablePattern matches the regular expressions that mean the same to the C library and to Go.
+var portablePattern = regexp.MustCompile(`^([\w /:=@%,.*+|^$()-]|\\\.|\[[\w.^-]+\])+$`)
+
+func recognizePgrep(o options) builtin {
+	if len(o.operands) != 1 || !portablePattern.MatchString(o.operands[0]) {
+		return builtin{}
+	}
+	pattern, match := o.operands[0], "pattern"
+	if o.has("-f", "--full") {
+		match = "command_line"
+	}
+	if o.has("-x", "--exact") {
+		if match == "pattern" && len(pattern) <= maxComm && regexp.QuoteMeta(pattern) == pattern {
+			return processNamed(pattern)
 		}
+		pattern = "^(" + pattern + ")$"
 	}
-	if !strings.Contains(target, "://") {
-		target = "http://" + target
-	}
-	u, err := url.Parse(target)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !isLocal(u.Hostname()) {
-		return ""
-	}
-	if u.User != nil || u.Fragment != "" || u.Port() != "" && tcpOf(u.Hostname(), u.Port()) == "" {
-		return ""
-	}
-	return "http: " + strconv.Quote(target) + ", status: " + status
+	return processLike(pattern, match)
 }
 
-// failsOnError reports whether a flag makes curl fail when the status is 400 or more.
-func failsOnError(flag string) bool {
-	if strings.HasPrefix(flag, "--") {
-		return strings.HasPrefix(flag, "--fail")
+var unitName = regexp.MustCompile(`^\w[\w:@.-]{0,200}$`)
+
+func unitNamed(name string) builtin {
+	if !unitName.MatchString(name) || strings.Trim(name, "0123456789") == "" { // a number is a process id
+		return builtin{}
 	}
-	return strings.HasPrefix(flag, "-") && strings.Contains(flag, "f")
+	if !slices.Contains([]string{".service", ".socket", ".target", ".mount", ".timer", ".path", ".scope", ".slice", ".swap", ".automount", ".device"}, path.Ext(name)) {
+		name += ".service"
+	}
+	return builtin{keys: "unit: " + yamlText(name)}
+}
+
+// target returns the address of a host that an entry of "track" can name.
+func target(host string) (netip.Addr, bool) {
+	if host == "localhost" {
+		host = "127.0.0.1"
+	}
+	a, err := netip.ParseAddr(host)
+	return a, err == nil && a.Zone() == "" && !a.Is4In6() && (a.IsLoopback() || ipvs.CheckUnicast(a) == nil)
+}
+
+func port(host, number string) builtin {
+	a, ok := target(host)
+	n, err := strconv.ParseUint(number, 10, 16)
+	if !ok || err != nil || n == 0 {
+		return builtin{}
+	}
+	return builtin{keys: "tcp: " + yamlText(netip.AddrPortFrom(a, uint16(n)).String()), probed: true}
+}
+
+// recognizePing recognizes a ping that succeeds with one reply. With a deadline, ping wants -c replies.
+func recognizePing(args []string) builtin {
+	o, ok := parseOptions(args, "-q -n", "-c -W -w")
+	count, err := strconv.Atoi(o.values["-c"])
+	if ok && err == nil && o.has("-w") {
+		ok = count == 1 && !o.has("-W")
+		count, err = strconv.Atoi(o.values["-w"])
+		o.values["-W"] = "1"
+	}
+	if !ok || err != nil || count < 1 || count > maxCount || len(o.operands) != 1 {
+		return builtin{}
+	}
+	a, ok := target(o.operands[0])
+	if !ok || a.IsLoopback() {
+		return builtin{}
+	}
+	return o.limited(builtin{keys: "gateway: " + yamlText(a.String()), probed: true, pings: count}, "-W")
+}
+
+// plainURL matches URLs that curl neither expands nor rewrites.
+var plainURL = regexp.MustCompile(`^https?://(\[[0-9a-f:]+\]|[\w.]+)(:\d+)?(/[\w./?&=,:+~-]*)?$`)
+
+// recognizeCurl recognizes a plain GET request. The probe follows no redirects and verifies no certificate.
+func recognizeCurl(args []string) builtin {
+	o, ok := parseOptions(args, "-s --silent -S --show-error -f --fail -k --insecure", "-o --output -m --max-time")
+	if output := o.values["-o"] + o.values["--output"]; !ok || len(o.operands) != 1 || output != "" && output != "/dev/null" {
+		return builtin{}
+	}
+	text := o.operands[0]
+	if !strings.Contains(text, "://") {
+		text = "http://" + text
+	}
+	u, err := url.Parse(text)
+	if err != nil || !plainURL.MatchString(text) || strings.Contains(u.Path, "/.") || len(text) > maxPattern ||
+		u.Scheme == "https" && !o.has("-k", "--insecure") || port(u.Hostname(), cmp.Or(u.Port(), "80")).keys == "" {
+		return builtin{}
+	}
+	status := "100-599"
+	if o.has("-f", "--fail") {
+		status = "200-399"
+	}
+	return o.limited(builtin{keys: "http: " + strconv.Quote(text) + ", status: " + status, probed: true}, "-m", "--max-time")
 }
 
 // recognizeTest recognizes tests for a file that is present or absent.
-func recognizeTest(args []string) string {
-	words := slices.Clone(args)
-	negative := false
-	var rest []string
-	for _, word := range words {
-		switch word {
-		case "!":
-			negative = !negative
-		case "test", "/usr/bin/test", "/bin/test", "[", "]":
-		default:
-			rest = append(rest, word)
-		}
+func recognizeTest(args []string) builtin {
+	not := len(args) > 0 && args[0] == "!"
+	if not {
+		args = args[1:]
 	}
-	if len(rest) != 2 || rest[0] != "-e" && rest[0] != "-f" || !path.IsAbs(rest[1]) {
-		return ""
+	if len(args) != 2 || args[0] != "-e" && args[0] != "-f" || !path.IsAbs(args[1]) || path.Clean(args[1]) != args[1] {
+		return builtin{}
 	}
-	if negative {
-		return "file: " + yamlText(rest[1]) + ", absent: true"
-	}
-	return "file: " + yamlText(rest[1])
-}
-
-// stopsKeepalived reports whether a command stops keepalived, which gives up the VIP.
-func stopsKeepalived(text string) bool {
-	if !strings.Contains(text, "keepalived") {
-		return false
-	}
-	for _, command := range []string{"stop keepalived", "keepalived stop", "killall keepalived", "pkill keepalived", "killall -9 keepalived", "pkill -9 keepalived", "restart keepalived", "keepalived restart"} {
-		if strings.Contains(text, command) {
-			return true
-		}
-	}
-	return false
+	return builtin{keys: "file: " + yamlText(args[1]), invert: not, file: args[1]}
 }

@@ -1,56 +1,78 @@
 package keepalived
 
 import (
-	"fmt"
-	"path"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Limits of the agent's configuration.
-const (
-	minInterval    = 200 * time.Millisecond
-	maxInterval    = time.Hour
-	maxTimeout     = time.Minute
-	maxArguments   = 64
-	maxArgumentLen = 1024 // bytes
-)
+// A weight says how an instance uses a tracked object. With 0, a failure ends the instance; other values
+// change its priority.
+type weight struct {
+	value   int
+	reverse bool
+	at      line
+}
+
+// A trackable is a converted vrrp_script, vrrp_track_process or vrrp_track_file, or an interface.
+type trackable struct {
+	weight weight // unless the entry that refers to it has another
+	// entry returns the entry of "track" and adds its notes. It returns "" if there is none.
+	entry func(w weight) string
+}
+
+// tracking converts the lists of tracked objects.
+type tracking struct {
+	agents
+	root        *statement
+	scriptUser  *statement                       // of global_defs, or nil
+	definitions map[string]map[string]*statement // by the keyword of the list, and by name
+	converted   map[*statement]*trackable        // nil if keepalived ignores the definition
+	groupOf     map[string]*statement            // by the name of the instance
+	weighted    map[*statement]bool              // sync groups in which the instances' weights count
+	entries     map[*statement][]string          // by instance, or by its sync group if it has one
+	names       map[string]string                // of the entries in keepalived.conf
+}
 
 // tracks converts the interfaces, scripts, processes and files that instances and sync groups track.
 func (c agents) tracks(root *statement) {
-	scripts, processes, files := named(root, "vrrp_script"), named(root, "vrrp_track_process"), named(root, "vrrp_track_file", "track_file")
-	used := map[*statement]bool{}
-	for _, owner := range root.all("vrrp_instance", "vrrp_sync_group") {
-		for _, list := range owner.all("track_interface", "track_script", "track_process", "track_file", "track_bfd") {
+	t := &tracking{
+		agents: c, root: root,
+		definitions: map[string]map[string]*statement{
+			"track_script":  named(root, "vrrp_script"),
+			"track_process": named(root, "vrrp_track_process"),
+			"track_file":    named(root, "vrrp_track_file", "track_file"),
+		},
+		converted: map[*statement]*trackable{}, groupOf: map[string]*statement{}, weighted: map[*statement]bool{},
+		entries: map[*statement][]string{}, names: map[string]string{},
+	}
+	for _, g := range root.all("global_defs") {
+		for _, s := range g.body { // all would consume it, even if no script runs
+			if s.keyword() == "script_user" {
+				t.scriptUser = s
+			}
+		}
+	}
+	groups := root.all("vrrp_sync_group")
+	for _, g := range groups {
+		t.weighted[g] = g.last("sync_group_tracking_weight", "global_tracking") != nil
+		for _, list := range g.all("group") {
 			for _, entry := range list.body {
-				entry.done = true
-				name := entry.arg(0)
-				definition := map[string]map[string]*statement{"track_script": scripts, "track_process": processes, "track_file": files}[list.keyword()][name]
-				switch {
-				case list.keyword() == "track_interface":
-					c.track("{interface: " + yamlText(name) + "}")
-				case list.keyword() == "track_bfd":
-					c.notes.add(Lost, entry.line, "track_bfd", "there is no BFD; track: [{gateway: ADDRESS}] pings the other side")
-				case definition == nil:
-					c.notes.add(Ignored, entry.line, list.keyword(), "keepalived ignores %s, because it is not defined", name)
-				case !used[definition]:
-					used[definition] = true
-					c.trackDefinition(definition)
+				for _, name := range entry.fields() {
+					t.groupOf[name] = g
 				}
 			}
 		}
 	}
-	for _, definitions := range []map[string]*statement{scripts, processes, files} {
-		for _, s := range definitions {
-			if !used[s] {
-				markAll(s)
-			}
-		}
+	for _, i := range c.router.instances {
+		t.lists(i.statement, i)
 	}
-	c.noteUnused(root, used)
+	t.ownInterfaces()
+	for _, g := range groups {
+		t.lists(g, nil)
+	}
+	t.noteMerged()
+	t.noteUnused()
 }
 
 // named returns the first definition of each name.
@@ -64,171 +86,204 @@ func named(root *statement, keywords ...string) map[string]*statement {
 	return m
 }
 
-func (c agents) noteUnused(root *statement, used map[*statement]bool) {
-	for _, s := range root.all("vrrp_script", "vrrp_track_process") {
-		if !used[s] {
+// unit returns what moves as a whole with an instance or a sync group.
+func (t *tracking) unit(owner *statement) *statement {
+	if g := t.groupOf[owner.arg(1)]; g != nil && owner.keyword() == "vrrp_instance" {
+		return g
+	}
+	return owner
+}
+
+// lists converts the lists of a sync group, or of the instance i.
+func (t *tracking) lists(owner *statement, i *instance) {
+	seen := map[string]bool{}
+	for _, list := range owner.all("track_interface", "track_script", "track_process", "track_file", "track_bfd") {
+		for _, s := range list.body {
+			s.done = true
+			kind, name := list.keyword(), s.arg(0)
+			if seen[kind+" "+name] {
+				t.notes.add(Ignored, s.line, kind, "keepalived ignores this line, because %s is already in the list", name)
+				markAll(s)
+				continue
+			}
+			object := t.find(kind, s)
+			if object == nil {
+				markAll(s)
+				continue
+			}
+			w, ok := t.entryWeight(kind, s, object.weight)
+			if seen[kind+" "+name] = ok; ok && i != nil {
+				w, ok = t.instanceWeight(kind, name, w, i)
+			}
+			if !ok {
+				continue
+			}
+			if entry := object.entry(w); entry != "" {
+				t.noteWeight(kind, name, w, i)
+				t.add(t.unit(owner), name, entry)
+			}
+		}
+	}
+}
+
+// find returns the object that an entry of a list names. If there is none, a note says why.
+func (t *tracking) find(kind string, entry *statement) *trackable {
+	name := entry.arg(0)
+	s := t.definitions[kind][name]
+	switch {
+	case kind == "track_interface":
+		return &trackable{entry: func(w weight) string { return trackEntry("interface: "+yamlText(name), w.reverse) }}
+	case kind == "track_bfd":
+		t.notes.add(Lost, entry.line, kind, "there is no BFD; track: [{gateway: ADDRESS}] pings the other side")
+		return nil
+	case s == nil:
+		t.notes.add(Ignored, entry.line, kind, "keepalived ignores %s, because it is not defined", name)
+		return nil
+	}
+	if _, done := t.converted[s]; !done {
+		convert := map[string]func(*statement) *trackable{"track_script": t.script, "track_process": t.process, "track_file": t.file}[kind]
+		if t.converted[s] = convert(s); t.converted[s] == nil {
 			markAll(s)
-			c.notes.add(Ignored, s.line, s.keyword(), "nothing tracks %s, so it has no effect", s.arg(1))
+		}
+	}
+	return t.converted[s]
+}
+
+// trackEntry returns an entry of "track".
+func trackEntry(keys string, invert bool, more ...string) string {
+	if invert {
+		keys += ", invert: true"
+	}
+	return "{" + strings.Join(append([]string{keys}, more...), ", ") + "}"
+}
+
+func (t *tracking) add(unit *statement, name, entry string) {
+	if _, known := t.names[entry]; !known {
+		t.names[entry] = name
+		t.router.tracked = append(t.router.tracked, entry)
+	}
+	t.entries[unit] = append(t.entries[unit], entry)
+}
+
+// ownInterfaces tracks the interfaces of instances whose VIPs are on other interfaces, as keepalived does.
+// The agent watches those of the VIPs by itself.
+func (t *tracking) ownInterfaces() {
+	watched := map[string]bool{t.router.main: true}
+	for _, v := range t.router.vips {
+		watched[v.interfaceName] = true
+	}
+	for _, i := range t.router.instances {
+		if !watched[i.interfaceName] && len(i.all("virtual_ipaddress")) > 0 && !i.has("dont_track_primary") {
+			t.add(t.unit(i.statement), i.interfaceName, trackEntry("interface: "+yamlText(i.interfaceName), false))
 		}
 	}
 }
 
-// track adds an entry to "track" in the agents' configuration.
-func (c agents) track(entry string) {
-	if r := &c.router; !slices.Contains(r.tracked, entry) {
-		r.tracked = append(r.tracked, entry)
+// maxWeight is the largest weight that keepalived reads.
+const maxWeight = 254
+
+// readWeight reads "N [reverse]" from the argument with index i on. What is missing stays as in w.
+func (t *tracking) readWeight(s *statement, i int, w weight) weight {
+	if n, err := strconv.Atoi(s.arg(i)); err == nil && n >= -maxWeight && n <= maxWeight {
+		w.value, w.at = n, s.line
+	} else {
+		t.notes.add(Ignored, s.line, "weight", "keepalived ignores %q, because it is not a number from -%d to %[2]d", s.arg(i), maxWeight)
+	}
+	switch option := s.arg(i + 1); {
+	case option == "reverse":
+		w.reverse = true
+	case option == "noreverse" && i > 1:
+		w.reverse = false
+	case option != "":
+		t.notes.add(Ignored, s.line, "weight", "keepalived ignores %q after the weight; it knows reverse", option)
+	}
+	return w
+}
+
+// definedWeight returns the weight of a definition, or w if it has none.
+func (t *tracking) definedWeight(s *statement, w weight) weight {
+	if s != nil {
+		return t.readWeight(s, 1, w)
+	}
+	return w
+}
+
+// entryWeight returns the weight of an entry "NAME [weight N [reverse]]". ok is false if keepalived ignores it.
+func (t *tracking) entryWeight(kind string, s *statement, defined weight) (w weight, ok bool) {
+	switch {
+	case s.count() == 0:
+		return defined, true
+	case s.arg(1) != "weight" || s.count() == 1:
+		t.notes.add(Ignored, s.line, kind, "keepalived does not track %s, because %q is not a weight like \"weight -20\"; each name needs its own line", s.arg(0), s.rest())
+		return w, false
+	}
+	return t.readWeight(s, 2, defined), true
+}
+
+// ownerPriority is the priority of a host that owns the address. Weights do not change it.
+const ownerPriority = 255
+
+// instanceWeight returns what remains of a weight in an instance whose priority must not change. ok is
+// false if keepalived does not track the object there.
+func (t *tracking) instanceWeight(kind, name string, w weight, i *instance) (_ weight, ok bool) {
+	g := t.groupOf[i.arg(1)]
+	grouped := g != nil && !t.weighted[g] && kind != "track_process"
+	switch {
+	case w.value == 0 || !grouped && i.priority != ownerPriority:
+		return w, true
+	case kind == "track_interface" && grouped, kind == "track_file" && w.value == 1:
+		w.value = 0
+		return w, true
+	}
+	where := "at priority 255"
+	if grouped {
+		where = "in a vrrp_sync_group without sync_group_tracking_weight"
+	}
+	t.notes.add(Ignored, w.at, "weight", "keepalived does not track %s, because it has a weight and the instance is %s. It is left out here too; to track it, delete the weight and import again", name, where)
+	return w, false
+}
+
+func (t *tracking) noteWeight(kind, name string, w weight, i *instance) {
+	switch {
+	case w.value == 0:
+	case i != nil && !i.master && i.has("nopreempt"):
+		t.notes.add(Differs, w.at, "weight", "with nopreempt, a weight of %d for %s takes the VIPs from no running host. Here they move to a director on which fewer tracked objects fail; if they should stay, delete the entry from track", w.value, name)
+	case kind != "track_file":
+		t.notes.add(Differs, w.at, "weight", "in keepalived, %s moves the VIPs only if its weight of %d outweighs the difference of the priorities. Here all tracked objects weigh the same, and the VIPs move to a director on which fewer fail", name, w.value)
 	}
 }
 
-// trackDefinition adds a definition to "track", or adds a note that describes its equivalent.
-func (c agents) trackDefinition(s *statement) {
-	var yaml, text string
-	switch s.keyword() {
-	case "vrrp_script":
-		yaml, text = c.trackScript(s)
-	case "vrrp_track_process":
-		yaml = c.trackProcess(s)
-	default:
-		c.trackFile(s)
-	}
-	if yaml == "" {
-		return
-	}
-	c.track(yaml)
-	if text != "" {
-		c.notes.add(Todo, s.line, s.keyword(), "%s", text)
-	}
-}
-
-// trackScript returns a vrrp_script as an entry of "track", and what its owner has to do.
-func (c agents) trackScript(s *statement) (yaml, text string) {
-	var args, rest []string
-	if script := s.last("script"); script != nil {
-		args, rest = script.command()
-		if len(rest) > 0 {
-			c.notes.add(Ignored, script.line, "script", "keepalived runs %s without arguments, because the line has no quotes around the whole command", strings.Join(args, " "))
-		}
-	}
-	if len(args) == 0 {
-		c.notes.add(Ignored, s.line, "vrrp_script", "keepalived ignores %s, because it has no command", s.arg(1))
-		markAll(s)
-		return "", ""
-	}
-	what := recognize(args)
-	if what == "" && len(rest) > 0 {
-		what = recognize(append(slices.Clone(args), rest...))
-	}
-	if what == "" {
-		command, ok := commandOf(args)
-		if !ok {
-			c.notes.add(Todo, s.line, "vrrp_script", "the command of %s is too long for the agent's configuration; write a script that runs it, and add the script to track: [{exec: [/path]}]", s.arg(1))
-			markAll(s)
-			return "", ""
-		}
-		what = "exec: " + command
-		c.noteChecker(s.line)
-		text = "if the script stops keepalived to give up the VIP, let it exit with status 1 instead"
-	}
-	if stopsKeepalived(strings.Join(args, " ")) {
-		text = "the command stops keepalived to give up the VIP, which has no effect on ipvs-ha; let it exit with status 1 instead"
-	}
-	if file, ok := strings.CutPrefix(what, "file: "); ok && strings.Contains(c.serviceCommands, strings.Trim(strings.TrimSuffix(file, ", absent: true"), `"`)) {
-		markAll(s)
-		c.notes.add(Lost, s.line, "vrrp_script", "%s looks at a file that the commands of a service write, such as quorum_up, so that the VIP follows the service. Here the active director has all VIPs, regardless of the state of the services", s.arg(1))
-		return "", ""
-	}
-	if strings.HasPrefix(what, "gateway: ") { // the agent chooses its own times
-		s.all("interval", "timeout", "rise", "fall", "weight", "init_fail", "user")
-		return "{" + what + "}", text
-	}
-	entry := []string{what}
-	for _, one := range []struct {
-		name string
-		most time.Duration
-	}{{"interval", maxInterval}, {"timeout", maxTimeout}} {
-		if setting := s.last(one.name); setting != nil {
-			if d, ok := c.seconds(setting); ok && d > 0 {
-				entry = append(entry, fmt.Sprintf("%s: %s", one.name, ipvs.Duration(min(max(d, minInterval), one.most))))
+// noteMerged notes the objects on which only some of the VIPs depend in keepalived.
+func (t *tracking) noteMerged() {
+	units, users := map[*statement]bool{}, map[string]int{}
+	for _, i := range t.router.instances {
+		if unit := t.unit(i.statement); !units[unit] {
+			units[unit] = true
+			for _, entry := range slices.Compact(slices.Sorted(slices.Values(t.entries[unit]))) {
+				users[entry]++
 			}
 		}
 	}
-	for _, name := range []string{"rise", "fall"} {
-		if setting := s.last(name); setting != nil {
-			if n, ok := c.number(setting, 1, 100, false); ok {
-				entry = append(entry, fmt.Sprintf("%s: %d", name, n))
-			}
+	var names []string
+	for _, entry := range t.router.tracked {
+		if users[entry] < len(units) && len(names) < maxTracked && !slices.Contains(names, t.names[entry]) {
+			names = append(names, t.names[entry])
 		}
 	}
-	if weight := s.last("weight"); weight != nil && strings.Trim(weight.arg(1), "+-0") != "" {
-		c.noteWeight(weight)
+	if len(names) > 0 && len(units) > 1 {
+		t.notes.add(Lost, t.router.instances[1].line, "vrrp_instance", "only some of the instances track %s, so their VIPs move apart. Here one director has all VIPs, and needs all that any instance tracks. If no host can pass everything, as with a writer and a reader, keep one instance in each cluster", joinWords(names))
 	}
-	s.all("init_fail")
-	s.all("user")
-	return "{" + strings.Join(entry, ", ") + "}", text
 }
 
-// commandsOf returns the commands that virtual servers run when their state changes.
-func commandsOf(services *statement) string {
-	var b strings.Builder
-	var add func(s *statement)
-	add = func(s *statement) {
-		for _, inner := range s.body {
-			if isCommand(inner.keyword()) {
-				b.WriteString(inner.peek() + "\n")
-			}
-			add(inner)
+// noteUnused notes the definitions that nothing tracks. Health checks may use files.
+func (t *tracking) noteUnused() {
+	for _, s := range t.root.all("vrrp_script", "vrrp_track_process", "vrrp_track_file", "track_file") {
+		if _, used := t.converted[s]; used {
+			continue
 		}
-	}
-	add(services)
-	return b.String()
-}
-
-func (c agents) noteWeight(s *statement) {
-	c.notes.add(Differs, s.line, "weight", "a failure does not change a priority. It makes this director ineligible, so that another director takes over if one is eligible")
-}
-
-// commandOf returns a command as a list in the agent's configuration. ok is false if the command exceeds
-// the limits of the configuration.
-func commandOf(args []string) (yaml string, ok bool) {
-	if !path.IsAbs(args[0]) { // keepalived searches for the program
-		args = append([]string{"/usr/bin/env"}, args...)
-	}
-	tooLong := func(arg string) bool { return len(arg) > maxArgumentLen }
-	return yamlList(args), len(args) <= maxArguments && !slices.ContainsFunc(args, tooLong)
-}
-
-// noteChecker notes what the commands in the agent's configuration need.
-func (c agents) noteChecker(at line) {
-	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges; if they need root, see \"Privileged commands\" in docs/hooks.md")
-}
-
-// trackProcess returns a vrrp_track_process as an entry of "track".
-func (c agents) trackProcess(s *statement) (yaml string) {
-	process := s.last("process")
-	if process == nil || processOf(process.arg(1)) == "" {
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %s, because it names no process", s.arg(1))
 		markAll(s)
-		return ""
+		if s.keyword() != "track_file" {
+			t.notes.add(Ignored, s.line, s.keyword(), "nothing tracks this definition of %s, so it has no effect", s.arg(1))
+		}
 	}
-	for _, setting := range s.all("quorum", "quorum_max", "param_match", "full_command") {
-		c.notes.add(Lost, setting.line, setting.keyword(), "only the name of the process is compared; one process is enough")
-	}
-	if weight := s.last("weight"); weight != nil {
-		c.noteWeight(weight)
-	}
-	s.all("delay", "terminate_delay", "fork_delay")
-	return "{" + processOf(process.arg(1)) + "}"
-}
-
-// trackFile notes the equivalent of a vrrp_track_file. It is not in the configuration, because the file
-// usually exists all the time.
-func (c agents) trackFile(s *statement) {
-	file := s.last("file")
-	if file == nil {
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %s, because it names no file", s.arg(1))
-		return
-	}
-	s.all("weight", "init_file")
-	c.notes.addYAML(Todo, s.line, s.keyword(), "track: [{file: "+yamlText(file.arg(1))+", absent: true}]",
-		"keepalived adds the number in the file to the priority. Here only the presence of a file counts. If you need that, choose a name that does not exist, and create the file to take the director out")
 }

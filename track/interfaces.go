@@ -52,7 +52,7 @@ func (t *Tracker) watchInterfaces(ctx context.Context, entries []*entry) {
 			if flags, exists, err := t.flags(e.Interface); err != nil {
 				t.setUnknown(e, err.Error())
 			} else {
-				t.set(e, problem(e.Interface, flags, exists), 0)
+				t.set(e, e.outcome(problem(e.Interface, flags, exists)), 0)
 			}
 		}
 		select {

@@ -26,6 +26,15 @@ type Object struct {
 	Address netip.AddrPort // that Check probes; the port is 0 for ping
 
 	Primary bool // only a node on which the object passes may have the VIPs
+	Invert  bool // the object fails while its test passes; Check's rise and fall count the inverted results
+
+	// Match says how Process is compared: "" or "name" for the whole name. With "pattern" it is a regular
+	// expression for a part of the name, and with "command_line" for a part of the command line.
+	Match string
+
+	// If Counted, the number of processes, or the number in File, must be from Min to Max.
+	Counted  bool
+	Min, Max int32
 }
 
 // Default timings of objects. A gateway has its own, because the network may lose pings.
@@ -52,6 +61,10 @@ func (o Object) withDefaults() Object {
 	}
 	if o.Primary && o.probed() && c.Fall == 0 {
 		c.Fall, c.Retry = primaryFall, cmp.Or(c.Retry, c.Interval/2)
+	}
+	if o.Invert && o.probed() { // the prober would hurry while the object recovers, not while it fails
+		c.Interval = cmp.Or(c.Interval, interval)
+		c.Retry = cmp.Or(c.Retry, c.Interval)
 	}
 	switch {
 	case c.Ping != nil:
@@ -87,7 +100,20 @@ func (o Object) code() fault.Code {
 }
 
 // instant reports whether the exit of o is noticed at once, and is a fault at once.
-func (o Object) instant() bool { return (o.Process != "" || o.Unit != "") && o.Check.Fall == 1 }
+func (o Object) instant() bool {
+	return (o.Process != "" || o.Unit != "") && o.Check.Fall == 1 && !o.Invert && !o.Counted
+}
+
+// outcome returns what is wrong with o, given what its test has found wrong. Both are "" for nothing.
+func (o Object) outcome(problem string) string {
+	switch {
+	case !o.Invert:
+		return problem
+	case problem != "":
+		return ""
+	}
+	return o.String() + " passes, and is tracked with invert: true"
+}
 
 // lag returns how much later another director may notice the same fault, or this one its end.
 func (o Object) lag() time.Duration {
@@ -129,6 +155,17 @@ func (o Object) String() string {
 // Summary returns the key of o in a configuration, and a name by which hosts can compare it. The name
 // leaves out the host's own address, and arguments and queries, which may contain passwords.
 func (o Object) Summary(own netip.Addr) (kind, name string) {
+	kind, name = o.summary(own)
+	if o.Counted {
+		name += " (" + o.bounds() + ")"
+	}
+	if o.Invert {
+		name += " (inverted)"
+	}
+	return kind, name
+}
+
+func (o Object) summary(own netip.Addr) (kind, name string) {
 	c, host := o.Check, o.Address.Addr().WithZone("")
 	address := netip.AddrPortFrom(host, o.Address.Port()).String()
 	if host == own {

@@ -13,11 +13,14 @@ import (
 func newProber(c health.Config, o Object) (*health.Prober, health.Work) {
 	check, address := o.Check, o.Address.Addr()
 	check.Name = "track"
+	if o.Invert {
+		check.Rise, check.Fall = check.Fall, check.Rise
+	}
 	if zone := address.Zone(); zone != "" {
 		check.Network, c.Networks = "zone", map[string]string{"zone": zone}
 	}
 	target := health.TargetOf(check, ipvs.ServiceKey{}, netip.AddrPortFrom(address.WithZone(""), o.Address.Port()))
-	return health.New(c), health.Work{Checks: ipvs.Checks{check}, Targets: []health.Target{target}, Undamped: map[health.Target]bool{target: o.Primary}}
+	return health.New(c), health.Work{Checks: ipvs.Checks{check}, Targets: []health.Target{target}, Undamped: map[health.Target]bool{target: o.Primary || o.Invert}}
 }
 
 // watchProbes turns the results of a prober into faults.
@@ -31,9 +34,9 @@ func (t *Tracker) watchProbes(ctx context.Context, e *entry, prober *health.Prob
 		results, last = prober.Results(last)
 		for _, r := range results {
 			if r.Passing {
-				t.set(e, "", 0)
+				t.set(e, e.outcome(""), 0)
 			} else {
-				t.set(e, e.failure(r.Reason), 0)
+				t.set(e, e.outcome(e.failure(r.Reason)), 0)
 			}
 		}
 		for _, m := range prober.Status().Missing {

@@ -2,11 +2,13 @@ package track
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -18,9 +20,11 @@ import (
 // process is a looker for processes with a given name. It watches the oldest of them, which is usually the one
 // that starts the others. When that one exits, it looks for another.
 type process struct {
-	name string
-	wake notify.Ping
-	open func(pid, flags int) (pidfd int, err error)
+	name    string
+	pattern *regexp.Regexp // nil = the name is compared as a whole
+	line    bool           // pattern is for the command line
+	wake    notify.Ping
+	open    func(pid, flags int) (pidfd int, err error)
 
 	pid     int
 	unwatch func() // nil = no process is watched
@@ -28,6 +32,14 @@ type process struct {
 
 // maxComm is the length to which the kernel truncates process names.
 const maxComm = 15
+
+func newProcess(o Object, wake notify.Ping) (p *process, err error) {
+	p = &process{name: o.Process, line: o.Match == "command_line", wake: wake, open: unix.PidfdOpen}
+	if p.line || o.Match == "pattern" {
+		p.pattern, err = regexp.Compile(o.Process)
+	}
+	return p, err
+}
 
 func (p *process) look(context.Context) (string, error) {
 	if p.unwatch != nil && p.matches(p.pid) {
@@ -54,23 +66,30 @@ func (p *process) look(context.Context) (string, error) {
 	return "", errors.New("it keeps being replaced")
 }
 
-// oldest returns the id of the oldest process with the name, or 0 if there is none.
-func (p *process) oldest() (pid int, err error) {
+// all returns the ids of the processes that match.
+func (p *process) all() (pids []int, err error) {
 	directory, err := os.Open("/proc")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer directory.Close()
 	names, err := directory.Readdirnames(-1)
+	for _, name := range names {
+		if id, err := strconv.Atoi(name); err == nil && p.matches(id) {
+			pids = append(pids, id)
+		}
+	}
+	return pids, err
+}
+
+// oldest returns the id of the oldest process that matches, or 0 if there is none.
+func (p *process) oldest() (pid int, err error) {
+	pids, err := p.all()
 	if err != nil {
 		return 0, err
 	}
 	var earliest uint64
-	for _, name := range names {
-		id, err := strconv.Atoi(name)
-		if err != nil || !p.matches(id) {
-			continue
-		}
+	for _, id := range pids {
 		if _, started, alive := stat(id); alive && (pid == 0 || started < earliest) {
 			pid, earliest = id, started
 		}
@@ -82,14 +101,27 @@ func (p *process) oldest() (pid int, err error) {
 // compared with the command line.
 func (p *process) matches(pid int) bool {
 	name, _, alive := stat(pid)
-	if !alive || name != p.name[:min(len(p.name), maxComm)] {
+	switch {
+	case !alive:
 		return false
-	}
-	if len(p.name) <= maxComm {
+	case p.line: // as for pgrep -f, the name stands in for an empty line
+		line, err := commandLine(pid)
+		return err == nil && p.pattern.MatchString(cmp.Or(strings.ReplaceAll(strings.TrimRight(line, "\x00"), "\x00", " "), name))
+	case p.pattern != nil:
+		return p.pattern.MatchString(name)
+	case name != p.name[:min(len(p.name), maxComm)]:
+		return false
+	case len(p.name) <= maxComm:
 		return true
 	}
+	line, err := commandLine(pid)
+	return err == nil && !namesAnother(line, p.name)
+}
+
+// commandLine returns the arguments of a process, each of which ends with a zero byte.
+func commandLine(pid int) (string, error) {
 	line, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
-	return err == nil && !namesAnother(string(line), p.name)
+	return string(line), err
 }
 
 // namesAnother reports whether a command line shows that a process has another name that begins like the

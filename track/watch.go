@@ -28,7 +28,16 @@ type looker interface {
 func newLooker(o Object, wake notify.Ping) looker {
 	switch {
 	case o.Process != "":
-		return &process{name: o.Process, wake: wake, open: unix.PidfdOpen}
+		p, err := newProcess(o, wake)
+		if err != nil {
+			return polled(func() (string, error) { return "", err })
+		}
+		if o.Counted {
+			return polled(func() (string, error) { return o.countProcesses(p) })
+		}
+		return p
+	case o.File != "" && o.Counted:
+		return polled(o.readNumber)
 	case o.Unit != "":
 		return &unit{name: o.Unit, wake: wake}
 	}
@@ -88,7 +97,7 @@ func (t *Tracker) lookAt(ctx context.Context, e *entry, l looker) (problem strin
 	if !hangs.Stop() {
 		<-reported
 	}
-	return problem, err
+	return e.outcome(problem), err
 }
 
 // sleep waits for d. It returns false if ctx ends first.

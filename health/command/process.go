@@ -3,7 +3,10 @@ package command
 import (
 	"context"
 	"errors"
+	"io"
+	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"time"
 
@@ -27,8 +30,27 @@ type process struct {
 }
 
 // start starts a program, whose path is the first argument, in a process group of its own. The caller
-// must call wait.
+// must call wait. Like a shell, it gives an executable text without a #! line to sh.
 func start(args, env []string) (*process, error) {
+	p, err := execute(args, env)
+	if errors.Is(err, unix.ENOEXEC) && isText(args[0]) {
+		return execute(append([]string{"/bin/sh"}, args...), env)
+	}
+	return p, err
+}
+
+// isText tells a script from a damaged program or one for another processor.
+func isText(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	head, err := io.ReadAll(io.LimitReader(f, 128))
+	return err == nil && !slices.Contains(head, 0)
+}
+
+func execute(args, env []string) (*process, error) {
 	p := &process{cmd: exec.Command(args[0], args[1:]...)}
 	p.cmd.Dir = "/"
 	p.cmd.Env = env

@@ -1,0 +1,178 @@
+package keepalived
+
+import (
+	"fmt"
+	"math"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// first returns the first statement with a name, for the settings of which keepalived ignores a second.
+func (t *tracking) first(s *statement, name string) *statement {
+	found := s.all(name)
+	if len(found) == 0 {
+		return nil
+	}
+	for _, again := range found[1:] {
+		t.notes.add(Ignored, again.line, name, "keepalived ignores %q, because line %d has set it", again.rest(), found[0].number)
+	}
+	return found[0]
+}
+
+// process converts a vrrp_track_process.
+func (t *tracking) process(s *statement) *trackable {
+	process := t.first(s, "process")
+	if process == nil || process.arg(1) == "" {
+		t.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %s, because it names no process", s.arg(1))
+		return nil
+	}
+	b := t.processMatch(s, process)
+	if b.keys == "" {
+		t.notes.add(Lost, process.line, "process", "%s is left out, because its command line is too long; track a part of it with {process: PATTERN, match: command_line}", s.arg(1))
+		return nil
+	}
+	b.keys += t.quorum(s)
+	when := t.delays(s)
+	return &trackable{t.definedWeight(t.first(s, "weight"), weight{}), func(w weight) string {
+		return trackEntry(b.keys, w.reverse, t.timing(s, b, when, w.reverse)...)
+	}}
+}
+
+// processMatch compares the name of a process, or the command line if a setting mentions it.
+func (t *tracking) processMatch(s, process *statement) builtin {
+	words, full := process.args(), s.has("full_command")
+	name, exact := words[0], len(words) > 1
+	end := "( |$)"
+	if exact {
+		end = "$"
+	}
+	if match := s.last("param_match"); match != nil {
+		switch mode := match.arg(1); {
+		case mode == "":
+			full, end = true, "$"
+		case mode == "partial", mode == "initial" && !exact:
+			full, end = true, "( |$)"
+		case mode == "initial":
+			end = ""
+		default:
+			t.notes.add(Ignored, match.line, "param_match", "keepalived ignores %q, because it is not initial or partial", mode)
+		}
+	}
+	if full || exact {
+		return processLike("^"+regexp.QuoteMeta(strings.Join(words, " "))+end, "command_line")
+	}
+	if len(name) > maxComm || strings.Contains(name, "/") {
+		t.notes.add(Ignored, process.line, "process", "keepalived never finds %s, because without full_command it compares names of at most %d characters without a directory. Here the process is found by its name", name, maxComm)
+	}
+	return processNamed(path.Base(name))
+}
+
+// quorum returns the keys for the number of processes, each after a comma.
+func (t *tracking) quorum(s *statement) (keys string) {
+	low, high := int64(1), int64(math.MaxInt32)
+	for _, setting := range s.all("quorum", "quorum_max") {
+		if setting.keyword() == "quorum" {
+			if n, ok := t.number(setting, 1, min(high, math.MaxUint16), true); ok {
+				low = n
+			}
+			continue
+		}
+		least := low
+		if low == 1 { // quorum_max 0: no process may run
+			least = 0
+		}
+		if n, ok := t.number(setting, least, math.MaxUint16, true); ok {
+			low, high = min(max(low, 1), n), n
+		}
+	}
+	if low > 1 {
+		keys = fmt.Sprint(", min: ", low)
+	}
+	if high != math.MaxInt32 {
+		keys += fmt.Sprint(", max: ", high)
+	}
+	return keys
+}
+
+// delays returns the looks in a row that last at least as long as the delays of a process.
+func (t *tracking) delays(s *statement) schedule {
+	var start, end time.Duration
+	for _, setting := range s.all("delay", "fork_delay", "terminate_delay") {
+		d, ok := t.seconds(setting)
+		if ok && setting.keyword() != "terminate_delay" {
+			start = d
+		}
+		if ok && setting.keyword() != "fork_delay" {
+			end = d
+		}
+	}
+	steps := func(d, step time.Duration) int64 { return int64((d + step - 1) / step) }
+	interval := time.Second * time.Duration(max(1, steps(max(start, end), (maxCount-1)*time.Second)))
+	if start%time.Second != 0 || end%time.Second != 0 {
+		interval = max(minInterval, max(start, end)/(maxCount-2)).Truncate(time.Millisecond)
+	}
+	return schedule{interval: interval, rise: 1 + steps(start, interval), fall: 1 + steps(end, interval)}
+}
+
+// file converts a vrrp_track_file. keepalived multiplies the number in the file by the weight, and adds the
+// result to the priority. With the weight 0, any number but 0 is a failure.
+func (t *tracking) file(s *statement) *trackable {
+	setting := t.first(s, "file")
+	if setting == nil || setting.arg(1) == "" {
+		t.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %s, because it names no file", s.arg(1))
+		return nil
+	}
+	file := path.Join("/", setting.arg(1)) // a daemon's directory
+	if t.followsService(s, file) {
+		return nil
+	}
+	initial := t.initialNumber(s, file)
+	keys := "file: " + yamlText(file)
+	return &trackable{t.definedWeight(t.first(s, "weight"), weight{value: 1, at: s.line}), func(w weight) string {
+		t.noteHidden(setting.line, "file", file)
+		if w.value == 0 {
+			return trackEntry(keys+", min: 0, max: 0", w.reverse)
+		}
+		factor := w.value
+		if w.reverse {
+			factor = -factor
+		}
+		if factor < 0 {
+			t.notes.add(Differs, w.at, s.keyword(), "keepalived adds %d times the number in %s to the priority. Here a number above %d is a failure, whatever its size, and a lower one changes nothing", factor, file, min(initial, 0))
+			return trackEntry(fmt.Sprintf("%s, max: %d", keys, min(initial, 0)), false)
+		}
+		if initial > 0 {
+			t.notes.add(Differs, w.at, s.keyword(), "keepalived adds %d times the number in %s to the priority. Here a number below %d is a failure, whatever its size, and a higher one changes nothing", factor, file, initial)
+		} else {
+			t.notes.add(Lost, w.at, s.keyword(), "keepalived adds %d times the number in %s to the priority. Here a number below 0 is a failure, but one above 0 does not attract the VIPs. If the file holds 1 on the host that should have them, write min: 1", factor, file)
+		}
+		return trackEntry(fmt.Sprintf("%s, min: %d", keys, max(initial, 0)), false)
+	}}
+}
+
+// initialNumber returns the number of init_file, and notes that nothing writes it.
+func (t *tracking) initialNumber(s *statement, file string) (initial int64) {
+	setting := s.last("init_file")
+	if setting == nil {
+		return 0
+	}
+	action := "f"
+	for _, word := range setting.args() {
+		if n, err := strconv.ParseInt(word, 10, 32); err == nil {
+			initial = n
+		} else if word == "overwrite" {
+			action = "f+"
+		} else {
+			t.notes.add(Ignored, setting.line, "init_file", "keepalived ignores %q, because it is not a number or overwrite", word)
+		}
+	}
+	if initial == 0 && action == "f" {
+		t.notes.add(Differs, setting.line, "init_file", "the agent does not create %s; a missing file has the number 0", file)
+	} else {
+		t.notes.add(Todo, setting.line, "init_file", "the agent does not write the file. To write it at boot, add to a file in /etc/tmpfiles.d: %s %s 0644 - - - %d", action, file, initial)
+	}
+	return initial
+}
