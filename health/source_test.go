@@ -2,9 +2,12 @@ package health
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
+	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -78,5 +81,44 @@ func TestMissingSource(t *testing.T) {
 	}
 	if results := must(p.Results(0)); !slices.Equal(reasons, want) || len(results) > 0 {
 		t.Errorf("the reasons are %q, want %q; the results are %+v", reasons, want, results)
+	}
+}
+
+// TestKernelSource probes servers that answer only the source, which then disappears.
+func TestKernelSource(t *testing.T) {
+	needNamespace(t)
+	sh := func(script string) {
+		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s", script, err, out)
+		}
+	}
+	sh(`for a in 10.98.0.1 10.98.0.2 fd98::1 fd98::2; do ip address add $a dev lo; done
+		nft 'add table inet own; add chain inet own in { type filter hook input priority 0; }
+			add rule inet own in ip daddr 10.98.0.1 ip saddr != 10.98.0.2 drop
+			add rule inet own in ip6 daddr fd98::1 ip6 saddr != fd98::2 drop'
+		echo 1 | tee /proc/sys/net/ipv4/ip_nonlocal_bind /proc/sys/net/ipv6/ip_nonlocal_bind`)
+	defer sh(`nft delete table inet own; ip address del 10.98.0.1/32 dev lo; ip address del fd98::1/128 dev lo
+		echo 0 | tee /proc/sys/net/ipv4/ip_nonlocal_bind /proc/sys/net/ipv6/ip_nonlocal_bind`)
+	sources := []netip.Addr{netip.MustParseAddr("10.98.0.2"), netip.MustParseAddr("fd98::2")}
+	p := New(Config{Sources: map[string][]netip.Addr{"own": sources}})
+	for _, source := range sources {
+		server := netip.AddrPortFrom(source.Prev(), 80)
+		once := func(check ipvs.Check) Trace {
+			return p.Once(context.Background(), check, TargetOf(check, ipvs.ServiceKey{}, server))
+		}
+		if trace := once(ipvs.Check{Ping: &ipvs.PingCheck{}, Timeout: short}); trace.Passing || trace.Missing {
+			t.Errorf("a ping to %s without the source: %+v", server, trace)
+		}
+		if trace := once(ipvs.Check{Ping: &ipvs.PingCheck{}, Source: "own", Timeout: ipvs.Duration(30 * time.Second)}); !trace.Passing {
+			t.Errorf("a ping from %s: %+v", source, trace)
+		}
+		check := ipvs.Check{UDP: &ipvs.UDPCheck{}, Source: "own"}
+		sh("ip address del " + source.String() + " dev lo")
+		if err := p.outcome(&check, Target{Address: server}, context.DeadlineExceeded); !errors.Is(err, ErrNoResult) {
+			t.Errorf("a timeout after the loss of %s counts: %v", source, err)
+		}
+		if trace := once(check); !trace.Missing || !strings.Contains(trace.Reason, "lacks the address "+source.String()) {
+			t.Errorf("without %s: %+v", source, trace)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package keepalived
 import (
 	"cmp"
 	"net"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -65,7 +66,8 @@ func (c checks) withHost(p probe, host, outer string) *ipvs.HTTPCheck {
 	if name, _, err := net.SplitHostPort(h.TLS.ServerName); err == nil {
 		h.TLS.ServerName = name
 	}
-	if h.TLS.ServerName == "" && h.Host != "" {
+	name, _, _ := strings.Cut(h.Host, ":")
+	if _, err := netip.ParseAddr(name); h.TLS.ServerName == "" && name != "" && err != nil { // SNI is never an address
 		c.notes.add(Differs, p.at, "SSL_GET", "keepalived sends no server name (SNI); here the check sends the virtualhost")
 	}
 	return &h
