@@ -22,11 +22,12 @@ func (c checks) miscCheck(check *statement, p probe) []probe {
 		}
 		p.at = s.line
 	}
-	if len(p.command) == 0 {
-		c.notes.add(Ignored, check.line, "MISC_CHECK", "keepalived ignores this check, because it has no command")
+	if len(p.command) == 0 || needsShell(p.command) {
+		c.notes.add(Ignored, check.line, "MISC_CHECK", "keepalived ignores this check, because misc_path names no program; it uses no shell")
 		markAll(check)
 		return nil
 	}
+	c.noteCommand(p.at, "misc_path", p.command)
 	for _, s := range check.all("misc_timeout") {
 		if n, ok := c.number(s, 0, 4294, false); ok && n > 0 {
 			p.timings.timeout = new(time.Duration(n) * time.Second)
@@ -51,7 +52,7 @@ const ownCommands = maxNamed * 3 / 4
 func (c checks) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 	l, check := &c.local, &ipvs.ExecCheck{}
 	yaml, ok := commandOf(commandFor(p, d))
-	if l.commands[yaml] == "" && len(l.commands) >= ownCommands && !p.dynamic {
+	if l.commands[yaml] == "" && len(l.commands) >= ownCommands && !p.dynamic && !opensFile(p.command) {
 		yaml, ok = commandOf(p.command[:1])
 		check.Args = p.command[1:]
 	}
@@ -66,7 +67,6 @@ func (c checks) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 		}
 		l.commands[yaml] = l.commandNames.next(commandName(p.command[0]))
 	}
-	//NOTECOMMAND
 	check.Run = l.commands[yaml]
 	return check
 }
@@ -76,6 +76,7 @@ func (c checks) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 func commandFor(p probe, d ipvs.Destination) []string {
 	script, shared := withVariables(p.command, d.Addr)
 	switch {
+	case opensFile(p.command):
 	case p.dynamic: // a status from 2 is the weight plus 2
 		return []string{"/bin/sh", "-c", fmt.Sprintf(
 			`(exec %s) >/dev/null 2>&1; s=$?; [ $s -lt 2 ] && exit $s; p=$(((s - 2) * 100 / %d)); echo weight=$((p > 100 ? 100 : s > 2 && p < 1 ? 1 : p))%%`,

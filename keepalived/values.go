@@ -94,6 +94,13 @@ func (c *converter) forwarding(s *statement, old *forwarding) *forwarding {
 	default:
 		return ignored(strconv.Quote(s.arg(1)) + " is not NAT, DR or TUN")
 	}
+	invalid := func(reason string) *forwarding { // keepalived has already taken the method
+		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the options in %q, because %s", s.rest(), reason)
+		if f.tunnel = (ipvs.TunnelOptions{}); old != nil && f.method == ipvs.Tunnel {
+			f.tunnel = old.tunnel
+		}
+		return &f
+	}
 	for i := 2; i <= s.count(); i++ {
 		var err error
 		switch word := s.arg(i); word {
@@ -108,12 +115,15 @@ func (c *converter) forwarding(s *statement, old *forwarding) *forwarding {
 		default:
 			err = f.tunnel.Checksum.UnmarshalText([]byte(word))
 		}
-		if err != nil {
-			return ignored(strconv.Quote(s.rest()) + " is not valid")
+		if err != nil || s.arg(i) != strings.ToLower(s.arg(i)) {
+			return invalid("they are not valid")
 		}
 	}
 	if (f.tunnel.Type == ipvs.GUE) != (f.tunnel.Port != 0) {
-		return ignored("gue, and only gue, needs a port")
+		return invalid("gue, and only gue, needs a port")
+	}
+	if t := f.tunnel; t.Type != ipvs.GUE && (t.Checksum == ipvs.RemCsum || t.Type != ipvs.GRE && t.Checksum == ipvs.Csum) {
+		return invalid("this type of tunnel has no such checksum")
 	}
 	if f.method != ipvs.Tunnel {
 		f.tunnel = ipvs.TunnelOptions{}
