@@ -1,151 +1,184 @@
 package keepalived
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// hooks are the commands for role changes.
+// Limits of the hooks in an agent's configuration.
+const (
+	maxHookCommands  = 64
+	maxHealthHooks   = 10_000
+	maxFIFOInstances = 1024
+)
+
+// hooks are the parts of "hooks" in the agent's configuration. Commands and entries are in YAML.
 type hooks struct {
-	active, standby [][]string
-	other           []command      // for a fault or a stop, after which a director is standby too
-	notify          []notifyScript // those in active and standby that get keepalived's arguments
-	lines           []line
+	roles                    map[string][]string // the commands of each of roleHooks
+	servers, services, fifos []string
+
+	virtuals []*notifier // in the order of the file
 }
 
-type command struct {
-	at   *statement
-	args []string
+// roleHooks are the hooks for role changes, with keepalived's keyword and name for each state.
+var roleHooks = []struct{ name, keyword, state string }{
+	{"active", "notify_master", "MASTER"}, {"standby", "notify_backup", "BACKUP"}, {"fault", "notify_fault", "FAULT"}, {"stop", "notify_stop", "STOP"},
 }
 
-// notifyScript is a command to which keepalived adds four arguments.
-type notifyScript struct {
-	args   []string
-	object []string // type and name, the first two
+// A speaker is an instance or a sync group, whose states keepalived reports.
+type speaker struct {
+	*statement
+	kind     string // INSTANCE or GROUP
+	priority int64  // 0 for a group
 }
 
-// notifications converts notify_master and the like.
-func (c agents) notifications(root *statement) {
-	for _, owner := range root.all("vrrp_instance", "vrrp_sync_group") {
-		for _, s := range owner.all("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify", "notify_deleted", "notify_master_rx_lower_pri") {
-			args, _ := s.command()
-			if len(args) == 0 {
-				c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because it has no command")
-				continue
+// convertHooks converts all notify scripts and FIFOs. It needs the instances and the services.
+func (c *converter) convertHooks(root *statement) {
+	speakers := c.speakers(root)
+	c.hooks.roles = map[string][]string{}
+	for _, one := range speakers {
+		c.roleScripts(one)
+	}
+	globals := &statement{}
+	for _, g := range root.all("global_defs") {
+		globals.body = append(globals.body, g.body...)
+	}
+	c.anycast()
+	c.healthScripts(globals)
+	c.fifos(globals, speakers)
+}
+
+// speakers returns the instances and then the groups, which is the order in which keepalived reports a change.
+func (c *converter) speakers(root *statement) (list []speaker) {
+	names := map[string]bool{}
+	for _, i := range c.router.instances {
+		list, names[i.arg(1)] = append(list, speaker{i.statement, "INSTANCE", i.priority}), true
+	}
+	for _, g := range root.all("vrrp_sync_group") {
+		members := false
+		for _, group := range g.all("group") {
+			for _, entry := range group.body {
+				members = members || slices.ContainsFunc(entry.fields(), func(name string) bool { return names[name] })
 			}
-			c.notification(owner, s, args)
 		}
-	}
-	c.noteHooks()
-}
-
-// notification adds the command args of s, in an instance or group, to the hooks.
-func (c agents) notification(owner, s *statement, args []string) {
-	h := &c.router.hooks
-	if stopsKeepalived(strings.Join(args, " ")) {
-		c.notes.add(Todo, s.line, s.keyword(), "the command stops keepalived, which has no effect on ipvs-ha; to move the VIPs away, run: ipvs-ha drain $(hostname)")
-		return
-	}
-	add := func(to *[][]string, args ...string) {
-		if !slices.ContainsFunc(*to, func(o []string) bool { return slices.Equal(o, args) }) {
-			*to = append(*to, args)
-		}
-	}
-	switch s.keyword() {
-	case "notify_master":
-		add(&h.active, args...)
-	case "notify_backup":
-		add(&h.standby, args...)
-	case "notify_fault", "notify_stop":
-		h.other = append(h.other, command{s, args})
-		return
-	case "notify": // keepalived adds four arguments
-		kind := "INSTANCE"
-		if owner.keyword() == "vrrp_sync_group" {
-			kind = "GROUP"
-		}
-		priority := "100"
-		if p := owner.last("priority"); p != nil {
-			priority = p.arg(1)
-		}
-		h.notify = append(h.notify, notifyScript{args, []string{kind, owner.arg(1)}})
-		add(&h.active, append(slices.Clone(args), kind, owner.arg(1), "MASTER", priority)...)
-		add(&h.standby, append(slices.Clone(args), kind, owner.arg(1), "BACKUP", priority)...)
-	default:
-		c.notes.add(Lost, s.line, s.keyword(), "there is no such event; ipvs-ha events lists the events that there are")
-		return
-	}
-	h.lines = append(h.lines, s.line)
-}
-
-// otherHooks uses the commands for a fault or a stop as the commands for standby. If standby already
-// has commands, it adds a note instead.
-func (c agents) otherHooks() {
-	h := &c.router.hooks
-	for _, one := range h.other {
-		switch {
-		case len(h.standby) == 0:
-			h.standby = append(h.standby, one.args)
-			h.lines = append(h.lines, one.at.line)
-		case !slices.ContainsFunc(h.standby, func(o []string) bool { return slices.Equal(o, one.args) }):
-			c.notes.add(Differs, one.at.line, one.at.keyword(), "ipvs-ha has no command for this event; the command for standby runs instead")
-		}
-	}
-}
-
-// noteHooks notes what the hooks need, or drops them if the agent's configuration does not accept them.
-func (c agents) noteHooks() {
-	c.otherHooks()
-	h := &c.router.hooks
-	if len(h.active)+len(h.standby) == 0 {
-		return
-	}
-	if _, ok := h.yaml(); !ok {
-		for _, l := range h.lines {
-			c.notes.add(Todo, l, "notify", "the commands are too long for the agent's configuration; write a script that runs them, and add it to hooks: {active: [/path, active], standby: [/path, standby]}")
-		}
-		*h = hooks{}
-		return
-	}
-	c.noteChecker(h.lines[0])
-}
-
-// yaml returns the hooks for the agent's configuration. ok is false if the configuration cannot hold them.
-func (h hooks) yaml() (text string, ok bool) {
-	if len(h.notify) == 1 && len(h.active) == 1 && len(h.standby) == 1 {
-		command, ok := commandOf(h.notify[0].args)
-		return fmt.Sprintf("hooks: {active: %s, standby: %[1]s, keepalived_arguments: %s}", command, yamlList(h.notify[0].object)), ok
-	}
-	var parts []string
-	for _, one := range []struct {
-		name     string
-		commands [][]string
-	}{{"active", h.active}, {"standby", h.standby}} {
-		if len(one.commands) == 0 {
+		if members {
+			list = append(list, speaker{g, "GROUP", 0})
 			continue
 		}
-		command, ok := commandOf(joined(one.commands))
-		if !ok {
-			return "", false
+		for _, s := range g.all("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify") {
+			markAll(s)
+			c.notes.add(Ignored, s.line, s.keyword(), "keepalived never runs this command, because the group has no instance")
 		}
-		parts = append(parts, one.name+": "+command)
 	}
-	return "hooks: {" + strings.Join(parts, ", ") + "}", true
+	return list
 }
 
-// joined returns one command that runs all commands.
-func joined(commands [][]string) []string {
-	if len(commands) == 1 {
-		return commands[0]
-	}
-	var script []string
-	for _, args := range commands {
-		var quoted []string
-		for _, arg := range args {
-			quoted = append(quoted, shellQuote(arg))
+// roleScripts adds the scripts of an instance or group to the hooks. keepalived starts that for the state first.
+func (c *converter) roleScripts(owner speaker) {
+	add := func(hook string, s *statement, args []string) {
+		if len(c.hooks.roles[hook]) == maxHookCommands {
+			c.notes.add(Lost, s.line, s.keyword(), "a hook has at most %d commands; write a script that runs the others", maxHookCommands)
+		} else if command := c.hookCommand(s, args); command != "" {
+			c.hooks.roles[hook] = append(c.hooks.roles[hook], command)
 		}
-		script = append(script, strings.Join(quoted, " "))
 	}
-	return []string{"/bin/sh", "-c", strings.Join(script, "; ")}
+	for _, hook := range roleHooks {
+		if s, args := c.notifyScript(owner.statement, hook.keyword); s != nil {
+			add(hook.name, s, args)
+		}
+	}
+	if s, args := c.notifyScript(owner.statement, "notify"); s != nil {
+		for _, hook := range roleHooks {
+			add(hook.name, s, slices.Concat(args, []string{owner.kind, owner.arg(1), hook.state, strconv.FormatInt(owner.priority, 10)}))
+		}
+		if owner.kind == "INSTANCE" {
+			c.notes.add(Differs, s.line, "notify", "the last argument is always the priority in this file, on each host, and whatever the weights of tracked objects are")
+		}
+	}
+	for _, s := range owner.all("notify_deleted", "notify_master_rx_lower_pri") {
+		markAll(s)
+		c.notes.add(Lost, s.line, s.keyword(), "there is no such event; ipvs-ha events lists the events that there are")
+	}
+}
+
+// firstOf returns the statement of owner with that keyword that keepalived uses, or nil.
+func (c *converter) firstOf(owner *statement, keyword string) (first *statement) {
+	for _, s := range owner.all(keyword) {
+		switch {
+		case first != nil:
+			markAll(s)
+			c.notes.add(Ignored, s.line, keyword, "keepalived ignores this line, because the first one counts")
+		case s.count() == 0:
+			c.notes.add(Ignored, s.line, keyword, "keepalived ignores this line, because it has no argument")
+		default:
+			first = s
+		}
+	}
+	return first
+}
+
+// notifyScript returns the statement of owner with that keyword, and its command. It returns nil if no command is to run.
+func (c *converter) notifyScript(owner *statement, keyword string) (*statement, []string) {
+	s := c.firstOf(owner, keyword)
+	if s == nil {
+		return nil, nil
+	}
+	args, user := s.command()
+	switch text := strings.Join(args, " "); {
+	case len(args) == 0:
+		c.notes.add(Ignored, s.line, keyword, "keepalived ignores this line, because it has no command")
+	case needsShell(args):
+		c.notes.add(Ignored, s.line, keyword, "keepalived uses no shell, finds no program %s, and never runs this command", args[0])
+	case stopsKeepalived(text):
+		c.notes.add(Todo, s.line, keyword, "the command stops keepalived to give up the VIPs. That has no effect on ipvs-ha, so it is left out. To give them up when a program on this host fails, track it; see docs/tracking.md")
+	default:
+		if len(user) > 0 {
+			c.notes.add(Differs, s.line, keyword, "keepalived takes %q for the user and group of the command, not for arguments, and ignores the line if they do not exist. Here all commands run as the checker's user", strings.Join(user, " "))
+		}
+		return s, args
+	}
+	return nil, nil
+}
+
+// hookCommand returns the command of s in YAML, and notes what it needs. It returns "" if it is too long.
+func (c *converter) hookCommand(s *statement, args []string) string {
+	command, ok := commandOf(args)
+	if !ok {
+		c.notes.add(Lost, s.line, s.keyword(), "the command is too long for the agent's configuration; put it into a script, and add that to hooks")
+		return ""
+	}
+	agents{c}.noteChecker(s.line)
+	c.noteCommand(s.line, s.keyword(), args)
+	if !strings.HasSuffix(s.keyword(), "fifo_script") {
+		c.notes.add(Differs, s.line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/hooks.md")
+	}
+	return command
+}
+
+// yaml returns the hooks for the agent's configuration, or "".
+func (h hooks) yaml() string {
+	var b strings.Builder
+	entries := func(name string, list []string) {
+		if len(list) > 0 {
+			b.WriteString("  " + name + ":\n    - " + strings.Join(list, "\n    - ") + "\n")
+		}
+	}
+	for _, hook := range roleHooks {
+		if commands := h.roles[hook.name]; len(commands) == 1 {
+			b.WriteString("  " + hook.name + ": " + commands[0] + "\n")
+		} else {
+			entries(hook.name, commands)
+		}
+	}
+	if b.Len() > 0 {
+		b.WriteString("  standby_first: false\n")
+	}
+	entries("servers", h.servers)
+	entries("services", h.services)
+	entries("fifos", h.fifos)
+	if b.Len() == 0 {
+		return ""
+	}
+	return "hooks:\n" + b.String()
 }

@@ -61,6 +61,7 @@ func Read(data []byte, name string, o Options) (*Import, error) {
 	c.global(routers)
 	agents{c}.instances(routers)
 	c.virtualServers(services)
+	c.convertHooks(routers)
 	c.finish()
 	c.leftovers(routers)
 	c.leftovers(services)
@@ -107,7 +108,8 @@ type converter struct {
 
 	serviceCommands string // of quorum_up, notify_down and the like, as text
 
-	router  router   // this host
+	router  router // this host
+	hooks   hooks
 	ids     []string // hosts that lines with @ID name
 	dropped dropped
 }

@@ -18,7 +18,6 @@ type router struct {
 	source    string   // this host's address
 	peers     []string // the other hosts' addresses
 	tracked   []string // entries of "track", in YAML
-	hooks     hooks
 }
 
 type instance struct {
@@ -71,7 +70,6 @@ func (c agents) instances(root *statement) {
 	c.chooseInterface()
 	c.roles(root)
 	c.tracks(root)
-	c.notifications(root)
 }
 
 // flagsWithValue are the words in virtual_ipaddress that take a value.
@@ -201,7 +199,7 @@ func (c agents) finishVIPs() {
 	served := map[netip.Addr]bool{}
 	for _, s := range c.doc.Services {
 		a := s.Key.Addr
-		if !a.IsValid() || served[a] {
+		if !a.IsValid() || served[a] || c.inGroup(a) {
 			continue
 		}
 		served[a] = true

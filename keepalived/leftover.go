@@ -19,12 +19,12 @@ var meaningless = keywords(`virtual_router_id advert_int authentication auth_typ
 	garp_lower_prio_repeat garp_extra_if vmac_garp_intvl garp_group down_timer_adverts timer_expired_backup thread_timer_expired
 	lower_prio_no_advert higher_prio_send_advert owner_ignore_adverts kernel_rx_buf_size old_unicast_checksum v3_checksum_as_v2
 	linkbeat_use_polling linkbeat_interfaces no_virtual_ipaddress promote_secondaries vmac_xmit_base notify_priority_changes
-	global_tracking sync_group_tracking_weight warmup fast_recovery log_all_failures ha_suspend hashed alpha snmp_name child_wait_time
+	global_tracking sync_group_tracking_weight warmup fast_recovery log_all_failures ha_suspend hashed alpha omega snmp_name child_wait_time
 	use_pid_dir instance namespace_with_ipsets interface_up_down_delays http_protocol tls_compliant`)
 
 // usefulGlobals are the keywords in global_defs that do not just tune keepalived itself.
 var usefulGlobals = []string{
-	"notification_email", "notify_fifo", "vrrp_notify_fifo", "lvs_notify_fifo", "startup_script", "shutdown_script",
+	"notification_email", "startup_script", "shutdown_script",
 	"nftables_ipvs", "enable_snmp_vrrp", "enable_snmp_rfc", "enable_snmp_checker", "enable_snmp_keepalived",
 }
 
@@ -35,9 +35,6 @@ var remedies = map[string]struct {
 	kind Kind
 	text string
 }{
-	"notify_fifo":             {Todo, "nothing writes to a fifo. " + eventsByURL},
-	"vrrp_notify_fifo":        {Todo, "nothing writes to a fifo. " + eventsByURL},
-	"lvs_notify_fifo":         {Todo, "nothing writes to a fifo. " + eventsByURL},
 	"startup_script":          {Todo, "use ExecStartPre of the systemd unit ipvs-ha"},
 	"shutdown_script":         {Todo, "use ExecStopPost of the systemd unit ipvs-ha"},
 	"nftables_ipvs":           {Differs, "keepalived makes one fwmark service for each group; the table has a service for each address"},
@@ -56,7 +53,6 @@ var remedies = map[string]struct {
 	"vrf":                     {Lost, "run the agent in the VRF with ip vrf exec"},
 	"net_namespace":           {Todo, "run the agent in the namespace, with NetworkNamespacePath= in its systemd unit"},
 	"net_namespace_ipvs":      {Lost, "VIPs and services are in one network namespace"},
-	"omega":                   {Differs, "an agent that stops runs no commands for its real servers, and leaves the table in the kernel"},
 	"sorry_server_inhibit":    {Differs, "when_down of the service decides for backups too"},
 	"virtual_server_group":    {Ignored, "no virtual_server uses this group"},
 	"bind_port":               {Lost, "the source port of checks cannot be set"},
@@ -64,10 +60,6 @@ var remedies = map[string]struct {
 	"regex_max_offset":        {Lost, "the regular expression matches anywhere in the first 64 KiB"},
 	"bfd_instance":            {Lost, "there is no BFD; track: [{gateway: ADDRESS}] pings the other side"},
 	"track_group":             {Lost, "static addresses are not tracked"},
-	"notify_up":               {Todo, "no command runs for a real server. " + eventsByURL},
-	"notify_down":             {Todo, "no command runs for a real server. " + eventsByURL},
-	"quorum_up":               {Todo, "no command runs for the state of a service. " + eventsByURL},
-	"quorum_down":             {Todo, "no command runs for the state of a service. " + eventsByURL},
 	"persistence_granularity": {Lost, "the value is not valid"},
 }
 
@@ -109,8 +101,6 @@ func (c *converter) leftover(s *statement) {
 	case name == "smtp_alert" && slices.Contains([]string{"false", "off", "no"}, s.arg(1)):
 	case name == "smtp_alert" || name == "notification_email":
 		c.notes.add(Todo, s.line, "mail", "the agents send no mail. Let monitoring run ipvs-ha status --check. %s", eventsByURL)
-	case isCommand(name):
-		c.commandLeftover(s, remedy.kind, remedy.text)
 	case hasRemedy:
 		c.notes.add(remedy.kind, s.line, name, "%s", remedy.text)
 	case drop:
@@ -135,26 +125,6 @@ func (c *converter) leftoverWords(s *statement) {
 	default:
 		c.notes.add(Lost, s.line, s.keyword(), "%q is not converted", text)
 	}
-}
-
-func isCommand(name string) bool {
-	return slices.Contains([]string{"notify_up", "notify_down", "quorum_up", "quorum_down"}, name)
-}
-
-// commandLeftover notes a command for the state of real servers. Some have a purpose that needs no
-// command here.
-func (c *converter) commandLeftover(s *statement, kind Kind, text string) {
-	args, _ := s.command()
-	command := strings.Join(args, " ")
-	switch {
-	case stopsKeepalived(command):
-		kind, text = Todo, "the command stops keepalived to give up the VIP. That has no effect on ipvs-ha. If the server runs on this host, track it in the agent's configuration"
-	case strings.Contains(command, "ipvsadm"):
-		kind, text = Differs, "the command changes the kernel's table, and the agent undoes such changes. Add the service to the table, with the same checks"
-	case strings.Contains(command, " addr add ") || strings.Contains(command, " addr del ") || strings.Contains(command, " a a ") || strings.Contains(command, " a d "):
-		kind, text = Lost, "the command adds or deletes an address when the state of the service changes. Here the active director has all VIPs, regardless of the state of the services"
-	}
-	c.notes.add(kind, s.line, s.keyword(), "%s", text)
 }
 
 // drop adds s to the keywords that one note sums up.

@@ -117,9 +117,6 @@ func (c agents) director() string {
 		}
 		b.WriteString("  - " + entry + "\n")
 	}
-	if h := r.hooks; len(h.active)+len(h.standby) > 0 {
-		text, _ := h.yaml() // see noteHooks
-		b.WriteString(text + "\n")
-	}
+	b.WriteString(c.hooks.yaml())
 	return b.String()
 }

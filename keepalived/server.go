@@ -140,6 +140,7 @@ func (c *converter) addDestinations(v *virtual, s *ipvs.Service) {
 			drains++
 		}
 		d.Checks = checks{c}.checksOf(v, r, d)
+		c.hooks.addServer(v, r, s.Key, d.Addr)
 		s.Destinations = append(s.Destinations, d)
 	}
 	if drains > 0 {
