@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"unicode/utf8"
 )
 
 const (
@@ -66,18 +67,26 @@ func read(path string) (*Secret, error) {
 
 // Parse parses the content of a secret file. See Read for the format.
 func Parse(text []byte) (*Secret, error) {
+	if bytes.Contains(text, []byte{0}) {
+		return nil, errors.New("the file has bytes other than printable ASCII, as UTF-16 does; save it as UTF-8, or copy the file from another node")
+	}
 	s := &Secret{}
 	for line := range bytes.Lines(text) {
-		line = bytes.TrimSpace(line)
+		// A byte order mark is no part of the secret, so nodes with and without one agree.
+		line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
 		if len(line) == 0 {
 			continue
 		}
 		n := len(s.secrets) + 1
+		odd := bytes.IndexFunc(line, func(r rune) bool { return r < '!' || r > '~' })
 		switch {
 		case n > maxSecrets:
 			return nil, fmt.Errorf("more than %d lines; the first line is the secret in use, and the second another secret that is accepted", maxSecrets)
-		case bytes.ContainsFunc(line, func(r rune) bool { return r < '!' || r > '~' }):
-			return nil, fmt.Errorf("secret %d has characters other than printable ASCII; create one with: head -c 32 /dev/urandom | base64", n)
+		case (odd >= 0 || len(line) < MinLength) && (bytes.HasPrefix(line, []byte("{{")) || bytes.HasPrefix(line, []byte("${"))):
+			return nil, fmt.Errorf("secret %d is a placeholder of a template; render the template first", n)
+		case odd >= 0:
+			r, _ := utf8.DecodeRune(line[odd:])
+			return nil, fmt.Errorf("secret %d has characters other than printable ASCII: character %d is %s; the line must hold only the secret: copy the file from another node, or for a new cluster create one with: head -c 32 /dev/urandom | base64", n, odd+1, describe(r))
 		case len(line) < MinLength:
 			return nil, fmt.Errorf("secret %d has %d characters but needs at least %d; create one with: head -c 32 /dev/urandom | base64", n, len(line), MinLength)
 		}
@@ -87,6 +96,21 @@ func Parse(text []byte) (*Secret, error) {
 		return nil, errors.New("the file is empty")
 	}
 	return s, nil
+}
+
+// describe names a character that no secret has.
+func describe(r rune) string {
+	switch r {
+	case ' ':
+		return "a space"
+	case '\t':
+		return "a tab"
+	case '\u00a0':
+		return "a no-break space"
+	case utf8.RuneError:
+		return "not text"
+	}
+	return fmt.Sprintf("%U", r)
 }
 
 // GossipKeys returns one key of GossipKeyLength bytes for each secret. The first is for sending.

@@ -86,7 +86,7 @@ func Check(file, given string) error {
 		return fmt.Errorf("%s exists; to replace it, add --force", file)
 	}
 	if given != "" {
-		if old, err := os.ReadFile(SecretFile(file)); err == nil && strings.TrimSpace(string(old)) != given {
+		if old, err := os.ReadFile(SecretFile(file)); err == nil && strings.TrimSpace(strings.ReplaceAll(string(old), "\ufeff", "")) != given {
 			return fmt.Errorf("%s contains a different secret; to replace it, add --force", SecretFile(file))
 		}
 	}

@@ -1,0 +1,124 @@
+// Package typed reads values as people type them, in files and on the command line. The parsers of
+// package ipvs stay strict, because they also read log entries, which every release must interpret alike.
+package typed
+
+import (
+	"cmp"
+	"encoding"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Bool reads true, yes or on, and false, no or off, in any letter case.
+func Bool(s string) (value, ok bool) {
+	switch strings.ToLower(s) {
+	case "true", "yes", "on":
+		return true, true
+	case "false", "no", "off":
+		return false, true
+	}
+	return false, false
+}
+
+// Duration is time.ParseDuration with days, any letter case, and units such as "5 min".
+func Duration(s string) (time.Duration, error) { return time.ParseDuration(duration(s)) }
+
+// Seconds is ipvs.ParseSeconds with the forms of Duration.
+func Seconds(s string) (ipvs.Seconds, error) { return ipvs.ParseSeconds(duration(s)) }
+
+var (
+	quantity = regexp.MustCompile(`([0-9.]+) ?([a-z]+) ?`)
+	units    = map[string]string{
+		"msec": "ms", "sec": "s", "secs": "s", "second": "s", "seconds": "s", "min": "m", "mins": "m", "minute": "m", "minutes": "m",
+		"hr": "h", "hour": "h", "hours": "h", "day": "d", "days": "d",
+	}
+)
+
+// duration returns s in the units of time.ParseDuration, or unchanged if it is no duration.
+func duration(s string) string {
+	if len(s) > 64 {
+		return s
+	}
+	text := quantity.ReplaceAllStringFunc(strings.ToLower(s), func(part string) string {
+		match := quantity.FindStringSubmatch(part)
+		number, unit := match[1], cmp.Or(units[match[2]], match[2])
+		if day, err := time.ParseDuration(number + "h"); unit == "d" && err == nil && day < 100_000*time.Hour {
+			return (24 * day).String()
+		}
+		return number + unit
+	})
+	if _, err := time.ParseDuration(text); err != nil {
+		return s
+	}
+	return text
+}
+
+// Service is ipvs.ParseServiceKey with the protocol in any letter case.
+func Service(s string) (ipvs.ServiceKey, error) {
+	if scheme, rest, ok := strings.Cut(s, "://"); ok {
+		s = strings.ToLower(scheme) + "://" + rest
+	}
+	return ipvs.ParseServiceKey(s)
+}
+
+// Flag is ipvs.ParseFlag in any letter case, with underscores for dashes, and with ipvsadm's "ops".
+func Flag(s string) (ipvs.Flags, error) {
+	if strings.EqualFold(s, "ops") {
+		return ipvs.OnePacket, nil
+	}
+	return ipvs.ParseFlag(strings.ReplaceAll(strings.ToLower(s), "_", "-"))
+}
+
+// forwards holds the names that keepalived, ipvsadm and ldirectord have for the forwarding methods.
+var forwards = map[string]string{
+	"nat": "masq", "masquerading": "masq",
+	"dr": "droute", "route": "droute", "gate": "droute", "gatewaying": "droute",
+	"tun": "tunnel", "ipip": "tunnel",
+}
+
+// Unmarshal reads s into to, like its UnmarshalText. It also takes the forms of Duration and Service, other
+// programs' names for the forwarding methods, and words in any letter case.
+func Unmarshal(to encoding.TextUnmarshaler, s string) (err error) {
+	if err = to.UnmarshalText([]byte(s)); err == nil {
+		return nil
+	}
+	word := strings.ToLower(s)
+	switch to := to.(type) {
+	case *ipvs.ServiceKey:
+		*to, err = Service(s)
+		return err
+	case *ipvs.Seconds, *ipvs.Duration:
+		return to.UnmarshalText([]byte(duration(s)))
+	case *ipvs.Forward:
+		word = cmp.Or(forwards[word], word)
+	}
+	if to.UnmarshalText([]byte(word)) == nil {
+		return nil
+	}
+	return err // it quotes what was typed
+}
+
+// Server reads ADDRESS:PORT, or an address alone, which gets port.
+func Server(s string, port uint16) (netip.AddrPort, error) {
+	host, bracketed := s, len(s) > 2 && s[0] == '[' && s[len(s)-1] == ']'
+	if bracketed {
+		host = s[1 : len(s)-1]
+	}
+	addr, err := netip.ParseAddr(host)
+	if err != nil {
+		return ipvs.ParseAddrPort(s)
+	}
+	if i := strings.LastIndexByte(s, ':'); i > 0 && !bracketed {
+		_, noAddress := netip.ParseAddr(s[:i])
+		if _, noPort := strconv.ParseUint(s[i+1:], 10, 16); noAddress == nil && noPort == nil {
+			return netip.AddrPort{}, fmt.Errorf(`%q may or may not end with a port; write "[%s]%s" or "[%s]"`, s, s[:i], s[i:], s)
+		}
+	}
+	return netip.AddrPortFrom(addr, port), nil
+}
