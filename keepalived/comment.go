@@ -3,6 +3,7 @@ package keepalived
 import (
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -21,7 +22,7 @@ func commentOf(l line) string {
 		parts = append(parts, text)
 	}
 	comment := strings.Join(strings.Fields(strings.Join(parts, " ")), " ")
-	if ipvs.CheckText(comment, ipvs.MaxComment) != nil {
+	if ipvs.CheckText(comment, ipvs.MaxComment) != nil || source.Escape(comment) != comment {
 		return ""
 	}
 	return comment

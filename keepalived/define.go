@@ -90,7 +90,7 @@ func (r *reader) substitute(l *input) {
 		}
 		r.steps++
 		if count++; count > maxReplacements || len(l.text)+len(text) > maxLine {
-			r.notes.add(Ignored, l.line, "$", "the line is too long after its parameters are replaced")
+			r.notes.omit(l.line, "$", "the line is left out, because it is too long after its parameters are replaced; does one refer to itself?")
 			l.text = ""
 			return
 		}
@@ -99,6 +99,7 @@ func (r *reader) substitute(l *input) {
 			r.sources = append(r.sources, &lines{at: *l, list: value[1:]})
 		}
 		changed = true
+		r.bytes += len(text)
 		if strings.HasPrefix(strings.TrimLeft(text, " \t"), "~") {
 			break
 		}
@@ -145,7 +146,7 @@ func (r *reader) find(l line, text string) (int, []string) {
 func (r *reader) special(l line, name, argument string) []string {
 	switch name {
 	case "_ENV":
-		r.notes.add(Lost, l, "${_ENV "+argument+"}", "the environment of keepalived is not known here; write the value into the file, and import the file again")
+		r.notes.omit(l, "${_ENV "+argument+"}", "the environment of keepalived is not known here; write the value into the file, and import the file again")
 		return []string{""}
 	case "_RANDOM":
 		first, _, _ := strings.Cut(argument, " ")

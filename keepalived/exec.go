@@ -58,7 +58,7 @@ func (c checks) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 	}
 	if l.commands[yaml] == "" {
 		if !ok || len(l.commands) == maxNamed {
-			c.notes.add(Lost, p.at, "MISC_CHECK", "the check is left out, and its server counts as up, because the command is too long, or because an agent has at most %d commands", maxNamed)
+			c.notes.omit(p.at, "MISC_CHECK", "the check is left out, and its server counts as up, because the command is too long, or because an agent has at most %d commands", maxNamed)
 			return nil
 		}
 		if l.commands == nil {

@@ -1,25 +1,27 @@
 package keepalived
 
 import (
+	"cmp"
 	"net/netip"
+	"slices"
 	"strconv"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// global converts the settings for IPVS in global_defs.
+// global converts the settings for IPVS in global_defs. It needs the instances.
 func (c *converter) global(root *statement) {
 	for _, g := range root.all("global_defs") {
 		for _, s := range g.all("lvs_timeouts") {
 			c.timeouts(s)
 		}
 		for _, s := range g.all("lvs_sync_daemon") {
-			c.syncDaemon(s)
+			c.syncDaemon(s, nil)
 		}
 	}
-	for _, i := range root.all("vrrp_instance") {
-		if s := i.last("lvs_sync_daemon_interface"); s != nil && c.router.sync == "" {
-			c.router.sync = s.arg(1)
+	for _, i := range c.router.instances {
+		for _, s := range i.all("lvs_sync_daemon_interface") {
+			c.syncDaemon(s, i)
 		}
 	}
 }
@@ -30,14 +32,17 @@ func (c *converter) timeouts(s *statement) {
 	if c.doc.Timeouts != nil {
 		t = c.doc.Timeouts
 	}
-	for i := 1; i <= s.count(); i += 2 {
-		to := map[string]*ipvs.Seconds{"tcp": &t.TCP, "tcpfin": &t.TCPFin, "udp": &t.UDP}[s.arg(i)]
-		n, err := strconv.ParseUint(s.arg(i+1), 10, 32)
-		if to == nil || err != nil || ipvs.Seconds(n) > ipvs.MaxConnectionTimeout {
-			c.notes.add(Ignored, s.line, s.keyword(), "%s %s is not valid", s.arg(i), s.arg(i+1))
+	for i := 1; i <= s.count(); i++ {
+		word := s.arg(i)
+		to := map[string]*ipvs.Seconds{"tcp": &t.TCP, "tcpfin": &t.TCPFin, "udp": &t.UDP}[word]
+		if to == nil {
+			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %q, because it is not tcp, tcpfin or udp", word)
 			continue
 		}
-		*to = ipvs.Seconds(n)
+		i++
+		if n, ok := c.numberAt(s, i, 0, int64(ipvs.MaxConnectionTimeout), true); ok {
+			*to = ipvs.Seconds(n)
+		}
 	}
 	if *t != (ipvs.Timeouts{}) {
 		c.doc.Timeouts = t
@@ -45,39 +50,101 @@ func (c *converter) timeouts(s *statement) {
 }
 
 // syncDaemon reads "lvs_sync_daemon INTERFACE [[inst] INSTANCE] [id N] [maxlen N] [port N] [ttl N]
-// [group ADDRESS]".
-func (c *converter) syncDaemon(s *statement) {
+// [group ADDRESS]", or the lvs_sync_daemon_interface of the instance in.
+func (c *converter) syncDaemon(s *statement, in *instance) {
 	if c.router.sync != "" || s.arg(1) == "" {
 		c.notes.add(Ignored, s.line, s.keyword(), "only the first lvs_sync_daemon with an interface counts")
+		markAll(s)
 		return
 	}
-	c.router.sync = s.arg(1)
-	var sync ipvs.Sync
-	for i := 2; i <= s.count(); i++ {
-		word := s.arg(i)
-		to := map[string]*int{"id": &sync.ID, "maxlen": &sync.MaxLen, "port": &sync.Port, "ttl": &sync.TTL}[word]
-		switch {
-		case to != nil:
-			i++
-			*to, _ = strconv.Atoi(s.arg(i)) // 0 is the default
-		case word == "inst":
-			i++
-		case word == "group":
-			i++
-			if a, err := netip.ParseAddr(s.arg(i)); err == nil && a.Is4() {
-				sync.Group = a
-			} else if err == nil {
-				sync.Group6 = a
-			}
-		case i == 3: // the id in old versions
-			sync.ID, _ = strconv.Atoi(word)
+	sync, name := ipvs.Sync{ID: -1}, ""
+	if in == nil {
+		name = c.syncOptions(s, &sync)
+	}
+	if name != "" && len(c.router.instances) > 0 { // without instances, keepalived does not look for it
+		at := slices.IndexFunc(c.router.instances, func(i *instance) bool { return i.arg(1) == name })
+		if at < 0 {
+			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because there is no vrrp_instance %s", name)
+			return
+		}
+		if in = c.router.instances[at]; sync.ID < 0 {
+			sync.ID = in.id
 		}
 	}
+	if sync.ID <= 0 { // a backup with the id 0 would accept the records of every cluster
+		sync.ID = 1
+		if len(c.router.instances) > 0 {
+			sync.ID = max(cmp.Or(in, c.router.instances[0]).id, 1)
+		}
+		c.notes.add(Todo, s.line, s.keyword(), "keepalived sends its connections with the sync id 0, which a cluster cannot have, so the table has the id %d. Before a takeover, run on the active keepalived host: ipvsadm --stop-daemon master; ipvsadm --start-daemon master --mcast-interface %s --syncid %[1]d%[3]s", sync.ID, shellQuote(s.arg(1)), daemonFlags(sync))
+	}
+	c.router.sync = c.interfaceName(s, 1)
+	if sync.MaxLen != 0 && (ipvs.Sync{MaxLen: sync.MaxLen}).Validate() != nil {
+		c.notes.add(Differs, s.line, s.keyword(), "maxlen %d is out of range here, so the kernel's default is used", sync.MaxLen)
+		sync.MaxLen = 0
+	}
 	if err := sync.Validate(); err != nil {
-		c.notes.add(Lost, s.line, s.keyword(), "the settings are not valid here, and the defaults are used: %v", err)
-		return
+		c.notes.add(Lost, s.line, s.keyword(), "the settings are not valid here, so the directors do not receive keepalived's connections: %v", err)
+		sync = ipvs.Sync{ID: sync.ID}
 	}
-	if sync != (ipvs.Sync{}) {
-		c.doc.Sync = &sync
+	c.doc.Sync = &sync
+}
+
+// syncOptions reads the words after the interface of lvs_sync_daemon, and returns the name of the instance.
+func (c *converter) syncOptions(s *statement, sync *ipvs.Sync) (name string) {
+	number := func(to *int, i int, low, high int64) {
+		if n, ok := c.numberAt(s, i, low, high, true); ok {
+			*to = int(n)
+		}
 	}
+	for i := 2; i <= s.count(); i += 2 {
+		switch word := s.arg(i); word {
+		case "inst":
+			if name == "" {
+				name = s.arg(i + 1)
+			}
+		case "id":
+			number(&sync.ID, i+1, 0, 255)
+		case "maxlen":
+			number(&sync.MaxLen, i+1, 1, 65507)
+		case "port":
+			number(&sync.Port, i+1, 1, 65535)
+		case "ttl":
+			number(&sync.TTL, i+1, 1, 255)
+		case "group":
+			switch a, _ := netip.ParseAddr(s.arg(i + 1)); {
+			case !a.IsMulticast():
+				c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the group %q, because it is not a multicast address", s.arg(i+1))
+			case a.Is4():
+				sync.Group, sync.Group6 = a, netip.Addr{}
+			default:
+				sync.Group, sync.Group6 = netip.Addr{}, a
+			}
+		default:
+			switch i { // the old form: INSTANCE [ID]
+			case 2:
+				name = word
+			case 3:
+				number(&sync.ID, i, 0, 255)
+			default:
+				c.notes.add(Ignored, s.line, s.keyword(), "keepalived does not know %q, and ignores it", word)
+			}
+			i-- // it has no value
+		}
+	}
+	return name
+}
+
+// daemonFlags returns the flags of ipvsadm --start-daemon that decide who receives the records.
+func daemonFlags(sync ipvs.Sync) (flags string) {
+	if group := cmp.Or(sync.Group, sync.Group6); group.IsValid() {
+		flags += " --mcast-group " + group.String()
+	}
+	if sync.Port != 0 {
+		flags += " --mcast-port " + strconv.Itoa(sync.Port)
+	}
+	if sync.TTL != 0 {
+		flags += " --mcast-ttl " + strconv.Itoa(sync.TTL)
+	}
+	return flags
 }

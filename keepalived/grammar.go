@@ -118,3 +118,14 @@ var routerRoot = keywords(`linkbeat_use_polling net_namespace net_namespace_ipvs
 	with(keywords("process param_match weight quorum quorum_max delay terminate_delay fork_delay full_command"), "vrrp_track_process").
 	with(trackFileBlock, "vrrp_track_file", "track_file").
 	with(keywords("neighbour_ip source_ip min_rx min_tx idle_tx multiplier passive ttl hoplimit max_hops weight"), "bfd_instance")
+
+// noArguments are the keywords after which keepalived reads nothing on their line.
+var noArguments = keywords(`global_defs notification_email group unicast_peer track_interface track_script track_process track_bfd
+	virtual_ipaddress virtual_ipaddress_excluded virtual_routes virtual_rules static_ipaddress static_routes static_rules SSL url host
+	HTTP_GET SSL_GET TCP_CHECK PING_CHECK SMTP_CHECK DNS_CHECK UDP_CHECK MISC_CHECK FILE_CHECK BFD_CHECK
+	ops flag-1 flag-2 flag-3 sh-port sh-fallback mh-port mh-fallback omega sorry_server_inhibit regex_no_match misc_dynamic
+	init_fail full_command rs_init_notifies no_email_faults no_checker_emails`)
+
+// severalArguments are the keywords of which a converter may read fewer arguments than keepalived does.
+var severalArguments = keywords(`user script_user process init_file smtp_server require_reply notify_fifo vrrp_notify_fifo lvs_notify_fifo
+	use_vmac use_ipvlan`)

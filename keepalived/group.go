@@ -18,7 +18,7 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores this entry, because %s", reason)
 		}
 		if len(keys)+len(found) > ipvs.MaxServices {
-			c.notes.add(Lost, entry.line, "virtual_server_group", "the group has more services than the limit of %d", ipvs.MaxServices)
+			c.notes.omit(entry.line, "virtual_server_group", "the group has more services than the limit of %d", ipvs.MaxServices)
 			return keys
 		}
 		keys = append(keys, found...)

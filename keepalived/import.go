@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -25,12 +26,25 @@ type Import struct {
 	Document ipvs.Document // valid: its Table method returns no error
 	Nodes    []Node        // the agents of the cluster; this host's is the first
 	Notes    []*Note       // what changed and what is not in the other fields; the most important first
+
+	// Incomplete is not nil if services, servers, addresses or files had to be left out, or if nothing
+	// was understood. The other fields are valid, but cannot replace keepalived as they are.
+	Incomplete error
 }
 
 // Read converts the configuration in data, whose file has that name. It returns an error if data has
-// nothing to convert, or is too large.
+// nothing to convert, is a template, or is too large.
 func Read(data []byte, name string, o Options) (*Import, error) {
+	im, err := read(data, name, o)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %s", source.Escape(name), source.Escape(err.Error()))
+	}
+	return im, nil
+}
+
+func read(data []byte, name string, o Options) (*Import, error) {
 	c := &converter{
+		start:        line{file: name, number: 1},
 		notes:        &notes{},
 		groups:       map[string]*statement{},
 		groupEntries: map[*statement][]ipvs.ServiceKey{},
@@ -46,35 +60,44 @@ func Read(data []byte, name string, o Options) (*Import, error) {
 	r.open(name, data)
 	lines, err := r.all()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+		return nil, err
 	}
-	c.noteIDs(r, name)
+	if err := checkSize(lines); err != nil {
+		return nil, err
+	}
+	c.noteIDs(r)
 	c.ids = r.ids
 
 	routers := (&parser{lines: lines, notes: c.notes, skip: checkerRoot}).parse(routerRoot)
 	c.dropDuplicates(routers, "vrrp_instance", "vrrp_sync_group")
 	services := (&parser{lines: lines, notes: c.notes, skip: routerRoot, quiet: true}).parse(checkerRoot)
 	if len(services.all("virtual_server")) == 0 && len(routers.all("vrrp_instance")) == 0 {
-		return nil, fmt.Errorf("%s: there is no virtual_server and no vrrp_instance; is this a keepalived configuration?", name)
+		return nil, c.nothingToConvert(data, r)
 	}
 	c.serviceCommands = commandsOf(services)
-	c.global(routers)
 	agents{c}.instances(routers)
+	c.global(routers)
 	c.virtualServers(services)
 	c.convertHooks(routers)
 	c.finish()
 	c.leftovers(routers)
 	c.leftovers(services)
 	c.noteDropped()
-	return &Import{Document: c.doc, Nodes: agents{c}.nodes(), Notes: c.notes.sorted()}, nil
+	im := &Import{Document: c.doc, Nodes: agents{c}.nodes()}
+	im.Notes, im.Incomplete = c.notes.sorted(), c.incomplete()
+	return im, im.validate()
 }
 
-// dropDuplicates removes statements with the name of an earlier one, as keepalived does.
+// dropDuplicates removes statements without a name or with that of an earlier one, as keepalived does.
 func (c *converter) dropDuplicates(root *statement, keywords ...string) {
 	seen := map[string]bool{}
 	root.body = slices.DeleteFunc(root.body, func(s *statement) bool {
 		if !slices.Contains(keywords, s.keyword()) {
 			return false
+		}
+		if s.keyword() == "vrrp_instance" && s.count() != 1 {
+			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this block, because it needs one word as its name, not %q", s.peek())
+			return true
 		}
 		key := s.keyword() + " " + s.arg(1)
 		if seen[key] {
@@ -93,6 +116,7 @@ func (noFiles) Read(string) ([]byte, error)   { return nil, nil }
 
 // converter converts statements, and collects the results.
 type converter struct {
+	start        line // the place of notes about the whole file
 	notes        *notes
 	doc          ipvs.Document
 	groups       map[string]*statement // virtual_server_group by name
@@ -121,11 +145,11 @@ type agents struct{ *converter }
 // checks is the part of the converter for health checks.
 type checks struct{ *converter }
 
-func (c *converter) noteIDs(r *reader, name string) {
+func (c *converter) noteIDs(r *reader) {
 	if len(r.ids) == 0 || r.id != "" {
 		return
 	}
-	c.notes.add(Todo, line{file: name, number: 1}, "@"+r.ids[0], "some lines are only for the hosts %s; import the file once for each host, with --config-id", joinWords(r.ids))
+	c.notes.add(Todo, c.start, "@"+r.ids[0], "some lines are only for the hosts %s; import the file once for each host, with --config-id", joinWords(r.ids))
 }
 
 // virtualServers converts all virtual servers.
@@ -142,22 +166,23 @@ func (c *converter) virtualServers(root *statement) {
 		}
 		c.local.ssl = block
 	}
-	var first line
 	for _, s := range root.all("virtual_server") {
-		first = cmp.Or(first, s.line)
+		if c.added > ipvs.MaxDestinations { // a note has said so
+			markAll(s)
+			continue
+		}
 		c.virtualServer(s)
 	}
-	checks{c}.finishLocalChecks(first)
+	checks{c}.finishLocalChecks()
 }
 
 // finish removes what a table cannot contain, so that the document is valid.
 func (c *converter) finish() {
-	agents{c}.finishVIPs()
 	services, destinations := []ipvs.Service{}, 0
 	for _, s := range c.doc.Services {
 		at := c.places[s.Key]
 		if len(services) == ipvs.MaxServices || destinations+len(s.Destinations) > ipvs.MaxDestinations || len(s.Destinations) > ipvs.MaxServiceDestinations {
-			c.notes.add(Lost, at, "virtual_server", "%s is left out, because it exceeds the limits of a table", s.Key)
+			c.notes.omit(at, "virtual_server", "%s is left out, because it exceeds the limits of a table", s.Key)
 			continue
 		}
 		if !c.removeInvalid(&s, at) {
@@ -171,6 +196,7 @@ func (c *converter) finish() {
 		services = append(services, s)
 	}
 	c.doc.Services = services
+	agents{c}.finishVIPs()
 	c.finishSync()
 	c.noteChecks()
 }
@@ -209,14 +235,14 @@ func (c *converter) removeInvalid(s *ipvs.Service, at line) bool {
 	bare := whole
 	bare.Destinations = nil
 	if err := bare.Validate(); err != nil {
-		c.notes.add(Lost, at, "virtual_server", "%s is left out, because it is not valid here: %v", s.Key, err)
+		c.notes.omit(at, "virtual_server", "%s is left out, because it is not valid here: %v", s.Key, err)
 		return false
 	}
 	var valid []ipvs.Destination
 	for _, d := range s.Destinations {
 		bare.Destinations = []ipvs.Destination{d}
 		if err := bare.Validate(); err != nil {
-			c.notes.add(Lost, at, "real_server", "%s of %s is left out, because it is not valid here: %v", cmp.Or(d.Name, d.Addr.String()), s.Key, err)
+			c.notes.omit(at, "real_server", "%s of %s is left out, because it is not valid here: %v", cmp.Or(d.Name, d.Addr.String()), s.Key, err)
 			continue
 		}
 		valid = append(valid, d)

@@ -149,7 +149,7 @@ func TestReadRefuses(t *testing.T) {
 	for _, test := range []struct{ name, conf, want string }{
 		{"another file", "server { listen 80; }\n", "no virtual_server and no vrrp_instance"},
 		{"nothing", "", "no virtual_server and no vrrp_instance"},
-		{"endless repetition", "~SEQ(A, 1, 100000000) a\n", "more than 500000 lines and parameters"},
+		{"endless repetition", "~SEQ(A, 1, 100000000) a\n", "more than 1000000 lines and parameters"},
 		{"size", strings.Repeat("\n", 33<<20), "larger than the limit"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

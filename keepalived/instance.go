@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -13,11 +14,12 @@ import (
 type router struct {
 	instances []*instance
 	vips      []address
-	main      string   // the interface of most VIPs
-	sync      string   // the interface of lvs_sync_daemon
-	source    string   // this host's address
-	peers     []string // the other hosts' addresses
-	tracked   []string // entries of "track", in YAML
+	vipIndex  map[netip.Addr]int // in vips
+	main      string             // the interface of most VIPs
+	sync      string             // the interface of lvs_sync_daemon
+	source    string             // this host's address
+	peers     []string           // the other hosts' addresses
+	tracked   []string           // entries of "track", in YAML
 }
 
 type instance struct {
@@ -25,6 +27,8 @@ type instance struct {
 	interfaceName string
 	priority      int64
 	master        bool
+	id            int         // virtual_router_id; 0: none
+	family        ipvs.Family // of virtual_ipaddress; 0: it has no address
 }
 
 // address is a VIP with its interface.
@@ -32,111 +36,134 @@ type address struct {
 	at            line
 	prefix        netip.Prefix
 	interfaceName string
+	label         string
 }
 
-// defaultInterface is the interface that keepalived uses if the file names none.
-const defaultInterface = "eth0"
+// Defaults of keepalived.
+const (
+	defaultInterface = "eth0"
+	defaultPriority  = 100
+)
+
+// unknownInterface is a placeholder in the agents' configurations.
+const unknownInterface = "INTERFACE"
 
 // instances converts vrrp_instance, vrrp_sync_group and all that they refer to.
 func (c agents) instances(root *statement) {
 	r := &c.router
+	r.vipIndex = map[netip.Addr]int{}
 	standard := defaultInterface
 	for _, g := range root.all("global_defs") {
 		if s := g.last("default_interface"); s != nil {
-			standard = s.arg(1)
+			standard = c.interfaceName(s, 1)
 		}
 	}
 	for _, s := range root.all("vrrp_instance") {
-		i := &instance{statement: s, interfaceName: standard, priority: 100}
-		if name := s.last("interface"); name != nil && name.arg(1) != "" {
-			i.interfaceName = name.arg(1)
-		}
-		if state := s.last("state"); state != nil {
-			i.master = state.arg(1) == "MASTER"
-		}
-		if priority := s.last("priority"); priority != nil {
-			if n, ok := c.number(priority, 1, 255, false); ok {
-				i.priority = n
-			}
-		}
-		r.instances = append(r.instances, i)
-		for _, list := range s.all("virtual_ipaddress", "virtual_ipaddress_excluded") {
-			for _, entry := range list.body {
-				c.virtualAddress(entry, i.interfaceName)
-			}
-		}
-		c.peers(s)
+		r.instances = append(r.instances, c.instance(s, standard))
 	}
 	c.chooseInterface()
 	c.roles(root)
 	c.tracks(root)
 }
 
-// flagsWithValue are the words in virtual_ipaddress that take a value.
-var flagsWithValue = []string{"dev", "brd", "broadcast", "scope", "label", "peer", "preferred_lft", "track_group"}
-
-// virtualAddress reads an entry of virtual_ipaddress.
-func (c agents) virtualAddress(entry *statement, interfaceName string) {
-	entry.done = true
-	text := ""
-	for i := 0; i <= entry.count(); i++ {
-		word := entry.arg(i)
-		switch {
-		case word == "dev":
-			i++
-			interfaceName = entry.arg(i)
-		case word == "use_vmac":
-			c.notes.add(Lost, entry.line, "use_vmac", "there are no virtual MAC addresses; gratuitous ARP tells the network about the move")
-		case slices.Contains(flagsWithValue, word):
-			i++
-		case text == "":
-			text = word
+// instance reads the settings of a vrrp_instance, and its addresses.
+func (c agents) instance(s *statement, interfaceName string) *instance {
+	i := &instance{statement: s, interfaceName: interfaceName, priority: defaultPriority}
+	for _, name := range s.all("interface") {
+		i.interfaceName = c.interfaceName(name, 1)
+	}
+	for _, state := range s.all("state") {
+		if word := state.arg(1); word != "MASTER" && word != "BACKUP" {
+			c.notes.add(Ignored, state.line, "state", "keepalived reads %q as BACKUP", word)
+		}
+		i.master = i.master || state.arg(1) == "MASTER"
+	}
+	for _, priority := range s.all("priority") {
+		n, _ := c.number(priority, 1, 255, true)
+		i.priority = cmp.Or(n, defaultPriority)
+	}
+	for _, id := range s.all("virtual_router_id") {
+		if n, ok := c.number(id, 1, 255, true); ok {
+			i.id = int(n)
 		}
 	}
-	prefix, err := ipvs.ParsePrefix(text)
-	if err != nil {
-		c.notes.add(Ignored, entry.line, "virtual_ipaddress", "keepalived ignores %q, because it is not an address", strings.Join(entry.fields(), " "))
-		return
-	}
-	vip := ipvs.VIPs{Listed: true, List: []ipvs.VIP{{Prefix: prefix}}}
-	if err := vip.Validate(); err != nil {
-		reason := strings.TrimPrefix(err.Error(), "vips[0].address: ")
-		c.notes.add(Lost, entry.line, "virtual_ipaddress", "this cannot be a VIP: %s", strings.Replace(reason, "address "+prefix.Addr().String(), "it", 1))
-		return
-	}
-	for _, known := range c.router.vips {
-		if known.prefix.Addr() == prefix.Addr() {
-			if known.interfaceName != interfaceName {
-				c.notes.add(Lost, entry.line, "virtual_ipaddress", "%s is on %s already; a VIP has one interface", prefix.Addr(), known.interfaceName)
-			}
-			return
+	for _, list := range s.all("virtual_ipaddress", "virtual_ipaddress_excluded") {
+		for _, entry := range list.body {
+			c.virtualAddress(entry, i)
 		}
 	}
-	c.router.vips = append(c.router.vips, address{entry.line, prefix, interfaceName})
+	c.peers(i)
+	return i
 }
 
-// peers reads the addresses of the hosts.
-func (c agents) peers(s *statement) {
-	r := &c.router
-	if source := s.last("unicast_src_ip", "mcast_src_ip"); source != nil && r.source == "" {
-		if a, err := netip.ParseAddr(source.arg(1)); err == nil && ipvs.CheckUnicast(a) == nil {
-			r.source = a.String()
-		}
+// interfaceName returns the argument with index i, or a placeholder if no interface can have that name.
+func (c *converter) interfaceName(s *statement, i int) string {
+	name := s.arg(i)
+	odd := func(r rune) bool { return r <= ' ' || r > '~' || r == '/' || r == ':' }
+	if name == "" || len(name) > 15 || name == "." || name == ".." || strings.ContainsFunc(name, odd) {
+		c.notes.omit(s.line, s.keyword(), "%q is not the name of an interface; replace %s in the agents' configurations", name, unknownInterface)
+		return unknownInterface
 	}
-	for _, list := range s.all("unicast_peer") {
+	return name
+}
+
+// peers reads the addresses of the hosts. Instances on other networks know the same hosts by other
+// addresses, so the first instance that has peers decides.
+func (c agents) peers(i *instance) {
+	r := &c.router
+	source, peers, at := "", []string{}, i.line
+	if s := i.last("unicast_src_ip", "mcast_src_ip"); s != nil {
+		source, at = c.hostAddress(s, 1, s.keyword()), s.line
+	}
+	for _, list := range i.all("unicast_peer") {
 		for _, entry := range list.body {
 			entry.done = true
-			a, err := netip.ParseAddr(entry.arg(0))
-			if err != nil || ipvs.CheckUnicast(a) != nil {
-				c.notes.add(Ignored, entry.line, "unicast_peer", "%q is not an address", entry.arg(0))
-				continue
+			peer := c.hostAddress(entry, 0, "unicast_peer")
+			for at := 1; strings.HasSuffix(entry.look(at), "_ttl"); at += 2 {
+				c.dropWord(entry.line, entry.arg(at))
+				entry.arg(at + 1)
 			}
-			sameFamily := len(r.peers) == 0 || strings.Contains(r.peers[0], ":") == a.Is6()
-			if text := a.String(); sameFamily && text != r.source && !slices.Contains(r.peers, text) {
-				r.peers = append(r.peers, text)
+			switch {
+			case peer == "" || slices.Contains(peers, peer):
+			case peer == source:
+				c.notes.add(Ignored, entry.line, "unicast_peer", "%s is this host", peer)
+			case strings.Contains(peer, ":") != strings.Contains(cmp.Or(source, cmp.Or(peers...), peer), ":"):
+				c.notes.add(Ignored, entry.line, "unicast_peer", "keepalived ignores %s, because the instance has the other address family", peer)
+			case len(peers) == maxVoters:
+				c.notes.add(Todo, entry.line, "unicast_peer", "--config prints %d directors; give the other hosts the same configuration, with their own address", maxVoters)
+			default:
+				peers = append(peers, peer)
 			}
 		}
 	}
+	switch {
+	case len(r.peers) == 0 && len(peers) > 0, r.source == "" && len(r.peers) == 0:
+		r.source, r.peers = source, peers
+	case len(peers) > 0 && (len(peers) != len(r.peers) || source != "" && source == r.source && !sameSet(peers, r.peers)):
+		c.notes.add(Lost, i.line, "vrrp_instance", "%s runs on other hosts than the instances before it: its peers are %s. A cluster has one set of directors for all VIPs", i.arg(1), joinWords(peers))
+	case len(peers) > 0 && !sameSet(peers, r.peers):
+		c.notes.add(Differs, i.line, "unicast_peer", "the cluster uses one address of each host, those of an earlier instance, and not %s. If these are other hosts, they need a cluster of their own", joinWords(slices.DeleteFunc(append(peers, source), func(a string) bool { return a == "" })))
+	case source != "" && source != r.source:
+		c.notes.add(Differs, at, "", "the cluster uses one address of each host, those of an earlier instance, and not %s", source)
+	}
+}
+
+func sameSet(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+// hostAddress returns the word with index i, or "" if a node cannot have that address.
+func (c agents) hostAddress(s *statement, i int, keyword string) string {
+	a, err := netip.ParseAddr(s.arg(i))
+	switch {
+	case err != nil:
+		c.notes.add(Ignored, s.line, keyword, "%q is not an address", s.arg(i))
+	case ipvs.CheckUnicast(a) != nil || a.Is4In6() || a.Zone() != "":
+		c.notes.add(Todo, s.line, keyword, "a node cannot use %s; give the agents other addresses of the hosts", a)
+	default:
+		return a.String()
+	}
+	return ""
 }
 
 // chooseInterface sets the main interface, which has the most VIPs.
@@ -185,14 +212,14 @@ func (c agents) finishVIPs() {
 	listed := map[netip.Addr]bool{}
 	for _, v := range r.vips {
 		if len(vips.List) == ipvs.MaxVIPs {
-			c.notes.add(Lost, v.at, "virtual_ipaddress", "the table can list %d VIPs, and the file has %d; the others are left out", ipvs.MaxVIPs, len(r.vips))
+			c.notes.omit(v.at, "virtual_ipaddress", "the table can list %d VIPs, and the file has %d; the others are left out", ipvs.MaxVIPs, len(r.vips))
 			break
 		}
-		one := ipvs.VIP{Prefix: v.prefix}
+		one := ipvs.VIP{Prefix: v.prefix, Label: v.label}
 		if v.interfaceName != r.main {
 			one.Network = c.network(v.interfaceName)
 		}
-		plain = plain && one.Network == "" && v.prefix.IsSingleIP()
+		plain = plain && one.Network == "" && one.Label == "" && v.prefix.IsSingleIP()
 		listed[v.prefix.Addr()] = true
 		vips.List = append(vips.List, one)
 	}
@@ -211,17 +238,10 @@ func (c agents) finishVIPs() {
 		}
 	}
 	if len(r.instances) == 0 {
-		c.notes.add(Todo, line{file: c.firstFile(), number: 1}, "vrrp_instance", "the file has none, so keepalived assigns no addresses, and the table has no VIPs. If the active director should have the addresses of the services, delete the line vips: []")
+		c.notes.add(Todo, c.start, "vrrp_instance", "the file has none, so keepalived assigns no addresses, and the table has no VIPs. If the active director should have the addresses of the services, delete the line vips: []")
 	}
 	if plain && len(served) == len(listed) && len(served) > 0 {
 		return // the default, auto
 	}
 	c.doc.VIPs = &vips
-}
-
-func (c agents) firstFile() string {
-	for _, s := range c.doc.Services {
-		return c.places[s.Key].file
-	}
-	return ""
 }

@@ -2,7 +2,6 @@ package keepalived
 
 import (
 	"cmp"
-	"maps"
 	"net/netip"
 	"path"
 	"slices"
@@ -91,29 +90,11 @@ func (c checks) readSSL(block *statement) {
 	}
 }
 
-// finishLocalChecks notes what the configurations cannot carry.
-func (c checks) finishLocalChecks(first line) {
+// finishLocalChecks notes an SSL block that no check uses.
+func (c checks) finishLocalChecks() {
 	if block := c.local.ssl; block != nil {
 		c.notes.add(Ignored, block.line, "SSL", "no SSL_GET uses this block")
 		markAll(block)
-	}
-	if len(c.router.instances) > 0 {
-		return
-	}
-	var parts []string
-	for _, s := range c.localSections("") {
-		parts = append(parts, s.key+": {"+strings.Join(s.entries, ", ")+"}")
-	}
-	const text = "the checks need this in the configuration of each director"
-	if len(parts) > 0 {
-		c.notes.addYAML(Todo, first, "virtual_server", "checks: {"+strings.Join(parts, ", ")+"}", text)
-	}
-	if len(c.networks) > 0 {
-		var networks []string
-		for _, name := range slices.Sorted(maps.Keys(c.networks)) {
-			networks = append(networks, name+": "+yamlText(c.networks[name]))
-		}
-		c.notes.addYAML(Todo, first, "virtual_server", "vip: {networks: {"+strings.Join(networks, ", ")+"}}", text)
 	}
 }
 

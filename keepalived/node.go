@@ -3,8 +3,7 @@ package keepalived
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -20,23 +19,26 @@ const (
 	maxTracked = 32
 )
 
-// nodes returns the configurations of all agents. It returns nil if the configuration has no
-// vrrp_instance, because it then says nothing about the hosts.
+// nodes returns the configurations of all agents.
 func (c agents) nodes() []Node {
 	r := &c.router
-	if len(r.instances) == 0 {
-		return nil
+	at := c.start
+	if len(r.instances) > 0 {
+		at = r.instances[0].line
 	}
 	if len(r.tracked) > maxTracked {
-		c.notes.add(Lost, r.instances[0].line, "track_interface", "an agent tracks at most %d objects; the others are left out", maxTracked)
+		c.notes.add(Lost, at, "track_interface", "an agent tracks at most %d objects; the others are left out", maxTracked)
 	}
 	addresses := c.directors()
 	size, witness := fmt.Sprintf("expect: %d", len(addresses)), false
-	switch at := r.instances[0].line; {
+	switch {
 	case len(addresses) != 2:
-	case len(r.peers) > 0 || len(c.ids) > 1:
+	case len(r.instances) > 0 && (len(r.peers) > 0 || len(c.ids) > 1):
 		size = "pair: true"
 		c.notes.add(Differs, at, "", "the two hosts become a pair, which fails over without a third machine. While one is down, the table cannot be changed. If they lose all contact, both may serve, as with keepalived; a witness prevents that. See docs/pairs.md")
+	case len(r.instances) == 0: // a pair would need an interface for VIPs
+		size, witness = "expect: 3", true
+		c.notes.add(Todo, at, "", "the file does not name the other hosts, so --config prints two directors and a witness, which runs on any third machine. With three or more directors, leave the witness out. For a single host, set expect: 1, and delete join")
 	default:
 		size, witness = "expect: 3", true
 		c.notes.add(Todo, at, "", "the file does not name the other hosts, so --config prints two directors and a witness, which runs on any third machine. With only two machines, leave the witness out, and replace expect: 3 with pair: true; see docs/pairs.md. With three or more directors, leave the witness out too")
@@ -47,7 +49,8 @@ func (c agents) nodes() []Node {
 		if i == 0 && len(c.ids) == 0 {
 			title += ", the host of this keepalived.conf"
 		}
-		list = append(list, Node{title, c.cluster(address, addresses, size) + c.director() + checks(c).localYAML(address)})
+		cluster := c.cluster(address, addresses, size)
+		list = append(list, Node{title, cluster + c.accepted(at, cluster, c.director(at)+checks(c).localYAML(address))})
 	}
 	if witness {
 		list = append(list, Node{"witness, on a third machine", "role: witness\n" + c.cluster("ADDRESS-OF-THE-WITNESS", addresses, size)})
@@ -68,11 +71,21 @@ func (c agents) directors() []string {
 	if len(c.ids) > 1 {
 		var list []string
 		for _, id := range c.ids[:min(len(c.ids), maxVoters)] {
-			list = append(list, "ADDRESS-OF-"+id)
+			list = append(list, "ADDRESS-OF-"+placeholderName(id))
 		}
 		return list
 	}
 	return []string{own, "ADDRESS-OF-THE-OTHER-HOST"}
+}
+
+// placeholderName returns id with only the characters that a placeholder has.
+func placeholderName(id string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' {
+			return r
+		}
+		return '-'
+	}, id)
 }
 
 func (c agents) cluster(address string, join []string, size string) string {
@@ -85,32 +98,24 @@ func (c agents) cluster(address string, join []string, size string) string {
 
 // clusterName returns a name with the virtual_router_id, which is unique on its network, too.
 func (c agents) clusterName() string {
-	if id := c.router.instances[0].last("virtual_router_id"); id != nil && strings.Trim(id.arg(1), "0123456789") == "" && id.arg(1) != "" && len(id.arg(1)) < 4 {
-		return "lb" + id.arg(1)
+	if list := c.router.instances; len(list) > 0 && list[0].id != 0 {
+		return "lb" + strconv.Itoa(list[0].id)
 	}
 	return "lb"
 }
 
 // director returns the settings that only directors have.
-func (c agents) director() string {
+func (c agents) director(at line) string {
 	r := &c.router
 	var b strings.Builder
 	sync := r.sync
 	if sync == "" {
 		sync = r.main
 	}
-	if len(c.doc.Services) > 0 {
+	if len(c.doc.Services) > 0 && sync != "" {
 		fmt.Fprintf(&b, "sync: {interface: %s} # to receive keepalived's connections\n", yamlText(sync))
 	}
-	fmt.Fprintf(&b, "vip: {interface: %s", yamlText(r.main))
-	if len(c.networks) > 0 {
-		var networks []string
-		for _, name := range slices.Sorted(maps.Keys(c.networks)) {
-			networks = append(networks, name+": "+yamlText(c.networks[name]))
-		}
-		fmt.Fprintf(&b, ", networks: {%s}", strings.Join(networks, ", "))
-	}
-	b.WriteString("}\n")
+	b.WriteString(c.vipYAML(at))
 	for i, entry := range r.tracked[:min(len(r.tracked), maxTracked)] {
 		if i == 0 {
 			b.WriteString("track:\n")

@@ -25,7 +25,8 @@ const (
 func Kinds() []Kind { return []Kind{Todo, Lost, Ignored, Differs, Dropped} }
 
 // A Note says how the import treated one or more equal parts of the configuration. The embedded
-// Error has the first place; its Path is the keyword, and its Reason is the text of the note.
+// Error has the first place; its Path is the keyword, and its Reason is the text of the note. Control
+// characters from the file are escaped.
 type Note struct {
 	source.Error
 	Kind Kind
@@ -43,18 +44,28 @@ type Place struct {
 
 // notes collects notes and merges identical ones.
 type notes struct {
-	list  []*Note
-	known map[string]*Note
+	list    []*Note
+	known   map[string]*Note
+	count   map[Kind]int
+	omitted *source.Error // the first note of omit
 }
 
 // Limits of the notes.
 const (
-	maxNotes  = 2000
+	maxNotes  = 1000 // of a kind
 	maxPlaces = 1000 // of a note
 )
 
-// full reports whether there is no room for another note.
-func (n *notes) full() bool { return len(n.list) > maxNotes }
+// full reports whether there is no room for another note of that kind.
+func (n *notes) full(kind Kind) bool { return n.count[kind] > maxNotes }
+
+// omit adds a note about a part of the file without which the result must not be used as it is.
+func (n *notes) omit(l line, keyword, format string, args ...any) {
+	if n.omitted == nil {
+		n.omitted = &source.Error{File: l.file, Line: l.number, Path: keyword, Reason: fmt.Sprintf(format, args...)}
+	}
+	n.add(Lost, l, keyword, format, args...)
+}
 
 // add adds a note about the keyword at l.
 func (n *notes) add(kind Kind, l line, keyword, format string, args ...any) {
@@ -63,28 +74,32 @@ func (n *notes) add(kind Kind, l line, keyword, format string, args ...any) {
 
 // addYAML adds a note with a part of the agent's configuration.
 func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ...any) {
-	if n.full() {
+	if n.full(kind) {
 		return
 	}
-	if len(n.list) == maxNotes {
-		kind, keyword, yaml, format, args = Lost, "", "", "there are more than %d notes; the others are left out", []any{maxNotes}
+	if n.count[kind] == maxNotes {
+		keyword, yaml, format, args = "", "", "there are more than %d notes of this kind; the others are left out", []any{maxNotes}
 	}
 	text := fmt.Sprintf(format, args...)
 	key := strings.Join([]string{string(kind), keyword, text, yaml}, "\x00")
 	if note := n.known[key]; note != nil {
-		note.addPlace(Place{l.file, l.number})
+		note.addPlace(Place{source.Escape(l.file), l.number})
 		return
 	}
 	note := &Note{
-		Error: source.Error{File: l.file, Line: l.number, Column: 1, Path: keyword, Reason: text, Text: l.written},
+		Error: source.Error{
+			File: source.Escape(l.file), Line: l.number, Column: 1,
+			Path: source.Escape(keyword), Reason: source.Escape(text), Text: source.EscapeLines(l.written),
+		},
 		Kind:  kind,
-		YAML:  yaml,
+		YAML:  source.EscapeLines(yaml),
 		order: l.order,
 	}
 	if n.known == nil {
-		n.known = map[string]*Note{}
+		n.known, n.count = map[string]*Note{}, map[Kind]int{}
 	}
 	n.known[key] = note
+	n.count[kind]++
 	n.list = append(n.list, note)
 }
 

@@ -3,15 +3,18 @@ package keepalived
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
 // Limits of a configuration.
 const (
-	maxBytes    = 32 << 20 // of all files
-	maxSteps    = 500_000  // lines and replaced parameters, after definitions are expanded
-	maxLine     = 1023     // keepalived ignores longer lines
-	maxIncludes = 64       // open files at once
+	maxBytes    = 32 << 20  // of all files, and of what definitions expand to
+	maxSteps    = 1_000_000 // lines and replaced parameters, after definitions are expanded
+	maxLine     = 1023      // keepalived ignores longer lines
+	maxIncludes = 64        // open files at once
+	maxSources  = 1000      // open files, definitions and repetitions at once
+	maxFiles    = 50_000    // times that a file is included
 )
 
 // noBreakSpace gets into configurations that are copied from web pages.
@@ -47,6 +50,8 @@ type reader struct {
 	comment  []string    // lines of a comment before the next line
 	bytes    int
 	steps    int
+	included int
+	err      error // ends the reading
 }
 
 // lines is a source of lines.
@@ -56,22 +61,29 @@ type lines struct {
 	number int         // of a file: lines read
 	list   []string    // of a definition: unread lines
 	repeat *repetition // instead of both
-	at     input       // the line that a definition or repetition replaces
+	names  []string    // of an include line: unread files
+	at     input       // the line that a definition, a repetition or included files replace
 }
 
 func (r *reader) open(name string, data []byte) {
 	r.bytes += len(data)
-	r.sources = append(r.sources, &lines{file: name, text: string(data)})
+	if r.bytes <= maxBytes {
+		r.sources = append(r.sources, &lines{file: name, text: r.decode(name, data)})
+	}
 }
 
 // all returns the whole configuration.
 func (r *reader) all() ([]input, error) {
 	var all []input
 	for {
-		if r.bytes > maxBytes {
-			return nil, errors.New("the files are larger than the limit of 32 MiB")
-		}
-		if r.steps > maxSteps {
+		switch {
+		case r.err != nil:
+			return nil, r.err
+		case len(r.sources) > maxSources:
+			return nil, fmt.Errorf("definitions and repetitions are nested more than %d deep; does a parameter refer to itself?", maxSources)
+		case r.bytes > maxBytes:
+			return nil, errors.New("the configuration is larger than the limit of 32 MiB, with its included files and expanded definitions")
+		case r.steps > maxSteps:
 			return nil, fmt.Errorf("the configuration has more than %d lines and parameters after its definitions are expanded", maxSteps)
 		}
 		l, ok := r.next()
@@ -79,6 +91,9 @@ func (r *reader) all() ([]input, error) {
 			return all, nil
 		}
 		if l.text != "" {
+			if len(all) == cap(all) { // append grows in smaller steps, which leaves more garbage
+				all = slices.Grow(all, min(len(all), maxSteps-len(all)))
+			}
 			all = append(all, l)
 		}
 	}
@@ -88,7 +103,8 @@ func (r *reader) all() ([]input, error) {
 func (r *reader) next() (input, bool) {
 	r.steps++
 	var l input
-	if r.rest != nil {
+	fresh := r.rest == nil
+	if !fresh {
 		l, r.rest = *r.rest, nil
 	} else {
 		var ok bool
@@ -108,6 +124,9 @@ func (r *reader) next() (input, bool) {
 	if !strings.HasPrefix(l.text, "~") {
 		r.substitute(&l)
 	}
+	if fresh {
+		r.noteTemplate(l)
+	}
 	if pattern, ok := includedPattern(l.text); ok {
 		r.include(l.line, pattern)
 		return input{}, true
@@ -122,6 +141,10 @@ func (r *reader) raw() (input, bool) {
 		return input{}, false
 	}
 	top := r.sources[len(r.sources)-1]
+	if len(top.names) > 0 {
+		r.openNext(top)
+		return input{}, false
+	}
 	if top.repeat != nil {
 		text, more := top.repeat.step(r.defined)
 		if !more {
@@ -129,11 +152,13 @@ func (r *reader) raw() (input, bool) {
 		}
 		l := top.at
 		l.text = text
+		r.bytes += len(text)
 		return l, true
 	}
 	if len(top.list) > 0 {
 		l := top.at
 		l.text, top.list = top.list[0], top.list[1:]
+		r.bytes += len(l.text)
 		return l, true
 	}
 	if top.text == "" {

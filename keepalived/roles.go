@@ -1,8 +1,17 @@
 package keepalived
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 )
+
+// unit is what moves as a whole in keepalived: a sync group, or an instance outside of one.
+type unit struct {
+	first   *instance
+	name    string
+	tracked []string // scripts, processes and files, with their options
+}
 
 // roles converts priorities and sync groups. All VIPs have one director here.
 func (c agents) roles(root *statement) {
@@ -10,49 +19,100 @@ func (c agents) roles(root *statement) {
 	if len(r.instances) == 0 {
 		return
 	}
-	grouped := map[string]bool{}
-	groups := 0
+	units := c.units(root)
+	first, apart := units[0], false
+	for _, u := range units[1:] {
+		apart = c.noteApart(first, u) || apart
+	}
+	if len(units) > 1 && !apart {
+		c.notes.add(Differs, units[1].first.line, "vrrp_instance", "%s can move alone in keepalived. Here all VIPs move together, as in a vrrp_sync_group", instanceNames(r.instances))
+	}
+	best := first.first
+	for _, i := range r.instances {
+		if !apart && i.priority > best.priority {
+			best = i
+		}
+	}
+	c.preempt(best)
+}
+
+// units returns the units in the order of their first instances.
+func (c agents) units(root *statement) (units []*unit) {
+	of := map[string]*unit{} // by instance
+	for _, i := range c.router.instances {
+		of[i.arg(1)] = nil
+	}
 	for _, g := range root.all("vrrp_sync_group") {
-		groups++
+		u := &unit{name: g.arg(1), tracked: trackedBy(g)}
 		for _, list := range g.all("group") {
 			for _, entry := range list.body {
 				entry.done = true
 				for _, name := range entry.fields() {
-					grouped[name] = true
+					if other, known := of[name]; !known || other != nil {
+						c.notes.add(Ignored, entry.line, "group", "keepalived ignores %s, because there is no such vrrp_instance, or it is in a group already", name)
+						continue
+					}
+					of[name] = u
 				}
 			}
 		}
 	}
-	first := r.instances[0]
-	together := groups == 1
-	var opposite *instance
-	best := first
-	for _, i := range r.instances {
-		together = together && grouped[i.arg(1)]
-		if i.master != first.master && i.priority != first.priority && i.master == (i.priority > first.priority) {
-			opposite = i
+	for _, i := range c.router.instances {
+		u := cmp.Or(of[i.arg(1)], &unit{name: i.arg(1)})
+		if u.first == nil {
+			u.first = i
+			units = append(units, u)
 		}
-		if i.priority > best.priority {
-			best = i
+		u.tracked = append(u.tracked, trackedBy(i.statement)...)
+	}
+	for _, u := range units {
+		slices.Sort(u.tracked)
+		u.tracked = slices.Compact(u.tracked)
+	}
+	return units
+}
+
+// trackedBy returns the conditions of an instance or a group. Interfaces do not count, because each
+// instance has its own, and a host that lacks one is no use here for any VIP.
+func trackedBy(s *statement) (list []string) {
+	for _, inner := range s.body {
+		if slices.Contains([]string{"track_script", "track_process", "track_file", "track_bfd"}, inner.keyword()) {
+			for _, entry := range inner.body {
+				list = append(list, strings.TrimSpace(entry.keyword()+" "+entry.peek()))
+			}
 		}
 	}
-	switch {
-	case opposite != nil && !together:
-		c.notes.add(Lost, opposite.line, "vrrp_instance", "%s and %s prefer different hosts. Here one director has all VIPs, and the others are standby", first.arg(1), opposite.arg(1))
-		best = first
-	case len(r.instances) > 1 && !together:
-		c.notes.add(Differs, r.instances[1].line, "vrrp_instance", "%s can move alone in keepalived. Here all VIPs move together, as in a vrrp_sync_group", instanceNames(r.instances))
+	return list
+}
+
+// noteApart adds a note, and returns true, if the file wants a and b on different hosts at times.
+func (c agents) noteApart(a, b *unit) bool {
+	const remedy = "Here one director has all VIPs, and the others are standby; VIPs that must move apart need hosts and a cluster of their own"
+	x, y := a.first, b.first
+	differ := !slices.Equal(a.tracked, b.tracked)
+	if differ {
+		c.notes.add(Lost, y.line, "vrrp_instance", "%s tracks %s, and %s tracks %s, so they move apart. The agents' configuration merges these: a director must pass all of them at once. %s", a.name, some(a.tracked), b.name, some(b.tracked), remedy)
 	}
-	c.preempt(best)
+	// Two families need two instances even if they belong together, so there only the state is a sign.
+	opposite := x.master != y.master || x.priority != y.priority && x.family == y.family
+	if opposite {
+		c.notes.add(Lost, y.line, "vrrp_instance", "%s and %s differ in state or priority, so they can prefer different hosts. %s", a.name, b.name, remedy)
+	}
+	return differ || opposite
+}
+
+// some returns the first few of names as text.
+func some(names []string) string {
+	if len(names) > 4 {
+		return strings.Join(names[:3], ", ") + " and the others"
+	}
+	return cmp.Or(joinWords(names), "nothing")
 }
 
 func instanceNames(list []*instance) string {
 	var names []string
 	for _, i := range list {
 		names = append(names, i.arg(1))
-		if len(names) == 3 && len(list) > 4 {
-			return strings.Join(names, ", ") + " and the others"
-		}
 	}
-	return joinWords(names)
+	return some(names)
 }

@@ -52,7 +52,7 @@ func (c *converter) realServer(v *virtual, s *statement) {
 		return
 	}
 	if len(v.servers) == ipvs.MaxServiceDestinations {
-		c.notes.add(Lost, s.line, "real_server", "this and the following real servers are left out, because a service has at most %d", ipvs.MaxServiceDestinations)
+		c.notes.omit(s.line, "real_server", "this and the following real servers are left out, because a service has at most %d", ipvs.MaxServiceDestinations)
 		markAll(s)
 		return
 	}

@@ -51,7 +51,7 @@ func (c *converter) virtualServer(s *statement) {
 	c.complete(v)
 	for _, k := range v.keys {
 		if c.added += len(v.servers); c.added > ipvs.MaxDestinations {
-			c.notes.add(Lost, s.line, "virtual_server", "this and the following virtual servers are left out, because a table has at most %d destinations", ipvs.MaxDestinations)
+			c.notes.omit(s.line, "virtual_server", "this and the following virtual servers are left out, because a table has at most %d destinations", ipvs.MaxDestinations)
 			return
 		}
 		c.addService(v, k)
@@ -358,7 +358,7 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 		switch {
 		case known[d.Addr]:
 		case len(first.Destinations) == ipvs.MaxServiceDestinations:
-			c.notes.add(Lost, v.line, "real_server", "real servers of %s are left out, because a service has at most %d", k, ipvs.MaxServiceDestinations)
+			c.notes.omit(v.line, "real_server", "real servers of %s are left out, because a service has at most %d", k, ipvs.MaxServiceDestinations)
 			return
 		default:
 			known[d.Addr] = true

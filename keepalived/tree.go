@@ -56,6 +56,14 @@ func (s *statement) rest() string { return strings.Join(s.args(), " ") }
 // peek returns the arguments as text, and consumes nothing. It is for decisions and messages.
 func (s *statement) peek() string { return strings.Join(s.words[1:], " ") }
 
+// look is like arg, but consumes nothing.
+func (s *statement) look(i int) string {
+	if i >= len(s.words) {
+		return ""
+	}
+	return s.words[i]
+}
+
 // command consumes a line like `notify "/path argument" user group`. It returns the program with its
 // arguments, and the words after them, which the caller converts or names in a note.
 func (s *statement) command() (args, rest []string) {
@@ -79,6 +87,16 @@ func (s *statement) unread() (list []string) {
 		}
 	}
 	return list
+}
+
+// readsNoMore reports whether keepalived too stops reading the line where the converter has stopped.
+func (s *statement) readsNoMore() bool {
+	_, several := severalArguments[s.keyword()]
+	_, none := noArguments[s.keyword()]
+	if s.keyword() == "weight" {
+		several = s.in != "real_server" && s.in != "virtual_server"
+	}
+	return none || !several && s.count() > 0 && s.consumed[1]
 }
 
 // markAll consumes s and everything in it, after a note has said what happens to the whole.
@@ -124,6 +142,8 @@ type parser struct {
 	notes *notes
 	skip  block // keywords at the top level that belong to the other process
 	quiet bool  // the other process reports unknown keywords at the top level
+
+	meant map[[2]string]string // results of nearest, by block and word
 }
 
 func (p *parser) read() (input, bool) {
@@ -137,6 +157,7 @@ func (p *parser) read() (input, bool) {
 // parse returns the statements at the top level.
 func (p *parser) parse(root block) *statement {
 	top := &statement{words: []string{""}, consumed: []bool{true}}
+	p.meant = map[[2]string]string{}
 	p.block(top, root, 0)
 	return top
 }
@@ -254,7 +275,7 @@ func (p *parser) skipBlock(start line, root block) {
 
 // unknown notes a keyword that keepalived does not know in the block s.
 func (p *parser) unknown(l line, name string, s *statement, known block, depth int) {
-	if depth == 0 && p.quiet || p.notes.full() {
+	if depth == 0 && p.quiet || p.notes.full(Ignored) {
 		return
 	}
 	where := "here"
@@ -270,7 +291,7 @@ func (p *parser) unknown(l line, name string, s *statement, known block, depth i
 		text += ". " + reason
 	} else if home := homeOf(name); home != "" {
 		text += "; it belongs in " + home
-	} else if meant := nearest(name, known); meant != "" {
+	} else if meant := p.nearest(name, s, known); meant != "" {
 		text += "; did you mean " + meant + "?"
 	}
 	p.notes.add(Ignored, l, name, "%s", text)
@@ -302,11 +323,20 @@ func homeOf(name string) string {
 	return home
 }
 
+// nearest remembers its results, because a file may repeat a mistake in every block.
+func (p *parser) nearest(name string, s *statement, known block) string {
+	key := [2]string{s.keyword(), name}
+	if _, ok := p.meant[key]; !ok {
+		p.meant[key] = nearest(strings.ToLower(name), known)
+	}
+	return p.meant[key]
+}
+
 // nearest returns the keyword that differs from name by at most two typos, or "".
 func nearest(name string, known block) string {
 	best, distance := "", 3
 	for word := range known {
-		if d := edits(name, word); d < distance || d == distance && word < best {
+		if d := edits(name, strings.ToLower(word)); d < distance || d == distance && word < best {
 			best, distance = word, d
 		}
 	}

@@ -13,7 +13,12 @@ import (
 // number reads the first argument of s. keepalived ignores numbers out of range. Text after the
 // digits makes it ignore the number too, if strict; otherwise it takes the digits.
 func (c *converter) number(s *statement, low, high int64, strict bool) (int64, bool) {
-	text := strings.TrimSpace(s.arg(1))
+	return c.numberAt(s, 1, low, high, strict)
+}
+
+// numberAt is like number, for the argument with index i.
+func (c *converter) numberAt(s *statement, i int, low, high int64, strict bool) (int64, bool) {
+	text := strings.TrimPrefix(strings.TrimSpace(s.arg(i)), "+")
 	digits := text[:len(text)-len(strings.TrimLeft(text, "0123456789"))]
 	n, err := strconv.ParseInt(digits, 10, 64)
 	if text == "" || strings.HasPrefix(text, "-") || err != nil && digits != "" || n < low || n > high || strict && digits != text {
@@ -125,7 +130,8 @@ func (c *converter) forwarding(s *statement, old *forwarding) *forwarding {
 	if t := f.tunnel; t.Type != ipvs.GUE && (t.Checksum == ipvs.RemCsum || t.Type != ipvs.GRE && t.Checksum == ipvs.Csum) {
 		return invalid("this type of tunnel has no such checksum")
 	}
-	if f.method != ipvs.Tunnel {
+	if f.method != ipvs.Tunnel && s.count() > 1 {
+		c.notes.add(Ignored, s.line, s.keyword(), "the options of a tunnel have no effect with %s", s.arg(1))
 		f.tunnel = ipvs.TunnelOptions{}
 	}
 	return &f

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	input "github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/keepalived"
@@ -39,7 +41,8 @@ agent nor root, and changes nothing. It also reads the files that FILE includes.
 
 Notes go to standard error: what you must do by hand, what has no equivalent, which lines
 keepalived itself ignores, and what works differently. The table reflects what keepalived
-does, even where that is not what the file seems to say.
+does, even where that is not what the file seems to say. If the import had to leave
+services out, or understood nothing, it prints what it has, and exits with status 1.
 
 With -o json, both the table and the notes are JSON. With -o ipvsadm, the command prints
 what the kernel has while all servers are healthy, to compare it with ipvsadm -Sn.`,
@@ -66,7 +69,8 @@ what the kernel has while all servers are healthy, to compare it with ipvsadm -S
 			if err != nil {
 				return err
 			}
-			return writeNotes(cmd.ErrOrStderr(), im, name, format) // last, so that a terminal shows them
+			// Last, so that a terminal shows them.
+			return cmp.Or(writeNotes(cmd.ErrOrStderr(), im, input.Escape(name), format), im.Incomplete)
 		},
 	}
 	cmd.Flags().BoolVar(&config, "config", false, "print the configuration of each agent instead of the table")
@@ -105,9 +109,6 @@ func writeHealthy(out io.Writer, doc ipvs.Document) error {
 func writeNodes(out io.Writer, nodes []keepalived.Node, format string) error {
 	if format == "json" {
 		return printJSON(out, nodes)
-	}
-	if len(nodes) == 0 {
-		return fmt.Errorf("the file has no vrrp_instance, so it says nothing about the hosts; see the installation in the README for their configuration")
 	}
 	for i, node := range nodes {
 		if i > 0 {
@@ -186,7 +187,7 @@ func counts(doc ipvs.Document) string {
 			parts = append(parts, fmt.Sprintf("%d %s", one.n, one.name))
 		}
 	}
-	return strings.Join(parts, ", ")
+	return cmp.Or(strings.Join(parts, ", "), "no service and no VIP")
 }
 
 // notePlace returns the place of a note and its line, or only the keyword if the note has several

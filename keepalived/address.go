@@ -1,0 +1,113 @@
+package keepalived
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// virtualAddress reads an entry of virtual_ipaddress or virtual_ipaddress_excluded.
+func (c agents) virtualAddress(entry *statement, i *instance) {
+	entry.done = true
+	r := &c.router
+	v := address{at: entry.line, interfaceName: i.interfaceName}
+	leave := func(kind Kind, format string, args ...any) {
+		c.notes.add(kind, entry.line, "virtual_ipaddress", format, args...)
+		markAll(entry)
+	}
+	text, _, _ := strings.Cut(entry.arg(0), "/")
+	a, err := netip.ParseAddr(text)
+	if err != nil {
+		leave(Ignored, "keepalived ignores %q, because it is not an address", entry.arg(0))
+		return
+	}
+	if v.prefix, err = netip.ParsePrefix(entry.arg(0)); err != nil {
+		v.prefix = netip.PrefixFrom(a, a.BitLen())
+		if text != entry.arg(0) {
+			c.notes.add(Ignored, entry.line, "virtual_ipaddress", "keepalived reads %q as %s", entry.arg(0), v.prefix)
+		}
+	}
+	if entry.in == "virtual_ipaddress" {
+		if i.family != 0 && i.family != ipvs.FamilyOf(a) {
+			leave(Ignored, "keepalived ignores %s, because the instance is %s; only virtual_ipaddress_excluded can mix IPv4 and IPv6", a, i.family)
+			return
+		}
+		i.family = ipvs.FamilyOf(a)
+	}
+	if err := checkVIP(ipvs.VIP{Prefix: v.prefix}); err != nil {
+		reason := strings.TrimPrefix(err.Error(), "vips[0].address: ")
+		leave(Lost, "this cannot be a VIP: %s", strings.Replace(reason, "address "+a.String(), "it", 1))
+		return
+	}
+	if reason := c.addressOptions(entry, &v); reason != "" {
+		leave(Ignored, "keepalived ignores %s, because %s", a, reason)
+		return
+	}
+	switch at, twice := r.vipIndex[a]; {
+	case !twice:
+		r.vipIndex[a] = len(r.vips)
+		r.vips = append(r.vips, v)
+	case r.vips[at].interfaceName != v.interfaceName:
+		leave(Lost, "%s is on %s already; a VIP has one interface", a, r.vips[at].interfaceName)
+	default:
+		leave(Ignored, "%s is in line %d already; the first one counts", a, r.vips[at].at.number)
+	}
+}
+
+func checkVIP(v ipvs.VIP) error { return (&ipvs.VIPs{Listed: true, List: []ipvs.VIP{v}}).Validate() }
+
+// optionsWithValue are the words after an address that take a value.
+var optionsWithValue = []string{"dev", "brd", "broadcast", "scope", "label", "peer", "preferred_lft"}
+
+// addressOptions reads the words after an address. It returns why keepalived ignores the address, or "".
+func (c agents) addressOptions(entry *statement, v *address) string {
+	for i := 1; i <= entry.count(); i++ {
+		word, value := entry.arg(i), ""
+		if slices.Contains(optionsWithValue, word) {
+			if i++; i > entry.count() {
+				return word + " has no value"
+			}
+			value = entry.arg(i)
+		}
+		note := func(kind Kind, format string, args ...any) { c.notes.add(kind, entry.line, word, format, args...) }
+		switch word {
+		case "dev":
+			v.interfaceName = c.interfaceName(entry, i)
+		case "label":
+			switch err := checkVIP(ipvs.VIP{Prefix: v.prefix, Label: value}); {
+			case len(value) > 15:
+				return "its label has more than 15 characters"
+			case v.prefix.Addr().Is6():
+				note(Ignored, "keepalived ignores the label %s, because the address is IPv6", value)
+			case err != nil:
+				note(Lost, "%s", strings.TrimPrefix(err.Error(), "vips[0].label: "))
+			default:
+				v.label = value
+			}
+		case "noprefixroute":
+			v.prefix = netip.PrefixFrom(v.prefix.Addr(), v.prefix.Addr().BitLen())
+			note(Differs, "the table has the VIP without a prefix length, so the host gets no route to its subnet")
+		case "scope":
+			if value == "global" {
+				c.dropWord(entry.line, word)
+				break
+			}
+			note(Differs, "a VIP has the scope global, not %s", value)
+		case "brd", "broadcast":
+			note(Differs, "a VIP has no broadcast address of its own, so %s is left out", value)
+		case "preferred_lft":
+			note(Differs, "the agent sets the lifetimes of a VIP, so %s is left out", value)
+		case "no_track":
+			note(Differs, "the agent restores a VIP that is removed, and is ineligible while its interface is down")
+		case "use_vmac":
+			note(Lost, noVMAC)
+		case "peer", "home", "-nodad", "mngtmpaddr", "autojoin":
+			note(Lost, "a VIP has no setting %q", strings.TrimSpace(word+" "+value))
+		default:
+			c.notes.add(Ignored, entry.line, "virtual_ipaddress", "keepalived does not know %q after an address, and ignores it", word)
+		}
+	}
+	return ""
+}
