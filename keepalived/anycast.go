@@ -83,7 +83,7 @@ func (c *converter) anycastObstacles(pairs map[ipvs.ServiceKey]bool) map[netip.A
 		case slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return d.Forward == ipvs.Masq }):
 			obstacles[s.Key.Addr] = "one of its services uses NAT"
 		case !pairs[s.Key] && s.Checked():
-			obstacles[s.Key.Addr] = "it would also be withdrawn when a service without these commands is down"
+			obstacles[s.Key.Addr] = "it would also be withdrawn when a service without these commands is down. If that is right for you, add the address to groups in the table, and delete its entries in hooks.services"
 		}
 	}
 	for k := range pairs {
