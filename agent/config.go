@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/mail"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -28,8 +30,12 @@ func Check(cfg configs.Config) error {
 		_, unread := r.Target()
 		err = errors.Join(err, unread)
 	}
-	return errors.Join(err, checkCertificate(cfg), checkTick(cfg))
+	return errors.Join(err, mail.Check(cfg.Mail), checkCertificate(cfg), checkTick(cfg))
 }
+
+// SendTestMail sends one mail with the settings of cfg. It returns nil if the server has accepted it for all
+// recipients.
+func SendTestMail(ctx context.Context, cfg configs.Config) error { return mail.Try(ctx, cfg) }
 
 // checkTick returns an error if the kernel's tick is too long for the leases.
 func checkTick(cfg configs.Config) error {

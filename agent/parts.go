@@ -12,6 +12,8 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/mail"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
@@ -35,6 +37,7 @@ type Agent struct {
 	events    *events.Log
 	file      *events.File
 	collector *events.Collector
+	unsent    outbox.Faults
 	tenure    *tenure.Watcher
 	reporter  *status.Reporter
 	prompter  vip.Prompter // from the rules of a pair to the keeper
@@ -67,6 +70,7 @@ func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.
 	}
 	a.reporter = status.New(status.Config{
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
+		Outbox: &a.unsent,
 	})
 	return a, nil
 }
@@ -139,8 +143,14 @@ func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.G
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
 	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })
 	group.Go(func() error {
-		return webhook.Run(recording, webhook.Config{Settings: cfg, Events: a.events, Recorder: a.recorder, Logger: log.With("part", "events")})
+		return webhook.Run(recording, webhook.Config{Settings: cfg, Events: a.events, Faults: &a.unsent, Recorder: a.recorder, Logger: log.With("part", "events")})
 	})
+	group.Go(func() error {
+		return mail.Run(recording, mail.Config{Settings: cfg, Events: a.events, Faults: &a.unsent, Logger: log.With("part", "events")})
+	})
+	if cfg.Mail.On() || len(cfg.AllReceivers()) > 0 { // otherwise an idle agent need not wake up for it
+		group.Go(func() error { return a.reporter.ReportFaults(ctx, a.events) })
+	}
 	return stalled
 }
 

@@ -101,6 +101,7 @@ type Config struct {
 	API       API
 
 	Receivers []Receiver // the entries of notify that are mappings; see AllReceivers
+	Mail      Mail
 }
 
 // Cluster holds the cluster settings, including how a node finds the cluster.
@@ -236,6 +237,7 @@ func Default() Config {
 		Reconcile: Reconcile{Interval: 10 * time.Second, Sysctls: true},
 		Checks:    Checks{Socket: "/run/ipvs-ha-checker/checker.sock"},
 		Hooks:     Hooks{Timeout: 30 * time.Second},
+		Mail:      Mail{TLS: AutoTLS, Timeout: 30 * time.Second},
 		API:       API{Socket: "/run/ipvs-ha/api.sock"},
 	}
 }
@@ -374,6 +376,7 @@ func (c *Config) check(f *file) {
 		f.failf("vip.interface", "is for directors: a witness takes no virtual addresses")
 	}
 	c.checkAttach(f)
+	c.Mail.check(f)
 	if c.Role == Witness && len(c.Track) > 0 {
 		f.failf("track", "is for directors: a witness is never active")
 	}

@@ -306,6 +306,9 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	want.Checks.Sources = got.Checks.Sources
 	want.API.Listen, want.API.Metrics, want.API.Certificate, want.API.Key = got.API.Listen, got.API.Metrics, got.API.Certificate, got.API.Key
 	want.Notify, want.Hooks = got.Notify, Hooks{Active: got.Hooks.Active, Standby: got.Hooks.Standby, Timeout: want.Hooks.Timeout, KeepalivedArguments: got.Hooks.KeepalivedArguments, Fault: got.Hooks.Fault, Stop: got.Hooks.Stop}
+	standard := want.Mail
+	want.Mail = got.Mail
+	want.Mail.TLS, want.Mail.Timeout = standard.TLS, standard.Timeout
 	if diff := cmp.Diff(want, got, compareAddr); diff != "" {
 		t.Errorf("reference.yaml shows another default (-default +reference)\n%s", diff)
 	}
@@ -338,7 +341,7 @@ func TestDocumentedDefaults(t *testing.T) {
 	last := "cluster"
 	for _, k := range c.keys() {
 		section, name, nested := strings.Cut(k.name, ".")
-		if section == "cluster" || k.standard == "none" || k.standard == "the host name" {
+		if section == "cluster" || section == "mail" || k.standard == "none" || k.standard == "the host name" {
 			continue
 		}
 		if nested {

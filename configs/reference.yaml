@@ -245,6 +245,30 @@ hooks:
 # alertmanager): {url_file: /etc/ipvs-ha/slack.url, format: slack}
 notify: ["https://alerts.example.org/ipvs-ha"]
 
+mail:
+  # Who gets mail about this node's events: an address, or a list of at most 32. The
+  # default is none.
+  to: [ops@example.org]
+  # The SMTP server, as HOST or HOST:PORT. The default port is 465 with tls: implicit,
+  # otherwise 587 with user, otherwise 25.
+  server: mail.example.org
+  # The default is user if that is an address, otherwise ipvs-ha@ and the host name.
+  from: lb@example.org
+  # What is mailed. The default is all three.
+  events: [roles, servers, faults]
+  # starttls, implicit or none. auto: implicit on port 465, none for a loopback server
+  # without ca, otherwise starttls.
+  tls: auto
+  # The CAs that may sign the server's certificate. The default is those of the host.
+  ca: /etc/ipvs-ha/ca.pem
+  # The login at the server. The default is none.
+  user: lb
+  password_file: /etc/ipvs-ha/mail.password
+  # The name with which this node greets the server. The default is the host name.
+  helo: d1.example.org
+  # How long one attempt to send a mail may take. 1s to 10m.
+  timeout: 30s
+
 api:
   # The unix socket of the API. Its group is ipvs-ha if the host has that group; its
   # mode is 0660. Beside it is read.sock, where every user of the host can read and

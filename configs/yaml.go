@@ -115,6 +115,7 @@ func (f *file) failAt(n *yaml.Node, path, reason string) {
 	}
 	if !f.isTable {
 		f.hideURLs(e)
+		hidePassword(e)
 	}
 	f.errs = append(f.errs, e)
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,7 @@ import (
 
 func agentCommand() *cobra.Command {
 	var file, level, format string
-	var dev, check bool
+	var dev, check, testMail bool
 	cmd := &cobra.Command{
 		Use:   "agent --config FILE | --dev",
 		Short: "Run this node's agent",
@@ -65,6 +66,15 @@ Exit status:
 			if err != nil {
 				return err
 			}
+			if testMail {
+				if err := agent.SendTestMail(cmd.Context(), cfg); err != nil {
+					return err
+				}
+				fmt.Fprintf(cmd.OutOrStdout(), "%s has accepted a test mail for %s\n", cfg.Mail.Address(), strings.Join(cfg.Mail.To, ", "))
+				if !check {
+					return nil
+				}
+			}
 			if check {
 				warnOfPrograms(log, cfg)
 				if err := agent.Check(cfg); err != nil {
@@ -91,6 +101,7 @@ Exit status:
 	cmd.Flags().StringVar(&file, "config", "", "configuration `file`")
 	cmd.Flags().BoolVar(&dev, "dev", false, "run a single director without a configuration file")
 	cmd.Flags().BoolVar(&check, "check", false, "check the configuration and exit")
+	cmd.Flags().BoolVar(&testMail, "test-mail", false, "send a test mail with the configuration's settings and exit")
 	logFlags(cmd, &level, &format)
 	return cmd
 }

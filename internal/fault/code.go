@@ -60,6 +60,7 @@ const (
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
 	Stranded           Code = "stranded-connections" // connections of VIPs that have left this host could not be ended
 	Hook               Code = "hook"                 // a hook has failed, lags or matches nothing
+	Notify             Code = "notify"               // a mail server or a webhook does not take this node's events
 	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 )

@@ -140,6 +140,7 @@ var rules = map[Code]Rule{
 	Foreign:            {Severity: Note},
 	Stranded:           {Severity: Note, Remedy: "restart the programs on this host that wait for these connections"},
 	Hook:               {Severity: Attention},
+	Notify:             {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "repair the server, or correct mail or notify in the configuration"},
 	Firewall:           {Severity: Attention},
 	KubeProxy:          {Severity: Attention},
 

@@ -45,6 +45,12 @@ const (
 	ServersDown = "servers-down" // only on the active director
 	ServersUp   = "servers-up"
 
+	// Only on nodes that send their events somewhere.
+	Fault        = "fault"
+	FaultEnded   = "fault-ended"
+	ServicesDown = "services-down" // too few of their servers are healthy; only on the active director
+	ServicesUp   = "services-up"
+
 	VIPsAdded   = "vips-added" // to the table; only on the node that received the change
 	VIPsRemoved = "vips-removed"
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
@@ -39,6 +40,7 @@ type Config struct {
 	Director Director // nil on a witness
 	Tenure   *tenure.Watcher
 	Pace     *Pace
+	Outbox   *outbox.Faults
 }
 
 // A Reporter answers API requests for the status of the cluster, and judges it.
@@ -50,11 +52,12 @@ type Reporter struct {
 	director Director // nil on a witness
 	tenure   *tenure.Watcher
 	pace     *Pace
+	outbox   *outbox.Faults
 }
 
 // New returns a Reporter.
 func New(c Config) *Reporter {
-	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace}
+	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox}
 }
 
 // Status implements api.Agent. It asks every member for its status.
@@ -171,6 +174,9 @@ func (r *Reporter) Own() api.NodeStatus {
 	}
 	if f := r.replica.Fault(); f != nil {
 		status.Faults = append(status.Faults, reply.Lasting(*f, time.Now(), status.Serving != nil))
+	}
+	for _, f := range r.outbox.List() {
+		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), status.Serving != nil))
 	}
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
 	r.pace.report(&status, r.cfg.Cluster.Timings())

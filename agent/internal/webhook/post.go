@@ -12,7 +12,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
 
@@ -22,33 +24,54 @@ const (
 	maxRedirects  = 10
 )
 
-// post posts one event. The error says why it was not delivered.
-func (s *sender) post(ctx context.Context, e api.Event) (metrics.Post, error) {
+// A poster posts events to one URL.
+type poster struct {
+	to       configs.Receiver
+	cluster  string
+	client   http.Client
+	recorder *metrics.Recorder
+}
+
+// Due implements outbox.Carrier: no event waits for others.
+func (*poster) Due([]api.Event) time.Time { return time.Time{} }
+
+// Send implements outbox.Carrier. It posts the first event.
+func (s *poster) Send(ctx context.Context, waiting []api.Event, _ int) outbox.Result {
+	result, pause, err := s.post(ctx, waiting[0])
+	s.recorder.Post(result)
+	switch result {
+	case metrics.Failed:
+		return outbox.Result{Err: err, Pause: pause}
+	case metrics.Refused:
+		return outbox.Result{Done: 1, Refused: true, Err: fmt.Errorf("%w; check the format in notify", err)}
+	}
+	return outbox.Result{Done: 1}
+}
+
+// post posts one event. The error says why it was not delivered, and pause is what the server has asked for.
+func (s *poster) post(ctx context.Context, e api.Event) (_ metrics.Post, pause time.Duration, _ error) {
 	target, err := s.to.Target()
 	if err != nil {
-		return metrics.Failed, err
+		return metrics.Failed, 0, err
 	}
-	body, err := json.Marshal(message(s.to.Format, target, s.Settings.Cluster.Name, e))
+	body, err := json.Marshal(message(s.to.Format, target, s.cluster, e))
 	if err != nil {
-		return metrics.Refused, err
+		return metrics.Refused, 0, err
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(append(body, '\n')))
 	if err != nil {
-		return metrics.Failed, withoutURL(err)
+		return metrics.Failed, 0, withoutURL(err)
 	}
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("User-Agent", "ipvs-ha")
 	response, err := s.client.Do(request)
 	if err != nil {
-		return metrics.Failed, withoutURL(err)
+		return metrics.Failed, 0, withoutURL(err)
 	}
 	defer response.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, 64<<10)) // allows the connection to be reused
 	result, err := judge(response.StatusCode)
-	if result == metrics.Failed {
-		s.notBefore = time.Now().Add(retryAfter(response.Header))
-	}
-	return result, err
+	return result, retryAfter(response.Header), err
 }
 
 // judge gives up an event only if the server objects to its content, so that it cannot block the later ones. Any

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 )
@@ -29,6 +30,7 @@ type site struct {
 	cfg    configs.Config
 	events *events.Log
 	log    bytes.Buffer
+	faults outbox.Faults
 	began  time.Time
 
 	mu      sync.Mutex
@@ -68,7 +70,7 @@ func (s *site) run(d time.Duration, causes, want string) {
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = file.Run(ctx) })
 	wg.Go(func() {
-		_ = Run(ctx, Config{Settings: s.cfg, Events: s.events, Logger: slog.New(slog.NewTextHandler(&s.log, nil)), Transport: s})
+		_ = Run(ctx, Config{Settings: s.cfg, Events: s.events, Faults: &s.faults, Logger: slog.New(slog.NewTextHandler(&s.log, nil)), Transport: s})
 	})
 	for cause := range strings.FieldsSeq(causes) {
 		s.events.Add(api.Event{Kind: events.Active, Cause: cause})
@@ -136,6 +138,20 @@ func TestWrongFormatLosesNothing(t *testing.T) {
 		s.answers = []int{400} // the others pass now, so b itself is at fault
 		s.run(0, "d", "b@0s c@0s d@0s")
 		s.run(0, "e", "e@0s")
+	})
+}
+
+func TestLastingFailureIsAFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 503, 503, 503, 503)
+		for at, want := range map[time.Duration]int{2 * time.Second: 0, 10 * time.Second: 1, 20 * time.Second: 0} {
+			time.AfterFunc(at, func() {
+				if got := s.faults.List(); len(got) != want || want > 0 && (got[0].Object != "notify a.test" || !strings.Contains(got[0].Message, "503")) {
+					t.Errorf("after %v: %v, want %d faults", at, got, want)
+				}
+			})
+		}
+		s.run(time.Minute, "a", "a@0s a@1s a@3s a@7s a@15s")
 	})
 }
 

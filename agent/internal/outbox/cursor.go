@@ -1,4 +1,4 @@
-package webhook
+package outbox
 
 import (
 	"crypto/sha256"
@@ -12,10 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 )
-
-const filePrefix = "notified-"
 
 // A cursor is the last event that a receiver has got. A file in the data directory keeps its id for the next run.
 type cursor struct {
@@ -26,18 +23,18 @@ type cursor struct {
 
 // openCursors returns a cursor for each receiver. A new receiver continues for those that the configuration no longer
 // has, so that correcting a URL loses nothing. Otherwise it begins with this run of the agent.
-func openCursors(dir string, receivers []configs.Receiver, e *events.Log, log *slog.Logger) (cursors []cursor) {
+func openCursors(dir, filePrefix string, receivers []Receiver, e *events.Log, log *slog.Logger) (cursors []cursor) {
 	list, newest := e.Since(0)
 	first := newest - len(list) // the position before list
 	stored := map[string]int{}  // positions by path
-	for path, number := range readNumbers(dir, log) {
+	for path, number := range readNumbers(dir, filePrefix, log) {
 		stored[path] = e.Former()
 		if i := slices.IndexFunc(list, func(e api.Event) bool { return api.EventNumber(e.ID) > number }); i >= 0 {
 			stored[path] = min(first+i, e.Former())
 		}
 	}
 	for _, r := range receivers {
-		sum := sha256.Sum256([]byte(r.URL + r.URLFile))
+		sum := sha256.Sum256([]byte(r.Identity))
 		cursors = append(cursors, cursor{path: filepath.Join(dir, fmt.Sprintf("%s%x", filePrefix, sum[:4])), log: log})
 	}
 	start := e.Former()
@@ -61,14 +58,14 @@ func openCursors(dir string, receivers []configs.Receiver, e *events.Log, log *s
 	}
 	for _, path := range unused {
 		if err := os.Remove(path); err != nil {
-			log.Warn("cannot remove the record of a former URL", "error", err)
+			log.Warn("cannot remove the record of a former receiver", "error", err)
 		}
 	}
 	return cursors
 }
 
 // readNumbers returns the number of the event in each cursor's file, by path.
-func readNumbers(dir string, log *slog.Logger) map[string]int64 {
+func readNumbers(dir, filePrefix string, log *slog.Logger) map[string]int64 {
 	numbers := map[string]int64{}
 	entries, failed := os.ReadDir(dir)
 	for _, entry := range entries {
@@ -82,18 +79,18 @@ func readNumbers(dir string, log *slog.Logger) map[string]int64 {
 		}
 	}
 	if failed != nil {
-		log.Warn("cannot read which events were posted", "error", failed)
+		log.Warn("cannot read which events were sent", "error", failed)
 	}
 	return numbers
 }
 
-// save does not sync: after a host crash, some events are posted again.
+// save does not sync: after a host crash, some events are sent again.
 func (c cursor) save(id string) {
 	err := os.WriteFile(c.path+".new", []byte(id+"\n"), 0o600)
 	if err == nil {
 		err = os.Rename(c.path+".new", c.path)
 	}
 	if err != nil {
-		c.log.Warn("cannot record that an event was posted; the next run of the agent may repeat it", "file", c.path, "error", err)
+		c.log.Warn("cannot record that an event was sent; the next run of the agent may repeat it", "file", c.path, "error", err)
 	}
 }

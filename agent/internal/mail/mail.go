@@ -1,0 +1,100 @@
+// Package mail tells people about this node's important events. A burst of events becomes one mail.
+package mail
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+)
+
+// refusedPause follows a permanent refusal. Servers lock an account whose wrong password is tried too often.
+const refusedPause = 5 * time.Minute
+
+// topics has the kinds of event that are mailed.
+var topics = map[string]string{
+	events.Active: configs.MailRoles, events.Standby: configs.MailRoles,
+	events.Holding: configs.MailRoles, events.Quorum: configs.MailRoles,
+	events.Alone: configs.MailRoles, events.AloneEnded: configs.MailRoles,
+	events.Recovered: configs.MailRoles, events.Superseded: configs.MailRoles,
+	events.Serving: configs.MailRoles, events.Reserve: configs.MailRoles, events.Withdrawn: configs.MailRoles,
+
+	events.ServersDown: configs.MailServers, events.ServersUp: configs.MailServers,
+	events.ServicesDown: configs.MailServers, events.ServicesUp: configs.MailServers,
+
+	events.Fault: configs.MailFaults, events.FaultEnded: configs.MailFaults,
+	events.FenceRebuilt: configs.MailFaults, events.FenceLapsed: configs.MailFaults,
+	events.AddressRestored: configs.MailFaults, events.ForeignAnnouncement: configs.MailFaults,
+	events.RolledBack: configs.MailFaults, events.Repaired: configs.MailFaults,
+}
+
+func isRoleChange(e api.Event) bool { return topics[e.Kind] == configs.MailRoles }
+
+// Config holds what Run needs.
+type Config struct {
+	Settings configs.Config
+	Events   *events.Log
+	Faults   *outbox.Faults
+	Logger   *slog.Logger
+	Dial     func(ctx context.Context, network, address string) (net.Conn, error) // nil: that of package net
+}
+
+// Run mails events until ctx ends, which is after the last event.
+func Run(ctx context.Context, c Config) error {
+	var receivers []outbox.Receiver // without any, the outbox forgets where mail had stopped
+	if m := c.Settings.Mail; m.On() {
+		receivers = []outbox.Receiver{{Name: "mail " + m.Address(), Carrier: &mailer{Config: c}, Wants: func(e api.Event) bool {
+			topic, mailed := topics[e.Kind]
+			return mailed && (len(m.Events) == 0 || slices.ContainsFunc(m.Events, func(s string) bool { return strings.EqualFold(s, topic) }))
+		}}}
+	}
+	outbox.Run(ctx, outbox.Config{Dir: c.Settings.DataDir, Prefix: "mailed-", Events: c.Events, Faults: c.Faults, Logger: c.Logger}, receivers)
+	return nil
+}
+
+// Check reads the files that m refers to.
+func Check(m configs.Mail) error {
+	_, noPassword := readPassword(m.PasswordFile)
+	_, noCAs := readCAs(m.CA)
+	return errors.Join(noPassword, noCAs)
+}
+
+// Try sends a test mail.
+func Try(ctx context.Context, cfg configs.Config) error {
+	if !cfg.Mail.On() {
+		return errors.New("the configuration has no mail; add it, such as mail: {to: ops@example.org, server: localhost}")
+	}
+	text := fmt.Sprintf("This is a test. Node %s of the cluster %s can send mail.\n", cfg.Node, cfg.Cluster.Name)
+	if _, err := (Config{Settings: cfg}).submit(ctx, "test", text); err != nil {
+		return fmt.Errorf("mail %s: %w", cfg.Mail.Address(), err)
+	}
+	return nil
+}
+
+// A mailer is the outbox.Carrier for mail.
+type mailer struct {
+	Config
+	pacer
+}
+
+// Send sends all waiting events in one mail.
+func (m *mailer) Send(ctx context.Context, waiting []api.Event, lost int) outbox.Result {
+	end, err := m.submit(ctx, summary(waiting), body(m.Settings, waiting, lost))
+	switch end {
+	case failed:
+		return outbox.Result{Err: err}
+	case denied:
+		return outbox.Result{Err: err, Lasting: true, Pause: refusedPause}
+	}
+	m.sent()
+	return outbox.Result{Done: len(waiting), Refused: end == unwanted, Err: err, Lasting: true}
+}

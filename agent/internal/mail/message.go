@@ -1,0 +1,90 @@
+package mail
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	gomail "github.com/wneessen/go-mail"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
+)
+
+const maxListed = 100 // events in a mail
+
+// compose returns a mail in plain text. Its headers hold only settings that configs has checked, and subject.
+func compose(cfg configs.Config, subject, text string) (*gomail.Msg, error) {
+	from := cfg.Mail.From
+	if from == "" && configs.CheckMailbox(cfg.Mail.User) == nil { // providers accept only the account's own address
+		from = cfg.Mail.User
+	}
+	m := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
+	m.Subject(fmt.Sprintf("ipvs-ha %s: %s: %s", cfg.Cluster.Name, cfg.Node, subject))
+	m.SetGenHeader("Auto-Submitted", "auto-generated") // no vacation replies
+	m.SetBodyString(gomail.TypeTextPlain, text)
+	return m, errors.Join(m.From(cmp.Or(from, "ipvs-ha@"+hostName(cfg))), m.To(cfg.Mail.To...))
+}
+
+func hostName(cfg configs.Config) string {
+	if name, err := os.Hostname(); err == nil && configs.CheckHelo(name) == nil {
+		return name
+	}
+	return cfg.Node
+}
+
+// summary counts the events by kind, such as "active, servers-down (3)". The kinds are keys of topics, so it holds
+// no text from elsewhere. They are in the order of their last events, so that it ends with the present state.
+func summary(list []api.Event) string {
+	var kinds []string
+	count := map[string]int{}
+	for _, e := range slices.Backward(list) {
+		if count[e.Kind]++; count[e.Kind] == 1 {
+			kinds = append(kinds, e.Kind)
+		}
+	}
+	slices.Reverse(kinds)
+	for i, kind := range kinds {
+		if count[kind] > 1 {
+			kinds[i] = fmt.Sprintf("%s (%d)", kind, count[kind])
+		}
+	}
+	return strings.Join(kinds, ", ")
+}
+
+// body lists the events, and says what it leaves out.
+func body(cfg configs.Config, list []api.Event, lost int) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "Node %s of the cluster %s reports:\n\n", cfg.Node, cfg.Cluster.Name)
+	listed, omitted := choose(list)
+	for _, e := range listed {
+		fmt.Fprintf(&b, "%s  %s: %s\n", e.Time.Local().Format("2006-01-02 15:04:05 MST"), e.Kind, source.Escape(e.Cause))
+	}
+	if len(omitted) > 0 {
+		fmt.Fprintf(&b, "\nLeft out, because a mail lists at most %d events: %s.\n", maxListed, summary(omitted))
+	}
+	if lost > 0 {
+		fmt.Fprintf(&b, "\nLost, because too many were waiting: %d older events.\n", lost)
+	}
+	fmt.Fprintf(&b, "\nThe present state: ipvs-ha status\nAll events: ipvs-ha events --node %s --limit 1000\n", cfg.Node)
+	return b.String()
+}
+
+// choose omits the oldest events beyond maxListed, and role changes last.
+func choose(list []api.Event) (listed, omitted []api.Event) {
+	listed = slices.Clone(list)
+	for _, roles := range []bool{false, true} {
+		listed = slices.DeleteFunc(listed, func(e api.Event) bool {
+			omit := len(list)-len(omitted) > maxListed && isRoleChange(e) == roles
+			if omit {
+				omitted = append(omitted, e)
+			}
+			return omit
+		})
+	}
+	return listed, omitted
+}

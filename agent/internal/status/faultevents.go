@@ -1,0 +1,135 @@
+package status
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+const (
+	faultPoll   = time.Second     // faults become serious as time passes
+	faultSettle = 3 * time.Second // a failover's faults end sooner
+
+	// Faults that flap must not push out other events.
+	faultEvents       = 10
+	faultEventsPeriod = time.Minute
+
+	// weakServices stands for both codes of services: a service that goes from one to the other is not up.
+	weakServices = fault.NoHealthyServer
+)
+
+// ReportFaults adds an event when a fault begins to need attention, and when it ends. One node speaks for the
+// cluster: the leader about members, and the active director about services.
+func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log) error {
+	var w faultWatch
+	tick := time.NewTicker(faultPoll)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		own, state := r.Own(), r.node.State()
+		faults := own.Faults
+		for _, m := range state.Members {
+			if !m.Reachable && !m.Local && m.Waiting == "" && !r.replica.State().Director(m.Name).Drained {
+				f := reply.Fault(fault.Unreachable, "cannot be reached")
+				f.Object = m.Name
+				faults = append(faults, f)
+			}
+		}
+		speaks := func(code fault.Code) bool {
+			if code == fault.Unreachable {
+				return state.IsLeader
+			}
+			if code.Rule().Shared {
+				return own.State == api.StateActive
+			}
+			return !own.Drained || own.Serving != nil // otherwise it is planned work
+		}
+		for _, e := range w.look(faults, speaks, time.Now()) {
+			log.Add(e)
+		}
+	}
+}
+
+// A faultWatch compares the faults with what the events have reported, so it queues nothing.
+type faultWatch struct {
+	told    map[fault.Code][]api.Fault
+	differs map[fault.Code]time.Time // since when the faults are not those in told
+	began   time.Time                // of the current period
+	events  int                      // in the current period
+}
+
+// look returns an event for each code whose faults have other objects than were reported. It forgets the codes
+// for which this node does not speak.
+func (w *faultWatch) look(faults []api.Fault, speaks func(fault.Code) bool, now time.Time) (list []api.Event) {
+	if w.told == nil {
+		w.told, w.differs = map[fault.Code][]api.Fault{}, map[fault.Code]time.Time{}
+	}
+	if now.Sub(w.began) >= faultEventsPeriod {
+		w.began, w.events = now, 0
+	}
+	present := map[fault.Code][]api.Fault{}
+	for code := range w.told {
+		present[code] = nil
+	}
+	for _, f := range faults {
+		code := fault.Code(f.Code)
+		if code == fault.FewHealthyServers {
+			code = weakServices
+		}
+		if f.Severity != api.Note {
+			present[code] = append(present[code], f)
+		}
+	}
+	maps.DeleteFunc(w.differs, func(code fault.Code, _ time.Time) bool { _, known := present[code]; return !known })
+	same := func(a, b api.Fault) bool { return a.Code == b.Code && a.Object == b.Object }
+	for _, code := range slices.Sorted(maps.Keys(present)) {
+		switch since, differs := w.differs[code]; {
+		case !speaks(code):
+			delete(w.told, code)
+			delete(w.differs, code)
+		case slices.EqualFunc(present[code], w.told[code], same):
+			delete(w.differs, code)
+		case !differs:
+			w.differs[code] = now
+		case now.Sub(since) >= faultSettle && w.events < faultEvents:
+			w.events++
+			list = append(list, w.tell(code, present[code]))
+		}
+	}
+	return list
+}
+
+// tell returns the event that reports the present faults of a code.
+func (w *faultWatch) tell(code fault.Code, present []api.Fault) api.Event {
+	begins, ends := events.Fault, events.FaultEnded
+	if code == weakServices {
+		begins, ends = events.ServicesDown, events.ServicesUp
+	}
+	before := w.told[code]
+	delete(w.differs, code)
+	if len(present) == 0 {
+		delete(w.told, code)
+		return api.Event{Kind: ends, Cause: "no longer true: " + causes(before, api.Fault.Cause)}
+	}
+	w.told[code] = present
+	return api.Event{Kind: begins, Cause: causes(present, api.Fault.String)}
+}
+
+func causes(faults []api.Fault, text func(api.Fault) string) string {
+	var texts []string
+	for _, f := range faults[:min(len(faults), 3)] {
+		texts = append(texts, text(f))
+	}
+	return reply.AndMore(strings.Join(texts, "; "), len(faults)-len(texts)+1)
+}
