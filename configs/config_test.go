@@ -52,6 +52,7 @@ func TestConfigDefaults(t *testing.T) {
 		Reconcile: Reconcile{Interval: 10 * time.Second, Sysctls: true},
 		Checks:    Checks{Socket: "/run/ipvs-ha-checker/checker.sock"},
 		Hooks:     Hooks{Timeout: 30 * time.Second},
+		Mail:      Mail{TLS: AutoTLS, Timeout: 30 * time.Second},
 		API:       API{Socket: "/run/ipvs-ha/api.sock"},
 	}
 	if diff := cmp.Diff(want, got, compareAddr); diff != "" {
@@ -107,6 +108,7 @@ api: {socket: /tmp/a.sock, listen: "[::]:7402", certificate: /api.pem, key: /api
 		},
 		Hooks:  Hooks{Active: []string{"/bin/up", "a b"}, Standby: []string{"/bin/down"}, Timeout: time.Minute, KeepalivedArguments: []string{"GROUP", "VG 1"}},
 		Notify: []string{"https://user:password@example.org/x?y=1", "http://127.0.0.1:81"},
+		Mail:   Default().Mail,
 	}
 	if diff := cmp.Diff(want, got, compareAddr); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
@@ -119,7 +121,7 @@ func TestConfigRefuses(t *testing.T) {
 		fmt.Fprintf(&manyNetworks, "    n%d: eth1\n", i)
 	}
 	tests := []struct{ name, text, says string }{
-		{"unknown key", minimal + "nodes: d1\n", "c.yaml:2: nodes: unknown key; want one of node, role, data_dir, cluster, sync, vip, track, ownership, reconcile, checks, hooks, notify, api\n    nodes: d1\n    ^"},
+		{"unknown key", minimal + "nodes: d1\n", "c.yaml:2: nodes: unknown key; want one of node, role, data_dir, cluster, sync, vip, track, ownership, reconcile, checks, hooks, notify, mail, api\n    nodes: d1\n    ^"},
 		{"unknown inner key", "cluster:\n  name: lb\n  adress: 10.9.0.11\n", "c.yaml:3: cluster.adress: unknown key; want one of name, address,"},
 		{"key twice", minimal + "node: a\nnode: b\n", "c.yaml:3: "},
 		{"syntax", "cluster: {name: lb\nnode: [\n", "c.yaml:"},

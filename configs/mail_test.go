@@ -8,13 +8,13 @@ import (
 
 func TestMailDefaults(t *testing.T) {
 	for entry, want := range map[string]string{
-		"server: localhost":                                 "localhost:25 none",
-		"server: '::1'":                                     "[::1]:25 none",
-		"server: localhost, ca: /ca":                        "localhost:25 starttls",
-		"server: m.test, tls: auto, timeout: 30s":           "m.test:25 starttls",
-		"server: 'm.test:465'":                              "m.test:465 implicit",
-		"server: m.test, tls: implicit":                     "m.test:465 implicit",
-		"server: m.test, user: u, password_file: /p":        "m.test:587 starttls",
+		"server: localhost":                                  "localhost:25 none",
+		"server: '::1'":                                      "[::1]:25 none",
+		"server: localhost, ca: /ca":                         "localhost:25 starttls",
+		"server: m.test, tls: auto, timeout: 30s":            "m.test:25 starttls",
+		"server: 'm.test:465'":                               "m.test:465 implicit",
+		"server: m.test, tls: implicit":                      "m.test:465 implicit",
+		"server: m.test, user: u, password_file: /p":         "m.test:587 starttls",
 		"server: '127.0.0.1:25', user: u, password_file: /p": "127.0.0.1:25 none",
 	} {
 		c, err := parseConfig([]byte(minimal+"mail: {to: a@b.test, "+entry+"}\n"), "f", host("h"))

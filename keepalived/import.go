@@ -80,6 +80,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.virtualServers(services)
 	c.convertHooks(routers)
 	c.finish()
+	c.mail(routers, services)
 	c.leftovers(routers)
 	c.leftovers(services)
 	c.noteDropped()
@@ -136,6 +137,8 @@ type converter struct {
 	hooks   hooks
 	ids     []string // hosts that lines with @ID name
 	dropped dropped
+
+	mailYAML string // the key mail of the directors; empty: none
 }
 
 // agents is the part of the converter for the agents' configurations: what keepalived's vrrp_instance and

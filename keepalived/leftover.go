@@ -24,7 +24,7 @@ var meaningless = keywords(`advert_int authentication auth_hmac version preempt 
 
 	// global_defs
 	`process_names process_name vrrp_process_name checker_process_name lvs_process_name bfd_process_name use_symlink_paths
-	router_id notification_email_from smtp_server smtp_helo_name smtp_connect_timeout startup_script_timeout shutdown_script_timeout
+	router_id startup_script_timeout shutdown_script_timeout
 	max_auto_priority min_auto_priority_delay checker_log_all_failures dynamic_interfaces disable_local_igmp
 	vrrp_mcast_group4 vrrp_mcast_group6 vrrp_garp_master_delay vrrp_garp_master_repeat vrrp_garp_master_refresh
 	vrrp_garp_master_refresh_repeat vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat vrrp_down_timer_adverts
@@ -51,8 +51,6 @@ const (
 	noWeights  = "a failure does not change a priority. It makes this director ineligible for all VIPs"
 	oneUser    = "the unit ipvs-ha-checker sets the user, the groups and the umask of all commands"
 )
-
-const eventsByURL = "The agents can post their events, also those about real servers, to a program of yours; see notify in docs/configuration.md"
 
 type remedy struct {
 	kind Kind
@@ -146,10 +144,6 @@ func (c *converter) leftover(s *statement) {
 		for _, inner := range s.body {
 			c.leftover(inner)
 		}
-	case strings.HasPrefix(name, "smtp_alert") && isOff(s):
-		c.drop(s)
-	case strings.HasPrefix(name, "smtp_alert") || name == "no_email_faults" || name == "no_checker_emails" || name == "notification_email":
-		c.notes.add(Todo, s.line, "mail", "the agents send no mail. Let monitoring run ipvs-ha status --check. %s", eventsByURL)
 	case hasRemedy:
 		c.notes.add(remedy.kind, s.line, name, "%s", remedy.text)
 	case differs && isOff(s), drop:

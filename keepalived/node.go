@@ -123,5 +123,6 @@ func (c agents) director(at line) string {
 		b.WriteString("  - " + entry + "\n")
 	}
 	b.WriteString(c.hooks.yaml())
+	b.WriteString(c.mailYAML)
 	return b.String()
 }

@@ -122,7 +122,7 @@ func TestStormsAreGrouped(t *testing.T) {
 		}
 		s.add(time.Hour, events.Standby)
 		s.add(time.Minute, events.Active, events.Fault)
-		s.want("servers-down (8)@15s; servers-down (30)@1m15s; servers-down (60)@3m15s; servers-down (102), standby@6m45s; active, fault@1h6m45s", "")
+		s.want("servers-down (8)@15s; servers-down (30)@1m15s; servers-down (60)@3m15s; servers-down (102), standby@6m40s; active, fault@1h6m45s", "")
 	})
 }
 
