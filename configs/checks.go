@@ -59,8 +59,8 @@ func kindOfCheck[T any](to **T, keys func(*T) []key) reader {
 
 func tcpKeys(c *ipvs.TCPCheck) []key {
 	return []key{
-		{name: "send", read: text((*string)(&c.Send), nil)},
-		{name: "expect", read: text(&c.Expect, nil)},
+		{name: "send", read: verbatim((*string)(&c.Send))},
+		{name: "expect", read: verbatim(&c.Expect)},
 	}
 }
 
@@ -77,7 +77,7 @@ func tlsKeys(c *ipvs.TLSCheck) []key {
 func httpKeys(c *ipvs.HTTPCheck) []key {
 	return []key{
 		{name: "path", read: text(&c.Path, nil)},
-		{name: "method", read: text(&c.Method, nil)},
+		{name: "method", read: cased(&c.Method, strings.ToUpper)},
 		{name: "host", read: text(&c.Host, nil)},
 		{name: "headers", read: entries(func(name string) reader {
 			return scalar(func(value string) error {
@@ -96,8 +96,8 @@ func httpKeys(c *ipvs.HTTPCheck) []key {
 				return err
 			})
 		})},
-		{name: "body", read: text(&c.Body, nil)},
-		{name: "not_body", read: text(&c.NotBody, nil)},
+		{name: "body", read: verbatim(&c.Body)},
+		{name: "not_body", read: verbatim(&c.NotBody)},
 		{name: "md5", read: text(&c.MD5, nil)},
 		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys)},
 	}
@@ -114,15 +114,15 @@ func grpcKeys(c *ipvs.GRPCCheck) []key {
 func dnsKeys(c *ipvs.DNSCheck) []key {
 	return []key{
 		{name: "name", read: text(&c.Name, nil)},
-		{name: "type", read: text(&c.Type, nil)},
-		{name: "over", read: text(&c.Over, nil)},
+		{name: "type", read: cased(&c.Type, strings.ToUpper)},
+		{name: "over", read: cased(&c.Over, strings.ToLower)},
 	}
 }
 
 func udpKeys(c *ipvs.UDPCheck) []key {
 	return []key{
-		{name: "send", read: text((*string)(&c.Send), nil)},
-		{name: "expect", read: text(&c.Expect, nil)},
+		{name: "send", read: verbatim((*string)(&c.Send))},
+		{name: "expect", read: verbatim(&c.Expect)},
 	}
 }
 

@@ -290,7 +290,7 @@ func read(path string) ([]byte, error) {
 }
 
 func parseConfig(data []byte, name string, hostname func() (string, error)) (Config, error) {
-	f, err := parse(name, data)
+	f, err := parse(name, data, nil)
 	if err != nil {
 		return Config{}, err
 	}

@@ -283,7 +283,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := parse("reference.yaml", data)
+	f, err := parse("reference.yaml", data, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

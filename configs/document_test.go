@@ -49,7 +49,7 @@ func TestTableDocument(t *testing.T) {
 		".smtp.":           smtpKeys(&ipvs.SMTPCheck{}),
 		".exec.":           execKeys(&ipvs.ExecCheck{}),
 		"services[].":      serviceKeys(&ipvs.Service{}),
-		".destinations[].": destinationKeys(&ipvs.Destination{}),
+		".destinations[].": destinationKeys(&ipvs.Destination{}, nil),
 	} {
 		for _, k := range keys {
 			if k.name != "destinations" && !documented[prefix+k.name] && !documented["."+k.name] {
@@ -86,11 +86,15 @@ func TestLimitsAreDocumented(t *testing.T) {
 		{"a comment", ipvs.MaxComment, " bytes"},
 		{"a network's name", ipvs.MaxNetwork, " characters"},
 		{"a table, as a file or as a request", ipvs.MaxDocument >> 20, " MiB"},
+		{"keys and values in a table file", maxTableValues, ""},
+		{"keys and values in a configuration, or in a table's settings", maxSettingValues, ""},
+		{"entries of one list or mapping in a file", maxElements, ""},
+		{"a configuration file", maxFile >> 20, " MiB"},
 		{"a batch of changes, as one log entry", fsm.MaxCommandSize >> 10, " KiB"},
 		{"any other request", api.MaxRequest >> 20, " MiB"},
 	} {
 		number := strconv.Itoa(l.limit)
-		if i := len(number) - 3; i > 0 {
+		for i := len(number) - 3; i > 0; i -= 3 {
 			number = number[:i] + "," + number[i:]
 		}
 		fmt.Fprintf(&want, "| %s | %s%s |\n", l.what, number, l.unit)

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -23,7 +24,7 @@ func FormatTable(doc ipvs.Document, format string) ([]byte, error) {
 			doc.Services = []ipvs.Service{}
 		}
 		data, err := json.MarshalIndent(doc, "", "  ")
-		return append(escapeControls(data), '\n'), err
+		return append(source.EscapeQuoted(data), '\n'), err
 	}
 	return nil, fmt.Errorf("unknown table format %q, want yaml or json", format)
 }
@@ -34,38 +35,20 @@ func FormatYAML(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var document yaml.Node
-	if err := yaml.Unmarshal(escapeControls(data), &document); err != nil { // JSON is a subset of YAML
-		return nil, err
-	}
-	useBlocks(&document)
-	return yaml.Dump(&document, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+	document := jsonNodes(bytes.ToValidUTF8(data, []byte("\ufffd")))
+	dropQuotes(document)
+	data, err = yaml.Dump(document, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+	return source.EscapeQuoted(data), err
 }
 
-// useBlocks removes the braces and needless quotes of JSON.
-func useBlocks(n *yaml.Node) {
-	n.Style = 0
+// dropQuotes removes the quotes of JSON, except where a string needs escapes.
+func dropQuotes(n *yaml.Node) {
+	if !strings.ContainsFunc(n.Value, func(r rune) bool { return r > '~' && source.Unsafe(r) }) {
+		n.Style = 0
+	}
 	for _, child := range n.Content {
-		useBlocks(child)
+		dropQuotes(child)
 	}
-}
-
-// escapeControls escapes the characters in the strings of a JSON text that JSON allows and YAML does
-// not. Strings that checks send and expect may contain them.
-func escapeControls(data []byte) []byte {
-	unprintable := func(r rune) bool { return r >= 0x7f && r < 0xa0 || r == 0xfffe || r == 0xffff }
-	if !bytes.ContainsFunc(data, unprintable) {
-		return data
-	}
-	var b bytes.Buffer
-	for _, r := range string(data) {
-		if unprintable(r) {
-			fmt.Fprintf(&b, `\u%04x`, r)
-		} else {
-			b.WriteRune(r)
-		}
-	}
-	return b.Bytes()
 }
 
 // formatYAML formats doc for people to read: one line for each check and each

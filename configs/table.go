@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -18,11 +20,10 @@ import (
 // The file is the whole table. The key "services" is required, so that an empty or truncated file
 // does not delete all services.
 func ParseTable(data []byte, name string) (ipvs.Document, error) {
-	f, err := parse(name, data)
+	f, err := parse(name, data, new(tally))
 	if err != nil {
 		return ipvs.Document{}, err
 	}
-	f.isTable = true
 	var doc ipvs.Document
 	if f.root != nil {
 		f.keys(f.root, "", tableKeys(&doc))
@@ -96,17 +97,17 @@ func timeoutKeys(t *ipvs.Timeouts) []key {
 func serviceKeys(s *ipvs.Service) []key {
 	keys := []key{
 		{name: "service", read: unmarshal(&s.Key)},
-		{name: "name", read: text(&s.Name, nil)},
-		{name: "comment", read: text(&s.Comment, nil)},
+		{name: "name", read: prose(&s.Name)},
+		{name: "comment", read: prose(&s.Comment)},
 		{name: "vip", read: negated(&s.NoVIP)},
-		{name: "scheduler", read: text(&s.Scheduler, func(name string) error {
-			if name == "" {
+		{name: "scheduler", read: scalar(func(name string) error {
+			if s.Scheduler = strings.ToLower(name); name == "" {
 				return errors.New("is empty; omit the key to use " + ipvs.DefaultScheduler)
 			}
 			return nil
 		})},
 		{name: "persistence.timeout", read: scalar(func(text string) error {
-			if err := s.Persistence.Timeout.UnmarshalText([]byte(text)); err != nil {
+			if err := typed.Unmarshal(&s.Persistence.Timeout, text); err != nil {
 				return err
 			}
 			if s.Persistence.Timeout == 0 { // 0 would disable persistence
@@ -116,10 +117,10 @@ func serviceKeys(s *ipvs.Service) []key {
 		})},
 		{name: "persistence.netmask", read: address(&s.Persistence.Netmask, nil)},
 		{name: "persistence.prefix", read: number(&s.Persistence.Prefix, 1, 128)},
-		{name: "persistence.engine", read: text(&s.Persistence.Engine, nil)},
+		{name: "persistence.engine", read: cased(&s.Persistence.Engine, strings.ToLower)},
 		{name: "flags", read: list(func(int) reader {
 			return scalar(func(name string) error {
-				flag, err := ipvs.ParseFlag(name)
+				flag, err := typed.Flag(name)
 				s.Flags |= flag
 				return err
 			})
@@ -127,14 +128,18 @@ func serviceKeys(s *ipvs.Service) []key {
 		{name: "checks", read: checkNames(&s.Checks)},
 	}
 	keys = append(keys, healthKeys(&s.Health)...)
-	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, ipvs.DefaultDestination, "address", destinationKeys)})
+	ofService := func(d *ipvs.Destination) []key { return destinationKeys(d, &s.Key) }
+	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, ipvs.DefaultDestination, "address", ofService)})
 }
 
-func destinationKeys(d *ipvs.Destination) []key {
+func destinationKeys(d *ipvs.Destination, service *ipvs.ServiceKey) []key {
 	return []key{
-		{name: "address", read: addressPort(&d.Addr)},
-		{name: "name", read: text(&d.Name, nil)},
-		{name: "comment", read: text(&d.Comment, nil)},
+		{name: "address", read: scalar(func(s string) (err error) {
+			d.Addr, err = typed.Server(s, service.Port)
+			return err
+		})},
+		{name: "name", read: prose(&d.Name)},
+		{name: "comment", read: prose(&d.Comment)},
 		{name: "forward", read: unmarshal(&d.Forward)},
 		{name: "weight", read: number(&d.Weight, 0, math.MaxInt32)},
 		{name: "upper", read: number(&d.Upper, 0, math.MaxInt32)},

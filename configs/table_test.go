@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
@@ -46,7 +47,6 @@ func TestParseTableRefuses(t *testing.T) {
 		{"destination without a value", service("    destinations:\n      - address:\n"), "t.yaml:4: services[0].destinations[0].address: has no value; want an address such as \"10.9.0.21:80\""},
 		{"scheduler without a value", service("    scheduler:\n"), "t.yaml:3: services[0].scheduler: has no value; omit the key to use the default"},
 		{"empty scheduler", service("    scheduler: \"\"\n"), "t.yaml:3: services[0].scheduler: is empty; omit the key to use wlc"},
-		{"destination as a word", service("    destinations: [\"10.9.0.21:80\"]\n"), "t.yaml:3: services[0].destinations[0]: want a mapping such as {address: \"10.9.0.21:80\"}, not \"10.9.0.21:80\""},
 		{"tunnel as a word", destination("forward: tunnel, tunnel: gue"), "services[0].destinations[1].tunnel: want a mapping such as {type: gue, port: 6080}, not \"gue\""},
 		{"persistence as a number", service("    persistence: 300\n"), "t.yaml:3: services[0].persistence: want a mapping such as {timeout: 5m}, not \"300\""},
 		{"empty persistence", service("    persistence: {}\n"), "t.yaml:3: services[0].persistence: needs timeout, such as {timeout: 5m}"},
@@ -57,7 +57,6 @@ func TestParseTableRefuses(t *testing.T) {
 		{"destination without address", service("    destinations: [{weight: 1}]"), "t.yaml:3: services[0].destinations[0].address: is missing"},
 		{"service URL", "services:\n  - service: http://10.9.0.100:80\n", "t.yaml:2: services[0].service: service \"http://10.9.0.100:80\": unknown scheme"},
 		{"bad address", "services:\n  - service: tcp://10.9.0.300:80\n", "t.yaml:2: services[0].service: service \"tcp://10.9.0.300:80\": \"10.9.0.300:80\" is not ADDRESS:PORT or [IPv6]:PORT: \"10.9.0.300\" is not an IP address\n"},
-		{"bad destination", service("    destinations: [{address: 10.9.0.21}]"), "t.yaml:3: services[0].destinations[0].address: \"10.9.0.21\" is not ADDRESS:PORT or [IPv6]:PORT"},
 		{"port of a destination", service("    destinations: [{address: \"10.9.0.21:70000\"}]"), "t.yaml:3: services[0].destinations[0].address: \"10.9.0.21:70000\" is not ADDRESS:PORT or [IPv6]:PORT: port \"70000\" is not a number from 0 to 65535"},
 		{"host name", "services:\n  - service: tcp://lb.example.com:80\n", "\"lb.example.com\" is not an IP address, and host names are not accepted"},
 		{"IPv6 without quotes in braces", service("    destinations:\n      - {address: [2001:db8::1]:80, weight: 1}\n"), "t.yaml:4: did not find expected ',' or '}' while parsing a flow mapping; put quotes around an [IPv6]:PORT\n"},
@@ -65,7 +64,7 @@ func TestParseTableRefuses(t *testing.T) {
 		{"IPv6 without quotes", service("    destinations:\n      - address: [2001:db8::1]:80\n"), "t.yaml:4: did not find expected key while parsing a block mapping; put quotes around an [IPv6]:PORT\n"},
 		{"unknown scheduler", service("    scheduler: quick\n"), "t.yaml:3: services[0].scheduler: unknown scheduler \"quick\""},
 		{"16-character scheduler", service("    scheduler: abcdefghijklmnop\n"), "t.yaml:3: services[0].scheduler: \"abcdefghijklmnop\" has 16 characters"},
-		{"unknown forwarding method", destination("forward: dr"), "t.yaml:5: services[0].destinations[1].forward: unknown forwarding method \"dr\"; must be masq, droute or tunnel"},
+		{"unknown forwarding method", destination("forward: fnat"), "t.yaml:5: services[0].destinations[1].forward: unknown forwarding method \"fnat\"; must be masq, droute or tunnel"},
 		{"unknown flag", service("    flags: [one-packet, fast]\n"), "t.yaml:3: services[0].flags[1]: unknown flag \"fast\""},
 		{"flags as a word", service("    flags: one-packet\n"), "t.yaml:3: services[0].flags: want a list, not \"one-packet\""},
 		{"flag of another scheduler", service("    scheduler: rr\n    flags: [sh-port]\n"), "t.yaml:4: services[0].flags: sh-port needs scheduler sh"},
@@ -79,16 +78,14 @@ func TestParseTableRefuses(t *testing.T) {
 		{"duplicate service", "services:\n  - service: tcp://10.9.0.1:80\n  - service: tcp://10.9.0.1:80\n", "t.yaml:3: services[1].service: duplicate"},
 		{"duplicate destination", service("    destinations:\n      - address: 10.9.0.21:80\n      - address: 10.9.0.21:80\n"), "t.yaml:5: services[0].destinations[1].address: duplicate"},
 		{"sync id 0", "sync: {id: 0}\nservices: []", "t.yaml:1: sync.id: 0 is not from 1 to 255"},
-		{"sync enabled: yes", "sync: {enabled: yes}\nservices: []", "t.yaml:1: sync.enabled: want true or false, not \"yes\""},
 		{"sync transport", "sync:\n  transport: clutser\nservices: []", `t.yaml:2: sync.transport: "clutser" is not auto, cluster or multicast`},
-		{"sync prompt", "sync: {prompt: off}\nservices: []", `t.yaml:1: sync.prompt: want true or false, not "off"`},
+		{"sync prompt", "sync: {prompt: of}\nservices: []", `t.yaml:1: sync.prompt: want true or false, not "of"`},
 		{"sync maxlen", "sync:\n  maxlen: 9189\nservices: []", "t.yaml:2: sync.maxlen: 9189 is above 9188"},
 		{"sync group", "sync: {group: 10.0.0.1}\nservices: []", "t.yaml:1: sync.group: 10.0.0.1 is not an IPv4 multicast address"},
 		{"timeouts", "services: []\ntimeouts:\n  udp: 800h\n", "t.yaml:3: timeouts.udp: 800h is longer"},
 		{"vips in a word", "vips: all\nservices: []\n", "t.yaml:1: vips: \"all\" is neither auto nor a list"},
 		{"vips as a mapping", "vips: {address: 10.9.0.1}\nservices: []\n", "t.yaml:1: vips: want auto or a list, not a mapping"},
 		{"vips without a value", "vips:\nservices: []\n", "t.yaml:1: vips: has no value"},
-		{"vip as a word", "vips: [10.9.0.1]\nservices: []\n", "t.yaml:1: vips[0]: want a mapping such as {address: 10.9.0.100}, not \"10.9.0.1\""},
 		{"vip without address", "services: []\nvips:\n  - {network: inside}\n", "t.yaml:3: vips[0].address: is missing"},
 		{"unknown key of a vip", "vips: [{address: 10.9.0.1, net: inside}]\nservices: []\n", "t.yaml:1: vips[0].net: unknown key; want one of address, network"},
 		{"vip in words", "vips: [{address: here}]\nservices: []\n", "t.yaml:1: vips[0].address: \"here\" is not ADDRESS or ADDRESS/LENGTH: \"here\" is not an IP address, and host names are not accepted"},
@@ -98,7 +95,6 @@ func TestParseTableRefuses(t *testing.T) {
 		{"network in capitals", "services: []\nvips:\n  - address: 10.9.0.1\n    network: Inside\n", "t.yaml:4: vips[0].network: network \"Inside\" has a character other than"},
 		{"empty network", "services: []\nvips:\n  - address: 10.9.0.1\n    network: \"\"\n", "t.yaml:4: vips[0].network: network \"\" has 0 characters"},
 		{"too many vips", "services: []\nvips:\n" + strings.Repeat("  - address: 10.9.0.1\n", 1025), "t.yaml:2: vips: 1025 addresses, the limit is 1024"},
-		{"vip of a service in words", service("    vip: no\n"), "t.yaml:3: services[0].vip: want true or false, not \"no\""},
 		{"vip of a mark", "services:\n  - service: fwmark://7\n    vip: false\n", "t.yaml:3: services[0].vip: is for services with an address, not for fwmark"},
 		{"unknown key of a check", "checks: {web: {http: {}, intervall: 1s}}\nservices: []\n", "t.yaml:1: checks.web.intervall: unknown key; want one of tcp, tls, http,"},
 		{"unknown key of http", "checks:\n  web:\n    http: {paht: /}\nservices: []\n", "t.yaml:3: checks.web.http.paht: unknown key; want one of path, method, host,"},
@@ -121,20 +117,19 @@ func TestParseTableRefuses(t *testing.T) {
 		{"unknown key of health", service("    health: {quorom: 2}\n"), "t.yaml:3: services[0].health.quorom: unknown key; want one of quorum, hysteresis, fail_open, slow_start, when_down"},
 		{"fail open", service("    health: {fail_open: 101%}\n"), "t.yaml:3: services[0].health.fail_open: \"101%\" is neither never nor a percentage"},
 		{"slow start of rr", service("    scheduler: rr\n    health: {slow_start: 30s}\n"), "t.yaml:4: services[0].health.slow_start: works with the schedulers"},
-		{"backup in words", destination("backup: yes"), "t.yaml:5: services[0].destinations[1].backup: want true or false, not \"yes\""},
+		{"backup in words", destination("backup: maybe"), "t.yaml:5: services[0].destinations[1].backup: want true or false, not \"maybe\""},
 		{"a JSON key", `{"services": [{"service": "tcp://10.9.0.100:80", "x": 1}]}`, "t.yaml:1: services[0].x: unknown key"},
 		{"unknown alias", "services: *all\n", "t.yaml:1: unknown anchor 'all' referenced\n    services: *all\n              ^"},
-		{"alias within itself", "services: &all\n  - service: tcp://10.9.0.1:80\n    destinations: *all\n", "t.yaml:3: services[0].destinations[0].destinations: unknown key"},
+		{"alias within itself", "services: &all\n  - service: tcp://10.9.0.1:80\n    destinations: *all\n", "t.yaml:3: the alias *all is within its own anchor"},
 		{"alias as a key", "services:\n  - service: &s tcp://10.9.0.1:80\n  - *s : tcp\n", "t.yaml:3: services[1].tcp://10.9.0.1:80: unknown key"},
 		{"list as a key", "? [a]\n: b\n", "t.yaml:1: unknown key"},
-		{"merge key", "services:\n  - <<: {service: tcp://10.9.0.1:80}\n", "t.yaml:2: services[0].<<: unknown key"},
 		{"tag", service("    name: !!binary aGVsbG8=\n"), "t.yaml:3: services[0].name: want a single value, not a value with the tag !!binary"},
 		{"tag of a mapping", "services:\n  - !!set {service}\n", "t.yaml:2: services[0]: want a mapping such as {service: \"tcp://10.9.0.100:80\"}, not a value with the tag !!set"},
 		{"flow mapping without end", service("    destinations:\n      - {address: \"10.9.0.21:80\"\n      - {address: \"10.9.0.22:80\"}\n"), "t.yaml:5: did not find expected ',' or '}' while parsing a flow mapping that begins in line 4\n          - {address: \"10.9.0.22:80\"}\n          ^"},
 		{"list without end", "services: [\n  {service: \"tcp://10.9.0.1:80\"}\n\n", "t.yaml:1: did not find expected ',' or ']' while parsing a flow sequence\n    services: [\n              ^"},
 		{"quotes without end", service("    name: \"web\n    scheduler: rr\n"), "t.yaml:3: found unexpected end of stream while scanning a quoted scalar\n        name: \"web\n              ^"},
 		{"less indented", service("   scheduler: rr\n"), "t.yaml:3: did not find expected '-' indicator while parsing a block collection that begins in line 2\n       scheduler: rr\n       ^"},
-		{"tab", "services:\n\t- service: tcp://10.9.0.1:80\n", "t.yaml:2: found character that cannot start any token"},
+		{"tab", "services:\n\t- service: tcp://10.9.0.1:80\n", "t.yaml:2: the line is indented with a tab"},
 		{"octet of another encoding", service("    comment: \"ä\xe4\"\n"), "t.yaml:3: invalid trailing UTF-8 octet"},
 		{"control character", service("    comment: \"ä\x01\"\n"), "t.yaml:3: control characters are not allowed (value: 1)\n        comment: \"ä\\x01\"\n                   ^"},
 		{"second document", "services: []\n---\nservices: []\n", "t.yaml:3: a second document"},
@@ -379,8 +374,23 @@ func FuzzParseTable(f *testing.F) {
 	f.Add("services:\n  - service: &s tcp://10.9.0.1:80\n    ? *s\n    : *s\n")
 	f.Add("services:\n  - {service: \"tcp://10.9.0.1:80\"\n# more\n---\n...\n")
 	f.Add("services: [{service: 'tcp://10.9.0.1:80', comment: \"\xe4\x01\"}]\r\n")
+	for _, tt := range typedTables {
+		f.Add(tt.typed)
+	}
+	for _, tt := range hiddenCauses {
+		f.Add(tt.text)
+	}
 	f.Fuzz(func(t *testing.T, text string) {
+		if json.Valid([]byte(text)) && utf8.ValidString(text) {
+			checkJSONNodes(t, text)
+		}
+		_, wrong := Parse([]byte(text), "fuzz")
 		doc, err := ParseTable([]byte(text), "fuzz")
+		if both := errors.Join(wrong, err); both == nil {
+			t.Fatalf("%q is both a table and a configuration", text)
+		} else if message := both.Error(); message != source.EscapeLines(message) {
+			t.Fatalf("%q: the error is not escaped: %q", text, message)
+		}
 		if err != nil {
 			return
 		}
@@ -388,8 +398,13 @@ func FuzzParseTable(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ParseTable(again, "again"); err != nil {
+		second, err := ParseTable(again, "again")
+		if err != nil {
 			t.Fatalf("%q was read, but its own form %q is not: %v", text, again, err)
+		}
+		a, _ := doc.Table()
+		if b, _ := second.Table(); !a.Equal(b) {
+			t.Fatalf("%q differs from its own form %q", text, again)
 		}
 	})
 }

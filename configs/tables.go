@@ -27,8 +27,9 @@ func ParseTables(files ...TableFile) (ipvs.Document, error) {
 		return ParseTable(files[0].Data, files[0].Name)
 	}
 	m := merger{origins: map[string]origin{}, objects: map[fmt.Stringer]origin{}}
+	var sum tally
 	for _, one := range files {
-		f, err := parse(one.Name, one.Data)
+		f, err := parse(one.Name, one.Data, &sum)
 		if err != nil {
 			return ipvs.Document{}, err
 		}
@@ -68,7 +69,7 @@ func (o origin) String() string {
 }
 
 func (m *merger) read(f *file) {
-	m.files, f.isTable = append(m.files, f), true
+	m.files = append(m.files, f)
 	var doc ipvs.Document
 	if f.root != nil {
 		f.keys(f.root, "", tableKeys(&doc))

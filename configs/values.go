@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -26,19 +27,43 @@ func text(to *string, check func(string) error) reader {
 	})
 }
 
+// verbatim reads a string in which the newline at the end of a block counts.
+func verbatim(to *string) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		if text(to, nil)(f, path, n); n.Style&blockStyles != 0 {
+			*to = n.Value
+		}
+	}
+}
+
+// prose reads a name or a comment. It joins the lines of a block.
+func prose(to *string) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		if text(to, nil)(f, path, n); n.Style&blockStyles != 0 && strings.ContainsAny(*to, "\n\t") {
+			*to = strings.Join(strings.Fields(*to), " ")
+		}
+	}
+}
+
+// cased reads a word in any letter case. convert is strings.ToLower or strings.ToUpper.
+func cased(to *string, convert func(string) string) reader {
+	return scalar(func(s string) error {
+		*to = convert(s)
+		return nil
+	})
+}
+
 // texts reads a list of strings.
 func texts(to *[]string) reader {
 	return list(func(int) reader {
-		return scalar(func(s string) error {
-			*to = append(*to, s)
-			return nil
-		})
+		*to = append(*to, "")
+		return verbatim(&(*to)[len(*to)-1])
 	})
 }
 
 // unmarshal reads a value that implements encoding.TextUnmarshaler.
 func unmarshal(to encoding.TextUnmarshaler) reader {
-	return scalar(func(s string) error { return to.UnmarshalText([]byte(s)) })
+	return scalar(func(s string) error { return typed.Unmarshal(to, s) })
 }
 
 // address reads an IP address. check may be nil.
@@ -74,13 +99,15 @@ func addressPort(to *netip.AddrPort) reader {
 	})
 }
 
-// word reads one of the given words.
+// word reads one of the given words, in any letter case.
 func word[T ~string](to *T, words ...T) reader {
 	return scalar(func(s string) error {
-		if !slices.Contains(words, T(s)) {
+		on, isBool := typed.Bool(s) // programs that write YAML 1.1 turn off into false
+		i := slices.IndexFunc(words, func(w T) bool { return strings.EqualFold(string(w), s) || w == "off" && isBool && !on })
+		if i < 0 {
 			return fmt.Errorf("%q is not one of %v", s, words)
 		}
-		*to = T(s)
+		*to = words[i]
 		return nil
 	})
 }
@@ -105,7 +132,7 @@ func number[T ~int | ~int32 | ~uint8 | ~uint16 | ~uint32](to *T, low, high int64
 // duration reads a number with a unit, from low to high.
 func duration(to *time.Duration, low, high time.Duration) reader {
 	return scalar(func(s string) error {
-		d, err := time.ParseDuration(s)
+		d, err := typed.Duration(s)
 		switch {
 		case err != nil:
 			return fmt.Errorf("%q is not a duration like 500ms, 10s or 5m", s)
@@ -117,14 +144,15 @@ func duration(to *time.Duration, low, high time.Duration) reader {
 	})
 }
 
-// boolean reads true or false.
+// boolean reads true or false, or another word of typed.Bool.
 func boolean(to *bool) reader {
 	return func(f *file, path string, n *yaml.Node) {
-		if !plain(n, yaml.ScalarNode) || n.Tag != boolTag {
+		value, ok := typed.Bool(trimmed(n))
+		if !plain(n, yaml.ScalarNode) || !ok {
 			f.failAt(n, path, "want true or false, not "+kind(n))
 			return
 		}
-		*to = strings.EqualFold(n.Value, "true")
+		*to = value
 	}
 }
 
@@ -144,10 +172,24 @@ func scalar(set func(string) error) reader {
 			f.failAt(n, path, "want a single value, not "+kind(n))
 			return
 		}
-		if err := set(n.Value); err != nil {
+		if err := set(trimmed(n)); err != nil {
 			f.failAt(n, path, err.Error())
 		}
 	}
+}
+
+const blockStyles = yaml.FoldedStyle | yaml.LiteralStyle
+
+// trimmed returns the text of n without the newline that ends a block, and without no-break spaces around
+// an unquoted value.
+func trimmed(n *yaml.Node) string {
+	switch {
+	case n.Style&blockStyles != 0:
+		return strings.TrimRight(n.Value, "\n")
+	case n.Style == 0:
+		return strings.TrimSpace(n.Value)
+	}
+	return n.Value
 }
 
 // kind describes n in an error.

@@ -24,7 +24,7 @@ func vipKeys(v *ipvs.VIP) []key {
 
 func routeKeys(r *ipvs.Route) []key {
 	return []key{
-		{name: "to", read: text(&r.To, nil)},
+		{name: "to", read: cased(&r.To, strings.ToLower)},
 		{name: "via", read: address(&r.Via, nil)},
 		{name: "metric", read: number(&r.Metric, 0, math.MaxUint32)},
 		{name: "table", read: routingTable(&r.Table)},
@@ -34,8 +34,8 @@ func routeKeys(r *ipvs.Route) []key {
 
 func ruleKeys(r *ipvs.Rule) []key {
 	return []key{
-		{name: "from", read: text(&r.From, nil)},
-		{name: "to", read: text(&r.To, nil)},
+		{name: "from", read: cased(&r.From, strings.ToLower)},
+		{name: "to", read: cased(&r.To, strings.ToLower)},
 		{name: "fwmark", read: firewallMark(&r.FWMark)},
 		{name: "table", read: routingTable(&r.Table)},
 		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32)},
@@ -45,7 +45,7 @@ func ruleKeys(r *ipvs.Rule) []key {
 // firewallMark reads a number, also in hexadecimal, as ip rule and nft print it.
 func firewallMark(to *uint32) reader {
 	return func(f *file, path string, n *yaml.Node) {
-		digits, hex := strings.CutPrefix(n.Value, "0x")
+		digits, hex := strings.CutPrefix(strings.ToLower(n.Value), "0x")
 		if mark, err := strconv.ParseUint(digits, 16, 32); hex && err == nil && mark > 0 && plain(n, yaml.ScalarNode) {
 			*to = uint32(mark)
 			return
@@ -57,7 +57,7 @@ func firewallMark(to *uint32) reader {
 // routingTable reads a number or "main". Other names may differ from host to host.
 func routingTable(to *uint32) reader {
 	return func(f *file, path string, n *yaml.Node) {
-		if plain(n, yaml.ScalarNode) && n.Value == "main" {
+		if plain(n, yaml.ScalarNode) && strings.EqualFold(n.Value, "main") {
 			*to = ipvs.MainTable
 			return
 		}

@@ -4,12 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 
@@ -17,12 +14,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// file is a parsed YAML file; JSON is a subset of YAML. Its values are read by hand and not by
+// file is a parsed YAML or JSON file. Its values are read by hand and not by
 // reflection, for two reasons: operators need all mistakes at once, each with its position and its key;
 // and reflection reads 1.5 as 1, and 010 as 8.
 type file struct {
 	name  string
-	lines []string
+	text  []byte
+	lines []string   // of text, once an error has needed one
 	root  *yaml.Node // nil: the file is empty
 	errs  []*source.Error
 
@@ -40,77 +38,36 @@ type key struct {
 	meaning  string // only for documentation
 }
 
-// parse parses the YAML in data. name is the file's name in errors.
-func parse(name string, data []byte) (*file, error) {
-	f := &file{name: name, lines: strings.Split(string(data), "\n")}
-	for decoder := yaml.NewDecoder(bytes.NewReader(data)); ; {
-		var doc yaml.Node
-		if err := decoder.Decode(&doc); err == io.EOF {
-			return f, nil
-		} else if err != nil {
-			f.failSyntax(data, err)
-			return nil, source.Join(f.errs)
-		}
-		body := doc.Content[0]
-		switch {
-		case body.Tag == nullTag && body.Value == "": // an empty document
-		case f.root != nil:
-			f.failAt(body, "", "a second document; a file has only one")
-			return nil, source.Join(f.errs)
-		default:
-			f.root = body
-		}
+// line returns a line of the file, or "" if there is none with that number.
+func (f *file) line(number int) string {
+	if f.lines == nil {
+		f.lines = strings.SplitN(string(f.text), "\n", min(bytes.Count(f.text, []byte("\n")), maxLines)+1)
 	}
+	if number < 1 || number > min(len(f.lines), maxLines) {
+		return ""
+	}
+	return strings.TrimSuffix(f.lines[number-1], "\r")
 }
 
-// failSyntax reports a syntax error.
-func (f *file) failSyntax(data []byte, err error) {
-	var e *yaml.LoadError
-	if !errors.As(err, &e) {
-		f.failAt(nil, "", strings.TrimPrefix(err.Error(), "yaml: "))
-		return
-	}
-	at, reason := e.Mark, e.Message
-	if at.Line == 0 { // an octet that is not text, found before the file is split into lines
-		before := data[:min(at.Index, len(data))]
-		at.Line = bytes.Count(before, []byte("\n")) + 1
-		at.Column = utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]) + 1
-	}
-	if e.ContextMsg != "" {
-		reason += " " + e.ContextMsg
-		switch end := bytes.Count(bytes.TrimSpace(data), []byte("\n")) + 1; {
-		case at.Line > end: // the end is missing: report the beginning
-			at = e.ContextMark
-		case at.Line != e.ContextMark.Line:
-			reason += fmt.Sprintf(" that begins in line %d", e.ContextMark.Line)
-		}
-	}
-	if i := at.Line - 1; i >= 0 && i < len(f.lines) {
-		line := []rune(f.lines[i])
-		column := min(max(at.Column-1, 0), len(line))
-		if bracketsBefore.MatchString(string(line[:column])) || bracketsAfter.MatchString(string(line[column:])) {
-			reason += "; " + quotesHint
-		}
-	}
-	f.failAt(&yaml.Node{Line: at.Line, Column: at.Column}, "", reason)
-}
+// maxLines is the last line that errors quote.
+const maxLines = 4_000_000
 
-// An IPv6 address in brackets just before or after a syntax error. Without quotes, YAML reads the
-// brackets as a list.
-var (
-	bracketsBefore = regexp.MustCompile(`\[[0-9A-Fa-f.]*:[0-9A-Fa-f.:]*\]$`)
-	bracketsAfter  = regexp.MustCompile(`^\[[0-9A-Fa-f.]*:[0-9A-Fa-f.:]*\]`)
-)
-
-const quotesHint = "put quotes around an [IPv6]:PORT"
+// stopped reports whether f has so many mistakes that reading on would only cost time and memory.
+func (f *file) stopped() bool { return len(f.errs) > maxMistakes }
 
 // failAt reports a mistake at n. A nil n is the whole file.
 func (f *file) failAt(n *yaml.Node, path, reason string) {
+	if f.stopped() {
+		return
+	}
+	if len(f.errs) == maxMistakes {
+		n, path, reason = nil, "", fmt.Sprintf("stopped after %d mistakes", maxMistakes)
+	}
 	e := &source.Error{File: f.name, Path: path, Reason: reason}
 	if n != nil {
-		e.Line, e.Column = n.Line, n.Column
-		if i := e.Line - 1; i >= 0 && i < len(f.lines) {
-			e.Text = strings.TrimSuffix(f.lines[i], "\r")
+		e.Line, e.Column, e.Text = n.Line, n.Column, f.line(n.Line)
+		if hidden := cause(e.Text); hidden != "" {
+			e.Reason += "; the line has " + hidden
 		}
 	}
 	if !f.isTable {
@@ -123,8 +80,10 @@ func (f *file) failAt(n *yaml.Node, path, reason string) {
 // failf reports a mistake in the value at path. If the file does not have the path, the mistake is
 // at the nearest parent.
 func (f *file) failf(path, format string, args ...any) {
-	at, _ := f.find(path)
-	f.failAt(at, path, fmt.Sprintf(format, args...))
+	if !f.stopped() {
+		at, _ := f.find(path)
+		f.failAt(at, path, fmt.Sprintf(format, args...))
+	}
 }
 
 // has reports whether the file has path.
@@ -186,7 +145,7 @@ func first(n *yaml.Node, path string) (key, value *yaml.Node, rest string) {
 func pair(n *yaml.Node, name string) (key, value *yaml.Node) {
 	if n.Kind == yaml.MappingNode {
 		for i := 0; i < len(n.Content); i += 2 {
-			if resolve(n.Content[i]).Value == name {
+			if strings.EqualFold(resolve(n.Content[i]).Value, name) {
 				return n.Content[i], n.Content[i+1]
 			}
 		}
@@ -194,8 +153,7 @@ func pair(n *yaml.Node, name string) (key, value *yaml.Node) {
 	return nil, nil
 }
 
-// resolve follows an alias. An alias that contains itself is harmless: readers go no deeper than the
-// keys that they know.
+// resolve follows an alias.
 func resolve(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
@@ -210,20 +168,43 @@ func plain(n *yaml.Node, kind yaml.Kind) bool {
 
 // Tags that the parser gives to values without an explicit tag.
 const (
-	nullTag = "!!null"
-	boolTag = "!!bool"
+	nullTag  = "!!null"
+	mergeTag = "!!merge"
 )
 
-// keys reads the mapping n, whose possible keys are given.
-func (f *file) keys(n *yaml.Node, path string, keys []key) {
-	if !plain(n, yaml.MappingNode) {
+// collection reports whether n is a mapping or a list, as wanted, that can be read.
+func (f *file) collection(n *yaml.Node, path string, want yaml.Kind) bool {
+	count := len(n.Content)
+	if want == yaml.MappingNode {
+		count /= 2
+	}
+	switch {
+	case !plain(n, want) && want == yaml.MappingNode:
 		f.failAt(n, path, "want a mapping"+f.example(path)+", not "+kind(n))
+	case !plain(n, want):
+		f.failAt(n, path, "want a list, not "+kind(n))
+	case count > maxElements:
+		f.failAt(n, path, fmt.Sprintf("has %d entries, the limit for any list or mapping is %d", count, maxElements))
+	default:
+		return !f.stopped()
+	}
+	return false
+}
+
+// keys reads the mapping n, whose possible keys are given. It respells them in n as they are given.
+func (f *file) keys(n *yaml.Node, path string, keys []key) {
+	if !f.collection(n, path, yaml.MappingNode) {
 		return
 	}
 	seen := map[string]bool{}
-	for i := 0; i < len(n.Content); i += 2 {
+	for i := 0; i < len(n.Content) && !f.stopped(); i += 2 {
 		at, value := n.Content[i], resolve(n.Content[i+1])
-		name := resolve(at).Value
+		name := strings.ToLower(resolve(at).Value)
+		if name != resolve(at).Value && slices.Contains(names(keys), name) {
+			at = &yaml.Node{Kind: yaml.ScalarNode, Value: name, Line: at.Line, Column: at.Column}
+			n.Content[i] = at
+		}
+		name = resolve(at).Value
 		full := joinPath(path, name)
 		if seen[name] {
 			f.failAt(at, full, "duplicate key")
@@ -231,11 +212,7 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 		}
 		seen[name] = true
 		if i := slices.IndexFunc(keys, func(k key) bool { return k.name == name }); i >= 0 {
-			if value.Tag == nullTag {
-				f.failAt(at, full, "has no value; "+f.instead(full))
-				continue
-			}
-			keys[i].read(f, full, value)
+			f.value(at, value, full, keys[i].read)
 			continue
 		}
 		if inner := below(name, keys); len(inner) > 0 {
@@ -248,20 +225,43 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 			}
 			continue
 		}
-		f.failAt(at, full, "unknown key; want one of "+strings.Join(names(keys), ", "))
+		unknown := "unknown key; want one of " + strings.Join(names(keys), ", ")
+		switch {
+		case path == "" && strings.HasPrefix(name, "x-"): // a place for anchors
+		case path == "" && value.Anchor != "":
+			f.failAt(at, full, unknown+"; a key that only holds anchors must begin with x-")
+		default:
+			f.failAt(at, full, unknown)
+		}
 	}
+}
+
+// value reads the value of a key.
+func (f *file) value(key, value *yaml.Node, path string, read reader) {
+	if value.Tag == nullTag {
+		f.failAt(key, path, "has no value; "+f.instead(path))
+		return
+	}
+	read(f, path, value)
 }
 
 // entries reads a mapping whose keys the operator chooses. item returns the reader for the value of a
 // key.
 func entries(item func(name string) reader) reader {
 	return func(f *file, path string, n *yaml.Node) {
-		var keys []key
-		for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
-			name := resolve(n.Content[i]).Value
-			keys = append(keys, key{name: name, read: item(name)})
+		if !f.collection(n, path, yaml.MappingNode) {
+			return
 		}
-		f.keys(n, path, keys)
+		seen := map[string]bool{}
+		for i := 0; i < len(n.Content) && !f.stopped(); i += 2 {
+			at, name := n.Content[i], resolve(n.Content[i]).Value
+			if seen[name] {
+				f.failAt(at, joinPath(path, name), "duplicate key")
+				continue
+			}
+			seen[name] = true
+			f.value(at, resolve(n.Content[i+1]), joinPath(path, name), item(name))
+		}
 	}
 }
 
@@ -292,8 +292,7 @@ func names(keys []key) []string {
 // list reads a list. item returns the reader for element i.
 func list(item func(i int) reader) reader {
 	return func(f *file, path string, n *yaml.Node) {
-		if !plain(n, yaml.SequenceNode) {
-			f.failAt(n, path, "want a list, not "+kind(n))
+		if !f.collection(n, path, yaml.SequenceNode) {
 			return
 		}
 		for i, v := range n.Content {
@@ -303,14 +302,23 @@ func list(item func(i int) reader) reader {
 }
 
 // mappings reads a list of mappings into to. Each element starts as a copy of fresh, and must have the
-// key called required.
+// key called required, which is read first. If that key is "address", its value may stand for the mapping.
 func mappings[T any](to *[]T, fresh T, required string, keys func(*T) []key) reader {
 	var v T
 	own := keys(&v) // created once, because a table can have very many mappings
 	read := func(f *file, path string, n *yaml.Node) {
 		v = fresh
+		if required == "address" && plain(n, yaml.ScalarNode) {
+			key := &yaml.Node{Kind: yaml.ScalarNode, Value: required}
+			n = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{key, n}}
+		}
+		key, value := pair(n, required)
+		if i := slices.Index(n.Content, key); i > 0 {
+			copy(n.Content[2:], n.Content[:i])
+			n.Content[0], n.Content[1] = key, value
+		}
 		f.keys(n, path, own)
-		if key, _ := pair(n, required); key == nil {
+		if key == nil {
 			f.failAt(n, joinPath(path, required), "is missing")
 		}
 		*to = append(*to, v)

@@ -60,6 +60,13 @@ func (e *Error) Is(target error) bool { return target == ipvs.ErrInvalid }
 // files often have a single long line.
 func excerpt(line string, column int) (string, int) {
 	const width = 120
+	if skip := column - width; len(line) > 8*width { // do not convert megabytes
+		for ; skip > 0 && line != ""; skip, column = skip-1, column-1 {
+			_, size := utf8.DecodeRuneInString(line)
+			line = line[size:]
+		}
+		line = line[:min(len(line), 8*width)]
+	}
 	text := []rune(strings.ReplaceAll(line, "\t", " "))
 	start := max(0, min(column-width/2, len(text)-width))
 	text, column = text[start:min(start+width, len(text))], column-start

@@ -1,6 +1,8 @@
 package source
 
 import (
+	"bytes"
+	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
@@ -32,6 +34,24 @@ func escape(s, keep string) string {
 		return s
 	}
 	return b.String() + s[done:]
+}
+
+// EscapeQuoted escapes what encoders of JSON and YAML leave raw in double-quoted strings, although terminals obey it or
+// YAML parsers refuse it. The meaning of the document stays the same.
+func EscapeQuoted(document []byte) []byte {
+	raw := func(r rune) bool { return r > '~' && (Unsafe(r) || r == 0xfffe || r == 0xffff) }
+	if !bytes.ContainsFunc(document, raw) {
+		return document
+	}
+	var b []byte
+	for _, r := range string(document) {
+		if raw(r) {
+			b = fmt.Appendf(b, `\u%04x`, r)
+		} else {
+			b = utf8.AppendRune(b, r)
+		}
+	}
+	return b
 }
 
 // Unsafe reports whether Escape replaces r.
