@@ -45,7 +45,7 @@ export IPVS_HA_ROUTING = $(ROUTING)
 
 .NOTPARALLEL:
 .PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test bench-anycast
-.PHONY: help build package package-test install-test demo test lint unit native kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
+.PHONY: help build package package-test install-test demo test lint unit native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' Makefile
@@ -112,8 +112,13 @@ WITHOUT_IPVS := $(WITHOUT_IPVS)|OracleTrack.*|OracleNotify
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
+	e2e/guest/install pgrep:procps
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- ./vip ./cluster/internal/beacon ./e2e \
 		-test.parallel=6 '-test.run=$(or $(RUN),^TestKernel|$(WITHOUT_IPVS))'
+
+oracle-test: ## every kind of track script, with keepalived and with its import side by side; make test runs the main cases
+	e2e/guest/install killall:psmisc curl:curl ping:iputils-ping nc:netcat-openbsd
+	IPVS_HA_ORACLE=all $(MAKE) native RUN='$(or $(RUN),^TestOracleTrack)'
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=

@@ -211,18 +211,24 @@ func (o *oracle) start() {
 	})
 	k.await("VIP on lb1", func() error { return k.owns(0) })
 	k.hosts[1].startKeepalived()
-	a.await("VIP on lb1", func() error {
-		if a.owns(0) == nil {
-			return nil
-		}
-		out, _ := a.hosts[0].try(`"$IPVS_HA_BIN" transfer lb1`)
-		return fmt.Errorf("transfer: %s", out)
-	})
 	k.await("lb2 as a backup", func() error {
 		if log := k.hosts[1].read("/run/log"); !strings.Contains(log, "Entering BACKUP STATE") {
 			return fmt.Errorf("its log:\n%s", log)
 		}
 		return nil
+	})
+	o.moveToFirst()
+}
+
+// moveToFirst returns when lb1 has the VIP on both sides. keepalived moves it there by itself.
+func (o *oracle) moveToFirst() {
+	o.t.Helper()
+	o.agents.await("VIP on lb1", func() error {
+		if o.agents.owns(0) == nil {
+			return nil
+		}
+		out, _ := o.agents.hosts[0].try(`"$IPVS_HA_BIN" transfer lb1`)
+		return fmt.Errorf("transfer: %s", out)
 	})
 	o.awaitOwner(0)
 }

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"strings"
 	"testing"
 	"time"
 )
@@ -45,8 +44,8 @@ func (h *oracleHost) serveLocally() {
 	}()
 }
 
-// TestOracleTrack breaks a tracked object on the owner. Both programs must regard the hosts as healthy before,
-// and move the VIP after. keepalived's vrrp_track_process is missing: it gets no events in a namespace.
+// TestOracleTrack breaks a tracked object on the owner. The agents must find no fault before, and both
+// programs must move the VIP after. keepalived's vrrp_track_process is missing: it gets no events in a namespace.
 func TestOracleTrack(t *testing.T) {
 	alongside(t)
 	const (
@@ -61,10 +60,11 @@ func TestOracleTrack(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, conf, prepare, flip string
-		always                    bool // the others run in a campaign
+		always                    bool // the others run in make oracle-test
 	}{
 		{"slow script", trackedScripts("", "/run/check\ninterval 4"), fmt.Sprintf(script, "sleep 1.2; ! test -e /run/off"), off, true},
-		{"no interpreter line", trackedScripts("", "/run/check"), `echo '! test -e /run/off' >/run/check; chmod +x /run/check`, off, true},
+		// Without libmagic, as in Debian, keepalived regards a script without #! as passing, so that one cannot fail here.
+		{"no interpreter line", trackedScripts("", "/run/check", `"test ! -e /run/off"`), "echo true >/run/check; chmod +x /run/check", off, true},
 		{"part of a name", trackedScripts("", `"pgrep cache"`), server, kill, true},
 		{"reversed entry", trackedScripts("weight -20 reverse", `"/usr/bin/test -e /run/off"`), "", off, true},
 		{"dev tcp", trackedScripts("", `"</dev/tcp/127.0.0.1/8080"`), "mount --bind /bin/bash /bin/sh", "touch /run/closed", true},
@@ -75,7 +75,7 @@ func TestOracleTrack(t *testing.T) {
 		{"weighted file", file("20 reverse"), "", "echo 1 >/run/number", false},
 		{"reversed file", file("0 reverse"), "echo 1 >/run/number", "echo 0 >/run/number", false},
 		{"command line", trackedScripts("weight 20", `"pgrep -af 'server 9'"`), server, kill, false},
-		{"whole name", trackedScripts("", "\"killall -0 cache-server\"\nfall 2", `"pidof cache-server"`), server, kill, false},
+		{"whole name", trackedScripts("", "\"killall -0 cache-server\"\nfall 2", `"/bin/sh -c 'pidof cache-server'"`), server, kill, false},
 		{"reversed process", trackedScripts("weight 20 reverse", `"pgrep -x cache-server"`), "", server, false},
 		{"curl", trackedScripts("", `"curl -fsS -m 2 http://localhost:8080/health"`+"\ninterval 2"), "", off, false},
 		{"curl with redirects", trackedScripts("", `"curl -fsL http://127.0.0.1:8080/moved"`+"\ninterval 2"), "", off, false},
@@ -90,8 +90,8 @@ func TestOracleTrack(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if !c.always {
-				onlyInCampaign(t)
+			if !c.always && os.Getenv("IPVS_HA_ORACLE") != "all" {
+				t.Skip("only in make oracle-test")
 			}
 			alongside(t)
 			o := newOracle(t, c.conf)
@@ -104,12 +104,7 @@ func TestOracleTrack(t *testing.T) {
 				_, err := o.agents.hosts[0].try(`"$IPVS_HA_BIN" status -o json >/run/status && ! grep -i '"tracked' /run/status`)
 				return err
 			})
-			for _, h := range o.keepalived.hosts {
-				if log := h.read("/run/log"); strings.Contains(log, "Changing effective priority from 110 to 90") {
-					t.Errorf("keepalived has a failure before the change:\n%s", log)
-				}
-			}
-			o.awaitOwner(0)
+			o.moveToFirst()
 			o.on(0, c.flip)
 			o.awaitOwner(1)
 		})

@@ -1,7 +1,6 @@
 package keepalived
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -30,8 +29,7 @@ type tracking struct {
 	converted   map[*statement]*trackable        // nil if keepalived ignores the definition
 	groupOf     map[string]*statement            // by the name of the instance
 	weighted    map[*statement]bool              // sync groups in which the instances' weights count
-	entries     map[*statement][]string          // by instance, or by its sync group if it has one
-	names       map[string]string                // of the entries in keepalived.conf
+	added       map[string]bool                  // entries of "track"
 }
 
 // tracks converts the interfaces, scripts, processes and files that instances and sync groups track.
@@ -44,7 +42,7 @@ func (c agents) tracks(root *statement) {
 			"track_file":    named(root, "vrrp_track_file", "track_file"),
 		},
 		converted: map[*statement]*trackable{}, groupOf: map[string]*statement{}, weighted: map[*statement]bool{},
-		entries: map[*statement][]string{}, names: map[string]string{},
+		added: map[string]bool{},
 	}
 	for _, g := range root.all("global_defs") {
 		for _, s := range g.body { // all would consume it, even if no script runs
@@ -71,7 +69,6 @@ func (c agents) tracks(root *statement) {
 	for _, g := range groups {
 		t.lists(g, nil)
 	}
-	t.noteMerged()
 	t.noteUnused()
 }
 
@@ -84,14 +81,6 @@ func named(root *statement, keywords ...string) map[string]*statement {
 		}
 	}
 	return m
-}
-
-// unit returns what moves as a whole with an instance or a sync group.
-func (t *tracking) unit(owner *statement) *statement {
-	if g := t.groupOf[owner.arg(1)]; g != nil && owner.keyword() == "vrrp_instance" {
-		return g
-	}
-	return owner
 }
 
 // lists converts the lists of a sync group, or of the instance i.
@@ -120,7 +109,7 @@ func (t *tracking) lists(owner *statement, i *instance) {
 			}
 			if entry := object.entry(w); entry != "" {
 				t.noteWeight(kind, name, w, i)
-				t.add(t.unit(owner), name, entry)
+				t.add(entry)
 			}
 		}
 	}
@@ -131,6 +120,9 @@ func (t *tracking) find(kind string, entry *statement) *trackable {
 	name := entry.arg(0)
 	s := t.definitions[kind][name]
 	switch {
+	case kind == "track_interface" && strings.ContainsAny(name, "{}/:"):
+		t.notes.add(Ignored, entry.line, kind, "keepalived cannot track %q, because it is not the name of an interface", name)
+		return nil
 	case kind == "track_interface":
 		return &trackable{entry: func(w weight) string { return trackEntry("interface: "+yamlText(name), w.reverse) }}
 	case kind == "track_bfd":
@@ -157,12 +149,11 @@ func trackEntry(keys string, invert bool, more ...string) string {
 	return "{" + strings.Join(append([]string{keys}, more...), ", ") + "}"
 }
 
-func (t *tracking) add(unit *statement, name, entry string) {
-	if _, known := t.names[entry]; !known {
-		t.names[entry] = name
+func (t *tracking) add(entry string) {
+	if !t.added[entry] {
+		t.added[entry] = true
 		t.router.tracked = append(t.router.tracked, entry)
 	}
-	t.entries[unit] = append(t.entries[unit], entry)
 }
 
 // ownInterfaces tracks the interfaces of instances whose VIPs are on other interfaces, as keepalived does.
@@ -174,7 +165,7 @@ func (t *tracking) ownInterfaces() {
 	}
 	for _, i := range t.router.instances {
 		if !watched[i.interfaceName] && len(i.all("virtual_ipaddress")) > 0 && !i.has("dont_track_primary") {
-			t.add(t.unit(i.statement), i.interfaceName, trackEntry("interface: "+yamlText(i.interfaceName), false))
+			t.add(trackEntry("interface: "+yamlText(i.interfaceName), false))
 		}
 	}
 }
@@ -250,28 +241,6 @@ func (t *tracking) noteWeight(kind, name string, w weight, i *instance) {
 		t.notes.add(Differs, w.at, "weight", "with nopreempt, a weight of %d for %s takes the VIPs from no running host. Here they move to a director on which fewer tracked objects fail; if they should stay, delete the entry from track", w.value, name)
 	case kind != "track_file":
 		t.notes.add(Differs, w.at, "weight", "in keepalived, %s moves the VIPs only if its weight of %d outweighs the difference of the priorities. Here all tracked objects weigh the same, and the VIPs move to a director on which fewer fail", name, w.value)
-	}
-}
-
-// noteMerged notes the objects on which only some of the VIPs depend in keepalived.
-func (t *tracking) noteMerged() {
-	units, users := map[*statement]bool{}, map[string]int{}
-	for _, i := range t.router.instances {
-		if unit := t.unit(i.statement); !units[unit] {
-			units[unit] = true
-			for _, entry := range slices.Compact(slices.Sorted(slices.Values(t.entries[unit]))) {
-				users[entry]++
-			}
-		}
-	}
-	var names []string
-	for _, entry := range t.router.tracked {
-		if users[entry] < len(units) && len(names) < maxTracked && !slices.Contains(names, t.names[entry]) {
-			names = append(names, t.names[entry])
-		}
-	}
-	if len(names) > 0 && len(units) > 1 {
-		t.notes.add(Lost, t.router.instances[1].line, "vrrp_instance", "only some of the instances track %s, so their VIPs move apart. Here one director has all VIPs, and needs all that any instance tracks. If no host can pass everything, as with a writer and a reader, keep one instance in each cluster", joinWords(names))
 	}
 }
 
