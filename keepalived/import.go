@@ -78,7 +78,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	agents{c}.instances(routers)
 	c.global(routers)
 	c.virtualServers(services)
-	c.convertHooks(routers)
+	scripts{c}.convertHooks(routers)
 	c.finish()
 	c.mail(routers, services)
 	c.leftovers(routers)
