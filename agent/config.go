@@ -83,6 +83,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		Logger:     log.With("part", "cluster"),
 
 		NoSuccession: !cfg.Cluster.Succession,
+		Failback:     cfg.Cluster.Failback,
 	}
 }
 

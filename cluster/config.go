@@ -56,6 +56,11 @@ type Config struct {
 	// NoSuccession makes this node wait for raft's timers after the loss of a leader. Otherwise it
 	// stands for election as soon as the leader's lease has expired. Both are equally safe.
 	NoSuccession bool
+	// Failback makes a leader with a lower preference hand over to this node, once this node has been without
+	// a fault, and Warm, for that long without a break. 0: never. The leader's own value does not matter.
+	Failback time.Duration
+	// Warm reports whether this node could take over without a loss. It must not block. Nil: always.
+	Warm func() bool
 
 	// FSM is the state machine. Its Apply must return a []byte, which Propose returns as the
 	// response.
@@ -154,6 +159,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.MaxCommand == 0 {
 		c.MaxCommand = peer.MaxRequest
+	}
+	if c.Failback < 0 {
+		bad("failback %v: must be 0 or more", c.Failback)
 	}
 	if c.Level < 0 {
 		bad("level %d: must be 0 or more", c.Level)

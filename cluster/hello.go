@@ -36,6 +36,14 @@ type hello struct {
 	// Pair is PairConfig.Wanted. Paired means that the node follows the rules of a pair.
 	Pair   bool `json:"pair,omitempty"`
 	Paired bool `json:"paired,omitempty"`
+	// Failback is Config.Failback. Warm is the result of Config.Warm, if Failback is set.
+	Failback time.Duration `json:"failback,omitempty"`
+	Warm     bool          `json:"warm,omitempty"`
+}
+
+// readyForFailback reports whether the node has no fault, has had none just now, and knows the connections.
+func (h hello) readyForFailback() bool {
+	return h.Warm && h.Fitness.Class == 0 && (h.Told == nil || h.Told.Class == 0)
 }
 
 // forAll returns as much of f as all members that answer understand. Directors that rank each other
@@ -74,6 +82,9 @@ func (n *Node) hello() hello {
 	h.Committed, h.LastIndex, h.Term, h.Fitness = r.CommitIndex(), r.LastIndex(), r.CurrentTerm(), n.fitness()
 	if n.cfg.Profile.Lease != 0 {
 		h.Told = new(readLease(n.lease, (*lease.Machine).Told))
+	}
+	if n.cfg.Failback > 0 && !n.cfg.Witness {
+		h.Failback, h.Warm = n.cfg.Failback, n.cfg.Warm == nil || n.cfg.Warm()
 	}
 	if leader := n.raft.leader(); leader.ID != "" {
 		h.Leader = &leader

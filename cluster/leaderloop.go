@@ -18,7 +18,7 @@ const (
 type task func(ctx context.Context)
 
 // runLeader is the leader loop. While this node leads, it decides who votes, transfers
-// leadership to a fitter director, and runs tasks one at a time. It acts on the current state,
+// leadership to a fitter or preferred director, and runs tasks one at a time. It acts on the current state,
 // not on events. A leadership change wakes it. If a wake-up is lost, it acts when the interval has
 // passed.
 func (n *Node) runLeader(ctx context.Context) error {
@@ -38,6 +38,7 @@ func (n *Node) runLeader(ctx context.Context) error {
 		if !n.raft.isLeader() {
 			timer.Reset(followInterval)
 			n.seating.follow()
+			n.leadership.pending.Store(nil)
 			n.proposer.blockedSince.Store(nil)
 			continue
 		}
@@ -49,7 +50,7 @@ func (n *Node) runLeader(ctx context.Context) error {
 		}
 		n.members.finishRecovery(ctx)
 		n.seating.adjust(ctx)
-		n.leadership.transferToFitter()
+		n.leadership.handOver(ctx)
 		n.half.followOwner()
 	}
 }

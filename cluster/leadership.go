@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,9 +23,12 @@ const byOperator = "an operator asked for it"
 type leadership struct {
 	*base
 	lease    *leaseRunner
-	giveVote func(context.Context, entry) error // see seating.giveVote
-	failed   time.Time                          // when an automatic transfer last failed
-	failures int                                // automatic transfers that have failed in a row
+	giveVote func(ctx context.Context, e entry, why string) error // see seating.giveVote
+	failed   time.Time                                            // when an automatic transfer last failed
+	failures int                                                  // automatic transfers that have failed in a row
+
+	failbacks failbacks
+	pending   atomic.Pointer[Failback] // for Node.State; nil: none
 }
 
 // shortReason returns the most serious reason, and how many others there are. The full list could
@@ -39,14 +43,75 @@ func shortReason(reasons []string) string {
 	return fmt.Sprintf("%s (and %d more)", reasons[0], len(reasons)-1)
 }
 
-// transferToFitter transfers leadership to a fitter director, if there is one. After a failure
-// this node stays leader, keeps serving, and waits longer before each further attempt.
-func (l *leadership) transferToFitter() {
-	own := l.fitness()
-	if own.Class == 0 {
-		l.failures = 0
+// handOver transfers leadership to a director that should have it: a fitter one or, if this node has no
+// fault, one whose failback is due. After a failure this node stays leader, keeps serving, and waits longer
+// before each further attempt.
+func (l *leadership) handOver(ctx context.Context) {
+	own, now := l.fitness(), time.Now()
+	term, _ := l.raft.leading()
+	next := l.failbacks.next(now, term, own.Preference, l.claimants())
+	if own.Class != 0 {
+		l.pending.Store(nil)
+		l.transferToFitter(own)
 		return
 	}
+	l.failures = 0
+	l.pending.Store(&next)
+	if next.Due.IsZero() || now.Before(next.Due) {
+		return
+	}
+	l.failbacks.attempt(now, next.ID)
+	if err := l.failBack(ctx, next); err != nil {
+		l.log.Warn("the failback failed; the next attempt waits longer", "node", next.Name, "error", err)
+	}
+	l.pending.Store(nil)
+}
+
+// claimants returns the other directors that answer and have Config.Failback.
+func (l *leadership) claimants() (list []claimant) {
+	answers := l.book.lastAnswers()
+	for _, s := range l.raft.servers() {
+		h, ok := answers[string(s.ID)]
+		if !ok || h.Failback == 0 {
+			continue
+		}
+		c := claimant{entry: h.entry, after: h.Failback, preference: h.Fitness.Preference, ready: h.readyForFailback()}
+		if s.Suffrage == raft.Voter { // its reports are more frequent than hellos
+			report, fresh := l.report(h.ID)
+			c.ready = c.ready && fresh && report.Class == 0
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+// failBack carries out f. It asks the director once more, because its last hello may be a second old.
+func (l *leadership) failBack(ctx context.Context, f Failback) error {
+	ctx, cancel := context.WithTimeout(ctx, l.taskTimeout())
+	defer cancel()
+	s, e, err := l.raft.find(f.ID)
+	if err != nil {
+		return err
+	}
+	h, err := l.ask(ctx, e)
+	if err != nil {
+		return err
+	}
+	if h.Failback == 0 || !h.readyForFailback() || h.Fitness.Preference <= l.fitness().Preference {
+		return fmt.Errorf("%w: %s is no longer ready, or no longer preferred", ErrRefused, e.Name)
+	}
+	reason := fmt.Sprintf("failback: %s is preferred, and has been eligible for %v", e.Name, f.After)
+	l.log.Info("transferring leadership to the preferred director", "node", e.Name, "reason", reason)
+	if s.Suffrage != raft.Voter {
+		if err := l.giveVote(ctx, e, reason); err != nil {
+			return err
+		}
+	}
+	return l.transferTo(e, reason)
+}
+
+// transferToFitter transfers leadership to a director that is fitter than own, if there is one.
+func (l *leadership) transferToFitter(own Fitness) {
 	best, ok := l.fitter(own)
 	if !ok || time.Since(l.failed) < l.pause(own) {
 		return
@@ -156,24 +221,33 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string) ([]byte, err
 	case e.Witness && (someDirector || !l.cfg.Witness):
 		return nil, fmt.Errorf("%w: %s is a witness, and a director is up", ErrRefused, e.Name)
 	}
-	hctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	h, err := l.requests.hello(hctx, e.ID, e.Address)
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("%w: %s does not answer", ErrRefused, e.Name)
-	case !l.raft.caughtUp(h.LastIndex):
-		return nil, fmt.Errorf("%w: %s has not caught up yet", ErrRefused, e.Name)
+	h, err := l.ask(ctx, e)
+	if err != nil {
+		return nil, err
 	}
 	if err := checkFitness(h, own); err != nil {
 		return nil, err
 	}
 	if s.Suffrage != raft.Voter {
-		if err := l.giveVote(ctx, e); err != nil {
+		if err := l.giveVote(ctx, e, "an operator transfers leadership to "+e.Name); err != nil {
 			return nil, err
 		}
 	}
 	return []byte(e.ID), l.transferTo(e, byOperator)
+}
+
+// ask returns the hello of the transfer target e. An error matches ErrRefused.
+func (l *leadership) ask(ctx context.Context, e entry) (hello, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	h, err := l.requests.hello(ctx, e.ID, e.Address)
+	switch {
+	case err != nil:
+		return h, fmt.Errorf("%w: %s does not answer", ErrRefused, e.Name)
+	case !l.raft.caughtUp(h.LastIndex):
+		return h, fmt.Errorf("%w: %s has not caught up yet", ErrRefused, e.Name)
+	}
+	return h, nil
 }
 
 // checkFitness refuses a barred director, and one that is less fit than the leader: it would transfer

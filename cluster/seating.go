@@ -130,7 +130,7 @@ func (s *seating) ready(ctx context.Context, e entry) bool {
 }
 
 // giveVote makes the non-voter e a voter, so that it can lead. Errors match ErrRefused, ErrUnknown or errAgain.
-func (s *seating) giveVote(ctx context.Context, e entry) error {
+func (s *seating) giveVote(ctx context.Context, e entry, why string) error {
 	if reason := s.members.refuseThird(); reason != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, reason)
 	}
@@ -140,7 +140,7 @@ func (s *seating) giveVote(ctx context.Context, e entry) error {
 	if err := s.finishSwap(ctx); err != nil {
 		return err
 	}
-	return s.promote(ctx, e, "an operator transfers leadership to "+e.Name)
+	return s.promote(ctx, e, why)
 }
 
 // promote makes e a voter. If no seat is empty, another voter then gives up its vote, for the reason why.

@@ -37,6 +37,7 @@ type State struct {
 	// without a quorum.
 	Active, ActiveName string
 	Pair               PairState
+	Failback           Failback // the one that is pending; only the leader knows it
 }
 
 // A Member is a member of the cluster, or a node that is waiting to join.
@@ -99,6 +100,9 @@ func (n *Node) State() State {
 	}
 	if state.IsLeader {
 		state.LeaderAge = 0
+		if pending := n.leadership.pending.Load(); pending != nil {
+			state.Failback = *pending
+		}
 	} else {
 		if heard := r.LastContact(); !heard.IsZero() {
 			state.LeaderAge = time.Since(heard)

@@ -120,6 +120,10 @@ type Cluster struct {
 	AllowTwoVoters bool // Expect may be 2
 	Succession     bool // after the loss of the leader, call an election when its lease ends, before raft's timers do
 
+	// Failback is how long this director must be eligible before it takes the VIPs back from one with a lower
+	// preference. 0: it never does.
+	Failback time.Duration
+
 	// Pair makes two directors fail over without a third voter. Load and Parse then set Expect to 2, and
 	// AllowTwoVoters.
 	Pair bool
@@ -368,6 +372,9 @@ func (c *Config) check(f *file) {
 	}
 	for _, e := range broken(c.Cluster.Timings().Check()) {
 		f.failf("cluster.timing."+e.Key, "%s", e.Reason)
+	}
+	if c.Role == Witness && c.Cluster.Failback != 0 {
+		f.failf("cluster.failback", "is for directors: a witness never has the VIPs")
 	}
 	if c.Role == Witness && c.Sync.Interface != "" {
 		f.failf("sync.interface", "is for directors: a witness runs no sync daemon")

@@ -66,6 +66,11 @@ cluster:
   # false: the election waits for raft's own timers, which takes longer.
   succession: true
 
+  # A time from 1s to 24h: this director takes the VIPs back from one with a lower
+  # preference (ipvs-ha prefer), once it has been eligible for that long.
+  # off: a preference alone moves nothing.
+  failback: off
+
   # A file with the secret that all nodes share. The secret authenticates and
   # encrypts the cluster port and gossip. Without it (the default), the node accepts
   # every host that can reach these ports. Only the file's owner and group may have

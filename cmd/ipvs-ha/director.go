@@ -96,7 +96,7 @@ func preferCommand(o *options) *cobra.Command {
 		Short: "Set the failover priority of a director",
 		Long: `Set the failover priority of a director: a PREFERENCE from 0 to 100. The default is 50.
 When the active director fails, the eligible director with the highest preference takes
-over. A new preference does not trigger a failover.`,
+over. A preference moves the VIPs by itself only to a director with cluster.failback.`,
 		Example: "  ipvs-ha prefer d2 70",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -106,7 +106,7 @@ over. A new preference does not trigger a failover.`,
 			}
 			preference := int(n)
 			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
-				configured, err := client.Configure(ctx, args[0], api.MemberSettings{Preference: &preference, By: caller()})
+				configured, err := client.Configure(ctx, strings.ToLower(args[0]), api.MemberSettings{Preference: &preference, By: caller()})
 				if err != nil {
 					return err
 				}

@@ -98,7 +98,8 @@ func transferCommand(o *options) *cobra.Command {
 		Use:   "transfer [NODE]",
 		Short: "Move leadership and the VIPs to another director",
 		Long: `Move leadership and the VIPs to NODE or, without NODE, to the director that is next in
-line. Unlike drain, transfer does not keep the old leader from taking over again.
+line. Unlike drain, transfer does not keep the old leader from taking over again,
+for example by a failback (cluster.failback).
 
 A director that has just started learns the connections first, which takes a few seconds. The
 command waits for that, and in a cloud until the VIPs are attached, so --timeout is 30 s unless
@@ -134,12 +135,23 @@ you set it.`,
 				}
 				if node != "" {
 					fmt.Fprintf(cmd.OutOrStdout(), "%s serves, after %s\n", node, took)
+					warnOfFailback(ctx, client, cmd.ErrOrStderr())
 				} else {
 					fmt.Fprintln(cmd.OutOrStdout(), "the leader is not serving yet; see: ipvs-ha status")
 				}
 				return nil
 			})
 		},
+	}
+}
+
+// warnOfFailback tells the operator that a failback is going to undo a transfer.
+func warnOfFailback(ctx context.Context, client *api.Client, w io.Writer) {
+	status, _ := client.Status(ctx) // the transfer has succeeded either way
+	for _, f := range status.Faults {
+		if f.Code == string(fault.Failback) {
+			fmt.Fprintln(w, "warning:", f)
+		}
 	}
 }
 

@@ -110,6 +110,7 @@ const (
 	NoPrimary    Code = "no-primary"    // the VIPs follow a primary, and there is none
 	TwoPrimaries Code = "two-primaries" // more than one director says that it is the primary
 	NotEligible  Code = "not-eligible"  // a director is not eligible, for a reason other than a fault
+	Failback     Code = "failback"      // a preferred director is going to take the VIPs back
 	Timings      Code = "timings"       // two nodes have different timings
 	TrackDiffers Code = "track-differs" // two directors track different objects
 	Unpunctual   Code = "unpunctual"    // a node is too slow for the leases of its profile

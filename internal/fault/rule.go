@@ -163,6 +163,7 @@ var rules = map[Code]Rule{
 	TwoPrimaries: {Severity: Attention, Remedy: "demote all but one, or correct track in the configuration"},
 	NotEligible:  {Severity: Note},
 	TrackDiffers: {Severity: Attention, Remedy: "give all directors the same track, and restart their agents"},
+	Failback:     {Severity: Note, Shared: true},
 	Timings:      {Severity: Note, Remedy: "set cluster.profile and cluster.timing the same on all nodes"},
 	Unpunctual:   {Severity: Note, Remedy: "use a slower cluster.profile on all nodes; see: ipvs-ha timing check"},
 	OldRelease:   {Severity: Attention, Remedy: "upgrade it; the members then compare their tables"},

@@ -38,6 +38,19 @@ type eligibility struct {
 // Fitness returns the eligibility of this director. The cluster calls it many times a second.
 func (d *Director) Fitness() cluster.Fitness { return d.eligibility(d.role.Get()).fitness() }
 
+// KnowsConnections reports whether a planned move to this director would lose no connection. Unlike Fitness,
+// it does not give up waiting for the proof.
+func (d *Director) KnowsConnections() bool {
+	if !d.connections.Needed(d.replica.State().Table()) {
+		return true
+	}
+	r := d.role.Get()
+	if c := d.connections.Report(r).Connections; c != nil {
+		return c.Known
+	}
+	return r.Synced // this director cannot compare connections
+}
+
 // Standing returns why this director lacks something that it needs, or "", and its preference. A result
 // that has been missing for a short time, as at every start, is no such lack.
 func (d *Director) Standing() (lacks string, preference int) {

@@ -178,6 +178,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	for _, f := range r.outbox.List() {
 		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), status.Serving != nil))
 	}
+	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
 	r.pace.report(&status, r.cfg.Cluster.Timings())
 	return status

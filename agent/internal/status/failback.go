@@ -1,0 +1,29 @@
+package status
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// pendingFailback returns the note about f, if there is one.
+func pendingFailback(f cluster.Failback, now time.Time) []api.Fault {
+	if f.ID == "" {
+		return nil
+	}
+	when := fmt.Sprintf("once it has been eligible, and has known the connections, for %v", f.After)
+	if !f.Due.IsZero() {
+		when = fmt.Sprint("in ", max(f.Due.Sub(now).Round(time.Second), time.Second))
+	}
+	message := fmt.Sprintf("failback: %s is preferred, and takes the VIPs back %s", f.Name, when)
+	if f.Failures > 0 {
+		message += fmt.Sprintf("; attempt %d failed or did not last", f.Failures)
+	}
+	note := reply.Fault(fault.Failback, message)
+	note.Remedy = fmt.Sprintf("to prevent it: ipvs-ha drain %s, or lower its preference", f.Name)
+	return []api.Fault{note}
+}

@@ -1,0 +1,28 @@
+package configs
+
+import (
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// The range of cluster.failback.
+const (
+	minFailback = time.Second
+	maxFailback = 24 * time.Hour
+)
+
+// failback reads off, or a duration.
+func failback(to *time.Duration) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		switch word := strings.ToLower(n.Value); word {
+		case "off", "no", "false":
+			*to = 0
+		case "on", "yes", "true", "0", "0s":
+			f.failAt(n, path, "write off, or how long this director must be eligible before it takes the VIPs back, such as 30s")
+		default:
+			duration(to, minFailback, maxFailback)(f, path, n)
+		}
+	}
+}
