@@ -1,30 +1,161 @@
 package keepalived
 
-// preempt converts the priority, and notes that VIPs do not move back by themselves.
-func (c agents) preempt(i *instance) {
-	at, keyword := i.line, "vrrp_instance"
-	if s := i.last("priority"); s != nil {
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The range of cluster.failback.
+const (
+	minFailback = time.Second
+	maxFailback = 24 * time.Hour
+)
+
+// preempt converts the priority of best, and the preemption of all instances. keepalived preempts by default,
+// but only a file that asks for it gets cluster.failback.
+func (c agents) preempt(root *statement, best *instance) {
+	at, keyword := best.line, "vrrp_instance"
+	if s := best.last("priority"); s != nil {
 		at, keyword = s.line, "priority"
 	}
-	if p := preference(i.priority); p != defaultPreference {
-		c.notes.add(Todo, at, keyword, "when the agents have started, run on this host: ipvs-ha prefer $(hostname) %d", p)
+	c.notePreference(at, keyword, best.priority)
+
+	strict := false
+	for _, g := range root.all("global_defs") {
+		strict = isOn(g, "vrrp_strict", strict)
 	}
-	if !i.has("nopreempt") {
-		c.notes.add(Differs, at, keyword, "the VIPs do not move back by themselves when a host with a higher priority returns; ipvs-ha transfer moves them")
+	var (
+		asked   *statement // with the longest delay
+		refused []*statement
+		longest time.Duration
+	)
+	for _, i := range c.router.instances {
+		switch p := c.preemption(i, strict); {
+		case p.refused != nil:
+			refused = append(refused, p.refused)
+		case p.asked != nil && (asked == nil || p.delay > longest):
+			asked, longest = p.asked, p.delay
+		}
 	}
+	switch {
+	case asked != nil:
+		c.router.failback = min(max(longest, minFailback), maxFailback)
+		c.notes.add(Differs, asked.line, asked.keyword(), "the directors get cluster.failback: %v. The time starts when the preferred director is eligible and knows the connections, and it also applies after ipvs-ha transfer", c.router.failback)
+		for _, s := range refused {
+			c.notes.add(Lost, s.line, "nopreempt", "another instance preempts, and all VIPs move together, so these move back too; to prevent that, delete cluster.failback")
+		}
+	case len(refused) < len(c.router.instances):
+		c.notes.add(Differs, at, keyword, "the VIPs do not move back by themselves when a host with a higher priority returns; ipvs-ha transfer moves them. If they should, add failback: 30s to cluster in the directors' configuration")
+	}
+}
+
+// A preemption is what an instance says about taking the VIPs from a lower priority. The zero value is
+// keepalived's default.
+type preemption struct {
+	asked, refused *statement // at most one is set
+	delay          time.Duration
+}
+
+// preemption reads the lines of i that take effect in keepalived. strict is vrrp_strict.
+func (c agents) preemption(i *instance, strict bool) (p preemption) {
+	strict = isOn(i.statement, "strict_mode", strict)
+	owner := i.priority == ownerPriority
+	master := i.master && !i.usesAH() || owner && (i.master || !i.has("state"))
+	if strict {
+		master = owner
+	}
+	switch s := i.last("preempt", "nopreempt"); {
+	case s == nil:
+	case s.keyword() == "preempt":
+		p.asked = s
+	case owner:
+		c.notes.add(Ignored, s.line, "nopreempt", "keepalived ignores this line, because the priority is 255")
+	case master:
+		c.notes.add(Ignored, s.line, "nopreempt", "keepalived ignores this line, because the state is MASTER")
+	default:
+		p.refused = s
+	}
+	s := i.last("preempt_delay")
+	if s == nil {
+		return p
+	}
+	delay, ok := c.seconds(s)
+	switch {
+	case !ok:
+		return p
+	case p.refused != nil:
+		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the delay of %v, because of nopreempt", delay)
+		return p
+	case master && delay > 0:
+		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the delay of %v and preempts at once, because the instance starts as MASTER", delay)
+	case strict && delay > 0:
+		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the delay of %v and preempts at once, because of strict mode", delay)
+	default:
+		p.delay = delay
+	}
+	p.asked = s
+	return p
+}
+
+// isOn returns the value of a switch in block, or old. It consumes nothing, because the switch has other effects.
+func isOn(block *statement, keyword string, old bool) bool {
+	for _, s := range block.body {
+		if s.keyword() == keyword {
+			old = slices.Contains([]string{"", "true", "on", "yes"}, s.look(1))
+		}
+	}
+	return old
+}
+
+// usesAH reports whether i has AH authentication, with which keepalived starts as BACKUP. It consumes nothing.
+func (i *instance) usesAH() bool {
+	return slices.ContainsFunc(i.body, func(block *statement) bool {
+		return slices.ContainsFunc(block.body, func(s *statement) bool { return s.keyword() == "auth_type" && s.peek() == "AH" })
+	})
+}
+
+// failbackKey returns what follows the other keys of cluster in a director's configuration.
+func (r *router) failbackKey() string {
+	if r.failback == 0 {
+		return ""
+	}
+	return fmt.Sprint(", failback: ", r.failback)
+}
+
+// notePreference says how the priorities become preferences. A file has only its own host's priority, so even
+// the default needs a note: the other host's may be higher or lower.
+func (c agents) notePreference(at line, keyword string, priority int64) {
+	p := preference(priority)
+	low, high := priority, priority
+	for low > 1 && preference(low-1) == p {
+		low--
+	}
+	for high < ownerPriority && preference(high+1) == p {
+		high++
+	}
+	tie := ""
+	if low != high {
+		tie = fmt.Sprintf(" The priorities %d to %d share a number; if two hosts have them, add 1 for the higher one.", low, high)
+	}
+	c.notes.add(Todo, at, keyword, "priority %d becomes a preference. Every director needs its own, which the import of its keepalived.conf names; the default, %d, stands for priority 100.%s When the agents have started, run on this host: ipvs-ha prefer $(hostname) %d",
+		priority, defaultPreference, tie, p)
 }
 
 // defaultPreference is that of ipvs-ha prefer, for keepalived's default priority, 100.
 const defaultPreference = 50
 
-// preference returns the preference, 0 to 100, for a priority from 1 to 255. A higher priority never
-// gets a lower preference. Near 100, distinct priorities get distinct preferences.
+// preference returns the preference, 0 to 100, for a priority from 1 to 255. A higher priority never gets a
+// lower preference. The priorities from 80 to 120, the multiples of ten, 254 and 255 share theirs with no other.
 func preference(priority int64) int64 {
+	step := priority/10*2 + min(priority%10, 1) // the priorities between two multiples of ten are one step
 	switch {
 	case priority < 80:
-		return priority * 30 / 80
-	case priority > 120:
-		return 70 + (priority-120)*30/135
+		return 14 + step
+	case priority <= 120:
+		return priority - 50
+	case priority < 254:
+		return 46 + step
 	}
-	return priority - 50
+	return priority - 155
 }

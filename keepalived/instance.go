@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -20,6 +21,7 @@ type router struct {
 	source    string             // this host's address
 	peers     []string           // the other hosts' addresses
 	tracked   []string           // entries of "track", in YAML
+	failback  time.Duration      // cluster.failback
 }
 
 type instance struct {
@@ -222,6 +224,9 @@ func (c agents) finishVIPs() {
 		plain = plain && one.Network == "" && one.Label == "" && v.prefix.IsSingleIP()
 		listed[v.prefix.Addr()] = true
 		vips.List = append(vips.List, one)
+	}
+	if c.addRouting(vips.List) {
+		plain = false
 	}
 	served := map[netip.Addr]bool{}
 	for _, s := range c.doc.Services {

@@ -13,7 +13,7 @@ type dropped struct {
 
 // meaningless are keywords that only tune VRRP, its announcements or keepalived's own processes, or that ask
 // for what ipvs-ha always does. One note lists them all.
-var meaningless = keywords(`advert_int authentication auth_hmac version preempt nopreempt unicast_ttl unicast_fault_no_peer
+var meaningless = keywords(`advert_int authentication auth_hmac version unicast_ttl unicast_fault_no_peer
 	mcast_dst_ip check_unicast_src native_ipv6 accept debug skip_check_adv_addr
 	garp_master_delay garp_master_refresh garp_master_repeat garp_master_refresh_repeat garp_lower_prio_delay
 	garp_lower_prio_repeat garp_extra_if vmac_garp_intvl garp_group down_timer_adverts timer_expired_backup thread_timer_expired
@@ -66,8 +66,6 @@ var remedies = map[string]remedy{
 	"enable_snmp_rfc":         {Lost, noSNMP},
 	"enable_snmp_checker":     {Lost, noSNMP},
 	"enable_snmp_keepalived":  {Lost, noSNMP},
-	"virtual_routes":          {Lost, "the import does not convert routes; add them to their VIP in the table, such as routes: [{to: default, via: 192.0.2.1}]"},
-	"virtual_rules":           {Lost, "the import does not convert rules; add them to their VIP in the table, such as rules: [{from: 192.0.2.5, table: 100}]"},
 	"static_ipaddress":        {Todo, "configure the addresses in the network settings of the host"},
 	"static_routes":           {Todo, "configure the routes in the network settings of the host"},
 	"static_rules":            {Todo, "configure the rules in the network settings of the host"},

@@ -49,7 +49,7 @@ func (c agents) nodes() []Node {
 		if i == 0 && len(c.ids) == 0 {
 			title += ", the host of this keepalived.conf"
 		}
-		cluster := c.cluster(address, addresses, size)
+		cluster := c.cluster(address, addresses, size+r.failbackKey())
 		list = append(list, Node{title, cluster + c.accepted(at, cluster, c.director(at)+checks(c).localYAML(address))})
 	}
 	if witness {

@@ -33,7 +33,7 @@ func (c agents) roles(root *statement) {
 			best = i
 		}
 	}
-	c.preempt(best)
+	c.preempt(root, best)
 }
 
 // units returns the units in the order of their first instances.
