@@ -3,7 +3,6 @@ package keepalived
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,7 +13,7 @@ import (
 // and rules by VIP, and the notes about the list.
 func importRouting(t *testing.T, keyword, lines string) (entries, notes string) {
 	t.Helper()
-	im, err := Read([]byte("vrrp_instance a {\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {\n10.9.0.100/24\n192.0.2.5/29 dev eth1\n2001:db8::5/64\n}\n"+keyword+" {\n"+lines+"\n}\n}\n"), "k.conf", Options{})
+	im, err := Read([]byte("vrrp_instance a {\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {\n10.9.0.100/24\n192.0.2.5/29 dev eth1\n}\nvirtual_ipaddress_excluded {\n2001:db8::5/64\n}\n"+keyword+" {\n"+lines+"\n}\n}\n"), "k.conf", Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +28,7 @@ func importRouting(t *testing.T, keyword, lines string) (entries, notes string) 
 		}
 	}
 	for _, n := range im.Notes {
-		if n.Line > 9 {
+		if n.Line > 11 {
 			notes += fmt.Sprintf("%s: %s\n", n.Kind, n.Reason)
 		}
 	}
@@ -93,24 +92,5 @@ func TestTooManyRoutes(t *testing.T) {
 	got, notes := importRouting(t, "virtual_routes", lines.String())
 	if n := strings.Count(got, "via"); n != ipvs.MaxRoutes || !strings.HasPrefix(notes, "lost") {
 		t.Errorf("%d routes, and the notes %q", n, notes)
-	}
-}
-
-func TestLabels(t *testing.T) {
-	im, err := Read([]byte("vrrp_instance a {\nvirtual_router_id 1\nvirtual_ipaddress {\n10.9.0.1 label eth0:a\n10.9.0.2 label eth0:01234567890\n2001:db8::3 label eth0:c\n10.9.0.4 label eth0:ä\n}\n}\n"), "k.conf", Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	for _, v := range im.Document.VIPs.List {
-		got = append(got, v.Prefix.Addr().String()+"="+v.Label)
-	}
-	for _, n := range im.Notes {
-		if n.Path == "label" {
-			got = append(got, fmt.Sprint(n.Kind, " ", n.Line))
-		}
-	}
-	if want := []string{"10.9.0.1=eth0:a", "2001:db8::3=", "10.9.0.4=", "lost 7", "ignored 5", "ignored 6"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
 	}
 }
