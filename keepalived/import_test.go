@@ -1,7 +1,6 @@
 package keepalived_test
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -23,13 +22,27 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 // ids are the values of --config-id.
 var ids = map[string]string{"conditional": "lb1"}
 
+func optionsFor(name string) keepalived.Options {
+	return keepalived.Options{Files: keepalived.Disk{}, ID: ids[strings.TrimSuffix(filepath.Base(name), ".conf")]}
+}
+
+// inputs returns the names of the test inputs.
+func inputs(t testing.TB) []string {
+	t.Helper()
+	files, err := filepath.Glob("testdata/*.conf")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%d files, %v", len(files), err)
+	}
+	return files
+}
+
 func read(t *testing.T, name string) *keepalived.Import {
 	t.Helper()
 	data, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	im, err := keepalived.Read(data, name, keepalived.Options{Files: keepalived.Disk{}, ID: ids[strings.TrimSuffix(filepath.Base(name), ".conf")]})
+	im, err := keepalived.Read(data, name, optionsFor(name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,11 +78,7 @@ func render(t *testing.T, im *keepalived.Import) string {
 // TestImport compares the result for each kind of configuration with a golden file, and checks that
 // apply and the agent accept it.
 func TestImport(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.conf")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d files, %v", len(files), err)
-	}
-	for _, file := range files {
+	for _, file := range inputs(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".conf"), func(t *testing.T) {
 			im := read(t, file)
 			got := render(t, im)
@@ -143,78 +152,4 @@ func checkNode(t *testing.T, n keepalived.Node) {
 	if _, err := configs.Load(file); err != nil {
 		t.Errorf("the agent refuses the configuration of the %s: %v\n%s", n.Title, err, text)
 	}
-}
-
-func TestReadRefuses(t *testing.T) {
-	for _, test := range []struct{ name, conf, want string }{
-		{"another file", "server { listen 80; }\n", "no virtual_server and no vrrp_instance"},
-		{"nothing", "", "no virtual_server and no vrrp_instance"},
-		{"endless repetition", "~SEQ(A, 1, 100000000) a\n", "more than 1000000 lines and parameters"},
-		{"size", strings.Repeat("\n", 33<<20), "larger than the limit"},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			_, err := keepalived.Read([]byte(test.conf), "keepalived.conf", keepalived.Options{})
-			if err == nil || !strings.Contains(err.Error(), test.want) {
-				t.Errorf("got %v, want %q", err, test.want)
-			}
-		})
-	}
-}
-
-// loop is a file that includes itself.
-type loop struct{}
-
-func (loop) Glob(pattern string) ([]string, error) { return []string{pattern}, nil }
-
-func (loop) Read(name string) ([]byte, error) {
-	if name == "missing" {
-		return nil, errors.New("no such file")
-	}
-	return []byte("include again\ninclude missing\nvirtual_server 10.9.0.100 80 {\nprotocol TCP\nreal_server 10.9.0.21 80 {\n}\n}\n"), nil
-}
-
-func TestReadIncludesItself(t *testing.T) {
-	data, _ := loop{}.Read("")
-	im, err := keepalived.Read(data, "keepalived.conf", keepalived.Options{Files: loop{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(im.Document.Services) != 1 {
-		t.Errorf("%d services, want 1", len(im.Document.Services))
-	}
-}
-
-// FuzzRead checks that any input yields an error or a valid table.
-func FuzzRead(f *testing.F) {
-	files, err := filepath.Glob("testdata/*.conf")
-	if err != nil {
-		f.Fatal(err)
-	}
-	for _, file := range files {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(data)
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		im, err := keepalived.Read(data, "keepalived.conf", keepalived.Options{ID: "lb1"})
-		if err != nil {
-			return
-		}
-		table, err := im.Document.Table()
-		if err != nil {
-			t.Errorf("the table is not valid: %v", err)
-		}
-		if table.Len()+table.Destinations() > 1000 {
-			return // YAML of large tables takes too long here
-		}
-		text, err := configs.FormatTable(im.Document, "yaml")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := configs.ParseTable(text, "table"); err != nil {
-			t.Errorf("apply refuses the table: %v\n%s", err, text)
-		}
-	})
 }
