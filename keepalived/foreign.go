@@ -83,7 +83,7 @@ var otherFormats = []struct {
 // nothingToConvert returns the error for a file without services and instances, with the likely cause.
 func (c *converter) nothingToConvert(data []byte, r *reader) error {
 	const nothing = "there is no virtual_server and no vrrp_instance"
-	if first := c.notes.omitted; first != nil && first.Path == "include" {
+	if first := c.notes.omitted; first != nil && r.included > 0 {
 		return fmt.Errorf("%s: %w", nothing, first)
 	}
 	if len(r.ids) > 0 {
@@ -100,7 +100,7 @@ func (c *converter) nothingToConvert(data []byte, r *reader) error {
 	}
 	for _, n := range c.notes.list {
 		if strings.Contains(n.Reason, "did you mean v") {
-			return fmt.Errorf("%s: %w", nothing, &source.Error{File: n.File, Line: n.Line, Path: n.Path, Reason: n.Reason})
+			return fmt.Errorf("%s: line %d, %s: %s", nothing, n.Line, n.Path, n.Reason)
 		}
 	}
 	return errors.New(nothing + "; is this a keepalived configuration?")

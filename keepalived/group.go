@@ -13,9 +13,13 @@ import (
 func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 	for _, entry := range group.body {
 		entry.done = true
-		found, reason := entryKeys(entry.fields())
+		found, reason := entryKeys(entry)
 		if reason != "" {
 			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores this entry, because %s", reason)
+			markAll(entry)
+		} else if unread := entry.unread(); len(unread) > 0 {
+			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores %q at the end of the line", strings.Join(unread, " "))
+			markAll(entry)
 		}
 		if len(keys)+len(found) > ipvs.MaxServices {
 			c.notes.omit(entry.line, "virtual_server_group", "the group has more services than the limit of %d", ipvs.MaxServices)
@@ -35,32 +39,29 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 
 // entryKeys returns the keys of one entry: "fwmark N [FAMILY]", or "ADDRESSES [PORT]", or the reason
 // why the entry is not valid.
-func entryKeys(words []string) ([]ipvs.ServiceKey, string) {
-	argument := ""
-	if len(words) > 1 {
-		argument = words[1]
-	}
-	if words[0] == "fwmark" {
+func entryKeys(entry *statement) ([]ipvs.ServiceKey, string) {
+	argument := entry.arg(1)
+	if entry.arg(0) == "fwmark" {
 		mark, err := strconv.ParseUint(argument, 10, 32)
 		if err != nil || mark == 0 {
 			return nil, strconv.Quote(argument) + " is not a firewall mark"
 		}
 		k := ipvs.ServiceKey{FWMark: uint32(mark)}
-		if len(words) > 2 {
-			k.Family = map[string]ipvs.Family{"inet": ipvs.IPv4, "inet6": ipvs.IPv6}[words[2]]
+		if entry.count() > 1 {
+			k.Family = map[string]ipvs.Family{"inet": ipvs.IPv4, "inet6": ipvs.IPv6}[entry.arg(2)]
 			if k.Family == 0 {
-				return nil, strconv.Quote(words[2]) + " is not inet or inet6"
+				return nil, strconv.Quote(entry.arg(2)) + " is not inet or inet6"
 			}
 		}
 		return []ipvs.ServiceKey{k}, ""
 	}
-	first, ok := hostPort(words[0], argument)
+	first, ok := hostPort(entry.arg(0), argument)
 	if !ok {
-		return nil, strconv.Quote(strings.Join(words, " ")) + " is not an address and a port"
+		return nil, strconv.Quote(strings.Join(entry.fields(), " ")) + " is not an address and a port"
 	}
-	last, ok := lastOf(words[0], first.Addr())
+	last, ok := lastOf(entry.arg(0), first.Addr())
 	if !ok || last.Less(first.Addr()) {
-		return nil, strconv.Quote(words[0]) + " is not a range of addresses"
+		return nil, strconv.Quote(entry.arg(0)) + " is not a range of addresses"
 	}
 	var keys []ipvs.ServiceKey
 	for a := first.Addr(); ; a = a.Next() {

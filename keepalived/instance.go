@@ -88,6 +88,9 @@ func (c agents) instance(s *statement, interfaceName string) *instance {
 		if n, ok := c.number(id, 1, 255, true); ok {
 			i.id = int(n)
 		}
+		if len(c.router.instances) > 0 { // the first one names the cluster
+			c.drop(id)
+		}
 	}
 	for _, list := range s.all("virtual_ipaddress", "virtual_ipaddress_excluded") {
 		for _, entry := range list.body {

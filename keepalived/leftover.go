@@ -139,6 +139,7 @@ func (c *converter) leftover(s *statement) {
 	switch {
 	case s.done:
 		c.leftoverWords(s)
+		markRepeated(s)
 		for _, inner := range s.body {
 			c.leftover(inner)
 		}
@@ -147,9 +148,27 @@ func (c *converter) leftover(s *statement) {
 	case differs && isOff(s), drop:
 		c.drop(s)
 	case differs:
-		c.notes.add(difference.kind, s.line, name, "%s", difference.text)
+		c.notes.add(difference.kind, s.line, strings.TrimSpace(name+" "+s.rest()), "%s", difference.text)
 	default:
 		c.notes.add(Lost, s.line, name, "there is no equivalent")
+	}
+}
+
+// settings are keywords of which a block has one value, the last.
+var settings = keywords("weight delay_loop connect_timeout connect_port delay_before_retry retry protocol persistence_timeout priority interface virtual_router_id")
+
+// markRepeated finds the settings that a later line of the block overrides.
+func markRepeated(block *statement) {
+	if len(block.body) < 2 {
+		return
+	}
+	last := map[string]*statement{}
+	for _, s := range slices.Backward(block.body) {
+		if _, single := settings[s.keyword()]; single && !s.listed {
+			if s.again = last[s.keyword()]; s.again == nil {
+				last[s.keyword()] = s
+			}
+		}
 	}
 }
 
@@ -160,6 +179,9 @@ func (c *converter) leftoverWords(s *statement) {
 	_, drop := meaningless[name]
 	difference, differs := differences[name]
 	switch text := strings.Join(unread, " "); {
+	case s.again != nil && s.again.peek() != s.peek():
+		c.notes.add(Ignored, s.line, name, "the block sets it again, and the last valid value counts")
+	case s.again != nil:
 	case len(unread) == 0:
 	case s.listed && name == "auth_pass": // a brace is missing, and the password stays out of the note
 		c.notes.add(Ignored, s.line, s.in, "auth_pass is no value of this list")
@@ -170,7 +192,7 @@ func (c *converter) leftoverWords(s *statement) {
 	case s.readsNoMore():
 		c.notes.add(Ignored, s.line, name, "keepalived ignores %q at the end of the line", text)
 	case differs:
-		c.notes.add(difference.kind, s.line, name, "%s", difference.text)
+		c.notes.add(difference.kind, s.line, strings.TrimSpace(name+" "+s.rest()), "%s", difference.text)
 	default:
 		c.notes.add(Lost, s.line, name, "%q is not converted", text)
 	}

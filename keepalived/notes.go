@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,7 +48,7 @@ type notes struct {
 	list    []*Note
 	known   map[string]*Note
 	count   map[Kind]int
-	omitted *source.Error // the first note of omit
+	omitted error // the first note of omit
 }
 
 // Limits of the notes.
@@ -62,7 +63,7 @@ func (n *notes) full(kind Kind) bool { return n.count[kind] > maxNotes }
 // omit adds a note about a part of the file without which the result must not be used as it is.
 func (n *notes) omit(l line, keyword, format string, args ...any) {
 	if n.omitted == nil {
-		n.omitted = &source.Error{File: l.file, Line: l.number, Path: keyword, Reason: fmt.Sprintf(format, args...)}
+		n.omitted = errors.New(source.Escape(fmt.Sprintf("%s line %d: %s", l.file, l.number, fmt.Sprintf(format, args...))))
 	}
 	n.add(Lost, l, keyword, format, args...)
 }

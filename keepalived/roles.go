@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -96,9 +97,13 @@ func (c agents) noteApart(a, b *unit) bool {
 	// Two families need two instances even if they belong together, so there only the state is a sign.
 	opposite := x.master != y.master || x.priority != y.priority && x.family == y.family
 	if opposite {
-		c.notes.add(Lost, y.line, "vrrp_instance", "%s and %s differ in state or priority, so they can prefer different hosts. %s", a.name, b.name, remedy)
+		c.notes.add(Lost, y.line, "vrrp_instance", "%s and %s can prefer different hosts. %s", x.rank(), y.rank(), remedy)
 	}
 	return differ || opposite
+}
+
+func (i *instance) rank() string {
+	return fmt.Sprintf("%s (%s, priority %d)", i.arg(1), map[bool]string{true: "MASTER", false: "BACKUP"}[i.master], i.priority)
 }
 
 // some returns the first few of names as text.

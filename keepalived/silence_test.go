@@ -120,7 +120,7 @@ func disowned(s *spot, notes []*keepalived.Note) bool {
 			case n.Kind == keepalived.Dropped && slices.Contains(strings.Split(n.Reason, ", "), at.fields[0]):
 				return true
 			case !here:
-			case at == s && len(s.fields) > 0 && (n.Path == s.fields[0] || n.Kind == keepalived.Ignored || n.Kind == keepalived.Lost):
+			case at == s && (n.Kind == keepalived.Ignored || n.Kind == keepalived.Lost):
 				return true
 			case n.Kind != keepalived.Differs && n.Path == at.fields[0] && (n.Path != "vrrp_instance" || n.Kind == keepalived.Ignored):
 				return n.Kind != keepalived.Todo || n.Path != "virtual_server" && n.Path != "real_server" && n.Path != "vrrp_script"
@@ -130,8 +130,17 @@ func disowned(s *spot, notes []*keepalived.Note) bool {
 	return false
 }
 
-// withoutEffect lists the mutations that rightly change nothing: "BLOCK KEYWORD MUTATION", and why.
-var withoutEffect = map[string]string{}
+// withoutEffect lists the mutations that rightly change nothing, as patterns of "FILE: STATEMENT: MUTATION".
+var withoutEffect = regexp.MustCompile(strings.Join([]string{
+	`: vrrp_(instance|sync_group) .*: change 1`,       // a name that nothing refers to
+	`: eth1 weight -20: change 2`,                     // in a sync group, keepalived drops the weight of an interface
+	`track-weights.conf: weight -5 reverse: change 1`, // the entry in track_script has its own weight
+	`track-groups.conf: pipe: delete`,                 // another instance of the group tracks it too
+	// A note at another line says that keepalived does not run the script, or that it is lost.
+	`track-weights.conf: script "pidof other"`,
+	`track-groups.conf: (script "pidof proxy"|(vrrp_script )?shell: junk)`,
+	`follows-service.conf: healthy: junk`,
+}, "|"))
 
 // TestNothingIsSilent changes every statement of every test input. The table, the configurations or the notes
 // must change too, unless a note has already said what becomes of the statement.
@@ -149,13 +158,9 @@ func TestNothingIsSilent(t *testing.T) {
 				if disowned(s, notes) {
 					continue
 				}
-				block := ""
-				if s.block != nil {
-					block = s.block.fields[0]
-				}
 				for what, fields := range s.mutations(i+1 < len(list) && list[i+1].block == s) {
-					key := strings.TrimSpace(block + " " + s.fields[0] + " " + what)
-					if withoutEffect[key] == "" && outcome(text[:s.from]+strings.Join(fields, " ")+" "+text[s.to:], name) == before {
+					key := name + ": " + strings.Join(s.fields, " ") + ": " + what
+					if !withoutEffect.MatchString(key) && outcome(text[:s.from]+strings.Join(fields, " ")+" "+text[s.to:], name) == before {
 						t.Errorf("line %d, %s: nothing changes with %q", s.line, key, fields)
 					}
 				}

@@ -11,9 +11,10 @@ import (
 // names all other words in a note, so that nothing is lost silently.
 type statement struct {
 	line
-	body []*statement
-	in   string // keyword of the block
-	done bool   // a converter has used the first word, or has noted why not
+	body  []*statement
+	in    string     // keyword of the block
+	again *statement // a later one that takes its place, or nil
+	done  bool       // a converter has used the first word, or has noted why not
 
 	verbatim string   // the text of the line
 	words    []string // the keyword first; in a list, the words of a value
@@ -126,6 +127,9 @@ func (s *statement) last(names ...string) *statement {
 	found := s.all(names...)
 	if len(found) == 0 {
 		return nil
+	}
+	for _, earlier := range found[:len(found)-1] {
+		earlier.again = found[len(found)-1]
 	}
 	return found[len(found)-1]
 }

@@ -111,6 +111,22 @@ func TestImportConfig(t *testing.T) {
 	}
 }
 
+// TestImportIncomplete checks that a script notices what was left out, and that a terminal obeys nothing
+// in the file.
+func TestImportIncomplete(t *testing.T) {
+	conf := oldConfiguration + "include /nonexistent/\x1b[2J.conf\n\u202eword\n"
+	for _, format := range []string{"yaml", "json"} {
+		var out, notes bytes.Buffer
+		code := run(t.Context(), []string{"import", "keepalived", "-o", format, "-"}, strings.NewReader(conf), &out, &notes)
+		if code != exitFailed || !strings.Contains(out.String(), "10.9.0.21") || !strings.Contains(notes.String(), "the result is incomplete") {
+			t.Errorf("exit %d\n%s%s", code, &out, &notes)
+		}
+		if strings.ContainsAny(notes.String(), "\x1b\u202e") || !strings.Contains(notes.String(), `\u202eword`) {
+			t.Errorf("not escaped: %q", &notes)
+		}
+	}
+}
+
 func TestImportRefuses(t *testing.T) {
 	for _, test := range []struct {
 		args []string
