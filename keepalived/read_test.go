@@ -125,7 +125,7 @@ func TestIncomplete(t *testing.T) {
 		"many checks":        {repeated(950, check), "check is left out"},
 		"many VIPs":          {growing["addresses"](1025), "1024 VIPs"},
 		"interface":          {vrrp("A", 7, "interface eth0:1"), "not the name of an interface"},
-		"refused setting":    {vrrp("A", 7, "track_interface {\neth1\neth0:1\n}"), "eth0:1"},
+		"refused setting":    {vrrp("A", 7, `notify_master "/opt/x a\0"`), "which refuses it"},
 	} {
 		im := convert(t, test.conf, files)
 		if (im.Incomplete != nil) != (test.want != "") || !strings.Contains(fmt.Sprint(im.Incomplete), test.want) {
