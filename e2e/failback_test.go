@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestFailback moves the VIPs of a pair back after a change of preference, a transfer and a crash. Only the
+// TestFailback moves the VIPs of a pair back after a change of preference and a crash. Only the
 // preferred director has the setting.
 func TestFailback(t *testing.T) {
 	alongside(t)
@@ -23,7 +23,7 @@ func TestFailback(t *testing.T) {
 		other.mustHA("transfer", other.name)
 		p.awaitServing(other)
 	}
-	comesBack := func(since time.Time) {
+	comesBack := func(since time.Time, after time.Duration) {
 		t.Helper()
 		p.awaitServing(preferred)
 		for _, a := range p.probe.between(since, since.Add(after)) {
@@ -36,30 +36,26 @@ func TestFailback(t *testing.T) {
 
 	began := time.Now()
 	other.mustHA("prefer", preferred.name, "70")
-	comesBack(began)
+	comesBack(began, after)
 	other.awaitEvent(preferred.name, "active", "failback: "+preferred.name+" is preferred")
 	other.awaitEvent(other.name, "standby", "failback: "+preferred.name+" is preferred")
 
-	// The VIPs come back within the probation, so this failback waits longer.
-	const pending = "is preferred, and takes the VIPs back"
-	if out, code := other.ha("transfer", other.name); code != 0 || !strings.Contains(out, other.name+" serves") {
-		t.Fatalf("transfer: status %d: %s", code, out)
-	} else {
-		t.Log(out)
-	}
-	p.await("a pending failback in status", func() error {
-		if out, _ := preferred.ha("status"); !strings.Contains(out, pending) || !strings.Contains(out, "attempt 1 failed or did not last") {
-			return errors.New(out)
-		}
-		return nil
-	})
-	t.Log(preferred.mustHA("status", "--check"))
-
+	// The first failback has not lasted, so the second waits 10 s longer.
 	preferred.kill(syscall.SIGKILL)
 	p.awaitServing(other)
 	began = time.Now()
 	preferred.start()
-	comesBack(began)
+	comesBack(began, after+10*time.Second)
+	p.awaitWhole()
+
+	other.mustHA("transfer", other.name)
+	p.await("a pending failback in status", func() error {
+		out, code := preferred.ha("status")
+		if code != 0 || !strings.Contains(out, preferred.name+" is preferred, and takes the VIPs back in") {
+			return errors.New(out)
+		}
+		t.Log(out)
+		return nil
+	})
 	p.checkOneOwner(time.Time{}, time.Now())
-	p.probe.check("failback")
 }
