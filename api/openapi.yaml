@@ -1458,7 +1458,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, services-down, services-up, fault, fault-ended, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         from: {type: string, description: "The moment from which the first step is counted."}

@@ -212,11 +212,7 @@ func (c *converter) mailEntry(global *statement, recipients []recipient, roles, 
 	if len(to) == 0 {
 		return // each has its note
 	}
-	text := fmt.Sprintf("mail: {%s, events: %s}", entry, yamlList(topics))
-	c.mailYAML = text + "\n"
-	if len(c.router.instances) == 0 {
-		c.notes.addYAML(Todo, server.line, "mail", text, "add this to the configuration of each director")
-	}
+	c.mailYAML = fmt.Sprintf("mail: {%s, events: %s}\n", entry, yamlList(topics))
 	c.notes.add(Differs, server.line, "mail", "events that come together are one mail, with another subject and text than keepalived's. Only the active director mails about real servers. See docs/mail.md")
 	if roles.on > 0 && roles.off > 0 {
 		c.notes.add(Differs, server.line, "smtp_alert", "keepalived sends no mail about %d of the instances; the agents mail about all VIPs", roles.off)

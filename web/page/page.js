@@ -176,7 +176,7 @@ function drawHistory() {
 // seconds reads a duration of the API, such as 5m or 1h30m.
 const seconds = (text) => [...String(text).matchAll(/(\d+)([hms]?)/g)].reduce((sum, [, n, unit]) => sum + n * ({ h: 3600, m: 60 }[unit] ?? 1), 0);
 
-const grave = { active: "good", serving: "good", reserve: "warn", withdrawn: "bad", "servers-up": "good", "servers-down": "bad", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn" };
+const grave = { active: "good", serving: "good", reserve: "warn", withdrawn: "bad", "servers-up": "good", "servers-down": "bad", "services-up": "good", "services-down": "bad", fault: "warn", "fault-ended": "good", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn" };
 
 function drawEvents() {
   fill($("#events tbody"), newest(view.events.map((e) => el("tr", { "data-key": e.id },
