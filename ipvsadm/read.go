@@ -1,149 +1,220 @@
 package ipvsadm
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"iter"
 	"net/netip"
 	"path"
+	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/ipvsadm/internal/script"
 )
 
-// Line is a command in a file.
-type Line struct {
-	Number  int // from 1
-	Text    string
-	Command *Command
-	Err     error // an *Error; Command is then nil
-	columns []int // of the arguments, from 1
+// Limits of rules. Package script has those of scripts.
+const (
+	maxLines = 250_000 // the largest table has 220,000
+	maxLine  = 1024    // bytes
+	maxNotes = 1000    // listed notes, and commands that are left out
+)
+
+// Import is the table that ipvsadm commands make.
+type Import struct {
+	Document ipvs.Document
+	Notes    []*source.Error // one for each assumption, and for each part that the document lacks
+	Taken    int             // commands that added or changed something
+	LeftOut  int             // commands that would add or change something, but are wrong or do not fit into a table
 }
 
-// Lines yields the commands in data, one per line. The name of the program may precede the arguments.
-// Lines skips empty lines, and comments, which begin with # at the start of a word.
-func Lines(data string, names Names) iter.Seq[Line] {
-	return func(yield func(Line) bool) {
-		number := 0
-		for text := range strings.Lines(data) {
-			number++
-			line := Line{Number: number, Text: strings.TrimRight(text, "\r\n")}
-			args, columns := words(line.Text)
-			if len(args) > 0 && path.Base(args[0]) == "ipvsadm" {
-				args, columns = args[1:], columns[1:]
-			}
-			if len(args) == 0 {
-				continue
-			}
-			if last := args[len(args)-1]; last == "-b" { // ipvsadm -S has no name for flag-3 of sh and mh
-				args = append(args, "flag-3")
-			}
-			line.columns = columns
-			p := parser{names: names, saved: true}
-			if line.Command, line.Err = p.parse(args); line.Err != nil {
-				line.Command = nil
-			}
-			if !yield(line) {
-				return
-			}
-		}
-	}
-}
-
-// words splits a line at spaces, and returns the column of each word.
-func words(text string) (list []string, columns []int) {
-	text, _, _ = strings.Cut(" "+text, " #")
-	for at := 0; at < len(text); {
-		rest := strings.TrimLeft(text[at:], " \t\r\v\f")
-		at = len(text) - len(rest)
-		if rest == "" {
-			break
-		}
-		end := strings.IndexAny(rest, " \t\r\v\f")
-		if end < 0 {
-			end = len(rest)
-		}
-		list, columns = append(list, rest[:end]), append(columns, utf8.RuneCountInString(text[:at]))
-		at += end
-	}
-	return list, columns
-}
-
-// Mistake returns err with the position of the line in the file.
-func (l Line) Mistake(file string, err error) *source.Error {
-	column := 1
-	var e *Error
-	if errors.As(err, &e) && e.word < len(l.columns) {
-		column = l.columns[e.word]
-	}
-	return &source.Error{File: file, Line: l.Number, Column: column, Reason: strings.ReplaceAll(strings.TrimSpace(err.Error()), "\n", "; "), Text: l.Text}
-}
-
-// Read reads ipvsadm commands, such as the output of ipvsadm -S or the input of ipvsadm -R, and
-// applies them to an empty table. name is the file's name in errors. names translates the names
-// that ipvsadm -S prints without -n.
-//
-// The list has one Error for each part that the document lacks. The last result is always nil: see
-// package source.
+// Read returns the document and the notes of [ReadImport].
 func Read(data []byte, name string, names Names) (ipvs.Document, []*source.Error, error) {
-	r := reader{file: name, table: unsynced, left: map[ipvs.ServiceKey]bool{}}
-	for line := range Lines(string(data), names) {
-		r.line = line
-		if line.Err != nil {
-			r.note(line.Err)
+	im, err := ReadImport(data, name, names)
+	return im.Document, im.Notes, err
+}
+
+// ReadImport applies ipvsadm commands to an empty table. data has rules, such as the output of ipvsadm -S,
+// or is a shell script, which is evaluated for the argument start but never run. name is the file's name
+// in errors. names translates the names of hosts and ports.
+//
+// The error matches ipvs.ErrInvalid. It means that data exceeds a limit, or that the table depends on
+// something that the script does not contain.
+func ReadImport(data []byte, name string, names Names) (Import, error) {
+	data = source.Decode(data)
+	if bytes.IndexByte(data, 0) >= 0 {
+		return Import{}, &source.Error{File: name, Reason: "the file is binary; give the output of ipvsadm -Sn, or a shell script"}
+	}
+	if bytes.Count(data, []byte("\n")) > maxLines {
+		return Import{}, &source.Error{File: name, Reason: fmt.Sprintf("the file has more than the limit of %d lines", maxLines)}
+	}
+	r := &reader{file: name, names: names}
+	r.flush()
+	var notes []*source.Error
+	var err error
+	if text := string(data); isRules(text) {
+		_, err = r.Restore(text, func(n int) int { return n })
+	} else {
+		notes, err = script.Evaluate(text, name, r)
+	}
+	if err != nil {
+		return Import{}, err
+	}
+	r.Notes = append(r.Notes, notes...)
+	slices.SortStableFunc(r.Notes, func(a, b *source.Error) int { return cmp.Compare(a.Line, b.Line) })
+	if r.unlisted > 0 {
+		r.Notes = append(r.Notes, &source.Error{File: name, Reason: fmt.Sprintf("and %d more notes", r.unlisted)})
+	}
+	r.Document = r.document()
+	return r.Import, nil
+}
+
+// isRules reports whether text can be read without a shell: it starts with an option and has no continued
+// lines, or each line is ipvsadm with plain words.
+func isRules(text string) bool {
+	first := true
+	for line := range strings.Lines(text) {
+		line = strings.Trim(line, spaces+"\n")
+		if line == "" || line[0] == '#' {
 			continue
 		}
-		for _, reason := range line.Command.Ineffective {
-			r.note(errors.New(reason))
+		if first && line[0] == '-' {
+			return !strings.Contains(text, "\\\n") && !strings.Contains(text, "\\\r\n")
 		}
-		if err := r.run(line.Command); err != nil {
-			r.note(err)
+		first = false
+		program, _, _ := strings.Cut(line, " ")
+		if line[0] != '-' && path.Base(program) != "ipvsadm" || strings.ContainsAny(line, "$`\\\"';&|<>(){}") ||
+			strings.Contains(program, "=") || strings.HasPrefix(text, "#!") && len(text) <= script.MaxSize {
+			return false
 		}
 	}
-	return r.document(), r.errs, nil
+	return true
 }
 
-// unsynced is an empty table that accepts real servers of a different address family than their service.
-var unsynced = func() ipvs.Table {
-	t, _ := ipvs.Document{Sync: &ipvs.Sync{Disabled: true}}.Table() // valid
-	return t
-}()
-
-// reader is the state of Read.
+// reader is the state of ReadImport.
 type reader struct {
+	Import
 	file     string
+	names    Names
 	line     Line
-	table    ipvs.Table // the services
+	services services
 	sync     ipvs.Sync
 	iface    string // of the last sync daemon
 	timeouts ipvs.Timeouts
 	left     map[ipvs.ServiceKey]bool // services that the table refuses
-	errs     []*source.Error
+	unlisted int                      // notes
 }
 
-func (r *reader) note(err error) { r.errs = append(r.errs, r.line.Mistake(r.file, err)) }
+func (r *reader) flush() {
+	r.services, r.left = services{byKey: map[ipvs.ServiceKey]*service{}}, map[ipvs.ServiceKey]bool{}
+}
+
+func (r *reader) note(err error) {
+	if len(r.Notes) >= maxNotes {
+		r.unlisted++
+		return
+	}
+	r.Notes = append(r.Notes, r.line.Mistake(r.file, err))
+}
+
+// Restore implements script.Table.
+func (r *reader) Restore(rules string, number func(int) int) (ok bool, err error) {
+	ok = true
+	for line := range Lines(rules, r.names) {
+		line.Number = number(line.Number)
+		if ok, err = r.take(line); err != nil {
+			break
+		}
+	}
+	return ok, err
+}
+
+// Command implements script.Table. Its notes show the command after expansion.
+func (r *reader) Command(number int, args []string) (bool, error) {
+	line := Line{Number: number, Text: "ipvsadm " + strings.Join(args, " "), columns: make([]int, len(args))}
+	column := len("ipvsadm ") + 1
+	for i, arg := range args {
+		line.columns[i] = column
+		column += utf8.RuneCountInString(arg) + 1
+	}
+	p := parser{names: r.names, saved: true}
+	line.Command, line.Err = p.parse(args)
+	if line.Err == nil && line.Command.Verb == List {
+		return r.services.byKey[line.Command.Service.Key] != nil, nil
+	}
+	return r.take(line)
+}
+
+// take applies a command, and returns whether it succeeds. The error is about a limit.
+func (r *reader) take(line Line) (bool, error) {
+	r.line = line
+	err := line.Err
+	if err == nil {
+		for _, reason := range line.Command.Ineffective {
+			r.note(errors.New(reason))
+		}
+		err = r.run(line.Command)
+		if err := r.services.checkLimits(line.Command.Service.Key); err != nil {
+			return false, line.Mistake(r.file, err)
+		}
+	} else {
+		r.LeftOut++
+		err = explain(line)
+	}
+	if err == nil {
+		return true, nil
+	}
+	r.note(err)
+	if r.LeftOut > maxNotes {
+		return false, errors.Join(source.Join(r.Notes[:3]), line.Mistake(r.file, fmt.Errorf("more than the limit of %d commands are wrong", maxNotes)))
+	}
+	return false, nil
+}
+
+// explain returns the error of a line, with the cause where ipvsadm's own message hides it.
+func explain(line Line) error {
+	command, _, _ := strings.Cut(line.Text, "#")
+	for _, c := range command {
+		if c > unicode.MaxASCII {
+			return fmt.Errorf("the character %U is not ASCII; type the line again with plain spaces, hyphens and quotes", c)
+		}
+	}
+	if line.Err.Error() == tryHelp {
+		return errors.New("not an ipvsadm command: the first option must be one such as -A or -a")
+	}
+	return line.Err
+}
 
 func (r *reader) run(c *Command) error {
+	var err error
 	switch {
 	case c.Verb.hasService():
 		return r.change(c)
 	case c.Verb == Flush:
-		r.table = unsynced
-		clear(r.left)
+		if n := len(r.services.byKey); n > 0 {
+			r.note(fmt.Errorf("this deletes the services of the commands before it (%d)", n))
+		}
+		r.flush()
 		return nil
 	case c.Verb == SetTimeouts:
 		next := c.MergeTimeouts(r.timeouts)
-		if err := next.Validate(); err != nil {
-			return err
+		if err = next.Validate(); err == nil {
+			r.timeouts = next
 		}
-		r.timeouts = next
-		return nil
 	case c.Verb == StartDaemon:
-		return r.startDaemon(c.Daemon)
+		err = r.startDaemon(c.Daemon)
+	default:
+		r.note(fmt.Errorf("%s does not change the table", c.Verb))
+		return nil
 	}
-	return fmt.Errorf("%s does not change the table", c.Verb)
+	if err == nil {
+		r.Taken++
+	}
+	return err
 }
 
 // change applies a change to a service or a real server.
@@ -152,19 +223,22 @@ func (r *reader) change(c *Command) error {
 	if r.left[key] && c.Verb.hasServer() {
 		return nil // reported with its service
 	}
-	have := r.table.Service(key)
-	change, err := c.Change(have)
-	next := r.table
-	if err == nil {
-		next, err = r.table.Apply(change)
-	}
+	s := r.services.byKey[key]
+	exists := s != nil && (!c.Verb.hasServer() || s.servers[c.Destination.Addr] != nil)
+	adds, edits := c.Verb == AddService || c.Verb == AddServer, c.Verb == EditService || c.Verb == EditServer
+	err := r.services.apply(c)
 	switch {
 	case err == nil:
-		r.table = next
 		delete(r.left, key)
-	case c.Verb == AddService && have == nil:
+		if adds || edits {
+			r.Taken++
+		}
+	case c.Verb == AddService && !exists:
 		r.left[key] = true
+		r.LeftOut++
 		return fmt.Errorf("left out, with its real servers: %w", err)
+	case adds && !exists, edits && exists:
+		r.LeftOut++
 	}
 	return err
 }
@@ -188,7 +262,7 @@ func (r *reader) startDaemon(d ipvs.Daemon) error {
 	r.sync = s
 	if d.Interface != r.iface {
 		r.iface = d.Interface
-		return fmt.Errorf("set sync.interface to %s in the configuration of this host's agent", d.Interface)
+		r.note(fmt.Errorf("set sync.interface to %s in the configuration of this host's agent", d.Interface))
 	}
 	return nil
 }
@@ -212,12 +286,13 @@ func withoutDefaults(s ipvs.Sync) ipvs.Sync {
 
 // document returns the table with its settings.
 func (r *reader) document() ipvs.Document {
-	doc := r.table.Document()
+	table := r.services.table()
+	doc := table.Document()
 	doc.Sync = nil
-	for s := range r.table.Services() {
+	for s := range table.Services() {
 		if d, mixed := s.MixedFamilies(); mixed {
 			r.sync.Disabled = true
-			r.errs = append(r.errs, &source.Error{File: r.file, Path: s.Key.String(), Reason: fmt.Sprintf(
+			r.Notes = append(r.Notes, &source.Error{File: r.file, Path: s.Key.String(), Reason: fmt.Sprintf(
 				"%s has another address family; the kernel cannot sync such connections, so the table turns connection sync off", d.Addr)})
 			break
 		}

@@ -117,7 +117,8 @@ func TestReadNotes(t *testing.T) {
 			[]string{"rules:4: One-Packet Scheduling is only for UDP virtual services"},
 		},
 		{
-			"cleared", "-A -t 10.9.0.1:80\n--clear\n-A -t 10.9.0.2:80\n", "-A -t 10.9.0.2:80 -s wlc\n", nil,
+			"cleared", "-A -t 10.9.0.1:80\n--clear\n-A -t 10.9.0.2:80\n", "-A -t 10.9.0.2:80 -s wlc\n",
+			[]string{"rules:2: this deletes the services of the commands before it (1)"},
 		},
 		{
 			"a service that the table refuses", "-A -t 224.0.0.1:80\n-a -t 224.0.0.1:80 -r 10.9.1.1\n-A -t 10.9.0.1:80 -s fast\n-A -t 10.9.0.1:80 -s rr\n", "-A -t 10.9.0.1:80 -s rr\n",
@@ -134,11 +135,12 @@ func TestReadNotes(t *testing.T) {
 			},
 		},
 		{
-			"a shell script", "#!/bin/sh\nip addr add 10.9.0.1/24 dev eth0\nipvsadm -A -t $VIP:80\nipvsadm -L\n", "",
+			"other lines", "-L\nip addr add 10.9.0.1/24 dev eth0\n-A \u2013t 10.9.0.1:80\n-A -t " + strings.Repeat("1", 1024), "",
 			[]string{
-				"rules:2: Try `ipvsadm -h' or 'ipvsadm --help' for more information.",
-				"rules:3: illegal virtual server address[:port] specified",
-				"rules:4: list does not change the table",
+				"rules:1: list does not change the table",
+				"rules:2: not an ipvsadm command: the first option must be one such as -A or -a",
+				"rules:3: the character U+2013 is not ASCII; type the line again with plain spaces, hyphens and quotes",
+				"rules:4: the line is longer than the limit of 1024 bytes",
 			},
 		},
 		{
@@ -207,7 +209,7 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Add("--set 1 2 3\n--start-daemon master --mcast-group=ff02::81 --syncid 3\n-C\n-Ln --stats\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		doc, _ := read(t, text)
+		doc, _, _ := ipvsadm.Read([]byte(text), "rules", fewNames{})
 		table, err := doc.Table()
 		if err != nil {
 			t.Fatalf("the table is invalid: %v", err)

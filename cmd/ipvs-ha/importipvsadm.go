@@ -25,11 +25,15 @@ func importIpvsadmCommand() *cobra.Command {
 		Long: `Convert ipvsadm rules, or this kernel's services, to a table.
 
 FILE contains ipvsadm commands, such as /etc/ipvsadm.rules, the output of ipvsadm -S, or a
-script; - reads standard input. Without FILE, the command reads the running kernel, which
-needs root.
+shell script; - reads standard input. Without FILE, the command reads the running kernel,
+which needs root.
+
+A script is never run. The command evaluates it for the argument start, and fails if the
+table depends on something outside the script, such as another file or a program's output.
 
 The command prints the table in the form that apply reads. It needs no agent, and changes
-nothing. Standard error lists the lines left out of the table, with the reasons.`,
+nothing. Standard error lists the lines left out of the table, with the reasons. The exit
+status is 1 if a service or a real server is left out, or if FILE sets up nothing.`,
 		Example: `  ipvs-ha import ipvsadm > table.yaml
   ipvs-ha import ipvsadm /etc/ipvsadm.rules | ipvs-ha apply -f -`,
 		Args: namedArgs,
@@ -45,13 +49,17 @@ nothing. Standard error lists the lines left out of the table, with the reasons.
 			if err != nil {
 				return err
 			}
-			doc, notes, err := ipvsadm.Read(data, name, ipvsadm.SystemNames(cmd.Context()))
+			im, err := ipvsadm.ReadImport(data, name, ipvsadm.SystemNames(cmd.Context()))
 			if err != nil {
 				return err
 			}
-			for _, note := range notes {
+			for _, note := range im.Notes {
 				fmt.Fprintln(cmd.ErrOrStderr(), note)
 			}
+			if im.Taken == 0 && len(args) > 0 {
+				return fmt.Errorf("%s: found no ipvsadm command that sets up a service, so there is no table", name)
+			}
+			doc := im.Document
 			before := len(doc.Services)
 			doc.Services = slices.DeleteFunc(doc.Services, func(s ipvs.Service) bool { return s.Key.IsInternal() })
 			if left := before - len(doc.Services); left > 0 {
@@ -60,6 +68,9 @@ nothing. Standard error lists the lines left out of the table, with the reasons.
 			text, err := configs.FormatTable(doc, format)
 			if err == nil {
 				_, err = cmd.OutOrStdout().Write(text)
+			}
+			if err == nil && im.LeftOut > 0 {
+				err = fmt.Errorf("%s: the table is incomplete; correct or remove the commands that are left out (%d)", name, im.LeftOut)
 			}
 			return err
 		},

@@ -169,7 +169,7 @@ func TestImportIpvsadm(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, errOut, code := c.run("", "import", "ipvsadm", file)
-	if code != exitOK || !strings.Contains(errOut, "rules:3: left out, with its real servers: Scheduler") {
+	if code != 1 || !strings.Contains(errOut, "the table is incomplete") || !strings.Contains(errOut, "rules:3: left out, with its real servers: Scheduler") {
 		t.Errorf("exit %d, %q", code, errOut)
 	}
 	c.want("table", `timeouts: {udp: 1m}
@@ -180,7 +180,12 @@ services:
       - {address: "10.9.0.21:80", forward: tunnel, weight: 1}
 `, out)
 	c.must(out, "apply", "-f", "-")
-	c.must(c.must(rules, "import", "ipvsadm", "-", "-o", "json"), "apply", "-f", "-")
+	c.must(c.must(strings.Replace(rules, "fast", "rr", 1), "import", "ipvsadm", "-", "-o", "json"), "apply", "-f", "-")
+	for _, input := range []string{"", "# nothing\n", "ifconfig eth0 up\nipvsadm -C\n", "ipvsadm -A -t $VIP:80\n", "-A -f \x1b[2J\n"} {
+		if out, errOut, code := c.run(input, "import", "ipvsadm", "-"); code != 1 || out != "" || errOut == "" || strings.Contains(errOut, "\x1b") {
+			t.Errorf("%q: exit %d, %q, %q", input, code, out, errOut)
+		}
+	}
 }
 
 func TestSavedRulesOfADirector(t *testing.T) {
