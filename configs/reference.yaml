@@ -169,7 +169,7 @@ track:
   # change. All forms except interfaces may have these keys:
   # interval: time between two checks, 200ms to 1h. 1s; for files 250ms.
   # timeout:  of one probe, 10ms to 1m.
-  # retry_interval: between probes while failures are counted, 100ms to interval.
+  # retry_interval: between probes while failures are counted, 100ms to interval, which it needs.
   # rise:     successes in a row that end a failure.
   # fall:     failures in a row that count as one. 1 for processes, units and files.
   - {exec: [/usr/local/bin/check-db, primary], interval: 1s, timeout: 1s, rise: 2, fall: 3}

@@ -110,6 +110,9 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 		f.failf(joinPath(path, "max"), "%d is less than min, %d", t.Max, t.Min)
 	case t.Counted && t.Absent:
 		f.failf(joinPath(path, "absent"), "cannot be combined with min or max, for which a missing file has the number 0")
+	case has("retry_interval") && !has("interval"):
+		f.failf(joinPath(path, "retry_interval"), "needs interval, which is its limit")
+		return
 	case t.Invert && t.Primary:
 		f.failf(joinPath(path, "invert"), "cannot be combined with primary: true, because a node whose check is broken would count as the primary")
 	}
