@@ -80,7 +80,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.virtualServers(services)
 	scripts{c}.convertHooks(routers)
 	c.finish()
-	c.mail(routers, services)
+	mails{c}.mail(routers, services)
 	c.leftovers(routers)
 	c.leftovers(services)
 	c.noteDropped()
