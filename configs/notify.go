@@ -96,7 +96,10 @@ func (c *Config) notified(i int) reader {
 		f.keys(n, path, []key{
 			{name: "url", read: target},
 			{name: "url_file", read: text(&r.URLFile, checkPath)},
-			{name: "format", read: text((*string)(&r.Format), checkEventFormat)},
+			{name: "format", read: scalar(func(s string) error {
+				r.Format = EventFormat(strings.ToLower(s))
+				return checkEventFormat(string(r.Format))
+			})},
 		})
 		if len(f.errs) == before && (r.URL == "") == (r.URLFile == "") {
 			f.failAt(n, path, "want either url or url_file")

@@ -2,8 +2,10 @@ package track
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/netip"
+	"strconv"
 	"strings"
 	"time"
 
@@ -147,7 +149,14 @@ func (o Object) String() string {
 		}
 		return scheme + cmp.Or(c.HTTP.Host, o.Address.String()) + cmp.Or(c.HTTP.Path, "/")
 	case c.Exec != nil:
-		return "command " + strings.Trim(c.Exec.Run, "[]")
+		var command []string
+		if json.Unmarshal([]byte(c.Exec.Run), &command) != nil {
+			return "command " + c.Exec.Run
+		}
+		for i, argument := range command { // JSON would show & as \u0026
+			command[i] = strconv.Quote(argument)
+		}
+		return "command " + strings.Join(command, ",")
 	}
 	return c.Kind() + " " + o.Address.String()
 }

@@ -178,7 +178,7 @@ func newLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 			return a
 		}
 	}
-	switch format {
+	switch strings.ToLower(format) {
 	case "text":
 		return slog.New(slog.NewTextHandler(w, options)), nil
 	case "json":

@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -176,7 +175,7 @@ func clusterCommand() *cobra.Command {
 				known.Current = args[0]
 				return known.Write()
 			}
-			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+			w := newColumns(cmd.OutOrStdout())
 			fmt.Fprintln(w, "CLUSTER\tCURRENT\tADDRESSES")
 			for _, name := range slices.Sorted(maps.Keys(known.ByName)) {
 				fmt.Fprintf(w, "%s\t%s\t%s\n", name, yesNo(name == known.Current), orDash(known.ByName[name].Addresses()))

@@ -5,6 +5,8 @@ import (
 	"regexp"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // Terminal escape sequences.
@@ -29,9 +31,9 @@ func (o *options) colored(cmd *cobra.Command) bool {
 	return o.color == "always" || o.color == "auto" && os.Getenv("NO_COLOR") == "" && isTerminal(cmd.OutOrStdout())
 }
 
-// paint adds the colors to text, if the output of cmd is colored.
+// paint escapes text, which may hold names from files, and adds the colors if the output of cmd is colored.
 func (o *options) paint(cmd *cobra.Command, text string) string {
-	if !o.colored(cmd) {
+	if text = source.EscapeLines(text); !o.colored(cmd) {
 		return text
 	}
 	for _, c := range colors {

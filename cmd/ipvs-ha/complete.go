@@ -18,13 +18,13 @@ import (
 // completion is empty.
 var completionLimit = 200 * time.Millisecond
 
-// A source returns the words that complete an argument or a flag, each with an optional description after
+// A completer returns the words that complete an argument or a flag, each with an optional description after
 // a tab. args are the arguments before it, and typed is the beginning of the word.
-type source func(ctx context.Context, client *api.Client, cmd *cobra.Command, args []string, typed string) ([]string, error)
+type completer func(ctx context.Context, client *api.Client, cmd *cobra.Command, args []string, typed string) ([]string, error)
 
-// sources holds the source for each placeholder in a usage line, such as SERVICE in "health [SERVICE]", and
+// sources holds the completer for each placeholder in a usage line, such as SERVICE in "health [SERVICE]", and
 // for each placeholder of a flag's value, which is in lower case there.
-var sources = map[string]source{
+var sources = map[string]completer{
 	"SERVICE":      completeServices,
 	"DESTINATION":  completeDestinations,
 	"ADDRESS:PORT": completeDestinations,
@@ -86,7 +86,7 @@ func (o *options) completeArgument(cmd *cobra.Command, args []string, typed stri
 	return o.completeWith(strings.NewReplacer("[", "", "]", "", "...", "").Replace(placeholders[at]), cmd, args, typed)
 }
 
-// completeWith completes typed with the source of a placeholder. If there is no answer in time, it is
+// completeWith completes typed with the completer of a placeholder. If there is no answer in time, it is
 // silent, because a shell prints errors into the command line.
 func (o *options) completeWith(placeholder string, cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	switch placeholder {

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"math"
 	"net/netip"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -23,19 +26,28 @@ func destinationCommand(o *options) *cobra.Command {
 	add := &cobra.Command{
 		Use:   "add SERVICE ADDRESS:PORT",
 		Short: "Add a destination to a virtual service",
+		Long:  "Add a destination to a virtual service. An address without a port gets the service's port.",
 		Example: `  ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.21:80 --weight 2
   ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.22:8080 --forward masq`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d := ipvs.DefaultDestination
-			var err error
-			if d.Addr, err = parseDestination(args[1]); err != nil {
+			if _, err := parseDestination(args[1], 0); err != nil {
 				return err
 			}
 			if err := addFlags.change(cmd, &d); err != nil {
 				return err
 			}
-			return o.change(cmd, args[0], ipvs.Change{Op: ipvs.AddDestination, Destination: &d})
+			return o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+				c := ipvs.Change{Op: ipvs.AddDestination, Destination: &d}
+				if c.Key, err = o.serviceKey(ctx, client, args[0]); err != nil {
+					return err
+				}
+				if d.Addr, err = parseDestination(args[1], c.Key.Port); err != nil {
+					return err
+				}
+				return o.writeWith(ctx, cmd, client, api.Write{Changes: []ipvs.Change{c}}, describe(c, ipvs.Service{}))
+			})
 		},
 	}
 	addFlags.add(add)
@@ -78,8 +90,9 @@ func destinationCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-func parseDestination(arg string) (netip.AddrPort, error) {
-	addr, err := ipvs.ParseAddrPort(arg)
+// parseDestination reads ADDRESS:PORT, or an address alone, which gets port.
+func parseDestination(arg string, port uint16) (netip.AddrPort, error) {
+	addr, err := typed.Server(arg, port)
 	if err != nil {
 		return addr, usagef("destination %w", err)
 	}
@@ -98,7 +111,7 @@ type destinationFlags struct {
 
 func (f *destinationFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.forward, "forward", "droute", "forwarding method: masq, droute or tunnel")
+	flags.StringVar(&f.forward, "forward", "droute", "forwarding method: masq (or nat), droute (dr) or tunnel (tun)")
 	numberFlag(flags, &f.weight, "weight", "w", 1, 0, math.MaxInt32, "weight, 0 to 2147483647; a destination with weight 0 gets no new connections")
 	numberFlag(flags, &f.upper, "upper", "x", 0, 0, math.MaxInt32, "stop sending new connections at this many open ones; 0 means no limit and resets --lower")
 	numberFlag(flags, &f.lower, "lower", "y", 0, 0, math.MaxInt32, "send new connections again below this many open ones; requires --upper; 0 means 3/4 of --upper")
@@ -114,7 +127,7 @@ func (f *destinationFlags) add(cmd *cobra.Command) {
 func (f *destinationFlags) change(cmd *cobra.Command, d *ipvs.Destination) error {
 	given := cmd.Flags().Changed
 	if given("forward") {
-		if err := d.Forward.UnmarshalText([]byte(f.forward)); err != nil {
+		if err := typed.Unmarshal(&d.Forward, f.forward); err != nil {
 			return usagef("--forward: %w", err)
 		}
 		if d.Forward != ipvs.Tunnel {
@@ -122,12 +135,12 @@ func (f *destinationFlags) change(cmd *cobra.Command, d *ipvs.Destination) error
 		}
 	}
 	if given("tunnel-type") {
-		if err := d.Tunnel.Type.UnmarshalText([]byte(f.tunnelType)); err != nil {
+		if err := typed.Unmarshal(&d.Tunnel.Type, f.tunnelType); err != nil {
 			return usagef("--tunnel-type: %w", err)
 		}
 	}
 	if given("tunnel-checksum") {
-		if err := d.Tunnel.Checksum.UnmarshalText([]byte(f.tunnelChecksum)); err != nil {
+		if err := typed.Unmarshal(&d.Tunnel.Checksum, f.tunnelChecksum); err != nil {
 			return usagef("--tunnel-checksum: %w", err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -108,7 +107,7 @@ func drainedServersCommand(o *options) *cobra.Command {
 }
 
 func printDrains(out io.Writer, drains []api.DrainedServer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "SERVER\tSINCE\tBY\tREASON\tSERVICES")
 	for _, d := range drains {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Drain.Target(), d.Drain.Since.Local().Format(time.DateTime),

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -65,7 +64,7 @@ the agent restarts, and misses no events. With -o json it prints one event per l
 }
 
 func printEvents(out, errOut io.Writer, events api.Events) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "TIME\tNODE\tEVENT\tCAUSE")
 	for _, e := range events.Events {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Time.Format(eventTime), e.Node, e.Kind, fullCause(e))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -70,11 +71,38 @@ func (c *choice) String() string { return *c.to }
 func (c *choice) Type() string   { return "string" }
 
 func (c *choice) Set(text string) error {
+	text = strings.ToLower(text)
 	if !slices.Contains(c.words, text) {
 		return errors.New("must be " + anyOf(c.words))
 	}
 	*c.to = text
 	return nil
+}
+
+// boolValue makes a boolean flag take the words of typed.Bool too.
+type boolValue struct{ pflag.Value }
+
+func (boolValue) IsBoolFlag() bool { return true }
+
+func (b boolValue) Set(text string) error {
+	if value, ok := typed.Bool(text); ok {
+		text = strconv.FormatBool(value)
+	}
+	return b.Value.Set(text)
+}
+
+// takeYesAndNo gives all boolean flags of c and its subcommands a boolValue.
+func takeYesAndNo(c *cobra.Command) {
+	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				f.Value = boolValue{f.Value}
+			}
+		})
+	}
+	for _, sub := range c.Commands() {
+		takeYesAndNo(sub)
+	}
 }
 
 // anyOf returns a list such as "table, json or yaml".
@@ -130,7 +158,7 @@ func (t *timeoutValue) String() string { return time.Duration(*t).String() }
 func (t *timeoutValue) Type() string   { return "duration" }
 
 func (t *timeoutValue) Set(text string) error {
-	d, err := time.ParseDuration(text)
+	d, err := typed.Duration(text)
 	if n, bare := strconv.ParseUint(text, 10, 32); bare == nil {
 		d, err = time.Duration(n)*time.Second, nil
 	}
@@ -148,7 +176,7 @@ func (c *confirmValue) String() string { return "" }
 func (c *confirmValue) Type() string   { return "duration" }
 
 func (c *confirmValue) Set(text string) error {
-	d, err := ipvs.ParseSeconds(text)
+	d, err := typed.Seconds(text)
 	if err != nil || d == 0 || d > fsm.MaxConfirm {
 		return fmt.Errorf("must be from 1s to %s, for example 5m", fsm.MaxConfirm)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // reconnectPause is the delay before events --follow reconnects to the agent.
@@ -28,9 +29,13 @@ func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, asJSON 
 	out := cmd.OutOrStdout()
 	show := func(e api.Event) error {
 		if asJSON {
-			return json.NewEncoder(out).Encode(e)
+			line, err := json.Marshal(e)
+			if err == nil {
+				_, err = fmt.Fprintf(out, "%s\n", source.EscapeQuoted(line))
+			}
+			return err
 		}
-		_, err := fmt.Fprintf(out, "%s  %s  %s  %s\n", e.Time.Format(eventTime), e.Node, e.Kind, fullCause(e))
+		_, err := fmt.Fprintf(out, "%s  %s  %s  %s\n", e.Time.Format(eventTime), e.Node, e.Kind, source.EscapeLines(fullCause(e)))
 		return err
 	}
 	for failed := false; ; {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
@@ -16,7 +15,7 @@ const directorsWidth = 56
 
 // printGroups prints the directors of each group by their state and its reason, with their packet rates.
 func printGroups(out io.Writer, s api.Status) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "GROUP\tSTATE\tDIRECTORS (PACKETS/S)")
 	for _, g := range s.Groups {
 		name := g.Name

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -64,7 +63,7 @@ func printHealth(out io.Writer, r api.HealthReport, now time.Time) error {
 		return nil
 	}
 	fmt.Fprintln(out)
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "SERVICE\tSERVER\tSTATE\tSINCE\tWEIGHT\tSERVING\tREASON")
 	for _, s := range r.Servers {
 		state := s.State

@@ -9,7 +9,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -159,7 +158,7 @@ func lastChange(ctx context.Context, client *api.Client, only ipvs.Scope) (befor
 }
 
 func printHistory(out io.Writer, revisions []api.Revision) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "REVISION\tTIME\tBY\tNODE\tCHANGE\tREASON")
 	for _, r := range revisions {
 		at, change, reason := "", "", r.Message

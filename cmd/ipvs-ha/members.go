@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,7 +41,7 @@ func membersCommand(o *options) *cobra.Command {
 }
 
 func printMembers(out io.Writer, members []api.Member) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	version := versionColumn(members, func(m api.Member) string { return m.Version })
 	fmt.Fprintln(w, "NODE\tID\tADDRESS\tROLE\tVOTER\tLEADER\tREACHABLE"+version("VERSION")+"\tJOIN BLOCKED BY")
 	for _, m := range members {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // watchInterval is the pause between two outputs with --watch.
@@ -89,7 +90,7 @@ func watch(cmd *cobra.Command, once func(io.Writer) error) error {
 		case err != nil && first:
 			return err
 		case err != nil:
-			fmt.Fprintln(&screen, "ipvs-ha: "+message(err))
+			fmt.Fprintln(&screen, "ipvs-ha: "+source.EscapeLines(message(err)))
 		}
 		if _, err := screen.WriteTo(cmd.OutOrStdout()); err != nil {
 			return err
@@ -103,9 +104,11 @@ func watch(cmd *cobra.Command, once func(io.Writer) error) error {
 }
 
 func printJSON(out io.Writer, v any) error {
-	enc := json.NewEncoder(out)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
+	data, err := json.MarshalIndent(v, "", "  ")
+	if err == nil {
+		_, err = out.Write(append(source.EscapeQuoted(data), '\n'))
+	}
+	return err
 }
 
 // printLines prints one line for each element of a list.

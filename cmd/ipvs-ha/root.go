@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
 )
@@ -57,13 +58,13 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	case errors.Is(err, errAttention), errors.Is(err, errProbeFailed):
 		return exitFailed
 	case errors.As(err, &old):
-		fmt.Fprintln(errOut, old.Text)
+		fmt.Fprintln(errOut, source.EscapeLines(old.Text))
 		return old.Status
 	case errors.As(err, &pending), errors.As(err, &stillActive), errors.As(err, &draining):
-		fmt.Fprint(errOut, err.Error())
+		fmt.Fprint(errOut, source.EscapeLines(err.Error()))
 		return exitPending
 	}
-	fmt.Fprintln(errOut, "ipvs-ha: "+message(err))
+	fmt.Fprintln(errOut, "ipvs-ha: "+source.EscapeLines(message(err)))
 	switch {
 	case errors.As(err, &usage):
 		fmt.Fprintln(errOut, "run the command with --help to see its usage")
@@ -153,6 +154,7 @@ Exit status:
 	}
 	root.AddCommand(ipvsadmCommand(&o))
 	checkArguments(root)
+	takeYesAndNo(root)
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	o.complete(root)
 	return root

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -45,7 +46,7 @@ func serviceCommand(o *options) *cobra.Command {
 }
 
 func parseService(arg string) (ipvs.ServiceKey, error) {
-	key, err := ipvs.ParseServiceKey(arg)
+	key, err := typed.Service(arg)
 	if err != nil {
 		return key, &usageError{err}
 	}
@@ -118,6 +119,7 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 // change sets the fields of s whose flags are on the command line.
 func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 	given := cmd.Flags().Changed
+	f.scheduler, f.engine = strings.ToLower(f.scheduler), strings.ToLower(f.engine)
 	if given("scheduler") {
 		if err := ipvs.CheckScheduler(f.scheduler); err != nil {
 			return usagef("--scheduler: %w", err)
@@ -153,7 +155,7 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 		}
 	}
 	if given("persistence-timeout") {
-		timeout, err := ipvs.ParseSeconds(f.timeout)
+		timeout, err := typed.Seconds(f.timeout)
 		if err != nil {
 			return usagef("--persistence-timeout: %w", err)
 		}
@@ -168,7 +170,7 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 	if given("flags") {
 		s.Flags = 0
 		for _, name := range f.flags {
-			flag, err := ipvs.ParseFlag(name)
+			flag, err := typed.Flag(strings.TrimSpace(name))
 			if err != nil {
 				return usagef("--flags: %w", err)
 			}

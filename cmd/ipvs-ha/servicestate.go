@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/netip"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -60,7 +59,7 @@ the directors, so OUT/S is 0.`,
 
 func printServices(out io.Writer, r api.ServicesReport, wide bool, now time.Time) error {
 	if len(r.Services) > 0 {
-		w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+		w := newColumns(out)
 		header := "SERVICE\tNAME\tSCHEDULER\tSERVERS\tUP\tCONN/S\tIN/S\tOUT/S"
 		if wide {
 			header += "\tOPEN\tFAULT"
@@ -152,7 +151,7 @@ func printService(out io.Writer, settings ipvs.Service, s api.ServiceState, now 
 		return nil
 	}
 	fmt.Fprintln(out)
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "SERVER\tSTATE\tSINCE\tWEIGHT\tACTIVE\tINACTIVE\tCONN/S\tIN/S\tOUT/S\tFORWARD")
 	for _, d := range s.Destinations {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", d.Address, stateText(d), sinceText(d.Since, now), d.Weight, d.Active, d.Inactive,

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -102,7 +101,7 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	fmt.Fprintln(out, strings.Join(headlines(s), "\n"))
 	printFaults(out, s.Faults)
 	fmt.Fprintln(out)
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	if wide {
 		printWide(w, s)
 	} else {

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -147,7 +146,7 @@ func badness(p api.SyncPath) int64 {
 }
 
 func (r syncReport) print(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "NODE\tSTATE\tCONNECTIONS\tKNOWS\tREPAIRED\tTRANSPORT\tDELAY\tSYNC DAEMONS")
 	for _, d := range r.Directors {
 		entries, knows, repaired := "-", "-", "-"

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,7 +42,7 @@ the command after a few minutes of normal load.`,
 }
 
 func printTiming(out io.Writer, nodes []api.NodeStatus) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "PROFILE\tLEASE\tIN USE\tFITS\tOBSTACLE")
 	for _, name := range timing.Names {
 		profile, err := timing.ByName(name)

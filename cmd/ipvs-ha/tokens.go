@@ -5,15 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -53,7 +52,7 @@ the directors.`,
 			if role == "" {
 				return usagef("token create: --role read, operator or admin is required")
 			}
-			t := api.NewToken{Name: args[0], Role: access.Role(role), Only: only, By: caller(), Addresses: addresses}
+			t := api.NewToken{Name: args[0], Role: access.Role(strings.ToLower(role)), Only: only, By: caller(), Addresses: addresses}
 			if expires != 0 {
 				t.Expires = time.Now().Add(time.Duration(expires)).UTC().Truncate(time.Second)
 			}
@@ -100,7 +99,7 @@ func listTokensCommand(o *options) *cobra.Command {
 }
 
 func printTokens(out io.Writer, tokens []access.Token) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newColumns(out)
 	fmt.Fprintln(w, "TOKEN\tROLE\tONLY\tCREATED\tBY\tEXPIRES")
 	for _, t := range tokens {
 		expires := "-"
@@ -145,7 +144,7 @@ func (s *scopeValue) String() string { return ipvs.Scope(*s).String() }
 func (s *scopeValue) Type() string   { return "services" }
 
 func (s *scopeValue) Set(text string) error {
-	scope, err := ipvs.ParseScope(text)
+	scope, err := ipvs.ParseScope(strings.ToLower(text))
 	*s = append(*s, scope...)
 	return err
 }
@@ -157,12 +156,7 @@ func (l *lifetimeValue) String() string { return "" }
 func (l *lifetimeValue) Type() string   { return "duration" }
 
 func (l *lifetimeValue) Set(text string) error {
-	d, err := time.ParseDuration(text)
-	if days, isDays := strings.CutSuffix(text, "d"); isDays {
-		var n uint64
-		n, err = strconv.ParseUint(days, 10, 15)
-		d = time.Duration(n) * 24 * time.Hour
-	}
+	d, err := typed.Duration(text)
 	if err != nil || d <= 0 {
 		return errors.New("must be a time such as 12h or 90d")
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -105,7 +104,7 @@ func (t *topView) lines(now time.Time) (head, table []string, selected int) {
 	head = append(head, "", servicesSummary(t.services, now)+"; "+order, "")
 
 	var text strings.Builder // never fails
-	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	w := newColumns(&text)
 	fmt.Fprintln(w, "  SERVICE\tNAME\tUP\tOPEN\tCONN/S\tIN/S\tOUT/S\tFAULT")
 	marked := t.find(t.selected)
 	for i, s := range t.services.Services {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -49,7 +50,7 @@ func (tableOnly) Effective() ipvs.Effective { return ipvs.Effective{} }
 func warningLines(prefix string, warnings []api.Warning) string {
 	var b strings.Builder
 	for _, w := range warnings {
-		fmt.Fprintf(&b, "%swarning: %s\n", prefix, w.Message)
+		fmt.Fprintf(&b, "%swarning: %s\n", prefix, source.EscapeLines(w.Message))
 	}
 	return b.String()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -34,7 +35,7 @@ func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQ
 
 // findService returns the key of the service that text identifies by key or name.
 func findService(t ipvs.Table, text string) (ipvs.ServiceKey, error) {
-	if key, err := ipvs.ParseServiceKey(text); err == nil {
+	if key, err := typed.Service(text); err == nil {
 		if t.Service(key) == nil {
 			return key, api.NewProblem(api.NotFound, fmt.Sprintf("no virtual service %s", key))
 		}
