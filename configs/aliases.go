@@ -18,7 +18,11 @@ func (f *file) expand(sum *tally) {
 	x.walk(f.root)
 	if f.isTable {
 		if sum.add(f.root); sum.excess() != "" {
-			f.failf("services", "%s; an alias counts as what it stands for", sum.excess())
+			reason := sum.excess()
+			if len(x.anchors) > 0 {
+				reason += "; an alias counts as what it stands for"
+			}
+			f.failf("services", "%s", reason)
 			return
 		}
 	}

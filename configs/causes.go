@@ -69,6 +69,12 @@ func cause(line string) string {
 	if placeholder.MatchString(line) { // not quoted: it may be part of a password
 		return "a placeholder: render the template first"
 	}
+	switch text := strings.TrimSpace(line); {
+	case strings.HasPrefix(text, "```"):
+		return "a fence of Markdown: remove the line"
+	case strings.HasPrefix(text, "//"), strings.HasPrefix(text, "/*"):
+		return "a comment of another language: begin it with #"
+	}
 	for i, r := range []rune(line) {
 		switch {
 		case r <= unicode.MaxASCII:

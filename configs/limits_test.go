@@ -31,7 +31,8 @@ func TestLargeInputIsRefusedCheaply(t *testing.T) {
 		"two files":        {[]string{"services:\n" + times(service, 2), "services:\n" + times(service, 1999)}, "limit for all services is 200000"},
 		"one service":      {[]string{`{"services":[{"destinations":[` + times(`{"address":"10.9.0.1:80"},`, 200_000) + "{}]}]}"}, "limit for one service is 10000"},
 		"bare addresses":   {[]string{"services: [{destinations: [" + times("10.9.0.1,", 400_000) + "]}]"}, "limit for one service is 10000"},
-		"settings":         {[]string{"vips: [" + times("1,", 600_000) + "]"}, "limit for settings is 500000"},
+		"settings":         {[]string{"vips: [" + times("{a: 1},", 200_000) + "]"}, "limit for settings is 500000"},
+		"longer list":      {[]string{"services: [" + times("{},", 1_000_000) + "]"}, "limit for any list or mapping is 20000"},
 		"long list":        {[]string{"vips: [" + times("1,", 20_001) + "]"}, "limit for any list or mapping is 20000"},
 		"mistakes":         {[]string{"x-a: &a [" + times("x,", 2000) + "]\nservices:\n" + times("- {flags: *a}\n", 2000)}, "stopped after 1000 mistakes"},
 	} {

@@ -39,9 +39,13 @@ func (f *file) survey(sum *tally) {
 	if f.isTable {
 		t = *sum
 	}
-	var values, settings, servers int
+	var values, settings, servers, sinceKey int
 	for w := range tokens(f.text) {
-		values++
+		if values++; w.isKey {
+			sinceKey = 0
+		} else if f.text[w.offset] != '[' {
+			sinceKey++
+		}
 		is := func(key string) bool { return w.isKey && bytes.EqualFold(w.text, []byte(key)) }
 		switch {
 		case !f.isTable, w.section == "vips", w.section == "groups", w.section == "checks", w.section == "sync", w.section == "timeouts":
@@ -59,6 +63,8 @@ func (f *file) survey(sum *tally) {
 		switch {
 		case servers > ipvs.MaxServiceDestinations:
 			reason = fmt.Sprintf("too many destinations, the limit for one service is %d", ipvs.MaxServiceDestinations)
+		case sinceKey > 3*maxElements: // an element has one or two tokens
+			reason = fmt.Sprintf("too many entries, the limit for any list or mapping is %d", maxElements)
 		case settings > maxSettingValues:
 			reason = fmt.Sprintf("too many keys and values, the limit for settings is %d", maxSettingValues)
 		case values > maxTableValues:

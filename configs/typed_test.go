@@ -22,7 +22,7 @@ var typedTables = []struct{ name, typed, strict string }{
 	{
 		"merge keys", `
 x-slow: &slow {weight: 2, forward: masq}
-x-fast: &fast {<<: *slow, weight: 9, upper: 50}
+x-fast: &fast {<<: *slow, weight: 9, upper: 50.0}
 services:
 - &dns
   destinations:
@@ -126,6 +126,8 @@ var hiddenCauses = []struct{ text, says string }{
 	{"services:\n- service: {{ service }}\n", "render the template"},
 	{"services:\n{% for s in all %}\n- service: fwmark://1\n", "render the template"},
 	{"services:\n- service: tcp://${VIP}:80\n", "render the template"},
+	{"```yaml\nservices: []\n```\n", "a fence of Markdown"},
+	{"// ours\n{\"services\": []}\n", "begin it with #"},
 	{"services: [] # caf\xe9\n", "save the file as UTF-8"},
 	{"\x1f\x8b\x08\x00\x00", "t: is not text"},
 	{"! ours\nglobal_defs {\n  router_id a\n}\n", "ipvs-ha import keepalived t"},

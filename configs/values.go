@@ -115,6 +115,7 @@ func word[T ~string](to *T, words ...T) reader {
 // number reads a whole number from low to high.
 func number[T ~int | ~int32 | ~uint8 | ~uint16 | ~uint32](to *T, low, high int64) reader {
 	return scalar(func(s string) error {
+		s = strings.TrimSuffix(s, ".0") // as programs write a number that they hold as a float
 		v, err := strconv.ParseInt(s, 10, 64)
 		switch {
 		case err != nil && !errors.Is(err, strconv.ErrRange):
