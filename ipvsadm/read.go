@@ -19,9 +19,10 @@ import (
 
 // Limits of rules. Package script has those of scripts.
 const (
-	maxLines = 250_000 // the largest table has 220,000
-	maxLine  = 1024    // bytes
-	maxNotes = 1000    // listed notes, and commands that are left out
+	maxSize  = 32 << 20 // bytes
+	maxLines = 250_000  // the largest table has 220,000
+	maxLine  = 1024     // bytes
+	maxNotes = 1000     // listed notes, and commands that are left out
 )
 
 // Import is the table that ipvsadm commands make.
@@ -45,6 +46,9 @@ func Read(data []byte, name string, names Names) (ipvs.Document, []*source.Error
 // The error matches ipvs.ErrInvalid. It means that data exceeds a limit, or that the table depends on
 // something that the script does not contain.
 func ReadImport(data []byte, name string, names Names) (Import, error) {
+	if len(data) > maxSize {
+		return Import{}, &source.Error{File: name, Reason: fmt.Sprintf("the file is larger than the limit of %d MiB", maxSize>>20)}
+	}
 	data = source.Decode(data)
 	if bytes.IndexByte(data, 0) >= 0 {
 		return Import{}, &source.Error{File: name, Reason: "the file is binary; give the output of ipvsadm -Sn, or a shell script"}

@@ -82,7 +82,7 @@ func (vs *variables) edit(name string, d *doubt) *variable {
 	v := vs.byName[name]
 	switch {
 	case v == nil:
-		v = &variable{sourced: vs.sourced}
+		v = &variable{unknown: vs.sourced, sourced: vs.sourced}
 	case v.ReadOnly:
 		vs.report.fail("%s is read-only, so the shell refuses this assignment", short(name))
 	case v.fork != vs.current:
@@ -176,7 +176,9 @@ func assign(s *shell, a *syntax.Assign, prepare func()) {
 		s.set(name, "", &cause{s.at, "+= on an element, which the import does not evaluate"})
 	case a.Index != nil:
 		assignElement(s, name, a.Index, value, unknown)
-	case a.Append && old != nil:
+	case a.Append && old == nil:
+		s.set(name, value, first(unknown, s.vars.sourced))
+	case a.Append:
 		s.spend(old.longest / stepBytes)
 		if old.integer {
 			unknown = &cause{s.at, "+= on an integer, which the import does not evaluate"}

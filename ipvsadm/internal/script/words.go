@@ -97,6 +97,7 @@ type expansion struct {
 	s       *shell
 	shape   *shape
 	read    int // bytes
+	gets    int
 	unknown *cause
 }
 
@@ -149,6 +150,9 @@ func (e *expansion) Get(name string) expand.Variable {
 	}
 	if name != "IFS" {
 		s.spend(1)
+	}
+	if e.gets++; e.gets > 2*e.shape.nodes && optional && name != "IFS" { // arithmetic parses values as expressions
+		s.spend(patternSteps)
 	}
 	if n, err := strconv.Atoi(name); err == nil && n > 0 {
 		args := s.arguments()
