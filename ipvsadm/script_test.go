@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -221,17 +222,28 @@ func TestReadIsLinear(t *testing.T) {
 	}
 }
 
+// cpuTime returns the nanoseconds that this process has run.
+func cpuTime(b *testing.B) int64 {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	return usage.Utime.Nano() + usage.Stime.Nano()
+}
+
 func BenchmarkRead(b *testing.B) {
 	for _, form := range [][2]string{{"rules", ""}, {"script", "sudo ipvsadm "}} {
 		for _, size := range [][2]int{{1, 1000}, {1, 10_000}, {500, 3}, {5000, 3}} {
 			data := []byte(manyRules(form[1], size[0], size[1]))
 			b.Run(fmt.Sprintf("%s/services=%d/servers=%d", form[0], size[0], size[1]), func(b *testing.B) {
 				b.ReportAllocs()
+				start := cpuTime(b)
 				for b.Loop() {
 					if _, err := ipvsadm.ReadImport(data, "rules", nil); err != nil {
 						b.Fatal(err)
 					}
 				}
+				b.ReportMetric(float64(cpuTime(b)-start)/float64(b.N), "cpu-ns/op")
 			})
 		}
 	}
