@@ -180,7 +180,7 @@ func TestScriptUnknowns(t *testing.T) {
 		{"ssh lb2 '" + add + "'", `"ssh" may change the table`},
 		{"echo " + add + " | sh", `"sh" may change the table`},
 		{"ipvsamd -A -t 192.0.2.1:80", `"ipvsamd" may change the table`},
-		{"ipvsadm\u00a0-A -f 1", `\u00a0`},
+		{"ipvsadm\u00a0-A -f 1", "no-break space"},
 		{"set -e\nipvsadm -D -f 1", "set -e ends the script"},
 		{add + "\nif true; then", "nor a valid shell script"},
 	} {

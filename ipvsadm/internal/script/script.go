@@ -155,7 +155,11 @@ func (r *report) message(at syntax.Pos, reason string) *source.Error {
 
 // fail ends the evaluation with an error at the current command.
 func (r *report) fail(format string, args ...any) {
-	panic(abort{r.message(r.at, fmt.Sprintf(format, args...))})
+	err := r.message(r.at, fmt.Sprintf(format, args...))
+	if strings.Contains(err.Text, "\u00a0") {
+		err.Reason = "the line has a no-break space (U+00A0), which a shell does not take for a space; " + err.Reason
+	}
+	panic(abort{err})
 }
 
 // failUnknown ends the evaluation because c may affect the table.
