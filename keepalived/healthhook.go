@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -15,6 +16,8 @@ type notifier struct {
 	services []ipvs.ServiceKey
 	members  []member // of the first service: keepalived runs a script once for a whole virtual_server_group
 	anycast  bool     // a group does the work of its quorum_up and quorum_down
+	alpha    bool
+	omega    func() bool // consumes the keyword, which means nothing without a script or a FIFO
 }
 
 // A member is a real_server, and its address in the table.
@@ -26,7 +29,9 @@ type member struct {
 // addServer records that r has become a destination of the service with key k.
 func (h *hooks) addServer(v *virtual, r *server, k ipvs.ServiceKey, destination netip.AddrPort) {
 	if len(h.virtuals) == 0 || h.virtuals[len(h.virtuals)-1].virtual != v {
-		h.virtuals = append(h.virtuals, &notifier{virtual: v})
+		h.virtuals = append(h.virtuals, &notifier{
+			virtual: v, alpha: holds(v.statement, "alpha"), omega: sync.OnceValue(func() bool { return v.has("omega") }),
+		})
 	}
 	n := h.virtuals[len(h.virtuals)-1]
 	if len(n.services) == 0 || n.services[len(n.services)-1] != k {
@@ -70,7 +75,7 @@ func alphaIn(s *statement, inherited bool) bool {
 
 // startsDown reports whether keepalived waits for the first result of m, because one of its checks has alpha.
 func (n *notifier) startsDown(m member) bool {
-	own := alphaIn(m.statement, holds(n.statement, "alpha"))
+	own := alphaIn(m.statement, n.alpha)
 	return slices.ContainsFunc(m.body, func(check *statement) bool {
 		return (strings.HasSuffix(check.keyword(), "_CHECK") || strings.HasSuffix(check.keyword(), "_GET")) && alphaIn(check, own)
 	})
@@ -78,7 +83,7 @@ func (n *notifier) startsDown(m member) bool {
 
 // serverEdges: keepalived reports the first result of a server with alpha, and otherwise only a failure.
 func (n *notifier) serverEdges(m member, globals *statement) edges {
-	e := edges{"up", n.has("omega")}
+	e := edges{"up", n.omega()}
 	if globals.has("rs_init_notifies") || n.startsDown(m) {
 		e.assume = "nothing"
 	}
@@ -88,7 +93,7 @@ func (n *notifier) serverEdges(m member, globals *statement) edges {
 // serviceEdges: a service begins without its quorum, which keepalived reports only if there is a sorry server. Servers
 // without alpha give it the quorum at once, so that their failure is reported too.
 func (n *notifier) serviceEdges() edges {
-	e := edges{"down", n.has("omega")}
+	e := edges{"down", n.omega()}
 	if n.sorry != nil || slices.ContainsFunc(n.members, func(m member) bool { return !n.startsDown(m) }) {
 		e.assume = "nothing"
 	}
