@@ -13,7 +13,13 @@ import (
 func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 	for _, entry := range group.body {
 		entry.done = true
+		if c.expanded > ipvs.MaxDestinations {
+			c.notes.omit(group.line, "virtual_server_group", "the group is left out, because the groups have more than %d addresses in all", ipvs.MaxDestinations)
+			markAll(group)
+			return nil
+		}
 		found, reason := entryKeys(entry)
+		c.expanded += len(found)
 		if reason != "" {
 			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores this entry, because %s", reason)
 			markAll(entry)
@@ -23,6 +29,7 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 		}
 		if len(keys)+len(found) > ipvs.MaxServices {
 			c.notes.omit(entry.line, "virtual_server_group", "the group has more services than the limit of %d", ipvs.MaxServices)
+			markAll(group)
 			return keys
 		}
 		keys = append(keys, found...)

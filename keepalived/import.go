@@ -122,6 +122,7 @@ type converter struct {
 	doc          ipvs.Document
 	groups       map[string]*statement // virtual_server_group by name
 	groupEntries map[*statement][]ipvs.ServiceKey
+	expanded     int // addresses of groups
 	added        int // destinations, with duplicates
 
 	index    map[ipvs.ServiceKey]int                     // in doc.Services

@@ -90,6 +90,7 @@ var tooLarge = []struct {
 	{"bytes", func() string { return strings.Repeat("\n", 33<<20) }, "larger than the limit of 32 MiB"},
 	{"lines", func() string { return "~SEQ(A, 1, 100000000) a\n" }, "more than 1000000 lines"},
 	{"expanded bytes", func() string { return "$B=" + strings.Repeat("b", 1000) + "\n~SEQ(A, 1, 400000) a $B\n" }, "larger than the limit of 32 MiB"},
+	{"words", func() string { return strings.Repeat(strings.Repeat("a ", 500)+"\n", 6001) }, "more than 3000000 words"},
 	{"recursion", func() string { return "$A=\\\n$A \\\n$A\n$A\n" }, "does a parameter refer to itself?"},
 	{"services", func() string { return growing["services"](20_001) }, "20001 virtual servers"},
 	{"includes", func() string { return "~SEQ(A, 1, 100000) include part\n" }, "more than 50000 times"},
@@ -106,6 +107,13 @@ func TestReadRefusesTooMuch(t *testing.T) {
 				t.Errorf("the refusal allocates %d MB", bytes/1e6)
 			}
 		})
+	}
+}
+
+func TestLargeGroupsAreNotAllExpanded(t *testing.T) {
+	conf := "~SEQ(A, 1, 100) virtual_server_group G${A} { 10.0.0.0/18 $A }\n~SEQ(A, 1, 100) virtual_server group G${A} { }\n"
+	if bytes, err := allocated(conf, nil); err != nil || bytes > 150e6 {
+		t.Errorf("%d MB, %v", bytes/1e6, err)
 	}
 }
 

@@ -11,10 +11,11 @@ import (
 const (
 	maxBytes    = 32 << 20  // of all files, and of what definitions expand to
 	maxSteps    = 1_000_000 // lines and replaced parameters, after definitions are expanded
-	maxLine     = 1023      // keepalived ignores longer lines
-	maxIncludes = 64        // open files at once
-	maxSources  = 1000      // open files, definitions and repetitions at once
-	maxFiles    = 50_000    // times that a file is included
+	maxWords    = 3_000_000
+	maxLine     = 1023   // keepalived ignores longer lines
+	maxIncludes = 64     // open files at once
+	maxSources  = 1000   // open files, definitions and repetitions at once
+	maxFiles    = 50_000 // times that a file is included
 )
 
 // noBreakSpace gets into configurations that are copied from web pages.
@@ -44,7 +45,7 @@ type reader struct {
 	ids   []string // of lines with @ID, without duplicates
 
 	sources  []*lines    // open files, and expansions within them
-	rest     *input      // of a line with a brace
+	rest     input       // of a line with a brace
 	defined  definitions // by name
 	defining *definition // receives the next lines
 	comment  []string    // lines of a comment before the next line
@@ -75,6 +76,11 @@ func (r *reader) open(name string, data []byte) {
 // all returns the whole configuration.
 func (r *reader) all() ([]input, error) {
 	var all []input
+	if len(r.sources) > 0 {
+		text := r.sources[0].text
+		all = make([]input, 0, min(1+strings.Count(text, "\n")+2*strings.Count(text, "{"), maxSteps+1))
+	}
+	count := 0 // of words
 	for {
 		switch {
 		case r.err != nil:
@@ -83,6 +89,8 @@ func (r *reader) all() ([]input, error) {
 			return nil, fmt.Errorf("definitions and repetitions are nested more than %d deep; does a parameter refer to itself?", maxSources)
 		case r.bytes > maxBytes:
 			return nil, errors.New("the configuration is larger than the limit of 32 MiB, with its included files and expanded definitions")
+		case count > maxWords:
+			return nil, fmt.Errorf("the configuration has more than %d words", maxWords)
 		case r.steps > maxSteps:
 			return nil, fmt.Errorf("the configuration has more than %d lines and parameters after its definitions are expanded", maxSteps)
 		}
@@ -92,9 +100,13 @@ func (r *reader) all() ([]input, error) {
 		}
 		if l.text != "" {
 			if len(all) == cap(all) { // append grows in smaller steps, which leaves more garbage
-				all = slices.Grow(all, min(len(all), maxSteps-len(all)))
+				all = slices.Grow(all, min(len(all), maxSteps+1-len(all)))
 			}
 			all = append(all, l)
+			count += strings.Count(l.text, `"`) / 2
+			for range strings.FieldsSeq(l.text) {
+				count++
+			}
 		}
 	}
 }
@@ -103,9 +115,9 @@ func (r *reader) all() ([]input, error) {
 func (r *reader) next() (input, bool) {
 	r.steps++
 	var l input
-	fresh := r.rest == nil
+	fresh := r.rest.text == ""
 	if !fresh {
-		l, r.rest = *r.rest, nil
+		l, r.rest = r.rest, input{}
 	} else {
 		var ok bool
 		if l, ok = r.raw(); !ok {
@@ -235,9 +247,8 @@ func (r *reader) splitBrace(l input) input {
 		at = 1
 	}
 	if rest := strings.Trim(l.text[at:], " \t"); rest != "" {
-		next := l
-		next.text, next.comment = rest, ""
-		r.rest = &next
+		r.rest = l
+		r.rest.text, r.rest.comment = rest, ""
 	}
 	l.text = strings.TrimRight(l.text[:at], " \t")
 	return l
