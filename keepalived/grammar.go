@@ -21,6 +21,11 @@ func keywords(lists ...string) block {
 	return b
 }
 
+func (b block) has(keyword string) bool {
+	_, known := b[keyword]
+	return known
+}
+
 // with adds keywords that begin the block inner.
 func (b block) with(inner block, names ...string) block {
 	for _, name := range names {

@@ -76,7 +76,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	}
 	c.serviceCommands = commandsOf(services)
 	agents{c}.instances(routers)
-	c.global(routers)
+	agents{c}.global(routers)
 	c.virtualServers(services)
 	scripts{c}.convertHooks(routers)
 	c.finish()
@@ -209,6 +209,9 @@ func (c *converter) finish() {
 func (c *converter) finishSync() {
 	switch {
 	case len(c.doc.Services) == 0:
+		if c.router.sync != "" {
+			c.notes.add(Differs, c.start, "", "the table has no services, so it turns connection sync off, and %s is not used for it", c.router.sync)
+		}
 		c.doc.Sync = &ipvs.Sync{Disabled: true}
 	case c.router.sync == "" && c.doc.Sync == nil && len(c.router.instances) > 0:
 		c.notes.add(Differs, c.places[c.doc.Services[0].Key], "lvs_sync_daemon", "the file has none, so keepalived does not synchronise connections. The directors do; to turn connection sync off, add sync: {enabled: false} to the table")

@@ -141,10 +141,13 @@ func TestSameKernelTable(t *testing.T) {
 // checkNode checks that an agent accepts its configuration, with addresses instead of placeholders.
 func checkNode(t *testing.T, n keepalived.Node) {
 	t.Helper()
-	text := n.YAML
-	for i, name := range []string{"THIS-HOST", "THE-OTHER-HOST", "THE-WITNESS", "lb1", "lb2"} {
-		text = strings.ReplaceAll(text, "ADDRESS-OF-"+name, fmt.Sprintf("10.9.0.%d", 11+i))
-	}
+	var names []string
+	text := regexp.MustCompile(`ADDRESS-OF-[\w.-]+`).ReplaceAllStringFunc(n.YAML, func(name string) string {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+		return fmt.Sprint("10.9.0.", 201+slices.Index(names, name))
+	})
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -183,8 +183,6 @@ func (c *converter) leftoverWords(s *statement) {
 		c.notes.add(Ignored, s.line, name, "the block sets it again, and the last valid value counts")
 	case s.again != nil:
 	case len(unread) == 0:
-	case s.listed && name == "auth_pass": // a brace is missing, and the password stays out of the note
-		c.notes.add(Ignored, s.line, s.in, "auth_pass is no value of this list")
 	case s.listed:
 		c.notes.add(Lost, s.line, s.in, "%q after %s is not converted", text, name)
 	case drop:

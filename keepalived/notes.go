@@ -90,7 +90,7 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 	note := &Note{
 		Error: source.Error{
 			File: source.Escape(l.file), Line: l.number, Column: 1,
-			Path: source.Escape(keyword), Reason: source.Escape(text), Text: source.EscapeLines(l.written),
+			Path: source.Escape(keyword), Reason: source.Escape(text), Text: source.EscapeLines(withoutPassword(l.written)),
 		},
 		Kind:  kind,
 		YAML:  source.EscapeLines(yaml),
@@ -102,6 +102,14 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 	n.known[key] = note
 	n.count[kind]++
 	n.list = append(n.list, note)
+}
+
+// withoutPassword cuts a line before the password of VRRP, because people paste notes into bug reports.
+func withoutPassword(text string) string {
+	if before, _, found := strings.Cut(text, "auth_pass"); found {
+		return before + "auth_pass"
+	}
+	return text
 }
 
 // addPlace adds a place, unless it is the last one that the note has.

@@ -160,6 +160,18 @@ func TestOtherEncodings(t *testing.T) {
 	}
 }
 
+// TestListWithoutBraces checks that the lines which keepalived then swallows do not become tracked objects.
+func TestListWithoutBraces(t *testing.T) {
+	im := convert(t, vrrp("A", 7, "track_interface eth1\nauthentication {\nauth_type PASS\nauth_pass sesame\n}"), nil)
+	text := render(t, im)
+	for _, n := range im.Notes {
+		text += n.Text
+	}
+	if strings.Contains(text, "track:") || strings.Contains(text, "sesame") || !noted(im, keepalived.Ignored, "the opening brace is missing") {
+		t.Error(text)
+	}
+}
+
 func TestReadRefuses(t *testing.T) {
 	for conf, want := range map[string]string{
 		"":                        "is this a keepalived configuration?",

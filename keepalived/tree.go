@@ -210,7 +210,7 @@ func (p *parser) block(s *statement, known block, depth int) {
 			child := newStatement(l, list, s)
 			s.body = append(s.body, child)
 			if len(inner) == 0 {
-				p.values(child)
+				p.values(child, known)
 			} else {
 				p.block(child, inner, depth+1)
 			}
@@ -229,8 +229,12 @@ func (p *parser) report(l line, keyword, format string, args ...any) {
 	}
 }
 
-// values reads a list in braces. It ends at the first closing brace.
-func (p *parser) values(s *statement) {
+// values reads a list in braces, in a block with the keywords outer. It ends at the first closing brace.
+func (p *parser) values(s *statement, outer block) {
+	opened := p.next < len(p.lines) && p.lines[p.next].text == "{"
+	if !opened {
+		p.notes.add(Ignored, s.line, s.keyword(), "the opening brace is missing, so keepalived takes the next lines as values, up to a closing brace")
+	}
 	for first := true; ; first = false {
 		l, ok := p.read()
 		if !ok {
@@ -242,6 +246,8 @@ func (p *parser) values(s *statement) {
 		case len(list) == 0 || first && l.text == "{":
 		case l.text == "}":
 			return
+		case list[0] == "{" || strings.HasPrefix(list[0], "auth_") && len(list) == 2 || !opened && outer.has(list[0]):
+			p.notes.add(Ignored, l.line, list[0], "a brace is missing above, so keepalived reads this line as a value of %s, and it has no effect", s.keyword())
 		default:
 			value := newStatement(l, list, s)
 			value.listed = true
