@@ -34,7 +34,7 @@ type HealthHook struct {
 	Server     netip.AddrPort  // the zero value: all; port 0: all ports
 	Up, Down   []string        // an absolute path and arguments; empty: none
 	Assume     string          // AssumeUp, AssumeDown or AssumeNothing; no command runs for a first state that is the assumed one
-	DownAtStop bool            // what is up counts as down when the agent stops, or when it leaves the table
+	DownAtStop bool            // what is up counts as down when the agent stops, or when it leaves the table; at a stop, so does any service
 }
 
 // A FIFO is a named pipe that gets a line in keepalived's format for each change.

@@ -144,7 +144,7 @@ func TestOracleServerScripts(t *testing.T) {
 		name, conf        string
 		start, flip, stop int
 	}{
-		{"alpha and omega", service(1001, "alpha\nomega", 81, 82) + service(1002, "alpha\nomega", 82), 4, 2, 2},
+		{"alpha and omega", service(1001, "alpha\nomega", 81, 82) + service(1002, "alpha\nomega", 82), 4, 2, 3},
 		{"neither", service(1001, "", 81, 82), 2, 2, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -192,6 +192,19 @@ func TestDownAtStop(t *testing.T) {
 	})
 }
 
+func TestDownAtStopIsRepeatedForAService(t *testing.T) {
+	withHost(t, func(t *testing.T, h *hookHost) {
+		r := rule("down")
+		r.DownAtStop = true
+		h.cfg.Hooks.Servers, h.cfg.Hooks.Services = []configs.HealthHook{r}, []configs.HealthHook{r}
+		h.servers.fail(2)
+		h.start()
+		h.soon("start")
+		h.stop()
+		h.expect("stop", "down the agent stops"+service)
+	})
+}
+
 func TestRulesThatNameSomething(t *testing.T) {
 	withHost(t, func(t *testing.T, h *hookHost) {
 		second, third, other := rule("up"), rule("up"), rule("up")

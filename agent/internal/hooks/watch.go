@@ -308,7 +308,7 @@ func (w *watch) last() (list []change) {
 	for _, key := range slices.SortedFunc(maps.Keys(w.services), ipvs.ServiceKey.Compare) {
 		s := w.services[key]
 		for _, o := range w.objects(s.source) {
-			if s.owesDown(o) {
+			if s.owesDown(o) || o.rule.DownAtStop && !o.server.IsValid() { // keepalived repeats it for a service
 				list = append(list, change{object: o, cause: "the agent stops"})
 			}
 		}
