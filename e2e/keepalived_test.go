@@ -94,7 +94,7 @@ func (k keepalived) configure(n *node, priority int) {
 	if seconds, err := strconv.ParseFloat(k.advert, 64); err == nil && seconds >= 1 {
 		version = 2 // the default
 	}
-	daemon := "lvs_sync_daemon eth0 VI_1 id 51"
+	daemon := "lvs_sync_daemon eth0 VI_1" // with the sync id 51, from virtual_router_id
 	if k.vipOnly {
 		daemon = ""
 	}

@@ -17,22 +17,23 @@ import (
 
 // node is a host with an agent.
 type node struct {
-	lab     *lab
-	name    string
-	address string
-	ns      string
-	dir     string // data directory; the configuration and the log are next to it, with the suffixes .yaml and .log
-	socket  string
-	expect  int
-	join    string // addresses of cluster.join; empty = those of a lab of three
-	cluster string // additional keys of "cluster", each after a comma
-	sync    string // the same for "sync"
-	noSync  bool   // the configuration has no key "sync"
-	config  string // additional lines of the configuration
-	nice    int    // negative: the agent has priority over the rest of the lab
-	uid     uint32 // 0 = root
-	witness bool   // always true if the name starts with w
-	cmd     *exec.Cmd
+	lab      *lab
+	name     string
+	address  string
+	ns       string
+	dir      string // data directory; the configuration and the log are next to it, with the suffixes .yaml and .log
+	socket   string
+	expect   int
+	join     string // addresses of cluster.join; empty = those of a lab of three
+	cluster  string // additional keys of "cluster", each after a comma
+	sync     string // the same for "sync"
+	noSync   bool   // the configuration has no key "sync"
+	config   string // additional lines of the configuration
+	imported string // instead of role, expect, join, cluster, sync and config: what the import has printed
+	nice     int    // negative: the agent has priority over the rest of the lab
+	uid      uint32 // 0 = root
+	witness  bool   // always true if the name starts with w
+	cmd      *exec.Cmd
 }
 
 // configure writes the agent's configuration.
@@ -46,6 +47,9 @@ func (n *node) configure() {
 		n.name, role, n.dir, n.address, cmp.Or(n.join, "10.9.0.11, 10.9.0.12, 10.9.0.13"), n.expect, n.cluster, n.socket, n.config)
 	if role == "director" && !n.lab.vipOnly && !n.noSync {
 		config += "sync: {interface: eth0" + n.sync + "}\n"
+	}
+	if n.imported != "" {
+		config = fmt.Sprintf("node: %s\ndata_dir: %s\napi: {socket: %s}\n%s", n.name, n.dir, n.socket, n.imported)
 	}
 	if err := os.WriteFile(n.dir+".yaml", []byte(config), 0o644); err != nil {
 		n.lab.t.Fatal(err)

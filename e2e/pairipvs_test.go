@@ -19,8 +19,8 @@ func TestTakeoverByAPair(t *testing.T) {
 	k := l.takeover(k1, k2)
 	k2.kill(syscall.SIGTERM)
 
-	d2.makeHalf()
-	d2.cluster, d2.expect = "", 1
+	d1.nice, d2.nice = -15, -15
+	k.install(d2, secondDirector, "expect: 1")
 	d2.start()
 	p.await("word that d2 is ready", func() error {
 		if out, _ := d2.ha("status"); !strings.Contains(out, "d2 is ready") {
@@ -29,12 +29,12 @@ func TestTakeoverByAPair(t *testing.T) {
 		return nil
 	})
 	d2.kill(syscall.SIGTERM)
-	d2.makeHalf()
+	k.install(d2, secondDirector, "pair: true")
 	d2.start()
 	k.learn(d2)
 	k.switchOver(d2)
 
-	d1.makeHalf()
+	k.install(d1, firstDirector, "pair: true")
 	d1.start()
 	losses := 2
 	if n, campaign := runs(t); campaign {

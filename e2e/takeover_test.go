@@ -15,7 +15,8 @@ import (
 // docs/migration.md.
 type takeover struct {
 	keepalived
-	table string // from keepalived.conf
+	table string   // from keepalived.conf
+	parts []string // from keepalived.conf: the configurations of two directors and a witness
 	held  *held
 	come  *newcomers
 }
@@ -33,13 +34,32 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 	k.held = k.hold(client, 200, benchService)
 	k.held.rests.Store(true)
 
-	table, err := exec.Command(os.Getenv("IPVS_HA_BIN"), "import", "keepalived", k1.dir+"/keepalived.conf").Output()
-	if err != nil {
-		l.t.Fatal(err)
+	imported := func(flags ...string) string {
+		out, err := exec.Command(os.Getenv("IPVS_HA_BIN"), append([]string{"import", "keepalived", k1.dir + "/keepalived.conf"}, flags...)...).Output()
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		return string(out)
 	}
-	k.table = string(table)
+	k.table, k.parts = imported(), strings.Split(imported("--config"), "---\n")
 	l.sysctl(k1.ns, "net.ipv4.vs.sync_refresh_period=10", "net.ipv4.vs.sync_threshold=3 0")
 	return k
+}
+
+// The parts of import --config.
+const (
+	firstDirector = iota
+	secondDirector
+	theWitness
+)
+
+// install gives n a part of what the import has printed, with the addresses filled in, and with size in place of
+// "expect: 3".
+func (k takeover) install(n *node, part int, size string) {
+	n.imported = strings.NewReplacer(
+		"address: ADDRESS-OF-THIS-HOST", "address: "+n.address, "ADDRESS-OF-THE-WITNESS", n.address,
+		"ADDRESS-OF-THIS-HOST", "10.9.0.11", "ADDRESS-OF-THE-OTHER-HOST", "10.9.0.12", "expect: 3", size,
+	).Replace(k.parts[part])
 }
 
 // learn applies the table without VIPs, and waits until the directors know the connections.
@@ -107,7 +127,8 @@ func TestTakeoverByNewHosts(t *testing.T) {
 	k.awaitWhole()
 
 	for _, n := range c.nodes {
-		n.config, n.cluster, n.nice = "vip: {interface: eth0}\n", unhurried, -15
+		n.nice = -15
+		k.install(n, firstDirector, "expect: 3"+unhurried)
 	}
 	c.startAll()
 	k.learn(c.nodes...)
@@ -128,8 +149,9 @@ func TestTakeoverOnTheSameHosts(t *testing.T) {
 	k1, k2, w3 := l.nodes[0], l.nodes[1], l.nodes[2]
 	k := l.takeover(k1, k2)
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
-	d1.witness = true
-	d2.config = "vip: {interface: eth0}\n"
+	k.install(d1, theWitness, "expect: 3")
+	k.install(d2, secondDirector, "expect: 3")
+	k.install(w3, theWitness, "expect: 3")
 
 	k2.kill(syscall.SIGTERM)
 	l.part(d1, d2, w3).startAll()
@@ -137,7 +159,7 @@ func TestTakeoverOnTheSameHosts(t *testing.T) {
 	k.switchOver(d2)
 
 	d1.kill(syscall.SIGTERM)
-	d1.witness, d1.config = false, d2.config
+	k.install(d1, firstDirector, "expect: 3")
 	d1.start()
 	d1.awaitDaemons("backup")
 	d2.awaitDaemons("master")
