@@ -59,3 +59,21 @@ func TestFailback(t *testing.T) {
 	})
 	p.checkOneOwner(time.Time{}, time.Now())
 }
+
+// TestFailbackKeepsConnections: a director that joins takes the VIPs only with the idle connections, which no
+// sync daemon sends it.
+func TestFailbackKeepsConnections(t *testing.T) {
+	w := newWarmLab(t, func(n *node) {
+		if n.name == "d2" {
+			n.cluster += ", failback: 1s"
+		}
+	})
+	w.openIdle(3)
+	w.d1.mustHA("prefer", "d1", "10")
+	w.d2.start()
+	w.awaitVIP(w.d2)
+	w.d2.awaitEvent("d2", "active", "failback: d2 is preferred")
+	if lost, why := dead(w.idle); len(lost) > 0 {
+		t.Errorf("%d of %d connections are lost: %v", len(lost), len(w.idle), why)
+	}
+}
