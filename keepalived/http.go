@@ -187,6 +187,7 @@ func (c checks) regex(u *statement, pattern string, options []string) string {
 		c.notes.add(Lost, u.line, "regex", "the body is not compared with %q, because RE2 cannot read it: %v", pattern, err)
 		return ""
 	}
+	c.notes.add(Differs, u.line, "regex", "keepalived also searches the status line and the headers; here the pattern sees only the first 64 KiB of the body")
 	if endsWithDollar.MatchString(pattern) && !slices.Contains(options, "multiline") && !slices.Contains(options, "dollar_endonly") {
 		pattern = strings.TrimSuffix(pattern, "$") + `\n?$` // PCRE also matches before a last line break
 	}
