@@ -123,7 +123,7 @@ func (c scripts) healthHook(to *[]string, owner *statement, prefix, subject stri
 		switch {
 		case s == nil:
 		case slices.ContainsFunc(args, func(arg string) bool { return arg == "ipvsadm" || strings.HasSuffix(arg, "/ipvsadm") }):
-			c.notes.add(Todo, s.line, s.keyword(), "the command changes the kernel's table, which belongs to the agent, so it is left out. Add the service that it changes to the table, with the same checks")
+			c.notes.add(Lost, s.line, s.keyword(), "the command changes the kernel's table, which belongs to the agent, so it is left out. Add the service that it changes to the table, with the same checks")
 		case c.changesVIP(args):
 			c.notes.add(Lost, s.line, s.keyword(), "the command adds or deletes a VIP, which only the agent may do, so it is left out. The active director has all VIPs, whatever the state of the services")
 		case len(*to) == maxHealthHooks:

@@ -97,9 +97,9 @@ func (t *tracking) noteScript(at line, args []string, user *statement) {
 	switch {
 	case user == nil: // root, or keepalived_script if it exists; see noteChecker
 	case user.arg(1) == "root":
-		t.notes.add(Todo, user.line, user.keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, see \"Privileged commands\" in docs/hooks.md", user.rest())
+		t.notes.add(Todo, user.line, user.keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, see \"Privileged commands\" in docs/hooks.md", strings.Join(user.args(), ":"))
 	default:
-		t.notes.add(Todo, user.line, user.keyword(), "keepalived runs scripts as %s. The checker has one user for all commands; to choose it, set DynamicUser=no and User=%s with systemctl edit ipvs-ha-checker", user.rest(), user.arg(1))
+		t.notes.add(Todo, user.line, user.keyword(), "keepalived runs scripts as %s. The checker has one user for all commands; to choose it, set DynamicUser=no and User=%s with systemctl edit ipvs-ha-checker", strings.Join(user.args(), ":"), user.arg(1))
 	}
 }
 
