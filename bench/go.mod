@@ -11,7 +11,7 @@ require (
 	github.com/ipvs-ha/ipvs-ha v0.0.0-00010101000000-000000000000
 	github.com/mdlayher/genetlink v1.4.0
 	github.com/moby/ipvs v1.1.0
-	golang.org/x/sys v0.49.0
+	golang.org/x/sys v0.50.0
 )
 
 require (
@@ -24,5 +24,5 @@ require (
 	github.com/vishvananda/netlink v1.3.1 // indirect
 	github.com/vishvananda/netns v0.0.5 // indirect
 	golang.org/x/net v0.61.0 // indirect
-	golang.org/x/sync v0.24.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
 )
