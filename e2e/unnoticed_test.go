@@ -68,8 +68,8 @@ func TestUnnoticedMovesOfServices(t *testing.T) {
 // processor, by default of 1,000 packets. It overflows when a move has delayed the clients, and they all send at once.
 func (l *lab) lengthenBacklog() {
 	l.t.Helper()
-	if os.Getenv("IPVS_HA_GUEST") != "" { // the setting is for the whole machine
-		l.run("sysctl", "-qw", "net.core.netdev_max_backlog=100000")
+	if os.Getenv("IPVS_HA_GUEST") != "" { // the setting is for the whole machine, and only its first namespace has it
+		l.run("busybox", "nsenter", "-t", "1", "-n", "sh", "-c", "echo 100000 >/proc/sys/net/core/netdev_max_backlog")
 	}
 }
 
