@@ -151,7 +151,7 @@ func (o Object) String() string {
 	case c.Exec != nil:
 		var command []string
 		if json.Unmarshal([]byte(c.Exec.Run), &command) != nil {
-			return "command " + c.Exec.Run
+			return "command " + strings.Trim(c.Exec.Run, "[]")
 		}
 		for i, argument := range command { // JSON would show & as \u0026
 			command[i] = strconv.Quote(argument)
