@@ -65,7 +65,10 @@ func (c checks) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 			l.commands = map[string]string{}
 			agents(c).noteChecker(p.at)
 		}
-		l.commands[yaml] = l.commandNames.next(commandName(p.command[0]))
+		name := l.commandNames.next(commandName(p.command[0]))
+		l.commands[yaml] = name
+		c.notes.addYAML(Todo, p.at, "MISC_CHECK", "checks: {commands: {"+yamlText(name)+": "+yaml+"}}",
+			"the table only names the command %s, so each director must define it. The configurations of --config do", name)
 	}
 	check.Run = l.commands[yaml]
 	return check

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io/fs"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -81,6 +83,12 @@ func allocated(conf string, files keepalived.Files) (uint64, error) {
 	return after.TotalAlloc - before.TotalAlloc, err
 }
 
+// raceDetector reports whether the race detector is on. It makes a program allocate more than it does for users.
+func raceDetector() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
 // tooLarge are inputs past each limit, with a part of the error.
 var tooLarge = []struct {
 	name string
@@ -103,7 +111,7 @@ func TestReadRefusesTooMuch(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("got %v, want %q", err, test.want)
 			}
-			if bytes > 300e6 {
+			if bytes > 300e6 && !raceDetector() {
 				t.Errorf("the refusal allocates %d MB", bytes/1e6)
 			}
 		})
