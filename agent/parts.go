@@ -37,7 +37,7 @@ type Agent struct {
 	events    *events.Log
 	file      *events.File
 	collector *events.Collector
-	unsent    outbox.Faults
+	unsent    *outbox.Faults
 	tenure    *tenure.Watcher
 	reporter  *status.Reporter
 	prompter  vip.Prompter // from the rules of a pair to the keeper
@@ -46,7 +46,7 @@ type Agent struct {
 
 // open builds the parts of the agent that cfg describes. It starts nothing.
 func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.Secret) (*Agent, error) {
-	a := &Agent{recorder: metrics.NewRecorder(), pace: &status.Pace{}}
+	a := &Agent{recorder: metrics.NewRecorder(), pace: &status.Pace{}, unsent: &outbox.Faults{}}
 	// The node and its owner need each other. The node comes first, because it locks the data directory, and it
 	// calls nobody before it runs.
 	var owner struct{ cluster.Owner }
@@ -70,7 +70,7 @@ func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.
 	}
 	a.reporter = status.New(status.Config{
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
-		Outbox: &a.unsent,
+		Outbox: a.unsent,
 	})
 	return a, nil
 }
@@ -144,10 +144,10 @@ func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.G
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
 	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })
 	group.Go(func() error {
-		return webhook.Run(recording, webhook.Config{Settings: cfg, Events: a.events, Faults: &a.unsent, Recorder: a.recorder, Logger: log.With("part", "events")})
+		return webhook.Run(recording, webhook.Config{Settings: cfg, Events: a.events, Faults: a.unsent, Recorder: a.recorder, Logger: log.With("part", "events")})
 	})
 	group.Go(func() error {
-		return mail.Run(recording, mail.Config{Settings: cfg, Events: a.events, Faults: &a.unsent, Logger: log.With("part", "events")})
+		return mail.Run(recording, mail.Config{Settings: cfg, Events: a.events, Faults: a.unsent, Logger: log.With("part", "events")})
 	})
 	if cfg.Mail.On() || len(cfg.AllReceivers()) > 0 { // otherwise an idle agent need not wake up for it
 		group.Go(func() error { return a.reporter.ReportFaults(ctx, a.events) })
