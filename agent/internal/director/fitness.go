@@ -138,7 +138,8 @@ func (h eligibility) faults() []fault.Fault {
 	if h.set.Drained {
 		list = append(list, fault.Fault{Code: fault.Drained, Message: "drained by the operator"})
 	}
-	if !h.synced && !h.active { // the active director's kernel has all connections
+	// The active director's kernel has all connections. Without IPVS there are none, and that fault ranks all directors alike.
+	if !h.synced && !h.active && !slices.ContainsFunc(h.kernel.Errors, func(f fault.Fault) bool { return f.Code == fault.NoIPVS }) {
 		list = append(list, fault.Fault{Code: fault.NotSynced, Message: "connection table not yet synchronised"})
 	}
 	return list
