@@ -120,17 +120,8 @@ type options struct {
 func newRoot() *cobra.Command {
 	o := options{timeout: api.DefaultTimeout}
 	root := &cobra.Command{
-		Use:   "ipvs-ha",
-		Short: "Run and manage highly available IPVS load balancers",
-		Long: `Run and manage highly available IPVS load balancers.
-
-Exit status:
-  0  success
-  1  refused or failed; status --check: something needs attention
-  2  invalid command line
-  3  outcome unknown: check with get before you repeat the command
-  4  committed, but not yet in effect on every director
-  7  plan --exit-code: there are changes to apply`,
+		Use:           "ipvs-ha",
+		Short:         "Run and manage highly available IPVS load balancers",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       versionText(),
@@ -153,6 +144,7 @@ Exit status:
 		root.AddCommand(c)
 	}
 	root.AddCommand(ipvsadmCommand(&o))
+	groupCommands(root)
 	checkArguments(root)
 	takeYesAndNo(root)
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)

@@ -59,7 +59,7 @@ func manCommand(root *cobra.Command) *cobra.Command {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err
 			}
-			root.DisableAutoGenTag = true
+			root.DisableAutoGenTag, root.Long = true, root.Short+".\n\n"+exitStatuses
 			return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "ipvs-ha " + currentVersion()}, args[0])
 		},
 	}

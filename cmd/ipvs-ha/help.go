@@ -1,0 +1,54 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+// A helpGroup is a section of the list of commands in ipvs-ha --help.
+type helpGroup struct {
+	title    string
+	commands []string // in the order shown
+}
+
+// helpGroups lists every command that is not hidden.
+var helpGroups = []helpGroup{
+	{"Getting started", []string{"setup", "status", "apply"}},
+	{"Change the table", []string{"vip", "service", "destination", "get", "edit", "validate", "plan", "confirm", "history", "rollback", "ipvsadm", "import"}},
+	{"Monitor and troubleshoot", []string{"top", "health", "events", "ui", "doctor", "why", "check"}},
+	{"Manage the nodes", []string{"members", "transfer", "drain", "undrain", "prefer", "timing", "reconcile", "backup", "restore", "recover"}},
+	{"Remote access", []string{"login", "logout", "cluster", "token"}},
+	{"Run on a node", []string{"agent", "reload", "checker", "turn", "release"}},
+	{"Other commands", []string{"version", "schema", "man", "completion", "help"}},
+}
+
+func init() { cobra.EnableCommandSorting = false } // the most used commands come first
+
+// groupCommands arranges the subcommands of root as helpGroups says.
+func groupCommands(root *cobra.Command) {
+	for _, g := range helpGroups {
+		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title + ":"})
+		for _, name := range g.commands {
+			if i := slices.IndexFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == name }); i >= 0 {
+				c := root.Commands()[i]
+				c.GroupID = g.title
+				root.RemoveCommand(c)
+				root.AddCommand(c)
+			}
+		}
+	}
+	// Cobra adds these two itself.
+	last := helpGroups[len(helpGroups)-1].title
+	root.SetCompletionCommandGroupID(last)
+	root.SetHelpCommandGroupID(last)
+	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + exitStatuses + "\n{{end}}")
+}
+
+const exitStatuses = `Exit status:
+  0  success
+  1  refused or failed; status --check: something needs attention
+  2  invalid command line
+  3  outcome unknown: check with get before you repeat the command
+  4  committed, but not yet in effect on every director
+  7  plan --exit-code: there are changes to apply`
