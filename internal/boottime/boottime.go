@@ -52,8 +52,9 @@ func Tick() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// SinceTick returns the time since the kernel's last tick. It is more than Tick if the kernel missed
-// a tick, as in a virtual machine whose host does not run all its processors.
+// SinceTick returns the time since the kernel's last tick, plus less than one Tick: the coarse clock
+// advances in whole ticks that are not in phase with the real ones. It is longer still if the kernel
+// missed ticks, as in a virtual machine whose host does not run all its processors.
 func SinceTick() time.Duration {
 	last := read(unix.CLOCK_MONOTONIC_COARSE)
 	return time.Duration(read(unix.CLOCK_MONOTONIC) - last)

@@ -66,7 +66,7 @@ func clock(op expr.CmpOp, t time.Time) []expr.Any {
 //
 // The rule with the wall clock ends a permit on time, whatever delays the transaction or the
 // kernel's ticks. The timeouts of the elements matter only if the wall clock is set back. So a permit
-// lasts too long only if the clock is set back and the transaction or a tick is late as well.
+// lasts too long only if the clock is set back, and it is short or the transaction or a tick is late.
 func permitUntil(c *nftables.Conn, end time.Time, d time.Duration) error {
 	revokePermits(c)
 	d = timeout(d, boottime.Tick(), boottime.SinceTick())
@@ -84,13 +84,18 @@ func permitUntil(c *nftables.Conn, end time.Time, d time.Duration) error {
 // transaction is the longest time that a permit usually takes to reach the kernel.
 const transaction = 500 * time.Microsecond
 
-// spareTick is the length of a permit, in ticks, from which it can afford to allow a whole tick instead.
+// spareTick is the length of a permit, in ticks, from which it can afford to end a few ticks early.
 const spareTick = 32
 
 // timeout returns the longest timeout of an element that ends before d has passed. The kernel counts
-// whole ticks from the last tick before it receives the element. since is the time since that tick.
+// whole ticks from the last tick before it receives the element. since is boottime.SinceTick, which may be
+// up to a tick too long. A short permit has no time to spare for that, and may last that much longer.
 func timeout(d, tick, since time.Duration) time.Duration {
-	if since < tick && (since+transaction > tick || d >= spareTick*tick) {
+	switch {
+	case d >= spareTick*tick:
+		// Only ticks that were certainly missed count, and the transaction may take a whole tick.
+		since = max(since-2*tick, 0) - tick
+	case since < tick && since+transaction > tick:
 		since -= tick // the kernel may receive the element after the next tick
 	}
 	whole := (d + since).Truncate(tick)
