@@ -175,13 +175,13 @@ func identifyProcess(conn net.Conn, _ *http.Request) (Caller, error) {
 	if err != nil {
 		return nil, fmt.Errorf("identify the caller: %w", err)
 	}
-	var cred *unix.Ucred
+	var uid uint32
 	var credErr error
-	err = raw.Control(func(fd uintptr) { cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	err = raw.Control(func(fd uintptr) { uid, credErr = peerUser(int(fd)) })
 	if err = errors.Join(err, credErr); err != nil {
 		return nil, fmt.Errorf("identify the caller: %w", err)
 	}
-	return process(cred.Uid), nil
+	return process(uid), nil
 }
 
 // Grant returns the role of everyone who can open the socket of Run.

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Connected is the line that "ipvs-ha relay" prints before the API responses. Everything before it comes from the
@@ -48,7 +46,7 @@ func dialSSH(ctx context.Context, host sshHost) (net.Conn, error) {
 // dialCommand starts command and returns a connection to its standard input and output, after the command has
 // printed Connected. name is the host's name.
 func dialCommand(ctx context.Context, name string, command *exec.Cmd) (net.Conn, error) {
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	pair, err := socketPair()
 	if err != nil {
 		return nil, fmt.Errorf("%s: create a pair of sockets: %w", name, err)
 	}

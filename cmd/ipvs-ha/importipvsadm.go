@@ -11,7 +11,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
-	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
 // kernelTimeouts are the kernel's default connection timeouts.
@@ -82,7 +81,7 @@ status is 1 if a service or a real server is left out, or if FILE sets up nothin
 // kernelRules returns the services, changed timeouts and sync daemons of this host's kernel as ipvsadm
 // commands.
 func kernelRules(ctx context.Context) ([]byte, error) {
-	k, err := kernel.Dial()
+	k, err := dialKernel()
 	if err != nil {
 		return nil, err
 	}
@@ -110,4 +109,9 @@ func kernelRules(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	return []byte(b.String()), nil
+}
+
+// multicasting removes the daemons on lo, which an agent runs to sync over the cluster port.
+func multicasting(daemons []ipvs.Daemon) []ipvs.Daemon {
+	return slices.DeleteFunc(daemons, func(d ipvs.Daemon) bool { return d.Interface == "lo" })
 }

@@ -109,7 +109,7 @@ func explainDaemons(cmd *cobra.Command) {
 
 // kernelCommand runs a command that concerns this host's kernel only.
 func kernelCommand(cmd *cobra.Command, c *ipvsadm.Command) error {
-	k, err := kernel.Dial()
+	k, err := dialKernel()
 	if err == nil {
 		defer k.Close()
 		_, err = k.Info(cmd.Context())

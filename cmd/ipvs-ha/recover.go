@@ -2,19 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/cluster"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 func recoverCommand(o *options) *cobra.Command {
@@ -48,7 +41,7 @@ Without --yes, recover only prints what it would do.`,
   ipvs-ha recover --config /etc/ipvs-ha/config.yaml --dead d2,d3
   ipvs-ha recover --config /etc/ipvs-ha/config.yaml --dead d2,d3 --yes`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case file == "" && len(dead) == 1 && dead[0] != "":
 				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
@@ -59,34 +52,7 @@ Without --yes, recover only prints what it would do.`,
 			case o.api != "" || o.cluster != "":
 				return usagef("recover: --config is for a stopped node of this host, and --api and --cluster are for a running one; leave one out")
 			}
-			cfg, err := configs.Load(file)
-			if err != nil {
-				return err
-			}
-			log, err := newLogger(cmd.ErrOrStderr(), "error", "text")
-			if err != nil {
-				return err
-			}
-			if err := becomeOwner(cfg.DataDir); err != nil {
-				return err
-			}
-			r, err := agent.OpenRecovery(cfg, dead, log)
-			if err != nil {
-				return err
-			}
-			defer func() { err = errors.Join(err, r.Close()) }()
-			out := cmd.OutOrStdout()
-			printRecovery(out, cfg.Cluster.Name, r)
-			if !yes {
-				fmt.Fprintln(out, "\nNothing was changed. To start the new cluster, run the command again with --yes.")
-				return nil
-			}
-			id, err := r.Run()
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(out, "\nDone: cluster %s has id %s. Start this node's agent.\n", cfg.Cluster.Name, id)
-			return nil
+			return recoverStopped(cmd, file, dead, yes)
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration `file` of the stopped agent")
@@ -112,52 +78,4 @@ If %[1]s is still running, both may serve the VIPs until they hear each other. D
 Nothing was changed. To start the new cluster, run the command again with --yes.
 `, dead)
 	return nil
-}
-
-// becomeOwner drops from root to the owner of dir. The agent runs as that user, and could not use
-// files owned by root.
-func becomeOwner(dir string) error {
-	info, err := os.Stat(dir)
-	if err != nil || os.Geteuid() != 0 {
-		return nil // OpenRecovery reports a missing directory
-	}
-	owner, ok := info.Sys().(*syscall.Stat_t)
-	if !ok || owner.Uid == 0 {
-		return nil
-	}
-	if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(int(owner.Gid)), syscall.Setuid(int(owner.Uid))); err != nil {
-		return fmt.Errorf("become the owner of %s: %w", dir, err)
-	}
-	return nil
-}
-
-// printRecovery prints what r will do.
-func printRecovery(w io.Writer, name string, r *cluster.Recovery) {
-	fmt.Fprintf(w, "Cluster %s (id %s). The log of %s ends at term %d, index %d.\n\n", name, r.ClusterID, r.Node.Name, r.LastTerm, r.LastIndex)
-	fmt.Fprintf(w, "members before  %s\n", listMembers(r.Members))
-	fmt.Fprintf(w, "dead            %s\n", listMembers(r.Dead))
-	fmt.Fprintf(w, "members after   %s, with a new cluster id\n", r.Node.Name)
-	fmt.Fprint(w, "\nWrites that only the dead members have are lost, even acknowledged ones.\n")
-	fmt.Fprint(w, "If dead members are still running, or restart with their old data directories, two clusters may serve the VIPs.\n")
-	if len(r.Others) > 0 {
-		fmt.Fprintf(w, "Not in the new cluster: %s. Do not run recover there. Empty their data directories before they join.\n", listMembers(r.Others))
-	}
-}
-
-func listMembers(list []cluster.Member) string {
-	names := make([]string, 0, len(list))
-	for _, m := range list {
-		name := m.Name
-		if m.Name != m.ID {
-			name += " (" + m.ID + ")"
-		}
-		switch {
-		case !m.Voter:
-			name += ", non-voter"
-		case m.Witness:
-			name += ", witness"
-		}
-		names = append(names, name)
-	}
-	return strings.Join(names, "; ")
 }

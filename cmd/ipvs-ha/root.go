@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
@@ -71,12 +70,8 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return exitUsage
 	case api.KindOf(err) == api.Unknown:
 		return exitUnknown
-	case errors.Is(err, cluster.ErrRemoved), errors.Is(err, cluster.ErrCopied), errors.Is(err, cluster.ErrDamaged):
-		return exitRemoved
-	case errors.Is(err, cluster.ErrDiskStalled):
-		return exitDisk
 	}
-	return exitFailed
+	return failureStatus(err)
 }
 
 // message returns the text of err for the user, with the next step where there is one.

@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -5,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -56,9 +57,4 @@ var runningDaemons = func(ctx context.Context) ([]ipvs.Daemon, error) {
 	}
 	defer k.Close()
 	return k.Daemons(ctx)
-}
-
-// multicasting removes the daemons on lo, which an agent runs to sync over the cluster port.
-func multicasting(daemons []ipvs.Daemon) []ipvs.Daemon {
-	return slices.DeleteFunc(daemons, func(d ipvs.Daemon) bool { return d.Interface == "lo" })
 }

@@ -16,15 +16,21 @@ type Screen struct {
 	keys    chan string  // "q", or an escape sequence such as "\x1b[A"; closed at the end of in
 }
 
+// IsTerminal reports whether the descriptor fd is a terminal.
+func IsTerminal(fd uintptr) bool {
+	_, err := unix.IoctlGetTermios(int(fd), getSettings)
+	return err == nil
+}
+
 // Open takes over the terminal. The caller must call Close.
 func Open(in, out *os.File) (*Screen, error) {
-	former, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS)
+	former, err := unix.IoctlGetTermios(int(in.Fd()), getSettings)
 	if err != nil {
 		return nil, fmt.Errorf("read the terminal settings: %w", err)
 	}
 	single := *former
 	single.Lflag &^= unix.ICANON | unix.ECHO // unbuffered input, no echo; Ctrl-C still works
-	if err := unix.IoctlSetTermios(int(in.Fd()), unix.TCSETS, &single); err != nil {
+	if err := unix.IoctlSetTermios(int(in.Fd()), setSettings, &single); err != nil {
 		return nil, fmt.Errorf("change the terminal settings: %w", err)
 	}
 	s := &Screen{in: in, out: out, former: *former, keys: make(chan string)}
@@ -36,7 +42,7 @@ func Open(in, out *os.File) (*Screen, error) {
 // Close restores the terminal.
 func (s *Screen) Close() {
 	fmt.Fprint(s.out, "\x1b[?25h\x1b[?1049l")
-	_ = unix.IoctlSetTermios(int(s.in.Fd()), unix.TCSETS, &s.former) // nobody can act on the error
+	_ = unix.IoctlSetTermios(int(s.in.Fd()), setSettings, &s.former) // nobody can act on the error
 }
 
 // Keys returns the keys that the user presses. The channel is closed at the end of the input.

@@ -1,0 +1,17 @@
+package api
+
+import "golang.org/x/sys/unix"
+
+// peerUser returns the user at the other end of a unix socket.
+func peerUser(fd int) (uint32, error) {
+	cred, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
+	if err != nil {
+		return 0, err
+	}
+	return cred.Uid, nil
+}
+
+// socketPair returns two connected sockets, which no other program inherits.
+func socketPair() ([2]int, error) {
+	return unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+}

@@ -1,0 +1,42 @@
+//go:build !linux
+
+package main
+
+import (
+	"fmt"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ipvs-ha/ipvs-ha/kernel"
+)
+
+// This file stands in for all files that are built only for Linux, so that the client commands build elsewhere.
+
+func agentCommand() *cobra.Command   { return linuxCommand("agent") }
+func checkerCommand() *cobra.Command { return linuxCommand("checker") }
+func releaseCommand() *cobra.Command { return linuxCommand("release") }
+func setupCommand() *cobra.Command   { return linuxCommand("setup") }
+func turnCommand() *cobra.Command    { return linuxCommand("turn") }
+
+func recoverStopped(*cobra.Command, string, []string, bool) error {
+	return needsLinux("recover --config")
+}
+
+func dialKernel() (*kernel.Client, error) { return nil, needsLinux("access to IPVS") }
+
+func failureStatus(error) int { return exitFailed }
+
+// linuxCommand returns a command that fails with any arguments.
+func linuxCommand(name string) *cobra.Command {
+	return &cobra.Command{
+		Use:                name,
+		Short:              "Only on Linux",
+		DisableFlagParsing: true,
+		RunE:               func(*cobra.Command, []string) error { return needsLinux(name) },
+	}
+}
+
+func needsLinux(what string) error {
+	return fmt.Errorf("%s needs Linux, and this program is built for %s; run the command on a node of the cluster", what, runtime.GOOS)
+}

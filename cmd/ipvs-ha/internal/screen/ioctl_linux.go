@@ -1,0 +1,6 @@
+package screen
+
+import "golang.org/x/sys/unix"
+
+// The ioctls for the settings of a terminal.
+const getSettings, setSettings = unix.TCGETS, unix.TCSETS
