@@ -172,11 +172,14 @@ type Status struct {
 	Warnings []string     `json:"warnings"` // the faults of the cluster as a whole, as text
 	// Groups lists the groups of anycast addresses. Serving and VIPCount do not cover them.
 	Groups []GroupSummary `json:"groups,omitempty"`
+	// VIPs lists the first MaxStatusVIPs addresses, including those of groups. An older release sends none.
+	VIPs []VIPState `json:"vips,omitempty"`
 }
 
 // NodeStatus is the state of one node.
 type NodeStatus struct {
 	Name            string            `json:"name"`
+	Address         string            `json:"address,omitempty"` // HOST:PORT in the cluster; empty: an older release, or no member yet
 	Role            string            `json:"role"`
 	State           string            `json:"state"`
 	Eligible        bool              `json:"eligible"`          // can become the active director
@@ -216,7 +219,16 @@ type Tracked struct {
 	Kind    string `json:"kind"` // its key, such as process or http
 	Name    string `json:"name"` // without arguments and queries
 	Primary bool   `json:"primary,omitempty"`
+	State   string `json:"state,omitempty"` // TrackedPassing, TrackedFailing or TrackedUnknown; empty: an older release
+	Cause   string `json:"cause,omitempty"` // why it does not pass
 }
+
+// The states of a tracked object.
+const (
+	TrackedPassing = "passing"
+	TrackedFailing = "failing"
+	TrackedUnknown = "unknown" // it has no result yet, or no current one
+)
 
 // Pace describes how punctual a node is, in microseconds. Timers and Grants are the worst values of the last ten
 // minutes.

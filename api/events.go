@@ -51,6 +51,7 @@ type Event struct {
 	From    string    `json:"from,omitempty"` // the moment from which the first step is counted
 	Steps   []Step    `json:"steps,omitempty"`
 	TotalMS int64     `json:"total_ms,omitempty"` // sum of the steps
+	Groups  []string  `json:"groups,omitempty"`   // of anycast addresses, for serving, reserve and withdrawn; the first 100
 }
 
 // Step is one part of an event, such as the start of the sync daemon in a failover.

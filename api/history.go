@@ -21,6 +21,17 @@ type Revision struct {
 	Difference *ipvs.Difference `json:"difference,omitempty"` // from the previous revision; nil if that was not kept
 	Confirm    ipvs.Seconds     `json:"confirm,omitempty"`    // the time within which the change must be confirmed, counted from Time; 0: it no longer needs confirmation
 	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil: the same addresses as in the previous revision
+	Changes    *ChangeLines     `json:"changes,omitempty"`    // nil: the previous revision was not kept, or an older release
+}
+
+// MaxChangeLines is the maximum length of ChangeLines.Lines.
+const MaxChangeLines = 20
+
+// ChangeLines says what a revision changed, in lines such as "web web1: weight 1 -> 5". They are for people, and do not
+// contain what a health check sends, expects or runs.
+type ChangeLines struct {
+	Lines []string `json:"lines"`
+	More  int      `json:"more,omitempty"` // lines that were left out
 }
 
 // TableChange is the difference between two tables: their settings, and the services that differ.

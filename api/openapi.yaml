@@ -192,6 +192,30 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Status"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/vips:
+    get:
+      operationId: getVIPs
+      summary: All virtual addresses of this node's table, sorted, and who has them
+      parameters:
+        - {$ref: "#/components/parameters/timeout"}
+      responses:
+        "200":
+          description: The addresses.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/VIPState"}}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/timeline:
+    get:
+      operationId: getTimeline
+      summary: Who served when, as far back as the events of the members reach
+      parameters:
+        - {$ref: "#/components/parameters/timeout"}
+      responses:
+        "200":
+          description: The periods.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Timeline"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/events:
     get:
       operationId: getEvents
@@ -910,6 +934,14 @@ components:
         difference: {$ref: "#/components/schemas/Difference"}
         confirm: {$ref: "#/components/schemas/Seconds", description: "The time in which the change must be confirmed, counted from time. Missing if it needs no confirmation any more."}
         vips: {$ref: "#/components/schemas/VIPChange"}
+        changes: {$ref: "#/components/schemas/ChangeLines"}
+    ChangeLines:
+      type: object
+      description: What a revision changed, for people. The lines do not contain what a health check sends, expects or runs.
+      required: [lines]
+      properties:
+        lines: {type: array, maxItems: 20, items: {type: string}}
+        more: {type: integer, description: "Lines that were left out."}
     TableChange:
       type: object
       description: Two tables, with their settings, and the services that are not the same in both.
@@ -1051,6 +1083,41 @@ components:
         nodes: {type: array, items: {$ref: "#/components/schemas/NodeStatus"}}
         warnings: {type: array, items: {type: string}, description: "The faults of the cluster as a whole, as text."}
         groups: {type: array, items: {$ref: "#/components/schemas/GroupSummary"}, description: "The groups of anycast addresses. Missing if the table has none."}
+        vips: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/VIPState"}, description: "The first addresses, including those of groups. /v1/vips has all."}
+    VIPState:
+      type: object
+      description: A virtual address. If holders and unknown are empty, no director has it.
+      required: [address, services, holders]
+      properties:
+        address: {type: string, description: "With its prefix length."}
+        network: {type: string}
+        label: {type: string}
+        group: {type: string, description: "Its group of anycast addresses."}
+        implied: {type: boolean, description: "A service implies it, because vips is auto."}
+        services: {type: integer, description: "Virtual services on this address."}
+        holders: {type: array, items: {type: string}, description: "The directors that have it, or serve its group."}
+        reserve: {type: array, items: {type: string}, description: "The directors that keep its group in reserve."}
+        unknown: {type: array, items: {type: string}, description: "The directors that may have it, but do not tell."}
+    Timeline:
+      type: object
+      required: [now, periods, silent]
+      properties:
+        now: {type: string, format: date-time}
+        periods: {type: array, maxItems: 500, items: {$ref: "#/components/schemas/Period"}, description: "The role of the active director, oldest first, without a hole. Periods overlap if clocks differ, or if both halves of a pair served."}
+        groups: {type: array, maxItems: 500, items: {$ref: "#/components/schemas/Period"}, description: "When a director served a group of anycast addresses, oldest first."}
+        silent: {type: array, items: {$ref: "#/components/schemas/SilentNode"}}
+    Period:
+      type: object
+      required: [state, start, cause]
+      properties:
+        state: {type: string, description: "serving, nobody, or unknown: the events of a director that may have served are missing."}
+        node: {type: string}
+        group: {type: string}
+        start: {type: string, format: date-time, description: "By the node's clock."}
+        end: {type: string, format: date-time, description: "Missing if the period goes on."}
+        cause: {type: string, description: "Of the start, as text."}
+        end_cause: {type: string}
+        end_estimated: {type: boolean, description: "The node crashed and recorded no end. end is the latest possible time."}
     GroupSummary:
       type: object
       description: The names of the directors, by what they do for a group of anycast addresses.
@@ -1109,6 +1176,8 @@ components:
         kind: {type: string, description: "The entry's key, such as process or http."}
         name: {type: string, description: "What it tracks, without arguments and queries."}
         primary: {type: boolean, description: "The entry marks the primary."}
+        state: {type: string, description: "passing, failing, or unknown: there is no current result. Missing for older releases."}
+        cause: {type: string, description: "Why it does not pass."}
     GroupStatus:
       type: object
       description: The state of a group of anycast addresses on one director.
@@ -1132,6 +1201,7 @@ components:
       required: [name, role, state, eligible, obstacles, drained, preference, raft, voter, applied_revision, sync_daemons, vips, vip_count, fence, foreign, foreign_services, drift_repaired, errors, faults]
       properties:
         name: {type: string}
+        address: {type: string, description: "HOST:PORT in the cluster. Missing for older releases."}
         role: {type: string, enum: [director, witness]}
         version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
         state: {type: string, enum: [active, standby, witness, unreachable]}
@@ -1464,6 +1534,7 @@ components:
         from: {type: string, description: "The moment from which the first step is counted."}
         steps: {type: array, items: {$ref: "#/components/schemas/Step"}}
         total_ms: {type: integer, description: "The sum of the steps."}
+        groups: {type: array, maxItems: 100, items: {type: string}, description: "The groups of anycast addresses, for serving, reserve and withdrawn."}
     Step:
       type: object
       required: [name, ms]

@@ -34,6 +34,8 @@ func (rs *resources) routes() map[string]route {
 		"POST /v1/history/{revision}/rollback": {change, rs.postRollback},
 		"POST /v1/history/{revision}/confirm":  {change, rs.postConfirm},
 		"GET /v1/status":                       {read, rs.getStatus},
+		"GET /v1/vips":                         {read, rs.getVIPs},
+		"GET /v1/timeline":                     {read, rs.getTimeline},
 		"GET /v1/events":                       {read, rs.getEvents},
 		"GET /v1/health":                       {read, rs.getHealth},
 		"GET /v1/services":                     {read, rs.getServices},

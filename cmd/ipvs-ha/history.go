@@ -161,19 +161,36 @@ func printHistory(out io.Writer, revisions []api.Revision) error {
 	w := newColumns(out)
 	fmt.Fprintln(w, "REVISION\tTIME\tBY\tNODE\tCHANGE\tREASON")
 	for _, r := range revisions {
-		at, change, reason := "", "", r.Message
+		at, changes, reason := "", changeLines(r), r.Message
 		if !r.Time.IsZero() {
 			at = r.Time.Local().Format(time.DateTime)
-		}
-		if r.Difference != nil {
-			change = withVIPs(summary(*r.Difference), r.Difference, r.VIPs)
 		}
 		if r.Confirm != 0 {
 			reason = strings.TrimSpace(reason + " (not confirmed yet)")
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\n", r.Revision, orDash(at), orDash(r.By), orDash(r.Node), orDash(change), orDash(reason))
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\n", r.Revision, orDash(at), orDash(r.By), orDash(r.Node), orDash(changes[0]), orDash(reason))
+		for _, line := range changes[1:] {
+			fmt.Fprintf(w, "\t\t\t\t%s\t\n", line)
+		}
 	}
 	return w.Flush()
+}
+
+// historyLines is the number of lines that history prints for one revision.
+const historyLines = 5
+
+// changeLines says in at least one line what a revision changed.
+func changeLines(r api.Revision) []string {
+	switch c := r.Changes; {
+	case c != nil && len(c.Lines)+c.More > historyLines:
+		shown := c.Lines[:min(len(c.Lines), historyLines-1)]
+		return append(slices.Clip(shown), fmt.Sprintf("and %d more: ipvs-ha history %d", len(c.Lines)+c.More-len(shown), r.Revision))
+	case c != nil && len(c.Lines) > 0:
+		return c.Lines
+	case r.Difference != nil:
+		return []string{withVIPs(summary(*r.Difference), r.Difference, r.VIPs)}
+	}
+	return []string{""}
 }
 
 // printChange prints the lines that a change has removed and added, as plan does.

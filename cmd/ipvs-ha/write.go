@@ -2,20 +2,18 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net/netip"
 	"os"
 	"os/user"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -196,14 +194,14 @@ func describe(c ipvs.Change, before ipvs.Service) string {
 		return deleted(before) + undoHint
 	case ipvs.SetService:
 		before.Destinations = nil
-		return fmt.Sprintf("%s: %s", c.Key, changedFields(before, c.Service.Normalize()))
+		return fmt.Sprintf("%s: %s", c.Key, impact.ChangedFields(before, c.Service.Normalize()))
 	case ipvs.AddDestination:
 		return fmt.Sprintf("%s %s added", c.Key, c.Destination.Addr)
 	case ipvs.DeleteDestination:
 		return fmt.Sprintf("%s %s deleted", c.Key, c.Address)
 	case ipvs.SetDestination:
 		d, _ := before.Destination(c.Destination.Addr)
-		return fmt.Sprintf("%s %s: %s", c.Key, c.Destination.Addr, changedFields(d, *c.Destination))
+		return fmt.Sprintf("%s %s: %s", c.Key, c.Destination.Addr, impact.ChangedFields(d, *c.Destination))
 	}
 	return c.String()
 }
@@ -223,54 +221,4 @@ func deleted(s ipvs.Service) string {
 		addresses = append(addresses, d.Addr)
 	}
 	return text + ", with " + joinFirst(addresses, len(addresses))
-}
-
-// changedFields lists the fields of a table file in which two objects differ, with both
-// values: "weight 2 -> 0".
-func changedFields[T ipvs.Service | ipvs.Destination](before, after T) string {
-	old, now := documentFields(before), documentFields(after)
-	names := maps.Clone(old)
-	maps.Copy(names, now)
-	var changed []string
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if old[name] != now[name] {
-			changed = append(changed, fmt.Sprintf("%s %s -> %s", name, orUnset(name, old), orUnset(name, now)))
-		}
-	}
-	return strings.Join(changed, ", ")
-}
-
-// documentFields returns the fields that v has in a table file, as text.
-func documentFields(v any) map[string]string {
-	data, err := json.Marshal(v)
-	var fields map[string]json.RawMessage
-	if err == nil {
-		err = json.Unmarshal(data, &fields)
-	}
-	if err != nil {
-		return nil // impossible: v travels through the API in this form
-	}
-	texts := make(map[string]string, len(fields))
-	for name, raw := range fields {
-		text := string(raw)
-		if plain := strings.ReplaceAll(text, `"`, ""); raw[0] != '"' || !strings.ContainsAny(plain, `\ ,`) {
-			text = plain
-		}
-		texts[name] = text
-	}
-	return texts
-}
-
-// orUnset returns the value of a field, or the default of a field that is missing.
-func orUnset(name string, fields map[string]string) string {
-	if text, ok := fields[name]; ok {
-		return text
-	}
-	switch name {
-	case "vip":
-		return "true"
-	case "upper", "lower":
-		return "0"
-	}
-	return "none"
 }

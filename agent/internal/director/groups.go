@@ -224,7 +224,11 @@ func (f *follower) publishGroups(list []api.GroupStatus) {
 			if groups[0].Reason != "" {
 				cause += ": " + groups[0].Reason
 			}
-			f.events.Add(api.Event{Kind: kind, Cause: cause})
+			e := api.Event{Kind: kind, Cause: cause}
+			for _, g := range groups[:min(len(groups), maxEventGroups)] {
+				e.Groups = append(e.Groups, g.Name)
+			}
+			f.events.Add(e)
 		}
 	}
 }
@@ -255,3 +259,6 @@ func (d *Director) LeaveGroups(ctx context.Context) {
 	case <-ctx.Done():
 	}
 }
+
+// maxEventGroups is the number of groups that one event lists.
+const maxEventGroups = 100

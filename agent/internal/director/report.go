@@ -30,6 +30,7 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	status.Eligible, status.Obstacles = eligible(fitness), append(status.Obstacles, fitness.Reasons...)
 	status.Drained, status.Preference = h.set.Drained, h.set.Preference
 	status.Primary = h.primaryState()
+	status.Track = d.tracked()
 	loop := d.loop.Status()
 	status.AppliedRevision = loop.AppliedRevision
 	status.SyncDaemons = append(status.SyncDaemons, loop.Daemons...)
@@ -56,6 +57,21 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	c.notices = append(c.notices, d.reportGroups(status)...)
 	status.Faults = c.faults()
 	return c.leads && c.active && !fitness.Barred && !slices.ContainsFunc(status.Faults, func(f api.Fault) bool { return f.Blocks })
+}
+
+// tracked returns what this director tracks. The result is not nil.
+func (d *Director) tracked() []api.Tracked {
+	list := []api.Tracked{}
+	for _, s := range d.tracker.States(d.cfg.Cluster.Address) {
+		t := api.Tracked{Kind: s.Kind, Name: s.Name, Primary: s.Primary, State: api.TrackedPassing}
+		if s.Unknown != "" {
+			t.State, t.Cause = api.TrackedUnknown, s.Unknown
+		} else if s.Failing != "" {
+			t.State, t.Cause = api.TrackedFailing, s.Failing
+		}
+		list = append(list, t)
+	}
+	return list
 }
 
 // primaryState returns the value of api.NodeStatus.Primary.

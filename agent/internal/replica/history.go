@@ -4,12 +4,48 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
+
+// changeHistory remembers what each revision changed, because finding that out may visit all services.
+type changeHistory struct {
+	mu    sync.Mutex
+	known map[revisionID]revisionChange
+}
+
+type revisionID struct {
+	number uint64
+	time   time.Time // a repair may bring another revision with the same number
+}
+
+type revisionChange struct {
+	vips  *api.VIPChange
+	lines *api.ChangeLines
+}
+
+// of returns the change of each revision in history.
+func (v *changeHistory) of(history []*fsm.Revision) []revisionChange {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	changes, known := make([]revisionChange, len(history)), map[revisionID]revisionChange{}
+	for i := 1; i < len(history); i++ {
+		id := revisionID{history[i].Number, history[i].Time}
+		c, ok := v.known[id]
+		if !ok {
+			c.vips = impact.VIPs(history[i-1].Table, history[i].Table)
+			c.lines = impact.Lines(history[i-1].Table, history[i].Table, c.vips)
+		}
+		changes[i], known[id] = c, c
+	}
+	v.known = known
+	return changes
+}
 
 // History implements api.Agent.
 func (r *Replica) History(ctx context.Context) ([]api.Revision, error) {
@@ -19,9 +55,9 @@ func (r *Replica) History(ctx context.Context) ([]api.Revision, error) {
 	}
 	var list []api.Revision
 	history := state.History()
-	vips := r.vips.of(history)
+	changes := r.changes.of(history)
 	for i, h := range history {
-		one := api.Revision{Revision: h.Number, Time: h.Time, By: h.By, Node: h.Node, Message: h.Message, Confirm: h.Confirm, VIPs: vips[i]}
+		one := api.Revision{Revision: h.Number, Time: h.Time, By: h.By, Node: h.Node, Message: h.Message, Confirm: h.Confirm, VIPs: changes[i].vips, Changes: changes[i].lines}
 		if h.Difference != (ipvs.Difference{}) {
 			one.Difference = &h.Difference
 		}

@@ -55,7 +55,7 @@ type Replica struct {
 	whole    context.Context // ends with the first ReadAhead
 	setWhole context.CancelFunc
 	started  time.Time
-	vips     vipHistory
+	changes  changeHistory
 }
 
 // New returns a Replica.

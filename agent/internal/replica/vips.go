@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
@@ -12,34 +11,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 )
-
-// vipHistory remembers what each revision did to the VIPs, because finding that out may visit all services.
-type vipHistory struct {
-	mu    sync.Mutex
-	known map[revisionID]*api.VIPChange
-}
-
-type revisionID struct {
-	number uint64
-	time   time.Time // a repair may bring another revision with the same number
-}
-
-// of returns the change of each revision in history.
-func (v *vipHistory) of(history []*fsm.Revision) []*api.VIPChange {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	changes, known := make([]*api.VIPChange, len(history)), map[revisionID]*api.VIPChange{}
-	for i := 1; i < len(history); i++ {
-		id := revisionID{history[i].Number, history[i].Time}
-		c, ok := v.known[id]
-		if !ok {
-			c = impact.VIPs(history[i-1].Table, history[i].Table)
-		}
-		changes[i], known[id] = c, c
-	}
-	v.known = known
-	return changes
-}
 
 // ReportVIPs adds events for the VIPs that changes through this node add and remove, and for restores. It follows the
 // history, which also has automatic rollbacks, and writes whose answer was lost.

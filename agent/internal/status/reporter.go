@@ -97,6 +97,7 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 	}
 	status.Serving, status.Faults = v.judge()
 	status.Groups = v.summaries()
+	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
 	status.Faults = append(status.Faults, api.MixedVersions(Members(state))...)
@@ -125,7 +126,7 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 		status = r.silent(m, "", err.Error())
 	}
 	status.Complete()
-	status.Voter = m.Voter
+	status.Voter, status.Address = m.Voter, m.Address
 	// With enough voters, a director gets a vote when it needs one.
 	if voters, _ := (view{state: r.node.State()}).quorum(); voters < cluster.WantedVoters && !m.Voter && !m.Witness && status.State != api.StateUnreachable {
 		status.Eligible, status.Obstacles = false, append(status.Obstacles, "not a voter yet")
@@ -141,7 +142,7 @@ func (r *Reporter) silent(m cluster.Member, object, message string) api.NodeStat
 		set, obstacles = fsm.Director{}, []string{}
 	}
 	return api.NodeStatus{
-		Name: m.Name, Version: m.Version, Role: RoleName(m.Witness), State: api.StateUnreachable,
+		Name: m.Name, Address: m.Address, Version: m.Version, Role: RoleName(m.Witness), State: api.StateUnreachable,
 		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference,
 		SyncDaemons: []ipvs.Daemon{}, VIPs: []netip.Addr{}, Faults: []api.Fault{}, Errors: []api.ObjectError{{Object: object, Message: message}},
 	}
@@ -155,7 +156,6 @@ func (r *Reporter) Own() api.NodeStatus {
 		Role:            RoleName(r.director == nil),
 		Version:         r.version,
 		Raft:            state.Raft,
-		Track:           tracked(r.cfg),
 		API:             remoteAddress(r.cfg),
 		State:           api.StateWitness,
 		AppliedRevision: r.replica.State().Revision(),

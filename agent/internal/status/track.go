@@ -7,23 +7,8 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/track"
 )
-
-// tracked returns what a director tracks, in the form in which directors are compared.
-func tracked(cfg configs.Config) []api.Tracked {
-	if cfg.Role == configs.Witness {
-		return nil
-	}
-	list := []api.Tracked{}
-	for _, t := range cfg.Track {
-		kind, name := track.Object(t).Summary(cfg.Cluster.Address)
-		list = append(list, api.Tracked{Kind: kind, Name: name, Primary: t.Primary})
-	}
-	return list
-}
 
 // compareTracks adds to each director's faults how its track differs.
 func compareTracks(nodes []api.NodeStatus) {
@@ -52,7 +37,7 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 				text += " with primary: true"
 			}
 			switch {
-			case slices.Contains(n.Track, t), slices.Contains(n.Track, api.Tracked{Kind: t.Kind, Name: t.Name, Primary: true}):
+			case slices.ContainsFunc(n.Track, func(o api.Tracked) bool { return o.Kind == t.Kind && o.Name == t.Name && (o.Primary || !t.Primary) }):
 			case countLike(n.Track, t) < countLike(other.Track, t):
 				lacks = append(lacks, text)
 			case t.Kind != "interface": // each host has its own names

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 func TestTrackDiffers(t *testing.T) {
@@ -33,7 +34,13 @@ func TestTrackDiffers(t *testing.T) {
 				t.Fatal(err)
 			}
 			var received api.NodeStatus
-			sent, _ := json.Marshal(api.NodeStatus{Track: tracked(cfg)})
+			tracked := []api.Tracked{}
+			for _, entry := range cfg.Track {
+				kind, name := track.Object(entry).Summary(cfg.Cluster.Address)
+				// The states differ, which is no difference of the configurations.
+				tracked = append(tracked, api.Tracked{Kind: kind, Name: name, Primary: entry.Primary, State: []string{api.TrackedPassing, api.TrackedFailing}[i]})
+			}
+			sent, _ := json.Marshal(api.NodeStatus{Track: tracked})
 			if err := json.Unmarshal(sent, &received); err != nil {
 				t.Fatal(err)
 			}

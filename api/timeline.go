@@ -1,0 +1,189 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// The states of a Period.
+const (
+	PeriodServing = "serving"
+	PeriodNobody  = "nobody"  // no director was active
+	PeriodUnknown = "unknown" // the events of a director that may have been active are missing
+)
+
+// MaxPeriods is the maximum length of each list of a Timeline. The newest periods are kept.
+const MaxPeriods = 500
+
+// Timeline says who served when. It is derived from the events of the members, and so reaches back as far as they do.
+// Times are by the clocks of the nodes.
+type Timeline struct {
+	Now time.Time `json:"now"`
+	// Periods covers the role of the active director without a hole, oldest first. Two periods overlap if clocks differ,
+	// or if both halves of a pair served.
+	Periods []Period `json:"periods"`
+	// Groups has the periods in which a director served a group of anycast addresses, oldest first.
+	Groups []Period     `json:"groups,omitempty"`
+	Silent []SilentNode `json:"silent"` // members whose events are missing
+}
+
+// Period is a span of a Timeline.
+type Period struct {
+	State    string    `json:"state"`
+	Node     string    `json:"node,omitempty"` // that served
+	Group    string    `json:"group,omitempty"`
+	Start    time.Time `json:"start"`
+	End      time.Time `json:"end,omitzero"` // zero: it goes on
+	Cause    string    `json:"cause"`        // of the start, as text
+	EndCause string    `json:"end_cause,omitempty"`
+	// EndEstimated means that the node recorded no end, because it crashed. End is the latest possible time.
+	EndEstimated bool `json:"end_estimated,omitempty"`
+}
+
+// A stint is a period in which a director served.
+type stint struct {
+	Period
+	term  uint64
+	freed time.Time // by then the predecessor had stopped serving
+}
+
+const unrecordedEnd = "the agent recorded no end: it was killed, or its host went down"
+
+// timelineOf derives the timeline from all events, and from the present status.
+func timelineOf(events Events, status Status, now time.Time) Timeline {
+	t := Timeline{Now: now, Periods: []Period{}, Silent: orEmpty(events.Silent)}
+	var stints []stint
+	for _, s := range stintsOf(events.Events) {
+		if s.Group == "" {
+			stints = append(stints, s)
+		} else {
+			t.Groups = append(t.Groups, s.Period)
+		}
+	}
+	// The event with which the active director began may be forgotten, or missing.
+	if s := status.Serving; s != nil && !slices.ContainsFunc(stints, func(o stint) bool { return o.Node == s.Node && o.End.IsZero() }) {
+		start := now.Add(-time.Duration(s.Seconds) * time.Second)
+		stints = append(stints, stint{Period: Period{State: PeriodServing, Node: s.Node, Start: start, Cause: s.Cause}, freed: start})
+	}
+	slices.SortStableFunc(stints, func(a, b stint) int { return a.Start.Compare(b.Start) })
+	complete := completeSince(events, status, now)
+	var last stint // of those so far, the one that ends last
+	for i, s := range stints {
+		if s.EndEstimated && i+1 < len(stints) && stints[i+1].freed.Before(s.End) {
+			s.End = slices.MaxFunc([]time.Time{s.Start, stints[i+1].freed}, time.Time.Compare)
+		}
+		if !last.End.IsZero() && last.End.Before(s.Start) {
+			// Each term has one leader, but half of a pair serves without a term of its own.
+			adjacent := s.term != 0 && last.term != 0 && s.term-last.term <= 1 && len(status.Nodes) > 2
+			t.Periods = append(t.Periods, gapAfter(last, s.Start, adjacent || !last.End.Before(complete)))
+		}
+		t.Periods = append(t.Periods, s.Period)
+		if i == 0 || s.End.IsZero() || !last.End.IsZero() && s.End.After(last.End) {
+			last = s
+		}
+	}
+	if !last.End.IsZero() {
+		t.Periods = append(t.Periods, gapAfter(last, time.Time{}, !last.End.Before(complete)))
+	}
+	t.Periods, t.Groups = t.Periods[max(0, len(t.Periods)-MaxPeriods):], t.Groups[max(0, len(t.Groups)-MaxPeriods):]
+	return t
+}
+
+// gapAfter returns the period from the end of s to end. certain says that no unknown director served in it.
+func gapAfter(s stint, end time.Time, certain bool) Period {
+	if !certain {
+		return Period{State: PeriodUnknown, Start: s.End, End: end, Cause: "the events of a director that may have served are missing"}
+	}
+	return Period{State: PeriodNobody, Start: s.End, End: end, Cause: s.Node + ": " + s.EndCause}
+}
+
+// stintsOf pairs the events that begin and end a director's service. The result is ordered like events.
+func stintsOf(events []Event) (list []stint) {
+	type key struct{ node, group string }
+	open := map[key]int{}
+	end := func(k key, at time.Time, cause string) {
+		if i, ok := open[k]; ok {
+			list[i].End, list[i].EndCause, list[i].EndEstimated = at, cause, cause == unrecordedEnd
+			delete(open, k)
+		}
+	}
+	begin := func(k key, e Event) {
+		freed := e.Time.Add(-time.Duration(e.TotalMS) * time.Millisecond)
+		end(k, freed, unrecordedEnd)
+		open[k] = len(list)
+		list = append(list, stint{Period{State: PeriodServing, Node: e.Node, Group: k.group, Start: e.Time, Cause: e.Cause}, e.Term, freed})
+	}
+	for _, e := range events {
+		switch e.Kind {
+		case StateActive:
+			begin(key{node: e.Node}, e)
+		case StateStandby:
+			end(key{node: e.Node}, e.Time, e.Cause)
+		case GroupServing:
+			for _, g := range e.Groups {
+				begin(key{e.Node, g}, e)
+			}
+		case GroupReserve, GroupWithdrawn:
+			for _, g := range e.Groups {
+				end(key{e.Node, g}, e.Time, e.Cause)
+			}
+		case "started":
+			for k := range open {
+				if k.node == e.Node {
+					end(k, e.Time, unrecordedEnd)
+				}
+			}
+		}
+	}
+	return list
+}
+
+// completeSince returns the time from which no director's events are missing.
+func completeSince(events Events, status Status, now time.Time) (since time.Time) {
+	seen := map[string]bool{}
+	for _, n := range status.Nodes {
+		seen[n.Name] = n.Role == RoleWitness
+	}
+	if slices.ContainsFunc(events.Silent, func(n SilentNode) bool { return !seen[n.Node] }) {
+		return now
+	}
+	for _, e := range events.Events {
+		forgotten := !seen[e.Node] && e.Kind != "started"
+		if seen[e.Node] = true; forgotten || e.Kind == EventMemberRemoved || e.Kind == EventMemberReplaced || e.Kind == "recovered" {
+			since = e.Time
+		}
+	}
+	return since
+}
+
+// timeline asks agent for the status, and for as many events as limit allows.
+func timeline(ctx context.Context, agent Agent, limit int) (Timeline, error) {
+	status, err := agent.Status(ctx)
+	if err != nil {
+		return Timeline{}, err
+	}
+	events, err := agent.Events(ctx, EventQuery{Limit: cmp.Or(limit, max(len(status.Nodes), 1)*MaxEvents)})
+	if err != nil {
+		return Timeline{}, err
+	}
+	return timelineOf(events, status, time.Now().UTC().Truncate(time.Millisecond)), nil
+}
+
+func (rs *resources) getTimeline(w http.ResponseWriter, r *http.Request) error {
+	t, err := timeline(r.Context(), rs.agent, 0)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, t)
+}
+
+// Timeline returns who served when.
+func (c *Client) Timeline(ctx context.Context) (t Timeline, err error) {
+	if _, err = c.do(ctx, http.MethodGet, "/v1/timeline", nil, nil, &t); err != nil && KindOf(err) == NotFound { // an older release
+		return timeline(ctx, c, MaxEvents)
+	}
+	return t, err
+}

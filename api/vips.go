@@ -1,0 +1,110 @@
+package api
+
+import (
+	"context"
+	"math"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// MaxStatusVIPs is the maximum number of addresses in Status.VIPs.
+const MaxStatusVIPs = 100
+
+// VIPState is a virtual address of the table, and who has it. If Holders and Unknown are empty, no director has it.
+type VIPState struct {
+	Address  netip.Prefix `json:"address"`
+	Network  string       `json:"network,omitempty"`
+	Label    string       `json:"label,omitempty"`
+	Group    string       `json:"group,omitempty"`   // of anycast addresses; empty: the active director has it
+	Implied  bool         `json:"implied,omitempty"` // by a service: the table has vips: auto
+	Services int          `json:"services"`          // on this address
+	Holders  []string     `json:"holders"`           // the directors that have it, or serve its group
+	Reserve  []string     `json:"reserve,omitempty"` // those that keep its group in reserve
+	Unknown  []string     `json:"unknown,omitempty"` // those that may have it, but do not tell
+}
+
+// VIPStates returns the first virtual addresses of t, sorted, with their holders according to s.
+func VIPStates(t ipvs.Table, s Status, limit int) []VIPState {
+	vips := t.AllVIPs()
+	vips = vips[:min(len(vips), limit)]
+	services := make(map[netip.Addr]int, len(vips))
+	for _, v := range vips {
+		services[v.Prefix.Addr()] = 0
+	}
+	for service := range t.Services() {
+		if n, wanted := services[service.Key.Addr]; wanted {
+			services[service.Key.Addr] = n + 1
+		}
+	}
+	list := make([]VIPState, len(vips))
+	for i, v := range vips {
+		a := v.Prefix.Addr()
+		state := VIPState{Address: v.Prefix, Network: v.Network, Label: v.Label, Services: services[a], Holders: []string{}}
+		if g := t.GroupOf(a); g == nil {
+			state.Implied = !t.ListsVIPs()
+			state.findHolders(s)
+		} else {
+			state.Group = g.Name
+			state.findServers(s)
+		}
+		list[i] = state
+	}
+	return list
+}
+
+// findHolders adds the directors that have an address outside groups.
+func (v *VIPState) findHolders(s Status) {
+	for _, n := range s.Nodes {
+		switch partial := n.VIPCount > len(n.VIPs); {
+		case n.Role != RoleDirector:
+		case n.State == StateUnreachable:
+			if s.Serving == nil || s.Serving.Node == n.Name { // otherwise another has the lease
+				v.Unknown = append(v.Unknown, n.Name)
+			}
+		case partial && n.VIPCount == s.VIPCount, slices.Contains(n.VIPs, v.Address.Addr()):
+			v.Holders = append(v.Holders, n.Name)
+		case partial:
+			v.Unknown = append(v.Unknown, n.Name)
+		}
+	}
+}
+
+// findServers adds the directors that announce an address of a group.
+func (v *VIPState) findServers(s Status) {
+	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return g.Name == v.Group }); i >= 0 {
+		g := s.Groups[i]
+		v.Holders, v.Reserve, v.Unknown = append(v.Holders, g.Serving...), append(v.Reserve, g.Reserve...), append(v.Unknown, g.Unknown...)
+	}
+}
+
+// allVIPs combines the status with the node's own table, so that it answers without a leader too.
+func allVIPs(ctx context.Context, agent Agent) ([]VIPState, error) {
+	status, err := agent.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	view, err := agent.Table(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	return VIPStates(view.Table, status, math.MaxInt), nil
+}
+
+func (rs *resources) getVIPs(w http.ResponseWriter, r *http.Request) error {
+	vips, err := allVIPs(r.Context(), rs.agent)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, vips)
+}
+
+// VIPs returns all virtual addresses of the table, sorted, and who has them.
+func (c *Client) VIPs(ctx context.Context) (vips []VIPState, err error) {
+	if _, err = c.do(ctx, http.MethodGet, "/v1/vips", nil, nil, &vips); err != nil && KindOf(err) == NotFound { // an older release
+		return allVIPs(ctx, c)
+	}
+	return vips, err
+}
