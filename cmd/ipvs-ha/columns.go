@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"io"
+	"slices"
 	"text/tabwriter"
 	"unicode/utf8"
 
@@ -19,6 +20,14 @@ type columns struct {
 }
 
 func newColumns(out io.Writer) *columns { return &columns{out: out} }
+
+// optionalColumn returns a function that formats a cell with the tab before it. The column is left out if no row has a value.
+func optionalColumn[T any](rows []T, of func(T) string) func(text string) string {
+	if !slices.ContainsFunc(rows, func(row T) bool { return of(row) != "" }) {
+		return func(string) string { return "" }
+	}
+	return func(text string) string { return "\t" + orDash(text) }
+}
 
 func (c *columns) Write(p []byte) (int, error) { return c.text.Write(p) }
 

@@ -28,6 +28,7 @@ var sources = map[string]completer{
 	"SERVICE":      completeServices,
 	"DESTINATION":  completeDestinations,
 	"ADDRESS:PORT": completeDestinations,
+	"VIP":          completeVIPs,
 	"NODE":         completeNodes,
 	"CHECK":        completeChecks,
 	"REVISION":     completeRevisions,
@@ -77,7 +78,7 @@ func (o *options) complete(c *cobra.Command) {
 func (o *options) completeArgument(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	placeholders := strings.Fields(cmd.Use)[1:]
 	at := len(args)
-	if last := len(placeholders) - 1; at > last && last >= 0 && strings.HasSuffix(placeholders[last], "...]") {
+	if last := len(placeholders) - 1; at > last && last >= 0 && strings.Contains(placeholders[last], "...") {
 		at = last
 	}
 	if at >= len(placeholders) {
@@ -161,6 +162,14 @@ func completeDestinations(ctx context.Context, client *api.Client, cmd *cobra.Co
 	}
 	slices.Sort(words)
 	return slices.Compact(words), nil
+}
+
+func completeVIPs(ctx context.Context, client *api.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
+	view, err := client.Table(ctx, true)
+	for _, v := range view.Table.AllVIPs() {
+		words = append(words, v.Prefix.Addr().String())
+	}
+	return words, err
 }
 
 func completeNodes(ctx context.Context, client *api.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {

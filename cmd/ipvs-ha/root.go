@@ -127,7 +127,7 @@ func newRoot() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), relayCommand(), importCommand(), releaseCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
 	for _, c := range []*cobra.Command{
-		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), serviceCommand(&o), destinationCommand(&o),
+		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), vipCommand(&o), serviceCommand(&o), destinationCommand(&o),
 		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),
 		statusCommand(&o), topCommand(&o), healthCommand(&o), checkCommand(&o), whyCommand(&o), eventsCommand(&o), membersCommand(&o), recoverCommand(&o), transferCommand(&o), reconcileCommand(&o), timingCommand(&o),
 		drainCommand(&o), undrainCommand(&o), preferCommand(&o), tokenCommand(&o), uiCommand(&o),
@@ -163,14 +163,14 @@ func checkArguments(c *cobra.Command) {
 }
 
 // namedArgs checks that the arguments match the names in the command's usage line, of which
-// those in brackets are optional.
+// those in brackets are optional. The last may repeat if it has "...".
 func namedArgs(cmd *cobra.Command, args []string) error {
 	names := strings.Fields(cmd.Use)[1:]
 	switch usage := strings.TrimSuffix(cmd.CommandPath(), cmd.Name()) + cmd.Use; {
-	case len(args) > len(names):
+	case len(args) > len(names) && !strings.Contains(cmd.Use, "..."):
 		return fmt.Errorf("unexpected argument %q; usage: %s", args[len(names)], usage)
 	case len(args) < len(names) && !strings.HasPrefix(names[len(args)], "["):
-		return fmt.Errorf("%s is missing; usage: %s", names[len(args)], usage)
+		return fmt.Errorf("%s is missing; usage: %s", strings.TrimSuffix(names[len(args)], "..."), usage)
 	}
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
@@ -39,10 +38,8 @@ func versionOf(linked string, info *debug.BuildInfo) string {
 // versionColumn returns a function that formats a cell of the column VERSION. An older agent reports
 // no versions, and the column is then left out.
 func versionColumn[T any](rows []T, of func(T) string) func(text string) string {
-	if !slices.ContainsFunc(rows, func(row T) bool { return of(row) != "" }) {
-		return func(string) string { return "" }
-	}
-	return func(text string) string { return "\t" + cmp.Or(text, "unknown") }
+	cell := optionalColumn(rows, of)
+	return func(text string) string { return cell(cmp.Or(text, "unknown")) }
 }
 
 func versionText() string {

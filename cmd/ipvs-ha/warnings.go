@@ -67,7 +67,7 @@ func needsForce(p api.Plan) bool {
 // withVIPs adds the VIPs to the summary of a change. An added VIP is named only if no service explains it, or if
 // another one goes or moves, or a group changes.
 func withVIPs(text string, d *ipvs.Difference, c *api.VIPChange) string {
-	if c == nil || len(c.Removed)+len(c.Grouped)+len(c.Ungrouped)+len(c.Groups) == 0 && d != nil && d.Added > 0 {
+	if c == nil || len(c.Removed)+len(c.Grouped)+len(c.Ungrouped)+len(c.Groups) == 0 && d != nil && d.Added > 0 || strings.Contains(text, impact.Describe(c)) {
 		return text
 	}
 	return text + "; " + impact.Describe(c)

@@ -155,32 +155,38 @@ func caller() string {
 // read and its write.
 const editTries = 5
 
+// rereading calls edit, which reads the table and changes it, again while another writer comes in between.
+func (o *options) rereading(cmd *cobra.Command, edit func(context.Context, *api.Client) error) error {
+	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		for try := 1; ; try++ {
+			if err := edit(ctx, client); api.KindOf(err) != api.Conflict || try == editTries {
+				return err
+			}
+		}
+	})
+}
+
 // edit reads the service that text names, calls change for the edit, and commits the edit. If the edit
 // keeps settings that were read, edit commits it only if the table has not changed since.
 func (o *options) edit(cmd *cobra.Command, text string, change func(ipvs.Service) (ipvs.Change, error)) error {
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	return o.rereading(cmd, func(ctx context.Context, client *api.Client) error {
 		key, err := o.serviceKey(ctx, client, text)
 		if err != nil {
 			return err
 		}
-		for try := 1; ; try++ {
-			service, revision, err := client.Service(ctx, key)
-			if err != nil {
-				return err
-			}
-			c, err := change(service)
-			if err != nil {
-				return err
-			}
-			w := api.Write{Changes: []ipvs.Change{c}}
-			if c.Op == ipvs.SetService || c.Op == ipvs.SetDestination {
-				w.IfRevision = &revision
-			}
-			err = o.writeWith(ctx, cmd, client, w, describe(c, service))
-			if api.KindOf(err) != api.Conflict || try == editTries {
-				return err
-			}
+		service, revision, err := client.Service(ctx, key)
+		if err != nil {
+			return err
 		}
+		c, err := change(service)
+		if err != nil {
+			return err
+		}
+		w := api.Write{Changes: []ipvs.Change{c}}
+		if c.Op == ipvs.SetService || c.Op == ipvs.SetDestination {
+			w.IfRevision = &revision
+		}
+		return o.writeWith(ctx, cmd, client, w, describe(c, service))
 	})
 }
 

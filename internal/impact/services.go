@@ -41,7 +41,7 @@ func Of(before, after State) api.Plan {
 			unserved = !found && len(listed) > 0 // an empty list leaves all addresses to another program
 		}
 		if unserved {
-			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it, unless another program provides it"})
+			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add, unless another program provides it"})
 		}
 	}
 	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 || !slices.Equal(before.Effective().Drains().List(), after.Effective().Drains().List()) {

@@ -1,0 +1,122 @@
+// Package vipedit adds and deletes single virtual addresses of a table.
+package vipedit
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A Request adds an address, or changes one that exists. Fields that are not set keep their value.
+type Request struct {
+	Address netip.Addr
+	Bits    int     // the prefix length; 0: not set
+	Network *string // empty: the nodes' vip.interface
+	Label   *string
+	Group   *string // empty: the active director holds the address
+}
+
+// Add returns the changes that give t these VIPs. It keeps all other VIPs, including those that follow from services.
+func Add(t ipvs.Table, requests ...Request) ([]ipvs.Change, error) {
+	d := draftOf(t)
+	for _, r := range requests {
+		v, group := d.take(r.Address)
+		if r.Bits != 0 {
+			v.Prefix = netip.PrefixFrom(r.Address, r.Bits)
+		}
+		set(&v.Network, r.Network)
+		set(&v.Label, r.Label)
+		set(&group, r.Group)
+		if err := d.put(v, group); err != nil {
+			return nil, fmt.Errorf("VIP %s: %w", r.Address, err)
+		}
+	}
+	return d.changes(t)
+}
+
+func set(to, value *string) {
+	if value != nil {
+		*to = *value
+	}
+}
+
+// Delete returns the changes that take these VIPs out of t. A group goes with its last address.
+func Delete(t ipvs.Table, addresses ...netip.Addr) ([]ipvs.Change, error) {
+	d := draftOf(t)
+	for _, a := range addresses {
+		d.take(a)
+	}
+	return d.changes(t)
+}
+
+// A draft has the VIPs that a table is to get.
+type draft struct {
+	list   []ipvs.VIP
+	groups ipvs.Groups
+}
+
+func draftOf(t ipvs.Table) *draft {
+	d := &draft{list: t.VIPs(), groups: slices.Clone(t.Groups())}
+	for i := range d.groups {
+		d.groups[i].VIPs = slices.Clone(d.groups[i].VIPs)
+	}
+	return d
+}
+
+func bare(a netip.Addr) ipvs.VIP { return ipvs.VIP{Prefix: netip.PrefixFrom(a, a.BitLen())} }
+
+// take removes an address, and returns the settings and the group that it had.
+func (d *draft) take(a netip.Addr) (v ipvs.VIP, group string) {
+	v = bare(a)
+	if i := slices.IndexFunc(d.list, func(v ipvs.VIP) bool { return v.Prefix.Addr() == a }); i >= 0 {
+		v = d.list[i]
+		d.list = slices.Delete(d.list, i, i+1)
+	}
+	for i, g := range d.groups {
+		if at := slices.Index(g.VIPs, a); at >= 0 {
+			group, d.groups[i].VIPs = g.Name, slices.Delete(g.VIPs, at, at+1)
+		}
+	}
+	return v, group
+}
+
+// put adds v to a group, which it creates if necessary, or to the list.
+func (d *draft) put(v ipvs.VIP, group string) error {
+	if group == "" {
+		d.list = append(d.list, v)
+		return nil
+	}
+	if v != bare(v.Prefix.Addr()) {
+		return fmt.Errorf("an address of the anycast group %s cannot have a prefix length, network, label, routes or rules", group)
+	}
+	i := slices.IndexFunc(d.groups, func(g ipvs.Group) bool { return g.Name == group })
+	if i < 0 {
+		i, d.groups = len(d.groups), append(d.groups, ipvs.Group{Name: group, Everywhere: true})
+	}
+	d.groups[i].VIPs = append(d.groups[i].VIPs, v.Prefix.Addr())
+	slices.SortFunc(d.groups[i].VIPs, netip.Addr.Compare)
+	return nil
+}
+
+// changes returns what turns t into the draft. There is always a change, though it may have no effect.
+func (d *draft) changes(t ipvs.Table) ([]ipvs.Change, error) {
+	auto := ipvs.Change{Op: ipvs.SetVIPs, VIPs: &ipvs.VIPs{}}
+	changes := []ipvs.Change{auto}
+	if groups := slices.DeleteFunc(d.groups, func(g ipvs.Group) bool { return len(g.VIPs) == 0 }); !groups.Equal(t.Groups()) {
+		changes = append(changes, ipvs.Change{Op: ipvs.SetGroups, Groups: &groups}) // only then: older agents know no groups
+	}
+	implied, err := t.Apply(changes...)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(d.list, func(a, b ipvs.VIP) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
+	// A list that loses its last address becomes auto again: an empty one would leave the addresses of future
+	// services to another load balancer.
+	emptied := len(d.list) == 0 && len(t.VIPs()) > 0
+	if t.ListsVIPs() && !emptied || !slices.Equal(implied.VIPs(), d.list) {
+		changes[0].VIPs = &ipvs.VIPs{Listed: true, List: d.list}
+	}
+	return changes, nil
+}
