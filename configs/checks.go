@@ -115,7 +115,7 @@ func dnsKeys(c *ipvs.DNSCheck) []key {
 	return []key{
 		{name: "name", read: text(&c.Name, nil)},
 		{name: "type", read: cased(&c.Type, strings.ToUpper)},
-		{name: "over", read: cased(&c.Over, strings.ToLower)},
+		{name: "over", read: taking(among("udp", "tcp"), cased(&c.Over, strings.ToLower))},
 	}
 }
 

@@ -277,6 +277,14 @@ func Load(path string) (Config, error) {
 // Parse parses a configuration. Errors are those of Load, and use name as the file name.
 func Parse(data []byte, name string) (Config, error) { return parseConfig(data, name, os.Hostname) }
 
+// ParseForHost is Parse for another host, whose name is the default of Config.Node. It has the size limit of Load.
+func ParseForHost(data []byte, name, host string) (Config, error) {
+	if len(data) > maxFile {
+		return Config{}, &source.Error{File: name, Reason: fmt.Sprintf("larger than the limit of %d MiB", maxFile>>20)}
+	}
+	return parseConfig(data, name, func() (string, error) { return host, nil })
+}
+
 func read(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -15,7 +15,7 @@ const (
 
 // failback reads off, or a duration.
 func failback(to *time.Duration) reader {
-	return func(f *file, path string, n *yaml.Node) {
+	return taking(among("off"), func(f *file, path string, n *yaml.Node) {
 		switch word := strings.ToLower(n.Value); word {
 		case "off", "no", "false":
 			*to = 0
@@ -24,5 +24,5 @@ func failback(to *time.Duration) reader {
 		default:
 			duration(to, minFailback, maxFailback)(f, path, n)
 		}
-	}
+	})
 }

@@ -71,7 +71,7 @@ func (c *Config) keys() []key {
 		{"mail.to", oneOrMore(&c.Mail.To, maxRecipients, CheckMailbox), "none", "The recipients of [mail about this node's events](mail.md): an address such as `ops@example.org`, or a list of at most 32. Needs `mail.server`."},
 		{"mail.server", text(&c.Mail.Server, CheckMailServer), "none", "The SMTP server, as HOST or HOST:PORT. The default port is 465 with `mail.tls: implicit`, otherwise 587 with `mail.user`, otherwise 25."},
 		{"mail.from", text(&c.Mail.From, CheckMailbox), "none", "The sender's address. Without it, the sender is `mail.user` if that is an address, otherwise `ipvs-ha@` and the host name."},
-		{"mail.events", oneOrMore(&c.Mail.Events, len(mailTopics), checkMailTopic), "none", "[What is mailed](mail.md#what-is-mailed): one or more of `roles`, `servers` and `faults`. Without it, all three."},
+		{"mail.events", oneOrMore(&c.Mail.Events, len(mailTopics), checkMailTopic, mailTopics...), "none", "[What is mailed](mail.md#what-is-mailed): one or more of `roles`, `servers` and `faults`. Without it, all three."},
 		{"mail.tls", word(&c.Mail.TLS, AutoTLS, StartTLS, ImplicitTLS, NoTLS), "auto", "`starttls`: the server must offer STARTTLS. `implicit`: TLS from the first byte. `none`: clear text. `auto`: `implicit` on port 465, `none` for a loopback server without `mail.ca`, otherwise `starttls`."},
 		{"mail.ca", text(&c.Mail.CA, checkPath), "none", "A PEM file with the CAs that may sign the server's certificate. Without it, those of the host."},
 		{"mail.user", text(&c.Mail.User, checkMailUser), "none", "The user name at the server. Needs `mail.password_file`, and TLS unless the server is on the loopback interface."},

@@ -170,9 +170,12 @@ func checkMailTopic(s string) error {
 	return nil
 }
 
-// oneOrMore reads a string, or a list of 1 to limit strings.
-func oneOrMore(to *[]string, limit int, check func(string) error) reader {
+// oneOrMore reads a string, or a list of 1 to limit strings. words are those that check allows, if it allows no others.
+func oneOrMore(to *[]string, limit int, check func(string) error, words ...string) reader {
 	one := scalar(func(s string) error { *to = append(*to, s); return check(s) })
+	if len(words) > 0 {
+		one = taking(among(words...), one)
+	}
 	return func(f *file, path string, n *yaml.Node) {
 		switch {
 		case n.Kind != yaml.SequenceNode:

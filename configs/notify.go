@@ -96,10 +96,10 @@ func (c *Config) notified(i int) reader {
 		f.keys(n, path, []key{
 			{name: "url", read: target},
 			{name: "url_file", read: text(&r.URLFile, checkPath)},
-			{name: "format", read: scalar(func(s string) error {
+			{name: "format", read: taking(among(eventFormats...), scalar(func(s string) error {
 				r.Format = EventFormat(strings.ToLower(s))
 				return checkEventFormat(string(r.Format))
-			})},
+			}))},
 		})
 		if len(f.errs) == before && (r.URL == "") == (r.URLFile == "") {
 			f.failAt(n, path, "want either url or url_file")
@@ -108,8 +108,10 @@ func (c *Config) notified(i int) reader {
 	}
 }
 
+var eventFormats = []EventFormat{JSONEvents, SlackEvents, AlertmanagerEvents}
+
 func checkEventFormat(s string) error {
-	if !slices.Contains([]EventFormat{JSONEvents, SlackEvents, AlertmanagerEvents}, EventFormat(s)) {
+	if !slices.Contains(eventFormats, EventFormat(s)) {
 		return fmt.Errorf("%q is not a format; want json, slack or alertmanager", s)
 	}
 	return nil

@@ -100,13 +100,13 @@ func serviceKeys(s *ipvs.Service) []key {
 		{name: "name", read: prose(&s.Name)},
 		{name: "comment", read: prose(&s.Comment)},
 		{name: "vip", read: negated(&s.NoVIP)},
-		{name: "scheduler", read: scalar(func(name string) error {
+		{name: "scheduler", read: taking(schedulers, scalar(func(name string) error {
 			if s.Scheduler = strings.ToLower(name); name == "" {
 				return errors.New("is empty; omit the key to use " + ipvs.DefaultScheduler)
 			}
 			return nil
-		})},
-		{name: "persistence.timeout", read: scalar(func(text string) error {
+		}))},
+		{name: "persistence.timeout", read: taking(formsOf(&s.Persistence.Timeout), scalar(func(text string) error {
 			if err := typed.Unmarshal(&s.Persistence.Timeout, text); err != nil {
 				return err
 			}
@@ -114,16 +114,16 @@ func serviceKeys(s *ipvs.Service) []key {
 				return fmt.Errorf("%s is not from 1s to %s; omit persistence to disable it", text, ipvs.MaxTimeout)
 			}
 			return nil
-		})},
+		}))},
 		{name: "persistence.netmask", read: address(&s.Persistence.Netmask, nil)},
 		{name: "persistence.prefix", read: number(&s.Persistence.Prefix, 1, 128)},
 		{name: "persistence.engine", read: cased(&s.Persistence.Engine, strings.ToLower)},
 		{name: "flags", read: list(func(int) reader {
-			return scalar(func(name string) error {
+			return taking(flagNames, scalar(func(name string) error {
 				flag, err := typed.Flag(name)
 				s.Flags |= flag
 				return err
-			})
+			}))
 		})},
 		{name: "checks", read: checkNames(&s.Checks)},
 	}

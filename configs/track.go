@@ -49,7 +49,7 @@ func (c *Config) tracked(i int) reader {
 			{name: "absent", read: boolean(&t.Absent)},
 			{name: "primary", read: boolean(&t.Primary)},
 			{name: "invert", read: boolean(&t.Invert)},
-			{name: "match", read: text(&t.Match, checkMatch)},
+			{name: "match", read: taking(among(processMatches...), text(&t.Match, checkMatch))},
 			{name: "min", read: number(&t.Min, math.MinInt32, math.MaxInt32)},
 			{name: "max", read: number(&t.Max, math.MinInt32, math.MaxInt32)},
 			{name: "status", read: statusRanges(&status)},
@@ -251,8 +251,10 @@ func statusRanges(to *[]ipvs.StatusRange) reader {
 // maxUnixName is the maximum length of process and unit names, in bytes.
 const maxUnixName = 255
 
+var processMatches = []string{"name", "pattern", "command_line"}
+
 func checkMatch(s string) error {
-	if !slices.Contains([]string{"name", "pattern", "command_line"}, s) {
+	if !slices.Contains(processMatches, s) {
 		return fmt.Errorf("%q is not name, pattern or command_line", s)
 	}
 	return nil

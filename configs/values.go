@@ -63,7 +63,7 @@ func texts(to *[]string) reader {
 
 // unmarshal reads a value that implements encoding.TextUnmarshaler.
 func unmarshal(to encoding.TextUnmarshaler) reader {
-	return scalar(func(s string) error { return typed.Unmarshal(to, s) })
+	return taking(formsOf(to), scalar(func(s string) error { return typed.Unmarshal(to, s) }))
 }
 
 // address reads an IP address. check may be nil.
@@ -101,7 +101,7 @@ func addressPort(to *netip.AddrPort) reader {
 
 // word reads one of the given words, in any letter case.
 func word[T ~string](to *T, words ...T) reader {
-	return scalar(func(s string) error {
+	return taking(among(words...), scalar(func(s string) error {
 		on, isBool := typed.Bool(s) // programs that write YAML 1.1 turn off into false
 		i := slices.IndexFunc(words, func(w T) bool { return strings.EqualFold(string(w), s) || w == "off" && isBool && !on })
 		if i < 0 {
@@ -109,12 +109,12 @@ func word[T ~string](to *T, words ...T) reader {
 		}
 		*to = words[i]
 		return nil
-	})
+	}))
 }
 
 // number reads a whole number from low to high.
 func number[T ~int | ~int32 | ~uint8 | ~uint16 | ~uint32](to *T, low, high int64) reader {
-	return scalar(func(s string) error {
+	return taking(between(low, high), scalar(func(s string) error {
 		s = strings.TrimSuffix(s, ".0") // as programs write a number that they hold as a float
 		v, err := strconv.ParseInt(s, 10, 64)
 		switch {
@@ -127,12 +127,12 @@ func number[T ~int | ~int32 | ~uint8 | ~uint16 | ~uint32](to *T, low, high int64
 		}
 		*to = T(v)
 		return nil
-	})
+	}))
 }
 
 // duration reads a number with a unit, from low to high.
 func duration(to *time.Duration, low, high time.Duration) reader {
-	return scalar(func(s string) error {
+	return taking(durations, scalar(func(s string) error {
 		d, err := typed.Duration(s)
 		switch {
 		case err != nil:
@@ -142,19 +142,19 @@ func duration(to *time.Duration, low, high time.Duration) reader {
 		}
 		*to = d
 		return nil
-	})
+	}))
 }
 
 // boolean reads true or false, or another word of typed.Bool.
 func boolean(to *bool) reader {
-	return func(f *file, path string, n *yaml.Node) {
+	return taking(booleans, func(f *file, path string, n *yaml.Node) {
 		value, ok := typed.Bool(trimmed(n))
 		if !plain(n, yaml.ScalarNode) || !ok {
 			f.failAt(n, path, "want true or false, not "+kind(n))
 			return
 		}
 		*to = value
-	}
+	})
 }
 
 // negated reads true or false, and stores the opposite.
@@ -172,6 +172,9 @@ func scalar(set func(string) error) reader {
 		if !plain(n, yaml.ScalarNode) {
 			f.failAt(n, path, "want a single value, not "+kind(n))
 			return
+		}
+		if f.probes(n) {
+			f.probe.single = true
 		}
 		if err := set(trimmed(n)); err != nil {
 			f.failAt(n, path, err.Error())

@@ -44,25 +44,25 @@ func ruleKeys(r *ipvs.Rule) []key {
 
 // firewallMark reads a number, also in hexadecimal, as ip rule and nft print it.
 func firewallMark(to *uint32) reader {
-	return func(f *file, path string, n *yaml.Node) {
+	return taking(matching(`0[Xx][0-9A-Fa-f]+`, "a number such as 16 or 0x10"), func(f *file, path string, n *yaml.Node) {
 		digits, hex := strings.CutPrefix(strings.ToLower(n.Value), "0x")
 		if mark, err := strconv.ParseUint(digits, 16, 32); hex && err == nil && mark > 0 && plain(n, yaml.ScalarNode) {
 			*to = uint32(mark)
 			return
 		}
 		number(to, 1, math.MaxUint32)(f, path, n)
-	}
+	})
 }
 
 // routingTable reads a number or "main". Other names may differ from host to host.
 func routingTable(to *uint32) reader {
-	return func(f *file, path string, n *yaml.Node) {
+	return taking(among("main"), func(f *file, path string, n *yaml.Node) {
 		if plain(n, yaml.ScalarNode) && strings.EqualFold(n.Value, "main") {
 			*to = ipvs.MainTable
 			return
 		}
 		number(to, 1, math.MaxUint32)(f, path, n)
-	}
+	})
 }
 
 // listOf is mappings for an ipvs.List.

@@ -24,7 +24,8 @@ type file struct {
 	root  *yaml.Node // nil: the file is empty
 	errs  []*source.Error
 
-	isTable bool // not a configuration
+	isTable bool   // not a configuration
+	probe   *probe // set while a schema is written
 }
 
 // reader reads the value at path into a variable, or reports a mistake.
@@ -196,6 +197,9 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 	if !f.collection(n, path, yaml.MappingNode) {
 		return
 	}
+	if f.probes(n) {
+		f.probe.isMapping, f.probe.keys = true, slices.Clone(keys)
+	}
 	seen := map[string]bool{}
 	for i := 0; i < len(n.Content) && !f.stopped(); i += 2 {
 		at, value := n.Content[i], resolve(n.Content[i+1])
@@ -252,6 +256,9 @@ func entries(item func(name string) reader) reader {
 		if !f.collection(n, path, yaml.MappingNode) {
 			return
 		}
+		if f.probes(n) {
+			f.probe.entry = item
+		}
 		seen := map[string]bool{}
 		for i := 0; i < len(n.Content) && !f.stopped(); i += 2 {
 			at, name := n.Content[i], resolve(n.Content[i]).Value
@@ -295,6 +302,9 @@ func list(item func(i int) reader) reader {
 		if !f.collection(n, path, yaml.SequenceNode) {
 			return
 		}
+		if f.probes(n) {
+			f.probe.list = true
+		}
 		for i, v := range n.Content {
 			item(i)(f, path+"["+strconv.Itoa(i)+"]", resolve(v))
 		}
@@ -308,6 +318,9 @@ func mappings[T any](to *[]T, fresh T, required string, keys func(*T) []key) rea
 	own := keys(&v) // created once, because a table can have very many mappings
 	read := func(f *file, path string, n *yaml.Node) {
 		v = fresh
+		if f.probes(n) {
+			f.probe.required = required
+		}
 		if required == "address" && plain(n, yaml.ScalarNode) {
 			key := &yaml.Node{Kind: yaml.ScalarNode, Value: required}
 			n = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{key, n}}

@@ -30,6 +30,7 @@ contents:
 
   - {src: packaging/monitoring/alerts.yaml, dst: /usr/share/ipvs-ha/alerts.yaml}
   - {src: packaging/monitoring/dashboard.json, dst: /usr/share/ipvs-ha/dashboard.json}
+  - {src: "${STAGE}/*.schema.json", dst: /usr/share/ipvs-ha/, expand: true}
   - {src: packaging/attach/aws, dst: /usr/share/ipvs-ha/attach/aws, file_info: {mode: 0755}}
   - {src: packaging/attach/hetzner, dst: /usr/share/ipvs-ha/attach/hetzner, file_info: {mode: 0755}}
 

@@ -139,6 +139,7 @@ func newRoot() *cobra.Command {
 		root.AddCommand(c)
 	}
 	root.AddCommand(ipvsadmCommand(&o))
+	root.AddCommand(validateCommand(), schemaCommand())
 	groupCommands(root)
 	checkArguments(root)
 	takeYesAndNo(root)

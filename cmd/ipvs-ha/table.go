@@ -136,25 +136,32 @@ func fileFlag(cmd *cobra.Command, files *fileList) {
 
 // readTable reads and merges table files, and raises the default timeout if they are large.
 func (o *options) readTable(cmd *cobra.Command, files fileList) (ipvs.Document, error) {
-	if len(files) == 0 {
-		return ipvs.Document{}, usagef("%s: -f FILE is required", cmd.Name())
-	}
-	var parts []configs.TableFile
-	size := 0
-	for _, file := range files {
-		data, name, err := readFile(cmd, file)
-		if err != nil {
-			return ipvs.Document{}, err
-		}
-		if size += len(data); size > ipvs.MaxDocument {
-			return ipvs.Document{}, fmt.Errorf("read %s: the files together are larger than the limit of %d MiB", name, ipvs.MaxDocument>>20)
-		}
-		parts = append(parts, configs.TableFile{Name: name, Data: data})
+	parts, size, err := readFiles(cmd, files)
+	if err != nil {
+		return ipvs.Document{}, err
 	}
 	if !cmd.Flags().Changed("timeout") {
 		o.timeout += time.Duration(size>>20) * timeoutPerMiB
 	}
 	return configs.ParseTables(parts...)
+}
+
+// readFiles returns the files of -f, and their size together.
+func readFiles(cmd *cobra.Command, files fileList) (parts []configs.TableFile, size int, err error) {
+	if len(files) == 0 {
+		return nil, 0, usagef("%s: -f FILE is required", cmd.Name())
+	}
+	for _, file := range files {
+		data, name, err := readFile(cmd, file)
+		if err != nil {
+			return nil, 0, err
+		}
+		if size += len(data); size > ipvs.MaxDocument {
+			return nil, 0, fmt.Errorf("read %s: the files together are larger than the limit of %d MiB", name, ipvs.MaxDocument>>20)
+		}
+		parts = append(parts, configs.TableFile{Name: name, Data: data})
+	}
+	return parts, size, nil
 }
 
 func readFile(cmd *cobra.Command, file string) (data []byte, name string, err error) {

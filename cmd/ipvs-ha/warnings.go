@@ -33,18 +33,12 @@ func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Ta
 	} else if api.KindOf(err) != api.Forbidden {
 		return plan, err
 	}
-	plan = impact.Of(tableOnly{have}, tableOnly{want})
+	plan = impact.Of(impact.TableOnly(have), impact.TableOnly(want))
 	if !have.Equal(want) && have.Checked() || !impact.Ask(have, want, false).Empty() {
 		plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.Unchecked, Message: "new VIPs and the health of servers were not checked: " + reason})
 	}
 	return plan, nil
 }
-
-// tableOnly is an impact.State whose verdicts and drains are not known.
-type tableOnly struct{ table ipvs.Table }
-
-func (t tableOnly) Table() ipvs.Table       { return t.table }
-func (tableOnly) Effective() ipvs.Effective { return ipvs.Effective{} }
 
 // warningLines returns a line for each warning.
 func warningLines(prefix string, warnings []api.Warning) string {

@@ -15,6 +15,15 @@ type State interface {
 	Effective() ipvs.Effective
 }
 
+// TableOnly is a State whose verdicts and drains are not known.
+type TableOnly ipvs.Table
+
+// Table implements State.
+func (t TableOnly) Table() ipvs.Table { return ipvs.Table(t) }
+
+// Effective implements State.
+func (TableOnly) Effective() ipvs.Effective { return ipvs.Effective{} }
+
 // Of returns the part of a plan that needs no answer from the directors. It warns only of what the change makes worse.
 func Of(before, after State) api.Plan {
 	old, next := before.Table(), after.Table()
