@@ -88,7 +88,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		a.events.Add(api.Event{Kind: events.VoteMoved, Cause: in + " votes instead of " + out + ": " + why})
 	}
 	settings.Pair.Recovered = func(dead string) {
-		a.events.Add(api.Event{Kind: events.Recovered, Cause: "an operator declared " + dead + " dead; this node is the only member, and accepts changes"})
+		a.events.Add(api.Event{Kind: events.Recovered, Cause: dead + " was declared dead; this node is the only member, and accepts changes"})
 	}
 	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
 	settings.Pair.ReadAhead = func(last uint64, read func(uint64, *raft.Log) error) error { return a.replica.ReadAhead(last, read) }

@@ -59,6 +59,8 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 		return peers.Answer(ctx, method, body, b.checker.Reach)
 	case peers.Shortfall:
 		return json.Marshal(b.checker.Shortfall())
+	case peers.Drainer:
+		return peers.Answer(ctx, method, body, b.director.ExpectDrain)
 	case peers.Reconcile:
 		return nil, b.loop.Now(ctx)
 	case peers.TakeOver:

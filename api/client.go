@@ -95,7 +95,7 @@ func (c *Client) do(ctx context.Context, method, path string, header http.Header
 	if strings.Contains(path, "?") {
 		separator = "&"
 	}
-	target := path + separator + "timeout=" + timeout.String()
+	target := path + separator + "timeout=" + timeout.String() + originQuery(ctx, method, path)
 	// The agent may use the whole timeout, and its response needs a little more time.
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout+clientMargin)
 	defer cancel()

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/netip"
@@ -60,8 +61,9 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 	if err := rs.checkServer(r, d.Target()); err != nil {
 		return err
 	}
-	d.By = author(r, d.By)
-	return answerDrain(w, func() (DrainResult, error) { return rs.agent.DrainServer(r.Context(), d) })
+	op := operation{kind: EventServerDrained, did: "drained the server " + d.Target().String(), by: d.By, reason: d.Reason}
+	d.By, d.Reason = author(r, d.By), cmp.Or(d.Reason, r.URL.Query().Get("message"))
+	return rs.answerDrain(w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.agent.DrainServer(ctx, d) })
 }
 
 // DrainServer stops new connections to a real server. It returns when the active director sends
@@ -79,7 +81,8 @@ func (rs *resources) deleteDrain(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return answerDrain(w, func() (DrainResult, error) { return rs.agent.UndrainServer(r.Context(), t) })
+	op := operation{kind: EventServerUndrained, did: "undrained the server " + t.String()}
+	return rs.answerDrain(w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.agent.UndrainServer(ctx, t) })
 }
 
 // UndrainServer ends the drain with that target.
@@ -106,8 +109,12 @@ func (c *Client) Connections(ctx context.Context, t ipvs.Target) (connections Co
 	return connections, err
 }
 
-func answerDrain(w http.ResponseWriter, change func() (DrainResult, error)) error {
-	result, err := change()
+func (rs *resources) answerDrain(w http.ResponseWriter, r *http.Request, op operation, change func(context.Context) (DrainResult, error)) error {
+	var result DrainResult
+	err := rs.operate(r, op, func(ctx context.Context) (_ bool, err error) {
+		result, err = change(ctx)
+		return result.Changed, err
+	})
 	if err != nil {
 		return err
 	}

@@ -45,10 +45,12 @@ type Event struct {
 	ID      string    `json:"id"`
 	Time    time.Time `json:"time"` // by the node's clock, to the millisecond
 	Node    string    `json:"node"`
-	Kind    string    `json:"kind"`           // one word, such as active or standby; later versions may add kinds
-	Term    uint64    `json:"term,omitempty"` // raft's term, for a role change
-	Cause   string    `json:"cause"`          // as text
-	From    string    `json:"from,omitempty"` // the moment from which the first step is counted
+	Kind    string    `json:"kind"`             // one word, such as active or standby; later versions may add kinds
+	Term    uint64    `json:"term,omitempty"`   // raft's term, for a role change
+	Cause   string    `json:"cause"`            // as text
+	By      string    `json:"by,omitempty"`     // the caller of an operation; Cause names it too
+	Reason  string    `json:"reason,omitempty"` // that the caller gave
+	From    string    `json:"from,omitempty"`   // the moment from which the first step is counted
 	Steps   []Step    `json:"steps,omitempty"`
 	TotalMS int64     `json:"total_ms,omitempty"` // sum of the steps
 	Groups  []string  `json:"groups,omitempty"`   // of anycast addresses, for serving, reserve and withdrawn; the first 100

@@ -1,10 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 )
 
 func (rs *resources) getMembers(w http.ResponseWriter, r *http.Request) error {
@@ -22,7 +25,8 @@ func (c *Client) Members(ctx context.Context) (members []Member, err error) {
 }
 
 func (rs *resources) deleteMember(w http.ResponseWriter, r *http.Request) error {
-	return done(w, rs.agent.RemoveMember(r.Context(), r.PathValue("node")))
+	node := r.PathValue("node")
+	return rs.act(w, r, EventMemberRemoved, "removed the member "+node, func(ctx context.Context) error { return rs.agent.RemoveMember(ctx, node) })
 }
 
 // RemoveMember removes a member, by name or id, permanently.
@@ -31,7 +35,8 @@ func (c *Client) RemoveMember(ctx context.Context, node string) error {
 }
 
 func (rs *resources) replaceMember(w http.ResponseWriter, r *http.Request) error {
-	return done(w, rs.agent.ReplaceMember(r.Context(), r.PathValue("node")))
+	node := r.PathValue("node")
+	return rs.act(w, r, EventMemberReplaced, "replaced the member "+node, func(ctx context.Context) error { return rs.agent.ReplaceMember(ctx, node) })
 }
 
 // ReplaceMember replaces a dead member, by name or id, with the waiting node of the same name.
@@ -48,7 +53,8 @@ func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error 
 	if !ok {
 		return NewProblem(Refused, "this agent cannot repair members")
 	}
-	return done(w, agent.RepairMember(r.Context(), r.PathValue("node"), from))
+	node := r.PathValue("node")
+	return rs.act(w, r, EventMemberRepaired, "repaired "+node+" from "+from, func(ctx context.Context) error { return agent.RepairMember(ctx, node, from) })
 }
 
 // RepairMember implements Repairer.
@@ -67,7 +73,9 @@ func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Re
 		if !ok {
 			return NewProblem(Refused, "this agent cannot recover a pair")
 		}
-		return done(w, agent.Recover(r.Context(), dead, dryRun))
+		return done(w, rs.operate(r, operation{kind: EventDeclaredDead, did: "declared " + dead + " dead"}, func(ctx context.Context) (bool, error) {
+			return !dryRun, agent.Recover(ctx, dead, dryRun)
+		}))
 	}
 }
 
@@ -88,12 +96,34 @@ func (rs *resources) patchMember(w http.ResponseWriter, r *http.Request) error {
 	if settings.Drained == nil && settings.Preference == nil {
 		return NewProblem(Malformed, "neither drained nor preference is set")
 	}
+	node := r.PathValue("node")
+	op := settings.operation(node)
 	settings.By = author(r, settings.By)
-	configured, err := rs.agent.Configure(r.Context(), r.PathValue("node"), settings)
+	var configured MemberConfigured
+	err := rs.operate(r, op, func(ctx context.Context) (_ bool, err error) {
+		configured, err = rs.agent.Configure(ctx, node, settings)
+		return configured.Changed, err
+	})
 	if err != nil {
 		return err
 	}
 	return writeJSON(w, configured)
+}
+
+// operation describes the change of node's settings to s.
+func (s MemberSettings) operation(node string) operation {
+	op := operation{kind: EventPreferred, by: s.By}
+	switch {
+	case s.Drained == nil:
+	case *s.Drained:
+		op.kind, op.did = EventDrained, "drained "+node
+	default:
+		op.kind, op.did = EventUndrained, "undrained "+node
+	}
+	if s.Preference != nil {
+		op.did = strings.TrimPrefix(fmt.Sprintf("%s and set the preference of %s to %d", op.did, node, *s.Preference), " and ")
+	}
+	return op
 }
 
 // Configure changes the settings of a director, by name or id. After a drain, it returns when the
@@ -107,7 +137,8 @@ func (c *Client) Configure(ctx context.Context, node string, s MemberSettings) (
 }
 
 func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error {
-	return done(w, rs.agent.Transfer(r.Context(), r.URL.Query().Get("to")))
+	to := r.URL.Query().Get("to")
+	return rs.act(w, r, EventTransferred, "transferred leadership to "+cmp.Or(to, "the next director"), func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
 }
 
 // Transfer makes node the leader, by name or id. An empty node selects the best other director.
@@ -116,7 +147,7 @@ func (c *Client) Transfer(ctx context.Context, node string) error {
 }
 
 func (rs *resources) postReconcile(w http.ResponseWriter, r *http.Request) error {
-	return done(w, rs.agent.Reconcile(r.Context()))
+	return rs.act(w, r, EventReconciled, "had the kernels compared with the table", rs.agent.Reconcile)
 }
 
 // Reconcile compares the kernel of each reachable director with the table, and repairs it.

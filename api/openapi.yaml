@@ -177,6 +177,8 @@ paths:
       summary: Keep a change that waits for its confirmation
       parameters:
         - {$ref: "#/components/parameters/revision"}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "204": {description: "Done."}
@@ -323,6 +325,8 @@ paths:
       summary: Remove a node permanently
       parameters:
         - {$ref: "#/components/parameters/node"}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "204": {description: "Done."}
@@ -333,6 +337,8 @@ paths:
       description: After a drain, the response comes when the director is no longer active, or at the timeout. The settings stay in both cases.
       parameters:
         - {$ref: "#/components/parameters/node"}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       requestBody:
         required: true
@@ -350,6 +356,8 @@ paths:
       summary: Replace a dead node with the waiting node of the same name
       parameters:
         - {$ref: "#/components/parameters/node"}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "204": {description: "Done."}
@@ -362,6 +370,8 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/node"}
         - {name: from, in: query, required: true, schema: {type: string}, description: "Name or id of the member whose state is right."}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "204": {description: "Done."}
@@ -373,6 +383,8 @@ paths:
       description: It keeps serving, and accepts changes again. Refused while the other half answers or its beacons arrive.
       parameters:
         - {name: dead, in: query, required: true, schema: {type: string}, description: "Name or id of the other half."}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "204": {description: "Done."}
@@ -403,7 +415,7 @@ paths:
       operationId: drainServer
       summary: Stop new connections to a real server
       description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue.
-      parameters: [{$ref: "#/components/parameters/timeout"}]
+      parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
         content:
@@ -421,6 +433,8 @@ paths:
         - {$ref: "#/components/parameters/server"}
         - {$ref: "#/components/parameters/port"}
         - {$ref: "#/components/parameters/service"}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "200":
@@ -464,6 +478,8 @@ paths:
       summary: Make another director the leader
       parameters:
         - {name: to, in: query, description: "Name or id of the node. The default is the best other director.", schema: {type: string}}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "204": {description: "Done."}
@@ -472,7 +488,7 @@ paths:
     post:
       operationId: reconcile
       summary: Compare the kernel of each reachable director with the table, and repair it
-      parameters: [{$ref: "#/components/parameters/timeout"}]
+      parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       responses:
         "204": {description: "Done."}
         default: {$ref: "#/components/responses/problem"}
@@ -501,7 +517,7 @@ paths:
     post:
       operationId: createToken
       summary: Create a token
-      parameters: [{$ref: "#/components/parameters/timeout"}]
+      parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
         content:
@@ -518,6 +534,8 @@ paths:
       summary: Make a token invalid
       parameters:
         - {name: name, in: path, required: true, description: "The name of the token.", schema: {type: string}}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "204": {description: "Done."}
@@ -633,6 +651,8 @@ components:
     timeout: {name: timeout, in: query, description: "The time within which the agent must respond, such as 10s; at most 10m.", schema: {type: string, default: 10s}}
     since: {name: since, in: query, description: "Ids of events, separated by commas, at most one of each node. Only events after these are returned, as long as the nodes remember them.", schema: {type: string}}
     wait: {name: wait, in: query, description: "Which kernels must hold the write before the response: those of all reachable directors, the leader's, or none.", schema: {type: string, enum: [all, leader, none], default: all}}
+    reason: {name: message, in: query, description: "The reason of the operation, which its event shows. One line.", schema: {type: string, maxLength: 256}}
+    by: {name: by, in: query, description: "The person for whom root calls, for the operation's event. Ignored for other callers.", schema: {type: string, maxLength: 128}}
     message: {name: message, in: query, description: "The reason of the change, which the history shows.", schema: {type: string, maxLength: 256}}
     confirm: {name: confirm, in: query, description: "The time in which the change must be confirmed, such as 5m; at most 24h. Otherwise the cluster takes it back. Until then, other changes of the table are refused.", schema: {type: string}}
     only: {name: only, in: query, description: "The part of the table that the write may change, such as 10.9.0.64/26,tcp://10.9.0.7:443: prefixes of addresses, and services. A new table or a rollback keeps all else. The default is all that the caller may change.", schema: {type: string}}
@@ -1528,9 +1548,11 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, services-down, services-up, fault, fault-ended, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, services-down, services-up, fault, fault-ended, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded; for operations: drained, undrained, preferred, transferred, member-removed, member-replaced, member-repaired, declared-dead, token-created, token-revoked, server-drained, server-undrained, confirmed, reconciled. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
+        by: {type: string, description: "The caller of an operation. The cause names it too."}
+        reason: {type: string, description: "The reason that the caller gave."}
         from: {type: string, description: "The moment from which the first step is counted."}
         steps: {type: array, items: {$ref: "#/components/schemas/Step"}}
         total_ms: {type: integer, description: "The sum of the steps."}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"time"
@@ -49,8 +50,13 @@ func (rs *resources) postToken(w http.ResponseWriter, r *http.Request) error {
 			return NewProblem(Malformed, "addresses: "+err.Error())
 		}
 	}
+	op := operation{kind: EventTokenCreated, did: fmt.Sprintf("created the token %s (%s)", t.Name, access.Grant{Role: t.Role, Only: t.Only}), by: t.By}
 	t.By = author(r, t.By)
-	credential, err := rs.agent.CreateToken(r.Context(), t)
+	var credential access.Credential
+	err := rs.operate(r, op, func(ctx context.Context) (_ bool, err error) {
+		credential, err = rs.agent.CreateToken(ctx, t)
+		return true, err
+	})
 	if err != nil {
 		return err
 	}
@@ -67,7 +73,8 @@ func (c *Client) CreateToken(ctx context.Context, t NewToken) (access.Credential
 }
 
 func (rs *resources) deleteToken(w http.ResponseWriter, r *http.Request) error {
-	return done(w, rs.agent.RevokeToken(r.Context(), r.PathValue("name")))
+	name := r.PathValue("name")
+	return rs.act(w, r, EventTokenRevoked, "revoked the token "+name, func(ctx context.Context) error { return rs.agent.RevokeToken(ctx, name) })
 }
 
 // RevokeToken invalidates the named token.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
 
 // lateAnswer is how long a former leader has to answer a request.
@@ -72,7 +73,11 @@ func (f *forwarder) try(ctx context.Context, leader entry, method string, body [
 	}
 	ctx, cancel := f.whileLeads(ctx, leader.ID)
 	defer cancel()
-	return f.requests.Do(ctx, leader.ID, leader.Address, peer.Request{Method: method, Body: body})
+	request := peer.Request{Method: method, Body: body}
+	if o := origin.Of(ctx); method == methodTransfer {
+		request.By, request.Reason = o.By, o.Reason
+	}
+	return f.requests.Do(ctx, leader.ID, leader.Address, request)
 }
 
 // whileLeads returns a context that ends soon after the node with that id has stopped

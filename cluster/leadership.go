@@ -13,10 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
-
-// byOperator is the reason for a transfer that an operator has requested.
-const byOperator = "an operator asked for it"
 
 // A leadership decides which node should lead, and transfers leadership to that node. Only
 // the leader loop calls its methods.
@@ -119,7 +117,7 @@ func (l *leadership) transferToFitter(own Fitness) {
 	l.lease.do(func(m *lease.Machine) { m.LeaveUntil(l.cfg.Now() + l.cfg.Profile.Lease) })
 	defer l.lease.do(func(m *lease.Machine) { m.LeaveUntil(0) }) // after one attempt, this node takes the lease
 	l.log.Info("transferring leadership to a fitter director", "node", best.Name, "reason", own.Why())
-	if err := l.transferTo(best, l.cfg.Node+": "+shortReason(own.Reasons)); err != nil {
+	if err := l.transferTo(best, shortReason(own.Reasons)); err != nil {
 		l.log.Warn("leadership transfer failed; this node stays leader", "fitter", best.Name, "reason", own.Why(), "error", err)
 		l.failed = time.Now()
 		l.failures++
@@ -200,8 +198,8 @@ func (l *leadership) bestVoter(ctx context.Context, witness bool) (best hello, o
 }
 
 // transfer serves methodTransfer and returns the id of the new leader.
-func (l *leadership) transfer(ctx context.Context, nameOrID string) ([]byte, error) {
-	own := l.fitness()
+func (l *leadership) transfer(ctx context.Context, nameOrID string, by origin.Origin) ([]byte, error) {
+	own, reason := l.fitness(), by.Did("asked for it")
 	director, someDirector := l.bestVoter(ctx, false)
 	if nameOrID == "" {
 		if !someDirector {
@@ -210,7 +208,7 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string) ([]byte, err
 		if err := checkFitness(director, own); err != nil {
 			return nil, err
 		}
-		return []byte(director.ID), l.transferTo(director.entry, byOperator)
+		return []byte(director.ID), l.transferTo(director.entry, reason)
 	}
 	s, e, err := l.raft.find(nameOrID)
 	switch {
@@ -229,11 +227,11 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string) ([]byte, err
 		return nil, err
 	}
 	if s.Suffrage != raft.Voter {
-		if err := l.giveVote(ctx, e, "an operator transfers leadership to "+e.Name); err != nil {
+		if err := l.giveVote(ctx, e, by.Did("asked to transfer leadership to "+e.Name)); err != nil {
 			return nil, err
 		}
 	}
-	return []byte(e.ID), l.transferTo(e, byOperator)
+	return []byte(e.ID), l.transferTo(e, reason)
 }
 
 // ask returns the hello of the transfer target e. An error matches ErrRefused.
@@ -275,7 +273,7 @@ func (l *leadership) transferTo(e entry, reason string) error {
 		return NotFound(e.Name)
 	}
 	l.awaitLog(ctx, e)
-	t := l.lease.beginTransfer(ctx, e, reason)
+	t := l.lease.beginTransfer(ctx, e, Fitness{Reasons: []string{reason}}.Bounded().Why())
 	defer l.lease.endTransfer(t)
 	_, err := await(ctx, func() (struct{}, error) {
 		return struct{}{}, r.LeadershipTransferToServer(s.ID, s.Address).Error()
@@ -329,7 +327,7 @@ func (l *leadership) leave() {
 		if !ok || !l.raft.isLeader() {
 			return struct{}{}, nil
 		}
-		return struct{}{}, l.transferTo(best.entry, l.cfg.Node+" stops")
+		return struct{}{}, l.transferTo(best.entry, "the agent on "+l.cfg.Node+" was shutting down")
 	})
 	if err != nil && l.raft.isLeader() {
 		l.log.Warn("leadership transfer failed; this node is stopping while still the leader", "error", err)

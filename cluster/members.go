@@ -39,7 +39,7 @@ func (m *membership) remove(ctx context.Context, nameOrID string) error {
 		if !ok {
 			return fmt.Errorf("%w: %s leads, and no other voter answers", ErrRefused, e.Name)
 		}
-		if err := m.leadership.transferTo(best.entry, e.Name+" is to be removed"); err != nil {
+		if err := m.leadership.transferTo(best.entry, e.Name+" was being removed from the cluster"); err != nil {
 			return err
 		}
 		return fmt.Errorf("%w: leadership was transferred to %s first", errAgain, best.Name)

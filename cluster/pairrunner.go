@@ -214,7 +214,7 @@ func (p *pairOwner) extend(term uint64) (view pairView, announce bool, interval 
 		p.Owner.Record(p.tenure)
 	case serves || before == 0 || now < p.majority:
 	case m.Own().Class == pair.NotReady:
-		p.end(now, Tenure{Fall: lease.Yielded, Why: "no VIP interface has a carrier, or the agent stops"})
+		p.end(now, Tenure{Fall: lease.Yielded, Why: "no VIP interface has a carrier, or the agent is shutting down"})
 	case m.Own().HearsPeer && (m.Peer().State != pair.Standby || m.Peer().Class < m.Own().Class):
 		p.end(now, Tenure{Fall: lease.Yielded, Heir: p.peer.Name})
 	default:

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
 
 // The requests between nodes. Any node that knows the cluster's name may send the first
@@ -147,7 +148,7 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 	case methodPoll:
 		return n.lease.answerPoll(from.ID, request.Body)
 	case methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace:
-		return n.serveAsLeader(ctx, request.Method, request.Body)
+		return n.serveAsLeader(origin.With(ctx, origin.Origin{By: request.By, Reason: request.Reason}), request.Method, request.Body)
 	case methodSwap:
 		return nil, n.seating.answerSwap(request.Body)
 	case methodDigests:
@@ -171,10 +172,11 @@ func (n *Node) serveAsLeader(ctx context.Context, method string, body []byte) ([
 		index, err := n.proposer.readIndex(ctx)
 		return appendIndex(index, nil), err
 	}
+	by := origin.Of(ctx)
 	return onLeader(ctx, n.base, func(ctx context.Context) ([]byte, error) {
 		switch method {
 		case methodTransfer:
-			return n.leadership.transfer(ctx, string(body))
+			return n.leadership.transfer(ctx, string(body), by)
 		case methodRemove:
 			return nil, n.members.remove(ctx, string(body))
 		}

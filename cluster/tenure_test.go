@@ -101,11 +101,11 @@ func TestTenuresSayHow(t *testing.T) {
 		lost = l.await(t, former, func(x Tenure) bool { return x.Ended != 0 && x.Term == term })
 		return got.Rise == lease.Handover && lost.Fall == lease.Given
 	}, nodes...)
-	if got.Former != former || got.Reason != byOperator {
+	if got.Former != former || got.Reason != "an operator asked for it" {
 		t.Errorf("after a transfer: %+v", got)
 	}
 	checkOrder(t, got)
-	if lost.Heir != target || lost.Why != byOperator {
+	if lost.Heir != target || lost.Why != "an operator asked for it" {
 		t.Errorf("the end of %s: %+v", former, lost)
 	}
 }

@@ -92,9 +92,10 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 
 	l.awaitLeader().mustHA("transfer", former)
 	p.awaitOwner(l, next.name)
-	e = l.node(former).awaitEvent(former, "active", "leadership transferred from "+next.name+": an operator asked for it")
+	e = l.node(former).awaitEvent(former, "active", "leadership transferred from "+next.name+": ")
 	checkSteps(t, e, "elected", "lease ended", "lease granted", "daemons ready", "VIPs up")
-	e = l.node(former).awaitEvent(next.name, "standby", "released the lease for a transfer to "+former+": an operator asked for it")
+	l.node(former).awaitEvent(former, "active", "root asked for it")
+	e = l.node(former).awaitEvent(next.name, "standby", "released the lease for a transfer to "+former+": ")
 	checkSteps(t, e, "fence shut", "VIPs gone")
 
 	owner := l.node(former)
@@ -122,7 +123,7 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 
 	third.kill(syscall.SIGTERM)
 	fourth := l.node(p.awaitOwner(l, third.name))
-	fourth.awaitEvent(fourth.name, "active", "leadership transferred from "+third.name+": "+third.name+" stops")
+	fourth.awaitEvent(fourth.name, "active", "leadership transferred from "+third.name+": the agent on "+third.name+" was shutting down")
 	if only, err := fourth.events("--node", fourth.name); err != nil || slices.ContainsFunc(only.Events, func(e api.Event) bool { return e.Node != fourth.name }) {
 		t.Errorf("--node %s: %+v, %v", fourth.name, only, err)
 	}

@@ -73,7 +73,7 @@ func (c *Client) Do(ctx context.Context, id, address string, request Request) ([
 	deadline, _ := ctx.Deadline()
 	conn.SetDeadline(deadline)
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
-	header := requestHeader{Method: request.Method, Agent: request.Agent, Timeout: time.Until(deadline).Milliseconds()}
+	header := requestHeader{Method: request.Method, Agent: request.Agent, By: request.By, Reason: request.Reason, Timeout: time.Until(deadline).Milliseconds()}
 	var answer answerHeader
 	var body []byte
 	err := writeMessage(conn, header, request.Body, MaxRequest)

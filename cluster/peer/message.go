@@ -17,15 +17,18 @@ const (
 
 // A Request asks a node to do something.
 type Request struct {
-	Method string // what to do
-	Agent  string // if Method forwards the request to the node's agent: the agent's method
-	Body   []byte // at most MaxRequest bytes
+	Method     string // what to do
+	Agent      string // if Method forwards the request to the node's agent: the agent's method
+	By, Reason string // who has asked for it and why, for people; an older release ignores them
+	Body       []byte // at most MaxRequest bytes
 }
 
 // A requestHeader precedes the body of a request.
 type requestHeader struct {
 	Method  string `json:"method"`
 	Agent   string `json:"agent,omitempty"`
+	By      string `json:"by,omitempty"`
+	Reason  string `json:"reason,omitempty"`
 	Timeout int64  `json:"timeout_ms"` // how long the caller waits for the answer
 }
 

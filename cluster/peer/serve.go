@@ -29,7 +29,7 @@ func ServeRequests(ctx context.Context, conn net.Conn, answer func(context.Conte
 		}
 		timeout := min(max(time.Duration(header.Timeout)*time.Millisecond, 0), maxRequestTime)
 		answerCtx, cancel := context.WithTimeout(ctx, timeout)
-		body, err = answer(answerCtx, Request{Method: header.Method, Agent: header.Agent, Body: body})
+		body, err = answer(answerCtx, Request{Method: header.Method, Agent: header.Agent, By: header.By, Reason: header.Reason, Body: body})
 		cancel()
 		if err == nil && len(body) > MaxAnswer {
 			err = fmt.Errorf("answer of %d bytes is too large: at most %d", len(body), MaxAnswer)

@@ -46,12 +46,12 @@ command waits for that, so --timeout is 30 s unless you set it.
 
 The exit status is 4 if NODE is drained but still active, because no other director can
 take over, or if no other director serves one of its groups.`,
-		Example: "  ipvs-ha drain d1",
+		Example: `  ipvs-ha drain d1 -m "new kernel"`,
 		Args:    namedArgs,
 		RunE:    func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args[0], true) },
 	}
 	o.resultFlag(cmd.Flags())
-	return cmd
+	return o.withReason(cmd)
 }
 
 func undrainCommand(o *options) *cobra.Command {
@@ -62,7 +62,7 @@ func undrainCommand(o *options) *cobra.Command {
 		RunE:  func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args[0], false) },
 	}
 	o.resultFlag(cmd.Flags())
-	return cmd
+	return o.withReason(cmd)
 }
 
 func (o *options) drain(cmd *cobra.Command, node string, drained bool) error {
@@ -125,5 +125,5 @@ over. A preference moves the VIPs by itself only to a director with cluster.fail
 		}
 		return flagError(cmd, err)
 	})
-	return cmd
+	return o.withReason(cmd)
 }

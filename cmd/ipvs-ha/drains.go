@@ -88,7 +88,7 @@ func undrainServerCommand(o *options) *cobra.Command {
 	}
 	o.resultFlag(cmd.Flags())
 	serviceFlag(cmd, &service)
-	return cmd
+	return o.withReason(cmd)
 }
 
 func drainedServersCommand(o *options) *cobra.Command {

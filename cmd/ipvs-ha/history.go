@@ -103,7 +103,7 @@ With --only, the last change is the last one to these services.`,
 }
 
 func confirmCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	return o.withReason(&cobra.Command{
 		Use:     "confirm",
 		Short:   "Keep a change that was made with --confirm",
 		Example: "  ipvs-ha apply -f table.yaml --confirm 5m && ipvs-ha confirm",
@@ -125,7 +125,7 @@ func confirmCommand(o *options) *cobra.Command {
 				return err
 			})
 		},
-	}
+	})
 }
 
 func parseRevision(text string) (uint64, error) {

@@ -76,7 +76,7 @@ status reports different tables and no majority shows which one is right.`
 }
 
 func memberAction(o *options, verb, short, done string, do func(*api.Client, context.Context, string) error) *cobra.Command {
-	return &cobra.Command{
+	return o.withReason(&cobra.Command{
 		Use:   verb + " NODE",
 		Short: short,
 		Args:  namedArgs,
@@ -89,11 +89,11 @@ func memberAction(o *options, verb, short, done string, do func(*api.Client, con
 				return err
 			})
 		},
-	}
+	})
 }
 
 func transferCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	return o.withReason(&cobra.Command{
 		Use:   "transfer [NODE]",
 		Short: "Move leadership and the VIPs to another director",
 		Long: `Move leadership and the VIPs to NODE or, without NODE, to the director that is next in
@@ -141,7 +141,7 @@ you set it.`,
 				return nil
 			})
 		},
-	}
+	})
 }
 
 // warnOfFailback tells the operator that a failback is going to undo a transfer.
@@ -190,7 +190,7 @@ func (o *options) waitForStandby(cmd *cobra.Command) {
 }
 
 func reconcileCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	return o.withReason(&cobra.Command{
 		Use:   "reconcile",
 		Short: "Compare every director's kernel with the table and repair differences",
 		Args:  cobra.NoArgs,
@@ -203,5 +203,5 @@ func reconcileCommand(o *options) *cobra.Command {
 				return err
 			})
 		},
-	}
+	})
 }

@@ -209,7 +209,7 @@ func (o *options) client(cmd *cobra.Command) (*api.Client, context.Context, cont
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
+	ctx, cancel := context.WithTimeout(api.WithReason(cmd.Context(), caller(), o.message), o.timeout)
 	return client, ctx, func() { cancel(); client.Close() }, nil
 }
 

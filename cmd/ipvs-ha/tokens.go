@@ -76,7 +76,7 @@ the directors.`,
 	onlyFlag(cmd, &only, "the services that the operator may change: comma-separated prefixes and services")
 	cmd.Flags().Var(&expires, "expires", "how long the token is valid, such as 12h or 90d (default: until it is revoked)")
 	cmd.Flags().StringSliceVar(&addresses, "address", nil, "`HOST:PORT` of the API for the client (default: those of all nodes)")
-	return cmd
+	return o.withReason(cmd)
 }
 
 func listTokensCommand(o *options) *cobra.Command {
@@ -115,7 +115,7 @@ func printTokens(out io.Writer, tokens []access.Token) error {
 }
 
 func revokeTokenCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	return o.withReason(&cobra.Command{
 		Use:     "revoke NAME",
 		Short:   "Invalidate a token immediately",
 		Example: "  ipvs-ha token revoke ci-shop",
@@ -129,7 +129,7 @@ func revokeTokenCommand(o *options) *cobra.Command {
 				return err
 			})
 		},
-	}
+	})
 }
 
 // onlyFlag adds --only.

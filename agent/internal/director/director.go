@@ -92,6 +92,7 @@ type Director struct {
 
 	isolated atomic.Pointer[[]fault.Fault]    // Run writes it; see noteIsolation
 	groups   atomic.Pointer[[]publishedGroup] // Run writes it
+	drainer  atomic.Pointer[drainer]          // nil: none so far
 	leaving  atomic.Bool                      // see LeaveGroups
 }
 
@@ -103,7 +104,7 @@ func New(c Config) *Director {
 	}
 	d.owner = &owner{
 		path: c.Path, role: c.Role, length: c.Settings.Cluster.Timings().Lease,
-		fitness: d.Fitness, record: c.Record, handOver: c.Connections.HandOver, flush: c.Connections.Flush, leased: d.wake.Tell,
+		fitness: d.explainedFitness, record: c.Record, handOver: c.Connections.HandOver, flush: c.Connections.Flush, leased: d.wake.Tell,
 	}
 	return d
 }

@@ -136,13 +136,19 @@ func (h eligibility) faults() []fault.Fault {
 	list = append(list, h.vipFaults()...)
 	list = append(list, h.attach...)
 	if h.set.Drained {
-		list = append(list, fault.Fault{Code: fault.Drained, Message: "drained by the operator"})
+		list = append(list, fault.Fault{Code: fault.Drained, Message: drainedByOperator})
 	}
-	// The active director's kernel has all connections. Without IPVS there are none, and that fault ranks all directors alike.
-	if !h.synced && !h.active && !slices.ContainsFunc(h.kernel.Errors, func(f fault.Fault) bool { return f.Code == fault.NoIPVS }) {
+	// The active director's kernel has all connections. A kernel that cannot be programmed gets none, and directors that
+	// share such a fault must rank alike.
+	if !h.synced && !h.active && !h.unprogrammable() {
 		list = append(list, fault.Fault{Code: fault.NotSynced, Message: "connection table not yet synchronised"})
 	}
 	return list
+}
+
+// unprogrammable reports whether a fault of the whole kernel counts against this director.
+func (h eligibility) unprogrammable() bool {
+	return slices.ContainsFunc(h.kernel.Errors, func(f fault.Fault) bool { return f.Class(h.now, h.active) == fault.ClassNotServing })
 }
 
 // vipFaults returns the VIP faults, excluding those of their interfaces.

@@ -111,3 +111,6 @@ func (c *Collector) memberEvents(ctx context.Context, m cluster.Member, ask Requ
 	}
 	return list, nil
 }
+
+// Record implements api.Recorder.
+func (c *Collector) Record(e api.Event) { c.events.Add(e) }

@@ -3,6 +3,7 @@ package members
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
 
 // drainPoll is the time between status checks of a director that is to hand over.
@@ -31,6 +33,7 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	var carried []string
 	if drains {
 		carried = ms.carried(ctx, m)
+		ms.introduce(ctx, m)
 	}
 	request := fsm.Configure{{Node: m.Name, Drained: s.Drained, Preference: s.Preference}}
 	for _, o := range peers.Directors(ms.node.State()) {
@@ -57,6 +60,18 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		configured.StillActive = ms.awaitDrained(ctx, m)
 	}
 	return configured, nil
+}
+
+// introduce tells m, if it is active, who is draining it. The cause of the move then names the caller.
+func (ms *Manager) introduce(ctx context.Context, m cluster.Member) {
+	if state := ms.node.State(); state.Active != m.ID || !m.Reachable || reply.NoContact(state, m) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, status.Timeout/4)
+	defer cancel()
+	if body, err := json.Marshal(origin.Of(ctx)); err == nil {
+		_, _ = ms.node.Call(ctx, m.ID, peers.Drainer, body) // the drain works without it
+	}
 }
 
 // director returns the director with this name or id.

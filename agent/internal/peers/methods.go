@@ -11,6 +11,7 @@ const (
 	Services    = "services"    // api.ServicesQuery -> api.ServicesReport: the services as the director sees them
 	Connections = "connections" // ipvs.Target -> api.Connections; to the active director
 	Why         = "why"         // api.WhyQuery -> api.Why; to the active director
+	Drainer     = "drainer"     // origin.Origin -> nothing; to the active director, before it is drained
 	Examine     = "examine"     // impact.Question -> impact.Answer: could the director take these VIPs?
 	TakeOver    = "take-over"   // connections -> nothing; to the node that gets the lease next
 	Receive     = "receive"     // []vip.Uplink of the owner of the VIPs -> []vip.Uplink; to the node that gets the lease next

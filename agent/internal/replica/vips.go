@@ -27,7 +27,7 @@ func (r *Replica) ReportVIPs(ctx context.Context, log *events.Log) error {
 			// What precedes a restore may have come with the backup, and happened long ago.
 			if i > 0 && h.Number > seen && h.Node == r.name && !h.Time.Before(since) && !slices.ContainsFunc(history[i+1:], isRestore) {
 				if h.Restore {
-					log.Add(api.Event{Kind: events.Restored, Cause: "a backup was restored" + origin(h)})
+					log.Add(api.Event{Kind: events.Restored, By: h.By, Reason: h.Message, Cause: "a backup was restored" + origin(h)})
 				}
 				reportVIPs(log, h, impact.VIPs(history[i-1].Table, h.Table))
 			}

@@ -18,7 +18,7 @@ func riseCause(t cluster.Tenure) string {
 	case lease.Handover:
 		cause := fmt.Sprintf("leadership transferred from %s", t.Former)
 		if t.Reason != "" {
-			cause += ": " + t.Reason
+			cause += ": " + reasonOf(t)
 		}
 		return cause
 	case lease.Alone:
@@ -34,6 +34,9 @@ func riseCause(t cluster.Tenure) string {
 	return fmt.Sprintf("elected after raft's election timeout; the former leader was %s", t.Former)
 }
 
+// reasonOf returns why the former leader handed over. An older release begins the reason with its own name.
+func reasonOf(t cluster.Tenure) string { return strings.TrimPrefix(t.Reason, t.Former+": ") }
+
 // servingCause returns in a few words why this node became the active director.
 func servingCause(t cluster.Tenure) string {
 	switch t.Rise {
@@ -42,7 +45,7 @@ func servingCause(t cluster.Tenure) string {
 	case lease.Handover:
 		cause := "took over from " + t.Former
 		if t.Reason != "" {
-			cause += ": " + t.Reason
+			cause += ": " + reasonOf(t)
 		}
 		return cause
 	case lease.Alone:
