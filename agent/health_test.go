@@ -85,6 +85,10 @@ func TestDeadServer(t *testing.T) {
 			t.Errorf("%s: health %+v, %v", n.name, report, err)
 		}
 	}
+	services, err := nodes[1].client.Services(t.Context(), api.ServicesQuery{})
+	if err != nil || services.Services[0].States.String() != "1 up, 1 down" {
+		t.Errorf("services %+v, %v", services, err)
+	}
 	awaitFault(t, nodes[1], dead.String()+" is down: connection refused")
 	await(t, "an event", func(ctx context.Context) error {
 		events, err := nodes[2].client.Events(ctx, api.EventQuery{Limit: 100})

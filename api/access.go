@@ -41,7 +41,7 @@ func (n right) check(r *http.Request) error {
 	if _, ok := callerOf(r).(reader); ok {
 		needed += ": run as root or as a member of group " + Group
 	}
-	return forbidden(r, fmt.Sprintf("may not %s %s, which needs %s", r.Method, r.URL.Path, needed))
+	return forbidden(r, "may not do that: it needs "+needed)
 }
 
 // forbidden returns a Problem that begins with the name and the rights of the caller of r.

@@ -223,8 +223,8 @@ func TestRefusalsNameTheCaller(t *testing.T) {
 		kind         Kind
 		detail       string
 	}{
-		{"no role", "read", nil, func(c *Client) error { return c.Transfer(t.Context(), "") }, Forbidden, "token read (read) may not POST /v1/transfer, which needs the role operator for the whole cluster"},
-		{"the cluster", "shop", nil, func(c *Client) error { return c.Transfer(t.Context(), "") }, Forbidden, "token shop (operator, only 10.9.0.64/26) may not POST /v1/transfer, which needs the role operator for the whole cluster"},
+		{"no role", "read", nil, func(c *Client) error { return c.Transfer(t.Context(), "") }, Forbidden, "token read (read) may not do that: it needs the role operator for the whole cluster"},
+		{"the cluster", "shop", nil, func(c *Client) error { return c.Transfer(t.Context(), "") }, Forbidden, "token shop (operator, only 10.9.0.64/26) may not do that: it needs the role operator for the whole cluster"},
 		{"another service", "shop", outside, func(c *Client) error { _, err := c.Write(t.Context(), write); return err }, Forbidden, "token shop (operator, only 10.9.0.64/26) may not change tcp://10.9.0.1:80"},
 		{"too wide", "shop", nil, func(c *Client) error { _, err := c.Write(t.Context(), wide); return err }, Forbidden, "token shop (operator, only 10.9.0.64/26) may not change 10.9.0.0/24"},
 		{"own limit", "anna", outside, func(c *Client) error { _, err := c.Write(t.Context(), narrow); return err }, Refused, "a change of only 10.9.0.64/32 may not change tcp://10.9.0.1:80"},

@@ -34,12 +34,14 @@ type HealthCount struct {
 	Up       int `json:"up"`
 	Down     int `json:"down"`
 	Other    int `json:"other"` // drained, new, or without checks
+	// States counts in more detail, and includes the services without checks. It is zero from an older release.
+	States ServerCounts `json:"states,omitzero"`
 }
 
 // The states of a server.
 const (
 	ServerUp        = "up"
-	ServerDown      = "down"     // a check is failing
+	ServerDown      = "down"     // a check is failing; the server may still get connections, see Serving
 	ServerStarting  = "starting" // recovered, and gets less than its weight for a while; see slow_start
 	ServerNew       = "new"      // no result yet
 	ServerDrained   = "drained"  // by an operator

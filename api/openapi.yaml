@@ -1386,6 +1386,19 @@ components:
         up: {type: integer}
         down: {type: integer}
         other: {type: integer, description: "Drained, new, or without checks."}
+        states: {$ref: "#/components/schemas/ServerCounts"}
+    ServerCounts:
+      type: object
+      description: Destinations by their state, including those of services without checks. Each is counted once.
+      required: [up, unchecked, new, idle, drained, ignored, down]
+      properties:
+        up: {type: integer, description: "Pass their checks, and get new connections."}
+        unchecked: {type: integer, description: "Have no checks, and get new connections."}
+        new: {type: integer, description: "Have no result yet."}
+        idle: {type: integer, description: "Do not fail, but get no new connections, such as a backup or a server with weight 0."}
+        drained: {type: integer}
+        ignored: {type: integer, description: "Fail their checks, but get new connections."}
+        down: {type: integer}
     ServerHealth:
       type: object
       required: [service, address, state, weight, serving]
@@ -1423,6 +1436,7 @@ components:
         scheduler: {type: string}
         servers: {type: integer, description: "Destinations in the table."}
         up: {type: integer, description: "Those that get new connections and do not fail their checks."}
+        states: {$ref: "#/components/schemas/ServerCounts"}
         open: {type: integer, description: "Open connections. For UDP, flows that have not timed out."}
         connections_per_second: {type: integer, description: "New connections."}
         incoming_bytes_per_second: {type: integer, description: "From clients."}

@@ -63,9 +63,10 @@ type ServiceState struct {
 	Service   ipvs.ServiceKey `json:"service"`
 	Name      string          `json:"name"` // may be empty
 	Scheduler string          `json:"scheduler"`
-	Servers   int             `json:"servers"` // destinations in the table
-	Up        int             `json:"up"`      // those that get new connections and are not failing their checks
-	Open      uint64          `json:"open"`    // connections; for UDP, flows that have not timed out
+	Servers   int             `json:"servers"`         // destinations in the table
+	Up        int             `json:"up"`              // those that get new connections and are not failing their checks
+	Open      uint64          `json:"open"`            // connections; for UDP, flows that have not timed out
+	States    ServerCounts    `json:"states,omitzero"` // of Servers; zero from an older release
 
 	ConnectionsPerSecond   uint64 `json:"connections_per_second"`
 	IncomingBytesPerSecond uint64 `json:"incoming_bytes_per_second"` // from clients

@@ -80,7 +80,7 @@ func TestLogin(t *testing.T) {
 		t.Errorf("plan: exit %d\n%s", code, plan)
 	}
 	for _, tt := range []struct{ args, says string }{
-		{"transfer", "ipvs-ha: token ci (operator, only 10.9.0.64/27) may not POST /v1/transfer"},
+		{"transfer", "ipvs-ha: token ci (operator, only 10.9.0.64/27) may not do that: it needs the role operator for the whole cluster"},
 		{"get --cluster none", `no cluster "none"; known clusters: lb, other`},
 		{"get --cluster lb --api unix:///x", "are mutually exclusive"},
 		{"get --api https://d1:7402", "needs a token in $IPVS_HA_TOKEN"},

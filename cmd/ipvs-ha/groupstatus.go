@@ -51,15 +51,8 @@ func directorRows(s api.Status, group string, names []string) (rows []string) {
 	}
 	slices.SortStableFunc(reasons, func(a, b string) int { return cmp.Compare(min(len(a), 1), min(len(b), 1)) })
 	for _, reason := range reasons {
-		row := alike[reason][0]
-		for _, text := range alike[reason][1:] {
-			if len(row)+len(", ")+len(text) > directorsWidth {
-				rows, row = append(rows, row+","), text
-			} else {
-				row += ", " + text
-			}
-		}
-		rows = append(rows, strings.TrimSuffix(row+": "+reason, ": "))
+		rows = append(rows, wrapList(alike[reason], directorsWidth)...)
+		rows[len(rows)-1] = strings.TrimSuffix(rows[len(rows)-1]+": "+reason, ": ")
 	}
 	return rows
 }

@@ -20,8 +20,9 @@ func healthCommand(o *options) *cobra.Command {
 		Short: "Show which real servers pass their health checks",
 		Long: `Show which real servers pass their health checks.
 
-Without SERVICE, health lists the servers that are not up: down, new, drained, or back and
-still in slow start. With SERVICE, it lists all servers of that service.
+Without SERVICE, health lists the servers that are not up: down, not checked yet, drained, or
+back and still in slow start. With SERVICE, it lists all servers of that service. A server
+that is "failing, ignored" still gets connections, for example because all others fail too.
 
 The results are those of the active director, which decide who gets new connections. SERVING
 is the weight in the kernels, WEIGHT the one in the table.`,
@@ -55,7 +56,11 @@ is the weight in the kernels, WEIGHT the one in the table.`,
 
 func printHealth(out io.Writer, r api.HealthReport, now time.Time) error {
 	c := r.Count
-	fmt.Fprintf(out, "servers as %s sees them: %d up, %d down, %d other; services: %d\n", r.Node, c.Up, c.Down, c.Other, c.Services)
+	counts := c.States.String()
+	if c.States == (api.ServerCounts{}) && c.Services > 0 { // an older release
+		counts = fmt.Sprintf("%d up, %d down, %d other", c.Up, c.Down, c.Other)
+	}
+	fmt.Fprintf(out, "servers as %s sees them: %s\n", r.Node, counts)
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(out, "\nattention: %s\n", warning)
 	}
@@ -64,17 +69,14 @@ func printHealth(out io.Writer, r api.HealthReport, now time.Time) error {
 	}
 	fmt.Fprintln(out)
 	w := newColumns(out)
-	fmt.Fprintln(w, "SERVICE\tSERVER\tSTATE\tSINCE\tWEIGHT\tSERVING\tREASON")
+	name := optionalColumn(r.Servers, func(s api.ServerHealth) string { return s.Name })
+	fmt.Fprintf(w, "SERVICE\tSERVER%s\tSTATE\tSINCE\tWEIGHT\tSERVING\tREASON\n", name("NAME"))
 	for _, s := range r.Servers {
-		state := s.State
-		if s.Backup {
-			state += " (backup)"
-		}
 		since := "-"
 		if !s.Since.IsZero() {
 			since = max(now.Sub(s.Since), 0).Round(time.Second).String()
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", s.Service, s.Address, state, since, s.Weight, s.Serving, orDash(s.Cause()))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", s.Service, s.Address.String()+name(s.Name), stateText(s.State, s.Serving, s.Backup), since, s.Weight, s.Serving, orDash(s.Cause()))
 	}
 	return w.Flush()
 }
@@ -96,7 +98,7 @@ CHECK names a check in the cluster's table. With -f it names one in a table file
 try a check before you apply the file. The exit status is 1 if the check does not pass.`,
 		Example: `  ipvs-ha check tcp 10.9.0.21:80
   ipvs-ha check web 10.9.0.21:80 -f table.yaml`,
-		Args: cobra.ExactArgs(2),
+		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			address, err := ipvs.ParseAddrPort(args[1])
 			if err != nil {

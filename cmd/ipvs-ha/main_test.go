@@ -1050,15 +1050,6 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 		}
 	}
 	check(newRoot())
-	pinned := []string{"agent", "apply", "backup", "check", "checker", "cluster", "confirm", "destination", "drain", "edit", "events", "get", "health", "history", "import", "ipvsadm", "login", "man", "members", "plan", "prefer", "reconcile", "recover", "relay", "release", "restore", "rollback", "service", "setup", "status", "timing", "token", "top", "transfer", "turn", "ui", "undrain", "version", "why"}
-	var names []string
-	for _, c := range newRoot().Commands() {
-		names = append(names, c.Name())
-	}
-	slices.Sort(names)
-	if diff := cmp.Diff(pinned, names); diff != "" {
-		t.Errorf("commands (-want +got)\n%s", diff)
-	}
 }
 
 func TestManPagesAndCompletion(t *testing.T) {

@@ -29,8 +29,8 @@ func listServicesCommand(o *options) *cobra.Command {
 		Long: `List the virtual services with their health and traffic, the ones with faults first. With
 TEXT, list only services that have it in their key or name.
 
-SERVERS is the number of destinations, and UP the number of those that get new connections
-and do not fail their checks. The traffic is that of the active director, or of all
+SERVERS counts the destinations by their state. An idle one does not fail, but gets no new
+connections, such as a backup. The traffic is that of the active director, or of all
 directors for the address of a group. With droute and tunnel, replies to clients bypass
 the directors, so OUT/S is 0.`,
 		Example: `  ipvs-ha service list
@@ -60,13 +60,13 @@ the directors, so OUT/S is 0.`,
 func printServices(out io.Writer, r api.ServicesReport, wide bool, now time.Time) error {
 	if len(r.Services) > 0 {
 		w := newColumns(out)
-		header := "SERVICE\tNAME\tSCHEDULER\tSERVERS\tUP\tCONN/S\tIN/S\tOUT/S"
+		header := "SERVICE\tNAME\tSCHEDULER\tSERVERS\tCONN/S\tIN/S\tOUT/S"
 		if wide {
 			header += "\tOPEN\tFAULT"
 		}
 		fmt.Fprintln(w, header)
 		for _, s := range r.Services {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%s\t%s", s.Service, orDash(s.Name), s.Scheduler, s.Servers, s.Up,
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s", s.Service, orDash(s.Name), s.Scheduler, serversText(s),
 				s.ConnectionsPerSecond, bytesText(s.IncomingBytesPerSecond), bytesText(s.OutgoingBytesPerSecond))
 			if wide {
 				fmt.Fprintf(w, "\t%d\t%s", s.Open, orDash(s.Fault))
@@ -80,6 +80,14 @@ func printServices(out io.Writer, r api.ServicesReport, wide bool, now time.Time
 	}
 	_, err := fmt.Fprintln(out, servicesSummary(r, now))
 	return err
+}
+
+// serversText counts the servers of a service.
+func serversText(s api.ServiceState) string {
+	if s.States == (api.ServerCounts{}) && s.Servers > 0 { // an older release
+		return fmt.Sprintf("%d of %d up", s.Up, s.Servers)
+	}
+	return s.States.String()
 }
 
 // servicesSummary counts the services, and says how old their traffic is if it is not fresh.
@@ -145,16 +153,17 @@ func printService(out io.Writer, settings ipvs.Service, s api.ServiceState, now 
 	for _, line := range tablediff.ServiceLines(&settings) {
 		fmt.Fprintln(out, strings.TrimLeft(line, " -"))
 	}
-	fmt.Fprintf(out, "\n%s\nopen connections: %d, new: %d/s, in: %s/s, out: %s/s\n", cmp.Or(s.Fault, "no faults"),
+	fmt.Fprintf(out, "\n%s\nservers: %s\nopen connections: %d, new: %d/s, in: %s/s, out: %s/s\n", cmp.Or(s.Fault, "no faults"), serversText(s),
 		s.Open, s.ConnectionsPerSecond, bytesText(s.IncomingBytesPerSecond), bytesText(s.OutgoingBytesPerSecond))
 	if len(s.Destinations) == 0 {
 		return nil
 	}
 	fmt.Fprintln(out)
 	w := newColumns(out)
-	fmt.Fprintln(w, "SERVER\tSTATE\tSINCE\tWEIGHT\tACTIVE\tINACTIVE\tCONN/S\tIN/S\tOUT/S\tFORWARD")
+	name := optionalColumn(s.Destinations, func(d api.DestinationState) string { return d.Name })
+	fmt.Fprintf(w, "SERVER%s\tSTATE\tSINCE\tWEIGHT\tACTIVE\tINACTIVE\tCONN/S\tIN/S\tOUT/S\tFORWARD\n", name("NAME"))
 	for _, d := range s.Destinations {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", d.Address, stateText(d), sinceText(d.Since, now), d.Weight, d.Active, d.Inactive,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", d.Address.String()+name(d.Name), stateText(d.State, d.Serving, d.Backup), sinceText(d.Since, now), d.Weight, d.Active, d.Inactive,
 			d.ConnectionsPerSecond, bytesText(d.IncomingBytesPerSecond), bytesText(d.OutgoingBytesPerSecond), orDash(forward[d.Address]))
 	}
 	if err := w.Flush(); err != nil {
@@ -163,19 +172,28 @@ func printService(out io.Writer, settings ipvs.Service, s api.ServiceState, now 
 	gap := "\n"
 	for _, d := range s.Destinations {
 		if d.Reason != "" {
-			fmt.Fprintf(out, "%s%s is %s: %s\n", gap, d.Address, d.State, d.Reason)
+			fmt.Fprintf(out, "%s%s is %s: %s\n", gap, serverText(d), api.ServerStateText(d.State, d.Serving), d.Reason)
 			gap = ""
 		}
 	}
 	return nil
 }
 
-// stateText returns the state of a destination for display.
-func stateText(d api.DestinationState) string {
-	if d.Backup {
-		return d.State + " (backup)"
+// serverText returns the address of a destination, and its name if it has one.
+func serverText(d api.DestinationState) string {
+	if d.Name == "" {
+		return d.Address.String()
 	}
-	return d.State
+	return fmt.Sprintf("%s (%s)", d.Address, d.Name)
+}
+
+// stateText returns the state of a destination for display. serving is its weight in the kernel.
+func stateText(state string, serving int32, backup bool) string {
+	text := api.ServerStateText(state, serving)
+	if backup {
+		return text + " (backup)"
+	}
+	return text
 }
 
 // sinceText returns the time since the start of a state, which is zero if it is not known.

@@ -16,14 +16,14 @@ func (f *fake) Services(_ context.Context, q api.ServicesQuery) (api.ServicesRep
 	f.asked = append(f.asked, fmt.Sprintf("services %+v", q))
 	report := api.ServicesReport{Node: "d2", Revision: 128, Time: time.Now(), Total: 3, Trouble: 2, Services: []api.ServiceState{
 		{
-			Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.110:443")), Name: "shop", Scheduler: "wlc", Servers: 4,
+			Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.110:443")), Name: "shop", Scheduler: "wlc", Servers: 4, States: api.ServerCounts{Down: 4},
 			Fault: "all 4 servers fail their checks; no server gets new connections",
 		},
 		{
-			Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:443")), Name: "web", Scheduler: "wlc", Servers: 2, Up: 1, Open: 400,
-			ConnectionsPerSecond: 51, IncomingBytesPerSecond: 1_100_000, OutgoingBytesPerSecond: 9_740_000, Fault: "1 of 2 servers is down",
+			Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:443")), Name: "web", Scheduler: "wlc", Servers: 2, Up: 1, States: api.ServerCounts{Up: 1, Down: 1}, Open: 400,
+			ConnectionsPerSecond: 51, IncomingBytesPerSecond: 1_100_000, OutgoingBytesPerSecond: 9_740_000, Fault: "1 server is down",
 		},
-		{Service: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "rr", Servers: 1, Up: 1, Open: 2, ConnectionsPerSecond: 1, IncomingBytesPerSecond: 999},
+		{Service: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "rr", Servers: 1, Up: 1, Open: 2, ConnectionsPerSecond: 1, IncomingBytesPerSecond: 999}, // as from an older agent
 	}}
 	if q.Service != "" {
 		web := report.Services[1]
@@ -32,7 +32,7 @@ func (f *fake) Services(_ context.Context, q api.ServicesQuery) (api.ServicesRep
 				Address: netip.MustParseAddrPort("10.1.0.21:80"), State: api.ServerUp, Since: time.Now().Add(-30 * time.Hour), Weight: 1, Serving: 1, Active: 400, Inactive: 12,
 				ConnectionsPerSecond: 51, IncomingBytesPerSecond: 1_100_000, OutgoingBytesPerSecond: 9_740_000,
 			},
-			{Address: netip.MustParseAddrPort("10.1.0.22:80"), State: api.ServerDown, Reason: "tcp: connection refused", Since: time.Now().Add(-90 * time.Second), Weight: 1},
+			{Address: netip.MustParseAddrPort("10.1.0.22:80"), Name: "web2", State: api.ServerDown, Reason: "tcp: connection refused", Since: time.Now().Add(-90 * time.Second), Weight: 1},
 		}
 		report.Total, report.Trouble, report.Services = 1, 1, []api.ServiceState{web}
 	}
@@ -41,10 +41,10 @@ func (f *fake) Services(_ context.Context, q api.ServicesQuery) (api.ServicesRep
 
 func TestServiceList(t *testing.T) {
 	c := newCLI(t)
-	c.want("service list", `SERVICE               NAME  SCHEDULER  SERVERS  UP  CONN/S  IN/S    OUT/S
-tcp://10.9.0.110:443  shop  wlc        4        0   0       0 B     0 B
-tcp://10.9.0.100:443  web   wlc        2        1   51      1.1 MB  9.7 MB
-fwmark://7            -     rr         1        1   1       999 B   0 B
+	c.want("service list", `SERVICE               NAME  SCHEDULER  SERVERS       CONN/S  IN/S    OUT/S
+tcp://10.9.0.110:443  shop  wlc        4 down        0       0 B     0 B
+tcp://10.9.0.100:443  web   wlc        1 up, 1 down  51      1.1 MB  9.7 MB
+fwmark://7            -     rr         1 of 1 up     1       999 B   0 B
 
 services: 3, with faults: 2
 `, c.must("", "service", "list"))
@@ -76,14 +76,15 @@ name: "web"
 scheduler: wlc
 persistence: {timeout: 5m}
 
-1 of 2 servers is down
+1 server is down
+servers: 1 up, 1 down
 open connections: 400, new: 51/s, in: 1.1 MB/s, out: 9.7 MB/s
 
-SERVER        STATE  SINCE  WEIGHT  ACTIVE  INACTIVE  CONN/S  IN/S    OUT/S   FORWARD
-10.1.0.21:80  up     30 h   1       400     12        51      1.1 MB  9.7 MB  masq
-10.1.0.22:80  down   1 min  1       0       0         0       0 B     0 B     -
+SERVER        NAME  STATE  SINCE  WEIGHT  ACTIVE  INACTIVE  CONN/S  IN/S    OUT/S   FORWARD
+10.1.0.21:80  -     up     30 h   1       400     12        51      1.1 MB  9.7 MB  masq
+10.1.0.22:80  web2  down   1 min  1       0       0         0       0 B     0 B     -
 
-10.1.0.22:80 is down: tcp: connection refused
+10.1.0.22:80 (web2) is down: tcp: connection refused
 `, c.must("", "service", "show", "web"))
 	if out := c.must("", "service", "show", "web", "-o", "json"); !strings.Contains(out, `"active": 400`) {
 		t.Errorf("-o json: %s", out)

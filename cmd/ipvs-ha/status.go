@@ -32,8 +32,9 @@ func statusCommand(o *options) *cobra.Command {
 
 The first line names the active director, how long it has served and why it took over.
 If no director is serving, the line gives the cause and its remedy. The other faults follow,
-each with its nodes and remedy, and then a table of all nodes. For each group of anycast
-addresses, status lists who serves and who is in reserve, with their packet rates.
+each with its nodes and remedy, and then a table of all nodes, the first VIPs with their
+holders, and the tracked objects with their state. For each group of anycast addresses,
+status lists who serves and who is in reserve, with their packet rates.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
 and exits with status 1 if there are any. It ignores faults that clear within 2 s, such
@@ -122,6 +123,9 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 		}
 		anycast = fmt.Sprintf(", and %d in groups", count)
 	}
+	if err := errors.Join(printHeld(out, s, wide), printTracked(out, s.Nodes, wide)); err != nil {
+		return err
+	}
 	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d%s\n", s.Revision, s.Services, s.VIPCount, anycast)
 	if !wide {
 		return nil
@@ -159,9 +163,17 @@ func printFaults(out io.Writer, faults []api.Fault) {
 		}
 		fmt.Fprintf(out, "\n%s: %s\n", f.Severity, f.Cause())
 		if f.Remedy != "" {
-			fmt.Fprintf(out, "  remedy: %s\n", f.Remedy)
+			printRemedy(out, f.Remedy)
 		}
 	}
+}
+
+// printRemedy prints a remedy, or a mere pointer to more information, below its fault.
+func printRemedy(out io.Writer, remedy string) {
+	if !strings.HasPrefix(remedy, "see: ") {
+		remedy = "remedy: " + remedy
+	}
+	fmt.Fprintf(out, "  %s\n", remedy)
 }
 
 // printNodes prints the table of nodes. It fits in 80 columns if a name and a version together

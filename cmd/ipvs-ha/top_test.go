@@ -18,12 +18,12 @@ attention: d1, d3: tcp://10.9.0.1:80: no scheduler
 
 services: 3, with faults: 2; most connections first
 
-  SERVICE               NAME  UP   OPEN  CONN/S  IN/S    OUT/S   FAULT
-> tcp://10.9.0.110:443  shop  0/4  0     0       0 B     0 B     all 4 servers fail their checks; no server gets new connections
-    10.1.0.21:80        up         400   51      1.1 MB  9.7 MB
-    10.1.0.22:80        down       0     0       0 B     0 B     tcp: connection refused
-  tcp://10.9.0.100:443  web   1/2  400   51      1.1 MB  9.7 MB  1 of 2 servers is down
-  fwmark://7            -     1/1  2     1       999 B   0 B
+  SERVICE               NAME  SERVERS       OPEN  CONN/S  IN/S    OUT/S   FAULT
+> tcp://10.9.0.110:443  shop  4 down        0     0       0 B     0 B     all 4 servers fail their checks; no server gets new connections
+    10.1.0.21:80        -     up            400   51      1.1 MB  9.7 MB
+    10.1.0.22:80        web2  down          0     0       0 B     0 B     tcp: connection refused
+  tcp://10.9.0.100:443  web   1 up, 1 down  400   51      1.1 MB  9.7 MB  1 server is down
+  fwmark://7            -     1 of 1 up     2     1       999 B   0 B
 `, c.must("", "top"))
 	c.agent.err = api.NewProblem(api.Internal, "broken")
 	if _, errOut, code := c.run("", "top"); code != exitFailed || !strings.Contains(errOut, "broken") {

@@ -105,20 +105,20 @@ func (t *topView) lines(now time.Time) (head, table []string, selected int) {
 
 	var text strings.Builder // never fails
 	w := newColumns(&text)
-	fmt.Fprintln(w, "  SERVICE\tNAME\tUP\tOPEN\tCONN/S\tIN/S\tOUT/S\tFAULT")
+	fmt.Fprintln(w, "  SERVICE\tNAME\tSERVERS\tOPEN\tCONN/S\tIN/S\tOUT/S\tFAULT")
 	marked := t.find(t.selected)
 	for i, s := range t.services.Services {
 		mark := " "
 		if i == marked {
 			mark = ">"
 		}
-		fmt.Fprintf(w, "%s %s\t%s\t%d/%d\t%d\t%d\t%s\t%s\t%s\n", mark, s.Service, orDash(s.Name), s.Up, s.Servers, s.Open,
+		fmt.Fprintf(w, "%s %s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", mark, s.Service, orDash(s.Name), serversText(s), s.Open,
 			s.ConnectionsPerSecond, bytesText(s.IncomingBytesPerSecond), bytesText(s.OutgoingBytesPerSecond), s.Fault)
 		if i != marked {
 			continue
 		}
 		for _, d := range t.busiest() {
-			fmt.Fprintf(w, "    %s\t%s\t\t%d\t%d\t%s\t%s\t%s\n", d.Address, stateText(d), d.Active,
+			fmt.Fprintf(w, "    %s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", d.Address, orDash(d.Name), stateText(d.State, d.Serving, d.Backup), d.Active,
 				d.ConnectionsPerSecond, bytesText(d.IncomingBytesPerSecond), bytesText(d.OutgoingBytesPerSecond), d.Reason)
 		}
 	}

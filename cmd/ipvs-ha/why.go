@@ -77,7 +77,7 @@ func printWhy(out io.Writer, why api.Why) {
 		for _, cause := range s.Causes {
 			fmt.Fprintf(out, "cause: %s\n", cause.Message)
 			if cause.Remedy != "" {
-				fmt.Fprintf(out, "  remedy: %s\n", cause.Remedy)
+				printRemedy(out, cause.Remedy)
 			}
 		}
 		if len(s.Causes) == 0 {

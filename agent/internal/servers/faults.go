@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/health/judge"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -103,18 +104,22 @@ func checkFaults(withheld []judge.Withheld, s health.Status) []fault.Fault {
 
 // Trouble returns what is wrong with a service. up is the number of destinations that get new connections and are
 // not failing their checks. The wording matches status.
-func Trouble(s *ipvs.Service, standing ipvs.Standing, up int) string {
+func Trouble(s *ipvs.Service, standing ipvs.Standing, up int, counts api.ServerCounts) string {
 	var weak weakServices
-	down := standing.Servers - standing.Healthy
+	down := min(standing.Servers-standing.Healthy, counts.Down) // a new server has no share either
 	switch {
 	case len(s.Destinations) == 0:
 		return "the service has no servers"
 	case weak.add(s, standing):
 		return weak.faults()[0].Message
+	case counts.Ignored == 1:
+		return "1 server fails its checks, but still gets connections"
+	case counts.Ignored > 1:
+		return fmt.Sprintf("%d servers fail their checks, but still get connections", counts.Ignored)
 	case down == 1:
-		return fmt.Sprintf("1 of %d servers is down", standing.Servers)
+		return "1 server is down"
 	case down > 1:
-		return fmt.Sprintf("%d of %d servers are down", down, standing.Servers)
+		return fmt.Sprintf("%d servers are down", down)
 	case up == 0:
 		return "no server gets new connections: each is drained or has weight 0"
 	}

@@ -3,6 +3,9 @@ package servers
 import (
 	"context"
 	"fmt"
+	"iter"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -27,19 +30,14 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 	add := func(s *ipvs.Service) {
 		now := effective.Table().Service(s.Key)
 		if query.Service == nil && !s.Checked() && now == s { // nothing to report
+			for _, d := range s.Destinations {
+				h.Count.States.Add(api.ServerUnchecked, d.Weight)
+			}
 			return
 		}
 		h.Count.Services++
-		for _, server := range j.Service(s.Key) {
-			d, found := s.Destination(server.Address)
-			if !found { // j has an older table
-				continue
-			}
-			one := serverHealth(server, d, effective.Drains().Cover(s.Key, d.Addr))
-			if d, ok := now.Destination(d.Addr); ok {
-				one.Serving = d.Weight
-			}
-			one.Service = s.Key
+		for one := range healthOf(s, j.Service(s.Key), effective) {
+			h.Count.States.Add(one.State, one.Serving)
 			switch one.State {
 			case api.ServerUp, api.ServerStarting:
 				h.Count.Up++
@@ -73,6 +71,58 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 	}
 }
 
+// Count counts the destinations of each service of t, the table of effective, by their state.
+func (c *Checker) Count(ctx context.Context, t ipvs.Table, effective ipvs.Effective) (map[ipvs.ServiceKey]api.ServerCounts, error) {
+	all := make(map[ipvs.ServiceKey]api.ServerCounts, t.Len())
+	for batch := range slices.Chunk(slices.Collect(t.Services()), surveyBatch) {
+		results := make([][]judge.Server, len(batch))
+		err := c.ask(ctx, func(j *judge.Judge) {
+			for i, s := range batch {
+				if s.Checked() {
+					results[i] = j.Service(s.Key)
+				}
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+		for i, s := range batch {
+			var counts api.ServerCounts
+			for one := range healthOf(s, results[i], effective) {
+				counts.Add(one.State, one.Serving)
+			}
+			all[s.Key] = counts
+		}
+	}
+	return all, nil
+}
+
+// healthOf yields the state of each destination of s. results come from the judge, which may have an older table.
+func healthOf(s *ipvs.Service, results []judge.Server, effective ipvs.Effective) iter.Seq[api.ServerHealth] {
+	return func(yield func(api.ServerHealth) bool) {
+		now := effective.Table().Service(s.Key)
+		for _, d := range s.Destinations {
+			var result judge.Server
+			if i, found := slices.BinarySearchFunc(results, d.Addr, func(r judge.Server, a netip.AddrPort) int { return r.Address.Compare(a) }); found {
+				result = results[i]
+			}
+			if checks := s.ChecksOf(d).List(); len(checks) == 0 {
+				result = judge.Server{}
+			} else if result.Check == "" {
+				result = judge.Server{Check: checks[0], New: true}
+			}
+			one := serverHealth(result, d, effective.Drains().Cover(s.Key, d.Addr))
+			one.Service = s.Key
+			if d, ok := now.Destination(d.Addr); ok {
+				one.Serving = d.Weight
+			}
+			if !yield(one) {
+				return
+			}
+		}
+	}
+}
+
 // serverHealth returns the state of destination d, which the judge describes as s.
 func serverHealth(s judge.Server, d ipvs.Destination, drained bool) api.ServerHealth {
 	h := api.ServerHealth{
@@ -84,9 +134,9 @@ func serverHealth(s judge.Server, d ipvs.Destination, drained bool) api.ServerHe
 		h.State = api.ServerDrained
 	case s.Check == "":
 		h.State = api.ServerUnchecked
-	case s.New && s.Share == 0:
+	case s.New:
 		h.State = api.ServerNew
-	case s.Share == 0:
+	case s.Share == 0, s.Withheld:
 		h.State = api.ServerDown
 	case !s.SlowEnd.IsZero():
 		h.State = api.ServerStarting

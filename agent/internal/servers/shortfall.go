@@ -60,7 +60,7 @@ func (c *Checker) watchShortfall(ctx context.Context) error {
 		c.short.missed.Store(int32(len(missed)))
 		var reason string
 		if c.mayStandAside(ctx) {
-			reason = fmt.Sprintf("cannot reach %s, but another director can", firstFew(missed))
+			reason = fmt.Sprintf("cannot reach %s, but another director can", firstFew(missed, netip.AddrPort.String))
 		}
 		if reason != c.StandsAside() {
 			c.short.reason.Store(&reason)

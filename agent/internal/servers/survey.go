@@ -114,18 +114,26 @@ func (s *survey) downFaults() []fault.Fault {
 	case 0:
 		return nil
 	case 1:
-		return []fault.Fault{{Code: fault.ServersDown, Message: fmt.Sprintf("%s is down: %s", list[0], s.down[list[0]].server.Reason)}}
+		return []fault.Fault{{Code: fault.ServersDown, Message: fmt.Sprintf("%s is down: %s", s.named(list[0]), s.down[list[0]].server.Reason)}}
 	}
-	return []fault.Fault{{Code: fault.ServersDown, Message: fmt.Sprintf("%d servers are down: %s", len(list), firstFew(list))}}
+	return []fault.Fault{{Code: fault.ServersDown, Message: fmt.Sprintf("%d servers are down: %s", len(list), firstFew(list, s.named))}}
+}
+
+// named returns the address of a server that is down, with its name if it has one.
+func (s *survey) named(addr netip.AddrPort) string {
+	if d, _ := s.table.Service(s.down[addr].service).Destination(addr); d.Name != "" {
+		return fmt.Sprintf("%s (%s)", addr, d.Name)
+	}
+	return addr.String()
 }
 
 // firstFew names the first three addresses, and says how many others there are.
-func firstFew(list []netip.AddrPort) string {
+func firstFew(list []netip.AddrPort, name func(netip.AddrPort) string) string {
 	slices.SortFunc(list, netip.AddrPort.Compare)
 	const most = 3
 	var names []string
 	for _, addr := range list[:min(len(list), most)] {
-		names = append(names, addr.String())
+		names = append(names, name(addr))
 	}
 	text := strings.Join(names, ", ")
 	if more := len(list) - most; more > 0 {

@@ -120,7 +120,7 @@ func (c *Checker) missed(ctx context.Context, s *survey) []fault.Fault {
 	if len(missed) == 0 {
 		return nil
 	}
-	return []fault.Fault{{Code: fault.ServersMissed, Message: fmt.Sprintf("cannot reach %s, but %s can", firstFew(missed), active)}}
+	return []fault.Fault{{Code: fault.ServersMissed, Message: fmt.Sprintf("cannot reach %s, but %s can", firstFew(missed, netip.AddrPort.String), active)}}
 }
 
 // suspects returns the first of the servers that are down on this director, although the cluster's verdicts give

@@ -13,7 +13,8 @@ import (
 
 // A load is the traffic of the services, and which of their destinations receive it.
 type load struct {
-	effective ipvs.Effective         // as this director follows it
+	effective ipvs.Effective // as this director follows it
+	counts    map[ipvs.ServiceKey]api.ServerCounts
 	traffic   ipvs.Traffic           // in this kernel
 	others    others                 // the groups' traffic on the other directors
 	refused   map[string]fault.Fault // why the kernel refuses a service or one of its destinations, by the service's key
@@ -78,7 +79,7 @@ var orders = map[api.ServicesOrder]func(a, b *api.ServiceState) int{
 func (l load) state(s *ipvs.Service) api.ServiceState {
 	traffic, verdict := ofService(l.traffic[s.Key]).plus(l.others.services[s.Key], l.others.synced), l.effective.Verdicts().Of(s.Key)
 	one := api.ServiceState{
-		Service: s.Key, Name: s.Name, Scheduler: s.Scheduler, Servers: len(s.Destinations),
+		Service: s.Key, Name: s.Name, Scheduler: s.Scheduler, Servers: len(s.Destinations), States: l.counts[s.Key],
 		ConnectionsPerSecond: traffic.Connections, IncomingBytesPerSecond: traffic.In, OutgoingBytesPerSecond: traffic.Out,
 		Open: openConnections(s.Key, traffic.Active, traffic.Inactive),
 	}
@@ -87,15 +88,16 @@ func (l load) state(s *ipvs.Service) api.ServiceState {
 			one.Up++
 		}
 	}
-	if one.Up == 0 || !verdict.Healthy() {
-		one.Fault = servers.Trouble(s, s.Standing(verdict, l.effective.Drains()), one.Up)
+	if one.Up == 0 || !verdict.Healthy() || one.States.Ignored > 0 {
+		one.Fault = servers.Trouble(s, s.Standing(verdict, l.effective.Drains()), one.Up, one.States)
 	}
 	if len(l.refused) > 0 {
 		key := s.Key.String()
 		if f, refused := l.refused[key]; refused {
 			one.Fault = "the kernel refuses it: " + f.Message
 			if f.Object == key {
-				one.Up = 0
+				c := one.States
+				one.Up, one.States = 0, api.ServerCounts{New: c.New, Idle: c.Idle + c.Up + c.Unchecked, Drained: c.Drained, Down: c.Down + c.Ignored}
 			}
 		}
 	}

@@ -49,8 +49,8 @@ func TestTrouble(t *testing.T) {
 	}{
 		{"healthy", checked(1, "", 1, 1), nil, nil, "", 2, ""},
 		{"drained", checked(1, "", 1, 1), nil, []int{2}, "", 1, ""},
-		{"one is down", checked(1, "", 1, 1, 1), []int{2}, nil, "", 2, "1 of 3 servers is down"},
-		{"two are down", checked(1, "", 1, 1, 1), []int{1, 3}, nil, "", 1, "2 of 3 servers are down"},
+		{"one is down", checked(1, "", 1, 1, 1), []int{2}, nil, "", 2, "1 server is down"},
+		{"two are down", checked(1, "", 1, 1, 1), []int{1, 3}, nil, "", 1, "2 servers are down"},
 		{"all are down", checked(1, "", 1, 1), []int{1, 2}, nil, "", 0, "all 2 servers fail their checks; the checks are ignored"},
 		{"down and drained", checked(1, "", 1, 1), []int{2}, []int{2}, "", 1, ""},
 		{"the backup serves", backup, []int{1}, nil, "", 1, "the only server fails its checks; the backups serve"},
@@ -69,6 +69,7 @@ func TestTrouble(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := load{effective: ipvs.Effective{}.WithTable(ipvs.TableOf(tt.service)).WithDrains(drains).WithVerdicts(down(tt.service, tt.down...))}
+		l.counts = map[ipvs.ServiceKey]api.ServerCounts{tt.service.Key: {Down: len(tt.down)}}
 		if tt.refused != "" {
 			l.refuse([]fault.Fault{{Object: tt.refused, Message: "no scheduler"}})
 		}
@@ -83,6 +84,7 @@ func TestListServices(t *testing.T) {
 	table := ipvs.TableOf(services...)
 	l := load{
 		effective: ipvs.Effective{}.WithTable(table).WithVerdicts(down(services[1], 1, 2), down(services[3], 2)),
+		counts:    map[ipvs.ServiceKey]api.ServerCounts{services[1].Key: {Ignored: 2}, services[3].Key: {Up: 2, Down: 1}},
 		traffic: ipvs.Traffic{
 			services[0].Key: {Rates: ipvs.Rates{Connections: 5, InBytes: 10, OutBytes: 10}, Destinations: []ipvs.DestinationTraffic{{ActiveConnections: 3, InactiveConnections: 9}, {ActiveConnections: 4}}},
 			services[2].Key: {Rates: ipvs.Rates{Connections: 7, InBytes: 15}},
@@ -134,5 +136,18 @@ func BenchmarkListServices(b *testing.B) {
 	for b.Loop() {
 		var report api.ServicesReport
 		l.list(table, api.ServicesQuery{Sort: api.OrderConnections}, &report)
+	}
+}
+
+func TestTroubleOfServersWithoutAVerdict(t *testing.T) {
+	s := checked(1, "", 1, 1)
+	effective := ipvs.Effective{}.WithTable(ipvs.TableOf(s))
+	added := load{effective: effective.WithVerdicts(down(s, 2)), counts: map[ipvs.ServiceKey]api.ServerCounts{s.Key: {Up: 1, New: 1}}}
+	if got := added.state(&s).Fault; got != "" {
+		t.Errorf("a new server: %q", got)
+	}
+	withheld := load{effective: effective, counts: map[ipvs.ServiceKey]api.ServerCounts{s.Key: {Ignored: 2}}}
+	if got := withheld.state(&s).Fault; got != "2 servers fail their checks, but still get connections" {
+		t.Errorf("failures that do not count: %q", got)
 	}
 }

@@ -64,6 +64,10 @@ func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.Serv
 	l.refuse(m.loop.Status().Errors)
 	report := api.ServicesReport{Node: m.name, Revision: state.Revision()}
 	if query.Service == "" {
+		var err error
+		if l.counts, err = m.checker.Count(ctx, state.Table(), l.effective); err != nil {
+			return api.ServicesReport{}, err
+		}
 		l.traffic, report.Time = m.all(ctx, state.Table())
 		l.others = askOthers(ctx, m.node, state.Table(), Question{})
 		l.others.qualify(&report)
@@ -95,6 +99,7 @@ func (m *Meter) describe(ctx context.Context, s *ipvs.Service, l load) (api.Serv
 		return api.ServiceState{}, time.Time{}, err
 	}
 	entries, read := m.sampler.one(ctx, s.Key)
+	l.counts = map[ipvs.ServiceKey]api.ServerCounts{s.Key: health.Count.States}
 	one := l.state(s)
 	for _, h := range health.Servers {
 		e := ofDestination(entries[h.Address]).plus(l.others.destinations[h.Address], l.others.synced)

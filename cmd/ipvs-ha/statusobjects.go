@@ -1,0 +1,131 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// Limits that keep status short, and within 80 columns. -o wide has none.
+const (
+	statusRows   = 6  // VIPs, and tracked objects
+	trackedWidth = 40 // the name of a tracked object
+	nodesWidth   = 28 // a list of nodes
+)
+
+// printHeld prints the VIPs with their holders, first those that do not have exactly one.
+func printHeld(out io.Writer, s api.Status, wide bool) error {
+	if len(s.VIPs) == 0 {
+		return nil
+	}
+	held := func(v api.VIPState) bool { return len(v.Holders) == 1 || v.Group != "" && len(v.Holders) > 0 }
+	list := slices.SortedStableFunc(slices.Values(s.VIPs), func(a, b api.VIPState) int { return falseFirst(held(a), held(b)) })
+	if !wide {
+		list = list[:min(len(list), statusRows)]
+	}
+	w := newColumns(out)
+	fmt.Fprintln(w, "\nVIP\tHELD BY")
+	for _, v := range list {
+		text := holders(v)
+		if v.Group != "" && held(v) { // the table of groups names the directors
+			text = "group " + v.Group
+		} else if len(text) > nodesWidth && !wide {
+			text = fmt.Sprintf("%d directors; %d unknown", len(v.Holders)+len(v.Reserve), len(v.Unknown))
+		}
+		fmt.Fprintf(w, "%s\t%s\n", prefixText(v.Address), text)
+	}
+	more := s.VIPCount - len(list)
+	for _, g := range s.Groups {
+		more += g.VIPCount
+	}
+	if more > 0 {
+		fmt.Fprintf(w, "and %d more; see: ipvs-ha vip list\n", more)
+	}
+	return w.Flush()
+}
+
+func falseFirst(a, b bool) int { return strings.Compare(yesNo(a), yesNo(b)) }
+
+// A trackedObject is an entry of "track" with the nodes that have it, by its state there.
+type trackedObject struct {
+	name  string
+	nodes map[string][]string
+}
+
+// onReplica is the state of a primary's check where it fails, which is no fault.
+const onReplica = "replica"
+
+var trackedStates = []string{api.TrackedFailing, api.TrackedUnknown, api.TrackedPassing, onReplica}
+
+// trackedObjects returns the objects of all nodes, first those that fail somewhere.
+func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
+	for _, n := range nodes {
+		for _, t := range n.Track {
+			name, state := strings.TrimSpace(t.Kind+" "+strings.TrimPrefix(t.Name, t.Kind+" ")), t.State
+			if t.Primary && state == api.TrackedFailing {
+				state = onReplica
+			} else if !slices.Contains(trackedStates, state) { // another release
+				state = api.TrackedUnknown
+			}
+			i := slices.IndexFunc(list, func(o trackedObject) bool { return o.name == name })
+			if i < 0 {
+				i, list = len(list), append(list, trackedObject{name, map[string][]string{}})
+			}
+			if !slices.Contains(list[i].nodes[state], n.Name) { // two entries may differ only in their arguments
+				list[i].nodes[state] = append(list[i].nodes[state], n.Name)
+			}
+		}
+	}
+	worst := func(o trackedObject) int {
+		return slices.IndexFunc(trackedStates, func(state string) bool { return o.nodes[state] != nil })
+	}
+	slices.SortStableFunc(list, func(a, b trackedObject) int { return cmp.Compare(worst(a), worst(b)) })
+	return list
+}
+
+// printTracked prints the tracked objects, and the nodes on which they pass or fail. The faults give the causes.
+func printTracked(out io.Writer, nodes []api.NodeStatus, wide bool) error {
+	list := trackedObjects(nodes)
+	if len(list) == 0 {
+		return nil
+	}
+	w := newColumns(out)
+	fmt.Fprintln(w, "\nTRACKED\tSTATE\tNODES")
+	for i, o := range list {
+		if i == statusRows && !wide {
+			fmt.Fprintf(w, "and %d more; see: ipvs-ha status -o wide\n", len(list)-i)
+			break
+		}
+		if name := []rune(o.name); len(name) > trackedWidth && !wide { // URLs and paths differ at their end
+			o.name = string(name[:trackedWidth/2-2]) + "..." + string(name[len(name)-trackedWidth/2+1:])
+		}
+		for _, state := range trackedStates {
+			for _, row := range wrapList(o.nodes[state], nodesWidth) {
+				fmt.Fprintf(w, "%s\t%s\t%s\n", o.name, state, row)
+				o.name, state = "", ""
+			}
+		}
+	}
+	return w.Flush()
+}
+
+// wrapList joins items with commas, in rows of about that width.
+func wrapList(items []string, width int) (rows []string) {
+	for _, item := range items {
+		last := len(rows) - 1
+		switch {
+		case last < 0:
+			rows = append(rows, item)
+		case len(rows[last])+len(", ")+len(item) > width:
+			rows[last] += ","
+			rows = append(rows, item)
+		default:
+			rows[last] += ", " + item
+		}
+	}
+	return rows
+}
