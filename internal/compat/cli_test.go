@@ -36,6 +36,7 @@ func TestCompatFactsOfOutput(t *testing.T) {
 	n.ok(`POST /v1/tokens {"name": "ci", "role": "read", "addresses": ["127.0.0.1:7402"]}`)
 	observe(n, whole, "get", "import keepalived keepalived.conf", "import keepalived keepalived.conf --config", "import ipvsadm rules")
 	observe(n, 3, "plan -f vips.yaml")
+	observe(n, whole, "validate -f vips.yaml", "validate -f rules")
 	observe(n, 1, "get web", "status", "members", "events", "health", "check web SERVER", "why 192.0.2.50",
 		"service list", "service show web", "token list", "prefer dev 70", "undrain dev", "history",
 		"destination drain 192.0.2.22", "destination drained", "destination undrain 192.0.2.22",
@@ -84,6 +85,7 @@ func TestCompatFactsOfExitStatuses(t *testing.T) {
 		"plan -f empty.yaml", "plan -f empty.yaml --exit-code", "plan -f table.yaml --exit-code",
 		"apply -f empty.yaml", "apply -f invalid.yaml", "apply -f missing.yaml", "apply -f table.yaml --if-revision 1",
 		"service add tcp://192.0.2.100:80", "service delete nonsense", "transfer nonsense", "agent --check --config invalid.yaml",
+		"validate -f table.yaml", "validate -f invalid.yaml", "validate",
 		"ipvsadm --nonsense", "ipvsadm -D -f 9")
 	observe(n, "the kernel lacks a scheduler", "service add fwmark://9 --scheduler "+missingScheduler)
 	n.await("GET /v1/status", `"code":"no-scheduler","severity":"attention"`) // at first it is a note
