@@ -13,16 +13,28 @@ import (
 
 // remoteTLS returns the TLS configuration of api.listen, and the fingerprint of the authority that clients
 // trust, on all nodes with the same secret. The fingerprint is zero without a secret, and if the certificate
-// comes from a file.
+// comes from a file. Tokens that have the fingerprint then still get the authority's certificate, so a certificate
+// for browsers can be added without replacing them.
 func remoteTLS(cfg configs.Config, shared *secret.Secret) (*tls.Config, [32]byte, error) {
-	switch {
-	case cfg.API.Certificate == "" && shared != nil:
-		return shared.API(cfg.Node, cfg.API.Listen.Addr().String(), cfg.Cluster.Address.String())
-	case !cfg.API.Listen.IsValid():
+	var derived *tls.Config
+	if shared != nil {
+		config, authority, err := shared.API(cfg.Node, cfg.API.Listen.Addr().String(), cfg.Cluster.Address.String())
+		if err != nil || cfg.API.Certificate == "" {
+			return config, authority, err
+		}
+		derived = config
+	}
+	if !cfg.API.Listen.IsValid() {
 		return nil, [32]byte{}, nil
 	}
 	file := &certificateFile{certificate: cfg.API.Certificate, key: cfg.API.Key}
-	return &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: file.get}, [32]byte{}, nil
+	choose := func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if derived != nil && secret.IsPinned(hello.ServerName) {
+			return derived.GetCertificate(hello)
+		}
+		return file.get(hello)
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: choose}, [32]byte{}, nil
 }
 
 // checkCertificate returns an error if api.certificate is set and cannot be used.

@@ -1051,6 +1051,7 @@ components:
         alone: {type: string, description: "The half of a pair that serves alone. Missing otherwise."}
         vips: {$ref: "#/components/schemas/VIPChange"}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
+        changes: {$ref: "#/components/schemas/ChangeLines", description: "What a rollback would change. Missing for other proposals."}
     VIPChange:
       type: object
       description: The virtual addresses that a change adds, removes and moves, and the groups that it affects. Missing when there are none.

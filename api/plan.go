@@ -29,6 +29,8 @@ type Plan struct {
 	VIPs     *VIPChange `json:"vips,omitempty"` // nil: the addresses stay the same
 	Warnings []Warning  `json:"warnings,omitempty"`
 	Alone    string     `json:"alone,omitempty"` // the half of a pair that serves alone; see OnAlone
+	// Changes says what a Rollback would change. nil: another kind of proposal, or an older release.
+	Changes *ChangeLines `json:"changes,omitempty"`
 }
 
 // VIPChange lists the virtual addresses that a change adds, removes and moves, sorted, and the groups that it affects.

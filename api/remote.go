@@ -12,19 +12,20 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/access"
+	"github.com/ipvs-ha/ipvs-ha/web"
 )
 
 // maxWaiting is how many connections may be open without having sent a valid token.
 const maxWaiting = 128
 
-// RunRemote serves the API to callers with a token, over TLS at address, until ctx ends. It keeps trying while it
-// cannot listen there. Clients without a valid token cannot keep others out: when there are many, the oldest
-// connection is closed to make room for the next.
+// RunRemote serves the API to callers with a token, and the files of the web page to anybody, over TLS at address,
+// until ctx ends. It keeps trying while it cannot listen there. Clients without a valid token cannot keep others out:
+// when there are many, the oldest connection is closed to make room for the next.
 func (s *Server) RunRemote(ctx context.Context, address netip.AddrPort, config *tls.Config) error {
 	config = config.Clone()
 	config.NextProtos = []string{"h2", "http/1.1"}
 	return s.keepServing(ctx, "the API is", "api.listen", address, func(l net.Listener) error {
-		return s.Serve(ctx, tls.NewListener(&lobby{Listener: l}, config), s.identifyToken)
+		return s.serve(ctx, tls.NewListener(&lobby{Listener: l}, config), web.WithPage(s.handler(s.identifyToken)), maxConnections, writeTimeout)
 	})
 }
 

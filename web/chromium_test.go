@@ -195,6 +195,7 @@ func (b *chromium) open(t *testing.T, url string) *tab {
 		p.call(domain+".enable", nil, nil)
 	}
 	p.call("Emulation.setScrollbarsHidden", map[string]bool{"hidden": true}, nil)
+	p.call("Security.setIgnoreCertificateErrors", map[string]bool{"ignore": true}, nil) // as a user who accepts the warning
 	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": violations}, nil)
 	p.call("Page.navigate", map[string]any{"url": url}, nil)
 	t.Cleanup(func() {
@@ -289,10 +290,16 @@ func (p *tab) shows(selector, text string) {
 	p.await(fmt.Sprintf("(document.querySelector(%q)?.innerText ?? '').includes(%q)", selector, text), "true")
 }
 
-// click clicks the button with this name, as assistive software reads it.
+// click clicks the button or link with this name, as assistive software reads it.
 func (p *tab) click(name string) {
 	p.t.Helper()
-	p.await(fmt.Sprintf("(() => { const b = [...document.querySelectorAll('button')].find((b) => b.checkVisibility() && (b.ariaLabel || b.innerText) === %q); b?.click(); return Boolean(b); })()", name), "true")
+	p.await(fmt.Sprintf("(() => { const b = [...document.querySelectorAll('button, a')].find((b) => b.checkVisibility() && !b.disabled && (b.ariaLabel || b.innerText) === %q); b?.click(); return Boolean(b); })()", name), "true")
+}
+
+// resize sets the size of the window.
+func (p *tab) resize(width, height int) {
+	p.t.Helper()
+	p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
 }
 
 // picture writes the whole page to a file.

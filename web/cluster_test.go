@@ -195,6 +195,21 @@ func (c *cluster) Services(_ context.Context, q api.ServicesQuery) (api.Services
 	return report, nil
 }
 
+func (c *cluster) Members(context.Context) ([]api.Member, error) {
+	return []api.Member{{Name: "d1", Address: "10.9.0.11:7400"}}, nil
+}
+
+func (c *cluster) Table(context.Context, bool) (api.TableView, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var d ipvs.Document
+	for _, s := range c.services {
+		d.Services = append(d.Services, ipvs.Service{Key: s.Service, Name: s.Name, Scheduler: s.Scheduler})
+	}
+	table, err := d.Table()
+	return api.TableView{Table: table, Revision: c.status.Revision}, err
+}
+
 func (c *cluster) History(context.Context) ([]api.Revision, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

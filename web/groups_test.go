@@ -45,7 +45,8 @@ func testGroups(t *testing.T, browser *chromium) {
 	p.shows("#groups [data-key='edge serving']", "d2: at least 800 packets/s")
 	p.shows("#groups [data-key='edge reserve']", "d3: <b>unfit")
 	p.shows("#nodes .serving", "d2")
-	p.shows("#nodes [data-key=d1]", "within 0.6 s")
+	p.click("d1")
+	p.shows("#nodes .more", "within 0.6 s")
 	p.shows("#history", "group edge added")
 	if dir := os.Getenv("IPVS_HA_SCREENSHOTS"); dir != "" {
 		p.picture(filepath.Join(dir, "groups.png"))

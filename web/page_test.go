@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,10 +17,12 @@ import (
 
 // TestPage opens the page in a browser, backed by a fake agent.
 func TestPage(t *testing.T) {
+	t.Parallel()
 	browser := startChromium(t)
 	t.Run("cluster", func(t *testing.T) { testCluster(t, browser) })
 	t.Run("changes", func(t *testing.T) { testChanges(t, browser) })
 	t.Run("groups", func(t *testing.T) { testGroups(t, browser) })
+	t.Run("VIPs", func(t *testing.T) { testVIPs(t, browser) })
 	t.Run("read only", func(t *testing.T) { testReadOnly(t, browser) })
 	t.Run("many services", func(t *testing.T) { testManyServices(t, browser) })
 }
@@ -46,11 +49,14 @@ func testCluster(t *testing.T, browser *chromium) {
 	c.caller = `{"caller":"anna","role":"operator","may":["drain-server","drain-director","transfer","confirm","rollback"]}`
 	link := c.link(t)
 	p := browser.open(t, link)
-	p.await("document.querySelectorAll('#nodes article').length", "3")
+	p.await("document.querySelectorAll('#nodes tbody tr').length", "3")
 	p.shows("#headline", "d1 serves")
 	p.shows("#reason", "for 3 days")
 	p.await("document.querySelectorAll('#services tbody tr').length", "7")
 	p.shows("#connection", "live")
+	p.shows("#serving.good", "7/7\nservices OK")
+	p.shows("#nodes [data-key=d1]", "10.9.0.11") // which an older agent's status lacks
+	p.click("d2")
 
 	for _, step := range []struct {
 		path api.SyncPath
@@ -64,12 +70,13 @@ func testCluster(t *testing.T, browser *chromium) {
 		c.status.Nodes = slices.Clone(c.status.Nodes)
 		c.status.Nodes[0].SyncPaths = []api.SyncPath{step.path}
 		c.mu.Unlock()
-		p.shows("#nodes [data-key=d2]", step.want)
+		p.shows("#nodes .more", step.want)
 	}
 
 	c.lose("d1")
 	c.serve("d2", 0, "succeeded d1, whose lease ended")
-	p.shows("#headline", "d2 serves")
+	p.shows("#serving.weak", "1 fault needs attention")
+	p.shows("#reason", "d2 serves")
 	p.shows("#nodes .unreachable", "d1")
 	p.shows("#faults", "start the agent there")
 	p.shows("#events tbody tr", "succeeded d1, whose lease ended")
@@ -88,7 +95,8 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.await(state, "down rgb(184, 35, 27),up rgb(11, 122, 69)")
 	p.shows("#services .warn", "1 of 2 servers down")
 	c.set(0, 1, api.ServerDown, "connection refused")
-	p.shows("#services td.bad", "0 of 2")
+	p.shows("#services .mark.bad", "0 of 2")
+	p.shows("#serving.failing", "web has no healthy server")
 
 	c.fail()
 	p.shows("#serving.outage", "Nobody serves")
@@ -132,11 +140,12 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.click("Confirm")
 	p.shows("#result", "Revision 128 is confirmed")
 
-	p.click("Roll back to revision 120")
+	p.click("Restore revision 120")
 	p.shows("dialog[open]", "VIP 10.9.0.1 removed")
-	p.click("Roll back")
+	p.shows("#q-difference", "undoes revision 128: services: 2 changed") // all that an older agent tells
+	p.click("Restore")
 	p.shows("dialog[open] [role=alert]", "the cluster has no leader") // the question stays
-	p.click("Roll back")
+	p.click("Restore")
 	p.shows("#result", "Revision 129 has the table of revision 120")
 
 	c.mu.Lock()
@@ -150,6 +159,23 @@ func testChanges(t *testing.T, browser *chromium) {
 	}
 }
 
+func testVIPs(t *testing.T, browser *chromium) {
+	c := newCluster(0)
+	c.caller = `{"caller":"anna","role":"read","may":[]}`
+	c.status.VIPCount = 2
+	c.status.VIPs = []api.VIPState{{Address: netip.MustParsePrefix("10.9.0.100/32"), Holders: []string{"d1"}}, {Address: netip.MustParsePrefix("2001:db8::/32"), Holders: []string{}}}
+	c.status.Nodes[0].Track = []api.Tracked{{Kind: "process", Name: "<b>haproxy", State: api.TrackedPassing}}
+	c.status.Nodes[1].Track = []api.Tracked{{Kind: "process", Name: "<b>haproxy", State: api.TrackedFailing, Cause: "it does not run"}}
+	link := c.link(t)
+	p := browser.open(t, link)
+	p.shows("#vips", "10.9.0.100\td1")
+	p.shows("#vips", "2001:db8::/32\tnobody")
+	p.shows("#tracked", "process <b>haproxy")
+	p.shows("#tracked", "d1 passes\nd2 it does not run\nd3 unknown")
+	p.await("document.querySelector('#all-services').hidden", "true")
+	finish(t, p, link)
+}
+
 func testReadOnly(t *testing.T, browser *chromium) {
 	c := newCluster(7)
 	c.caller = `{"caller":"anna","role":"read","may":[]}`
@@ -160,7 +186,7 @@ func testReadOnly(t *testing.T, browser *chromium) {
 	p.click("web")
 	p.shows("#services .more", "10.1.0.21:443")
 	p.shows("#history", "120")
-	const changes = "document.querySelectorAll('[data-do]:not([data-do=open]):not([data-do=all])').length"
+	const changes = "document.querySelectorAll('[data-do]').length"
 	p.await(changes, "0")
 	finish(t, p, link)
 }
@@ -174,6 +200,9 @@ func testManyServices(t *testing.T, browser *chromium) {
 	p.await("document.querySelector('#count').value.replace(/[^0-9a-z ]/g, '')", "200 of 20000 services 1 faulty")
 	p.eval("document.forms.filter.match.value = '10.9.79.250'; document.forms.filter.dispatchEvent(new Event('input'))")
 	p.await("document.querySelectorAll('#services tbody tr').length", "1")
+	p.shows("#serving.weak", "1 service has a fault") // whatever the filter selects
+	p.eval("location.hash = 'service=tcp://10.9.0.4:25'")
+	p.shows("#services .more", "10.1.3.21:25")
 }
 
 // TestScreenshots writes screenshots of the page to the directory IPVS_HA_SCREENSHOTS, for manual review.

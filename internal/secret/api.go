@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"math/big"
 	"net"
+	"strings"
 )
 
 // APIName is a name in every node's API certificate, for clients that check names.
@@ -70,6 +71,9 @@ func PinAPI(fingerprint [sha256.Size]byte) *tls.Config {
 		},
 	}
 }
+
+// IsPinned reports whether a client that sends this server name trusts only an authority derived from a secret.
+func IsPinned(serverName string) bool { return strings.HasSuffix(serverName, "."+APIName) }
 
 // authorityName is the server name by which a server with two secrets finds the right certificate.
 func authorityName(fingerprint [sha256.Size]byte) string {

@@ -1,9 +1,9 @@
 // The questions before a change. Each says what happens to connections.
 
 import { servedGroups } from "./groups.js";
+import { lineItems, linesOf } from "./history.js";
+import { $, count, prose } from "./parts.js";
 import { consequences } from "./warnings.js";
-
-const $ = (selector) => document.querySelector(selector);
 
 // The changes that the page can make. Each returns its question and the function that makes the change, which returns a sentence.
 const changes = {
@@ -71,12 +71,16 @@ const changes = {
       return `Revision ${revision} is confirmed.`;
     },
   }),
-  rollback: ({ revision }, { status }, request) => {
-    const headers = { "Idempotency-Key": crypto.randomUUID(), "If-Match": `"${status.revision}"` }; // a second attempt changes nothing more
+  // newest is the revision that the page showed as the current one. The agent refuses the change if there is a newer one.
+  rollback: ({ revision, newest, undo }, { history }, request) => {
+    const headers = { "Idempotency-Key": crypto.randomUUID(), "If-Match": `"${newest}"` }; // a second attempt changes nothing more
+    const later = history.filter((r) => r.revision > Number(revision));
     return {
-      title: `Roll back to revision ${revision}?`, verb: "Roll back", message: true,
-      text: `All directors get the table of revision ${revision} again. Connections to services and real servers that this table lacks end; all others continue.`,
+      title: undo ? `Undo revision ${newest}?` : `Restore revision ${revision}?`, verb: undo ? "Undo" : "Restore", message: true,
+      text: `All directors get the table of revision ${revision} again${undo ? "" : `, which undoes ${count(later.length, "later change")}`}. ` +
+        "Connections to services and real servers that this table lacks end; all others continue.",
       proposal: () => ({ rollback: Number(revision) }),
+      undone: { lines: later.toReversed().flatMap((r) => linesOf(r).lines.map((line) => `undoes revision ${r.revision}: ${line}`)) },
       async run({ message }) {
         const result = await request("POST", `history/${revision}/rollback?` + new URLSearchParams({ message }), { body: {}, headers });
         const late = result.pending.map((p) => ` ${p.node} does not have it yet: ${p.reason}.`).join("");
@@ -88,28 +92,38 @@ const changes = {
 
 let newest; // only the answer to this request for a plan is shown
 
-// foresee shows what a change would do to traffic. proposal is undefined for a change that has no plan.
-async function foresee(proposal, request) {
+// foresee shows what a change would do. proposal is undefined for a change that has no plan. If the change has a difference,
+// the user cannot agree before it is shown. undone stands in for the difference if the agent does not send one.
+async function foresee(proposal, undone, request) {
   $("#q-plan").textContent = proposal ? "Checking the effect on traffic..." : "";
-  const asked = newest = proposal && request("POST", "plan", { body: proposal }).then(consequences, (error) => `The effect on traffic is not known: ${error.message}`);
-  const text = await asked;
-  if (asked === newest) $("#q-plan").textContent = text ?? "";
+  $("#q-difference").hidden = true;
+  $("#q-do").disabled = Boolean(undone);
+  const asked = newest = proposal && request("POST", "plan", { body: proposal }).catch((error) => ({ error }));
+  const plan = await asked;
+  if (asked !== newest || !plan) return;
+  const text = plan.error ? `The effect on traffic is not known: ${plan.error.message}` : consequences(plan.changes ? { warnings: plan.warnings } : plan);
+  $("#q-plan").replaceChildren(...prose(text.trim()));
+  if (!undone) return;
+  const changes = plan.changes ?? undone;
+  $("#q-difference ul").replaceChildren(...lineItems(plan.changes?.lines.length === 0 ? { lines: ["nothing: the tables are the same"] } : changes));
+  $("#q-difference").hidden = false;
+  $("#q-do").disabled = false;
 }
 
 // ask asks before a change and makes it. It returns a sentence about the result, or nothing if the user cancels. After an error the
 // question stays, so that the user can try again.
 export function ask(action, data, view, request) {
-  const { title, text, verb, message, all, proposal, run } = changes[action](data, view, request);
+  const { title, text, verb, message, all, proposal, undone, run } = changes[action](data, view, request);
   const dialog = $("#question"), form = dialog.querySelector("form");
   form.reset();
-  $("#q-title").textContent = title;
+  $("#q-title").replaceChildren(...prose(title));
   $("#q-text").textContent = text;
   $("#q-do").textContent = verb;
   $("#q-error").textContent = "";
   $("#q-message").hidden = !message;
   $("#q-all").hidden = !all;
   $("#q-all span").textContent = all ?? "";
-  form.all.onchange = () => foresee(proposal?.(form.all.checked), request);
+  form.all.onchange = () => foresee(proposal?.(form.all.checked), undone, request);
   form.all.onchange();
   dialog.showModal();
   return new Promise((resolve) => {
@@ -123,9 +137,9 @@ export function ask(action, data, view, request) {
         result = await run({ message: form.message.value.trim(), all: form.all.checked });
         dialog.close();
       } catch (error) {
-        $("#q-error").textContent = error.message;
+        $("#q-error").textContent = error.status === 412 ? "The table has changed since this difference was shown, so nothing was done. Cancel, and look at the new change." : error.message;
+        $("#q-do").disabled = error.status === 412;
       }
-      $("#q-do").disabled = false;
     };
   });
 }

@@ -1,13 +1,8 @@
 // Groups of anycast addresses, which several directors serve at once.
 import { el, amount } from "./draw.js";
+import { prose } from "./parts.js";
 
-/**
- * @typedef {{name: string, state: string, reason?: string, traffic?: {packets_per_second: number}}} GroupStatus
- * @typedef {{node: string, delay_ms?: number, broken: boolean}} Path
- * @typedef {{name: string, state: string, groups?: GroupStatus[], sync_paths?: Path[]}} Member
- * @typedef {{name: string, vips: string[], vip_count: number, serving: string[], reserve: string[], withdrawn: string[], unknown: string[]}} Group
- * @typedef {{nodes: Member[], groups?: Group[], vip_count: number}} Status
- */
+/** @import {Member, Status, SyncPath} from "./types.js" */
 
 const named = 3; // groups in a sentence, and addresses in a row
 
@@ -55,10 +50,10 @@ export const servedGroups = (node) => some((node?.groups ?? []).filter((g) => g.
  * Returns the way in which new connections reach a director. With groups all directors send, and it returns the worst.
  * @param {Status} status
  * @param {string} name
- * @returns {Path | undefined}
+ * @returns {SyncPath | undefined}
  */
 export function pathTo({ nodes, groups }, name) {
-  const badness = (/** @type {Path} */ p) => (p.broken ? Number.MAX_SAFE_INTEGER : p.delay_ms || Number.MAX_SAFE_INTEGER - 1);
+  const badness = (/** @type {SyncPath} */ p) => (p.broken ? Number.MAX_SAFE_INTEGER : p.delay_ms || Number.MAX_SAFE_INTEGER - 1);
   return nodes.filter((from) => groups || from.state === "active").flatMap((from) => from.sync_paths ?? [])
     .filter((p) => p.node === name).sort((a, b) => badness(b) - badness(a))[0];
 }
@@ -86,10 +81,10 @@ export function groupRows({ nodes, groups = [] }) {
       const own = nodes.find((n) => n.name === name)?.groups?.find((o) => o.name === g.name);
       const rate = own?.traffic?.packets_per_second;
       const details = [rate !== undefined && rateText(rate), own?.reason].filter(Boolean).join("; ");
-      return el("div", {}, name, details && el("span", { class: "soft" }, `: ${details}`));
+      return el("div", {}, name, details && el("span", { class: "soft" }, prose(`: ${details}`)));
     };
     return states.map((state, i) => el("tr", { "data-key": `${g.name} ${state}` },
-      i === 0 && el("th", { scope: "row", rowspan: states.length }, g.name, el("div", {}, el("code", { class: "soft" }, some(g.vips, ", ", g.vip_count)))),
+      i === 0 && el("th", { scope: "row", rowspan: states.length }, g.name, el("div", {}, el("code", { class: "soft" }, prose(some(g.vips, ", ", g.vip_count))))),
       el("td", { class: look[state] }, state), el("td", {}, g[state].map(director))));
   });
 }

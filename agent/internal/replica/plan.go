@@ -48,6 +48,9 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	}
 	plan := r.foresee(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
 	plan.Alone = alone
+	if p.Rollback != nil { // the caller of any other change knows both tables
+		plan.Changes = impact.Lines(before.Table(), after.Table(), plan.VIPs)
+	}
 	return plan, nil
 }
 

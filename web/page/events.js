@@ -1,0 +1,19 @@
+// The newest events of all nodes.
+import { clock, el, fill } from "./draw.js";
+import { $, folded, prose, withFoot } from "./parts.js";
+import { view } from "./view.js";
+
+/** @type {Record<string, string>} */
+const looks = {
+  active: "good", serving: "good", reserve: "warn", withdrawn: "bad", "servers-up": "good", "servers-down": "bad", "services-up": "good", "services-down": "bad",
+  fault: "warn", "fault-ended": "good", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn",
+};
+
+export function drawEvents() {
+  const [shown, more] = folded(view.events, "events", 8);
+  fill($("#events tbody"), withFoot(shown.map((e) => el("tr", { "data-key": e.id },
+    el("td", { class: "nowrap" }, clock(e.time), el("div", { class: "soft narrow" }, e.node)), el("td", { class: "wide nowrap" }, e.node),
+    el("td", { class: `wide nowrap ${looks[e.kind] ?? ""}` }, e.kind),
+    el("td", { class: "rest" }, el("div", { class: `narrow ${looks[e.kind] ?? ""}` }, e.kind), prose(e.cause),
+      e.steps && el("div", { class: "soft" }, `${e.total_ms} ms: `, e.steps.map((s) => `${s.name} ${s.ms} ms`).join(", "))))), more, 4));
+}

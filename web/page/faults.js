@@ -1,0 +1,44 @@
+// The faults of the cluster, with remedies that lead to their place on the page.
+import { el, fill } from "./draw.js";
+import { $, folded, mark, prose, serviceURL } from "./parts.js";
+import { view } from "./view.js";
+
+/** @import {Fault, Status} from "./types.js" */
+
+const linked = 3; // services in a remedy
+const ofServers = new Set(["no-healthy-server", "few-healthy-servers", "servers-down"]);
+
+/**
+ * @param {Fault} f
+ * @returns {string}
+ */
+export const cause = (f) => [f.nodes?.join(", "), f.object, f.message].filter(Boolean).join(": ");
+
+/**
+ * Returns the remedy of a fault. The agent's words name commands; where the page shows the same, it links there.
+ * @param {Fault} f
+ * @returns {import("./parts.js").Child[]}
+ */
+function remedy(f) {
+  const link = (/** @type {string} */ href, /** @type {string} */ text) => el("a", { href }, text);
+  if (f.code === "unconfirmed") return [link("#changes", "confirm or undo it")];
+  if (!ofServers.has(f.code)) return prose(f.remedy);
+  const faulty = view.worst?.services.filter((s) => s.fault) ?? [], first = f.object?.split(" ")[0];
+  const named = first ? [faulty.find((s) => s.service === first) ?? { service: first, name: "" }] : faulty.slice(0, linked);
+  const links = named.map((s) => link(serviceURL(s.service), s.name || s.service));
+  if (links.length === 0 || (first ? first !== f.object : faulty.length > linked)) links.push(link("#faulty", "all services with faults"));
+  return ["see ", ...links.flatMap((a, i) => [i > 0 && ", ", a])];
+}
+
+/** @param {Status} status */
+export function drawFaults(status) {
+  const faults = status.faults.filter((f, i) => i > 0 || f.severity !== "outage"); // the banner has the first outage
+  const [shown, more] = folded(faults, "faults", 4);
+  $("#faults").hidden = faults.length === 0;
+  const items = shown.map((f) => {
+    const advice = remedy(f), note = f.severity === "note", outage = f.severity === "outage";
+    return el("li", { class: f.severity }, mark(note ? "soft" : outage || f.code === "no-healthy-server" ? "bad" : "warn", note ? "Note" : outage ? "Outage" : "Attention"),
+      el("p", {}, prose(cause(f)), advice.some(Boolean) && el("span", { class: "soft" }, " – ", advice)));
+  });
+  fill($("#faults ul"), more ? [...items, el("li", { class: "foot" }, more)] : items);
+}

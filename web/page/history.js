@@ -1,0 +1,55 @@
+// The changes to the table.
+import { clock, el, fill, span } from "./draw.js";
+import { $, button, folded, prose, withFoot } from "./parts.js";
+import { view } from "./view.js";
+import { vipChanges } from "./warnings.js";
+
+/** @import {ChangeLines, Revision} from "./types.js" */
+
+/**
+ * Returns what a revision changed. An older agent has only counts.
+ * @param {Revision} r
+ * @returns {ChangeLines}
+ */
+export function linesOf(r) {
+  const d = r.difference;
+  if (r.changes || !d) return r.changes ?? { lines: [] };
+  const counts = [d.added && `${d.added} added`, d.changed && `${d.changed} changed`, d.deleted && `${d.deleted} deleted`].filter(Boolean).join(", ");
+  return { lines: [counts && `services: ${counts}`, d.settings ? "settings changed" : "", ...vipChanges(r)].filter(Boolean) };
+}
+
+/**
+ * @param {ChangeLines} changes
+ * @returns {Element[]} items of a list
+ */
+export const lineItems = ({ lines, more }) => [...lines.map((line) => el("li", {}, prose(line))), ...(more ? [el("li", { class: "soft" }, `and ${more} more`)] : [])];
+
+/**
+ * @param {string | number} duration of the API, such as 5m or 1h30m
+ * @returns {number} seconds
+ */
+const seconds = (duration) => [...String(duration).matchAll(/(\d+)([hms]?)/g)].reduce((sum, [, n, unit]) => sum + Number(n) * ({ h: 3600, m: 60 }[unit] ?? 1), 0);
+
+/**
+ * @param {Revision} r
+ * @param {number} i its place, from the newest
+ * @param {Revision[]} all newest first
+ * @returns {Element}
+ */
+function row(r, i, all) {
+  const until = r.confirm && r.time && Date.parse(r.time) + seconds(r.confirm) * 1000, about = `revision ${r.revision}`, newest = all[0].revision;
+  const [items, more] = folded(lineItems(linesOf(r)), about, 3);
+  return el("tr", { "data-key": r.revision },
+    el("th", { scope: "row", class: "nowrap" }, String(r.revision), i === 0 && el("span", { class: "soft" }, " now")),
+    el("td", { class: "nowrap wide" }, r.time && clock(r.time)), el("td", { class: "wide by" }, r.by),
+    el("td", { class: "rest" }, el("div", { class: "soft narrow" }, r.time && clock(r.time), r.by && `, ${r.by}`), r.message && el("b", {}, prose(r.message)),
+      el("ul", { class: "lines" }, items), more, !r.message && items.length === 0 && el("span", { class: "soft" }, "the oldest table that is kept"),
+      until && el("div", { class: "warn" }, `taken back in ${span(until - Date.now() - view.clockAhead)}, unless it is confirmed`)),
+    el("td", { class: "action" }, until && button("confirm", "Confirm", about, { revision: r.revision }), " ",
+      i > 0 ? button("rollback", "Restore", about, { revision: r.revision, newest }) : all.length > 1 && button("rollback", "Undo", about, { revision: all[1].revision, newest, undo: "yes" })));
+}
+
+export function drawHistory() {
+  const all = [...view.history].reverse(), [shown, more] = folded(all, "history", 6);
+  fill($("#history tbody"), withFoot(shown.map((r, i) => row(r, i, all)), view.historyProblem ? `Not up to date: ${view.historyProblem}` : more, 5));
+}

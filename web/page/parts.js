@@ -1,0 +1,98 @@
+// Small pieces that all sections of the page use.
+import { el } from "./draw.js";
+import { may, view } from "./view.js";
+
+/** @typedef {Element | string | false | null | undefined} Child */
+
+/**
+ * Returns an element of index.html.
+ * @param {string} selector
+ * @returns {HTMLElement}
+ */
+export const $ = (selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
+
+/**
+ * Returns a field of index.html.
+ * @param {string} selector
+ * @returns {HTMLInputElement}
+ */
+export const input = (selector) => /** @type {HTMLInputElement} */ ($(selector));
+
+/**
+ * @param {number} n
+ * @param {string} noun in the singular
+ * @returns {string}
+ */
+export const count = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? "" : "s"}`;
+
+/**
+ * Returns a button for a change, or nothing if the caller lacks the right. The agent decides; the page only hides buttons.
+ * @param {string} right as the agent names it
+ * @param {string} text
+ * @param {string} about the rest of its name, for assistive software
+ * @param {Record<string, string | number>} data do names the change, unless right does
+ * @returns {Child}
+ */
+export const button = (right, text, about, data) => may(right) &&
+  el("button", { "aria-label": `${text} ${about}`, ...Object.fromEntries(Object.entries({ do: right, ...data }).map(([key, value]) => ["data-" + key, value])) }, text);
+
+/**
+ * @param {string} service its key
+ * @returns {string} the fragment of the URL that shows it
+ */
+export const serviceURL = (service) => "#service=" + encodeURIComponent(service).replace(/%3A/g, ":").replace(/%2F/g, "/");
+
+const addresses = /((?:[a-z]+:\/\/)?(?:\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\]|\b[\da-f]{1,4}:(?:[\da-f]{0,4}:){1,6}[\da-f]{1,4}\b)(?::\d+|\/\d+)?|\bfwmark6?:\/\/\d+)/;
+
+/**
+ * Returns a text in which no line breaks inside an address, and services are links.
+ * @param {string | undefined} text
+ * @returns {Child[]}
+ */
+export const prose = (text) => (text ?? "").split(addresses).map((part, i) => {
+  if (i % 2 === 0) return part;
+  return /^(tcp|udp|sctp|fwmark6?):/.test(part) ? el("a", { class: "address", href: serviceURL(part) }, part) : el("span", { class: "address" }, part);
+});
+
+/**
+ * @param {string} text
+ * @returns {Element}
+ */
+export const address = (text) => el("code", { class: "address" }, text);
+
+/**
+ * Returns a state with its mark, whose shape differs too.
+ * @param {string} look good, warn, bad or soft
+ * @param {string} text
+ * @returns {Element}
+ */
+export const mark = (look, text) => el("span", { class: `mark ${look}` }, text);
+
+/**
+ * Returns a list of the facts that have a value.
+ * @param {[string, Child | Child[]][]} list
+ * @returns {Element}
+ */
+export const facts = (list) => el("dl", {}, list.filter(([, value]) => [value].flat().some(Boolean)).map(([name, value]) => el("div", {}, el("dt", {}, name), el("dd", {}, value))));
+
+/**
+ * Returns the first items of a long list, and a button for the rest.
+ * @template T
+ * @param {T[]} list
+ * @param {string} name of the list, in view.unfolded
+ * @param {number} limit
+ * @returns {[T[], Element | false]}
+ */
+export function folded(list, name, limit) {
+  const all = view.unfolded.has(name);
+  return [all ? list : list.slice(0, limit), list.length > limit && el("button", { class: "text", "data-unfold": name }, all ? "Show fewer" : `Show all ${list.length}`)];
+}
+
+/**
+ * Returns the rows of a table, with a last row for a note or a button if there is one.
+ * @param {Element[]} rows
+ * @param {Child} foot
+ * @param {number} columns
+ * @returns {Element[]}
+ */
+export const withFoot = (rows, foot, columns) => (foot ? [...rows, el("tr", { class: "foot", "data-key": " foot" }, el("td", { colspan: columns }, foot))] : rows);

@@ -1,0 +1,63 @@
+// The details of one service: its settings, and its real servers.
+import { amount, el, span } from "./draw.js";
+import { address, button, facts, folded, mark, prose, withFoot } from "./parts.js";
+import { mayChange } from "./view.js";
+
+/** @import {Destination, DestinationState, OpenService, Service} from "./types.js" */
+
+/** @type {Record<string, string>} */
+const looks = { up: "good", down: "bad", drained: "warn", starting: "warn" };
+/** @type {Record<string, string>} */
+const methods = { droute: "direct routing (droute)", masq: "NAT (masq)", tunnel: "tunnel" };
+
+/**
+ * @param {object | undefined} values
+ * @returns {string} as in a table file
+ */
+const settingsText = (values) => Object.entries(values ?? {}).map(([key, value]) => `${key} ${value}`).join(", ");
+
+/**
+ * @param {Service} s
+ * @returns {Element}
+ */
+function settings(s) {
+  const servers = s.destinations ?? [], own = servers.some((d) => d.checks);
+  return facts([
+    ["Scheduler", (s.scheduler ?? "") + (s.flags?.length ? ` (${s.flags.join(", ")})` : "")],
+    ["Forwarding", [...new Set(servers.map((d) => methods[d.forward] ?? d.forward))].join(", ")],
+    ["Checks", [s.checks?.join(", "), own && "some servers have their own"].filter(Boolean).join("; ") || el("span", { class: "warn" }, "none")],
+    ["Persistence", settingsText(s.persistence)], ["Health", settingsText(s.health)], ["Comment", prose(s.comment)],
+  ]);
+}
+
+/**
+ * @param {string} service
+ * @param {DestinationState} d
+ * @param {Destination | undefined} set as the table has it
+ * @returns {Element}
+ */
+function serverRow(service, d, set) {
+  const drained = d.state === "drained", number = (/** @type {string} */ text) => el("td", { class: "number wide" }, text);
+  const notes = [d.backup && "backup", set?.checks && `checks: ${set.checks.join(", ") || "none"}`, set?.upper && `at most ${set.upper} connections`, set?.comment].filter(Boolean).join("; ");
+  return el("tr", { "data-key": d.address },
+    el("th", { scope: "row" }, d.name && d.name + " ", address(d.address), notes && el("div", { class: "soft" }, prose(notes))),
+    el("td", {}, mark(looks[d.state] ?? "soft", d.state === "new" ? "not checked yet" : d.state === "down" && d.serving > 0 ? "failing, ignored" : d.state), d.reason && el("span", { class: "soft" }, prose(`: ${d.reason}`)),
+      d.since && el("span", { class: "soft wide" }, `, for ${span(Date.now() - Date.parse(d.since))}`)),
+    el("td", { class: "wide soft" }, set?.forward), number(d.serving === d.weight ? String(d.weight) : `${d.serving} of ${d.weight}`),
+    number(amount(d.active)), number(amount(d.inactive)), number(amount(d.connections_per_second)), number(amount(d.incoming_bytes_per_second, "B/s")),
+    el("td", { class: "action" }, mayChange(service) &&
+      button("drain-server", drained ? "Undrain" : "Drain", d.address, { do: drained ? "undrain-server" : "drain-server", service, address: d.address, active: d.active })));
+}
+
+/**
+ * @param {string} service its key
+ * @param {OpenService} open
+ * @returns {import("./parts.js").Child[]}
+ */
+export function serviceDetails(service, { state, table, problem }) {
+  const set = new Map(table?.destinations?.map((d) => [d.address, d])), [servers, more] = folded(state?.destinations ?? [], "servers " + service, 50);
+  const head = (/** @type {string} */ text, look = "") => el("th", { scope: "col", class: look }, text);
+  return [problem && el("p", { class: "bad" }, `Not up to date: ${problem}`), table && settings(table), servers.length > 0 && el("table", { "aria-label": `Real servers of ${state?.name || service}` },
+    el("thead", {}, el("tr", {}, head("Real server"), head("State"), head("Method", "wide"), ["Weight", "Active", "Inactive", "New/s", "In"].map((text) => head(text, "number wide")), el("td", {}))),
+    el("tbody", {}, withFoot(servers.map((d) => serverRow(service, d, set.get(d.address))), more, 9)))];
+}

@@ -1,0 +1,58 @@
+// Signing in with a token, and out.
+import { forgetToken, request, storedToken, storeToken, tokenEvents } from "./agent.js";
+import { $, input } from "./parts.js";
+
+const reasonKey = "ipvs-ha signed out";
+
+/**
+ * Forgets the token and starts the page again, so that nothing of the cluster stays in it.
+ * @param {string} reason for the form to show
+ */
+function signOut(reason) {
+  forgetToken();
+  sessionStorage.setItem(reasonKey, reason);
+  location.reload();
+}
+
+/**
+ * Shows the form until the agent accepts a token.
+ * @returns {Promise<void>}
+ */
+function askForToken() {
+  $("#sign-in").hidden = false;
+  $("#sign-in [role=alert]").textContent = sessionStorage.getItem(reasonKey);
+  sessionStorage.removeItem(reasonKey);
+  input("#token").focus();
+  return new Promise((resolve) => {
+    $("#sign-in").onsubmit = async (submit) => {
+      submit.preventDefault();
+      const token = input("#token").value.trim();
+      try {
+        if (!/^[!-~]+$/.test(token)) throw new Error("this is not a token: a token is one word, and begins with iha1_");
+        await request("GET", "whoami", { token });
+        storeToken(token, input("#keep").checked);
+      } catch (error) {
+        $("#sign-in [role=alert]").textContent = `Not signed in: ${/** @type {Error} */ (error).message}.`;
+        return;
+      }
+      input("#token").value = "";
+      $("#sign-in").hidden = true;
+      resolve();
+    };
+  });
+}
+
+/**
+ * Returns when the page may ask the agent. ipvs-ha ui serves it over plain HTTP, and needs no token.
+ * @returns {Promise<void>}
+ */
+export async function admit() {
+  if (location.protocol !== "https:") return;
+  if (!storedToken()) await askForToken();
+  const token = storedToken();
+  tokenEvents.addEventListener("refused", (e) => signOut(`Signed out: ${/** @type {CustomEvent} */ (e).detail}.`), { once: true });
+  addEventListener("storage", () => storedToken() !== token && location.reload()); // another tab has signed out
+  addEventListener("pageshow", (e) => e.persisted && location.reload()); // the back button must not bring a former session back
+  $("#sign-out").hidden = false;
+  $("#sign-out").onclick = () => signOut("");
+}

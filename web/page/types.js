@@ -1,0 +1,47 @@
+// What the page uses of the API's answers; see api/openapi.yaml. Optional fields may also be missing because the agent is older.
+
+/**
+ * @typedef {{code: string, severity: string, nodes?: string[], object?: string, message: string, remedy?: string}} Fault
+ * @typedef {{node: string, seconds: number, cause: string, alone?: boolean}} Serving
+ * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
+ * @typedef {{kind: string, name: string, primary?: boolean, state?: string, cause?: string}} Tracked
+ * @typedef {{name: string, state: string, reason?: string, traffic?: {packets_per_second: number}}} GroupStatus
+ * @typedef {{name: string, vips: string[], vip_count: number, serving: string[], reserve: string[], withdrawn: string[], unknown: string[]}} Group
+ * @typedef {{address: string, network?: string, label?: string, group?: string, services?: number, holders: string[], reserve?: string[], unknown?: string[]}} VIP
+ *
+ * @typedef {{
+ *   name: string, role: string, state: string, eligible: boolean, obstacles: string[], drained: boolean, preference: number, raft: string,
+ *   applied_revision: number, sync_daemons: {state: string}[], vips: string[], vip_count: number, errors: {message: string}[],
+ *   address?: string, version?: string, api?: string, primary?: string, fence?: string, fence_kind?: string, serving?: Serving,
+ *   sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[], pair?: {peer: string, paths: {name: string, problem?: string}[]}
+ * }} Member
+ * @typedef {{
+ *   cluster: string, revision: number, services: number, vip_count: number, faults: Fault[], nodes: Member[],
+ *   serving?: Serving, groups?: Group[], vips?: VIP[]
+ * }} Status
+ *
+ * @typedef {{
+ *   address: string, name: string, state: string, reason: string, since?: string, backup?: boolean, weight: number, serving: number,
+ *   active: number, inactive: number, connections_per_second: number, incoming_bytes_per_second: number
+ * }} DestinationState
+ * @typedef {{
+ *   service: string, name: string, scheduler: string, servers: number, up: number, open: number, fault?: string, states?: Record<string, number>, destinations?: DestinationState[],
+ *   connections_per_second: number, incoming_bytes_per_second: number, outgoing_bytes_per_second: number
+ * }} ServiceState
+ * @typedef {{revision: number, total: number, trouble: number, services: ServiceState[], unknown?: string[]}} Report
+ * @typedef {{address: string, forward: string, comment?: string, upper?: number, checks?: string[]}} Destination
+ * @typedef {{scheduler?: string, flags?: string[], comment?: string, checks?: string[], persistence?: object, health?: object, destinations?: Destination[]}} Service
+ * @typedef {{state?: ServiceState, table?: Service, revision?: number, problem?: string}} OpenService revision: of table
+ *
+ * @typedef {{lines: string[], more?: number}} ChangeLines
+ * @typedef {{
+ *   revision: number, time?: string, by?: string, message?: string, confirm?: string | number, changes?: ChangeLines,
+ *   difference?: {added: number, changed: number, deleted: number, settings: boolean}, vips?: import("./warnings.js").Plan["vips"]
+ * }} Revision
+ * @typedef {{id: string, time: string, node: string, kind: string, cause: string, total_ms?: number, steps?: {name: string, ms: number}[]}} ClusterEvent
+ * @typedef {{state: string, node?: string, group?: string, start: string, end?: string, cause: string, end_estimated?: boolean}} Period
+ * @typedef {{now: string, periods: Period[], groups?: Period[], silent: {node: string}[]}} Timeline
+ * @typedef {{caller: string, role: string, only?: string[], may: string[]}} Caller
+ */
+
+export {};

@@ -1,0 +1,66 @@
+// What the page knows. load.js and the user's actions write it, and the sections draw it.
+import { covers } from "./scope.js";
+
+/** @import {Caller, ClusterEvent, OpenService, Report, Revision, Status, Timeline} from "./types.js" */
+
+export const trendMemory = 5 * 60 * 1000; // milliseconds, like all times here
+const servicesLife = 7000; // a report comes every 2 s, even without services
+const opened = Date.now();
+
+export const view = {
+  lost: "", // why there is no stream
+  heard: 0, // when the stream last brought something
+  /** @type {Caller | null} null: an agent that does not say who may do what */
+  caller: { caller: "", role: "", may: [] },
+  /** @type {Status | null} */
+  status: null,
+  begun: 0, // when the active director began to serve
+  /** @type {Map<string, string>} of the nodes, if the status lacks them */
+  addresses: new Map(),
+
+  /** @type {Report | null} the services, worst first, whatever the user has selected */
+  worst: null,
+  reported: 0, // when worst came
+  problem: "", // why no newer one came
+  query: "", // the user's filter and order; empty: those of worst
+  /** @type {Report | null} the answer to query */
+  selected: null,
+  /** @type {Map<string, OpenService>} */
+  open: new Map(),
+  linked: "", // the service in the URL
+  /** @type {Map<string, [number, number][]>} time and new connections per second, by service */
+  trends: new Map(),
+
+  /** @type {Revision[]} oldest first */
+  history: [],
+  historyProblem: "",
+  /** @type {ClusterEvent[]} newest first */
+  events: [],
+  /** @type {Timeline | null} */
+  timeline: null,
+  clockAhead: 0, // the agent's, of the browser's
+  range: Infinity, // of the timeline
+  /** @type {Set<string>} lists and details that the user has opened */
+  unfolded: new Set(),
+};
+
+/**
+ * @param {string} action as the agent names it
+ * @returns {boolean}
+ */
+export const may = (action) => !view.caller || view.caller.may.includes(action);
+
+/**
+ * @param {string} service its key
+ * @returns {boolean} whether it is within the caller's scope
+ */
+export const mayChange = (service) => !view.caller?.only?.length || view.caller.only.some((area) => covers(area, service));
+
+/** @returns {boolean} */
+export const agentIsLate = () => Date.now() - view.heard >= servicesLife;
+
+/** @returns {boolean} */
+export const servicesAreFresh = () => !view.lost && !view.problem && Date.now() - view.reported < servicesLife;
+
+/** @returns {number} the time that the trends cover */
+export const trendSpan = () => Math.min(trendMemory, Date.now() - opened);
