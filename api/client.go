@@ -182,6 +182,22 @@ func (c *Client) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.http.Transport.RoundTrip(r)
 }
 
+// NoAgentError means that no agent accepts connections at a socket of this host.
+type NoAgentError struct {
+	Socket string // its path
+	Err    error
+}
+
+func (e *NoAgentError) Error() string {
+	cause := e.Err
+	for errors.Unwrap(cause) != nil { // the outer errors repeat the path
+		cause = errors.Unwrap(cause)
+	}
+	return fmt.Sprintf("cannot connect to the agent at unix://%s: %v; is it running?", e.Socket, cause)
+}
+
+func (e *NoAgentError) Unwrap() error { return e.Err }
+
 // noAnswer returns the error for a request that got no response.
 func (c *Client) noAnswer(err error, unknown bool) error {
 	var outer *url.Error
@@ -195,7 +211,7 @@ func (c *Client) noAnswer(err error, unknown bool) error {
 	case errors.As(err, &unreached) && errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("cannot connect to the agent at %s: %w; run as root or as a member of group %s", c.address, err, Group)
 	case errors.As(err, &unreached) && strings.HasPrefix(c.address, "unix:"):
-		return fmt.Errorf("cannot connect to the agent at %s: %w; is it running?", c.address, err)
+		return &NoAgentError{Socket: strings.TrimPrefix(c.address, "unix://"), Err: err}
 	case errors.As(err, &unreached):
 		return fmt.Errorf("cannot reach an agent: %w", err)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -11,8 +11,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -20,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/agent"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/localagent"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
@@ -114,29 +113,20 @@ func logFlags(cmd *cobra.Command, level, format *string) {
 	cmd.Flags().StringVar(format, "log-format", "text", "log `format`: text or json")
 }
 
-// maxDev is the number of agents that a user can run with --dev at the same time.
-const maxDev = 100
-
 // devConfig returns the configuration of --dev. Its socket and data are in a directory
 // with a fixed name, so that clients find the socket, and the next --dev finds the record
 // of the services that this one leaves in a real kernel. Each additional agent that runs at
 // the same time uses the next free directory. Closing lock frees the directory.
 func devConfig() (cfg configs.Config, lock io.Closer, err error) {
-	name := "ipvs-ha-dev"
-	if uid := os.Getuid(); uid != 0 {
-		name += "-" + strconv.Itoa(uid)
-	}
-	first := filepath.Join(os.TempDir(), name)
-	dir := first
-	for n := 2; ; n++ {
+	for n := 1; ; n++ {
+		dir := localagent.DevDirectory(n)
 		lock, err = lockDirectory(dir)
 		switch {
 		case err == nil:
 			return configs.Dev(dir), lock, nil
-		case !errors.Is(err, syscall.EWOULDBLOCK) || n > maxDev:
+		case !errors.Is(err, syscall.EWOULDBLOCK) || n == localagent.MaxDev:
 			return configs.Config{}, nil, fmt.Errorf("--dev directory: %w", err)
 		}
-		dir = first + "." + strconv.Itoa(n)
 	}
 }
 
@@ -151,8 +141,7 @@ func lockDirectory(dir string) (lock io.Closer, err error) {
 	if err != nil {
 		return nil, err
 	}
-	stat, ok := info.Sys().(*syscall.Stat_t)
-	if !ok || !info.IsDir() || int(stat.Uid) != os.Getuid() || info.Mode().Perm()&0o022 != 0 {
+	if !localagent.Private(info) {
 		return nil, fmt.Errorf("%s is not a directory that only you can write to; remove it", dir)
 	}
 	f, err := os.Open(dir)

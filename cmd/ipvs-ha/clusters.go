@@ -56,7 +56,10 @@ func (o *options) connect() (*api.Client, error) {
 		return nil, err
 	}
 	if o.target = cmp.Or(name, known.Current); o.target == "" {
-		return api.NewClient(defaultAPI), nil
+		if o.dev == "" {
+			o.dev = thisHost.Dev()
+		}
+		return api.NewClient("unix://" + cmp.Or(o.dev, thisHost.Socket)), nil
 	}
 	a, err := known.Find(o.target)
 	if err != nil {

@@ -31,6 +31,7 @@ var sources = map[string]completer{
 	"VIP":          completeVIPs,
 	"NODE":         completeNodes,
 	"CHECK":        completeChecks,
+	"CHECKS":       completeChecks,
 	"REVISION":     completeRevisions,
 }
 

@@ -18,17 +18,18 @@ destination of the service has it, an address or a name.`
 func destinationCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "destination",
-		Short: "Add, change, delete or drain a destination of a virtual service",
+		Short: "List, add, change, delete or drain the real servers of virtual services",
 		Args:  cobra.NoArgs,
 		RunE:  requireSubcommand,
 	}
 	var addFlags, setFlags destinationFlags
 	add := &cobra.Command{
-		Use:   "add SERVICE ADDRESS:PORT",
+		Use:   "add SERVICE ADDRESS[:PORT]",
 		Short: "Add a destination to a virtual service",
 		Long:  "Add a destination to a virtual service. An address without a port gets the service's port.",
 		Example: `  ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.21:80 --weight 2
-  ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.22:8080 --forward masq`,
+  ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.22:8080 --forward masq
+  ipvs-ha destination add web 10.9.0.29 --name sorry --backup`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d := ipvs.DefaultDestination
@@ -86,7 +87,7 @@ func destinationCommand(o *options) *cobra.Command {
 	for _, c := range []*cobra.Command{add, set, del} {
 		changeFlags(c, o)
 	}
-	cmd.AddCommand(add, set, del, drainServerCommand(o), undrainServerCommand(o), drainedServersCommand(o))
+	cmd.AddCommand(listDestinationsCommand(o), add, set, del, drainServerCommand(o), undrainServerCommand(o), drainedServersCommand(o))
 	return cmd
 }
 
@@ -107,6 +108,8 @@ type destinationFlags struct {
 	forward, tunnelType, tunnelChecksum, name, comment string
 	weight, upper, lower                               int32
 	tunnelPort                                         uint16
+	backup                                             bool
+	checks                                             []string
 }
 
 func (f *destinationFlags) add(cmd *cobra.Command) {
@@ -118,6 +121,8 @@ func (f *destinationFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.tunnelType, "tunnel-type", "ipip", "tunnel type: ipip, gue or gre")
 	numberFlag(flags, &f.tunnelPort, "tunnel-port", "", 0, 0, math.MaxUint16, "UDP port of a gue tunnel, 1 to 65535")
 	flags.StringVar(&f.tunnelChecksum, "tunnel-checksum", "nocsum", "tunnel checksum: nocsum, csum (gue, gre) or remcsum (gue)")
+	flags.BoolVar(&f.backup, "backup", false, "use this server only if the others are down")
+	flags.StringSliceVar(&f.checks, "checks", nil, "health `checks`, separated by commas: tcp, ping, or names from the table's checks; empty: those of the service")
 	flags.StringVar(&f.name, "name", "", "display name, at most 64 bytes")
 	flags.StringVar(&f.comment, "comment", "", "comment, at most 256 bytes")
 }
@@ -158,6 +163,12 @@ func (f *destinationFlags) change(cmd *cobra.Command, d *ipvs.Destination) error
 	}
 	if given("lower") {
 		d.Lower = f.lower
+	}
+	if given("backup") {
+		d.Backup = f.backup
+	}
+	if err := changeChecks(cmd, f.checks, &d.Checks); err != nil {
+		return err
 	}
 	return changeTexts(cmd, f.name, f.comment, &d.Name, &d.Comment)
 }

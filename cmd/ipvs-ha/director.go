@@ -56,10 +56,11 @@ take over, or if no other director serves one of its groups.`,
 
 func undrainCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "undrain NODE",
-		Short: "Make a drained director eligible again (does not trigger a failover)",
-		Args:  namedArgs,
-		RunE:  func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args[0], false) },
+		Use:     "undrain NODE",
+		Short:   "Make a drained director eligible again (does not trigger a failover)",
+		Example: "  ipvs-ha undrain d1",
+		Args:    namedArgs,
+		RunE:    func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args[0], false) },
 	}
 	o.resultFlag(cmd.Flags())
 	return o.withReason(cmd)

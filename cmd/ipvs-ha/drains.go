@@ -26,11 +26,11 @@ func drainServerCommand(o *options) *cobra.Command {
 	var service, reason string
 	var wait bool
 	cmd := &cobra.Command{
-		Use:   "drain ADDRESS[:PORT]",
+		Use:   "drain [SERVICE] ADDRESS[:PORT]",
 		Short: "Send no new connections to a real server, for maintenance",
 		Long: `Send no new connections to a real server, for maintenance. Open connections continue.
 
-Without a port, the drain applies to every port of the server, and without --service, to
+Without a port, the drain applies to every port of the server, and without a SERVICE, to
 every virtual service. The name of a destination works too. The table stays as it is, and
 a new table does not end the drain: only undrain does. The command warns if a service is
 left without a healthy server.
@@ -39,13 +39,13 @@ left without a healthy server.
 waits for as long as that takes, unless --timeout is set. The drain stays when you
 interrupt the command.`,
 		Example: `  ipvs-ha destination drain 10.9.0.21 --wait -m "new disk"
-  ipvs-ha destination drain 10.9.0.21:80 --service tcp://10.9.0.100:80`,
+  ipvs-ha destination drain web 10.9.0.21`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := ipvs.CheckText(reason, ipvs.MaxComment); err != nil {
 				return usagef("--message %w", err)
 			}
-			target, err := o.drainTarget(cmd, args[0], service)
+			target, err := o.drainTarget(cmd, args, service)
 			if err != nil {
 				return err
 			}
@@ -54,26 +54,33 @@ interrupt the command.`,
 			}, wait)
 		},
 	}
-	serviceFlag(cmd, &service)
+	o.serviceFlag(cmd, &service)
 	cmd.Flags().StringVarP(&reason, "message", "m", "", "reason, shown to other operators, at most 256 bytes")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the last connection has ended")
 	o.resultFlag(cmd.Flags())
 	return cmd
 }
 
-func serviceFlag(cmd *cobra.Command, service *string) {
+// serviceFlag adds the alternative to the optional first argument. Servers are what the shell completes.
+func (o *options) serviceFlag(cmd *cobra.Command, service *string) {
 	cmd.Flags().StringVar(service, "service", "", "only in this virtual `service`")
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		if len(args) > 1 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return o.completeWith("DESTINATION", cmd, args, typed)
+	}
 }
 
 func undrainServerCommand(o *options) *cobra.Command {
 	var service string
 	cmd := &cobra.Command{
-		Use:     "undrain ADDRESS[:PORT]",
+		Use:     "undrain [SERVICE] ADDRESS[:PORT]",
 		Short:   "Restore the weight of a drained real server",
 		Example: "  ipvs-ha destination undrain 10.9.0.21",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			target, err := o.drainTarget(cmd, args[0], service)
+			target, err := o.drainTarget(cmd, args, service)
 			if err != nil {
 				return err
 			}
@@ -87,16 +94,17 @@ func undrainServerCommand(o *options) *cobra.Command {
 		},
 	}
 	o.resultFlag(cmd.Flags())
-	serviceFlag(cmd, &service)
+	o.serviceFlag(cmd, &service)
 	return o.withReason(cmd)
 }
 
 func drainedServersCommand(o *options) *cobra.Command {
 	var f output
 	cmd := &cobra.Command{
-		Use:   "drained",
-		Short: "List the drained real servers",
-		Args:  cobra.NoArgs,
+		Use:     "drained",
+		Short:   "List the drained real servers",
+		Example: "  ipvs-ha destination drained",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(o, cmd, &f, (*api.Client).Drains, printDrains)
 		},

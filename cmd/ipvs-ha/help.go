@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -38,11 +40,24 @@ func groupCommands(root *cobra.Command) {
 			}
 		}
 	}
+	inheritExamples(root)
 	// Cobra adds these two itself.
 	last := helpGroups[len(helpGroups)-1].title
 	root.SetCompletionCommandGroupID(last)
 	root.SetHelpCommandGroupID(last)
 	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + exitStatuses + "\n{{end}}")
+}
+
+// inheritExamples gives each subcommand of c that has no examples the first example of each of its own subcommands.
+func inheritExamples(c *cobra.Command) {
+	for _, group := range c.Commands() {
+		var lines []string
+		for _, sub := range group.Commands() {
+			first, _, _ := strings.Cut(sub.Example, "\n")
+			lines = append(lines, first)
+		}
+		group.Example = cmp.Or(group.Example, strings.Join(lines, "\n"))
+	}
 }
 
 const exitStatuses = `Exit status:

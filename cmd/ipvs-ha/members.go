@@ -32,7 +32,10 @@ func membersCommand(o *options) *cobra.Command {
 	}
 	f.add(cmd, "table", "json", "yaml", "name")
 	f.addWatch(cmd)
+	list := &cobra.Command{Use: "list", Short: "List the members, and nodes that are waiting to join", Example: "  ipvs-ha members list", Args: cobra.NoArgs, RunE: cmd.RunE}
+	list.Flags().AddFlagSet(cmd.Flags())
 	cmd.AddCommand(
+		list,
 		memberAction(o, "remove", "Remove a node from the cluster for good", "is removed", (*api.Client).RemoveMember),
 		memberAction(o, "replace", "Replace a dead member with a new node of the same name that is waiting to join", "is replaced", (*api.Client).ReplaceMember),
 		repairCommand(o),
@@ -77,9 +80,10 @@ status reports different tables and no majority shows which one is right.`
 
 func memberAction(o *options, verb, short, done string, do func(*api.Client, context.Context, string) error) *cobra.Command {
 	return o.withReason(&cobra.Command{
-		Use:   verb + " NODE",
-		Short: short,
-		Args:  namedArgs,
+		Use:     verb + " NODE",
+		Short:   short,
+		Example: "  ipvs-ha members " + verb + " d3",
+		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 				err := do(client, ctx, args[0])
@@ -191,9 +195,10 @@ func (o *options) waitForStandby(cmd *cobra.Command) {
 
 func reconcileCommand(o *options) *cobra.Command {
 	return o.withReason(&cobra.Command{
-		Use:   "reconcile",
-		Short: "Compare every director's kernel with the table and repair differences",
-		Args:  cobra.NoArgs,
+		Use:     "reconcile",
+		Short:   "Compare every director's kernel with the table and repair differences",
+		Example: "  ipvs-ha reconcile",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 				err := client.Reconcile(ctx)

@@ -89,9 +89,20 @@ func names(text string, d ipvs.Destination) bool {
 	return text != "" && text == d.Name
 }
 
-// drainTarget returns the real server that text names by ADDRESS, by ADDRESS:PORT or by the name of a
-// destination, in one service or, if service is "", in all.
-func (o *options) drainTarget(cmd *cobra.Command, text, service string) (ipvs.Target, error) {
+// drainTarget returns the real server that the last argument names by ADDRESS, by ADDRESS:PORT or by the name of a
+// destination. The first of two arguments, or service, limits it to one service.
+func (o *options) drainTarget(cmd *cobra.Command, args []string, service string) (ipvs.Target, error) {
+	text := args[len(args)-1]
+	if len(args) == 2 {
+		if service != "" {
+			return ipvs.Target{}, usagef("%sgive either SERVICE or --service", commandPath(cmd))
+		}
+		// An empty variable in a script must not widen the drain to all services.
+		if _, err := parseDestination(args[0], 0); err == nil || args[0] == "" {
+			return ipvs.Target{}, usagef("%s%q is not a service; the command takes one server, and perhaps a service before it", commandPath(cmd), args[0])
+		}
+		service = args[0]
+	}
 	var t ipvs.Target
 	err := o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
 		if service != "" {

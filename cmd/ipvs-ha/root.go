@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/localagent"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
@@ -30,6 +32,8 @@ const (
 )
 
 const defaultAPI = "unix:///run/ipvs-ha/api.sock"
+
+var thisHost = localagent.Host{Config: "/etc/ipvs-ha/config.yaml", Socket: strings.TrimPrefix(defaultAPI, "unix://")}
 
 // run executes one command line and returns the exit status.
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
@@ -76,6 +80,10 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 
 // message returns the text of err for the user, with the next step where there is one.
 func message(err error) string {
+	var absent *api.NoAgentError
+	if errors.As(err, &absent) && absent.Socket == thisHost.Socket {
+		return strings.Replace(err.Error(), absent.Error(), "no agent answers at "+absent.Socket, 1) + "\n" + thisHost.Advice()
+	}
 	var p *api.Problem
 	if !errors.As(err, &p) {
 		return err.Error()
@@ -103,6 +111,7 @@ type options struct {
 	api     string
 	cluster string // a name in the clusters file
 	target  string // the cluster or address in use; empty: the agent of this host
+	dev     string // the socket of the --dev agent that stands in for the agent of this host
 	timeout time.Duration
 	color   string
 	wait    string
@@ -115,8 +124,12 @@ type options struct {
 func newRoot() *cobra.Command {
 	o := options{timeout: api.DefaultTimeout}
 	root := &cobra.Command{
-		Use:           "ipvs-ha",
-		Short:         "Run and manage highly available IPVS load balancers",
+		Use:   "ipvs-ha",
+		Short: "Run and manage highly available IPVS load balancers",
+		Example: `  ipvs-ha setup
+  ipvs-ha vip add 10.9.0.100
+  ipvs-ha service add tcp://10.9.0.100:80 --server 10.9.0.21,10.9.0.22 --checks tcp
+  ipvs-ha status`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       versionText(),
@@ -125,7 +138,7 @@ func newRoot() *cobra.Command {
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), relayCommand(), importCommand(), releaseCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
+	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), logoutCommand(), relayCommand(), importCommand(), releaseCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
 	for _, c := range []*cobra.Command{
 		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), vipCommand(&o), serviceCommand(&o), destinationCommand(&o),
 		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),
@@ -167,11 +180,12 @@ func checkArguments(c *cobra.Command) {
 // those in brackets are optional. The last may repeat if it has "...".
 func namedArgs(cmd *cobra.Command, args []string) error {
 	names := strings.Fields(cmd.Use)[1:]
+	required := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.HasPrefix(name, "[") })
 	switch usage := strings.TrimSuffix(cmd.CommandPath(), cmd.Name()) + cmd.Use; {
 	case len(args) > len(names) && !strings.Contains(cmd.Use, "..."):
 		return fmt.Errorf("unexpected argument %q; usage: %s", args[len(names)], usage)
-	case len(args) < len(names) && !strings.HasPrefix(names[len(args)], "["):
-		return fmt.Errorf("%s is missing; usage: %s", strings.TrimSuffix(names[len(args)], "..."), usage)
+	case len(args) < len(required):
+		return fmt.Errorf("%s is missing; usage: %s", strings.TrimSuffix(required[len(args)], "..."), usage)
 	}
 	return nil
 }
@@ -190,7 +204,14 @@ func suggestion(cmd *cobra.Command, args []string) string {
 
 // requireSubcommand is the RunE of a command that only groups subcommands.
 func requireSubcommand(cmd *cobra.Command, _ []string) error {
-	return usagef("%smissing subcommand", commandPath(cmd))
+	if !cmd.HasParent() {
+		return usagef("missing subcommand, such as setup, status or apply")
+	}
+	var names []string
+	for _, sub := range cmd.Commands() {
+		names = append(names, sub.Name())
+	}
+	return usagef("%smissing subcommand: %s", commandPath(cmd), anyOf(names))
 }
 
 // commandPath returns the path of cmd without the program name, as the start of an error
@@ -205,9 +226,13 @@ func commandPath(cmd *cobra.Command) string {
 
 // client returns a client for the agent and a context that expires after --timeout.
 func (o *options) client(cmd *cobra.Command) (*api.Client, context.Context, context.CancelFunc, error) {
+	known := o.dev
 	client, err := o.connect()
 	if err != nil {
 		return nil, nil, nil, err
+	}
+	if o.dev != known {
+		fmt.Fprintf(cmd.ErrOrStderr(), "note: using the --dev agent at unix://%s\n", o.dev)
 	}
 	ctx, cancel := context.WithTimeout(api.WithReason(cmd.Context(), caller(), o.message), o.timeout)
 	return client, ctx, func() { cancel(); client.Close() }, nil

@@ -17,16 +17,7 @@ func serviceCommand(o *options) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  requireSubcommand,
 	}
-	add := serviceVerb(o, "add", "Add a virtual service", func(s *ipvs.Service) ipvs.Change {
-		return ipvs.Change{Op: ipvs.AddService, Key: s.Key, Service: s}
-	})
-	add.Example = `  ipvs-ha service add tcp://10.9.0.100:80 --scheduler wrr
-  ipvs-ha service add udp://[2001:db8::100]:53 --flags one-packet
-  ipvs-ha service add fwmark://7 --persistence-timeout 5m`
-	set := serviceVerb(o, "set", "Change the given settings of a virtual service", nil)
-	set.Example = `  ipvs-ha service set tcp://10.9.0.100:80 --scheduler wrr
-  ipvs-ha service set web --persistence-timeout 0`
-	hideDefaults(set.Flags())
+	add, set := addServiceCommand(o), setServiceCommand(o)
 	del := &cobra.Command{
 		Use:     "delete SERVICE",
 		Short:   "Delete a virtual service and its destinations",
@@ -56,43 +47,46 @@ func parseService(arg string) (ipvs.ServiceKey, error) {
 	return key, nil
 }
 
-// serviceVerb returns the command "service add", or "service set" if fresh is nil. fresh
-// returns the change that adds a service.
-func serviceVerb(o *options, verb, short string, fresh func(*ipvs.Service) ipvs.Change) *cobra.Command {
+const serviceForms = `SERVICE has one of these forms. Write IPv6 addresses in brackets: [2001:db8::100]:80.
+  tcp://ADDRESS:PORT   udp://ADDRESS:PORT   sctp://ADDRESS:PORT
+  fwmark://MARK (IPv4 packets)              fwmark6://MARK (IPv6 packets)`
+
+func setServiceCommand(o *options) *cobra.Command {
 	var f serviceFlags
 	cmd := &cobra.Command{
-		Use:   verb + " SERVICE",
-		Short: short,
-		Long: short + `.
-
-SERVICE has one of these forms. Write IPv6 addresses in brackets: [2001:db8::100]:80.
-  tcp://ADDRESS:PORT   udp://ADDRESS:PORT   sctp://ADDRESS:PORT
-  fwmark://MARK (IPv4 packets)              fwmark6://MARK (IPv6 packets)`,
+		Use:   "set SERVICE",
+		Short: "Change the given settings of a virtual service",
+		Long:  "Change the given settings of a virtual service.\n\n" + serviceForms + "\nThe name of a service works too.",
+		Example: `  ipvs-ha service set tcp://10.9.0.100:80 --scheduler wrr
+  ipvs-ha service set web --checks tcp --persistence-timeout 0`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if fresh == nil {
-				return o.edit(cmd, args[0], func(s ipvs.Service) (ipvs.Change, error) {
-					s.Destinations = nil
-					err := f.change(cmd, &s)
-					return ipvs.Change{Op: ipvs.SetService, Key: s.Key, Service: &s}, err
-				})
-			}
-			key, err := parseService(args[0])
-			if err != nil {
-				return err
-			}
-			s := ipvs.Service{Key: key, Scheduler: ipvs.DefaultScheduler}
-			if err := f.change(cmd, &s); err != nil {
-				return err
-			}
-			return o.change(cmd, args[0], fresh(&s))
+			return o.edit(cmd, args[0], func(s ipvs.Service) (ipvs.Change, error) {
+				s.Destinations = nil
+				err := f.change(cmd, &s)
+				return ipvs.Change{Op: ipvs.SetService, Key: s.Key, Service: &s}, err
+			})
 		},
 	}
-	if fresh == nil {
-		cmd.Long += "\nThe name of a service works too."
-	}
 	f.add(cmd)
+	hideDefaults(cmd.Flags())
 	return cmd
+}
+
+// changeChecks sets checks if --checks is on the command line.
+func changeChecks(cmd *cobra.Command, names []string, checks *ipvs.CheckNames) error {
+	if !cmd.Flags().Changed("checks") {
+		return nil
+	}
+	*checks = ""
+	for _, name := range names {
+		name = strings.TrimSpace(name)
+		if err := ipvs.CheckCheckName(name); err != nil {
+			return usagef("--checks: %w", err)
+		}
+		*checks = ipvs.CheckNamesOf(append(checks.List(), name)...)
+	}
+	return nil
 }
 
 // serviceFlags are the flags for the settings of a virtual service.
@@ -100,7 +94,7 @@ type serviceFlags struct {
 	scheduler, timeout, netmask, engine, name, comment string
 	prefix                                             uint8
 	vip                                                bool
-	flags                                              []string
+	flags, checks                                      []string
 }
 
 func (f *serviceFlags) add(cmd *cobra.Command) {
@@ -111,6 +105,7 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 	numberFlag(flags, &f.prefix, "prefix", "", 0, 0, 128, "persistence: treat IPv6 clients in the same network as one client; prefix length 1 to 128, 0 disables it")
 	flags.StringVar(&f.engine, "engine", "", "persistence engine: sip, or empty for none")
 	flags.StringSliceVar(&f.flags, "flags", nil, "service and scheduler flags, separated by commas: one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3")
+	flags.StringSliceVar(&f.checks, "checks", nil, "health `checks` of the servers, separated by commas: tcp, ping, or names from the table's checks; empty: none")
 	flags.BoolVar(&f.vip, "vip", true, "let the active director own the service's address, if the table's vips are auto")
 	flags.StringVar(&f.name, "name", "", "display name, at most 64 bytes")
 	flags.StringVar(&f.comment, "comment", "", "comment, at most 256 bytes")
@@ -127,6 +122,9 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 		s.Scheduler = f.scheduler
 	}
 	if err := changeTexts(cmd, f.name, f.comment, &s.Name, &s.Comment); err != nil {
+		return err
+	}
+	if err := changeChecks(cmd, f.checks, &s.Checks); err != nil {
 		return err
 	}
 	if given("vip") {

@@ -82,9 +82,10 @@ the directors.`,
 func listTokensCommand(o *options) *cobra.Command {
 	var f output
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List the tokens",
-		Args:  cobra.NoArgs,
+		Use:     "list",
+		Short:   "List the tokens",
+		Example: "  ipvs-ha token list",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(o, cmd, &f, (*api.Client).Tokens, func(out io.Writer, tokens []access.Token) error {
 				if f.format == "name" {

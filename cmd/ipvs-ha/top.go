@@ -27,7 +27,8 @@ Keys:
   up, down, k, j   select a service; top shows its servers
   s                change the order: most connections, most bytes, faults first
   q                quit`,
-		Args: cobra.NoArgs,
+		Example: "  ipvs-ha top",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, ctx, cancel, err := o.client(cmd)
 			if err != nil {

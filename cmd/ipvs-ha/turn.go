@@ -32,7 +32,12 @@ VIPs that follow a primary stay with it: nobody has them while its agent is stop
 The exit status is 1 if the node gets no turn in time, and then COMMAND does not run.`,
 		Example: `  ipvs-ha turn -- systemctl restart ipvs-ha
   ipvs-ha turn --wait 1h -- sh -c "apt upgrade -y && systemctl restart ipvs-ha"`,
-		Args:              cobra.MinimumNArgs(1),
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return errors.New("COMMAND is missing; for example: ipvs-ha turn -- systemctl restart ipvs-ha")
+			}
+			return nil
+		},
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := configs.Load(file)

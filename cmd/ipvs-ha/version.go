@@ -13,9 +13,10 @@ import (
 
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version",
-		Args:  cobra.NoArgs,
+		Use:     "version",
+		Short:   "Print the version",
+		Example: "  ipvs-ha version",
+		Args:    cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) {
 			fmt.Fprintln(cmd.OutOrStdout(), versionText())
 		},
@@ -49,9 +50,10 @@ func versionText() string {
 // manCommand generates the man pages from the help texts.
 func manCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
-		Use:   "man DIRECTORY",
-		Short: "Write the man pages to a directory",
-		Args:  namedArgs,
+		Use:     "man DIRECTORY",
+		Short:   "Write the man pages to a directory",
+		Example: "  ipvs-ha man /usr/local/share/man/man8",
+		Args:    namedArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err

@@ -51,17 +51,6 @@ func (o *options) write(cmd *cobra.Command, w api.Write, detail string) error {
 	})
 }
 
-// change commits a single change to the service that text names. The change does not depend on the
-// current table.
-func (o *options) change(cmd *cobra.Command, text string, c ipvs.Change) error {
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
-		if c.Key, err = o.serviceKey(ctx, client, text); err != nil {
-			return err
-		}
-		return o.writeWith(ctx, cmd, client, api.Write{Changes: []ipvs.Change{c}}, describe(c, ipvs.Service{}))
-	})
-}
-
 func (o *options) writeWith(ctx context.Context, cmd *cobra.Command, client *api.Client, w api.Write, detail string) error {
 	result, err := o.commit(ctx, client, w)
 	if err != nil {
@@ -194,8 +183,6 @@ func (o *options) edit(cmd *cobra.Command, text string, change func(ipvs.Service
 // read for an edit.
 func describe(c ipvs.Change, before ipvs.Service) string {
 	switch c.Op {
-	case ipvs.AddService:
-		return fmt.Sprintf("%s added", c.Key)
 	case ipvs.DeleteService:
 		return deleted(before) + undoHint
 	case ipvs.SetService:
@@ -218,13 +205,17 @@ func deleted(s ipvs.Service) string {
 	if s.Name != "" {
 		text += fmt.Sprintf(" (%s)", s.Name)
 	}
-	text += " deleted"
-	if len(s.Destinations) == 0 {
-		return text
+	return text + " deleted" + withDestinations(s.Destinations)
+}
+
+// withDestinations names the destinations of an added or deleted service.
+func withDestinations(list []ipvs.Destination) string {
+	if len(list) == 0 {
+		return ""
 	}
 	var addresses []netip.AddrPort
-	for _, d := range s.Destinations {
+	for _, d := range list {
 		addresses = append(addresses, d.Addr)
 	}
-	return text + ", with " + joinFirst(addresses, len(addresses))
+	return ", with " + joinFirst(addresses, len(addresses))
 }

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+func TestEveryCommandHasAGroup(t *testing.T) {
+	for _, c := range newRoot().Commands() {
+		if c.GroupID == "" && !c.Hidden {
+			t.Errorf("%s is not in helpGroups", c.Name())
+		}
+	}
+	help := newCLI(t).must("", "--help")
+	if !regexp.MustCompile(`(?s)Getting started:\n  setup [^\n]*\n  status [^\n]*\n  apply .*Exit status:`).MatchString(help) {
+		t.Errorf("want setup, status and apply first, and the exit statuses last:\n%s", help)
+	}
+}
+
+// shellWords matches the words of an example, and the characters that end a command.
+var shellWords = regexp.MustCompile(`"[^"]*"|'[^']*'|[|<>#;&]|[^\s|<>;&]+`)
+
+// exampleCommands returns the arguments of each ipvs-ha command in text.
+func exampleCommands(text string) (commands [][]string) {
+	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", " ")) {
+		inside := false
+		for _, word := range shellWords.FindAllString(line, -1) {
+			if word == "#" {
+				break
+			}
+			switch {
+			case strings.Contains("|<>;&", word):
+				inside = false
+			case inside:
+				commands[len(commands)-1] = append(commands[len(commands)-1], strings.Trim(word, `"'`))
+			case word == "ipvs-ha":
+				inside, commands = true, append(commands, nil)
+			}
+		}
+	}
+	return commands
+}
+
+func TestExamplesParse(t *testing.T) {
+	var check func(c *cobra.Command)
+	check = func(c *cobra.Command) {
+		shown := c.Hidden
+		for _, args := range exampleCommands(c.Example) {
+			found, rest, err := newRoot().Find(args)
+			if err == nil && !found.DisableFlagParsing {
+				if err = found.ParseFlags(rest); err == nil {
+					err = found.ValidateArgs(found.Flags().Args())
+				}
+			}
+			if err != nil {
+				t.Errorf("%s: example %q: %v", c.CommandPath(), args, err)
+			}
+			shown = shown || strings.HasPrefix(found.CommandPath()+" ", c.CommandPath()+" ")
+		}
+		if !shown {
+			t.Errorf("%s has no example of itself", c.CommandPath())
+		}
+		for _, sub := range c.Commands() {
+			check(sub)
+		}
+	}
+	check(newRoot())
+}
