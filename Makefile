@@ -44,7 +44,7 @@ export IPVS_HA_KERNEL = $(KERNEL)
 export IPVS_HA_ROUTING = $(ROUTING)
 
 .NOTPARALLEL:
-.PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test bench-anycast
+.PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test doctor-test bench-anycast
 .PHONY: help build package package-test install-test demo test lint unit native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
@@ -109,7 +109,7 @@ WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLe
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedLinkLocal|TrackedPrimary|TrackedPrimaryBindsAll|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairStatus.*|Failback|OracleRoutes|OraclePreemption|PairFaults|PairBootsAloneWithTheLastChange|PairWithIPv6Only|PairWithASecret|PairWithTwoInterfaces|PairPlannedMoves
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairRecover.*|PairGrowsAndShrinks|PairKeyOnOneNode|Cloud.*|SixteenDirectors|AnycastWithoutServices|AnycastBesideOneOwner
-WITHOUT_IPVS := $(WITHOUT_IPVS)|OracleTrack.*|OracleNotify
+WITHOUT_IPVS := $(WITHOUT_IPVS)|OracleTrack.*|OracleNotify|Doctor.*
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
@@ -123,7 +123,7 @@ oracle-test: ## every kind of track script, with keepalived and with its import 
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
-kernel e2e anycast-test upgrade-test: PACE = 1
+kernel e2e anycast-test doctor-test upgrade-test: PACE = 1
 KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./syncd ./vip ./agent/internal/stranded ./agent/internal/anycast ./agent/internal/strays
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
 	$(call report,pkgname) e2e/guest/test --guest --timeout 600 -- $(KERNEL_PACKAGES) \
@@ -141,6 +141,10 @@ e2e: build guest ## whole clusters with IPVS, in the guest
 anycast-test: build guest ## all tests of anycast in the guest, also those that make test leaves out
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ANYCAST=all $(call report,testname) \
 		e2e/guest/test --guest --timeout 900 $(lab-files) $(routing-files) -- ./e2e '-test.run=$(or $(RUN),^TestAnycast)'
+
+doctor-test: build guest ## doctor with IPVS and tunnels, in the guest; make test runs its other cases
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_DOCTOR=all $(call report,testname) \
+		e2e/guest/test --guest --timeout 600 $(lab-files) $(routing-files) -- ./e2e '-test.run=$(or $(RUN),^TestDoctorWith)'
 
 linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_SEED=$(SEED) IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
 	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/doctor"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/mail"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
@@ -82,6 +83,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		MinLevel:   func() int { return machine.State().Level() },
 		Logger:     log.With("part", "cluster"),
 
+		Settings:     doctor.Settings(cfg),
 		NoSuccession: !cfg.Cluster.Succession,
 		Failback:     cfg.Cluster.Failback,
 	}

@@ -87,6 +87,8 @@ type Config struct {
 	OnSwap func(in, out, why string)
 	// Version names this node's release, for people. The other members see it as Member.Version.
 	Version string
+	// Settings is JSON for ipvs-ha doctor on other nodes, which compares it with theirs. It may be empty.
+	Settings []byte
 	// Requires is what this node requires of every director that serves; "": nothing. The cluster does not
 	// interpret it. The other members read it with Node.Required.
 	Requires string

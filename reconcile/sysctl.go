@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -141,6 +142,22 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 		l.log.Info("set sysctls of net.ipv4.vs", "sysctls", changed)
 	}
 	l.applied.needs, l.applied.tuned, l.applied.warnings = n, tuned, faults
+}
+
+// Untuned returns a fault for each group of sysctls that a Loop would change for the table. It changes none.
+func Untuned(table ipvs.Table, kernel Sysctls) (faults []fault.Fault) {
+	n := new(Loop).needsOf(table)
+	for _, t := range tunings {
+		if t.needed(n) && slices.ContainsFunc(t.sysctls, func(s sysctl) bool {
+			have, _ := kernel.Sysctl(s.name) // one that cannot be read differs
+			return have != s.value
+		}) {
+			faults = append(faults, fault.Fault{
+				Code: fault.Sysctl, Object: "sysctl net.ipv4.vs." + t.sysctls[0].name, Message: t.without, Remedy: "run: sysctl -w" + assignments(t.sysctls),
+			})
+		}
+	}
+	return faults
 }
 
 // reconcile sets s if its value differs. It reports whether it changed the value.

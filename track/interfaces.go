@@ -12,6 +12,7 @@ import (
 	rtnetlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/netif"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -52,7 +53,7 @@ func (t *Tracker) watchInterfaces(ctx context.Context, entries []*entry) {
 			if flags, exists, err := t.flags(e.Interface); err != nil {
 				t.setUnknown(e, err.Error())
 			} else {
-				t.set(e, e.outcome(problem(e.Interface, flags, exists)), 0)
+				t.set(e, e.outcome(netif.Problem(e.Interface, flags, exists)), 0)
 			}
 		}
 		select {
@@ -87,17 +88,4 @@ func subscribeInterfaces(ctx context.Context, changed notify.Ping) error {
 			time.Sleep(listPause)
 		}
 	}
-}
-
-// problem describes the fault of the named interface, or returns "" if there is none.
-func problem(name string, flags net.Flags, exists bool) string {
-	switch {
-	case !exists:
-		return "there is no interface " + name
-	case flags&net.FlagUp == 0:
-		return "interface " + name + " is switched off"
-	case flags&net.FlagRunning == 0:
-		return "interface " + name + " has no carrier"
-	}
-	return ""
 }

@@ -97,7 +97,7 @@ func askNeighbours(ctx context.Context, h host, all []Address, probe map[netip.A
 	for s, concerned := range asked { // each VIP is in one segment
 		wg.Go(func() {
 			targets := slices.SortedFunc(maps.Keys(concerned), netip.Addr.Compare)
-			found, err := whoHas(ctx, h, h.links[s.name], targets)
+			found, err := whoHas(ctx, h, h.links[s.name], targets, nil)
 			for _, target := range targets {
 				for _, i := range concerned[target] {
 					if list[i].Unasked = err; target == all[i].Addr() {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/clsact"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/gate"
 )
 
 // A FenceKind says how the kernel enforces the end of a lease.
@@ -28,6 +29,21 @@ const (
 
 	noFence FenceKind = "off"
 )
+
+// Try returns why this process could not use a fence of kind BPF or NFT, or nil. It attaches and builds nothing.
+func (k FenceKind) Try() error {
+	if k == BPF {
+		g, err := gate.Load(gate.Labels{Mark: fence.ForwardedMark, Priority: fence.AdmittedTag})
+		if err == nil {
+			g.Close()
+		}
+		return err
+	}
+	var nft fence.NFT
+	defer nft.Close()
+	_, err := nft.Generation()
+	return err
+}
 
 // mechanism is the part of a packetFence that depends on its kind.
 type mechanism interface {

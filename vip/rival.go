@@ -3,6 +3,7 @@ package vip
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -49,7 +50,7 @@ func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 		return nil, nil
 	}
 	for range questions {
-		found, err := whoHas(ctx, h, l, []netip.Addr{a})
+		found, err := whoHas(ctx, h, l, []netip.Addr{a}, nil)
 		if mac := found[a]; mac != nil {
 			return &Rival{MAC: mac.String(), Addresses: addressesOf(l.Index, mac)}, nil
 		}
@@ -58,6 +59,26 @@ func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 		}
 	}
 	return nil, nil
+}
+
+// AnsweredBy returns those of the addresses, all of one family, for which one neighbour answers ARP or neighbour
+// discovery. No other host gets the questions. It takes about 100 ms, and needs CAP_NET_RAW.
+func AnsweredBy(ctx context.Context, device string, neighbour net.HardwareAddr, addresses []netip.Addr) ([]netip.Addr, error) {
+	n, err := openNetwork()
+	if err != nil {
+		return nil, err
+	}
+	defer n.close()
+	h, err := n.Read()
+	if err != nil || len(addresses) == 0 {
+		return nil, err
+	}
+	l := h.named(device)
+	if l.Index == 0 {
+		return nil, unix.ENODEV
+	}
+	found, err := whoHas(ctx, h, l, addresses, neighbour)
+	return slices.SortedFunc(maps.Keys(found), netip.Addr.Compare), err
 }
 
 // arpProbe returns a who-has request for a. It carries no sender address.

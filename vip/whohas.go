@@ -23,8 +23,9 @@ const (
 	whoHasBurst  = 64                    // questions whose answers fit into the socket's buffer
 )
 
-// whoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer.
-func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr) (_ map[netip.Addr]net.HardwareAddr, err error) {
+// whoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer. If only is
+// not nil, it asks no other host than that.
+func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr, only net.HardwareAddr) (_ map[netip.Addr]net.HardwareAddr, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("ask the neighbours on %s: %w", l.Name, err)
@@ -45,7 +46,7 @@ func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr) (_ map[
 		for err == nil {
 			var n int
 			n, _, err = conn.ReadFrom(buffer)
-			if a, mac, ok := parseAnnouncement(buffer[:max(n, 0)]); ok && !own[string(mac)] && slices.Contains(addresses, a) {
+			if a, mac, ok := parseAnnouncement(buffer[:max(n, 0)]); ok && !own[string(mac)] && (only == nil || slices.Equal(mac, only)) && slices.Contains(addresses, a) {
 				found[a] = slices.Clone(mac)
 			}
 		}
@@ -61,6 +62,7 @@ func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr) (_ map[
 			if a.Is6() {
 				frame = solicitation(a, source, l.MAC)
 			}
+			copy(frame, only)
 			if err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil {
 				_, err = conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:len(broadcast)]})
 			}

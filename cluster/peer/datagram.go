@@ -31,6 +31,8 @@ type Datagrams struct {
 	// Receive gets each message, with the id of its sender. One goroutine calls it. message is
 	// valid until Receive returns.
 	Receive func(from string, message []byte)
+	// Other gets the packets of other protocols in the same way. It may be nil.
+	Other func(packet []byte)
 
 	address  netip.AddrPort
 	keys     []cipher.AEAD // the first is for sending

@@ -111,6 +111,9 @@ func (d *Datagrams) send(to *session, kind byte, proof uint64, message []byte) e
 func (d *Datagrams) open(packet []byte) (from string, message []byte, ok bool) {
 	h, ok := parseHeader(packet)
 	if !ok {
+		if d.Other != nil {
+			d.Other(packet)
+		}
 		return "", nil, false
 	}
 	d.mu.Lock()

@@ -77,7 +77,7 @@ Exit status:
 				}
 			}
 			if check {
-				warnOfPrograms(log, cfg)
+				warnOf(log, cfg)
 				if err := agent.Check(cfg); err != nil {
 					return err
 				}

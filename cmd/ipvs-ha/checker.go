@@ -3,7 +3,6 @@
 package main
 
 import (
-	"errors"
 	"log/slog"
 	"maps"
 	"os"
@@ -12,8 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/health/command"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
 func checkerCommand() *cobra.Command {
@@ -47,7 +48,7 @@ an unprivileged user. Run it as root only if a command needs that.`,
 			}
 			commands := cfg.Commands()
 			log.Info("started", "commands", slices.Sorted(maps.Keys(commands)), "socket", cfg.Checks.Socket)
-			warnOfPrograms(log, cfg)
+			warnOf(log, cfg, fault.Hook)
 			checker := command.NewChecker(commands, log)
 			if cfg.Hooks.AtStop() {
 				checker.Linger = 2 * time.Second
@@ -60,19 +61,11 @@ an unprivileged user. Run it as root only if a command needs that.`,
 	return cmd
 }
 
-// warnOfPrograms reports the programs that cannot start, which for a hook would first show during a failover. That is
-// no error: the program may be installed later, or the configuration be for another host.
-func warnOfPrograms(log *slog.Logger, cfg configs.Config) {
-	programs := map[string]bool{}
-	for _, c := range cfg.Commands() {
-		programs[c[0]] = true
-	}
-	for _, path := range slices.Sorted(maps.Keys(programs)) {
-		switch info, err := os.Stat(path); {
-		case errors.Is(err, os.ErrNotExist):
-			log.Warn("a command's program is missing; correct the path, and write each argument as its own list item", "program", path)
-		case err == nil && (info.IsDir() || info.Mode()&0o111 == 0):
-			log.Warn("a command's program is not executable; correct the path, or run chmod +x", "program", path)
+// warnOf logs what the configuration names and this host lacks. If codes are given, it leaves out the other kinds.
+func warnOf(log *slog.Logger, cfg configs.Config, codes ...fault.Code) {
+	for _, f := range agent.Warnings(cfg) {
+		if len(codes) == 0 || slices.Contains(codes, fault.Code(f.Code)) {
+			log.Warn(f.String())
 		}
 	}
 }

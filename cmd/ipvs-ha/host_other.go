@@ -19,6 +19,8 @@ func releaseCommand() *cobra.Command { return linuxCommand("release") }
 func setupCommand() *cobra.Command   { return linuxCommand("setup") }
 func turnCommand() *cobra.Command    { return linuxCommand("turn") }
 
+func doctorCommand(*options) *cobra.Command { return linuxCommand("doctor") }
+
 func recoverStopped(*cobra.Command, string, []string, bool) error {
 	return needsLinux("recover --config")
 }

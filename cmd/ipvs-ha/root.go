@@ -151,6 +151,7 @@ func newRoot() *cobra.Command {
 		choiceFlag(c.PersistentFlags(), &o.color, "color", "", "color the output: auto (on a terminal, unless $NO_COLOR is set), always or never", "auto", "always", "never")
 		root.AddCommand(c)
 	}
+	root.AddCommand(doctorCommand(&o))
 	root.AddCommand(ipvsadmCommand(&o))
 	root.AddCommand(validateCommand(), schemaCommand())
 	groupCommands(root)

@@ -89,6 +89,23 @@ const (
 	PairKey     Code = "pair-key"     // cluster.pair has no effect, or only one half still sets it
 )
 
+// Faults that only doctor finds.
+const (
+	Unchecked     Code = "unchecked"      // a check could not be made
+	Configuration Code = "configuration"  // the configuration, or a file that it names, is missing or wrong
+	NoAgent       Code = "no-agent"       // no agent answers on this host
+	NoAddress     Code = "no-address"     // the configuration names an address that this host does not have
+	PortTaken     Code = "port-taken"     // another program has a port of the agent
+	PortBlocked   Code = "port-blocked"   // packets to a port of a member do not arrive
+	Capability    Code = "capability"     // the agent lacks a capability
+	NoChecker     Code = "no-checker"     // the configuration has commands, but the checker does not run
+	Differs       Code = "differs"        // two nodes have different settings
+	Clock         Code = "clock"          // the clocks of two nodes differ
+	ServerSilent  Code = "server-silent"  // a real server does not answer at its own address
+	ServerSetup   Code = "server-setup"   // a real server is not prepared for its forwarding method
+	ServerAnswers Code = "server-answers" // a real server answers ARP for a VIP
+)
+
 // Real server and health check faults, from package agent.
 const (
 	NoHealthyServer   Code = "no-healthy-server"   // none of a service's servers passes its checks

@@ -189,6 +189,20 @@ var rules = map[Code]Rule{
 	VIPIsolated: {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Remedy: "repair the switch port or the VLAN of this interface"},
 	PairKey:     {Severity: Attention, Shared: true, Remedy: "set cluster.pair on two directors, or on none, and restart their agents"},
 
+	Unchecked:     {Severity: Attention},
+	Configuration: {Severity: Attention, Remedy: "correct it"},
+	NoAgent:       {Severity: Attention, Remedy: "run systemctl start ipvs-ha; if it stops again, see: journalctl -u ipvs-ha"},
+	NoAddress:     {Severity: Attention, Remedy: "correct the configuration; this host's addresses: ip -brief address"},
+	PortTaken:     {Severity: Attention, Remedy: "stop that program (see ss -tulpn), or choose another port in the configuration"},
+	PortBlocked:   {Severity: Attention, Remedy: "allow these ports between all members, in the firewalls of both hosts and of the network"},
+	Capability:    {Severity: Attention, Remedy: "start the agent with its systemd unit, or give its container these capabilities"},
+	NoChecker:     {Severity: Attention, Remedy: "run: systemctl enable --now ipvs-ha-checker"},
+	Differs:       {Severity: Attention, Remedy: "set it the same on all nodes, and restart their agents"},
+	Clock:         {Severity: Note, Remedy: "synchronize the clocks, for example with: timedatectl set-ntp true"},
+	ServerSilent:  {Severity: Attention, Remedy: "start the server, correct its address in the table, or repair the network"},
+	ServerSetup:   {Severity: Attention},
+	ServerAnswers: {Severity: Attention},
+
 	DrainedServers: {Severity: Note, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
 	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to undo it now: ipvs-ha rollback"},
 }

@@ -34,3 +34,16 @@ func ByName(name string) (*net.Interface, error) {
 	}
 	return net.InterfaceByName(Primary(name))
 }
+
+// Problem describes the fault of the named interface, or returns "" if there is none.
+func Problem(name string, flags net.Flags, exists bool) string {
+	switch {
+	case !exists:
+		return "there is no interface " + name
+	case flags&net.FlagUp == 0:
+		return "interface " + name + " is switched off"
+	case flags&net.FlagRunning == 0:
+		return "interface " + name + " has no carrier"
+	}
+	return ""
+}

@@ -99,3 +99,6 @@ func named(name string) ruleset.Link {
 	}
 	return ruleset.Link{Name: l.Attrs().Name, Index: l.Attrs().Index}
 }
+
+// HasLegacyRules reports whether iptables-legacy or ip6tables-legacy may have rules on this host.
+func HasLegacyRules() bool { return len(legacyTables("ip"))+len(legacyTables("ip6")) > 0 }

@@ -100,13 +100,22 @@ type survey struct {
 	faults faults
 }
 
+// Close releases the Watcher's socket. Run calls it.
+func (w *Watcher) Close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reader.Close()
+}
+
+// Look returns the faults of all services as they are now.
+func (w *Watcher) Look() ([]fault.Fault, error) {
+	s, err := w.look(survey{})
+	return slices.DeleteFunc(s.faults[:], func(f fault.Fault) bool { return f.Code == "" }), err
+}
+
 // Run keeps the faults up to date until ctx ends.
 func (w *Watcher) Run(ctx context.Context) error {
-	defer func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.reader.Close()
-	}()
+	defer w.Close()
 	var last survey
 	failed := false
 	for pause := interval; ; {
@@ -207,6 +216,16 @@ func (w *Watcher) Examine(client netip.Addr, key ipvs.ServiceKey) []Finding {
 	if service == nil && own.Name == "" || client.Is6() != (key.Family == ipvs.IPv6) {
 		return nil
 	}
+	return w.follow(client, key, service, own)
+}
+
+// ExamineProgram is like Examine for the port of a program on this host.
+func (w *Watcher) ExamineProgram(client netip.Addr, port ipvs.ServiceKey) []Finding {
+	return w.follow(client, port, nil, ruleset.Link{})
+}
+
+// follow judges the packets of a client. own is the interface of the VIP, or the zero Link.
+func (w *Watcher) follow(client netip.Addr, key ipvs.ServiceKey, service *ipvs.Service, own ruleset.Link) []Finding {
 	h, err := w.read()
 	if err != nil {
 		return unknown("the agent cannot " + err.Error())

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -221,19 +222,13 @@ func (d diagnosis) wayBack(server ipvs.Destination, health api.ServerHealth) str
 	if d.key.FWMark == 0 {
 		virtual = d.key.Addr.String()
 	}
-	var remedy string
 	switch {
 	case server.Forward == ipvs.Masq && !d.sysctls.forwards && host.Is4():
 		return "run on each director: sysctl -w net.ipv4.ip_forward=1"
 	case server.Forward == ipvs.Masq && !d.sysctls.forwards:
 		return "run on each director: sysctl -w net.ipv6.conf.all.forwarding=1"
-	case server.Forward == ipvs.Masq:
-		remedy = fmt.Sprintf("on %s, route packets to %s through a virtual address of the directors", host, d.client)
-	case server.Forward == ipvs.Tunnel:
-		remedy = fmt.Sprintf("on %s, set up the tunnel interface with rp_filter=0, add %s to it or to lo, and check the route to %s", host, virtual, d.client)
-	default:
-		remedy = fmt.Sprintf("on %s, add %s to lo, and check the route to %s", host, virtual, d.client)
 	}
+	remedy := impact.WayBack(server, virtual, d.client.String())
 	if health.State != api.ServerUp && d.key.Protocol == ipvs.TCP {
 		remedy = fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s; if so, %s", server.Addr, remedy)
 	}

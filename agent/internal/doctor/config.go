@@ -1,0 +1,158 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/netif"
+)
+
+// Interfaces returns the interfaces and addresses that cfg names and this host lacks.
+func Interfaces(cfg configs.Config) []api.Fault {
+	var l findings
+	check := func(code fault.Code, key, name string) {
+		if name == "" {
+			return
+		}
+		var flags net.Flags
+		i, err := netif.ByName(name)
+		if err == nil {
+			flags = i.Flags
+		}
+		if problem := netif.Problem(name, flags, err == nil); problem != "" {
+			l.add(code, key, "%s", problem).Remedy = "repair it, or correct " + key + "; this host's interfaces: ip -brief link"
+		}
+	}
+	check(fault.VIPLink, "vip.interface", cfg.VIP.Interface)
+	for _, network := range slices.Sorted(maps.Keys(cfg.VIP.Networks)) {
+		check(fault.VIPLink, "vip.networks."+network, cfg.VIP.Networks[network])
+	}
+	check(fault.TrackedInterface, "sync.interface", cfg.Sync.Interface)
+	for _, t := range cfg.Track {
+		check(fault.TrackedInterface, "track", t.Interface)
+	}
+
+	addresses := map[string][]netip.Addr{
+		"cluster.address": {cfg.Cluster.Address}, "api.listen": {cfg.API.Listen.Addr()}, "api.metrics": {cfg.API.Metrics.Addr()},
+	}
+	for name, sources := range cfg.Checks.Sources {
+		addresses["checks.sources."+name] = sources
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		l.unchecked("addresses", err.Error(), "")
+		return l
+	}
+	for _, key := range slices.Sorted(maps.Keys(addresses)) {
+		for _, a := range addresses[key] {
+			if a.IsValid() && !a.IsUnspecified() && !has(own, a) {
+				l.add(fault.NoAddress, key, "no interface of this host has the address %s", a)
+			}
+		}
+	}
+	return l
+}
+
+func has(own []net.Addr, a netip.Addr) bool {
+	return a.IsLoopback() || slices.ContainsFunc(own, func(o net.Addr) bool {
+		prefix, ok := o.(*net.IPNet)
+		return ok && prefix.IP.Equal(a.AsSlice())
+	})
+}
+
+func (e *exam) interfaces(context.Context) findings {
+	if e.cfg == nil {
+		return withoutConfig()
+	}
+	return Interfaces(*e.cfg)
+}
+
+func programsOf(cfg configs.Config) []string {
+	programs := map[string]bool{}
+	for _, c := range cfg.Commands() {
+		programs[c[0]] = true
+	}
+	return slices.Sorted(maps.Keys(programs))
+}
+
+// Programs returns the programs of cfg that cannot start, which for a hook would first show during a failover.
+func Programs(cfg configs.Config) []api.Fault {
+	var l findings
+	for _, path := range programsOf(cfg) {
+		switch info, err := os.Stat(path); {
+		case errors.Is(err, fs.ErrPermission):
+			l.unchecked(path, "you may not look at this program", asRoot)
+		case err != nil:
+			l.add(fault.Hook, path, "a command's program is missing").Remedy = "correct the path, and write each argument as its own list item"
+		case info.IsDir() || info.Mode()&0o111 == 0:
+			l.add(fault.Hook, path, "a command's program is not executable").Remedy = "correct the path, or run chmod +x"
+		}
+	}
+	return l
+}
+
+func (e *exam) hooks(ctx context.Context) findings {
+	if e.cfg == nil {
+		return withoutConfig()
+	}
+	l, programs := findings(Programs(*e.cfg)), programsOf(*e.cfg)
+	if len(programs) == 0 {
+		return l
+	}
+	checker, err := listenerOf(ctx, e.cfg.Checks.Socket)
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		l.unchecked("checker", "you may not use its socket "+e.cfg.Checks.Socket, asRoot)
+		return l
+	case err != nil:
+		l.add(fault.NoChecker, "checker", "it runs the configuration's commands, but does not answer at %s", e.cfg.Checks.Socket)
+		return l
+	}
+	root := fmt.Sprintf("/proc/%d/root", checker.Pid)
+	if _, err := os.Stat(root + "/"); err != nil {
+		l.beyond("checker", "which programs it can see and run, because its process is hidden from doctor", "")
+		return l
+	}
+	for _, path := range programs {
+		info, err := os.Stat(path)
+		if err != nil {
+			continue // see Programs
+		}
+		owner, _ := info.Sys().(*syscall.Stat_t)
+		if _, err := os.Lstat(root + path); errors.Is(err, fs.ErrNotExist) {
+			l.add(fault.Hook, path, "the checker's sandbox hides this program").Remedy = "move it to /usr/local/bin or /etc/ipvs-ha"
+		} else if checker.Uid != 0 && owner != nil && owner.Uid != checker.Uid && info.Mode()&0o111 == 0o100 {
+			l.add(fault.Hook, path, "only its owner may run this program, and the checker is another user").Remedy = "run: chmod a+rx " + path
+		}
+	}
+	return l
+}
+
+// listenerOf returns the process that listens on a unix socket.
+func listenerOf(ctx context.Context, path string) (*unix.Ucred, error) {
+	conn, err := (&net.Dialer{Timeout: agentTime}).DialContext(ctx, "unix", path)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	raw, err := conn.(*net.UnixConn).SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var process *unix.Ucred
+	failed := raw.Control(func(fd uintptr) { process, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	return process, errors.Join(failed, err)
+}

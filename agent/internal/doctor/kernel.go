@@ -1,0 +1,210 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+const withTable = "name it with -f FILE, or run doctor again when the agent runs"
+
+// capabilitiesOf returns a set of capabilities of a process, such as CapEff.
+func capabilitiesOf(process, set string) (uint64, error) {
+	status, err := os.ReadFile("/proc/" + process + "/status")
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(status), "\n"+set+":\t")
+	value, _, _ := strings.Cut(rest, "\n")
+	return strconv.ParseUint(value, 16, 64)
+}
+
+// may reports whether doctor has a capability.
+func may(capability uint) bool {
+	have, _ := capabilitiesOf("self", "CapEff")
+	return have&(1<<capability) != 0
+}
+
+func (e *exam) capabilities(ctx context.Context) (l findings) {
+	process, set, who := "self", "CapBnd", "no program that starts here can get"
+	if e.status != nil {
+		agent, err := listenerOf(ctx, e.Socket)
+		if err != nil || agent.Pid == 0 {
+			l.beyond("", "the agent's process is hidden from doctor", "run doctor in the agent's container")
+			return l
+		}
+		process, set, who = fmt.Sprint(agent.Pid), "CapEff", "the agent lacks"
+	}
+	have, err := capabilitiesOf(process, set)
+	if err != nil {
+		l.unchecked("", err.Error(), asRoot)
+		return l
+	}
+	if have&(1<<unix.CAP_NET_ADMIN) == 0 {
+		l.add(fault.Capability, "", "%s CAP_NET_ADMIN, which IPVS, the VIPs and the fence need", who)
+	}
+	if have&(1<<unix.CAP_NET_RAW) == 0 {
+		l.add(fault.Capability, "", "%s CAP_NET_RAW, which announcements, beacons and connection sync need", who)
+	}
+	return l
+}
+
+// A module is what is known about a part of the kernel without loading it.
+type module int
+
+const (
+	unlisted module = iota // the kernel's lists of modules cannot be read
+	absent
+	installed
+	loaded
+)
+
+func moduleState(name string) module {
+	if _, err := os.Stat("/sys/module/" + name); err == nil {
+		return loaded
+	}
+	release, _ := os.ReadFile("/proc/sys/kernel/osrelease")
+	dir := "/lib/modules/" + strings.TrimSpace(string(release))
+	builtin, _ := os.ReadFile(dir + "/modules.builtin")
+	loadable, err := os.ReadFile(dir + "/modules.dep")
+	switch file := "/" + name + ".ko"; {
+	case strings.Contains(string(builtin), file):
+		return loaded
+	case strings.Contains(string(loadable), file):
+		return installed
+	case err != nil:
+		return unlisted
+	}
+	return absent
+}
+
+func hasIPVS() bool {
+	_, err := os.Stat("/proc/net/ip_vs")
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func (e *exam) modules(context.Context) (l findings) {
+	switch {
+	case e.table != nil && e.table.Len() == 0: // VIPs alone need no module
+		return nil
+	case !hasIPVS():
+		f := l.add(fault.NoIPVS, "", "ip_vs is not loaded")
+		f.Remedy = "run modprobe ip_vs, and add ip_vs to a file in /etc/modules-load.d"
+		if moduleState("ip_vs") == absent {
+			f.Message, f.Remedy = "this kernel has no ip_vs", "install the kernel's extra modules, or another kernel"
+		}
+		if e.table == nil {
+			f.Severity, f.Message = api.Note, f.Message+"; services need it, VIPs alone do not"
+		}
+		return l
+	case e.table == nil, e.Table == nil: // the agent reports the schedulers of its own table
+		return nil
+	}
+	seen := map[string]bool{}
+	for s := range e.table.Services() {
+		if name := "ip_vs_" + s.Scheduler; !seen[name] {
+			seen[name] = true
+			switch moduleState(name) {
+			case absent:
+				l.add(fault.NoScheduler, s.Key.String(), "this kernel has no %s", name).Remedy = "choose another scheduler, or install the kernel's extra modules"
+			case unlisted:
+				l.beyond(name, "it is not loaded, and /lib/modules does not list this kernel's modules", "run: modprobe "+name)
+			}
+		}
+	}
+	return l
+}
+
+func sysctl(name string) string {
+	value, _ := os.ReadFile("/proc/sys/" + strings.ReplaceAll(name, ".", "/")) // without its module, it has no effect
+	return strings.TrimSpace(string(value))
+}
+
+func (e *exam) sysctls(context.Context) (l findings) {
+	if e.table == nil {
+		l.beyond("", "the table decides which ones are needed", withTable)
+		return l
+	}
+	seen := map[string]bool{}
+	for s := range e.table.Services() {
+		for _, d := range s.Destinations {
+			name := "net.ipv4.ip_forward"
+			if d.Addr.Addr().Is6() {
+				name = "net.ipv6.conf.all.forwarding"
+			}
+			if d.Forward != ipvs.Masq || seen[name] {
+				continue
+			}
+			if local, _ := vip.IsLocal(d.Addr.Addr()); local {
+				continue
+			}
+			if seen[name] = true; sysctl(name) != "1" {
+				l.add(fault.Sysctl, name, "it is off, so this director drops the replies of masq servers such as %s", d.Addr).
+					Remedy = "run sysctl -w " + name + "=1 on each director, and add it to a file in /etc/sysctl.d"
+			}
+		}
+	}
+	if e.cfg != nil && !e.cfg.Reconcile.Sysctls && hasIPVS() { // otherwise the agent sets them, or says why not
+		for _, untuned := range reconcile.Untuned(*e.table, reconcile.HostSysctls{}) {
+			f := l.add(untuned.Code, untuned.Object, "reconcile.sysctls is off, and so %s", untuned.Message)
+			f.Severity, f.Remedy = api.Note, untuned.Remedy
+		}
+	}
+	return l
+}
+
+func (e *exam) fence(context.Context) (l findings) {
+	want := configs.AutoFence
+	if e.cfg != nil {
+		if want = e.cfg.VIP.Fence; e.cfg.VIP.Interface == "" {
+			return nil
+		}
+	}
+	note := func(remedy, format string, args ...any) {
+		f := l.add(fault.VIPFence, "", format, args...)
+		f.Severity, f.Remedy = api.Note, remedy
+	}
+	const forBPF = "for the BPF fence, use Linux 5.8 or newer and give the agent CAP_BPF; or set vip.fence: nft"
+	switch own := e.own(); {
+	case want == configs.Off:
+		note("remove vip.fence from the configuration", "vip.fence is off: two directors may accept packets to a VIP for a few seconds")
+	case own != nil && own.FenceKind != "" && own.VIPCount+e.status.VIPCount > 0: // the agent has built one, and reports its faults
+		if want == configs.AutoFence && own.FenceKind == string(vip.NFT) {
+			note(forBPF, "the agent uses the nftables fence: %s", own.FenceReason)
+		}
+	case !may(unix.CAP_NET_ADMIN):
+		l.unchecked("", "trying a fence needs CAP_NET_ADMIN", asRoot)
+	default:
+		var withoutBPF, withoutNFT error
+		if want != configs.NFT {
+			if withoutBPF = vip.BPF.Try(); withoutBPF == nil {
+				return nil
+			}
+		}
+		if want != configs.BPF && moduleState("nf_tables") != installed { // to ask would load it
+			withoutNFT = vip.NFT.Try()
+		}
+		switch {
+		case want == configs.BPF:
+			l.add(fault.VIPFence, "", "the BPF fence does not work here: %v", withoutBPF).Remedy = forBPF
+		case withoutNFT != nil:
+			l.add(fault.VIPFence, "", "the nftables fence does not work here: %v", withoutNFT).Remedy = "use a kernel with nf_tables"
+		case withoutBPF != nil:
+			note(forBPF, "the agent will use the nftables fence: %v", withoutBPF)
+		}
+	}
+	return l
+}

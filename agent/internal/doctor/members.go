@@ -1,0 +1,194 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/visit"
+)
+
+// A member is another node of the cluster.
+type member struct {
+	name    string // empty: unknown
+	address netip.AddrPort
+	visit.Result
+}
+
+func (m member) String() string {
+	if m.name == "" {
+		return m.address.Addr().String()
+	}
+	return fmt.Sprintf("%s (%s)", m.name, m.address.Addr())
+}
+
+// findPeers lists the other members. Only a node that knows none needs cluster.join, which may name former ones.
+func (e *exam) findPeers(ctx context.Context) (l findings) {
+	if e.cfg == nil {
+		return nil
+	}
+	self := netip.AddrPortFrom(e.cfg.Cluster.Address, uint16(e.cfg.Cluster.Port))
+	add := func(name string, a netip.AddrPort) {
+		if a != self && !slices.ContainsFunc(e.peers, func(m member) bool { return m.address == a }) {
+			e.peers = append(e.peers, member{name: name, address: a})
+		}
+	}
+	for _, m := range e.members {
+		if a, err := netip.ParseAddrPort(m.Address); err == nil {
+			add(m.Name, a)
+		}
+	}
+	if len(e.peers) > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, agentTime)
+	defer cancel()
+	for _, entry := range e.cfg.Cluster.Join {
+		host, port := entry, int(self.Port())
+		if h, p, err := net.SplitHostPort(entry); err == nil {
+			host = h
+			port, _ = strconv.Atoi(p) // Load has checked it
+		}
+		family := "ip6"
+		if self.Addr().Is4() {
+			family = "ip4"
+		}
+		found, err := net.DefaultResolver.LookupNetIP(ctx, family, host)
+		if err != nil {
+			l.add(fault.Configuration, "cluster.join", "%v", err).Remedy = "correct the entry, or the name service"
+		}
+		for _, a := range found {
+			add("", netip.AddrPortFrom(a.Unmap(), uint16(port)))
+		}
+	}
+	return l
+}
+
+// visitMembers tries the ports to and from each other member, and compares its settings with this node's.
+func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
+	if e.cfg == nil {
+		return withoutConfig(), withoutConfig()
+	}
+	c := e.cfg.Cluster
+	host := &visit.Host{Cluster: c.Name, Address: netip.AddrPortFrom(c.Address, uint16(c.Port)), About: e.about()}
+	skip := func(why, remedy string) (findings, findings) {
+		ports.unchecked("", why, remedy)
+		differences.unchecked("", why, "")
+		return ports, differences
+	}
+	if own, err := net.InterfaceAddrs(); err != nil || !has(own, c.Address) {
+		return skip("that needs cluster.address on this host", "")
+	}
+	var unread error
+	if c.SecretFile != "" {
+		host.Secret, unread = secret.Read(c.SecretFile)
+	}
+	members := slices.Clone(e.peers)
+	if e.status == nil && unread == nil {
+		var addresses []netip.AddrPort
+		for _, m := range members {
+			addresses = append(addresses, m.address)
+		}
+		switch stop, err := host.StandIn(ctx, addresses); {
+		case err == nil:
+			defer stop()
+		case !errors.Is(err, syscall.EADDRINUSE):
+			return skip(err.Error(), asRoot)
+		case !host.Taken(ctx):
+			ports.add(fault.PortTaken, "", "%v", err)
+			return skip("that needs this host's ports", "")
+		}
+	}
+	deadline := time.Now().Add(e.Wait)
+	var wg sync.WaitGroup
+	for i := range members {
+		m := &members[i]
+		wg.Go(func() {
+			if unread != nil { // without the secret, the other node would report an intruder
+				m.Result = host.Knock(ctx, m.address)
+			} else if m.Result = host.Visit(ctx, m.address, deadline); m.About != nil {
+				m.name = m.About.Name
+			}
+		})
+	}
+	wg.Wait()
+	for _, m := range members {
+		why, remedy := "neither an agent nor doctor answers there", "start its agent, or run ipvs-ha doctor --wait 2m on both hosts"
+		switch {
+		case unread != nil:
+			why, remedy = "that needs the cluster's secret", "let doctor read cluster.secret_file"
+		case m.Mismatch != "":
+			why, remedy = "the nodes do not accept each other", ""
+		case m.Old:
+			why, remedy = "its release cannot answer doctor", "upgrade it"
+		case m.About != nil:
+			why, remedy = "this host's agent does not answer doctor at its cluster port", "open that port on lo, or upgrade and restart the agent"
+		case m.Out[visit.ClusterTCP] != visit.Refused:
+			why, remedy = "its cluster port does not answer", ""
+		}
+		ports = append(ports, e.judgePorts(m, why, remedy)...)
+		if m.About == nil && m.Mismatch == "" {
+			differences.unchecked(m.String(), why, "")
+		}
+	}
+	if own := e.own(); c.Pair && (own == nil || own.Pair == nil) { // otherwise status has the faults of each path
+		ports.beyond("beacons", "only two running agents exchange them, as frames of EtherType 0x88B5 and through the gateway", "run doctor again when both run")
+	}
+	return ports, append(differences, e.compare(members)...)
+}
+
+// judgePorts words the result of a visit. why and remedy are for the ports whose state is unknown.
+func (e *exam) judgePorts(m member, why, remedy string) (l findings) {
+	listens := m.About != nil || m.Old || m.Mismatch != ""
+	var unknown []string
+	for _, way := range []struct {
+		word  string
+		ports visit.Ports
+		port  uint16
+	}{{"to", m.Out, m.address.Port()}, {"from", m.In, uint16(e.cfg.Cluster.Port)}} {
+		names := map[visit.State][]string{}
+		for port, state := range way.ports {
+			if state == visit.Refused && !listens && way.ports[visit.ClusterTCP] == visit.Refused { // as it should be without an agent
+				state = visit.Unknown
+			}
+			number := []int{int(way.port), int(way.port), e.cfg.Cluster.GossipPort, e.cfg.Cluster.GossipPort}[port]
+			names[state] = append(names[state], fmt.Sprintf("%d/%s", number, []string{"tcp", "udp"}[port%2]))
+		}
+		for _, state := range []visit.State{visit.Dropped, visit.Refused, visit.Unreachable} {
+			if len(names[state]) == 0 {
+				continue
+			}
+			what := map[visit.State]string{visit.Dropped: "are dropped", visit.Refused: "are refused", visit.Unreachable: "are rejected, or have no route"}[state]
+			f := l.add(fault.PortBlocked, way.word+" "+m.String(), "packets to %s %s", strings.Join(names[state], ", "), what)
+			if !listens && !slices.Contains(way.ports[:], visit.Open) && !slices.Contains(way.ports[:], visit.Refused) {
+				f.Message += ", or the host is down"
+				f.Remedy = "check that the host runs and has this address; " + f.Remedy
+			}
+		}
+		switch list := names[visit.Unknown]; len(list) {
+		case 0:
+		case len(way.ports):
+			unknown = append(unknown, "the ports "+way.word+" there")
+		default:
+			unknown = append(unknown, strings.Join(list, ", ")+" "+way.word+" there")
+		}
+	}
+	if m.Out[visit.ClusterTCP] == visit.Refused {
+		why = "the host refuses connections: " + cmp.Or(why, "nothing listens") + ", or a firewall rejects them"
+	}
+	if len(unknown) > 0 {
+		l.unchecked(m.String(), strings.Join(unknown, ", and ")+": "+why, remedy)
+	}
+	return l
+}

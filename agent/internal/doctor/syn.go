@@ -1,0 +1,211 @@
+package doctor
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	synRounds = 3
+	synWait   = 700 * time.Millisecond // after each round
+	tcpSize   = 20
+	flagSYN   = 0x02
+	flagRST   = 0x04
+)
+
+// A way is how this host reaches a server.
+type way struct {
+	index  int
+	device string
+	source netip.Addr
+	direct bool             // without a router
+	noARP  bool             // the interface has no neighbours
+	mac    net.HardwareAddr // of the next hop; nil: it has not answered
+}
+
+// wayTo knows the next hop's hardware address only after a packet has gone there.
+func wayTo(host netip.Addr) (way, error) {
+	routes, err := netlink.RouteGet(host.AsSlice())
+	if err != nil || len(routes) == 0 {
+		return way{}, fmt.Errorf("this director has no route to it: %w", err)
+	}
+	r := routes[0]
+	link, err := net.InterfaceByIndex(r.LinkIndex)
+	if err != nil {
+		return way{}, err
+	}
+	w := way{index: link.Index, device: link.Name, direct: r.Gw == nil && r.Via == nil, noARP: link.Flags&net.FlagBroadcast == 0}
+	w.source, _ = netip.AddrFromSlice(r.Src)
+	w.source = w.source.Unmap()
+	hop := net.IP(host.AsSlice())
+	if via, ok := r.Via.(*netlink.Via); ok {
+		hop = via.Addr
+	} else if r.Gw != nil {
+		hop = r.Gw
+	}
+	neighbours, _ := netlink.NeighList(link.Index, netlink.FAMILY_ALL) // a part of the list may do
+	for _, n := range neighbours {
+		if n.IP.Equal(hop) && len(n.HardwareAddr) > 0 && n.State&(netlink.NUD_FAILED|netlink.NUD_INCOMPLETE) == 0 {
+			w.mac = n.HardwareAddr
+		}
+	}
+	return w, nil
+}
+
+// sameNetwork reports whether the server reaches a without a router.
+func (w way) sameNetwork(a netip.Addr) bool {
+	link, err := net.InterfaceByIndex(w.index)
+	if err != nil || !w.direct {
+		return false
+	}
+	own, _ := link.Addrs()
+	return slices.ContainsFunc(own, func(o net.Addr) bool {
+		prefix, ok := o.(*net.IPNet)
+		return ok && prefix.Contains(a.AsSlice()) && prefix.Contains(w.source.AsSlice())
+	})
+}
+
+// A syn is the first packet of a connection, as a director forwards it. It needs neither IPVS nor a VIP on this host.
+type syn struct {
+	from   netip.Addr
+	to     netip.AddrPort
+	hops   uint8      // 1: a server that lacks the address cannot pass the packet on
+	tunnel netip.Addr // its far end; invalid: none
+}
+
+// An echo is the answer to a syn.
+type echo struct {
+	reset bool
+	index int // of the interface
+	mac   net.HardwareAddr
+}
+
+// send returns the answer, or nil if there is none. It ends a connection that it has opened.
+func (p syn) send(ctx context.Context, w way) (*echo, error) {
+	if w.mac == nil && !w.noARP {
+		return nil, nil
+	}
+	free, err := net.Listen("tcp", netip.AddrPortFrom(w.source, 0).String()) // no connection of this host gets its port
+	if err != nil {
+		return nil, err
+	}
+	defer free.Close()
+	port, sequence := uint16(free.Addr().(*net.TCPAddr).Port), rand.Uint32()
+	header, protocol := 20, unix.ETH_P_IP
+	if p.from.Is6() {
+		header, protocol = 40, unix.ETH_P_IPV6
+	}
+	fd, err := listenForSegments(protocol, header, sequence+1)
+	if err != nil {
+		return nil, fmt.Errorf("open a packet socket: %w", err)
+	}
+	defer unix.Close(fd)
+	hop := &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: w.index, Halen: uint8(len(w.mac))}
+	copy(hop.Addr[:], w.mac)
+	buffer := make([]byte, header+tcpSize)
+	for range synRounds {
+		if err := unix.Sendto(fd, p.packet(port, sequence, flagSYN), 0, hop); err != nil {
+			return nil, fmt.Errorf("send on %s: %w", w.device, err)
+		}
+		for end := time.Now().Add(synWait); time.Now().Before(end) && ctx.Err() == nil; {
+			n, source, err := unix.Recvfrom(fd, buffer, 0)
+			if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
+				return nil, err
+			}
+			from, ok := source.(*unix.SockaddrLinklayer)
+			if !ok || n < len(buffer) || from.Pkttype != unix.PACKET_HOST || binary.BigEndian.Uint16(buffer[header+2:]) != port {
+				continue
+			}
+			got := &echo{reset: buffer[header+13]&flagRST != 0, index: from.Ifindex, mac: from.Addr[:min(from.Halen, 8)]}
+			if !got.reset {
+				_ = unix.Sendto(fd, p.packet(port, sequence+1, flagRST), 0, hop) // otherwise the server gives up later
+			}
+			return got, nil
+		}
+	}
+	return nil, ctx.Err()
+}
+
+func networkOrder(protocol int) uint16 {
+	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, uint16(protocol)))
+}
+
+// listenForSegments opens a socket that gets the TCP segments with one acknowledgement number from all interfaces,
+// before a firewall or the routing sees them.
+func listenForSegments(protocol, header int, ack uint32) (int, error) {
+	program, err := bpf.Assemble([]bpf.Instruction{
+		bpf.LoadAbsolute{Off: uint32(header) + 8, Size: 4},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: ack, SkipFalse: 1},
+		bpf.RetConstant{Val: uint32(header) + tcpSize},
+		bpf.RetConstant{},
+	})
+	if err != nil {
+		return 0, err
+	}
+	var filter []unix.SockFilter
+	for _, i := range program {
+		filter = append(filter, unix.SockFilter{Code: i.Op, Jt: i.Jt, Jf: i.Jf, K: i.K})
+	}
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return 0, err
+	}
+	err = errors.Join(
+		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}),
+		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(synWait/7)))),
+		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(protocol)}),
+	)
+	if err != nil {
+		unix.Close(fd)
+	}
+	return fd, err
+}
+
+func (p syn) packet(port uint16, sequence uint32, flags byte) []byte {
+	segment := make([]byte, tcpSize)
+	binary.BigEndian.PutUint16(segment, port)
+	binary.BigEndian.PutUint16(segment[2:], p.to.Port())
+	binary.BigEndian.PutUint32(segment[4:], sequence)
+	segment[12], segment[13], segment[14] = tcpSize/4<<4, flags, 0x10 // the last is the window
+	pseudo := slices.Concat(p.from.AsSlice(), p.to.Addr().AsSlice(), []byte{0, unix.IPPROTO_TCP, 0, tcpSize}, segment)
+	binary.BigEndian.PutUint16(segment[16:], checksum(pseudo))
+	packet := wrap(p.from, p.to.Addr(), unix.IPPROTO_TCP, p.hops, segment)
+	switch {
+	case p.tunnel.Is4():
+		return wrap(p.from, p.tunnel, unix.IPPROTO_IPIP, 64, packet)
+	case p.tunnel.Is6():
+		return wrap(p.from, p.tunnel, unix.IPPROTO_IPV6, 64, packet)
+	}
+	return packet
+}
+
+// wrap puts an IP header before a payload of less than 200 bytes.
+func wrap(from, to netip.Addr, protocol, hops uint8, payload []byte) []byte {
+	if from.Is6() {
+		return slices.Concat([]byte{6 << 4, 0, 0, 0, 0, byte(len(payload)), protocol, hops}, from.AsSlice(), to.AsSlice(), payload)
+	}
+	header := slices.Concat([]byte{4<<4 | 5, 0, 0, byte(20 + len(payload)), 0, 0, 0x40, 0, hops, protocol, 0, 0}, from.AsSlice(), to.AsSlice())
+	binary.BigEndian.PutUint16(header[10:], checksum(header))
+	return append(header, payload...)
+}
+
+// checksum is that of RFC 1071, for an even number of bytes.
+func checksum(b []byte) uint16 {
+	var sum uint32
+	for pair := range slices.Chunk(b, 2) {
+		sum += uint32(binary.BigEndian.Uint16(pair))
+	}
+	sum = sum&0xffff + sum>>16
+	return ^uint16(sum + sum>>16)
+}

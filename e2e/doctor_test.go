@@ -1,0 +1,313 @@
+package e2e_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+const doctorSecret = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
+
+// A consultation is a run of doctor on a node's host.
+type consultation struct {
+	n           *node
+	cmd         *exec.Cmd
+	out, errOut bytes.Buffer
+}
+
+// consult starts doctor as that user.
+func (n *node) consult(uid uint32, args ...string) *consultation {
+	n.lab.t.Helper()
+	c := &consultation{n: n}
+	c.cmd = exec.Command(os.Getenv("IPVS_HA_BIN"), append([]string{"doctor", "-o", "json", "--config", n.dir + ".yaml"}, args...)...)
+	c.cmd.Env = append(os.Environ(), "IPVS_HA_API=unix://"+n.socket)
+	c.cmd.Stdout, c.cmd.Stderr = &c.out, &c.errOut
+	c.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
+	if err := inNamespace(n.ns, c.cmd.Start); err != nil {
+		n.lab.t.Fatal(err)
+	}
+	n.lab.t.Cleanup(func() { _ = c.cmd.Process.Kill() })
+	return c
+}
+
+// A verdict has a line for each finding: "AREA: SEVERITY: CODE: CAUSE; REMEDY".
+type verdict struct {
+	lines  []string
+	status int
+}
+
+func (v verdict) String() string {
+	return fmt.Sprintf("exit status %d\n%s", v.status, strings.Join(v.lines, "\n"))
+}
+
+func (c *consultation) end() verdict {
+	t := c.n.lab.t
+	t.Helper()
+	_ = c.cmd.Wait()
+	var d struct {
+		Areas []struct {
+			Name     string
+			Findings []api.Fault
+		}
+	}
+	if err := json.Unmarshal(c.out.Bytes(), &d); err != nil || len(d.Areas) == 0 {
+		t.Fatalf("doctor on %s: %v\n%s%s", c.n.name, err, &c.out, &c.errOut)
+	}
+	v := verdict{status: c.cmd.ProcessState.ExitCode()}
+	for _, a := range d.Areas {
+		for _, f := range a.Findings {
+			v.lines = append(v.lines, fmt.Sprintf("%s: %s: %s: %s", a.Name, f.Severity, f.Code, f))
+			if f.Remedy == "" && f.Code != "unchecked" && a.Name != "cluster" {
+				t.Errorf("a finding without a remedy: %s", f)
+			}
+		}
+	}
+	t.Logf("doctor on %s: %s", c.n.name, v)
+	return v
+}
+
+// has returns an error unless, for each pattern, one line has its parts between "*" in that order. With a leading "!",
+// no line may have them.
+func (v verdict) has(status int, patterns ...string) (err error) {
+	for _, pattern := range patterns {
+		parts, negated := strings.CutPrefix(pattern, "!")
+		if negated == slices.ContainsFunc(v.lines, func(line string) (found bool) {
+			for part := range strings.SplitSeq(parts, "*") {
+				if _, line, found = strings.Cut(line, part); !found {
+					break
+				}
+			}
+			return found
+		}) {
+			err = errors.Join(err, fmt.Errorf("want %q", pattern))
+		}
+	}
+	if err != nil || v.status != status {
+		return errors.Join(err, fmt.Errorf("want exit status %d; got %s", status, v))
+	}
+	return nil
+}
+
+func (c *consultation) finds(status int, patterns ...string) {
+	c.n.lab.t.Helper()
+	if err := c.end().has(status, patterns...); err != nil {
+		c.n.lab.t.Errorf("doctor on %s: %v", c.n.name, err)
+	}
+}
+
+// awaitDiagnosis waits until doctor names the causes.
+func (n *node) awaitDiagnosis(patterns ...string) {
+	n.lab.t.Helper()
+	n.lab.await("diagnosis on "+n.name, func() error { return n.consult(0).end().has(1, patterns...) })
+}
+
+// awaitHealthy waits until doctor has no finding at all, and has made every check.
+func (l *lab) awaitHealthy(nodes ...*node) {
+	l.t.Helper()
+	for _, n := range nodes {
+		l.await("doctor without findings on "+n.name, func() error { return n.consult(0).end().has(0, "!:") })
+	}
+}
+
+// block adds a rule to the input filter of a node's host.
+func (n *node) block(rule string) (mend func()) {
+	n.lab.runIn(n.ns, "nft", "table inet wall { chain in { type filter hook input priority 0; iifname eth0 "+rule+"; }; }")
+	return func() { n.lab.runIn(n.ns, "nft", "delete table inet wall") }
+}
+
+// TestDoctorBeforeTheFirstStart runs no agent.
+func TestDoctorBeforeTheFirstStart(t *testing.T) {
+	alongside(t)
+	l := newLab(t, "d1", "d2")
+	l.vipOnly = true
+	d1, d2 := l.nodes[0], l.nodes[1]
+	secret := l.shareSecret("secret", doctorSecret)
+	reset := func() {
+		for _, n := range l.nodes {
+			n.makeHalf()
+			n.cluster += secret
+			n.configure()
+		}
+	}
+	both := func(status int, onFirst, onSecond []string) {
+		t.Helper()
+		first, second := d1.consult(0, "--wait", "1m"), d2.consult(0, "--wait", "1m")
+		first.finds(status, onFirst...)
+		second.finds(status, onSecond...)
+	}
+
+	d1.consult(0).finds(1, "configuration: attention*there is no*ipvs-ha setup", "ports: attention: unchecked")
+	reset()
+	d1.consult(0).finds(1, "unchecked: 10.9.0.12*refuses connections*--wait", "!port-blocked")
+	d1.consult(65534).finds(1, "configuration*unchecked*secret*as root", "firewall*unchecked*as root", "fence*unchecked", "ports*unchecked*secret", "!rejected-peer")
+	both(0, []string{"!differences", "!port-blocked", "unchecked: beacons"}, []string{"!differences", "!port-blocked"})
+
+	mend := d2.block("udp dport 7400 drop; iifname eth0 tcp dport 7401 reject with tcp reset")
+	both(1,
+		[]string{"to d2*7400/udp are dropped", "to d2*7401/tcp are refused", "!from d2", "!firewall"},
+		[]string{"from d1*7400/udp are dropped", "!to d1", "firewall*udp://10.9.0.12:7400*table inet wall*nft insert rule"})
+	mend()
+
+	d2.cluster = secret + ", allow_two_voters: true, profile: wan"
+	d2.config += "sync: {interface: eth0}\ntrack: [{process: haproxy}]\n"
+	d2.configure()
+	both(1, []string{"pair-key*false there", "timings*d2", "sync.interface is set there", "track-differs: d1*haproxy"}, []string{"pair-key*true there"})
+
+	reset()
+	d2.cluster = ", pair: true" + l.shareSecret("other", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY=")
+	d2.start() // it keeps answering, unlike a doctor that has seen enough
+	d1.awaitDiagnosis("rejected-peer: 10.9.0.12*different cluster secret")
+	d2.kill(syscall.SIGKILL)
+	d2.consult(0).finds(1, "no-agent*systemctl start")
+
+	var other net.Listener
+	if err := inNamespace(d1.ns, func() (err error) { other, err = net.Listen("tcp", ":7401"); return err }); err != nil {
+		t.Fatal(err)
+	}
+	d1.consult(0).finds(1, "port-taken*10.9.0.11:7401")
+	other.Close()
+
+	d1.address, d1.config = "10.9.0.77", "vip: {interface: eht0}\nhooks: {active: [/no/such/hook]}\nchecks: {socket: "+l.dir+"/checker.sock}\n"
+	d1.configure()
+	mistakes := []string{"there is no interface eht0", "no interface of this host has the address 10.9.0.77", "/no/such/hook: a command's program is missing"}
+	d1.consult(0).finds(1, append(mistakes, "no-checker")...)
+	checked := l.runIn(d1.ns, os.Getenv("IPVS_HA_BIN"), "agent", "--check", "--config", d1.dir+".yaml")
+	if err := (verdict{lines: strings.Split(checked, "\n")}).has(0, append(mistakes, ": ok")...); err != nil {
+		t.Errorf("agent --check: %v", err)
+	}
+}
+
+// TestDoctorAndRealServers names its table, and so needs neither an agent nor ip_vs.
+func TestDoctorAndRealServers(t *testing.T) {
+	alongside(t)
+	l := newLab(t, "d1")
+	d1 := l.nodes[0]
+	d1.join, d1.expect = "10.9.0.11", 1
+	d1.configure()
+	l.addIPv6()
+	l.realServer("ok", "10.9.0.21", "10.9.0.100")
+	l.address(l.prefix+"ok", "eth0", "2001:db8::21/64")
+	l.address(l.prefix+"ok", "lo", "2001:db8::100/128")
+	l.realServer("no", "10.9.0.22")
+	l.address(l.prefix+"no", "eth0", "2001:db8::22/64")
+	l.realServer("arp", "10.9.0.23", "10.9.0.100")
+	l.sysctl(l.prefix+"arp", "net.ipv4.conf.all.arp_ignore=0")
+	l.realServer("own", "10.9.0.24", "10.9.0.100").kill()
+	if err := inNamespace(l.prefix+"own", func() error {
+		listener, err := net.Listen("tcp", "10.9.0.24:80")
+		if err == nil {
+			t.Cleanup(func() { listener.Close() })
+		}
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	l.address(d1.ns, "lo", "192.0.2.1/32") // as on the active director
+	l.realServer("nat", "10.9.0.26")
+	l.defaultRoutes(l.prefix+"nat", "10.9.0.11")
+	l.realServer("far", "10.9.0.27")
+	l.defaultRoutes(l.prefix+"far", "10.9.0.22")
+	l.sysctl(d1.ns, "net.ipv4.ip_forward=0")
+	table := l.write("table.yaml", `services:
+  - {service: "tcp://10.9.0.100:80", destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}, {address: "10.9.0.23:80"}, {address: "10.9.0.24:80"}, {address: "10.9.0.25:80"}]}
+  - {service: "udp://10.9.0.100:53", destinations: [{address: "10.9.0.21:53"}, {address: "10.9.0.22:53"}]}
+  - {service: "tcp://[2001:db8::100]:80", destinations: [{address: "[2001:db8::21]:80"}, {address: "[2001:db8::22]:80"}]}
+  - {service: "tcp://192.0.2.1:80", destinations: [{address: "10.9.0.26:80", forward: masq}, {address: "10.9.0.27:80", forward: masq}]}
+  - {service: "fwmark://7", destinations: [{address: "10.9.0.28:0"}]}
+`)
+	want := []string{
+		"!10.9.0.21", "!2001:db8::21", "!servers*10.9.0.26",
+		"server-setup: 10.9.0.22:80*add 10.9.0.100 to lo", "server-setup: 10.9.0.22:53", "server-setup: [2001:db8::22]:80",
+		"server-answers: 10.9.0.23*ARP for 10.9.0.100*arp_ignore=1", "!server-setup: 10.9.0.23",
+		"10.9.0.24:80*listens only on the server's own address", "server-silent: 10.9.0.25:80",
+		"10.9.0.27:80*do not come back*route packets", "sysctl: net.ipv4.ip_forward", "unchecked: 10.9.0.28:0",
+	}
+	if _, err := os.Stat("/proc/net/ip_vs"); err != nil {
+		want = append(want, "modules: attention: no-ipvs")
+	}
+	d1.consult(0, "-f", table).finds(1, want...)
+}
+
+func TestDoctorInACluster(t *testing.T) {
+	alongside(t)
+	c := newVIPCluster(t, "wan", "10.9.0.100")
+	secret := c.shareSecret("secret", doctorSecret)
+	for _, n := range c.nodes {
+		n.cluster += secret
+	}
+	c.start()
+	c.awaitHealthy(c.nodes...)
+
+	leader := c.awaitLeader()
+	standby := c.others(leader)[0]
+	standby.consult(65534).finds(1, "cluster*unchecked*as root", "!port-blocked", "!port-taken")
+	mend := standby.block("udp dport { 7400, 7401 } drop")
+	leader.awaitDiagnosis("to "+standby.name+"*7400/udp, 7401/udp are dropped", "!from "+standby.name)
+	mend()
+	mend = standby.block("tcp dport 7400 tcp flags syn drop")
+	standby.awaitDiagnosis("from "+leader.name+"*7400/tcp are dropped", "!to "+leader.name, "firewall*tcp://*:7400")
+	mend()
+}
+
+func TestDoctorInAPair(t *testing.T) {
+	alongside(t)
+	p := newPairLab(t)
+	for _, n := range p.nodes {
+		n.cluster += unhurried
+	}
+	p.start()
+	p.awaitHealthy(p.nodes...)
+	p.drop("ether type 0x88b5")
+	p.nodes[0].awaitDiagnosis("beacon-path*eth0")
+}
+
+// TestDoctorWithAnycast has services and real servers behind tunnels if the kernel has ip_vs.
+func TestDoctorWithAnycast(t *testing.T) {
+	alongside(t)
+	servers, table := 0, edge("")+"  []\n"
+	if !native {
+		servers, table = 2, echoes("", byLoad, 1, 1)
+	}
+	a := newAnycastLab(t, 3, servers)
+	for _, n := range a.nodes {
+		n.cluster = unhurried
+	}
+	a.start(table)
+	a.awaitHealthy(a.directors...)
+	if !native {
+		a.ip(a.servers[1].ns, "link set tunl0 down")
+		a.directors[0].awaitDiagnosis("server-setup: 10.8.0.22:80*tunnel interface", "!10.8.0.21", "!2001:db8:88::22")
+	}
+}
+
+// TestDoctorWithServices runs in make doctor-test.
+func TestDoctorWithServices(t *testing.T) {
+	if os.Getenv("IPVS_HA_DOCTOR") == "" {
+		t.Skip("run it with: make doctor-test")
+	}
+	c := newCluster(t, `services:
+  - {service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]}
+`, "wan")
+	c.realServer("r1", "10.9.0.21", "10.9.0.100")
+	r2 := c.realServer("r2", "10.9.0.22", "10.9.0.100")
+	c.start()
+	active := c.awaitLeader()
+	standby := c.others(active)[0]
+	c.awaitHealthy(active, standby)
+
+	c.sysctl(r2.ns, "net.ipv4.conf.all.arp_ignore=0")
+	standby.awaitDiagnosis("server-answers: 10.9.0.22", "!10.9.0.21")
+	c.runIn(r2.ns, "ip", "address", "del", "10.9.0.100/32", "dev", "lo")
+	active.block("tcp dport 80 drop")
+	active.awaitDiagnosis("server-setup: 10.9.0.22:80*add 10.9.0.100 to lo", "!10.9.0.21", "firewall*drops new connections to tcp://10.9.0.100:80")
+}
