@@ -154,7 +154,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 
 	mend := d2.block("udp dport 7400 drop; iifname eth0 tcp dport 7401 reject with tcp reset")
 	both(1,
-		[]string{"to d2*7400/udp are dropped", "to d2*7401/tcp are refused", "!from d2", "!firewall"},
+		[]string{"to d2*7400/udp are dropped", "to d2*7401/tcp are refused", "!from d2", "!firewall: "},
 		[]string{"from d1*7400/udp are dropped", "!to d1", "firewall*udp://10.9.0.12:7400*table inet wall*nft insert rule"})
 	mend()
 
@@ -165,8 +165,11 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 
 	reset()
 	d2.cluster = ", pair: true" + l.shareSecret("other", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY=")
-	d2.start() // it keeps answering, unlike a doctor that has seen enough
-	d1.awaitDiagnosis("rejected-peer: 10.9.0.12*different cluster secret")
+	d2.configure()
+	differs := []string{"rejected-peer*different cluster secret", "!port-blocked"}
+	both(1, differs, differs)
+	d2.start()
+	d1.awaitDiagnosis(differs...)
 	d2.kill(syscall.SIGKILL)
 	d2.consult(0).finds(1, "no-agent*systemctl start")
 
@@ -226,7 +229,7 @@ func TestDoctorAndRealServers(t *testing.T) {
   - {service: "fwmark://7", destinations: [{address: "10.9.0.28:0"}]}
 `)
 	want := []string{
-		"!10.9.0.21", "!2001:db8::21", "!servers*10.9.0.26",
+		"!10.9.0.21", "!2001:db8::21", "!real servers*10.9.0.26",
 		"server-setup: 10.9.0.22:80*add 10.9.0.100 to lo", "server-setup: 10.9.0.22:53", "server-setup: [2001:db8::22]:80",
 		"server-answers: 10.9.0.23*ARP for 10.9.0.100*arp_ignore=1", "!server-setup: 10.9.0.23",
 		"10.9.0.24:80*listens only on the server's own address", "server-silent: 10.9.0.25:80",
@@ -250,7 +253,7 @@ func TestDoctorInACluster(t *testing.T) {
 
 	leader := c.awaitLeader()
 	standby := c.others(leader)[0]
-	standby.consult(65534).finds(1, "cluster*unchecked*as root", "!port-blocked", "!port-taken")
+	standby.consult(65534).finds(1, "firewall*unchecked*as root", "ports*unchecked*secret", "!port-blocked", "!port-taken")
 	mend := standby.block("udp dport { 7400, 7401 } drop")
 	leader.awaitDiagnosis("to "+standby.name+"*7400/udp, 7401/udp are dropped", "!from "+standby.name)
 	mend()

@@ -70,6 +70,8 @@ type Host struct {
 	Secret  *secret.Secret // nil: none
 	About   About
 
+	standing *peer.Port // nil: the Host is not standing in
+
 	mu       sync.Mutex
 	tokens   []string
 	knocking int
@@ -196,7 +198,7 @@ func (h *Host) StandIn(ctx context.Context, peers []netip.AddrPort) (stop func()
 			conn.Close()
 		}
 	})
-	h.About.StandIn, h.expected = true, map[netip.AddrPort]bool{}
+	h.standing, h.About.StandIn, h.expected = port, true, map[netip.AddrPort]bool{}
 	for _, p := range peers {
 		h.expected[p] = true
 	}

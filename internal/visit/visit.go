@@ -50,6 +50,9 @@ func (h *Host) Visit(ctx context.Context, node netip.AddrPort, deadline time.Tim
 		r.Out = r.Out.settle(Unknown)
 	}
 	wg.Wait()
+	if r.Out[ClusterTCP] == Refused { // it has stopped meanwhile
+		r.About, r.Old = nil, false
+	}
 	return r
 }
 
@@ -69,8 +72,13 @@ func (h *Host) greet(ctx context.Context, node netip.AddrPort) (r Result) {
 	a, err := h.ask(ctx, node, question{})
 	if mismatch, ok := errors.AsType[mismatch](err); ok {
 		return Result{Mismatch: string(mismatch)}
-	} else if err != nil {
-		return Result{Old: errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), "unknown stream")}
+	}
+	if err != nil {
+		r.Old = errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), "unknown stream")
+		if h.standing != nil { // the other doctor may have called first, and left
+			r.Mismatch = rejection(h.standing, node)
+		}
+		return r
 	}
 	return Result{About: &a.About, Ahead: ahead(before, a.About.Time, time.Now())}
 }
@@ -139,6 +147,16 @@ type mismatch string
 
 func (m mismatch) Error() string { return string(m) }
 
+// rejection returns why a port and a node did not accept each other, or "".
+func rejection(port *peer.Port, node netip.AddrPort) string {
+	for _, text := range port.Rejected() {
+		if reason, found := strings.CutPrefix(text, node.Addr().String()+": "); found {
+			return reason
+		}
+	}
+	return ""
+}
+
 func (h *Host) ask(ctx context.Context, node netip.AddrPort, q question) (answer, error) {
 	port, err := h.port()
 	if err != nil {
@@ -148,8 +166,7 @@ func (h *Host) ask(ctx context.Context, node netip.AddrPort, q question) (answer
 	defer context.AfterFunc(ctx, port.Close)()
 	conn, err := port.Dial(ctx, Stream, "", node.String())
 	if err != nil {
-		if rejected := port.Rejected(); len(rejected) > 0 {
-			_, reason, _ := strings.Cut(rejected[0], ": ")
+		if reason := rejection(port, node); reason != "" {
 			err = mismatch(reason)
 		}
 		return answer{}, err

@@ -113,7 +113,9 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 		}
 	}
 	wg.Wait()
+	open := !slices.ContainsFunc(ports, func(f api.Fault) bool { return f.Severity != api.Note })
 	for i, c := range checks {
+		found[i] = slices.DeleteFunc(found[i], func(f api.Fault) bool { return open && f.Remedy == seePorts })
 		if !(c.director && e.witness()) {
 			areas = append(areas, Area{c.name, slices.Concat(found[i], map[string]findings{"ports": ports, "differences": differences}[c.name])})
 		}

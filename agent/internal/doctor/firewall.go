@@ -16,6 +16,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
+// seePorts is the remedy of a doubt that a visit can settle.
+const seePorts = "see whether the ports are open, below"
+
 // firewall names the rules of this host that drop the members' packets, or those of services.
 func (e *exam) firewall(context.Context) (l findings) {
 	switch {
@@ -24,10 +27,10 @@ func (e *exam) firewall(context.Context) (l findings) {
 	case !may(unix.CAP_NET_ADMIN):
 		l.unchecked("", "reading the rules needs CAP_NET_ADMIN", asRoot)
 		return l
-	case moduleState("nf_tables") == installed: // it has no rules, and to ask would load it
-		if coexist.HasLegacyRules() {
-			l.beyond("", "the rules of iptables-legacy cannot be read", "see: iptables-legacy -S")
-		}
+	case coexist.HasLegacyRules():
+		l.beyond("", "the rules of iptables-legacy, which doctor cannot read", "see: iptables-legacy -S")
+	}
+	if moduleState("nf_tables") == installed { // it has no rules, and to ask would load it
 		return l
 	}
 	var table ipvs.Table
@@ -44,13 +47,13 @@ func (e *exam) firewall(context.Context) (l findings) {
 			for _, protocol := range []ipvs.Protocol{ipvs.TCP, ipvs.UDP} {
 				key := ipvs.ServiceAt(protocol, netip.AddrPortFrom(e.cfg.Cluster.Address, uint16(port)))
 				for _, f := range rules.ExamineProgram(m.address.Addr(), key) {
-					message := strings.TrimPrefix(f.Message, "the agent ")
+					message := strings.Replace(f.Message, "the agent", "doctor", 1)
 					switch {
-					case slices.ContainsFunc(l, func(o api.Fault) bool { return o.Message == message }):
+					case strings.Contains(message, "-legacy"), slices.ContainsFunc(l, func(o api.Fault) bool { return o.Message == message }):
 					case f.Certain:
 						l.add(fault.Firewall, "", "%s", message).Remedy = f.Remedy
 					default:
-						l.beyond("", message, "see whether the ports are open, below")
+						l.beyond("", message, seePorts)
 					}
 				}
 			}

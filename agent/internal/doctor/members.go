@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,7 +123,7 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 	}
 	wg.Wait()
 	for _, m := range members {
-		why, remedy := "neither an agent nor doctor answers there", "start its agent, or run ipvs-ha doctor --wait 2m on both hosts"
+		why, remedy := "the host refuses connections: neither an agent nor doctor listens there, or a firewall rejects them", "start its agent, or run ipvs-ha doctor --wait 2m on both hosts"
 		switch {
 		case unread != nil:
 			why, remedy = "that needs the cluster's secret", "let doctor read cluster.secret_file"
@@ -139,7 +138,7 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 		}
 		ports = append(ports, e.judgePorts(m, why, remedy)...)
 		if m.About == nil && m.Mismatch == "" {
-			differences.unchecked(m.String(), why, "")
+			differences.unchecked(m.String(), "doctor has no answer from it", "")
 		}
 	}
 	if own := e.own(); c.Pair && (own == nil || own.Pair == nil) { // otherwise status has the faults of each path
@@ -150,7 +149,7 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 
 // judgePorts words the result of a visit. why and remedy are for the ports whose state is unknown.
 func (e *exam) judgePorts(m member, why, remedy string) (l findings) {
-	listens := m.About != nil || m.Old || m.Mismatch != ""
+	listens := m.About != nil || m.Old
 	var unknown []string
 	for _, way := range []struct {
 		word  string
@@ -159,7 +158,7 @@ func (e *exam) judgePorts(m member, why, remedy string) (l findings) {
 	}{{"to", m.Out, m.address.Port()}, {"from", m.In, uint16(e.cfg.Cluster.Port)}} {
 		names := map[visit.State][]string{}
 		for port, state := range way.ports {
-			if state == visit.Refused && !listens && way.ports[visit.ClusterTCP] == visit.Refused { // as it should be without an agent
+			if state == visit.Refused && !listens { // as it should be without an agent
 				state = visit.Unknown
 			}
 			number := []int{int(way.port), int(way.port), e.cfg.Cluster.GossipPort, e.cfg.Cluster.GossipPort}[port]
@@ -179,16 +178,13 @@ func (e *exam) judgePorts(m member, why, remedy string) (l findings) {
 		switch list := names[visit.Unknown]; len(list) {
 		case 0:
 		case len(way.ports):
-			unknown = append(unknown, "the ports "+way.word+" there")
+			unknown = append(unknown, "all ports "+way.word+" it")
 		default:
-			unknown = append(unknown, strings.Join(list, ", ")+" "+way.word+" there")
+			unknown = append(unknown, strings.Join(list, ", ")+" "+way.word+" it")
 		}
 	}
-	if m.Out[visit.ClusterTCP] == visit.Refused {
-		why = "the host refuses connections: " + cmp.Or(why, "nothing listens") + ", or a firewall rejects them"
-	}
 	if len(unknown) > 0 {
-		l.unchecked(m.String(), strings.Join(unknown, ", and ")+": "+why, remedy)
+		l.unchecked(m.String(), strings.Replace(strings.Join(unknown, ", and "), "all ports to it, and all ports from it", "the ports in both directions", 1)+": "+why, remedy)
 	}
 	return l
 }
