@@ -42,6 +42,9 @@ func (e *exam) capabilities(ctx context.Context) (l findings) {
 	process, set, who := "self", "CapBnd", "no program that starts here can get"
 	if e.status != nil {
 		agent, err := listenerOf(ctx, e.Socket)
+		if errors.Is(err, fs.ErrPermission) {
+			agent, err = listenerOf(ctx, api.ReadSocket(e.Socket))
+		}
 		if err != nil || agent.Pid == 0 {
 			l.beyond("", "the agent's process is hidden from doctor", "run doctor in the agent's container")
 			return l
