@@ -53,6 +53,15 @@ func TestCredential(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v became %+v, %v", want, got, err)
 		}
+		checked := want.Checked()
+		if got, err := ParseCredential(checked); err != nil || !reflect.DeepEqual(got, want) || !strings.HasSuffix(checked, "_"+want.String()) {
+			t.Errorf("%+v became %+v, %v", want, got, err)
+		}
+		for i := len(checkedPrefix); i < len(checked); i++ {
+			if _, err := ParseCredential(checked[:i]); err == nil || !strings.Contains(err.Error(), "incomplete") {
+				t.Errorf("%d of %d characters: %v", i, len(checked), err)
+			}
+		}
 		for _, text := range []string{"", "iha1_", want.String()[:60], "x" + want.String(), want.String() + "/", want.String() + strings.Repeat("A", maxCredential)} {
 			if _, err := ParseCredential(text); err == nil || text != "" && strings.Contains(err.Error(), text) && len(text) > 5 {
 				t.Errorf("%q: %v", text, err)

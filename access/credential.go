@@ -11,6 +11,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
 
 // Credential holds everything a client needs to use the API from another machine.
@@ -36,10 +38,11 @@ func NewSecret() (s Secret) {
 
 const (
 	credentialPrefix = "iha1_"
+	checkedPrefix    = "iha2_"
 	maxCredential    = 4 << 10 // characters
 )
 
-var errCredential = errors.New("not a token: a token begins with " + credentialPrefix + ", and ipvs-ha token create prints it once")
+var errCredential = errors.New("not a token: a token begins with " + checkedPrefix + " or " + credentialPrefix + ", and ipvs-ha token create prints it once")
 
 // String returns c as one word.
 func (c Credential) String() string {
@@ -48,9 +51,23 @@ func (c Credential) String() string {
 	return credentialPrefix + base64.RawURLEncoding.EncodeToString(text)
 }
 
-// ParseCredential reads the form that String returns. The error does not contain the text.
+// Checked returns c as one word for people to copy: a checksum, followed by the form of String. The checksum
+// comes first, so that a word that is cut short still has it. Older releases read only the form of String.
+func (c Credential) Checked() string {
+	text := c.String()
+	return checkedPrefix + secret.Checksum(text) + "_" + text
+}
+
+// ParseCredential reads the forms that String and Checked return. The error does not contain the text.
 func ParseCredential(text string) (c Credential, err error) {
-	encoded, ok := strings.CutPrefix(strings.TrimSpace(text), credentialPrefix)
+	text = strings.TrimSpace(text)
+	if checked, ok := strings.CutPrefix(text, checkedPrefix); ok {
+		var sum string
+		if sum, text, _ = strings.Cut(checked, "_"); sum != secret.Checksum(text) {
+			return Credential{}, errors.New("the token is incomplete or mistyped: its checksum does not fit; copy the whole line again")
+		}
+	}
+	encoded, ok := strings.CutPrefix(text, credentialPrefix)
 	if !ok || len(encoded) > maxCredential {
 		return Credential{}, errCredential
 	}

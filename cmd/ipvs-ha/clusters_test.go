@@ -85,6 +85,7 @@ func TestLogin(t *testing.T) {
 		{"get --cluster lb --api unix:///x", "are mutually exclusive"},
 		{"get --api https://d1:7402", "needs a token in $IPVS_HA_TOKEN"},
 		{"login iha1_x", "damaged"},
+		{"login " + token[:len(token)-5], "its checksum does not fit"},
 		{"login x", "not a token"},
 	} {
 		if _, errOut, code := c.run("", strings.Fields(tt.args)...); code == exitOK || !strings.Contains(errOut, tt.says) {

@@ -87,6 +87,8 @@ func Parse(text []byte) (*Secret, error) {
 		case odd >= 0:
 			r, _ := utf8.DecodeRune(line[odd:])
 			return nil, fmt.Errorf("secret %d has characters other than printable ASCII: character %d is %s; the line must hold only the secret: copy the file from another node, or for a new cluster create one with: head -c 32 /dev/urandom | base64", n, odd+1, describe(r))
+		case damaged(string(line)):
+			return nil, fmt.Errorf("secret %d is incomplete or mistyped: its checksum does not fit; copy it again from another node, where ipvs-ha members add prints it", n)
 		case len(line) < MinLength:
 			return nil, fmt.Errorf("secret %d has %d characters but needs at least %d; create one with: head -c 32 /dev/urandom | base64", n, len(line), MinLength)
 		}
