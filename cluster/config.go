@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
@@ -38,7 +39,7 @@ type Config struct {
 	Address    netip.Addr // unicast; the node listens here, and other nodes connect to it
 	Port       int        // TCP, 1 to 65535
 	GossipPort int        // UDP and TCP, the same on all nodes; 0 disables gossip
-	Join       []string   // peers, "ip" or "ip:port"; may include this node
+	Join       []string   // peers: IP addresses or host names, each with an optional ":port"; may include this node
 
 	// Expect is the number of voters with which a new cluster is bootstrapped, this node included.
 	// It must be the same on all these nodes. With 1, this node bootstraps a cluster alone and at
@@ -183,7 +184,9 @@ func (c Config) withDefaults() (Config, error) {
 	join := make([]string, 0, len(c.Join))
 	for _, peer := range c.Join {
 		address, err := peerAddress(peer, c.Port)
-		if err != nil {
+		if _, _, isName := nodeaddr.SplitName(peer, 0); isName {
+			address = peer
+		} else if err != nil {
 			bad("join: %w", err)
 		}
 		join = append(join, address)
@@ -245,7 +248,7 @@ func peerAddress(peer string, port int) (string, error) {
 	}
 	address, err := netip.ParseAddrPort(peer)
 	if err != nil {
-		return "", fmt.Errorf("peer %q: must be IP or IP:PORT", peer)
+		return "", fmt.Errorf("peer %q: must be an IP address or a host name, with an optional port", peer)
 	}
 	return address.String(), nil
 }

@@ -21,7 +21,7 @@ func TestConfigIsChecked(t *testing.T) {
 		{"port", func(c *Config) { c.Port = 70000 }, "port 70000"},
 		{"gossip port", func(c *Config) { c.GossipPort = c.Port }, "gossip port"},
 		{"expect", func(c *Config) { c.Expect = 8 }, "expect 8"},
-		{"join", func(c *Config) { c.Join = []string{"localhost"} }, `peer "localhost"`},
+		{"join", func(c *Config) { c.Join = []string{"10.9.0.300"} }, `peer "10.9.0.300"`},
 		{"profile", func(c *Config) { c.Profile.Election = 1 }, "timing election: 1ns: must be at least heartbeat, 200ms"},
 		{"machine", func(c *Config) { c.FSM = nil }, "state machine"},
 		{"largest command", func(c *Config) { c.MaxCommand = 1 << 20 }, "largest command of 1048576 bytes: must be 0 to 327680"},

@@ -29,6 +29,9 @@ const (
 func (n *Node) runPeers(ctx context.Context) error {
 	var last State
 	saved := time.Now()
+	if n.identity.get().ClusterID == "" { // it must not create a cluster before it has asked the named peers
+		<-n.joinList.tried
+	}
 	for ctx.Err() == nil {
 		if err := n.joiner.markMember(); err != nil {
 			return err
@@ -65,6 +68,9 @@ func (n *Node) runPeers(ctx context.Context) error {
 		}
 		if rejected := n.port.Rejected(); waiting != "" && len(rejected) > 0 {
 			waiting = strings.TrimSuffix(waiting, startOthers) + "; rejected peers: " + strings.Join(rejected, "; ")
+		}
+		if problems := n.joinList.problems(); waiting != "" && problems != "" {
+			waiting = strings.TrimSuffix(waiting, startOthers) + "; cluster.join: " + problems
 		}
 		n.joiner.setWaiting(waiting)
 		state := n.State()
@@ -146,7 +152,7 @@ func (p *peerMonitor) targets() []peer.Target {
 		}
 	}
 	if !p.joiner.settled() || p.joiner.forced.Load() {
-		for _, address := range p.cfg.Join {
+		for _, address := range p.joinList.addresses() {
 			set[peer.Target{Address: address}] = true
 		}
 		for _, address := range p.gossip.addresses() {

@@ -48,7 +48,7 @@ func (n *Node) preface() peer.Preface {
 
 // addresses returns the cluster addresses of the join list and of all members.
 func (n *Node) addresses() []string {
-	addresses := append([]string(nil), n.cfg.Join...)
+	addresses := n.joinList.addresses()
 	for _, e := range n.book.list() {
 		addresses = append(addresses, e.Address)
 	}

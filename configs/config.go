@@ -110,7 +110,7 @@ type Cluster struct {
 	Address    netip.Addr // unicast; the other nodes reach this node there
 	Port       int        // TCP, 1..65535
 	GossipPort int        // TCP and UDP, 1..65535
-	Join       []string   // each an IP address or IP:PORT of a node's cluster port
+	Join       []string   // each an IP address or a host name, perhaps with the node's cluster port
 	Expect     int        // 0..7 voters that create the cluster together; 0: the node only joins
 	Profile    Profile
 	SecretFile string         // absolute path; empty: no secret

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -23,7 +24,7 @@ func (c *Config) keys() []key {
 		{"cluster.address", address(&c.Cluster.Address, checkUnicast), "", "This host's address, IPv4 or IPv6. The node listens on it, and the other nodes connect to it."},
 		{"cluster.port", number(&c.Cluster.Port, 1, 65535), "7400", "TCP and UDP port for consensus, lease messages and forwarded requests."},
 		{"cluster.gossip_port", number(&c.Cluster.GossipPort, 1, 65535), "7401", "TCP and UDP port on which nodes discover each other."},
-		{"cluster.join", list(c.joinItem), "[]", "Addresses of other nodes, or ADDRESS:PORT with the node's `cluster.port`. The list may contain all nodes, including this one."},
+		{"cluster.join", list(c.joinItem), "[]", "Addresses or host names of other nodes, or HOST:PORT with the node's `cluster.port`. The list may contain all nodes, including this one."},
 		{"cluster.expect", number(&c.Cluster.Expect, 0, 7), "0", "The number of nodes, including witnesses, that create a new cluster together. 1: this director alone. 0: this node only joins an existing cluster."},
 		{"cluster.pair", boolean(&c.Cluster.Pair), "false", "`true` on both directors of a cluster of two: they fail over without a witness, as [a pair](pairs.md). If they lose all contact, both may serve. Implies `cluster.expect: 2` and `cluster.allow_two_voters`. Needs `vip.interface`, and cannot be combined with `hold`."},
 		{"cluster.profile", word(&c.Cluster.Profile, Rack, Fast, LAN, WAN), "lan", "Election timings: `rack` or `fast` for one rack, `lan`, or `wan`. The same on all nodes. `ipvs-ha timing check` shows which ones the hosts and the network can sustain."},
@@ -128,14 +129,20 @@ func (c *Config) joinItem(i int) reader {
 			return
 		}
 		scalar(func(s string) error {
+			if _, _, isName := nodeaddr.SplitName(s, 0); isName {
+				c.Cluster.Join = append(c.Cluster.Join, s)
+				return nil
+			}
 			addr, err := netip.ParseAddr(s)
 			if err != nil {
 				ap, err := ipvs.ParseAddrPort(s)
-				switch {
+				switch host, port, _ := strings.Cut(s, ":"); {
+				case nodeaddr.IsName(host) && !strings.Contains(port, ":"):
+					return fmt.Errorf("%q: port %q is not from 1 to 65535", s, port)
 				case err != nil && strings.Contains(s, ":"):
 					return err
 				case err != nil:
-					return fmt.Errorf("%q is not an IP address or ADDRESS:PORT, and host names are not accepted", s)
+					return fmt.Errorf("%q is not an IP address or a host name", s)
 				case ap.Port() == 0:
 					return fmt.Errorf("%q: port 0 is not from 1 to 65535", s)
 				}

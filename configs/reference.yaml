@@ -30,9 +30,9 @@ cluster:
   # TCP and UDP port on which nodes discover each other.
   gossip_port: 7401
 
-  # Addresses of other nodes, or ADDRESS:PORT with the node's cluster.port. The
-  # list may contain all nodes, so that it can be the same everywhere. The default is
-  # none.
+  # Addresses or host names of other nodes, or HOST:PORT with the node's cluster.port.
+  # The list may contain all nodes, so that it can be the same everywhere. The default
+  # is none.
   join: [10.9.0.11, 10.9.0.12, 10.9.0.13]
 
   # The number of nodes, including witnesses, that create a new cluster together.
