@@ -45,7 +45,7 @@ export IPVS_HA_ROUTING = $(ROUTING)
 
 .NOTPARALLEL:
 .PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test doctor-test bench-anycast
-.PHONY: help build package package-test install-test demo test lint unit native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
+.PHONY: help build package package-test install-test ansible-test demo test lint unit native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' Makefile
@@ -93,23 +93,37 @@ package-test: build guest ## the files in the packages, the container image, and
 	packaging/test
 	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus $(call report,pkgname) go test -json -count=1 -vet=off $(isolated) -timeout 2m -run TestPrometheus ./agent
 
-# Contains a Debian root, which stays until make clean, and two versions of the package.
+# Contains Debian roots, which stay until make clean, two versions of the package, and the result of go install.
 install := $(CURDIR)/bin/install-test
-install-test: build guest ## the deb on three Debian hosts with systemd: installation, upgrade and removal under traffic
+ansible := $(CURDIR)/bin/ansible-test
+$(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt
+$(install)/debian.tar $(ansible)/debian.tar:
 	e2e/guest/install mmdebstrap:mmdebstrap
-	mkdir -p $(install)
-	[ -e $(install)/debian.tar ] || { mmdebstrap --variant=minbase --include=systemd-sysv bookworm $(install)/new.tar && mv $(install)/new.tar $(install)/debian.tar; }
-	for version in 1 2; do \
-		OUT=bin/packages-test packaging/build v$$version amd64 && mv bin/packages-test/ipvs-ha_$${version}_amd64.deb $(install)/ || exit; \
-	done
-	IPVS_HA_PACKAGES=$(install) $(on-lab) -v -run 'TestPackage$$' -timeout 20m -exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(install) --' ./e2e
+	mkdir -p $(@D)
+	mmdebstrap --variant=minbase --include=systemd-sysv$(INCLUDE) bookworm $(@D)/new.tar && mv $(@D)/new.tar $@
+# $(call build-deb,VERSION,DIRECTORY)
+build-deb = OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
+installed = IPVS_HA_PACKAGES=$(install) $(on-lab) -v -timeout 20m \
+	-exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(CURDIR)/README.md --file $(install) --' ./e2e
+# The README's hosts have the default timings, which need a guest with a constant speed.
+install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: the README's commands; installation, upgrade and removal of the deb under traffic
+	$(call build-deb,1,$(install))
+	$(call build-deb,2,$(install))
+	GOBIN=$(install) go install ./cmd/ipvs-ha
+	$(if $(filter TestPackage,$(RUN)),,IPVS_HA_PACE=1 $(installed) -run '$(or $(RUN),TestReadme)')
+	$(if $(filter TestReadme%,$(RUN)),,$(installed) -run 'TestPackage$$')
+
+ansible-test: build $(ansible)/debian.tar ## the Ansible example, twice, on Debian containers with systemd and ssh
+	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
+	$(call build-deb,1,$(ansible))
+	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible)' -timeout 20m -exec '$(GUEST) --native --timeout 1200 --' ./e2e
 
 # The e2e tests that need no ip_vs. make native runs them, and make e2e runs all others.
 WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|FenceIsIdle|FenceLapses|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedLinkLocal|TrackedPrimary|TrackedPrimaryBindsAll|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairStatus.*|Failback|OracleRoutes|OraclePreemption|PairFaults|PairBootsAloneWithTheLastChange|PairWithIPv6Only|PairWithASecret|PairWithTwoInterfaces|PairPlannedMoves
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairRecover.*|PairGrowsAndShrinks|PairKeyOnOneNode|Cloud.*|SixteenDirectors|AnycastWithoutServices|AnycastBesideOneOwner
-WITHOUT_IPVS := $(WITHOUT_IPVS)|OracleTrack.*|OracleNotify|Doctor.*
+WITHOUT_IPVS := $(WITHOUT_IPVS)|OracleTrack.*|OracleNotify|Doctor.*|HostNames
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host

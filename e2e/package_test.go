@@ -23,7 +23,7 @@ func TestPackage(t *testing.T) {
 		t.Skip("needs packages and a Debian root: make install-test")
 	}
 	l := newLab(t, "d1", "d2", "d3")
-	l.run("mount", "-t", "cgroup2", "cgroup2", "/sys/fs/cgroup")
+	l.mountCgroups()
 	l.onEach(func(n *node) { n.boot(files) })
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")
 
@@ -135,11 +135,17 @@ func (l *lab) onEach(do func(*node)) {
 	}
 }
 
+// mountCgroups prepares the guest for boot.
+func (l *lab) mountCgroups() {
+	l.run("mount", "-t", "cgroup2", "cgroup2", "/sys/fs/cgroup")
+	l.t.Cleanup(func() { l.run("umount", "-l", "/sys/fs/cgroup") })
+}
+
 // boot starts a Debian system on the node's host. The directory files contains its root and the packages.
 func (n *node) boot(files string) {
 	l := n.lab
 	l.t.Helper()
-	group := "/sys/fs/cgroup/" + n.name
+	group := "/sys/fs/cgroup/" + n.ns
 	l.run("mkdir", "-p", n.dir, group)
 	l.run("mount", "-t", "tmpfs", n.name, n.dir) // systemd needs a root that is a mount point
 	l.t.Cleanup(func() {
@@ -178,7 +184,11 @@ func (n *node) boot(files string) {
 
 // try runs a shell command in the node's system.
 func (n *node) try(command string) (string, error) {
-	enter := exec.Command("nsenter", "-t", fmt.Sprint(n.cmd.Process.Pid), "-m", "-u", "-i", "-n", "-p", "-r", "-w", "sh", "-c", command)
+	args := []string{"-t", fmt.Sprint(n.cmd.Process.Pid), "-m", "-u", "-i", "-n", "-p", "-r", "-w"}
+	if n.cmd.SysProcAttr.UidMappings != nil {
+		args = append(args, "-U")
+	}
+	enter := exec.Command("nsenter", append(args, "sh", "-c", command)...)
 	enter.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive"}
 	out, err := enter.CombinedOutput()
 	return string(out), err

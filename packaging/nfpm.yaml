@@ -7,6 +7,7 @@ version_schema: none
 section: net
 priority: optional
 maintainer: The ipvs-ha maintainers <maintainers@ipvs-ha.invalid>
+homepage: https://github.com/ipvs-ha/ipvs-ha
 description: |
   Highly available IPVS load balancers
   ipvs-ha replicates one IPVS service table to all load balancers, and lets
@@ -18,8 +19,8 @@ contents:
   - {src: "${STAGE}/ipvs-ha", dst: /usr/bin/ipvs-ha, expand: true, file_info: {mode: 0755}}
   - {src: configs/ipvs-ha.service, dst: /usr/lib/systemd/system/ipvs-ha.service}
   - {src: configs/ipvs-ha-checker.service, dst: /usr/lib/systemd/system/ipvs-ha-checker.service}
-  - {src: packaging/sysusers.conf, dst: /usr/lib/sysusers.d/ipvs-ha.conf}
-  - {src: packaging/modules-load.conf, dst: /usr/lib/modules-load.d/ipvs-ha.conf}
+  - {src: configs/sysusers.conf, dst: /usr/lib/sysusers.d/ipvs-ha.conf}
+  - {src: configs/modules-load.conf, dst: /usr/lib/modules-load.d/ipvs-ha.conf}
   - {dst: /etc/ipvs-ha, type: dir, file_info: {mode: 0755}}
 
   - {src: "${STAGE}/man/*.8.gz", dst: /usr/share/man/man8/, expand: true}
@@ -34,11 +35,13 @@ contents:
   - {src: packaging/attach/aws, dst: /usr/share/ipvs-ha/attach/aws, file_info: {mode: 0755}}
   - {src: packaging/attach/hetzner, dst: /usr/share/ipvs-ha/attach/hetzner, file_info: {mode: 0755}}
 
+  - {src: "${STAGE}/manual", dst: /usr/share/doc/ipvs-ha, type: tree, expand: true}
+  - {src: "${STAGE}/changelog.gz", dst: /usr/share/doc/ipvs-ha/changelog.gz, expand: true, packager: deb}
+  - {src: "packaging/ansible/*.yaml", dst: /usr/share/doc/ipvs-ha/examples/ansible/}
   - {src: configs/reference.yaml, dst: /usr/share/doc/ipvs-ha/examples/config.yaml}
   - {src: configs/table.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/table.yaml}
   - {src: configs/pair.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/pair.yaml}
   - {src: LICENSE, dst: /usr/share/doc/ipvs-ha/copyright, packager: deb}
-  - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/ipvs-ha/THIRD_PARTY_LICENSES, packager: deb}
   - {src: LICENSE, dst: /usr/share/licenses/ipvs-ha/LICENSE, packager: rpm, type: license}
   - {src: THIRD_PARTY_LICENSES, dst: /usr/share/licenses/ipvs-ha/THIRD_PARTY_LICENSES, packager: rpm, type: license}
 

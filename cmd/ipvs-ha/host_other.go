@@ -19,7 +19,8 @@ func releaseCommand() *cobra.Command { return linuxCommand("release") }
 func setupCommand() *cobra.Command   { return linuxCommand("setup") }
 func turnCommand() *cobra.Command    { return linuxCommand("turn") }
 
-func doctorCommand(*options) *cobra.Command { return linuxCommand("doctor") }
+func doctorCommand(*options) *cobra.Command    { return linuxCommand("doctor") }
+func addMemberCommand(*options) *cobra.Command { return linuxCommand("add") }
 
 func recoverStopped(*cobra.Command, string, []string, bool) error {
 	return needsLinux("recover --config")

@@ -17,7 +17,7 @@ func membersCommand(o *options) *cobra.Command {
 	var f output
 	cmd := &cobra.Command{
 		Use:   "members",
-		Short: "List, remove, replace or repair cluster members",
+		Short: "List, add, remove, replace or repair cluster members",
 		Example: `  ipvs-ha members
   ipvs-ha members remove d3`,
 		Args: cobra.NoArgs,
@@ -36,6 +36,7 @@ func membersCommand(o *options) *cobra.Command {
 	list.Flags().AddFlagSet(cmd.Flags())
 	cmd.AddCommand(
 		list,
+		addMemberCommand(o),
 		memberAction(o, "remove", "Remove a node from the cluster for good", "is removed", (*api.Client).RemoveMember),
 		memberAction(o, "replace", "Replace a dead member with a new node of the same name that is waiting to join", "is replaced", (*api.Client).ReplaceMember),
 		repairCommand(o),

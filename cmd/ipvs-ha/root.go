@@ -28,7 +28,7 @@ const (
 	exitPending = 4 // committed, but not yet in every kernel, or a drained director is still active, or a drained server still has connections
 	exitRemoved = 5 // agent: the node was removed, or its data directory is a copy or damaged
 	exitDisk    = 6 // agent: the disk of its data directory stalls or fails
-	exitChanges = 7 // plan --exit-code: apply would change the table
+	exitChanges = 7 // plan --exit-code: apply would change the table; setup --exit-code: it has changed something
 )
 
 const defaultAPI = "unix:///run/ipvs-ha/api.sock"

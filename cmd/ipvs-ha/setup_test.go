@@ -64,7 +64,7 @@ func TestSetupWithWitness(t *testing.T) {
 	if one.Cluster.Expect != 3 || one.Cluster.AllowTwoVoters || one.VIP.Interface != "" || one.Cluster.Name != "yes" {
 		t.Errorf("first node: %+v", one)
 	}
-	if line := strings.Join(printed(t, out, false), " "); !strings.HasSuffix(line, " --vip none") {
+	if line := strings.Join(printed(t, out, false), " "); !strings.Contains(line, " --vip none ") {
 		t.Errorf("the next node gets other virtual addresses: %s", line)
 	}
 	_, witness, _ := c.setUp(printed(t, out, true)...)
@@ -136,7 +136,7 @@ func TestSetupReplacesNothing(t *testing.T) {
 	dir, _, _ := c.setUp("--interface", "lo", "--others", "none")
 	config, secret := read(t, dir, "config.yaml"), read(t, dir, "secret")
 	again := []string{"setup", "--config", filepath.Join(dir, "config.yaml"), "--node", "n2", "--interface", "lo", "--others", "none"}
-	if _, errOut, code := c.run("", again...); code != exitFailed || !strings.Contains(errOut, "config.yaml exists; to replace it, add --force") {
+	if _, errOut, code := c.run("", again...); code != exitFailed || !strings.Contains(errOut, "to replace them, add --force") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 	c.want("configuration", config, read(t, dir, "config.yaml"))
@@ -148,7 +148,7 @@ func TestSetupReplacesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	join := []string{"setup", "--config", filepath.Join(dir, "config.yaml"), "--join", "127.0.0.1,10.9.0.12", "--cluster", "lb", "--secret", strings.Repeat("s", 43)}
-	if _, errOut, code := c.run("", join...); code != exitFailed || !strings.Contains(errOut, "contains a different secret") {
+	if out, errOut, code := c.run("", join...); code != exitFailed || !strings.Contains(out, "contains a different secret") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 	c.want("secret", secret, read(t, dir, "secret"))
@@ -174,6 +174,10 @@ func TestSetupMistakes(t *testing.T) {
 		{"--join 127.0.0.1", "--join needs --cluster and --secret"},
 		{"--join 127.0.0.1 --others none", "--join is for the others"},
 		{"--join 127.0.0.1 --cluster lb --secret short", "secret 1 has 5 characters but needs at least 32"},
+		{"--join 127.0.0.1 --cluster lb --secret-file /none", "/none: no such file"},
+		{"--others none --secret-file -" + secret, "mutually exclusive"},
+		{"--others none --secret-file=", "is empty; leave it out"},
+		{"--service-only", "--config has no effect with --service-only"},
 		{"--witness --others none", "--witness needs --join"},
 		{"--witness --vip lo --join 127.0.0.1,10.9.0.12 --cluster lb" + secret, "a witness takes no virtual addresses"},
 		{"--witness --join 127.0.0.1 --cluster lb" + secret, "a cluster needs a director"},
@@ -213,6 +217,8 @@ func TestSetupAsks(t *testing.T) {
 		{"neither", []string{"\n", "lo\n", "\n", "10.9.0.12\n", "none\n"}, 5, exitOK, "allow_two_voters: true\n"},
 		{"two without VIPs", []string{"\n", "lo\n", "none\n", "10.9.0.12\n", "\n"}, 5, exitOK, "allow_two_voters: true\n"},
 		{"three directors", []string{"\n", "lo\n", "\n", "10.9.0.12 10.9.0.13\n"}, 4, exitOK, "expect: 3\n"},
+		{"mistakes", []string{"my lb\n", "\n", "eht0\n", "lo\n", "eht0\n", "\n", "10.9.0.300\n", "127.0.0.1\n", "10.9.0.12\n", "10.9.0.12\n", "\n"}, 11, exitOK, "  pair: true\n"},
+		{"end of input", []string{"\n", "eht0\n", "\x04"}, 3, exitFailed, ""},
 		{"interrupt", []string{"\n", "lo\n", ctrlC}, 3, exitFailed, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

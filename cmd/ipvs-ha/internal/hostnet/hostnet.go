@@ -59,8 +59,20 @@ func List() (Interfaces, error) {
 
 // Standard returns the name of the interface of the default route, or of the first interface.
 func (list Interfaces) Standard() string {
-	for _, outside := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} { // for documentation; connect(2) sends nothing
-		conn, err := net.Dial("udp", outside)
+	// The addresses are for documentation.
+	if name := list.towards([]netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}); name != "" {
+		return name
+	}
+	if len(list) == 0 {
+		return ""
+	}
+	return list[0].Name
+}
+
+// towards returns the name of the interface from whose address this host reaches one of the addresses, or "".
+func (list Interfaces) towards(addresses []netip.Addr) string {
+	for _, a := range addresses {
+		conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, 9))) // connect(2) sends nothing
 		if err != nil {
 			continue
 		}
@@ -70,10 +82,7 @@ func (list Interfaces) Standard() string {
 			return i.Name
 		}
 	}
-	if len(list) == 0 {
-		return ""
-	}
-	return list[0].Name
+	return ""
 }
 
 // With returns the interface that has one of the addresses, with that address.

@@ -1,33 +1,33 @@
-// Package nodefiles writes the first files of a node: its configuration and the cluster's secret.
+// Package nodefiles writes the first files of a node: its configuration, the cluster's secret and, without
+// a package, the service.
 package nodefiles
 
 import (
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
-	"os/user"
 	"path/filepath"
-	"strconv"
+	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
 
-// agentUser is the agent's user in the systemd unit, which reads the secret.
-const agentUser = "ipvs-ha"
+// maxSecretFile is the size in bytes up to which the agent reads a secret file.
+const maxSecretFile = 4 << 10
 
 // Node holds the values of a configuration that "ipvs-ha setup" writes.
 type Node struct {
 	Name      string
 	Cluster   string
 	Address   netip.Addr
-	Join      []netip.Addr // all nodes that are known
-	Expect    int          // 0: the node only joins
-	Witness   []netip.Addr // at most one; only the first node knows it
+	Join      []string // addresses or names of all nodes that are known
+	Expect    int      // 0: the node only joins
+	Witness   []string // at most one; only the first node knows it
 	IsWitness bool
 	Pair      bool     // replaces Expect
 	Sync      string   // interface; empty: none
@@ -45,7 +45,7 @@ func (n Node) config(secretFile string) string {
 	}
 	fmt.Fprintf(&b, "cluster:\n  name: %q\n  address: %q\n", n.Cluster, n.Address)
 	if len(n.Join) > 1 || n.Expect == 0 {
-		fmt.Fprintf(&b, "  join: [\"%s\"]\n", strings.ReplaceAll(n.JoinList(), ",", `", "`))
+		fmt.Fprintf(&b, "  join: [\"%s\"]\n", strings.Join(n.Join, `", "`))
 	}
 	switch {
 	case n.Pair:
@@ -68,96 +68,84 @@ func (n Node) config(secretFile string) string {
 	return b.String()
 }
 
-// JoinList returns the addresses of all nodes, separated by commas.
-func (n Node) JoinList() string {
-	words := make([]string, len(n.Join))
-	for i, a := range n.Join {
-		words[i] = a.String()
-	}
-	return strings.Join(words, ",")
-}
-
 // SecretFile returns the path of the secret that belongs to a configuration file.
 func SecretFile(file string) string { return filepath.Join(filepath.Dir(file), "secret") }
 
-// Check returns an error if the command would replace a file without --force.
-func Check(file, given string) error {
-	if _, err := os.Lstat(file); err == nil {
-		return fmt.Errorf("%s exists; to replace it, add --force", file)
-	}
-	if given != "" {
-		if old, err := os.ReadFile(SecretFile(file)); err == nil && strings.TrimSpace(strings.ReplaceAll(string(old), "\ufeff", "")) != given {
-			return fmt.Errorf("%s contains a different secret; to replace it, add --force", SecretFile(file))
-		}
+// CheckNames returns an error if the agent does not accept the name of the node or of the cluster.
+func CheckNames(node, cluster string) error {
+	n := Node{Name: node, Cluster: cluster, Address: netip.IPv6Loopback(), Expect: 1}
+	if _, err := configs.Parse([]byte(n.config("/secret")), "-"); err != nil {
+		_, problem, _ := strings.Cut(err.Error(), ": ") // without the place in a file that does not exist
+		return errors.New(problem)
 	}
 	return nil
 }
 
-// ReadSecret returns the content of the secret file: the given one, that of the existing file, or a
-// new one.
-func ReadSecret(file, given string) (string, error) {
-	text := given
-	if text == "" {
-		old, err := os.ReadFile(SecretFile(file))
-		switch {
-		case err == nil:
-			text = strings.TrimSpace(string(old))
-		case errors.Is(err, os.ErrNotExist):
-			return newSecret(), nil
-		default:
-			return "", err
+// ReadSecret returns the secrets in a file, one in each line. The path "-" stands for in.
+func ReadSecret(path string, in io.Reader) (string, error) {
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return "", asRoot(fmt.Errorf("the cluster's secret: %w", err))
 		}
+		defer f.Close()
+		in = f
+	} else {
+		path = "standard input"
 	}
-	if _, err := secret.Parse([]byte(text)); err != nil {
-		return "", fmt.Errorf("the cluster's secret: %w", err)
+	data, err := io.ReadAll(io.LimitReader(in, maxSecretFile+1))
+	text := string(data)
+	if err == nil {
+		text, err = ParseSecret(text)
+	}
+	if err != nil {
+		return "", fmt.Errorf("the cluster's secret in %s: %w", path, err)
 	}
 	return text, nil
 }
 
-// Write checks the configuration, and writes it to file and the secret next to it.
-func (n Node) Write(file, secret string) error {
+// ParseSecret returns the secrets in text, one in each line.
+func ParseSecret(text string) (string, error) {
+	if len(text) >= maxSecretFile {
+		return "", fmt.Errorf("longer than %d bytes", maxSecretFile-1)
+	}
+	if _, err := secret.Parse([]byte(text)); err != nil {
+		return "", err
+	}
+	return strings.Join(secretLines(text), "\n"), nil
+}
+
+func secretLines(text string) []string { return strings.Fields(strings.ReplaceAll(text, "\ufeff", "")) }
+
+// Files checks the configuration, and returns it as file, after the secret that is next to it.
+func (n Node) Files(file, secret string) ([]File, error) {
 	file, err := filepath.Abs(file)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	secretFile := SecretFile(file)
-	config := n.config(secretFile)
-	if _, err := configs.Parse([]byte(config), file); err != nil {
-		return fmt.Errorf("nothing was written: %w", err)
-	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return err
-	}
-	if err := writeFile(secretFile, secret+"\n", 0o600); err != nil {
-		return err
-	}
-	return writeFile(file, config, 0o644)
-}
-
-// writeFile replaces the file at path. If root writes a file that only its owner may read, the file
-// belongs to the agent's user, if the host has that user.
-func writeFile(path, text string, mode os.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".setup-") // has mode 0600
+	config := n.config(SecretFile(file))
+	cfg, err := configs.Parse([]byte(config), file)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("nothing was written: %w", err)
 	}
-	defer os.Remove(f.Name()) // fails after the rename
-	_, err = f.WriteString(text)
-	if u, lookup := user.Lookup(agentUser); err == nil && lookup == nil && mode == 0o600 && os.Geteuid() == 0 {
-		var id int
-		if id, err = strconv.Atoi(u.Uid); err == nil {
-			err = f.Chown(id, -1)
-		}
-	}
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return os.Rename(f.Name(), path)
+	return []File{
+		secretNextTo(file, secret),
+		{file, config, public, func(old string) bool { // comments and layout do not count
+			has, err := configs.Parse([]byte(old), file)
+			return err == nil && reflect.DeepEqual(has, cfg)
+		}},
+	}, nil
 }
 
-// newSecret returns 32 random bytes as text.
-func newSecret() string {
-	random := make([]byte, 32)
-	_, _ = rand.Read(random) // never fails
-	return base64.RawStdEncoding.EncodeToString(random)
+// ExistingSecret returns the secret next to a configuration file, if there is one.
+func ExistingSecret(file string) ([]File, error) {
+	text, err := ReadSecret(SecretFile(file), nil)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	return []File{secretNextTo(file, text)}, err
+}
+
+func secretNextTo(file, text string) File {
+	return File{SecretFile(file), text + "\n", private, func(old string) bool { return slices.Equal(secretLines(old), secretLines(text)) }}
 }

@@ -4,52 +4,51 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
 
 func director(name string) Node {
-	join := []netip.Addr{netip.MustParseAddr("10.9.0.11"), netip.MustParseAddr("10.9.0.12")}
-	return Node{Name: name, Cluster: "lb", Address: join[0], Join: join, Expect: 2, Sync: "eth0", VIP: "eth1"}
+	return Node{Name: name, Cluster: "lb", Address: netip.MustParseAddr("10.9.0.11"), Join: []string{"10.9.0.11", "d2"}, Expect: 2, Sync: "eth0", VIP: "eth1"}
 }
 
 func TestWrite(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o077))
 	file := filepath.Join(t.TempDir(), "new", "config.yaml")
-	text, err := ReadSecret(file, "")
+	files, err := director("d1").Files(file, secret.New())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Check(file, text); err != nil {
-		t.Errorf("before any file exists: %v", err)
+	changes, err := Compare(files)
+	for _, c := range changes {
+		if err := c.Write(); err != nil || c.Conflict != "" {
+			t.Fatal(err, c.Conflict)
+		}
 	}
-	if err := director("d1").Write(file, text); err != nil {
-		t.Fatal(err)
+	if again, _ := Compare(files); err != nil || len(changes) != 2 || len(again) != 0 {
+		t.Errorf("%d changes, then %d: %v", len(changes), len(again), err)
 	}
 	cfg, err := configs.Load(file)
 	if err != nil || cfg.Node != "d1" || len(cfg.Cluster.Join) != 2 || cfg.VIP.Interface != "eth1" || cfg.Cluster.SecretFile != SecretFile(file) {
 		t.Errorf("configuration: %+v, %v", cfg, err)
 	}
-	if info, err := os.Stat(SecretFile(file)); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("secret: %v, %v", info, err)
+	for path, want := range map[string]os.FileMode{SecretFile(file): 0o600, file: 0o644, filepath.Dir(file): 0o755} {
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != want {
+			t.Errorf("%s: %v, %v", path, info, err)
+		}
 	}
-	if again, err := ReadSecret(file, ""); again != text || err != nil {
-		t.Errorf("the secret is not kept: %q, %v", again, err)
-	}
-	if Check(file, text) == nil {
-		t.Error("the configuration may be replaced")
-	}
-	if Check(file+".other", newSecret()) == nil {
-		t.Error("the secret may be replaced")
+	files, _ = director("d3").Files(file, secret.New())
+	if changes, _ = Compare(files); len(changes) != 2 || changes[0].Conflict == "" || !strings.HasSuffix(changes[1].Conflict, ":\n- node: \"d1\"\n+ node: \"d3\"\n") {
+		t.Errorf("another node: %+v", changes)
 	}
 }
 
-func TestInvalidNodeWritesNothing(t *testing.T) {
-	dir := t.TempDir()
-	if err := director("d_1").Write(filepath.Join(dir, "config.yaml"), newSecret()); err == nil {
+func TestInvalidNodeHasNoFiles(t *testing.T) {
+	if files, err := director("d_1").Files("config.yaml", secret.New()); err == nil || len(files) > 0 {
 		t.Error("the name is accepted")
-	}
-	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
-		t.Errorf("wrote %v, %v", files, err)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 )
 
 var shortEntry = regexp.MustCompile(`^([a-z]+)[=:](\S+)$`)
@@ -54,17 +56,13 @@ func (n *Node) localize(entry *yaml.Node) {
 		if key != "tcp" && key != "http" {
 			continue
 		}
-		for _, a := range n.Join {
-			host := regexp.MustCompile(`^((?:https?://)?\[?)` + regexp.QuoteMeta(a.String()) + `(\]|:\d+(?:$|[/?])|[/?]|$)`)
-			value.Value = host.ReplaceAllString(value.Value, "${1}"+n.Address.String()+"${2}")
+		for _, node := range n.Join {
+			own := n.Address.String()
+			if n.Address.Is6() && nodeaddr.IsName(node) {
+				own = "[" + own + "]"
+			}
+			host := regexp.MustCompile(`^((?:https?://)?\[?)` + regexp.QuoteMeta(node) + `(\]|:\d+(?:$|[/?])|[/?]|$)`)
+			value.Value = host.ReplaceAllString(value.Value, "${1}"+own+"${2}")
 		}
 	}
-}
-
-// TrackFlags returns the flags that give the entries of "track" to another node, quoted for a shell.
-func (n Node) TrackFlags() (flags string) {
-	for _, entry := range n.Track {
-		flags += " --track '" + strings.ReplaceAll(entry, "'", `'\''`) + "'"
-	}
-	return flags
 }

@@ -1,0 +1,93 @@
+package nodefiles
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+)
+
+// DefaultConfig is the configuration that the systemd units name.
+const DefaultConfig = "/etc/ipvs-ha/config.yaml"
+
+const (
+	packagedProgram = "/usr/bin/ipvs-ha"
+	localProgram    = "/usr/local/bin/ipvs-ha"
+	localUsers      = "/usr/local/lib/sysusers.d/ipvs-ha.conf"
+	localUnits      = "/usr/local/lib/systemd/system/"
+)
+
+// hidden matches the paths that the units hide from the agent.
+var hidden = regexp.MustCompile(`^/(home|root|tmp|var/tmp|run/user)/`)
+
+// HasSystemd reports whether systemd runs this host.
+func HasSystemd() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
+// OtherUnit returns the agent's unit if a package or the administrator has installed it, or else "".
+func OtherUnit() string {
+	for _, dir := range []string{"/etc", "/usr/lib", "/lib"} {
+		unit := dir + "/systemd/system/ipvs-ha.service"
+		if _, err := os.Lstat(unit); err == nil {
+			return unit
+		}
+	}
+	return ""
+}
+
+// ServiceFiles returns what a package would install to run this program under systemd. They include a copy of
+// the program, because go install puts it into a home directory, which the agent cannot see.
+func ServiceFiles(witness bool) ([]File, error) {
+	var files []File
+	program := packagedProgram
+	if own, _ := os.Executable(); own != packagedProgram {
+		code, err := os.ReadFile("/proc/self/exe")
+		if err != nil {
+			return nil, fmt.Errorf("read this program: %w", err)
+		}
+		program = localProgram
+		files = append(files, File{Path: program, text: string(code), mode: executable})
+	}
+	sources := [][2]string{
+		{"sysusers.conf", localUsers},
+		{"ipvs-ha.service", localUnits + "ipvs-ha.service"},
+		{"ipvs-ha-checker.service", localUnits + "ipvs-ha-checker.service"},
+	}
+	if !witness {
+		sources = append(sources, [2]string{"modules-load.conf", "/usr/local/lib/modules-load.d/ipvs-ha.conf"})
+	}
+	for _, source := range sources {
+		text, err := configs.SystemFiles.ReadFile(source[0])
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, File{Path: source[1], text: strings.ReplaceAll(string(text), packagedProgram, program), mode: public})
+	}
+	return files, nil
+}
+
+// HasUser reports whether the agent's user exists.
+func HasUser() bool {
+	_, _, ok := agent()
+	return ok
+}
+
+// Activate does what a package does after it has installed the ServiceFiles.
+func Activate(ctx context.Context, witness bool) error {
+	for _, command := range [][]string{{"systemd-sysusers", localUsers}, {"systemctl", "daemon-reload"}} {
+		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", strings.Join(command, " "), err, strings.TrimSpace(string(out)))
+		}
+	}
+	if !witness {
+		// A cluster that only holds VIPs needs no ip_vs, and status reports it if a service does.
+		_ = exec.CommandContext(ctx, "modprobe", "--quiet", "ip_vs").Run()
+	}
+	return nil
+}

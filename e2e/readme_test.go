@@ -1,0 +1,89 @@
+package e2e_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// TestReadme gives two fresh Debian hosts the commands of the README's first screen, and nothing else. They must
+// then serve the VIP, and fail over. Run it with: make install-test RUN=TestReadme
+func TestReadme(t *testing.T) {
+	files := os.Getenv("IPVS_HA_PACKAGES")
+	if files == "" {
+		t.Skip("needs packages and a Debian root: make install-test")
+	}
+	text, err := os.ReadFile("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	screen, _, _ := strings.Cut(string(text), "**Try and test**")
+	var steps []string
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)\n```").FindAllStringSubmatch(screen, -1) {
+		steps = append(steps, strings.Split(block[1], "\n")...)
+	}
+	goInstall := regexp.MustCompile("replace the first two lines with\\s`(.*go install.*)`").FindStringSubmatch(screen)
+	if len(steps) < 3 || goInstall == nil {
+		t.Fatalf("the README has other instructions:\n%s", screen)
+	}
+	t.Run("deb", func(t *testing.T) { follow(t, files, steps) })
+	t.Run("go install", func(t *testing.T) { follow(t, files, append([]string{goInstall[1] + " # on both"}, steps[2:]...)) })
+}
+
+// follow runs each step where its comment says; without a comment, on the first host.
+func follow(t *testing.T, files string, steps []string) {
+	const vip, checkout = "10.9.0.100", "/root/ipvs-ha"
+	if len(steps) > 6 {
+		t.Errorf("the first host needs %d commands, want at most 6", len(steps))
+	}
+	l := newLab(t, "d1", "d2")
+	l.mountCgroups()
+	l.onEach(func(n *node) {
+		n.boot(files)
+		l.run("mkdir", "-p", n.dir+checkout+"/bin/packages")
+	})
+	first, second := l.nodes[0], l.nodes[1]
+	// typed runs a command on a terminal.
+	typed := func(n *node, command, answers string) string {
+		out := n.sh("cd " + checkout + " && printf '" + answers + "' | script -qec '" + strings.ReplaceAll(command, "'", `'\''`) + "' /dev/null")
+		t.Logf("%s# %s\n%s", n.name, command, out)
+		return out
+	}
+	for _, step := range steps {
+		command, where, _ := strings.Cut(step, " # ")
+		command = strings.TrimSpace(command)
+		gobin := regexp.MustCompile(`^GOBIN=(\S+) go install ./cmd/ipvs-ha$`).FindStringSubmatch(command)
+		switch {
+		case command == "make package": // the guest has no compiler, so the Makefile has run this step and the next
+			l.onEach(func(n *node) { n.sh("cp /ipvs-ha_1_amd64.deb " + checkout + "/bin/packages") })
+		case gobin != nil:
+			l.onEach(func(n *node) { l.run("cp", filepath.Join(files, "ipvs-ha"), n.dir+gobin[1]) })
+		case strings.Contains(where, "prints the line to run on the second"):
+			out := typed(first, command, `\n\n\n`+second.address+`\n\n`) // all other answers are the defaults
+			line := regexp.MustCompile(`ipvs-ha setup .*--secret \S+`).FindString(out)
+			typed(second, line, "")
+			second.mustSay("no change", line)
+		case strings.HasPrefix(where, "on both"):
+			l.onEach(func(n *node) { typed(n, command, "") })
+		default:
+			typed(first, command, "")
+		}
+		if t.Failed() {
+			t.FailNow()
+		}
+	}
+
+	probe := l.newProbe(vip)
+	active := l.node(probe.awaitOwner(l, ""))
+	l.onEach(func(n *node) {
+		l.await("a whole pair", (&node{dir: n.dir + "/var/lib/ipvs-ha"}).paired)
+		l.awaitEligible(n, "")
+		n.mustSay("enabled ipvs-ha 0", "echo $(systemctl is-enabled ipvs-ha; stat -c %U /proc/$(systemctl show -P MainPID ipvs-ha); systemctl show -P NRestarts ipvs-ha)")
+	})
+	l.cable(active.ns, "down")
+	active.kill(syscall.SIGKILL)
+	t.Logf("%s is lost, and %s serves", active.name, probe.awaitOwner(l, active.name))
+}
