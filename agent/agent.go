@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -30,6 +31,11 @@ type Options struct {
 	Logger  *slog.Logger // nil discards
 	Version string       // logged at startup, and shown in status
 	Dev     bool         // without ip_vs, use an in-memory kernel
+
+	// File is the path of the configuration. The agent reports changes of it, and applies them when the API or an
+	// element of Reload asks for that. "": the agent never reloads.
+	File   string
+	Reload <-chan struct{}
 
 	// Kernel and VIPs replace this host's kernel and keeper in tests.
 	Kernel reconcile.Kernel
@@ -60,9 +66,10 @@ func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
+	settings := notify.NewValue(cfg)
 	for {
 		// This repeats only after a node has joined a pair and was superseded again.
-		if err := runNode(ctx, cfg, opts); !errors.Is(err, cluster.ErrSuperseded) {
+		if err := runNode(ctx, settings, opts); !errors.Is(err, cluster.ErrSuperseded) {
 			return err
 		} else if ctx.Err() != nil {
 			return nil
@@ -71,8 +78,8 @@ func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 }
 
 // runNode runs the agent for as long as its node keeps its id. All parts depend on that, and on the node's log.
-func runNode(ctx context.Context, cfg configs.Config, opts Options) error {
-	log := opts.Logger
+func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts Options) error {
+	cfg, log := *settings.Get(), opts.Logger
 	shared, err := readSecret(cfg)
 	if err != nil {
 		return err
@@ -87,18 +94,25 @@ func runNode(ctx context.Context, cfg configs.Config, opts Options) error {
 	if err := checkCertificate(cfg); err != nil { // this must not keep a director out of the cluster
 		log.Warn("other machines cannot use the API", "error", err)
 	}
-	a, err := open(ctx, cfg, opts, shared)
+	a, err := open(ctx, settings, opts, shared)
 	if err != nil {
 		return err
 	}
 	defer a.close()
 	group, ctx := errgroup.WithContext(ctx)
-	stalled := a.start(ctx, cfg, group, log)
+	stalled := a.start(ctx, group, log)
 	server := api.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, authority), log.With("part", "api"))
 	serve(ctx, cfg.API, server, remote, group)
 	group.Go(func() error {
 		notifySystemd(ctx, server.Listening(), func() { a.reporter.Own() }, log)
 		return nil
+	})
+	group.Go(func() error {
+		select {
+		case <-server.Listening(): // a reload ends by telling systemd that the agent is ready
+		case <-ctx.Done():
+		}
+		return a.reloader.Run(ctx)
 	})
 	log.Info("started", "node", cfg.Node, "cluster", cfg.Cluster.Name, "role", cfg.Role, "id", a.node.ID(), "version", opts.Version)
 	ended := make(chan error, 1)

@@ -28,6 +28,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/track"
@@ -55,7 +56,8 @@ type balancer struct {
 }
 
 // openBalancer opens this host's kernel, reads what a previous run recorded, and builds each part from earlier ones.
-func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node peers.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter) (*balancer, error) {
+func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, node peers.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter) (*balancer, error) {
+	cfg := *settings.Get()
 	k, err := openKernel(ctx, opts)
 	if err != nil {
 		return nil, err
@@ -76,7 +78,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 		return nil, errors.Join(err, k.close())
 	}
 	current := &role.Current{}
-	b.tracker = newTracker(cfg, proberConfig(cfg, node.ID(), r), log)
+	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "track")})
 	b.attacher = attach.New(cfg, b.path, current, log.With("part", "attach"))
 	b.sweeper = stranded.New(stranded.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
@@ -87,7 +89,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 		Name: cfg.Node, Node: node, Replica: r, Role: current, Events: e,
 		Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "health"),
 	})
-	b.hooks = hooks.New(cfg, e, b.checker, log.With("part", "hooks"))
+	b.hooks = hooks.New(settings, e, b.checker, log.With("part", "hooks"))
 	b.connections = connsync.New(connsync.Config{
 		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
 	})
@@ -105,7 +107,7 @@ func openBalancer(ctx context.Context, cfg configs.Config, opts Options, node pe
 		announcer = b.announcer
 	}
 	b.director = director.New(director.Config{
-		Settings: cfg, InMemory: k.inMemory,
+		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
 		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.connections.Fault, b.strays.Fault}, b.others.Notices()),
 		Role:    current, Loop: b.loop, Path: b.path, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,

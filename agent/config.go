@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/doctor"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/mail"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -27,11 +26,16 @@ import (
 // Check reads the files that a configuration refers to.
 func Check(cfg configs.Config) error {
 	_, err := readSecret(cfg)
+	return errors.Join(err, checkReceivers(cfg), checkCertificate(cfg), checkTick(cfg))
+}
+
+// checkReceivers reads the files that notify and mail refer to.
+func checkReceivers(cfg configs.Config) (err error) {
 	for _, r := range cfg.Receivers {
 		_, unread := r.Target()
 		err = errors.Join(err, unread)
 	}
-	return errors.Join(err, mail.Check(cfg.Mail), checkCertificate(cfg), checkTick(cfg))
+	return errors.Join(err, mail.Check(cfg.Mail))
 }
 
 // SendTestMail sends one mail with the settings of cfg. It returns nil if the server has accepted it for all
@@ -74,7 +78,6 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		Profile:    cfg.Cluster.Timings(),
 		Hold:       cfg.Cluster.OnQuorumLoss == configs.Hold,
 		Pair:       cluster.PairConfig{Wanted: cfg.Cluster.Pair, Interfaces: vipInterfaces(cfg.VIP)},
-		Requires:   director.PrimaryChecks(cfg),
 		FSM:        machine,
 		Replica:    replica.Compared{Machine: machine},
 		MaxCommand: fsm.MaxCommandSize,
@@ -96,15 +99,21 @@ func vipInterfaces(c configs.VIP) []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 
-// proberConfig returns the health check settings in cfg, for the node with that id.
-func proberConfig(cfg configs.Config, id string, r *replica.Replica) health.Config {
+// namedForChecks returns the files and addresses that checks refer to by name.
+func namedForChecks(cfg configs.Config) health.Named {
 	certificates := make(map[string]health.Certificate, len(cfg.Checks.Certificates))
 	for name, c := range cfg.Checks.Certificates {
 		certificates[name] = health.Certificate(c)
 	}
+	return health.Named{CAs: cfg.Checks.CA, Certificates: certificates, Sources: cfg.Checks.Sources}
+}
+
+// proberConfig returns the health check settings in cfg, for the node with that id.
+func proberConfig(cfg configs.Config, id string, r *replica.Replica) health.Config {
+	named := namedForChecks(cfg)
 	return health.Config{
-		Seed: id, Networks: cfg.VIP.Networks, CAs: cfg.Checks.CA, Certificates: certificates,
-		Sources: cfg.Checks.Sources, IsVirtual: isVirtual(func() ipvs.Table { return r.State().Table() }),
+		Seed: id, Networks: cfg.VIP.Networks, CAs: named.CAs, Certificates: named.Certificates,
+		Sources: named.Sources, IsVirtual: isVirtual(func() ipvs.Table { return r.State().Table() }),
 		Commands: command.NewClient(cfg.Checks.Socket, health.ErrNoResult),
 		ServiceMark: func(service ipvs.ServiceKey, server netip.AddrPort) uint32 {
 			return r.State().Effective().ProbeMark(service, server)
@@ -112,17 +121,13 @@ func proberConfig(cfg configs.Config, id string, r *replica.Replica) health.Conf
 	}
 }
 
-// newTracker returns a tracker of the sync interface and of the objects in the configuration's
-// track list.
-func newTracker(cfg configs.Config, probes health.Config, log *slog.Logger) *track.Tracker {
-	var objects []track.Object
+// trackedObjects returns the sync interface, and the objects in the configuration's track list.
+func trackedObjects(cfg configs.Config) (objects []track.Object) {
 	if cfg.Sync.Interface != "" {
 		objects = append(objects, track.Object{Interface: cfg.Sync.Interface})
 	}
 	for _, needed := range cfg.Track {
 		objects = append(objects, track.Object(needed))
 	}
-	return track.New(track.Config{
-		Objects: objects, Probes: probes, Logger: log.With("part", "track"),
-	})
+	return objects
 }

@@ -28,6 +28,7 @@ type endpoints struct {
 	*members.Manager
 	*events.Collector
 	servers.Inspector
+	api.Reloader
 	node peers.Node
 }
 
@@ -45,6 +46,7 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node 
 		Manager:    members.New(a.node, a.replica, a.reporter),
 		Collector:  a.collector,
 		Inspector:  servers.NewInspector(a.node, a.replica, checker),
+		Reloader:   a.reloader,
 		node:       a.node,
 	}
 }

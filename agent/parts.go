@@ -10,10 +10,12 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/mail"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reload"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
@@ -30,6 +32,8 @@ import (
 
 // Agent is one node. It builds the parts, connects them, and serves requests from its peers.
 type Agent struct {
+	settings  *notify.Value[configs.Config] // in effect; reloader writes it
+	reloader  *reload.Reloader
 	recorder  *metrics.Recorder
 	pace      *status.Pace
 	node      *cluster.Node
@@ -44,9 +48,10 @@ type Agent struct {
 	balancer  *balancer    // nil on a witness
 }
 
-// open builds the parts of the agent that cfg describes. It starts nothing.
-func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.Secret) (*Agent, error) {
-	a := &Agent{recorder: metrics.NewRecorder(), pace: &status.Pace{}, unsent: &outbox.Faults{}}
+// open builds the parts of the agent that settings describes. It starts nothing.
+func open(ctx context.Context, settings *notify.Value[configs.Config], opts Options, shared *secret.Secret) (*Agent, error) {
+	cfg := *settings.Get()
+	a := &Agent{settings: settings, recorder: metrics.NewRecorder(), pace: &status.Pace{}, unsent: &outbox.Faults{}}
 	// The node and its owner need each other. The node comes first, because it locks the data directory, and it
 	// calls nobody before it runs.
 	var owner struct{ cluster.Owner }
@@ -58,7 +63,7 @@ func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.
 	a.collector = events.NewCollector(a.node, a.events)
 	var reported status.Director
 	if cfg.Role == configs.Director {
-		b, err := openBalancer(ctx, cfg, opts, a.node, a.replica, a.events, &a.prompter)
+		b, err := openBalancer(ctx, settings, opts, a.node, a.replica, a.events, &a.prompter)
 		if err != nil {
 			return nil, errors.Join(err, a.node.Close())
 		}
@@ -68,9 +73,10 @@ func open(ctx context.Context, cfg configs.Config, opts Options, shared *secret.
 		a.tenure = tenure.OfWitness(a.events)
 		owner.Owner = witness{a.tenure}
 	}
+	a.reloader = a.newReloader(opts)
 	a.reporter = status.New(status.Config{
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
-		Outbox: a.unsent,
+		Outbox: a.unsent, File: a.reloader.Faults,
 	})
 	return a, nil
 }
@@ -81,6 +87,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	machine := fsm.New(changed.Tell)
 	settings := clusterConfig(cfg, opts.Logger, machine)
 	settings.Secret, settings.Owner, settings.Version = shared, owner, opts.Version
+	settings.Requires = func() string { return director.PrimaryChecks(*a.settings.Get()) }
 	settings.OnRepair = func(from string) {
 		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})
 	}
@@ -111,7 +118,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 
 // start starts the parts in group. When ctx ends, they stop in four stages: the groups, the node, those that
 // manage the host, and those that record events. The channel gets the node's error if its disk has stalled.
-func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.Group, log *slog.Logger) <-chan error {
+func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logger) <-chan error {
 	// The kernel and the VIPs are managed until the node has handed over leadership.
 	host, leave := context.WithCancel(context.WithoutCancel(ctx))
 	recording, recorded := context.WithCancel(context.WithoutCancel(ctx)) // ends after the last event
@@ -121,7 +128,7 @@ func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.G
 		member, left = context.WithCancel(host)
 		context.AfterFunc(ctx, func() { a.balancer.director.LeaveGroups(host); left() })
 		a.balancer.start(ctx, host, recording, group)
-		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime(), log); return nil })
+		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime, log); return nil })
 	}
 	stalled := make(chan error, 1)
 	group.Go(func() error {
@@ -144,14 +151,12 @@ func (a *Agent) start(ctx context.Context, cfg configs.Config, group *errgroup.G
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
 	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })
 	group.Go(func() error {
-		return webhook.Run(recording, webhook.Config{Settings: cfg, Events: a.events, Faults: a.unsent, Recorder: a.recorder, Logger: log.With("part", "events")})
+		return webhook.Run(recording, webhook.Config{Settings: a.settings, Events: a.events, Faults: a.unsent, Recorder: a.recorder, Logger: log.With("part", "events")})
 	})
 	group.Go(func() error {
-		return mail.Run(recording, mail.Config{Settings: cfg, Events: a.events, Faults: a.unsent, Logger: log.With("part", "events")})
+		return mail.Run(recording, mail.Config{Settings: a.settings, Events: a.events, Faults: a.unsent, Logger: log.With("part", "events")})
 	})
-	if cfg.Mail.On() || len(cfg.AllReceivers()) > 0 { // otherwise an idle agent need not wake up for it
-		group.Go(func() error { return a.reporter.ReportFaults(ctx, a.events) })
-	}
+	group.Go(func() error { return a.reportFaults(ctx) })
 	return stalled
 }
 

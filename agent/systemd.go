@@ -43,11 +43,20 @@ func notifySystemd(ctx context.Context, listening <-chan struct{}, probe func(),
 }
 
 // extendStop asks systemd, when ctx ends, to give the agent the time that its last hooks may need.
-func extendStop(ctx context.Context, needed time.Duration, log *slog.Logger) {
-	if needed > 0 {
-		<-ctx.Done()
-		tell(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (needed+5*time.Second).Microseconds()), log)
+func extendStop(ctx context.Context, needed func() time.Duration, log *slog.Logger) {
+	<-ctx.Done()
+	if d := needed(); d > 0 {
+		tell(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (d+5*time.Second).Microseconds()), log)
 	}
+}
+
+// tellReloading tells systemd that a reload begins, or that it has ended, whatever its outcome.
+func tellReloading(begins bool, log *slog.Logger) {
+	state := daemon.SdNotifyReady
+	if begins {
+		state = daemon.SdNotifyReloading + "\n" + daemon.SdNotifyMonotonicUsec() // for units with Type=notify-reload
+	}
+	tell(state, log)
 }
 
 // tell sends state to systemd, and reports whether there is a service manager.

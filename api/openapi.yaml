@@ -492,6 +492,18 @@ paths:
       responses:
         "204": {description: "Done."}
         default: {$ref: "#/components/responses/problem"}
+  /v1/reload:
+    post:
+      operationId: reload
+      summary: Apply the configuration file of the node that answers, as far as that needs no restart
+      description: A refusal has changed nothing. New entries of track may delay the answer by 30 s.
+      parameters: [{$ref: "#/components/parameters/timeout"}]
+      responses:
+        "200":
+          description: The file is in effect, except for the keys in restart.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Reloaded"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/whoami:
     get:
       operationId: whoami
@@ -1321,6 +1333,15 @@ components:
         message: {type: string}
     Role: {type: string, enum: [read, operator, admin]}
     Scope: {type: array, items: {type: string}, description: "Prefixes of addresses, such as 10.9.0.64/26, and services."}
+    Reloaded:
+      type: object
+      required: [node, file, changed, restart, warnings]
+      properties:
+        node: {type: string}
+        file: {type: string}
+        changed: {type: array, items: {type: string}, description: "The keys whose new values are in effect."}
+        restart: {type: array, items: {type: string}, description: "The keys whose new values need a restart of the agent."}
+        warnings: {type: array, items: {type: string}}
     Whoami:
       type: object
       required: [caller, role, only, may]

@@ -72,6 +72,9 @@ func (n *Node) hello() hello {
 		Pair:      n.cfg.Pair.Wanted,
 		Paired:    rec.Peer.ID != "",
 	}
+	if n.cfg.Requires != nil {
+		h.Requires = n.cfg.Requires()
+	}
 	if n.cfg.MACs != nil {
 		h.MACs = n.cfg.MACs()
 	}

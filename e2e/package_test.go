@@ -75,10 +75,14 @@ func TestPackage(t *testing.T) {
 		}
 	}
 	step("nothing", func() { time.Sleep(5 * time.Second) })
-	step("SIGHUP", func() {
+	step("reload", func() {
 		l.onEach(func(n *node) {
 			before := n.sh("systemctl show -P MainPID ipvs-ha")
-			n.sh("systemctl reload ipvs-ha; systemctl kill -s HUP ipvs-ha && ipvs-ha status")
+			n.sh("cp -p /etc/ipvs-ha/config.yaml /root/config.yaml; echo 'trak: []' >>/etc/ipvs-ha/config.yaml; ! systemctl reload ipvs-ha")
+			n.mustSay("the reload has failed", "ipvs-ha status")
+			n.sh("sed -i 's/^trak: .*/checks: {commands: {ok: [\\/bin\\/true]}}/' /etc/ipvs-ha/config.yaml; systemctl reload ipvs-ha")
+			n.mustSay("changed checks.commands", "ipvs-ha events --node "+n.name)
+			n.sh("cp -p /root/config.yaml /etc/ipvs-ha/config.yaml; systemctl kill -s HUP ipvs-ha && ipvs-ha status")
 			n.mustSay(before, "systemctl show -P MainPID ipvs-ha")
 		})
 	})

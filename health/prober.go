@@ -50,6 +50,7 @@ type Prober struct {
 	refusals refusals
 
 	config  Config
+	named   atomic.Pointer[Named] // replaces those fields of config
 	log     *slog.Logger
 	setting sync.Mutex
 	given   Work                 // the newest argument of Set
@@ -64,8 +65,21 @@ func New(c Config) *Prober {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Prober{hangUps: make(chan struct{}, hangUpLimit()), config: c, log: c.Logger, wake: notify.NewPing(), results: newResults()}
+	p := &Prober{hangUps: make(chan struct{}, hangUpLimit()), config: c, log: c.Logger, wake: notify.NewPing(), results: newResults()}
+	p.SetNamed(Named{CAs: c.CAs, Certificates: c.Certificates, Sources: c.Sources})
+	return p
 }
+
+// Named holds the fields of Config that can change while a Prober runs.
+type Named struct {
+	CAs          map[string]string
+	Certificates map[string]Certificate
+	Sources      map[string][]netip.Addr
+}
+
+// SetNamed makes the next probes use n, and read its files again. All targets keep their results. The caller must not
+// modify n afterwards.
+func (p *Prober) SetNamed(n Named) { p.named.Store(&n) }
 
 // Work says what a Prober probes, and how often. The prober keeps it; callers never modify it.
 type Work struct {

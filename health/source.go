@@ -21,7 +21,7 @@ func (p *Prober) sourceOf(c *ipvs.Check, server netip.Addr) (netip.Addr, error) 
 	if c.Source == "" {
 		return netip.Addr{}, nil
 	}
-	list := p.config.Sources[c.Source]
+	list := p.named.Load().Sources[c.Source]
 	i := slices.IndexFunc(list, func(a netip.Addr) bool { return a.Is4() == server.Is4() })
 	if i < 0 {
 		return netip.Addr{}, noResult{fmt.Errorf("checks.sources of this director has no %s address for %q", ipvs.FamilyOf(server), c.Source)}

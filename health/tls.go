@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -22,11 +23,12 @@ const reloadAfter = time.Minute
 
 // tlsClient holds the TLS settings of a check.
 type tlsClient struct {
-	check  ipvs.TLSCheck
-	config *Config
+	check ipvs.TLSCheck
+	named *atomic.Pointer[Named]
 
 	mu     sync.Mutex
 	loaded time.Time
+	from   *Named // of ready
 	ready  *tls.Config
 }
 
@@ -35,7 +37,7 @@ func (p *Prober) tlsClient(c *ipvs.TLSCheck) *tlsClient {
 	if c == nil {
 		return nil
 	}
-	return &tlsClient{check: *c, config: &p.config}
+	return &tlsClient{check: *c, named: &p.named}
 }
 
 // clientConfig returns the configuration for a server whose name is host, unless the check names
@@ -43,12 +45,12 @@ func (p *Prober) tlsClient(c *ipvs.TLSCheck) *tlsClient {
 func (c *tlsClient) clientConfig(host string, protocols ...string) (*tls.Config, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ready == nil || time.Since(c.loaded) > reloadAfter {
-		ready, err := c.load()
+	if named := c.named.Load(); c.from != named || time.Since(c.loaded) > reloadAfter {
+		ready, err := c.load(named)
 		if err != nil {
 			return nil, noResult{err}
 		}
-		c.ready, c.loaded = ready, time.Now()
+		c.ready, c.loaded, c.from = ready, time.Now(), named
 	}
 	config := c.ready.Clone()
 	if config.ServerName == "" {
@@ -60,7 +62,7 @@ func (c *tlsClient) clientConfig(host string, protocols ...string) (*tls.Config,
 	return config, nil
 }
 
-func (c *tlsClient) load() (*tls.Config, error) {
+func (c *tlsClient) load(named *Named) (*tls.Config, error) {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12, ServerName: c.check.ServerName,
 		InsecureSkipVerify: !c.check.Verify, NextProtos: c.check.ALPN,
@@ -73,7 +75,7 @@ func (c *tlsClient) load() (*tls.Config, error) {
 		}
 	}
 	if c.check.CA != "" {
-		path := c.config.CAs[c.check.CA]
+		path := named.CAs[c.check.CA]
 		if path == "" {
 			return nil, fmt.Errorf("this director has no CA %q: name it in the agent's configuration", c.check.CA)
 		}
@@ -87,7 +89,7 @@ func (c *tlsClient) load() (*tls.Config, error) {
 		}
 	}
 	if c.check.Cert != "" {
-		files, found := c.config.Certificates[c.check.Cert]
+		files, found := named.Certificates[c.check.Cert]
 		if !found {
 			return nil, fmt.Errorf("this director has no client certificate %q: name it in the agent's configuration", c.check.Cert)
 		}

@@ -3,6 +3,7 @@ package track
 import (
 	"context"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/health"
@@ -21,6 +22,23 @@ func newProber(c health.Config, o Object) (*health.Prober, health.Work) {
 	}
 	target := health.TargetOf(check, ipvs.ServiceKey{}, netip.AddrPortFrom(address.WithZone(""), o.Address.Port()))
 	return health.New(c), health.Work{Checks: ipvs.Checks{check}, Targets: []health.Target{target}, Undamped: map[health.Target]bool{target: o.Primary || o.Invert}}
+}
+
+// probe watches an object with a prober of its own.
+func (t *Tracker) probe(ctx context.Context, e *entry) {
+	prober, work := newProber(t.probes, e.Object)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { t.watchProbes(ctx, e, prober, work) })
+	for { // it cannot start while the process lacks file descriptors
+		err := prober.Run(ctx)
+		if err == nil {
+			return
+		}
+		if t.setUnknown(e, err.Error()); !sleep(ctx, time.Second) {
+			return
+		}
+	}
 }
 
 // watchProbes turns the results of a prober into faults.

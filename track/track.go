@@ -14,8 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -28,16 +26,20 @@ type Config struct {
 	Logger  *slog.Logger  // nil discards messages
 }
 
-// Tracker watches objects while Run is running. Faults is safe for concurrent use and never blocks.
+// Tracker watches objects while Run is running. Its methods are safe for concurrent use, and Faults never blocks.
 type Tracker struct {
-	entries   []*entry
 	probes    health.Config
 	log       *slog.Logger
 	flags     func(name string) (flags net.Flags, exists bool, err error)
 	subscribe func(ctx context.Context, changed notify.Ping) error
 	look      func(o Object, wake notify.Ping) looker
 
-	mu sync.Mutex // guards the faults of the entries
+	wanted  notify.Change // entries or trial has changed
+	checked notify.Change // an entry was checked for the first time
+
+	mu      sync.Mutex // guards the two lists, and the state of their entries
+	entries []*entry
+	trial   []*entry // watched, but without effect; see Try
 }
 
 // An entry is an object and its faults. A fault without a message is none.
@@ -45,6 +47,7 @@ type entry struct {
 	Object
 	failing fault.Fault // by the last result
 	unknown fault.Fault // why there is no current result
+	checked bool        // it has had a result, or a reason for none
 }
 
 // New returns a tracker of the objects in c. Their state is unknown until Run has checked them.
@@ -54,25 +57,23 @@ func New(c Config) *Tracker {
 	}
 	c.Probes.Logger = c.Logger
 	t := &Tracker{probes: c.Probes, log: c.Logger, flags: interfaceFlags, subscribe: subscribeInterfaces, look: newLooker}
-	for i, o := range c.Objects {
-		if slices.Contains(c.Objects[:i], o) {
-			continue
-		}
-		o = o.withDefaults()
-		e := &entry{
-			Object:  o,
-			failing: fault.Fault{Code: o.code(), Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
-		}
-		e.unknown = fault.Fault{
-			Code: fault.TrackedUnknown, Object: e.failing.Object, Lag: o.lag(),
-			Message: o.uncertainty("it has no result yet"), Since: time.Now(),
-		}
-		if o.Primary {
-			e.unknown.Code = fault.PrimaryUnknown
-		}
-		t.entries = append(t.entries, e)
-	}
+	t.Set(c.Objects)
 	return t
+}
+
+func newEntry(o Object) *entry {
+	e := &entry{
+		Object:  o,
+		failing: fault.Fault{Code: o.code(), Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
+	}
+	e.unknown = fault.Fault{
+		Code: fault.TrackedUnknown, Object: e.failing.Object, Lag: o.lag(),
+		Message: o.uncertainty("it has no result yet"), Since: time.Now(),
+	}
+	if o.Primary {
+		e.unknown.Code = fault.PrimaryUnknown
+	}
+	return e
 }
 
 // Faults returns the current faults, sorted by message. The object of a fault is the name of
@@ -81,8 +82,11 @@ func New(c Config) *Tracker {
 func (t *Tracker) Faults() []fault.Fault {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var list []fault.Fault
-	for _, e := range t.entries {
+	return faultsOf(t.entries)
+}
+
+func faultsOf(entries []*entry) (list []fault.Fault) {
+	for _, e := range entries {
 		for _, f := range []fault.Fault{e.failing, e.unknown} {
 			if f.Message != "" {
 				list = append(list, f)
@@ -96,24 +100,51 @@ func (t *Tracker) Faults() []fault.Fault {
 // Run watches until ctx is done, then returns nil. It works in the network namespace of the
 // process and may be called once.
 func (t *Tracker) Run(ctx context.Context) error {
-	group, ctx := errgroup.WithContext(ctx)
-	var interfaces []*entry
-	for _, e := range t.entries {
-		switch {
-		case e.Interface != "":
-			interfaces = append(interfaces, e)
-		case e.probed():
-			prober, work := newProber(t.probes, e.Object)
-			group.Go(func() error { return prober.Run(ctx) })
-			group.Go(func() error { t.watchProbes(ctx, e, prober, work); return nil })
-		default:
-			group.Go(func() error { t.watch(ctx, e); return nil })
+	var all sync.WaitGroup
+	defer all.Wait()
+	start := func(watch func(context.Context)) (stop func()) {
+		ctx, cancel := context.WithCancel(ctx)
+		all.Go(func() { watch(ctx) })
+		return cancel
+	}
+	running := map[*entry]func(){}
+	var interfaces []*entry // one goroutine watches all of them
+	stopInterfaces := func() {}
+	for {
+		changed := t.wanted.Next()
+		t.mu.Lock()
+		wanted := slices.Concat(t.entries, t.trial)
+		t.mu.Unlock()
+		for e, stop := range running {
+			if !slices.Contains(wanted, e) {
+				stop()
+				delete(running, e)
+			}
+		}
+		var links []*entry
+		for _, e := range wanted {
+			switch {
+			case e.Interface != "":
+				links = append(links, e)
+			case running[e] != nil:
+			case e.probed():
+				running[e] = start(func(ctx context.Context) { t.probe(ctx, e) })
+			default:
+				running[e] = start(func(ctx context.Context) { t.watch(ctx, e) })
+			}
+		}
+		if !slices.Equal(links, interfaces) {
+			stopInterfaces()
+			if interfaces = links; len(links) > 0 {
+				stopInterfaces = start(func(ctx context.Context) { t.watchInterfaces(ctx, links) })
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
 		}
 	}
-	if len(interfaces) > 0 {
-		group.Go(func() error { t.watchInterfaces(ctx, interfaces); return nil })
-	}
-	return group.Wait()
 }
 
 // set records a result: what is wrong with the object, or "". A new fault counts as having lasted for
@@ -123,6 +154,7 @@ func (t *Tracker) set(e *entry, problem string, lasted time.Duration) {
 	defer t.mu.Unlock()
 	e.unknown.Message = ""
 	t.update(&e.failing, problem, lasted)
+	t.noteChecked(e)
 }
 
 // setUnknown records why a check has no result.
@@ -130,6 +162,14 @@ func (t *Tracker) setUnknown(e *entry, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.update(&e.unknown, e.uncertainty(reason), 0)
+	t.noteChecked(e)
+}
+
+func (t *Tracker) noteChecked(e *entry) {
+	if !e.checked {
+		e.checked = true
+		t.checked.Tell()
+	}
 }
 
 // update changes the message of f. A fault that continues keeps its start time.

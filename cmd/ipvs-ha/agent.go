@@ -20,17 +20,18 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/localagent"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 func agentCommand() *cobra.Command {
 	var file, level, format string
 	var dev, check, testMail bool
 	cmd := &cobra.Command{
-		Use:   "agent --config FILE | --dev",
+		Use:   "agent [--config FILE | --dev]",
 		Short: "Run this node's agent",
 		Long: `Run this node's agent until SIGTERM or SIGINT. The IPVS table, connections and
-sync daemons stay in the kernel when the agent stops. To apply a changed configuration,
-restart the agent; it ignores SIGHUP.
+sync daemons stay in the kernel when the agent stops. SIGHUP makes it apply a changed
+configuration, as "ipvs-ha reload" does.
 
 --dev runs a single director without a configuration file. If ip_vs is not available, or
 you lack permission to use it, the table is kept in memory and no traffic is
@@ -44,12 +45,12 @@ Exit status:
   6  the disk of the data directory stalls or fails; after a restart the agent waits
      until the disk works`,
 		Example: `  ipvs-ha agent --config /etc/ipvs-ha/config.yaml
-  ipvs-ha agent --config /etc/ipvs-ha/config.yaml --check
+  ipvs-ha agent --check
   ipvs-ha agent --dev`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if dev == (file != "") {
-				return usagef("agent: requires either --config FILE or --dev")
+			if dev && file != "" {
+				return usagef("agent: takes either --config FILE or --dev")
 			}
 			log, err := newLogger(cmd.ErrOrStderr(), level, format)
 			if err != nil {
@@ -62,7 +63,8 @@ Exit status:
 					defer lock.Close()
 				}
 			} else {
-				cfg, err = configs.Load(file)
+				cfg, err = loadConfig(cmd, file)
+				file = cmp.Or(file, defaultConfig)
 			}
 			if err != nil {
 				return err
@@ -87,19 +89,25 @@ Exit status:
 			if dev {
 				fmt.Fprintf(cmd.OutOrStdout(), "export IPVS_HA_API=unix://%s\n", cfg.API.Socket)
 			}
-			defer ignoreSignals(log, dev)()
+			var reload notify.Ping
+			var hangUp func()
+			if !dev { // closing its terminal should stop --dev
+				reload = notify.NewPing()
+				hangUp = reload.Send
+			}
+			defer handleSignals(log, hangUp)()
 			// With transparent huge pages, the kernel takes back the memory that Go returns after a burst of connections.
 			if err := unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0); err != nil {
 				log.Debug("disable transparent huge pages", "error", err)
 			}
-			err = agent.Run(cmd.Context(), cfg, agent.Options{Logger: log, Version: currentVersion(), Dev: dev})
+			err = agent.Run(cmd.Context(), cfg, agent.Options{Logger: log, Version: currentVersion(), Dev: dev, File: file, Reload: reload})
 			if errors.Is(err, context.Canceled) {
 				return nil
 			}
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", "", "configuration `file`")
+	configFlag(cmd, &file)
 	cmd.Flags().BoolVar(&dev, "dev", false, "run a single director without a configuration file")
 	cmd.Flags().BoolVar(&check, "check", false, "check the configuration and exit")
 	cmd.Flags().BoolVar(&testMail, "test-mail", false, "send a test mail with the configuration's settings and exit")

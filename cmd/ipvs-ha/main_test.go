@@ -937,10 +937,9 @@ func TestExitStatus(t *testing.T) {
 		{name: "file as an argument", args: "plan table.yaml", want: exitUsage, says: "plan: unexpected argument \"table.yaml\"; did you mean -f table.yaml?\n"},
 		{name: "plan of nonsense", args: "plan -f -", in: "services: 7", want: exitFailed, says: "standard input:1: services: want a list"},
 		{name: "plan without a leader", args: "plan -f -", in: "services: []", err: api.NewProblem(api.NoLeader, "the cluster has no leader"), want: exitFailed, says: "ipvs-ha: the cluster has no leader\ncheck the nodes with: ipvs-ha status\n"},
-		{name: "agent without configuration", args: "agent", want: exitUsage, says: "either --config FILE or --dev"},
 		{name: "agent with both", args: "agent --dev --config x", want: exitUsage},
-		{name: "recover without the dead", args: "recover --config x", want: exitUsage, says: "recover: --config FILE and --dead"},
-		{name: "recover without configuration", args: "recover --dead d2,d3", want: exitUsage, says: "recover: --config FILE and --dead"},
+		{name: "recover without the dead", args: "recover --config x", want: exitUsage, says: "recover: --dead NODE"},
+		{name: "agent with two configurations", args: "agent --dev --config x", want: exitUsage, says: "either --config FILE or --dev"},
 		{name: "log level", args: "agent --dev --check --log-level loud", want: exitUsage, says: "--log-level"},
 		{name: "log format", args: "agent --dev --check --log-format xml", want: exitUsage, says: "--log-format"},
 

@@ -2,8 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
+	"os"
+	"slices"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +30,7 @@ In a pair, run it without --config while the survivor's agent runs. The survivor
 serving, and accepts changes again. The dead peer may return, or be replaced: it joins by
 itself.
 
-In any other cluster, stop the agent first, and name its file with --config.
+In any other cluster, stop the agent first, and run recover on its host.
 
 --dead lists all lost members by name or id. You confirm that they are down and will
 never restart with their old data directories. Otherwise both they and this node serve the
@@ -38,27 +43,48 @@ and, among equal terms, the highest index.
 
 Without --yes, recover only prints what it would do.`,
 		Example: `  ipvs-ha recover --dead d1 --yes
-  ipvs-ha recover --config /etc/ipvs-ha/config.yaml --dead d2,d3
-  ipvs-ha recover --config /etc/ipvs-ha/config.yaml --dead d2,d3 --yes`,
+  ipvs-ha recover --dead d2,d3
+  ipvs-ha recover --dead d2,d3 --yes`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
-			case file == "" && len(dead) == 1 && dead[0] != "":
+			case file == "" && len(dead) == 1 && dead[0] != "" && !o.stoppedHere(cmd):
 				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 					return recoverPair(ctx, cmd.OutOrStdout(), client, dead[0], yes)
 				})
-			case file == "" || len(dead) == 0:
-				return usagef("recover: --config FILE and --dead NODE[,NODE...] are required; on the running half of a pair, only --dead NODE")
+			case len(dead) == 0 || slices.Contains(dead, ""):
+				return usagef("recover: --dead NODE[,NODE...] is required")
+			case file == "" && (o.api != "" || o.cluster != ""):
+				return usagef("recover: a running agent recovers only a pair, with one --dead NODE; otherwise stop it, and run recover on its host")
 			case o.api != "" || o.cluster != "":
 				return usagef("recover: --config is for a stopped node of this host, and --api and --cluster are for a running one; leave one out")
 			}
 			return recoverStopped(cmd, file, dead, yes)
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", "", "configuration `file` of the stopped agent")
+	configFlag(cmd, &file)
 	cmd.Flags().StringSliceVar(&dead, "dead", nil, "all lost `nodes`, by name or id, separated by commas")
 	cmd.Flags().BoolVar(&yes, "yes", false, "start the new cluster instead of printing the plan")
 	return cmd
+}
+
+// stoppedHere reports whether no other agent was chosen, and this host has a node whose agent is not running. Half of a
+// pair does not count: it should recover while it serves.
+func (o *options) stoppedHere(cmd *cobra.Command) bool {
+	cfg, err := loadConfig(cmd, "")
+	if err != nil || cfg.Cluster.Pair || o.api != "" || os.Getenv("IPVS_HA_API") != "" {
+		return false
+	}
+	client, err := o.connect()
+	if err != nil {
+		return false
+	}
+	client.Close()
+	conn, err := net.Dial("unix", cfg.API.Socket)
+	if err == nil {
+		conn.Close()
+	}
+	return o.target == "" && (errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ECONNREFUSED))
 }
 
 // recoverPair recovers the running half of a pair.

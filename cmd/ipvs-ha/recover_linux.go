@@ -12,12 +12,11 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 // recoverStopped recovers the stopped node of this host whose configuration is in file.
 func recoverStopped(cmd *cobra.Command, file string, dead []string, yes bool) (err error) {
-	cfg, err := configs.Load(file)
+	cfg, err := loadConfig(cmd, file)
 	if err != nil {
 		return err
 	}

@@ -9,14 +9,13 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 func releaseCommand() *cobra.Command {
 	var file string
 	var all bool
 	cmd := &cobra.Command{
-		Use:   "release --config FILE",
+		Use:   "release [--config FILE]",
 		Short: "Remove the VIPs, fence and master sync daemon that a stopped agent left",
 		Long: `Remove the VIPs, fence and master sync daemon that a stopped agent left on this host. Run
 it only while the agent is down. The systemd unit runs it each time the agent stops.
@@ -33,10 +32,7 @@ director serves. With --all it announces nothing, as is right for a host that le
 		Example: "  ipvs-ha release --config /etc/ipvs-ha/config.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if file == "" {
-				return usagef("release: --config FILE is required")
-			}
-			cfg, err := configs.Load(file)
+			cfg, err := loadConfig(cmd, file)
 			if err != nil {
 				return err
 			}
@@ -48,7 +44,7 @@ director serves. With --all it announces nothing, as is right for a host that le
 			return agent.Release(ctx, cfg)
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", "", "configuration `file` of the agent")
+	configFlag(cmd, &file)
 	cmd.Flags().BoolVar(&all, "all", false, "also remove the reserve addresses of groups, and their nftables table")
 	return cmd
 }

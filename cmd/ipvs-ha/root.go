@@ -138,7 +138,7 @@ func newRoot() *cobra.Command {
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), logoutCommand(), relayCommand(), importCommand(), releaseCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
+	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), logoutCommand(), relayCommand(), importCommand(), releaseCommand(), reloadCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
 	for _, c := range []*cobra.Command{
 		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), vipCommand(&o), serviceCommand(&o), destinationCommand(&o),
 		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),

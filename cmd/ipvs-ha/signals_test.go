@@ -60,7 +60,7 @@ func TestSignalsDoNotEndTheAgent(t *testing.T) {
 		t.Fatalf("the agent has ended without saying %q:\n%s", text, strings.Join(said, "\n"))
 	}
 	await("msg=started")
-	for signal, says := range map[syscall.Signal]string{syscall.SIGHUP: "restart the agent", syscall.SIGUSR1: "ipvs-ha status", syscall.SIGUSR2: "ipvs-ha status"} {
+	for signal, says := range map[syscall.Signal]string{syscall.SIGHUP: "event=reloaded", syscall.SIGUSR1: "ipvs-ha status", syscall.SIGUSR2: "ipvs-ha status"} {
 		_ = agent.Process.Signal(signal)
 		await(says)
 	}

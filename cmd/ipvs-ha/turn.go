@@ -57,7 +57,7 @@ The exit status is 1 if the node gets no turn in time, and then COMMAND does not
 			return errors.Join(err, t.End(cmd.Context()))
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", "/etc/ipvs-ha/config.yaml", "configuration `file` of the agent")
+	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration `file` of the agent")
 	cmd.Flags().DurationVar(&wait, "wait", wait, "how long to wait for the turn")
 	return cmd
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,13 @@ type Checker struct {
 	// Linger is how long Run goes on after its context has ended, so that an agent which stops at the same time can
 	// call Client.Hold and run its last hooks. Set it before Run.
 	Linger time.Duration
+
+	// Load reads the administrator's configuration again, when a Client asks for that. Its result replaces the commands
+	// and Linger. Nil: the Checker never reloads. Set it before Run.
+	Load func() (Definition, error)
+
+	reloading sync.Mutex
+	reloaded  atomic.Pointer[Definition] // nil: commands and Linger hold
 
 	commands  map[string][]string
 	log       *slog.Logger
@@ -72,6 +80,9 @@ func (c *Checker) Run(ctx context.Context, path string) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /run", c.serve)
 	mux.HandleFunc("POST /hold", c.hold)
+	if c.Load != nil {
+		mux.HandleFunc("POST /reload", c.reload)
+	}
 	commands, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	server := &http.Server{
@@ -111,9 +122,9 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	command, found := c.commands[q.Run]
+	command, found := c.definition().Commands[q.Run]
 	if !found {
-		http.Error(w, fmt.Sprintf("no command %q: define it in the configuration, then restart ipvs-ha-checker", q.Run), http.StatusNotFound)
+		http.Error(w, fmt.Sprintf("no command %q: define it in the configuration, then run: ipvs-ha reload", q.Run), http.StatusNotFound)
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), maxTime)

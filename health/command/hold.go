@@ -31,7 +31,7 @@ func (c *Checker) hold(_ http.ResponseWriter, r *http.Request) {
 
 // linger waits for a stopping agent to call Hold, and then for its end.
 func (c *Checker) linger() {
-	first, last := time.After(c.Linger), time.After(maxHold)
+	first, last := time.After(c.definition().Linger), time.After(maxHold)
 	for {
 		released := c.released.Next()
 		if first == nil && c.holds.Load() == 0 {

@@ -65,6 +65,13 @@ const (
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 )
 
+// Faults of the configuration file, from package agent.
+const (
+	ConfigInvalid Code = "config-invalid" // the file has a mistake, or a reload has refused it
+	ConfigChanged Code = "config-changed" // the file has changes that a reload would apply
+	RestartNeeded Code = "restart-needed" // the file has changes that only a restart applies
+)
+
 // Faults of vip.attach, from package agent.
 const (
 	Attaching     Code = "attaching"      // the provider has not confirmed that a VIP is attached to its owner

@@ -82,6 +82,7 @@ const (
 	startAgents   = "start the agent there, or repair the network"
 	repairServers = "repair the network between this director and the servers"
 	repairAttach  = "check the commands of vip.attach, their credentials and the provider"
+	reload        = "ipvs-ha reload"
 	seeHealth     = "see: ipvs-ha health"
 	repairLocal   = "repair it, or correct track in the configuration"
 	chooseState   = "compare ipvs-ha get --stale on these nodes, then: ipvs-ha members repair WRONG --from RIGHT"
@@ -144,6 +145,10 @@ var rules = map[Code]Rule{
 	Firewall:           {Severity: Attention},
 	KubeProxy:          {Severity: Attention},
 
+	ConfigInvalid: {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
+	ConfigChanged: {Severity: Note, Remedy: "run there: " + reload},
+	RestartNeeded: {Severity: Note, Remedy: "run there: ipvs-ha turn -- systemctl restart ipvs-ha"},
+
 	// Backups are the last resort, or a sorry page: clients already notice, or the next
 	// failure is an outage. So a service that needs them is worth paging someone at night.
 	NoHealthyServer:   {Severity: Attention, Shared: true, Remedy: seeHealth},
@@ -162,7 +167,7 @@ var rules = map[Code]Rule{
 	NoPrimary:    {Severity: Attention, Remedy: "promote a node, start the agent on the primary, or correct track in the configuration"},
 	TwoPrimaries: {Severity: Attention, Remedy: "demote all but one, or correct track in the configuration"},
 	NotEligible:  {Severity: Note},
-	TrackDiffers: {Severity: Attention, Remedy: "give all directors the same track, and restart their agents"},
+	TrackDiffers: {Severity: Attention, Remedy: "give all directors the same track, and reload their agents"},
 	Failback:     {Severity: Note, Shared: true},
 	Timings:      {Severity: Note, Remedy: "set cluster.profile and cluster.timing the same on all nodes"},
 	Unpunctual:   {Severity: Note, Remedy: "use a slower cluster.profile on all nodes; see: ipvs-ha timing check"},

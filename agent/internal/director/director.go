@@ -47,7 +47,7 @@ type Connections interface {
 
 // Config holds what a Director needs.
 type Config struct {
-	Settings configs.Config
+	Settings *notify.Value[configs.Config]
 	InMemory bool // the kernel is an in-memory fake, for --dev without ip_vs
 
 	// The Director reads these.
@@ -71,7 +71,8 @@ type Config struct {
 // A Director is the part of an agent that balances traffic: it makes this host's kernel and VIPs
 // follow the replicated table and the role of this node. A witness has none.
 type Director struct {
-	cfg         configs.Config
+	cfg         configs.Config                // as at the start
+	settings    *notify.Value[configs.Config] // for what a reload changes
 	inMemory    bool
 	node        peers.Node
 	replica     *replica.Replica
@@ -99,11 +100,11 @@ type Director struct {
 // New returns a Director.
 func New(c Config) *Director {
 	d := &Director{
-		cfg: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
+		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
 	}
 	d.owner = &owner{
-		path: c.Path, role: c.Role, length: c.Settings.Cluster.Timings().Lease,
+		path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,
 		fitness: d.explainedFitness, record: c.Record, handOver: c.Connections.HandOver, flush: c.Connections.Flush, leased: d.wake.Tell,
 	}
 	return d

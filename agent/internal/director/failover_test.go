@@ -21,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -86,7 +87,7 @@ func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connectio
 		t.Fatal(err)
 	}
 	d := New(Config{
-		Settings: configs.Dev(dir), Node: node, Replica: node.Replica,
+		Settings: notify.NewValue(configs.Dev(dir)), Node: node, Replica: node.Replica,
 		Servers: &servers.Checker{}, Tracker: track.New(track.Config{}),
 		Role: &role.Current{}, Loop: loop, Path: path, Connections: connections,
 	})

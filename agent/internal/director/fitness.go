@@ -10,7 +10,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -86,12 +85,7 @@ func (d *Director) eligibility(r role.Role) eligibility {
 		tracked:  d.tracker.Faults(),
 		replica:  d.replica.Fault(),
 	}
-	if h.primary = slices.ContainsFunc(d.cfg.Track, func(t configs.Tracked) bool { return t.Primary }); !h.primary {
-		if checks, by := d.node.Required(); checks != "" {
-			h.primary = true
-			h.followPrimary(d.cfg, checks, by)
-		}
-	}
+	d.applyPrimary(&h, d.settings.Get())
 	if f := d.servers.CutOff(); f != nil {
 		h.tracked = append(slices.Clone(h.tracked), *f)
 	}

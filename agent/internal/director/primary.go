@@ -2,6 +2,7 @@ package director
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -25,6 +26,17 @@ func PrimaryChecks(cfg configs.Config) string {
 func checkName(cfg configs.Config, t configs.Tracked) string {
 	kind, name := track.Object(t).Summary(cfg.Cluster.Address)
 	return kind + " " + strings.ReplaceAll(name, "\n", " ")
+}
+
+// applyPrimary notes in h whether the VIPs follow a primary, by the track of cfg or by that of another director.
+func (d *Director) applyPrimary(h *eligibility, cfg *configs.Config) {
+	if h.primary = slices.ContainsFunc(cfg.Track, func(t configs.Tracked) bool { return t.Primary }); h.primary {
+		return
+	}
+	if checks, by := d.node.Required(); checks != "" {
+		h.primary = true
+		h.followPrimary(*cfg, checks, by)
+	}
 }
 
 // followPrimary applies the PrimaryChecks of another director to this one, which has none. Without that, one

@@ -58,6 +58,9 @@ const (
 	Restored   = "restored"    // a backup; only on the node that received it
 	Repaired   = "repaired"    // this node's replicated state was replaced
 
+	Reloaded     = "reloaded" // the configuration file
+	ReloadFailed = "reload-failed"
+
 	VoteMoved = "vote-moved" // from a voter to a non-voter; only on the leader
 
 	Recovered  = "recovered"  // this half of a pair has left its dead peer behind

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,48 +25,131 @@ const (
 // the newest states.
 type fifo struct {
 	host
-	configs.FIFO
+	configs.FIFO                  // only run uses it
+	path                   string // never changes
 	servers                Servers
 	failure, readerFailure notice
 
 	roles
-	pipe  *pipe    // nil: not open
-	told  []string // the state of each instance
-	watch *watch   // nil: no lines for servers and services
+	pipe  *pipe                       // nil: not open
+	told  map[configs.Instance]string // the state of each instance
+	watch *watch                      // nil: no lines for servers and services
 	full  time.Time
+
+	remove func()        // ends run without the lines for a stop
+	ended  chan struct{} // run has returned
 }
 
-func newFIFO(on host, settings configs.FIFO, servers Servers) *fifo {
-	return &fifo{host: on, FIFO: settings, servers: servers}
-}
-
-// run writes lines until recording ends. ctx ends when the agent begins to stop.
-func (f *fifo) run(ctx, recording context.Context, standing Standing) {
-	f.position = f.events.Former()
-	reading, kill := context.WithCancel(context.WithoutCancel(ctx))
-	defer kill()
-	ended := make(chan struct{})
-	startReader := sync.OnceFunc(func() { go func() { defer close(ended); f.runReader(ctx, reading) }() })
-	for ctx.Err() == nil {
-		added := f.events.Added()
-		if f.open() {
-			startReader()
-			f.update(ctx, standing)
+// runFIFOs runs a fifo for each path in the newest settings, until recording ends.
+func (h *Hooks) runFIFOs(ctx, recording context.Context, standing Standing) {
+	known := roles{position: h.events.Former()} // a new FIFO may come long after the last role change
+	for on := h.host; ctx.Err() == nil; {
+		added, changed := h.events.Added(), h.settings.Changed()
+		on.adopt()
+		known.read(h.events)
+		var next []*fifo
+		for _, f := range *h.fifos.Load() {
+			if slices.ContainsFunc(on.cfg.Hooks.FIFOs, func(p configs.FIFO) bool { return p.Path == f.path }) {
+				next = append(next, f)
+			} else {
+				f.remove()
+				<-f.ended
+			}
 		}
+		for _, p := range on.cfg.Hooks.FIFOs {
+			if !slices.ContainsFunc(next, func(f *fifo) bool { return f.path == p.Path }) {
+				wanted, remove := context.WithCancel(ctx)
+				f := &fifo{host: on, FIFO: p, path: p.Path, servers: h.servers, roles: known, remove: remove, ended: make(chan struct{})}
+				go func() { defer close(f.ended); f.run(wanted, ctx, recording, standing) }()
+				next = append(next, f)
+			}
+		}
+		h.fifos.Store(&next)
 		select {
 		case <-ctx.Done():
+		case <-added:
+		case <-changed:
+		}
+	}
+	for _, f := range *h.fifos.Load() {
+		<-f.ended
+	}
+}
+
+// run writes lines until wanted ends. If that is because the agent stops, ctx has ended too, and the last lines follow
+// when recording ends.
+func (f *fifo) run(wanted, ctx, recording context.Context, standing Standing) {
+	var stopReader func(grace time.Duration)
+	for wanted.Err() == nil {
+		added, reader := f.events.Added(), f.Reader
+		if f.reload(); stopReader != nil && !slices.Equal(reader, f.Reader) {
+			stopReader(0)
+			stopReader = nil
+			f.readerFailure.Store(nil)
+		}
+		if f.open() {
+			if stopReader == nil {
+				stopReader = f.startReader(wanted)
+			}
+			f.update(wanted, standing)
+		}
+		select {
+		case <-wanted.Done():
 		case <-added:
 		case <-time.After(poll):
 		}
 	}
-	<-recording.Done()
-	if f.pipe != nil {
-		f.finish()
+	if ctx.Err() != nil {
+		<-recording.Done()
+		if f.pipe != nil {
+			f.finish()
+		}
+	} else if f.pipe != nil {
+		f.pipe.close()
 	}
-	startReader()
-	select {
-	case <-ended:
-	case <-time.After(readerGrace):
+	if stopReader != nil {
+		stopReader(readerGrace)
+	}
+}
+
+// reload adopts the newest settings for this path. The pipe stays open, and no line is repeated.
+func (f *fifo) reload() {
+	if _, changed := f.adopt(); !changed {
+		return
+	}
+	i := slices.IndexFunc(f.cfg.Hooks.FIFOs, func(p configs.FIFO) bool { return p.Path == f.path })
+	if i < 0 {
+		return // runFIFOs removes f
+	}
+	f.FIFO = f.cfg.Hooks.FIFOs[i]
+	maps.DeleteFunc(f.told, func(one configs.Instance, _ string) bool { return !slices.Contains(f.Instances, one) })
+	f.setRules()
+}
+
+// setRules makes the watch follow the settings of f.
+func (f *fifo) setRules() {
+	switch {
+	case f.Servers == nil && f.Services == nil:
+		f.watch = nil
+	case f.watch == nil:
+		f.watch = newWatch(f.servers, listOf(f.Servers), listOf(f.Services))
+	default:
+		f.watch.setRules(listOf(f.Servers), listOf(f.Services))
+	}
+}
+
+// startReader keeps the reader running until ctx ends. stop kills it, unless it exits within grace.
+func (f *fifo) startReader(ctx context.Context) (stop func(grace time.Duration)) {
+	reading, kill := context.WithCancel(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithCancel(ctx)
+	on, reader, ended := f.host, f.Reader, make(chan struct{})
+	go func() { defer close(ended); f.runReader(ctx, reading, on, reader) }()
+	return func(grace time.Duration) {
+		cancel()
+		select {
+		case <-ended:
+		case <-time.After(grace):
+		}
 		kill()
 		<-ended
 	}
@@ -83,10 +168,8 @@ func (f *fifo) open() bool {
 		f.failure.set(f.log, fmt.Sprintf("hooks.fifos: %s: %v", f.Path, err))
 		return false
 	}
-	f.told = make([]string, len(f.Instances))
-	if f.Servers != nil || f.Services != nil {
-		f.watch = newWatch(f.servers, listOf(f.Servers), listOf(f.Services))
-	}
+	f.told, f.watch = map[configs.Instance]string{}, nil
+	f.setRules()
 	return true
 }
 
@@ -132,15 +215,15 @@ func (f *fifo) update(ctx context.Context, standing Standing) {
 
 // tellRole returns false if the pipe is full.
 func (f *fifo) tellRole(state string) bool {
-	for i, one := range f.Instances {
+	for _, one := range f.Instances {
 		kind := "INSTANCE"
 		if one.Group {
 			kind = "GROUP"
 		}
-		if f.told[i] != state && !f.pipe.write(fmt.Sprintf(`%s "%s" %s %d`, kind, one.Name, state, one.Priority)) {
+		if f.told[one] != state && !f.pipe.write(fmt.Sprintf(`%s "%s" %s %d`, kind, one.Name, state, one.Priority)) {
 			return false
 		}
-		f.told[i] = state
+		f.told[one] = state
 	}
 	return true
 }
@@ -165,8 +248,8 @@ func (f *fifo) finish() {
 }
 
 // runReader keeps the reader running until ctx ends. It is killed when reading ends.
-func (f *fifo) runReader(ctx, reading context.Context) {
-	for len(f.Reader) > 0 && ctx.Err() == nil {
+func (f *fifo) runReader(ctx, reading context.Context, on host, reader []string) {
+	for len(reader) > 0 && ctx.Err() == nil {
 		var settled sync.WaitGroup
 		running, exited := context.WithCancel(reading)
 		settled.Go(func() {
@@ -174,14 +257,14 @@ func (f *fifo) runReader(ctx, reading context.Context) {
 				f.readerFailure.set(f.log, "")
 			}
 		})
-		err := f.checker.Tell(reading, configs.CommandName(f.Reader), []string{f.Path}, f.environment("IPVS_HA_FIFO="+f.Path))
+		err := on.checker.Tell(reading, configs.CommandName(reader), []string{f.path}, on.environment("IPVS_HA_FIFO="+f.path))
 		exited()
 		settled.Wait()
 		if err == nil {
 			err = errors.New("it has exited; let it read until the end of the file")
 		}
 		if ctx.Err() == nil {
-			f.readerFailure.set(f.log, fmt.Sprintf("hooks.fifos: the reader of %s: %v", f.Path, err))
+			f.readerFailure.set(f.log, fmt.Sprintf("hooks.fifos: the reader of %s: %v", f.path, err))
 		}
 		pause(ctx, time.Second)
 	}

@@ -31,32 +31,63 @@ type healthRunner struct {
 }
 
 func newHealthRunner(on host, servers Servers) *healthRunner {
-	h := on.cfg.Hooks
-	r := &healthRunner{
-		host: on, watch: newWatch(servers, h.Servers, h.Services),
-		names: map[*configs.HealthHook]string{}, failed: map[object]string{}, unstarted: map[object]bool{}, unable: map[string]time.Time{},
+	r := &healthRunner{host: on, watch: &watch{servers: servers}}
+	r.setRules()
+	return r
+}
+
+// setRules makes r follow the entries of r.cfg.
+func (r *healthRunner) setRules() {
+	h := r.cfg.Hooks
+	if len(r.names) == 0 { // nothing has followed the table
+		r.watch = newWatch(r.watch.servers, nil, nil)
+		r.watch.forget = func(o object) { delete(r.failed, o) }
 	}
-	r.watch.forget = func(o object) { delete(r.failed, o) }
+	successors := r.watch.setRules(h.Servers, h.Services)
+	r.failed, r.unstarted, r.unable = inherit(r.failed, successors), inherit(r.unstarted, successors), map[string]time.Time{}
+	r.newest.rule, r.matched, r.names = successors[r.newest.rule], nil, map[*configs.HealthHook]string{}
 	for name, list := range map[string][]configs.HealthHook{"servers": h.Servers, "services": h.Services} {
 		for i := range list {
 			r.names[&list[i]] = fmt.Sprintf("hooks.%s[%d]", name, i)
 		}
 	}
-	return r
+	if r.publish(); len(r.names) == 0 {
+		r.unmatched.Store(nil)
+	}
+}
+
+// await adopts the newest settings, and waits until they have entries. It returns false if ctx ends first.
+func (r *healthRunner) await(ctx context.Context) bool {
+	for {
+		changed := r.settings.Changed()
+		if _, differs := r.adopt(); differs {
+			r.setRules()
+		}
+		if len(r.names) > 0 {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-changed:
+		}
+	}
 }
 
 // run follows the verdicts until ctx ends. After recording, it runs the commands of down_at_stop.
 func (r *healthRunner) run(ctx, recording, life context.Context) {
-	if len(r.names) == 0 {
-		return
-	}
-	for running := true; running; running = pause(ctx, poll) {
+	for running := true; running && r.await(ctx); running = pause(ctx, poll) {
 		if !r.watch.refresh() {
 			continue
 		}
 		r.match()
 		r.busy.Store(new(time.Now()))
-		r.watch.round(ctx, func(c change) delivery { return r.tell(ctx, c) })
+		r.watch.round(ctx, func(c change) delivery {
+			if r.settings.Get() != r.cfg { // the command may be gone
+				return blocked
+			}
+			return r.tell(ctx, c)
+		})
 		r.busy.Store(nil)
 		for o := range r.unstarted {
 			if s := r.watch.services[o.service]; s == nil || !s.queued { // the command is no longer due
@@ -65,6 +96,9 @@ func (r *healthRunner) run(ctx, recording, life context.Context) {
 			}
 		}
 		r.publish()
+	}
+	if !r.await(ctx) {
+		return
 	}
 	<-recording.Done()
 	limit, cancel := context.WithTimeout(life, r.cfg.Hooks.Timeout)

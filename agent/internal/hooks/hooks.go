@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
@@ -19,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -40,44 +42,61 @@ type Standing func() (lacks string, preference int)
 // Hooks are all hooks of one director.
 type Hooks struct {
 	host
-	role   *roleRunner
-	health *healthRunner
-	fifos  []*fifo
+	role    *roleRunner
+	health  *healthRunner
+	servers Servers
+	fifos   atomic.Pointer[[]*fifo] // runFIFOs writes it
 }
 
-// host is what all hooks need.
+// host is what all hooks need. Each goroutine has its own copy.
 type host struct {
-	cfg     configs.Config
-	events  *events.Log
-	log     *slog.Logger
-	checker checker
+	settings *notify.Value[configs.Config]
+	cfg      *configs.Config // the version of settings that the goroutine follows
+	events   *events.Log
+	log      *slog.Logger
+	checker  checker
 }
 
-// New returns the Hooks that cfg describes. They ask the checker process to run the commands.
-func New(cfg configs.Config, e *events.Log, servers Servers, log *slog.Logger) *Hooks {
-	return newHooks(host{cfg, e, log, command.NewClient(cfg.Checks.Socket, health.ErrNoResult)}, servers)
+// adopt makes h follow the newest settings, and returns the hooks that it has followed so far.
+func (h *host) adopt() (former configs.Hooks, changed bool) {
+	old := h.cfg
+	h.cfg = h.settings.Get()
+	return old.Hooks, old != h.cfg
+}
+
+// New returns the Hooks that the newest settings describe. They ask the checker process to run the commands.
+func New(settings *notify.Value[configs.Config], e *events.Log, servers Servers, log *slog.Logger) *Hooks {
+	cfg := settings.Get()
+	return newHooks(host{settings, cfg, e, log, command.NewClient(cfg.Checks.Socket, health.ErrNoResult)}, servers)
 }
 
 func newHooks(on host, servers Servers) *Hooks {
-	h := &Hooks{host: on, role: &roleRunner{host: on}, health: newHealthRunner(on, servers)}
-	for _, p := range on.cfg.Hooks.FIFOs {
-		h.fifos = append(h.fifos, newFIFO(on, p, servers))
-	}
+	h := &Hooks{host: on, role: &roleRunner{host: on}, health: newHealthRunner(on, servers), servers: servers}
+	h.fifos.Store(&[]*fifo{})
 	return h
 }
 
 // Notices returns functions that each return a problem of the hooks, or nil.
 func (h *Hooks) Notices() []func() *fault.Fault {
 	list := []func() *fault.Fault{h.role.fault.Load, h.health.failure.Load, h.health.unmatched.Load, h.health.backlog}
-	for _, p := range h.fifos {
-		list = append(list, p.failure.Load, p.readerFailure.Load)
+	for i := range 2 * configs.MaxFIFOs {
+		list = append(list, func() *fault.Fault {
+			switch fifos := *h.fifos.Load(); {
+			case i/2 >= len(fifos):
+				return nil
+			case i%2 == 0:
+				return fifos[i/2].failure.Load()
+			default:
+				return fifos[i/2].readerFailure.Load()
+			}
+		})
 	}
 	return list
 }
 
 // StopTime returns how long Run may go on after the last event.
 func (h *Hooks) StopTime() time.Duration {
-	c := h.cfg.Hooks
+	c := h.settings.Get().Hooks
 	if len(c.Commands())+len(c.FIFOs) == 0 {
 		return 0
 	}
@@ -87,17 +106,18 @@ func (h *Hooks) StopTime() time.Duration {
 
 // Run runs the hooks. ctx ends when the agent begins to stop, and recording after its last event.
 func (h *Hooks) Run(ctx, recording context.Context, standing Standing) error {
-	life, end := events.Outliving(recording, h.StopTime())
+	life, end := context.WithCancel(context.WithoutCancel(recording))
 	defer end()
-	if len(h.cfg.Hooks.Commands()) > 0 {
-		defer context.AfterFunc(ctx, func() { h.checker.Hold(life) })() // the checker may be asked to stop too
-	}
+	defer context.AfterFunc(recording, func() { time.AfterFunc(h.StopTime(), end) })()
+	defer context.AfterFunc(ctx, func() {
+		if len(h.settings.Get().Hooks.Commands()) > 0 {
+			h.checker.Hold(life) // the checker may be asked to stop too
+		}
+	})()
 	var all sync.WaitGroup
 	all.Go(func() { h.role.run(ctx, recording, life, standing) })
 	all.Go(func() { h.health.run(ctx, recording, life) })
-	for _, p := range h.fifos {
-		all.Go(func() { p.run(ctx, recording, standing) })
-	}
+	all.Go(func() { h.runFIFOs(ctx, recording, standing) })
 	all.Wait()
 	return nil
 }

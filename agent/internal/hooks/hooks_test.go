@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // commands is a fake checker. It records which commands have started, such as "active e1".
@@ -95,7 +96,8 @@ func newHookHost(t *testing.T, dir string) *hookHost {
 func (h *hookHost) start() {
 	log := slog.New(slog.DiscardHandler)
 	h.events = events.NewLog("d1", nil, log)
-	h.hooks = newHooks(host{h.cfg, h.events, log, &h.commands}, &h.servers)
+	settings := notify.NewValue(h.cfg)
+	h.hooks = newHooks(host{settings, settings.Get(), h.events, log, &h.commands}, &h.servers)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- h.hooks.Run(ctx, ctx, func() (string, int) { return h.lacks.Load().(string), 70 }) }()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 // The hooks, named as in the configuration and in IPVS_HA_STATE.
@@ -51,7 +52,13 @@ type roles struct {
 // progress keeps the commands that have finished from running again when a call is repeated for another command.
 type progress struct {
 	call
-	ended map[int]error
+	ended map[step]error
+}
+
+// A step is a command of a hook. A reload may put another command in its place.
+type step struct {
+	index int
+	name  string
 }
 
 // A call is one run of a hook.
@@ -63,12 +70,32 @@ type call struct {
 
 // run runs the commands. life ends when the time for the last ones is up.
 func (r *roleRunner) run(ctx, recording, life context.Context, standing Standing) {
-	if h := r.cfg.Hooks; len(h.Active)+len(h.Standby)+len(h.Fault)+len(h.Stop) == 0 {
-		return
-	}
 	r.standing, r.position, r.record = standing, r.events.Former(), openRecord(r.cfg.DataDir, r.log)
 	r.follow(ctx, recording, life)
-	r.finish(life)
+	if r.reload(); !r.idle() {
+		r.finish(life)
+	}
+}
+
+// idle reports whether no role has a command.
+func (r *roleRunner) idle() bool {
+	h := r.cfg.Hooks
+	return len(h.Active)+len(h.Standby)+len(h.Fault)+len(h.Stop) == 0
+}
+
+// reload adopts the newest settings. The state that was told stays, so new commands wait for the next change.
+func (r *roleRunner) reload() {
+	if r.idle() { // only in memory: a start with new commands runs standby
+		r.read(r.events)
+		r.record.handled = handled{Event: r.role.ID, State: onStandby}
+		if r.role.Kind == events.Active {
+			r.record.State = onActive
+		}
+	}
+	former, changed := r.adopt()
+	if changed && !slices.EqualFunc(former.Of(r.failed), r.cfg.Hooks.Of(r.failed), slices.Equal) {
+		r.fault.Store(nil) // it is about commands that are gone
+	}
 }
 
 // follow runs the commands that become due until recording ends.
@@ -76,9 +103,10 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 	brief, end := events.Outliving(recording, outdatedGrace)
 	defer end()
 	for failures := 0; recording.Err() == nil; {
-		added := r.events.Added()
+		added, changed := r.events.Added(), r.settings.Changed()
+		r.reload()
 		var again <-chan time.Time
-		if c, due := r.next(ctx.Err() != nil); due {
+		if c, due := r.next(ctx.Err() != nil); due && !r.idle() {
 			limit := brief
 			if c.hook == onStandby {
 				limit = life
@@ -89,12 +117,13 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 			}
 			again = time.After(time.Second << min(failures, 2))
 			failures++
-		} else if r.followsFaults() {
+		} else if r.followsFaults() && !r.idle() {
 			again = time.After(poll)
 		}
 		select {
 		case <-recording.Done():
 		case <-added:
+		case <-changed:
 		case <-again:
 		}
 	}
@@ -186,20 +215,23 @@ func (r *roleRunner) perform(ctx context.Context, c call) bool {
 	}
 	r.record.set(begun)
 	if p := r.partial; p.hook != c.hook || p.event.ID != c.event.ID || (p.lacks == "") != (c.lacks == "") {
-		r.partial = progress{c, map[int]error{}}
+		r.partial = progress{c, map[step]error{}}
 	}
 	var failure error
-	commands := r.cfg.Hooks.Of(c.hook)
+	commands, finished := r.cfg.Hooks.Of(c.hook), true
 	for i, command := range commands {
-		err, ended := r.partial.ended[i]
+		at := step{i, configs.CommandName(command)}
+		err, ended := r.partial.ended[at]
 		if !ended {
 			began := time.Now()
 			err = r.execute(ctx, command, r.arguments(c), "IPVS_HA_STATE="+c.hook, "IPVS_HA_EVENT="+c.event.ID, "IPVS_HA_CAUSE="+c.event.Cause)
 			if err == nil {
 				r.log.Info("ran the role change command", "state", c.hook, "event", c.event.ID, "took", time.Since(began).Round(time.Millisecond))
 			}
-			if !unfinished(err) {
-				r.partial.ended[i] = err
+			if unfinished(err) {
+				finished = false
+			} else {
+				r.partial.ended[at] = err
 			}
 		}
 		if failure == nil && err != nil {
@@ -209,7 +241,7 @@ func (r *roleRunner) perform(ctx context.Context, c call) bool {
 		}
 	}
 	r.note(c.hook, failure)
-	if len(r.partial.ended) < len(commands) {
+	if !finished {
 		return false
 	}
 	r.partial = progress{}

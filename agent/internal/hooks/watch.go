@@ -2,6 +2,7 @@ package hooks
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -79,15 +80,52 @@ type watched struct {
 }
 
 func newWatch(servers Servers, forServers, forServices []configs.HealthHook) *watch {
-	w := &watch{servers: servers, services: map[ipvs.ServiceKey]*watched{}, forget: func(object) {}, rules: map[bool]map[scope][]*configs.HealthHook{}}
+	w := &watch{servers: servers, services: map[ipvs.ServiceKey]*watched{}, forget: func(object) {}}
+	w.setRules(forServers, forServices)
+	return w
+}
+
+// setRules replaces the rules. What was told for an unchanged rule stays, and a new or changed one begins with what it
+// assumes. The result has the successor of each unchanged rule.
+func (w *watch) setRules(forServers, forServices []configs.HealthHook) map[*configs.HealthHook]*configs.HealthHook {
+	text := func(rule *configs.HealthHook) string {
+		return fmt.Sprintf("%v %v %q %q %s %t", rule.Service, rule.Server, rule.Up, rule.Down, rule.Assume, rule.DownAtStop)
+	}
+	former, successors := w.rules, map[*configs.HealthHook]*configs.HealthHook{}
+	w.rules = map[bool]map[scope][]*configs.HealthHook{}
 	for kind, list := range map[bool][]configs.HealthHook{true: forServers, false: forServices} {
+		waiting := map[string][]*configs.HealthHook{}
+		for _, rules := range former[kind] {
+			for _, rule := range rules {
+				waiting[text(rule)] = append(waiting[text(rule)], rule)
+			}
+		}
 		w.rules[kind] = map[scope][]*configs.HealthHook{}
-		for i, rule := range list {
-			at := scope{rule.Service, rule.Server.Addr()}
-			w.rules[kind][at] = append(w.rules[kind][at], &list[i])
+		for i := range list {
+			rule, at := &list[i], scope{list[i].Service, list[i].Server.Addr()}
+			w.rules[kind][at] = append(w.rules[kind][at], rule)
+			if equal := waiting[text(rule)]; len(equal) > 0 {
+				successors[equal[0]], waiting[text(rule)] = rule, equal[1:]
+			}
 		}
 	}
-	return w
+	for _, key := range slices.SortedFunc(maps.Keys(w.services), ipvs.ServiceKey.Compare) {
+		s := w.services[key]
+		s.told = inherit(s.told, successors)
+		w.enqueue(s)
+	}
+	return successors
+}
+
+// inherit returns the entries of m whose rules have successors, under those.
+func inherit[V any](m map[object]V, successors map[*configs.HealthHook]*configs.HealthHook) map[object]V {
+	next := make(map[object]V, len(m))
+	for o, v := range m {
+		if o.rule = successors[o.rule]; o.rule != nil {
+			next[o] = v
+		}
+	}
+	return next
 }
 
 // covers reports whether a rule for the address of d is about d. Nothing judges a backup without checks.

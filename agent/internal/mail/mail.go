@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // refusedPause follows a permanent refusal. Servers lock an account whose wrong password is tried too often.
@@ -41,7 +42,7 @@ func isRoleChange(e api.Event) bool { return topics[e.Kind] == configs.MailRoles
 
 // Config holds what Run needs.
 type Config struct {
-	Settings configs.Config
+	Settings *notify.Value[configs.Config]
 	Events   *events.Log
 	Faults   *outbox.Faults
 	Logger   *slog.Logger
@@ -50,15 +51,24 @@ type Config struct {
 
 // Run mails events until ctx ends, which is after the last event.
 func Run(ctx context.Context, c Config) error {
-	var receivers []outbox.Receiver // without any, the outbox forgets where mail had stopped
-	if m := c.Settings.Mail; m.On() {
-		receivers = []outbox.Receiver{{Name: "mail " + m.Address(), Carrier: &mailer{Config: c}, Wants: func(e api.Event) bool {
+	box := outbox.Config{Dir: c.Settings.Get().DataDir, Prefix: "mailed-", Settings: c.Settings, Events: c.Events, Faults: c.Faults, Logger: c.Logger}
+	outbox.Run(ctx, box, func(cfg configs.Config) []outbox.Receiver {
+		m := cfg.Mail
+		if !m.On() {
+			return nil // the outbox forgets where mail had stopped
+		}
+		return []outbox.Receiver{{Name: "mail " + m.Address(), Settings: m, Carrier: &mailer{courier: courier{cfg, c.Dial}}, Wants: func(e api.Event) bool {
 			topic, mailed := topics[e.Kind]
 			return mailed && (len(m.Events) == 0 || slices.ContainsFunc(m.Events, func(s string) bool { return strings.EqualFold(s, topic) }))
 		}}}
-	}
-	outbox.Run(ctx, outbox.Config{Dir: c.Settings.DataDir, Prefix: "mailed-", Events: c.Events, Faults: c.Faults, Logger: c.Logger}, receivers)
+	})
 	return nil
+}
+
+// A courier submits mail with one version of the settings.
+type courier struct {
+	Settings configs.Config
+	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Check reads the files that m refers to.
@@ -74,7 +84,7 @@ func Try(ctx context.Context, cfg configs.Config) error {
 		return errors.New("the configuration has no mail; add it, such as mail: {to: ops@example.org, server: localhost}")
 	}
 	text := fmt.Sprintf("This is a test. Node %s of the cluster %s can send mail.\n", cfg.Node, cfg.Cluster.Name)
-	if _, err := (Config{Settings: cfg}).submit(ctx, "test", text); err != nil {
+	if _, err := (courier{Settings: cfg}).submit(ctx, "test", text); err != nil {
 		return fmt.Errorf("mail %s: %w", cfg.Mail.Address(), err)
 	}
 	return nil
@@ -82,7 +92,7 @@ func Try(ctx context.Context, cfg configs.Config) error {
 
 // A mailer is the outbox.Carrier for mail.
 type mailer struct {
-	Config
+	courier
 	pacer
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 func settings(t *testing.T, m configs.Mail, address string) configs.Config {
@@ -70,7 +71,7 @@ type site struct {
 func inSite(t *testing.T, m configs.Mail, test func(*testing.T, *site)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{t: t, began: time.Now()}
-		s.Settings, s.Logger, s.methods = settings(t, m, "localhost"), slog.New(slog.DiscardHandler), "PLAIN"
+		s.Settings, s.Logger, s.methods = notify.NewValue(settings(t, m, "localhost")), slog.New(slog.DiscardHandler), "PLAIN"
 		s.Dial = func(context.Context, string, string) (net.Conn, error) {
 			near, far := net.Pipe()
 			go s.serve(t, far)
@@ -84,7 +85,7 @@ func inSite(t *testing.T, m configs.Mail, test func(*testing.T, *site)) {
 
 func (s *site) start() {
 	s.Events, s.Faults = events.NewLog("d1", nil, s.Logger), &outbox.Faults{}
-	file := s.Events.OpenFile(s.Settings.DataDir)
+	file := s.Events.OpenFile(s.Settings.Get().DataDir)
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = file.Run(ctx) })

@@ -36,7 +36,7 @@ const (
 
 // submit sends one mail. It drives the SMTP client itself, because the library's own sequence sends to nobody if one
 // recipient is refused, and does not end with ctx.
-func (c Config) submit(ctx context.Context, subject, text string) (outcome, error) {
+func (c courier) submit(ctx context.Context, subject, text string) (outcome, error) {
 	m := c.Settings.Mail
 	message, err := compose(c.Settings, subject, text)
 	if err != nil {
@@ -67,7 +67,7 @@ func permanent(err error) bool {
 }
 
 // connect returns a client that has greeted the server and logged in. Its connection is closed when ctx ends.
-func (c Config) connect(ctx context.Context) (*smtp.Client, error) {
+func (c courier) connect(ctx context.Context) (*smtp.Client, error) {
 	m := c.Settings.Mail
 	password, noPassword := readPassword(m.PasswordFile)
 	roots, noCAs := readCAs(m.CA)

@@ -22,22 +22,22 @@ type cursor struct {
 }
 
 // openCursors returns a cursor for each receiver. A new receiver continues for those that the configuration no longer
-// has, so that correcting a URL loses nothing. Otherwise it begins with this run of the agent.
-func openCursors(dir, filePrefix string, receivers []Receiver, e *events.Log, log *slog.Logger) (cursors []cursor) {
+// has, so that correcting a URL loses nothing. Otherwise it starts at the position begin.
+func openCursors(dir, filePrefix string, receivers []Receiver, e *events.Log, begin int, log *slog.Logger) (cursors []cursor) {
 	list, newest := e.Since(0)
 	first := newest - len(list) // the position before list
 	stored := map[string]int{}  // positions by path
 	for path, number := range readNumbers(dir, filePrefix, log) {
-		stored[path] = e.Former()
+		stored[path] = begin
 		if i := slices.IndexFunc(list, func(e api.Event) bool { return api.EventNumber(e.ID) > number }); i >= 0 {
-			stored[path] = min(first+i, e.Former())
+			stored[path] = min(first+i, begin)
 		}
 	}
 	for _, r := range receivers {
 		sum := sha256.Sum256([]byte(r.Identity))
 		cursors = append(cursors, cursor{path: filepath.Join(dir, fmt.Sprintf("%s%x", filePrefix, sum[:4])), log: log})
 	}
-	start := e.Former()
+	start := begin
 	var unused []string
 	for path, position := range stored {
 		if !slices.ContainsFunc(cursors, func(c cursor) bool { return c.path == path }) {

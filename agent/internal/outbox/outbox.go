@@ -5,11 +5,14 @@ package outbox
 import (
 	"context"
 	"log/slog"
-	"sync"
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -40,26 +43,73 @@ type Receiver struct {
 	Name     string               // for logs and status
 	Identity string               // recognises the receiver after a restart; may be secret
 	Wants    func(api.Event) bool // nil: all events
+	Settings any                  // all that Wants and Carrier depend on; a reload keeps the Carrier if they are deeply equal
 	Carrier
 }
 
 // Config holds what Run needs.
 type Config struct {
 	Dir, Prefix string // of the files with the receivers' positions
+	Settings    *notify.Value[configs.Config]
 	Events      *events.Log
 	Faults      *Faults
 	Logger      *slog.Logger
 }
 
-// Run sends events to all receivers until ctx ends, which is after the last event.
-func Run(ctx context.Context, c Config, receivers []Receiver) {
-	var wg sync.WaitGroup
-	for i, at := range openCursors(c.Dir, c.Prefix, receivers, c.Events, c.Logger) {
-		s := &sender{Config: c, to: receivers[i], cursor: at}
-		s.Logger = c.Logger.With("receiver", s.to.Name)
-		wg.Go(func() { s.run(ctx) })
+// Run sends events to the receivers of the newest settings until ctx ends, which is after the last event.
+func Run(ctx context.Context, c Config, receiversOf func(configs.Config) []Receiver) {
+	var running []*sender
+	for begin := c.Events.Former(); ; begin = beforeReload(c.Events) {
+		changed := c.Settings.Changed()
+		running = c.replace(ctx, running, receiversOf(*c.Settings.Get()), begin)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			for _, s := range running {
+				<-s.ended
+			}
+			return
+		}
 	}
-	wg.Wait()
+}
+
+// replace returns a running sender for each receiver. The senders of unchanged receivers go on undisturbed. The others
+// continue as after a restart, and new receivers get the events after the position begin.
+func (c Config) replace(ctx context.Context, former []*sender, receivers []Receiver, begin int) []*sender {
+	senders := make([]*sender, len(receivers))
+	for i, r := range receivers {
+		if j := slices.IndexFunc(former, func(s *sender) bool { return reflect.DeepEqual(s.to.Settings, r.Settings) }); j >= 0 {
+			senders[i], former = former[j], slices.Delete(former, j, j+1)
+		}
+	}
+	for _, s := range former {
+		s.dismiss()
+		<-s.ended
+		c.Faults.clear(s)
+	}
+	for i, at := range openCursors(c.Dir, c.Prefix, receivers, c.Events, begin, c.Logger) {
+		if senders[i] != nil {
+			continue
+		}
+		s := &sender{Config: c, to: receivers[i], cursor: at, ended: make(chan struct{})}
+		s.Logger = c.Logger.With("receiver", s.to.Name)
+		var life context.Context
+		life, s.dismiss = events.Outliving(ctx, lastAttempts)
+		go func() { defer close(s.ended); defer s.dismiss(); s.run(ctx, life) }()
+		senders[i] = s
+	}
+	return senders
+}
+
+// beforeReload returns the position before the newest event of a reload. That event shows a new receiver that it works.
+func beforeReload(log *events.Log) int {
+	list, newest := log.Since(0)
+	for i, e := range slices.Backward(list) {
+		if e.Kind == events.Reloaded {
+			return max(newest-len(list)+i, log.Former())
+		}
+	}
+	return newest
 }
 
 // A sender sends the events to one receiver.
@@ -69,6 +119,9 @@ type sender struct {
 	cursor cursor
 	lost   int // events since the last ones that were sent
 
+	dismiss func() // ends run at once
+	ended   chan struct{}
+
 	failures  int       // attempts in a row that must be repeated
 	errors    int       // attempts in a row with any error
 	since     time.Time // the first of those
@@ -76,10 +129,12 @@ type sender struct {
 	notBefore time.Time // from Result.Pause
 }
 
-func (s *sender) run(ctx context.Context) {
-	life, end := events.Outliving(ctx, lastAttempts)
-	defer end()
+// run sends events until ctx ends, and then the last ones until life ends.
+func (s *sender) run(ctx, life context.Context) {
 	for ctx.Err() == nil {
+		if life.Err() != nil { // dismissed
+			return
+		}
 		added := s.Events.Added()
 		var wake <-chan time.Time
 		if waiting, positions := s.waiting(); len(waiting) > 0 {
@@ -93,6 +148,7 @@ func (s *sender) run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
+		case <-life.Done():
 		case <-added:
 		case <-wake:
 		}
@@ -150,6 +206,10 @@ func (s *sender) waiting() (waiting []api.Event, positions []int) {
 // send makes one attempt. It returns false if that must be repeated.
 func (s *sender) send(ctx context.Context, waiting []api.Event, positions []int) bool {
 	r := s.to.Send(ctx, waiting, s.lost)
+	if r.Done == 0 && ctx.Err() != nil { // the receiver is not to blame
+		s.failures++
+		return false
+	}
 	s.judge(r)
 	if r.Done == 0 {
 		s.notBefore = time.Now().Add(r.Pause)

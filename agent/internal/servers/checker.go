@@ -95,6 +95,9 @@ func (c *Checker) Start(ctx, host context.Context, group *errgroup.Group) {
 	group.Go(func() error { return c.watchShortfall(ctx) })
 }
 
+// SetNamed replaces the files and addresses that checks refer to by name.
+func (c *Checker) SetNamed(n health.Named) { c.prober.SetNamed(n) }
+
 // Verdicts returns this director's own verdicts, or nil if it is not active. The pointer changes only with them.
 func (c *Checker) Verdicts() *ipvs.Verdicts { return c.verdicts.Load() }
 

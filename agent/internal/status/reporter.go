@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
@@ -41,6 +42,7 @@ type Config struct {
 	Tenure   *tenure.Watcher
 	Pace     *Pace
 	Outbox   *outbox.Faults
+	File     func() []fault.Fault // of the configuration file; may be nil
 }
 
 // A Reporter answers API requests for the status of the cluster, and judges it.
@@ -53,11 +55,12 @@ type Reporter struct {
 	tenure   *tenure.Watcher
 	pace     *Pace
 	outbox   *outbox.Faults
+	file     func() []fault.Fault
 }
 
 // New returns a Reporter.
 func New(c Config) *Reporter {
-	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox}
+	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox, file: c.File}
 }
 
 // Status implements api.Agent. It asks every member for its status.
@@ -175,7 +178,11 @@ func (r *Reporter) Own() api.NodeStatus {
 	if f := r.replica.Fault(); f != nil {
 		status.Faults = append(status.Faults, reply.Lasting(*f, time.Now(), status.Serving != nil))
 	}
-	for _, f := range r.outbox.List() {
+	own := r.outbox.List()
+	if r.file != nil {
+		own = append(own, r.file()...)
+	}
+	for _, f := range own {
 		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), status.Serving != nil))
 	}
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)

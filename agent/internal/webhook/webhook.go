@@ -11,12 +11,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
 
 // Config holds what Run needs.
 type Config struct {
-	Settings  configs.Config
+	Settings  *notify.Value[configs.Config]
 	Events    *events.Log
 	Faults    *outbox.Faults
 	Recorder  *metrics.Recorder
@@ -26,17 +27,19 @@ type Config struct {
 
 // Run posts events to all receivers until ctx ends, which is after the last event.
 func Run(ctx context.Context, c Config) error {
-	var receivers []outbox.Receiver
-	for _, to := range c.Settings.AllReceivers() {
-		p := &poster{to: to, cluster: c.Settings.Cluster.Name, recorder: c.Recorder}
-		p.client = http.Client{Timeout: postTimeout, CheckRedirect: checkRedirect, Transport: c.Transport}
-		defer p.client.CloseIdleConnections()
-		name := to.URLFile
-		if u, err := url.Parse(to.URL); err == nil && name == "" {
-			name = u.Host
+	box := outbox.Config{Dir: c.Settings.Get().DataDir, Prefix: "notified-", Settings: c.Settings, Events: c.Events, Faults: c.Faults, Logger: c.Logger}
+	client := http.Client{Timeout: postTimeout, CheckRedirect: checkRedirect, Transport: c.Transport}
+	defer client.CloseIdleConnections()
+	outbox.Run(ctx, box, func(cfg configs.Config) (receivers []outbox.Receiver) {
+		for _, to := range cfg.AllReceivers() {
+			p := &poster{to: to, cluster: cfg.Cluster.Name, client: client, recorder: c.Recorder}
+			name := to.URLFile
+			if u, err := url.Parse(to.URL); err == nil && name == "" {
+				name = u.Host
+			}
+			receivers = append(receivers, outbox.Receiver{Name: "notify " + name, Identity: to.URL + to.URLFile, Settings: to, Carrier: p})
 		}
-		receivers = append(receivers, outbox.Receiver{Name: "notify " + name, Identity: to.URL + to.URLFile, Carrier: p})
-	}
-	outbox.Run(ctx, outbox.Config{Dir: c.Settings.DataDir, Prefix: "notified-", Events: c.Events, Faults: c.Faults, Logger: c.Logger}, receivers)
+		return receivers
+	})
 	return nil
 }

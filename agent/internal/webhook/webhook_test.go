@@ -22,12 +22,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // A site is an agent that can restart, and its receiver.
 type site struct {
 	t      *testing.T
 	cfg    configs.Config
+	live   *notify.Value[configs.Config]
 	events *events.Log
 	log    bytes.Buffer
 	faults outbox.Faults
@@ -65,12 +67,13 @@ func (s *site) RoundTrip(r *http.Request) (*http.Response, error) {
 func (s *site) run(d time.Duration, causes, want string) {
 	s.t.Helper()
 	s.got, s.events = nil, events.NewLog("d1", nil, slog.New(slog.DiscardHandler))
+	s.live = notify.NewValue(s.cfg)
 	file := s.events.OpenFile(s.cfg.DataDir)
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = file.Run(ctx) })
 	wg.Go(func() {
-		_ = Run(ctx, Config{Settings: s.cfg, Events: s.events, Faults: &s.faults, Logger: slog.New(slog.NewTextHandler(&s.log, nil)), Transport: s})
+		_ = Run(ctx, Config{Settings: s.live, Events: s.events, Faults: &s.faults, Logger: slog.New(slog.NewTextHandler(&s.log, nil)), Transport: s})
 	})
 	for cause := range strings.FieldsSeq(causes) {
 		s.events.Add(api.Event{Kind: events.Active, Cause: cause})

@@ -1,0 +1,45 @@
+package director
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// Objection returns an error if this director serves, and would have a new fault with the track of next. tried
+// holds the faults of the entries that are new in next.
+func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
+	r := d.role.Get()
+	now := d.eligibility(r)
+	groups := slices.ContainsFunc(d.publishedGroups(), func(g publishedGroup) bool { return g.State == api.GroupServing })
+	if !groups && (!r.Active || now.bar() != nil) {
+		return nil
+	}
+	then := eligibility{now: now.now, tracked: slices.Clone(tried)}
+	d.applyPrimary(&then, &next)
+	var fresh []string
+	for _, f := range then.tracked {
+		if !slices.ContainsFunc(now.tracked, func(o fault.Fault) bool { return o.Code == f.Code && o.Object == f.Object }) {
+			fresh = append(fresh, sentence(f))
+		}
+	}
+	if len(fresh) == 0 {
+		return nil
+	}
+	return fmt.Errorf("track: %s serves, and might lose its VIPs: %s; correct that, or first move the VIPs with: ipvs-ha drain %[1]s", d.cfg.Node, strings.Join(fresh, "; "))
+}
+
+// WouldBar reports whether other serves, and would be barred by the entries of next with "primary: true" because
+// it lacks one; see followPrimary.
+func WouldBar(next configs.Config, other api.NodeStatus) bool {
+	if other.Name == next.Node || other.Serving == nil || other.Track == nil || slices.ContainsFunc(other.Track, func(t api.Tracked) bool { return t.Primary }) {
+		return false
+	}
+	return slices.ContainsFunc(next.Track, func(t configs.Tracked) bool {
+		return t.Primary && !slices.ContainsFunc(other.Track, func(o api.Tracked) bool { return o.Kind+" "+o.Name == checkName(next, t) })
+	})
+}

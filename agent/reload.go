@@ -1,0 +1,82 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reload"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/health/command"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// trialTime is how long a reload waits for the first results of new entries of track.
+const trialTime = 30 * time.Second
+
+// newReloader returns the part that replaces a.settings.
+func (a *Agent) newReloader(opts Options) *reload.Reloader {
+	log := opts.Logger.With("part", "reload")
+	c := reload.Config{
+		File: opts.File, Settings: a.settings, Signals: opts.Reload, Files: checkReceivers,
+		Busy: func(busy bool) { tellReloading(busy, log) }, Events: a.events, Logger: log,
+	}
+	if a.balancer != nil {
+		c.Checker, c.Host = command.NewClient(a.settings.Get().Checks.Socket, health.ErrNoResult), reloadHost{a}
+	}
+	return reload.New(c)
+}
+
+// reloadHost implements reload.Host for a director.
+type reloadHost struct{ *Agent }
+
+func (h reloadHost) Try(ctx context.Context, next configs.Config) (warnings []string, err error) {
+	if required := director.PrimaryChecks(next); required != "" && required != director.PrimaryChecks(*h.settings.Get()) {
+		status, err := h.reporter.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return director.WouldBar(next, n) }); i >= 0 {
+			return nil, fmt.Errorf("track: %s serves, and would lose its VIPs, because it lacks an entry that has primary: true here; reload %[1]s first", status.Nodes[i].Name)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, trialTime)
+	defer cancel()
+	tried := h.balancer.tracker.Try(ctx, trackedObjects(next))
+	for _, f := range tried {
+		if f.Code != fault.NotPrimary { // a replica is no fault
+			warnings = append(warnings, "track: "+f.Message)
+		}
+	}
+	return warnings, h.balancer.director.Objection(next, tried)
+}
+
+func (h reloadHost) Use(cfg configs.Config) {
+	h.balancer.tracker.Set(trackedObjects(cfg))
+	h.balancer.checker.SetNamed(namedForChecks(cfg))
+}
+
+// reportFaults turns faults into events while someone gets the events. Otherwise an idle agent need not wake up for it.
+func (a *Agent) reportFaults(ctx context.Context) error {
+	wanted := func() bool { cfg := a.settings.Get(); return cfg.Mail.On() || len(cfg.AllReceivers()) > 0 }
+	await := func(state bool) {
+		for changed := a.settings.Changed(); wanted() != state && ctx.Err() == nil; changed = a.settings.Changed() {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	}
+	for await(true); ctx.Err() == nil; await(true) {
+		reporting, stop := context.WithCancel(ctx)
+		go func() { await(false); stop() }()
+		if err := a.reporter.ReportFaults(reporting, a.events); err != nil {
+			return err
+		}
+	}
+	return nil
+}

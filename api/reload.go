@@ -1,0 +1,44 @@
+package api
+
+import (
+	"context"
+	"net/http"
+)
+
+// Reloader is an Agent that can read its configuration file again.
+type Reloader interface {
+	// Reload applies the file of this node, as far as that needs no restart. After an error of the kind Refused,
+	// nothing has changed. by is the caller's name, for display.
+	Reload(ctx context.Context, by string) (Reloaded, error)
+}
+
+// Reloaded is the outcome of a reload.
+type Reloaded struct {
+	Node     string   `json:"node"`
+	File     string   `json:"file"`
+	Changed  []string `json:"changed"`  // the keys whose new values are in effect
+	Restart  []string `json:"restart"`  // the keys whose new values need a restart of the agent
+	Warnings []string `json:"warnings"` // such as a new entry of track that fails
+}
+
+func (rs *resources) postReload(w http.ResponseWriter, r *http.Request) error {
+	agent, ok := rs.agent.(Reloader)
+	if !ok {
+		return NewProblem(Refused, "this agent cannot reload its configuration")
+	}
+	result, err := agent.Reload(r.Context(), author(r, ""))
+	if err != nil {
+		return err
+	}
+	result.Changed, result.Restart, result.Warnings = orEmpty(result.Changed), orEmpty(result.Restart), orEmpty(result.Warnings)
+	return writeJSON(w, result)
+}
+
+// Reload makes the agent apply its configuration file, and waits for the outcome. It concerns no other node.
+func (c *Client) Reload(ctx context.Context) (result Reloaded, err error) {
+	_, err = c.do(ctx, http.MethodPost, "/v1/reload", nil, nil, &result)
+	if err != nil && KindOf(err) == NotFound {
+		err = NewProblem(Refused, "nothing was changed: the agent runs an older release, which cannot reload; restart it")
+	}
+	return result, err
+}
