@@ -79,9 +79,9 @@ func TestPackage(t *testing.T) {
 		l.onEach(func(n *node) {
 			before := n.sh("systemctl show -P MainPID ipvs-ha")
 			n.sh("cp -p /etc/ipvs-ha/config.yaml /root/config.yaml; echo 'trak: []' >>/etc/ipvs-ha/config.yaml; ! systemctl reload ipvs-ha")
-			n.mustSay("the reload has failed", "ipvs-ha status")
-			n.sh("sed -i 's/^trak: .*/checks: {commands: {ok: [\\/bin\\/true]}}/' /etc/ipvs-ha/config.yaml; systemctl reload ipvs-ha")
-			n.mustSay("changed checks.commands", "ipvs-ha events --node "+n.name)
+			n.sh("ipvs-ha status | grep 'the reload has failed'")
+			n.sh("sed -i 's|^trak: .*|checks: {commands: {ok: [/bin/true]}}|' /etc/ipvs-ha/config.yaml; systemctl reload ipvs-ha")
+			n.sh("ipvs-ha events --node " + n.name + " | grep 'changed checks.commands'")
 			n.sh("cp -p /root/config.yaml /etc/ipvs-ha/config.yaml; systemctl kill -s HUP ipvs-ha && ipvs-ha status")
 			n.mustSay(before, "systemctl show -P MainPID ipvs-ha")
 		})
