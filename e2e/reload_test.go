@@ -1,4 +1,4 @@
-package e2e
+package e2e_test
 
 import (
 	"fmt"
@@ -42,6 +42,7 @@ func reloadUnderTraffic(l *lab, p *probe, active *node) {
 	for _, n := range all {
 		base[n] = n.config
 		n.checker()
+		l.await("checker of "+n.name, func() error { _, err := os.Stat(n.dir + ".checker"); return err }) // it has read the file
 	}
 	write := func(n *node, track, more string) {
 		hook := "[/bin/sh, -c, 'echo $IPVS_HA_STATE >>DIR.hook']"
@@ -49,7 +50,7 @@ func reloadUnderTraffic(l *lab, p *probe, active *node) {
 		n.configure()
 	}
 	const passes = "{exec: [/bin/sh, -c, 'sleep 0.2'], timeout: 20s}, {interface: eth0}"
-	const primary = passes + ", {exec: [/bin/sh, -c, 'test -e DIR.primary'], primary: true, timeout: 20s"
+	const primary = passes + ", {exec: [/usr/bin/test, -e, DIR.primary], primary: true, timeout: 20s"
 	if err := os.WriteFile(active.dir+".primary", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
