@@ -21,21 +21,23 @@ type Reloaded struct {
 	Warnings []string `json:"warnings"` // such as a new entry of track that fails
 }
 
-func (rs *resources) postReload(w http.ResponseWriter, r *http.Request) error {
-	agent, ok := rs.agent.(Reloader)
-	if !ok {
-		return NewProblem(Refused, "this agent cannot reload its configuration")
+func postReload(agent Agent) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		reloader, ok := agent.(Reloader)
+		if !ok {
+			return NewProblem(Refused, "this agent cannot reload its configuration")
+		}
+		result, err := reloader.Reload(r.Context(), author(r, ""))
+		if err != nil {
+			return err
+		}
+		result.Changed, result.Restart, result.Warnings = orEmpty(result.Changed), orEmpty(result.Restart), orEmpty(result.Warnings)
+		return writeJSON(w, result)
 	}
-	result, err := agent.Reload(r.Context(), author(r, ""))
-	if err != nil {
-		return err
-	}
-	result.Changed, result.Restart, result.Warnings = orEmpty(result.Changed), orEmpty(result.Restart), orEmpty(result.Warnings)
-	return writeJSON(w, result)
 }
 
-// Reload makes the agent apply its configuration file, and waits for the outcome. It concerns no other node.
-func (c *Client) Reload(ctx context.Context) (result Reloaded, err error) {
+// Reload makes the agent of c apply its configuration file, and waits for the outcome. It concerns no other node.
+func Reload(ctx context.Context, c *Client) (result Reloaded, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/reload", nil, nil, &result)
 	if err != nil && KindOf(err) == NotFound {
 		err = NewProblem(Refused, "nothing was changed: the agent runs an older release, which cannot reload; restart it")

@@ -54,7 +54,7 @@ func (rs *resources) routes() map[string]route {
 		"GET /v1/why":                          {read, rs.getWhy},
 		"POST /v1/transfer":                    {operate, rs.postTransfer},
 		"POST /v1/reconcile":                   {operate, rs.postReconcile},
-		"POST /v1/reload":                      {operate, rs.postReload},
+		"POST /v1/reload":                      {operate, postReload(rs.agent)},
 		"GET /v1/whoami":                       {read, rs.getWhoami},
 		"GET /v1/tokens":                       {administer, rs.getTokens},
 		"POST /v1/tokens":                      {administer, rs.postToken},

@@ -40,7 +40,7 @@ The agent reads the file that it was started with. --config only serves to find 
 				}
 			}
 			err := o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
-				result, err := client.Reload(ctx)
+				result, err := api.Reload(ctx, client)
 				if err != nil {
 					return err
 				}
