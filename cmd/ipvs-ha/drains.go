@@ -89,7 +89,7 @@ func undrainServerCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return o.printResult(cmd, result, fmt.Sprintf("%s is not drained any more: %s", target, inServices(result.Services)))
+				return o.printResult(cmd, result, fmt.Sprintf("%s is not drained any more%s", target, inServices(target, result.Services)))
 			})
 		},
 	}
@@ -124,12 +124,15 @@ func printDrains(out io.Writer, drains []api.DrainedServer) error {
 	return w.Flush()
 }
 
-// inServices lists services after the name of a real server.
-func inServices(services []ipvs.ServiceKey) string {
-	if len(services) == 0 {
-		return "no service has it as a destination"
+// inServices lists the services of t after a colon, unless t names its service itself.
+func inServices(t ipvs.Target, services []ipvs.ServiceKey) string {
+	switch {
+	case len(services) == 0:
+		return ": no service has it as a destination"
+	case services[0] == t.Service:
+		return ""
 	}
-	return joinFirst(services, len(services))
+	return ": " + joinFirst(services, len(services))
 }
 
 // drainServer commits a drain, and prints the services that it affects.
@@ -141,7 +144,7 @@ func (o *options) drainServer(cmd *cobra.Command, d ipvs.Drain, wait bool) error
 		return err
 	})
 	if err == nil {
-		err = o.printResult(cmd, result, fmt.Sprintf("%s is drained: %s", target, inServices(result.Services)))
+		err = o.printResult(cmd, result, fmt.Sprintf("%s is drained%s", target, inServices(target, result.Services)))
 	}
 	if err != nil {
 		return err

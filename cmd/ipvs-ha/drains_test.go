@@ -15,7 +15,7 @@ func TestDrainServer(t *testing.T) {
 	t.Setenv("TZ", "UTC")
 	c.must(smallTable, "apply", "-f", "-")
 	c.want("drain", "10.9.0.21 is drained: tcp://10.9.0.100:80\n", c.must("", "destination", "drain", "10.9.0.21", "-m", "new disk"))
-	c.want("drain of a port", "10.9.0.22:80 in tcp://10.9.0.100:80 is drained: tcp://10.9.0.100:80\n",
+	c.want("drain of a port", "10.9.0.22:80 in tcp://10.9.0.100:80 is drained\n",
 		c.must("", "destination", "drain", "10.9.0.22:80", "--service", "tcp://10.9.0.100:80"))
 	yaml := c.must("", "get")
 	c.want("get", "# revision 1\n# drained: 10.9.0.21, 10.9.0.22:80 in tcp://10.9.0.100:80; see: ipvs-ha destination drained\n"+smallTable, yaml)

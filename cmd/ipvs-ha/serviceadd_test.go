@@ -58,7 +58,7 @@ func TestUsualForms(t *testing.T) {
 	c := newCLI(t)
 	c.must(smallTable, "apply", "-f", "-")
 	c.want("members list", c.must("", "members", "-o", "name"), c.must("", "members", "list", "-o", "name"))
-	c.step("destination drain web 10.9.0.22", exitOK, "10.9.0.22 in tcp://10.9.0.100:80 is drained")
+	c.step("destination drain web 10.9.0.22", exitOK, "10.9.0.22 in tcp://10.9.0.100:80 is drained\n")
 	c.step("destination undrain web 10.9.0.22", exitOK, "10.9.0.22 in tcp://10.9.0.100:80 is not drained")
 	c.step("destination drain 10.9.0.21 10.9.0.22", exitUsage, "takes one server")
 	c.step("destination drain web 10.9.0.22 --service web", exitUsage, "either SERVICE or --service")

@@ -49,7 +49,7 @@ func TestStatusStaysShort(t *testing.T) {
 	s := api.Status{VIPCount: 1000}
 	var names []string
 	for i := range 4 {
-		n := api.NodeStatus{Name: fmt.Sprintf("director%d.example", i)}
+		n := api.NodeStatus{Name: fmt.Sprintf("director%d.example", i), Version: "v0.0.0-20261226015514-4446171527a8"}
 		for k := range 20 {
 			n.Track = append(n.Track, api.Tracked{Kind: "http", Name: fmt.Sprintf("https://%s/%d", strings.Repeat("x", 90), k), State: api.TrackedPassing})
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 
@@ -36,11 +37,14 @@ func versionOf(linked string, info *debug.BuildInfo) string {
 	return info.Main.Version
 }
 
+// pseudoVersion matches the version that go install gives an untagged commit. Columns show only the commit.
+var pseudoVersion = regexp.MustCompile(`^v.*\d{14}-([0-9a-f]{12})`)
+
 // versionColumn returns a function that formats a cell of the column VERSION. An older agent reports
 // no versions, and the column is then left out.
 func versionColumn[T any](rows []T, of func(T) string) func(text string) string {
 	cell := optionalColumn(rows, of)
-	return func(text string) string { return cell(cmp.Or(text, "unknown")) }
+	return func(text string) string { return cell(cmp.Or(pseudoVersion.ReplaceAllString(text, "$1"), "unknown")) }
 }
 
 func versionText() string {
