@@ -241,6 +241,29 @@ func TestDoctorAndRealServers(t *testing.T) {
 	d1.consult(0, "-f", table).finds(1, want...)
 }
 
+// TestDoctorAndUnprivilegedAgent runs an agent and a checker as nobody, and takes a bug report from them.
+func TestDoctorAndUnprivilegedAgent(t *testing.T) {
+	alongside(t)
+	l := newLab(t, "d1")
+	l.vipOnly = true
+	d1, hook := l.nodes[0], l.write("hook", "#!/bin/sh\n")
+	l.run("chmod", "700", hook)
+	d1.join, d1.expect, d1.uid = "10.9.0.11", 1, 65534
+	d1.config = fmt.Sprintf("checks: {socket: %s/checker.sock}\nhooks: {active: [%s, PwArgument]}\nnotify: [\"http://127.0.0.1:9/PwWebhook\"]\n", l.dir, hook)
+	d1.start()
+	checker := l.newNode("checker", d1.address, d1.ns)
+	checker.cmd = exec.Command(os.Getenv("IPVS_HA_BIN"), "checker", "--config", d1.dir+".yaml")
+	checker.cmd.SysProcAttr = d1.cmd.SysProcAttr
+	checker.run()
+	d1.awaitDiagnosis("capability*CAP_NET_ADMIN", "capability*CAP_NET_RAW", "only its owner may run*chmod", "!no-checker", "!unchecked")
+
+	d1.consult(0, "--bundle", l.dir+"/report.tar.gz").finds(1)
+	report := l.run("tar", "-xOzf", l.dir+"/report.tar.gz")
+	if strings.Contains(report, "PwArgument") || strings.Contains(report, "PwWebhook") || !strings.Contains(report, hook) || !strings.Contains(report, "10.9.0.11/24") {
+		t.Errorf("the report has a secret, or lacks the hook or the address:\n%s", report)
+	}
+}
+
 func TestDoctorInACluster(t *testing.T) {
 	alongside(t)
 	c := newVIPCluster(t, "wan", "10.9.0.100")

@@ -119,7 +119,8 @@ func (h *Host) Serve(ctx context.Context, conn net.Conn, from peer.Preface) {
 	}
 	h.mu.Unlock()
 	if knocks {
-		a.Knocked = h.knock(ctx, netip.AddrPortFrom(remote.Addr().Unmap(), visitor.Port()), q.Knock, !q.StandIn)
+		back := netip.AddrPortFrom(remote.Addr().Unmap(), visitor.Port())
+		a.Knocked = beside(func() State { return h.call(ctx, back) }, func() Ports { return h.knock(ctx, back, q.Knock, !q.StandIn) })
 		h.mu.Lock()
 		h.knocking--
 		h.mu.Unlock()

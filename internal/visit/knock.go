@@ -51,10 +51,10 @@ type Ports [GossipUDP + 1]State
 
 func datagram(token string, to Port) string { return fmt.Sprint(tokenPrefix, int(to), token) }
 
-// knock tries the ports of the node with that cluster address.
+// knock tries the ports of the node with that cluster address, except the cluster's TCP port. An agent warns of a
+// connection there that says nothing.
 func (h *Host) knock(ctx context.Context, node netip.AddrPort, token string, agent bool) (p Ports) {
 	var wg sync.WaitGroup
-	wg.Go(func() { p[ClusterTCP] = h.connect(ctx, node) })
 	wg.Go(func() { p[ClusterUDP] = h.send(node, datagram(token, ClusterUDP)) })
 	if gossip := h.gossipOf(node); gossip.Port() != 0 {
 		wg.Go(func() { p[GossipTCP] = h.connect(ctx, gossip) })
@@ -65,6 +65,24 @@ func (h *Host) knock(ctx context.Context, node netip.AddrPort, token string, age
 		}
 	}
 	wg.Wait()
+	return p
+}
+
+// call tries the cluster's TCP port of a node as a visitor.
+func (h *Host) call(ctx context.Context, node netip.AddrPort) State {
+	_, err := h.ask(ctx, node, question{})
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		return StateOf(err)
+	}
+	return Open // whoever answers
+}
+
+// beside returns the results of two attempts, which it makes at the same time.
+func beside(clusterTCP func() State, others func() Ports) Ports {
+	state := make(chan State, 1)
+	go func() { state <- clusterTCP() }()
+	p := others()
+	p[ClusterTCP] = <-state
 	return p
 }
 

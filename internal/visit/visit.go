@@ -43,7 +43,8 @@ func (h *Host) Visit(ctx context.Context, node netip.AddrPort, deadline time.Tim
 			r.In = h.confirm(ctx, back.Knocked, h.Address, in)
 		})
 	}
-	r.Out = h.knock(ctx, node, out, r.Old || r.About != nil && !r.About.StandIn)
+	agent := r.Old || r.About != nil && !r.About.StandIn
+	r.Out = beside(func() State { return h.call(ctx, node) }, func() Ports { return h.knock(ctx, node, out, agent) })
 	if r.About != nil {
 		r.Out = h.confirm(ctx, r.Out, node, out)
 	} else {
@@ -58,7 +59,8 @@ func (h *Host) Visit(ctx context.Context, node netip.AddrPort, deadline time.Tim
 
 // Knock tries the ports of a node as far as that is possible without the cluster's secret.
 func (h *Host) Knock(ctx context.Context, node netip.AddrPort) Result {
-	return Result{Out: h.knock(ctx, node, rand.Text(), false).settle(Unknown)}
+	out := beside(func() State { return h.connect(ctx, node) }, func() Ports { return h.knock(ctx, node, rand.Text(), false) })
+	return Result{Out: out.settle(Unknown)}
 }
 
 // Taken reports whether an agent of this cluster has the cluster port.

@@ -35,7 +35,8 @@ func TestHostKnocksOnlyAtTheVisitor(t *testing.T) {
 	defer other.Close()
 	for _, own := range []bool{true, false} {
 		listener, near, far := connected(t)
-		claimed, want := listener.Addr(), Open
+		listener.Close()
+		claimed, want := listener.Addr(), Refused
 		if !own {
 			claimed, want = other.Addr(), Unknown
 		}

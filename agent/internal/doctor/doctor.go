@@ -203,8 +203,12 @@ func (e *exam) askAgent(ctx context.Context, client *api.Client) (l findings) {
 		l.unchecked("members", err.Error(), "run doctor again")
 	}
 	if e.table == nil {
-		if view, err := client.Table(ctx, true); err != nil {
-			l.unchecked("table", err.Error(), "run doctor again")
+		view, err := client.Table(ctx, true)
+		if err != nil && status.Leader != "" { // a node has no copy of its own until something is written
+			view, err = client.Table(ctx, false)
+		}
+		if err != nil {
+			l.unchecked("table", err.Error(), "run doctor again when the cluster has a leader")
 		} else {
 			e.table = &view.Table
 		}

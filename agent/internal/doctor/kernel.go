@@ -100,8 +100,9 @@ func hasIPVS() bool {
 }
 
 func (e *exam) modules(context.Context) (l findings) {
+	services := e.table != nil && e.table.Len() > 0
 	switch {
-	case e.table != nil && e.table.Len() == 0: // VIPs alone need no module
+	case e.table != nil && !services && len(e.table.AllVIPs()) > 0: // VIPs alone need no module
 		return nil
 	case !hasIPVS():
 		f := l.add(fault.NoIPVS, "", "ip_vs is not loaded")
@@ -109,7 +110,7 @@ func (e *exam) modules(context.Context) (l findings) {
 		if moduleState("ip_vs") == absent {
 			f.Message, f.Remedy = "this kernel has no ip_vs", "install the kernel's extra modules, or another kernel"
 		}
-		if e.table == nil {
+		if !services {
 			f.Severity, f.Message = api.Note, f.Message+"; services need it, VIPs alone do not"
 		}
 		return l

@@ -96,7 +96,7 @@ func collect(ctx context.Context, s Sources) []file {
 	r.commands(ctx, "addresses.txt", "ip -details -statistics address", "ip neighbour")
 	r.commands(ctx, "routes.txt", "ip -4 route show table all", "ip -6 route show table all")
 	r.commands(ctx, "rules.txt", "ip -4 rule", "ip -6 rule")
-	const journal = "journalctl --no-pager --reverse --output=short-iso --unit=ipvs-ha --unit=ipvs-ha-checker --lines=" + logLines
+	const journal = "journalctl --no-pager --reverse -o short-iso --unit=ipvs-ha --unit=ipvs-ha-checker --lines=" + logLines
 	if unread != nil { // its secrets are unknown
 		r.text("log.txt", "", errors.New("left out, because the configuration cannot be read"))
 	} else {
