@@ -243,7 +243,7 @@ func TestCutOffFromServers(t *testing.T) {
 	struck = time.Now()
 	mend = c.blockChecks(addresses, c.nodes...)
 	c.await("three servers down", func() error {
-		if out, _ := owner.ha("health"); !strings.Contains(out, " 3 down") {
+		if out, _ := owner.ha("health"); !strings.Contains(out, " 3 failing, ignored") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil

@@ -88,6 +88,7 @@ func TestServerFaults(t *testing.T) {
 	for _, tt := range []struct{ name, services, sick, want string }{
 		{"well", web + destinations(21, 22) + "}", "", ""},
 		{"one down", web + destinations(21, 22) + "}", "21=refused", "servers-down note: 10.9.0.21:80 is down: refused; see: ipvs-ha health"},
+		{"with a name", web + `destinations: [{address: "10.9.0.21:80", name: web1}, {address: "10.9.0.22:80"}]}`, "21=refused", "servers-down note: 10.9.0.21:80 (web1) is down: refused; see: ipvs-ha health"},
 		{"in two services", web + destinations(21, 22) + "}, " + mail + destinations(21, 22) + "}", "21=refused", "servers-down note: 10.9.0.21:80 is down: refused; see: ipvs-ha health"},
 		{"five down", web + destinations(21, 22, 23, 24, 25, 26) + "}", "21=a 22=a 23=b 24=a 26=b", "servers-down note: 5 servers are down: 10.9.0.21:80, 10.9.0.22:80, 10.9.0.23:80 and 2 more; see: ipvs-ha health"},
 		{"weight 0", web + `destinations: [{address: "10.9.0.21:80", weight: 0}, {address: "10.9.0.22:80"}]}`, "21=refused", ""},
