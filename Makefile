@@ -116,7 +116,7 @@ install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: th
 ansible-test: build $(ansible)/debian.tar ## the Ansible example, twice, on Debian containers with systemd and ssh
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
 	$(call build-deb,1,$(ansible))
-	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible)' -timeout 20m -exec '$(GUEST) --native --timeout 1200 --' ./e2e
+	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome)' -timeout 20m -exec '$(GUEST) --native --timeout 1200 --' ./e2e
 
 # The e2e tests that need no ip_vs. make native runs them, and make e2e runs all others.
 WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|FenceIsIdle|FenceLapses|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP

@@ -10,12 +10,11 @@ import (
 	"syscall"
 )
 
-// containerRoot is this machine's user that is root in a container. As that user, the container's systemd
-// cannot change this machine.
-const containerRoot = 1 << 24
-
 // containerInit unpacks the root file system from standard input into $1, and starts systemd with the host name $2.
+// That systemd cannot change this machine's sysctls, devices, modules or clock. It has no user namespace, because
+// neither fence works there on newer kernels.
 const containerInit = `
+mount --make-rprivate /
 mount -t tmpfs -o mode=755 root "$1"
 cd "$1"
 tar -x --exclude './dev/*'
@@ -23,6 +22,10 @@ echo "$2" >etc/hostname
 : >etc/machine-id
 ln -s /dev/null etc/systemd/system/getty.target
 mount -t proc proc proc
+mount --bind proc/sys/net proc/sys/net
+mount --rbind proc/sys proc/sys
+mount -o remount,bind,ro proc/sys
+[ ! -w proc/sys/kernel/pid_max ]
 mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t tmpfs -o mode=755 dev dev
@@ -32,10 +35,10 @@ mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 pivot_root . mnt
 umount -l /mnt
-exec /lib/systemd/systemd </dev/null >/dev/null 2>&1`
+exec setpriv --bounding-set -sys_module,-sys_time,-sys_rawio,-sys_boot,-mknod,-mac_admin,-audit_control,-audit_read \
+	/lib/systemd/systemd </dev/null >/dev/null 2>&1`
 
-// addContainer boots the Debian root in the file root as a new host of the lab. Unlike boot, it needs no guest, but the
-// host cannot use IPVS.
+// addContainer boots the Debian root in the file root as a new host of the lab. Unlike boot, it needs no guest.
 func (l *lab) addContainer(root, name, address string) *node {
 	l.t.Helper()
 	n := l.newNode(name, address, l.prefix+name)
@@ -55,8 +58,6 @@ func (l *lab) addContainer(root, name, address string) *node {
 		n.kill(syscall.SIGKILL)
 		l.await("removal of "+group, func() error { return removeCgroup(group) })
 	})
-	l.run("chown", "-R", fmt.Sprint(containerRoot, ":", containerRoot), group)
-	l.run("chmod", "755", group)
 	open := func(path string) *os.File {
 		f, err := os.Open(path)
 		if err != nil {
@@ -66,14 +67,12 @@ func (l *lab) addContainer(root, name, address string) *node {
 		return f
 	}
 
-	ids := []syscall.SysProcIDMap{{HostID: containerRoot, Size: 1 << 16}}
 	cmd := exec.Command("sh", "-ec", containerInit, "sh", n.dir, name)
 	cmd.Dir, cmd.Env = "/", []string{"container=test", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
 	cmd.Stdin, cmd.Stderr = open(root), os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC |
+		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC |
 			syscall.CLONE_NEWNET | syscall.CLONE_NEWCGROUP,
-		UidMappings: ids, GidMappings: ids, GidMappingsEnableSetgroups: true, Credential: &syscall.Credential{},
 		UseCgroupFD: true, CgroupFD: int(open(group).Fd()),
 	}
 	if err := cmd.Start(); err != nil {
@@ -84,12 +83,12 @@ func (l *lab) addContainer(root, name, address string) *node {
 	l.t.Cleanup(func() { l.run("ip", "netns", "del", n.ns) })
 	l.link(l.bridge, n.ns, "eth0", address+"/24")
 	l.nodes = append(l.nodes, n)
-	// Until then, a command would see this machine's files.
 	l.await("systemd on "+name, func() error {
-		_, err := os.Stat(fmt.Sprintf("/proc/%d/root/run/systemd/private", cmd.Process.Pid))
+		// Before that, a command would see this machine's files.
 		if command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid)); string(command) != "systemd\n" {
 			return fmt.Errorf("process 1 is %q", command)
 		}
+		_, err := n.try("systemctl is-active multi-user.target")
 		return err
 	})
 	return n

@@ -188,12 +188,8 @@ func (n *node) boot(files string) {
 
 // try runs a shell command in the node's system.
 func (n *node) try(command string) (string, error) {
-	args := []string{"-t", fmt.Sprint(n.cmd.Process.Pid), "-m", "-u", "-i", "-n", "-p", "-r", "-w"}
-	if n.cmd.SysProcAttr.UidMappings != nil {
-		args = append(args, "-U")
-	}
-	enter := exec.Command("nsenter", append(args, "sh", "-c", command)...)
-	enter.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive"}
+	enter := exec.Command("nsenter", "-t", fmt.Sprint(n.cmd.Process.Pid), "-m", "-u", "-i", "-n", "-p", "-r", "-w", "sh", "-c", command)
+	enter.Env = []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive"}
 	out, err := enter.CombinedOutput()
 	return string(out), err
 }

@@ -25,7 +25,7 @@ func TestReadme(t *testing.T) {
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)\n```").FindAllStringSubmatch(screen, -1) {
 		steps = append(steps, strings.Split(block[1], "\n")...)
 	}
-	goInstall := regexp.MustCompile("replace the first two lines with\\s`(.*go install.*)`").FindStringSubmatch(screen)
+	goInstall := regexp.MustCompile("replace the first two lines with\\s`([^`]*go install[^`]*)`").FindStringSubmatch(screen)
 	if len(steps) < 3 || goInstall == nil {
 		t.Fatalf("the README has other instructions:\n%s", screen)
 	}

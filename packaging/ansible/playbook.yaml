@@ -85,3 +85,12 @@
       when: plan.rc == 7
       changed_when: true
       run_once: true
+
+    - name: Wait until nothing needs attention
+      ansible.builtin.command: ipvs-ha status --check
+      register: status
+      until: status.rc == 0
+      retries: 10
+      delay: 3
+      changed_when: false
+      run_once: true

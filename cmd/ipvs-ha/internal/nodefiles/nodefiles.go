@@ -75,7 +75,8 @@ func SecretFile(file string) string { return filepath.Join(filepath.Dir(file), "
 func CheckNames(node, cluster string) error {
 	n := Node{Name: node, Cluster: cluster, Address: netip.IPv6Loopback(), Expect: 1}
 	if _, err := configs.Parse([]byte(n.config("/secret")), "-"); err != nil {
-		_, problem, _ := strings.Cut(err.Error(), ": ") // without the place in a file that does not exist
+		line, _, _ := strings.Cut(err.Error(), "\n") // without the excerpt and the place: the file does not exist
+		_, problem, _ := strings.Cut(line, ": ")
 		return errors.New(problem)
 	}
 	return nil
