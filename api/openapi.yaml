@@ -1549,6 +1549,7 @@ components:
         services: {type: array, maxItems: 10, items: {$ref: "#/components/schemas/WhyService"}}
         missing: {type: string, description: "Why connections of the client may be missing."}
         nodes: {type: array, items: {type: string}, description: "With groups: all directors that answered."}
+        facts: {type: array, items: {type: string}, description: "If the query names no service, and the table has none: the VIPs and their open ports."}
     WhyService:
       type: object
       required: [service, facts, causes]

@@ -24,6 +24,7 @@ type Why struct {
 	Client   netip.Addr   `json:"client"`
 	Services []WhyService `json:"services"`          // in the order of their keys
 	Missing  string       `json:"missing,omitempty"` // why some of the client's connections may be missing; empty: all are known
+	Facts    []string     `json:"facts,omitempty"`   // if the query names no service, and the table has none: the VIPs and their open ports
 	Nodes    []string     `json:"nodes,omitempty"`   // with groups: all directors that answered
 }
 
@@ -48,20 +49,21 @@ type CauseCode string
 
 // The codes. Later versions may add more.
 const (
-	CauseNoService CauseCode = "no-service"     // the table lacks the service
-	CauseNotServed CauseCode = "not-served"     // the director drops packets to the service, or does not have its address or the service
-	CauseAddress   CauseCode = "address-taken"  // another host answers ARP for the address of the service
-	CauseDeleted   CauseCode = "server-deleted" // the client has connections to a deleted destination
-	CauseDown      CauseCode = "server-down"    // a real server is failing its health checks
-	CauseDrained   CauseCode = "server-drained" // by an operator
-	CauseWeight    CauseCode = "weight-0"       // a destination has weight 0 in the table
-	CauseFull      CauseCode = "server-full"    // a destination has as many connections as its limit allows
-	CauseNoServer  CauseCode = "no-server"      // the service has no destinations
-	CauseNoAnswer  CauseCode = "no-answer"      // the client gets no replies from a real server
-	CauseReset     CauseCode = "reset"          // a real server or the client resets the connections
-	CauseNoPacket  CauseCode = "no-packet"      // no packet from the client reaches the director
-	CauseFirewall  CauseCode = "firewall"       // the director's firewall drops packets of the service
-	CauseKubeProxy CauseCode = "kube-proxy"     // kube-proxy deletes services from the director's kernel
+	CauseNoService  CauseCode = "no-service"     // the table lacks the service
+	CauseNoListener CauseCode = "no-listener"    // the address is a VIP, but neither a service nor a program on the director has the port
+	CauseNotServed  CauseCode = "not-served"     // the director drops packets to the service, or does not have its address or the service
+	CauseAddress    CauseCode = "address-taken"  // another host answers ARP for the address of the service
+	CauseDeleted    CauseCode = "server-deleted" // the client has connections to a deleted destination
+	CauseDown       CauseCode = "server-down"    // a real server is failing its health checks
+	CauseDrained    CauseCode = "server-drained" // by an operator
+	CauseWeight     CauseCode = "weight-0"       // a destination has weight 0 in the table
+	CauseFull       CauseCode = "server-full"    // a destination has as many connections as its limit allows
+	CauseNoServer   CauseCode = "no-server"      // the service has no destinations
+	CauseNoAnswer   CauseCode = "no-answer"      // the client gets no replies from a real server
+	CauseReset      CauseCode = "reset"          // a real server or the client resets the connections
+	CauseNoPacket   CauseCode = "no-packet"      // no packet from the client reaches the director
+	CauseFirewall   CauseCode = "firewall"       // the director's firewall drops packets of the service
+	CauseKubeProxy  CauseCode = "kube-proxy"     // kube-proxy deletes services from the director's kernel
 )
 
 func (rs *resources) getWhy(w http.ResponseWriter, r *http.Request) error {

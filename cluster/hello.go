@@ -39,6 +39,8 @@ type hello struct {
 	// Failback is Config.Failback. Warm is the result of Config.Warm, if Failback is set.
 	Failback time.Duration `json:"failback,omitempty"`
 	Warm     bool          `json:"warm,omitempty"`
+	// Blocked lists the addresses to which the node cannot connect, although their agents connect to it.
+	Blocked []string `json:"blocked,omitempty"`
 }
 
 // readyForFailback reports whether the node has no fault, has had none just now, and knows the connections.
@@ -75,6 +77,7 @@ func (n *Node) hello() hello {
 	if n.cfg.Requires != nil {
 		h.Requires = n.cfg.Requires()
 	}
+	_, h.Blocked = n.peers.blocks.list()
 	if n.cfg.MACs != nil {
 		h.MACs = n.cfg.MACs()
 	}

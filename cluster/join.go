@@ -38,7 +38,7 @@ type joiner struct {
 }
 
 // startOthers is appended to a reason for waiting when starting more nodes would help.
-const startOthers = "; start the other nodes; cluster.join and cluster.expect must match on all nodes"
+const startOthers = "; start the other nodes, and open cluster.port in their firewalls; cluster.join and cluster.expect must match on all nodes"
 
 // waiting returns why this node is not a member, or "" when it is.
 func (j *joiner) waiting() string { return *j.reason.Load() }

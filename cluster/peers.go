@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"maps"
@@ -68,6 +69,8 @@ func (n *Node) runPeers(ctx context.Context) error {
 		}
 		if rejected := n.port.Rejected(); waiting != "" && len(rejected) > 0 {
 			waiting = strings.TrimSuffix(waiting, startOthers) + "; rejected peers: " + strings.Join(rejected, "; ")
+		} else if waiting != "" {
+			waiting = n.peers.explainSilence(waiting, answers)
 		}
 		if problems := n.joinList.problems(); waiting != "" && problems != "" {
 			waiting = strings.TrimSuffix(waiting, startOthers) + "; cluster.join: " + problems
@@ -136,6 +139,7 @@ type peerMonitor struct {
 	gossip    *gossip
 	streams   *peer.Streams
 	datagrams *peer.Datagrams
+	blocks    blockWatch
 	refused   string // why a member refused this node in the last round; "" if none did
 	// superseded is not nil once the other half of a pair has refused this node because of a recovery.
 	superseded error
@@ -177,11 +181,14 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 		wg      sync.WaitGroup
 		answers = map[string]hello{}
 		refused string
+		silent  []string
 	)
+	end := p.blocks.begin(time.Now())
+	self, _ := json.Marshal(p.self) // an entry has only strings and numbers
 	clusterID := p.identity.get().ClusterID
 	for _, t := range targets {
 		wg.Go(func() {
-			h, err := p.requests.hello(ctx, t.ID, t.Address)
+			h, err := p.requests.helloTo(ctx, t.ID, t.Address, peer.Request{Method: methodHello, Body: self})
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
@@ -190,6 +197,8 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 				p.superseded = cmp.Or(p.superseded, p.checkRefusal(t.ID, clusterID, err))
 			case err == nil && h.ID != p.id:
 				answers[h.ID] = h
+			case isUnconnected(err):
+				silent = append(silent, t.Address)
 			}
 		})
 	}
@@ -198,6 +207,7 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 	if ctx.Err() != nil && context.Cause(ctx) == context.Canceled {
 		return answers
 	}
+	end(silent)
 	seen := seenNone
 	for _, h := range answers {
 		if h.ClusterID != "" {

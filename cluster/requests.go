@@ -17,7 +17,7 @@ import (
 // The requests between nodes. Any node that knows the cluster's name may send the first
 // group. Only members may send the second.
 const (
-	methodHello         = "hello"   // -> hello
+	methodHello         = "hello"   // nothing, or the caller's entry -> hello
 	methodBootstrapVote = "pledge"  // bootstrapVoteRequest -> nothing; an error is a refusal
 	methodJoin          = "join"    // joinRequest -> joinAnswer; to the leader
 	methodConfirmJoin   = "welcome" // cluster id -> hello; from the leader to the node that asked to join
@@ -126,6 +126,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn, from peer.Preface) {
 func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Request) ([]byte, error) {
 	switch request.Method {
 	case methodHello:
+		n.peers.noteCaller(from, request.Body, n.checkMember(from) == nil)
 		return json.Marshal(n.hello())
 	case methodBootstrapVote:
 		return nil, n.bootstrap.answerVote(request.Body)

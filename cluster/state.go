@@ -62,6 +62,9 @@ type Member struct {
 	// OtherTimings names the member's timings that differ from this node's. All members need
 	// the same timings. "": none differ, or the member's timings are unknown.
 	OtherTimings string
+	// Blocked reports that this node cannot connect to the member, although the member connects to this node.
+	// BlockedHere is the same the other way round.
+	Blocked, BlockedHere bool
 }
 
 // datagramPatience is how long a member may leave datagrams unanswered before State says so.
@@ -109,6 +112,7 @@ func (n *Node) State() State {
 		}
 	}
 	answers := n.book.lastAnswers()
+	_, blocked := n.peers.blocks.list()
 	pending := n.members.listPending()
 	if h, ok := answers[leader.ID]; ok {
 		pending = append(pending, h.Pending...)
@@ -122,7 +126,9 @@ func (n *Node) State() State {
 			Leader: e.ID == leader.ID, Local: e.ID == n.id,
 			Reachable: reachable || e.ID == n.id, Level: e.Level, MACs: e.MACs, Version: e.Version,
 		}
+		m.Blocked = !m.Reachable && slices.Contains(blocked, e.Address)
 		if reachable && !m.Local {
+			m.BlockedHere = slices.Contains(h.Blocked, n.cfg.advertised())
 			m.OtherTimings = n.cfg.Profile.Differs(h.Timing)
 			m.NoDatagrams = n.peers.datagrams.Silent(e.ID) >= datagramPatience
 		}

@@ -25,6 +25,9 @@ CLIENT is the client's IP address as the directors see it: behind NAT, that of t
 gateway. Run the command while the client is trying to connect, or shortly after. Without
 SERVICE, why looks at the services that the client has connections to.
 
+For a VIP and a port without a service, why says which director has the VIP, and whether a
+program listens there.
+
 The active director answers. It looks for the client in its kernel's connections for at
 most 3 seconds, and says if that was not enough for all of them. For the address of a
 group, all directors that serve the group answer.`,
@@ -84,7 +87,9 @@ func printWhy(out io.Writer, why api.Why) {
 			fmt.Fprintf(out, "nothing is wrong on %s\n", cmp.Or(strings.Join(s.Nodes, ", "), why.Node))
 		}
 	}
-	if len(why.Services) == 0 {
+	if len(why.Facts) > 0 {
+		fmt.Fprintf(out, "%s\nname a VIP and a port to learn more: ipvs-ha why %s tcp://VIP:PORT\n", strings.Join(why.Facts, "\n"), why.Client)
+	} else if len(why.Services) == 0 {
 		none := why.Node + " has no"
 		if len(why.Nodes) > 1 {
 			none = "none of " + strings.Join(why.Nodes, ", ") + " has a"

@@ -40,7 +40,7 @@ func Alone(state cluster.State) *Lone {
 			l.Why += "; " + p.PeerName + " serves too"
 		}
 		l.Remedy = fmt.Sprintf("repair the network from %s to %s", self, p.PeerName)
-	case !PeerAnswers(state):
+	case !PeerAnswers(state), slices.ContainsFunc(state.Members, func(m cluster.Member) bool { return m.BlockedHere }):
 		l.Why = l.Other + " is heard, but the two cannot connect on the cluster port"
 		l.Remedy = fmt.Sprintf("allow TCP and UDP to cluster.port between %s and %s, in both directions", l.Node, l.Other)
 	default:

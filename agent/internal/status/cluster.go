@@ -22,6 +22,8 @@ type view struct {
 	level int              // of the replicated state
 	nodes []api.NodeStatus // of state.Members, in the same order
 
+	gossipPort int // the same on all nodes; 0: none
+
 	groups ipvs.Groups // of the table
 	vips   int         // virtual addresses of the table, outside groups
 }
@@ -35,6 +37,7 @@ func (v view) judge() (*api.Serving, []api.Fault) {
 		list = append(list, v.leaderless())
 	}
 	list = append(list, v.primaryFaults(serving)...)
+	list = append(list, v.blockedPorts()...)
 	list = append(list, v.clusterFaults()...)
 	for i, n := range v.nodes {
 		for _, f := range v.faultsOf(i, serving) {
@@ -92,7 +95,7 @@ func (v view) serving() *api.Serving {
 		active := n.Name == v.state.ActiveName
 		if n.State == api.StateUnreachable && v.state.Pair.Peer != "" { // the beacons know better than raft
 			s = v.peerServing()
-		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && v.state.Members[i].Reachable {
+		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && (v.state.Members[i].Reachable || v.state.Members[i].Blocked) {
 			s = &api.Serving{Node: n.Name, Cause: "leader; no status report in time, so this is not certain"}
 		}
 		if s != nil && (found == nil || active) {
@@ -188,7 +191,12 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		return []api.Fault{f}
 	case n.State == api.StateUnreachable:
 		f := reply.Fault(fault.Unreachable, "cannot be reached")
-		if v.isElsewhere(m) {
+		if m.Name == m.ID && m.Address != "" && m.Address != m.ID { // it has never answered
+			f.Message += " at " + m.Address
+		}
+		if m.Blocked {
+			f.Remedy = "" // see blockedPorts
+		} else if v.isElsewhere(m) {
 			f.Message, f.Remedy = "is in another cluster", ""
 		} else if p := v.state.Pair; m.ID == p.Peer && p.HearsPeer {
 			f.Message, f.Remedy = "cannot be reached, but its beacons are heard", "repair the network, or open cluster.port"

@@ -128,6 +128,19 @@ note: not highly available: with two voters the loss of either ends changes and 
 note: not highly available: there is one director; add a second one, and a witness or cluster.pair`},
 		{"one of three lost", cast("d1", "d2", "d3").lose("d3"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
 attention: d3: cannot be reached; with 2 of 3 voters left, losing one more stops traffic and blocks changes; start the agent there, or repair the network`},
+		{"the leader's port is blocked", func() view {
+			v := cast("d2", "d1", "d3").lose("d2")
+			v.state.Members[0].Blocked, v.state.Members[0].Address, v.state.Members[0].ID = true, "10.9.0.12:7400", "1b22"
+			return v
+		}(), 1, `lb: d2 serves: leader; no status report in time, so this is not certain
+attention: d2: connections from d1 to 10.9.0.12:7400 are blocked, but the other direction works; on d2, allow incoming TCP and UDP to port 7400
+attention: d2: cannot be reached; with 2 of 3 voters left, losing one more stops traffic and blocks changes`},
+		{"the own port is blocked", func() view {
+			v := cast("d1", "d2", "d3")
+			v.gossipPort, v.state.Members[0].Address, v.state.Members[1].BlockedHere, v.state.Members[2].BlockedHere = 7401, "10.9.0.11:7400", true, true
+			return v
+		}(), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+attention: d1: connections from d2, d3 to 10.9.0.11:7400 are blocked, but the other direction works; on d1, allow incoming TCP and UDP to port 7400 and port 7401`},
 		{"a dead server is no fault of the director", func() view {
 			v := cast("d1", "d2", "d3")
 			v.nodes[0].Faults = append(v.nodes[0].Faults, deadServer)

@@ -96,7 +96,7 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 	compareTracks(status.Nodes)
 	v := view{
 		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: status.Nodes,
-		groups: replicated.Table().Groups(), vips: status.VIPCount,
+		groups: replicated.Table().Groups(), vips: status.VIPCount, gossipPort: int(r.cfg.Cluster.GossipPort),
 	}
 	status.Serving, status.Faults = v.judge()
 	status.Groups = v.summaries()

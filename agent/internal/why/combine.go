@@ -49,6 +49,7 @@ func combine(t ipvs.Table, query api.WhyQuery, replies []peers.Reply[Opinion]) (
 			missing = append(missing, r.Node+": "+r.Result.Why.Missing)
 		}
 		why.Node, why.Nodes, opinions = cmp.Or(why.Node, r.Node), append(why.Nodes, r.Node), append(opinions, r.Result)
+		why.Facts = append(why.Facts, r.Result.Why.Facts...)
 		for _, s := range r.Result.Why.Services {
 			keys[s.Service] = true
 		}
@@ -78,7 +79,7 @@ func carriers(t ipvs.Table, key ipvs.ServiceKey, opinions []Opinion) (s api.WhyS
 		s.Name = service.Name
 	}
 	unserved := func(message string) {
-		s.Causes = append(s.Causes, api.Cause{Code: api.CauseNotServed, Message: message, Remedy: "see: ipvs-ha status"})
+		s.Causes = append(s.Causes, api.Cause{Code: api.CauseNotServed, Message: message, Remedy: seeStatus})
 	}
 	group := t.GroupOf(key.Addr)
 	if group == nil {

@@ -16,6 +16,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
+const seeStatus = "run ipvs-ha status, and repair what it reports"
+
 // A diagnosis holds what the active director knows about a client and a service. Its methods do no I/O.
 type diagnosis struct {
 	now     time.Time
@@ -29,6 +31,8 @@ type diagnosis struct {
 	blocked string // why the director is not serving; empty: it is serving
 	address address
 	rival   *vip.Rival // nil: no other host answers ARP for the address, or the director could not ask
+
+	listeners *listeners // nil unless the address is a VIP, and the table lacks the service
 
 	servers []ipvs.DestinationEntry // in the kernel
 	missing error                   // why servers is empty; nil: the kernel has the service
@@ -78,16 +82,18 @@ func (f *findings) cause(code api.CauseCode, message, remedy string) {
 func (d diagnosis) judge() api.WhyService {
 	f := &findings{WhyService: api.WhyService{Service: d.key}, alike: map[api.CauseCode]int{}}
 	if s := d.table.Service(d.key); s == nil {
+		if d.listeners != nil {
+			d.judgeAddress(f)
+		}
 		d.judgeFirewall(f, coexist.Opening) // a program on the director may have the port
 		if len(f.Causes) == 0 {
 			d.doubt(f, coexist.Opening, netip.AddrPort{})
 		}
-		d.judgeAbsence(f)
+		if d.listeners == nil || !d.judgeListener(f) {
+			d.judgeAbsence(f)
+		}
 	} else {
 		f.Name = s.Name
-		if d.blocked != "" {
-			f.cause(api.CauseNotServed, d.node+" does not serve: "+d.blocked, "see: ipvs-ha status")
-		}
 		d.judgeAddress(f)
 		d.judgeFirewall(f, coexist.Opening, coexist.Later, coexist.Replies)
 		if k := d.kubeProxy; k != nil {
@@ -95,7 +101,7 @@ func (d diagnosis) judge() api.WhyService {
 		}
 		assigned := d.judgeFlows(f, s)
 		if d.missing != nil {
-			f.cause(api.CauseNotServed, fmt.Sprintf("the kernel of %s does not have the service: %v", d.node, d.missing), "see: ipvs-ha status")
+			f.cause(api.CauseNotServed, fmt.Sprintf("the kernel of %s does not have the service: %v", d.node, d.missing), seeStatus)
 		} else if !assigned {
 			d.judgeServers(f, s)
 		}
@@ -111,33 +117,45 @@ func (d diagnosis) judge() api.WhyService {
 // judgeAbsence explains that the table lacks the service.
 func (d diagnosis) judgeAbsence(f *findings) {
 	message := fmt.Sprintf("the table has no service %s", d.key)
-	if r := d.since(func(t ipvs.Table) bool { return t.Service(d.key) == nil }); r != nil {
+	if r := d.deletion(); r != nil {
 		message += "; it was deleted " + d.by(r)
 	}
 	remedy := "add the service"
-	var near []ipvs.ServiceKey
-	for s := range d.table.Services() {
-		if s.Key.FWMark == 0 && s.Key.Addr == d.key.Addr {
-			near = append(near, s.Key)
-		}
-	}
-	if len(near) > 0 {
+	if near := d.near(); len(near) > 0 {
 		remedy = "add the service, or have the client use another one at this address: " + reply.SomeOf(near)
 	}
 	f.cause(api.CauseNoService, message, remedy)
 }
 
+// deletion returns the revision that deleted the service, or nil.
+func (d diagnosis) deletion() *fsm.Revision {
+	return d.since(func(t ipvs.Table) bool { return t.Service(d.key) == nil })
+}
+
+// near returns the services on the address.
+func (d diagnosis) near() (list []ipvs.ServiceKey) {
+	for s := range d.table.Services() {
+		if s.Key.FWMark == 0 && s.Key.Addr == d.key.Addr {
+			list = append(list, s.Key)
+		}
+	}
+	return list
+}
+
 // judgeAddress follows the client's packets to the director.
 func (d diagnosis) judgeAddress(f *findings) {
+	if d.blocked != "" {
+		f.cause(api.CauseNotServed, d.node+" does not serve: "+d.blocked, seeStatus)
+	}
 	switch a := d.address; {
 	case d.key.FWMark != 0:
 	case d.table.GroupOf(d.key.Addr) != nil: // see carriers
 	case !a.managed:
 		f.fact("%s does not take %s itself: other programs bring its packets there", d.node, d.key.Addr)
 	case a.fault != "":
-		f.cause(api.CauseNotServed, fmt.Sprintf("%s does not have %s: %s", d.node, d.key.Addr, a.fault), "see: ipvs-ha status")
+		f.cause(api.CauseNotServed, fmt.Sprintf("%s does not have %s: %s", d.node, d.key.Addr, a.fault), seeStatus)
 	case !a.serves:
-		f.cause(api.CauseNotServed, d.node+" drops packets to virtual addresses, because it has no lease", "see: ipvs-ha status")
+		f.cause(api.CauseNotServed, d.node+" drops packets to virtual addresses, because it has no lease", seeStatus)
 	case a.fence == vip.FenceOff:
 		f.fact("%s has %s", d.node, d.key.Addr)
 	default:
@@ -178,7 +196,11 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 		case i < 0:
 			d.judgeDeleted(f, one)
 		case health.State == api.ServerDown:
-			f.cause(api.CauseDown, d.down(health)+", and the client has connections to it", "repair the server; new connections go to others")
+			message, remedy := d.down(health)+", and the client has connections to it", "repair the server; new connections go to others"
+			if !slices.ContainsFunc(d.servers, d.works) {
+				message, remedy = "no server is healthy: "+message, d.repair()
+			}
+			f.cause(api.CauseDown, message, remedy)
 		case one.all("SYN_RECV") && d.dropped(destination.Addr):
 			f.fact("the client's connections to %s stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"])
 		case one.all("SYN_RECV"):
@@ -237,10 +259,16 @@ func (d diagnosis) wayBack(server ipvs.Destination, health api.ServerHealth) str
 
 // judgeServers explains why no destination accepts new connections, if that is the case.
 func (d diagnosis) judgeServers(f *findings, s *ipvs.Service) {
-	for _, e := range d.servers {
-		if e.Weight > 0 && !d.full(e) {
-			return
+	if open := slices.DeleteFunc(slices.Clone(d.servers), func(e ipvs.DestinationEntry) bool { return e.Weight == 0 || d.full(e) }); len(open) > 0 {
+		if !slices.ContainsFunc(d.servers, d.works) {
+			f.fact("no server is healthy, so new connections go to servers that fail their checks")
+			for _, e := range open {
+				if !slices.ContainsFunc(d.flows, func(one flow) bool { return !one.Template() && one.with(e.Destination) }) { // see judgeFlows
+					f.cause(api.CauseDown, "no server is healthy: "+d.down(d.healthOf(e.Addr)), d.repair())
+				}
+			}
 		}
+		return
 	}
 	if len(s.Destinations) == 0 {
 		f.cause(api.CauseNoServer, "the service has no destinations", fmt.Sprintf("add one: ipvs-ha destination add %s ADDRESS:PORT", d.key))
@@ -253,7 +281,7 @@ func (d diagnosis) judgeServers(f *findings, s *ipvs.Service) {
 		change := fmt.Sprintf("ipvs-ha destination set %s %s", d.key, one.Addr)
 		switch {
 		case d.drains.Cover(d.key, one.Addr):
-			f.cause(api.CauseDrained, fmt.Sprintf("%s is drained", one.Addr), "see: ipvs-ha destination drained")
+			f.cause(api.CauseDrained, fmt.Sprintf("%s is drained", one.Addr), "undrain it when the work is done; ipvs-ha destination drained says who drained it")
 		case one.Weight == 0:
 			message := fmt.Sprintf("%s has weight 0", one.Addr)
 			if r := d.since(func(t ipvs.Table) bool {
@@ -268,14 +296,23 @@ func (d diagnosis) judgeServers(f *findings, s *ipvs.Service) {
 			}
 			f.cause(api.CauseWeight, message, "run: "+change+" --weight 1")
 		case health.State == api.ServerDown, health.State == api.ServerNew:
-			f.cause(api.CauseDown, d.down(health), "repair the server; see: ipvs-ha health "+d.key.String())
+			f.cause(api.CauseDown, d.down(health), d.repair())
 		case d.full(e):
 			f.cause(api.CauseFull, fmt.Sprintf("%s is full until it has fewer than %d connections; it has %d, the limit is %d", one.Addr, relief(e), total(e), e.Upper),
 				"add servers, or raise the limit: "+change+" --upper NUMBER")
 		default:
-			f.cause(api.CauseNoServer, fmt.Sprintf("%s does not serve now", one.Addr), "see: ipvs-ha health "+d.key.String())
+			f.cause(api.CauseNoServer, fmt.Sprintf("%s does not serve now", one.Addr), "run ipvs-ha health "+d.key.String()+" to learn why")
 		}
 	}
+}
+
+// works reports whether a destination gets new connections, and no check says that it is down.
+func (d diagnosis) works(e ipvs.DestinationEntry) bool {
+	return e.Weight > 0 && d.healthOf(e.Addr).State != api.ServerDown
+}
+
+func (d diagnosis) repair() string {
+	return "repair the server; ipvs-ha health " + d.key.String() + " shows all checks"
 }
 
 // full reports whether the kernel sends no new connections to a destination, because it has too many. A destination

@@ -2,7 +2,9 @@ package why
 
 import (
 	"errors"
+	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -184,6 +186,36 @@ func TestDiagnosis(t *testing.T) {
 			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "(tcp: timeout), and the client has connections to it", remedy: "repair the server",
 		},
 		{
+			name: "no healthy server, and a client that has not tried", table: table,
+			change: func(d *diagnosis) {
+				d.servers[1].Weight = 0
+				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Check: "tcp", Reason: "timeout"}}
+			},
+			facts:  []string{open, "no server is healthy, so new connections go to servers that fail their checks"},
+			causes: []api.CauseCode{api.CauseDown}, message: "no server is healthy: 10.1.0.21:443 is down (tcp: timeout)", remedy: "repair the server; ipvs-ha health",
+		},
+		{
+			name: "no healthy server, and connections", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 2)},
+			change: func(d *diagnosis) {
+				d.servers[1].Weight = 0
+				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Check: "tcp", Reason: "timeout"}}
+			},
+			facts:  []string{open, "no server is healthy, so new connections go to servers that fail their checks"},
+			causes: []api.CauseCode{api.CauseDown}, message: "no server is healthy: 10.1.0.21:443 is down (tcp: timeout), and the client", remedy: "repair the server; ipvs-ha health",
+		},
+		{
+			name: "a VIP with a program", change: listening("127.0.0.1:443", "[::]:443"),
+			facts: []string{open, "the table has no service on this port, and a program on d2 listens on [::]:443"},
+		},
+		{
+			name: "a VIP without a program", change: listening("0.0.0.0:22"),
+			facts: []string{open}, causes: []api.CauseCode{api.CauseNoListener}, message: "no program on d2 listens on port 443", remedy: "start the program",
+		},
+		{
+			name: "a program on another address", change: listening("10.9.0.12:443"),
+			facts: []string{open}, causes: []api.CauseCode{api.CauseNoListener}, message: "listens on 10.9.0.12:443, but not on 10.9.0.100", remedy: "all addresses",
+		},
+		{
 			name: "no packet", table: table, change: func(d *diagnosis) { d.others = []ipvs.ServiceKey{ipvs.ServiceMarked(ipvs.IPv4, 7)} },
 			facts: []string{open, "the client has connections to fwmark://7"}, causes: []api.CauseCode{api.CauseNoPacket}, message: "do not arrive", remedy: "route",
 		},
@@ -268,5 +300,33 @@ func TestFlows(t *testing.T) {
 	}
 	if list := got[ipvs.ServiceAt(ipvs.TCP, other.Virtual)]; len(list) != 1 || !list[0].all("SYN_RECV") {
 		t.Errorf("%+v", list)
+	}
+}
+
+// listening gives a director that never had the service these sockets.
+func listening(at ...string) func(*diagnosis) {
+	return func(d *diagnosis) {
+		d.history, d.listeners = nil, &listeners{}
+		for _, text := range at {
+			d.listeners.at = append(d.listeners.at, netip.MustParseAddrPort(text))
+		}
+	}
+}
+
+func TestReadListeners(t *testing.T) {
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tcp.Close()
+	udp, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer udp.Close()
+	for protocol, at := range map[ipvs.Protocol]net.Addr{ipvs.TCP: tcp.Addr(), ipvs.UDP: udp.LocalAddr()} {
+		if l := readListeners(protocol); l.err != nil || !slices.Contains(l.at, netip.MustParseAddrPort(at.String())) {
+			t.Errorf("%v: %v, %v; want %s among them", protocol, l.at, l.err, at)
+		}
 	}
 }

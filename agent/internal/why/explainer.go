@@ -83,8 +83,11 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 	o := Opinion{Why: api.Why{Node: e.cfg.Name, Client: query.Client}, Active: e.cfg.Role.Get().Active, Groups: e.cfg.Groups()}
 	why := &o.Why
 	state := e.cfg.Replica.State()
+	if query.Service == nil && state.Table().Len() == 0 && o.Active {
+		why.Facts = overview(e.cfg.Name, e.cfg.Path.Status().Held, readListeners(ipvs.TCP))
+	}
 	known, err := e.flowsOf(ctx, state.Table(), query.Client)
-	if err != nil {
+	if err != nil && state.Table().Len() > 0 { // without services, the host needs no IPVS
 		why.Missing = err.Error()
 	}
 	keys := slices.SortedFunc(maps.Keys(known), ipvs.ServiceKey.Compare)
@@ -116,12 +119,17 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis) error {
 	if e.cfg.OnHost {
 		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key), e.cfg.Others.KubeProxy()
 	}
-	if to.table.Service(to.key) == nil {
+	balanced := to.table.Service(to.key) != nil
+	if !balanced && !slices.ContainsFunc(to.table.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == to.key.Addr }) {
 		return nil
 	}
 	if to.table.GroupOf(to.key.Addr) == nil && e.cfg.Role.Get().Active { // a group has no lease, fence or ARP
 		to.blocked = e.cfg.Blocked()
 		e.examineAddress(ctx, to)
+	}
+	if !balanced {
+		to.listeners = new(readListeners(to.key.Protocol))
+		return nil
 	}
 	to.missing = errors.New("it lists no destinations")
 	if e.cfg.Counter != nil {

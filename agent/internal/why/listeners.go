@@ -1,0 +1,150 @@
+package why
+
+import (
+	"bufio"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// maxSockets is the number of lines that are read from one list of sockets.
+const maxSockets = 100_000
+
+// The states of a socket that waits for clients, as /proc/net writes them.
+const (
+	tcpListen      = "0A"
+	udpUnconnected = "07"
+)
+
+// listeners are the sockets of this host that wait for clients of one protocol.
+type listeners struct {
+	at  []netip.AddrPort
+	err error // why at may be incomplete
+}
+
+// readListeners reads /proc/net, which unlike sock_diag needs no kernel module.
+func readListeners(protocol ipvs.Protocol) (l listeners) {
+	name, state := "/proc/net/tcp", tcpListen
+	switch protocol {
+	case ipvs.TCP:
+	case ipvs.UDP:
+		name, state = "/proc/net/udp", udpUnconnected
+	default:
+		return listeners{err: errors.New("only TCP and UDP sockets are listed")}
+	}
+	for _, family := range []string{"", "6"} {
+		f, err := os.Open(name + family)
+		if err == nil {
+			err = l.read(f, state)
+			f.Close()
+		}
+		if err != nil && (family == "" || !errors.Is(err, fs.ErrNotExist)) { // the host may lack IPv6
+			l.err = err
+		}
+	}
+	return l
+}
+
+// read adds the sockets in that state from a list in the format of /proc/net/tcp.
+func (l *listeners) read(list io.Reader, state string) error {
+	lines := bufio.NewScanner(list)
+	lines.Scan() // the heading
+	for n := 0; lines.Scan(); n++ {
+		fields := strings.Fields(lines.Text())
+		switch {
+		case n == maxSockets:
+			return fmt.Errorf("the host has more than %d sockets", maxSockets)
+		case len(fields) < 4:
+			return fmt.Errorf("unexpected line %q", lines.Text())
+		case fields[3] != state && state == tcpListen: // listeners come first, and a million connections may follow
+			return nil
+		case fields[3] != state:
+			continue
+		}
+		host, port, _ := strings.Cut(fields[1], ":")
+		raw, _ := hex.DecodeString(host)
+		for i := 0; i+4 <= len(raw); i += 4 { // the kernel prints each word in the host's byte order
+			binary.NativeEndian.PutUint32(raw[i:], binary.BigEndian.Uint32(raw[i:]))
+		}
+		address, ok := netip.AddrFromSlice(raw)
+		number, err := strconv.ParseUint(port, 16, 16)
+		if !ok || err != nil {
+			return fmt.Errorf("unexpected address %q", fields[1])
+		}
+		l.at = append(l.at, netip.AddrPortFrom(address.Unmap(), uint16(number)))
+	}
+	return lines.Err()
+}
+
+// accepts reports whether a socket that is bound to own gets packets to a. One on [::] usually gets IPv4 too.
+func accepts(own, a netip.Addr) bool {
+	return own == a || own.IsUnspecified() && (own.Is6() || a.Is4())
+}
+
+// judgeListener looks for a program on the director that takes the connections to a VIP without a service. It
+// reports whether the lack of a service needs no further explanation.
+func (d diagnosis) judgeListener(f *findings) (explained bool) {
+	var elsewhere []netip.AddrPort
+	for _, at := range d.listeners.at {
+		switch {
+		case at.Port() != d.key.Port:
+		case accepts(at.Addr(), d.key.Addr):
+			f.fact("the table has no service on this port, and a program on %s listens on %s", d.node, at)
+			return true
+		case !slices.Contains(elsewhere, at):
+			elsewhere = append(elsewhere, at)
+		}
+	}
+	switch err := d.listeners.err; {
+	case err != nil:
+		f.fact("it is not known whether a program on %s listens on port %d: %v", d.node, d.key.Port, err)
+		return false
+	case len(elsewhere) > 0:
+		f.cause(api.CauseNoListener, fmt.Sprintf("a program on %s listens on %s, but not on %s", d.node, reply.SomeOf(elsewhere), d.key.Addr),
+			"make it listen on all addresses, or on the VIP with net.ipv4.ip_nonlocal_bind=1")
+	case len(d.near()) > 0 || d.deletion() != nil:
+		f.fact("no program on %s listens on port %d", d.node, d.key.Port)
+		return false
+	default:
+		f.cause(api.CauseNoListener, fmt.Sprintf("no program on %s listens on port %d, and the table has no service there", d.node, d.key.Port),
+			"start the program, and track it so that the VIP follows it; or add a service. If a NAT rule forwards the port, as Docker's do, check its target")
+	}
+	return true
+}
+
+// overview says what a client finds on a director whose table has no services. held are the VIPs on the host.
+func overview(node string, held []netip.Addr, l listeners) []string {
+	if len(held) == 0 {
+		return []string{"the table has no services, and " + node + " has no VIP outside groups"}
+	}
+	facts := []string{fmt.Sprintf("the table has no services: %s has %s, and its own programs take the connections", node, reply.SomeOf(held))}
+	var ports []uint16
+	for _, at := range l.at {
+		if slices.ContainsFunc(held, func(a netip.Addr) bool { return accepts(at.Addr(), a) }) {
+			ports = append(ports, at.Port())
+		}
+	}
+	slices.Sort(ports)
+	const listed = 20
+	switch ports = slices.Compact(ports); {
+	case l.err != nil:
+		return append(facts, fmt.Sprintf("it is not known on which ports they listen: %v", l.err))
+	case len(ports) == 0:
+		return append(facts, "no program listens there on a TCP port")
+	case len(ports) > listed:
+		return append(facts, fmt.Sprintf("they listen there on %d TCP ports", len(ports)))
+	}
+	return append(facts, "they listen there on these TCP ports: "+strings.Trim(fmt.Sprint(ports), "[]"))
+}

@@ -1,0 +1,65 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestTimeline(t *testing.T) {
+	zero := time.Unix(1e9, 0)
+	for _, c := range []struct {
+		name    string
+		events  string // second, node, kind, and a term or group
+		silent  string
+		serving string // for 10 s, at second 100
+		want    string
+	}{
+		{"a transfer", "1 d1 active 2, 10 d1 standby 2, 11 d2 active 3", "", "d2", "d1 1-10, nobody 10-11, d2 11-"},
+		{"a crash", "1 d1 active 2, 20 d2 active 3, 50 d1 started", "", "d2", "d1 1-19?, nobody 19-20, d2 20-"},
+		{"a crash without a successor", "1 d1 active 2, 50 d1 started", "", "", "d1 1-50?, nobody 50-"},
+		{"a silent director in between", "1 d1 active 2, 10 d1 standby 2, 30 d1 active 4", "d2", "d1", "d1 1-10, unknown 10-30, d1 30-"},
+		{"no term for the silent one", "1 d1 active 2, 10 d1 standby 2, 30 d1 active 3", "d2", "d1", "d1 1-10, nobody 10-30, d1 30-"},
+		{"a silent witness", "1 d1 active 2, 10 d1 standby 2, 30 d1 active 4", "w", "d1", "d1 1-10, nobody 10-30, d1 30-"},
+		{"a removed member", "1 d1 active 2, 10 d1 standby 2, 30 d1 active 4, 40 d1 member-removed", "", "d1", "d1 1-10, unknown 10-30, d1 30-"},
+		{"a silent one serves", "1 d1 active 2, 10 d1 standby 2", "d2", "d2", "d1 1-10, unknown 10-90, d2 90-"},
+		{"both serve", "1 d1 active 2, 5 d2 active 2, 8 d2 standby 2", "", "d1", "d1 1-, d2 5-8"},
+		{"groups", "1 d1 serving a, 2 d2 serving a, 3 d1 serving b, 5 d1 reserve a, 9 d2 started", "", "", "a:d1 1-5, a:d2 2-9?, b:d1 3-"},
+	} {
+		status := Status{Nodes: []NodeStatus{{Name: "d1", Role: RoleDirector}, {Name: "d2", Role: RoleDirector}, {Name: "w", Role: RoleWitness}}}
+		if c.serving != "" {
+			status.Serving = &Serving{Node: c.serving, Seconds: 10}
+		}
+		var events Events
+		if c.silent != "" {
+			events.Silent = []SilentNode{{Node: c.silent}}
+		}
+		for text := range strings.SplitSeq("0 d1 started, 0 d2 started, "+c.events, ", ") {
+			e, second, last := Event{TotalMS: 1000}, 0, ""
+			_, _ = fmt.Sscan(text, &second, &e.Node, &e.Kind, &last)
+			_, _ = fmt.Sscan(last, &e.Term)
+			e.Time, e.Groups = zero.Add(time.Duration(second)*time.Second), []string{last}
+			events.Events = append(events.Events, e)
+		}
+		timeline := timelineOf(events, status, zero.Add(100*time.Second))
+		var got []string
+		for _, p := range append(timeline.Periods, timeline.Groups...) {
+			text := strings.TrimPrefix(p.Group+":"+p.Node, ":")
+			if p.State != PeriodServing {
+				text = p.State
+			}
+			text += fmt.Sprintf(" %.0f-", p.Start.Sub(zero).Seconds())
+			if !p.End.IsZero() {
+				text += fmt.Sprintf("%.0f", p.End.Sub(zero).Seconds())
+			}
+			if p.EndEstimated {
+				text += "?"
+			}
+			got = append(got, text)
+		}
+		if got := strings.Join(got, ", "); got != c.want {
+			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+		}
+	}
+}

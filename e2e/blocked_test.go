@@ -1,0 +1,42 @@
+package e2e_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+// shut drops what arrives for the node's cluster and gossip ports. The node can still connect to others.
+func (n *node) shut() (open func()) {
+	n.lab.t.Helper()
+	n.lab.runIn(n.ns, "nft", "table inet shut { chain input { type filter hook input priority 0; meta l4proto { tcp, udp } th dport { 7400, 7401 } drop; }; }")
+	return func() { n.lab.runIn(n.ns, "nft", "delete table inet shut") }
+}
+
+// TestStatusOfABlockedPort blocks a node before its first start. It may or may not become a member, depending on its
+// random id, and both sides name its port in either case.
+func TestStatusOfABlockedPort(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "d1", "d2", "d3")
+	l.slow()
+	open := l.node("d2").shut()
+	l.startAll()
+	for _, n := range l.nodes {
+		l.await("the blocked port in the status of "+n.name, func() error {
+			if out, _ := n.ha("status"); !strings.Contains(out, " 10.9.0.12:7400 are blocked, but the other direction works") {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+	open()
+	l.awaitLeader()
+	for _, n := range l.nodes {
+		l.await("no blocked port in the status of "+n.name, func() error {
+			if out, _ := n.ha("status"); strings.Contains(out, "blocked") {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+}
