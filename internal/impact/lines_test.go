@@ -14,7 +14,11 @@ func linesBetween(t *testing.T, texts ...string) *api.ChangeLines {
 	t.Helper()
 	var tables []ipvs.Table
 	for _, text := range texts {
-		table, err := configs.ParseTable([]byte(text), "table.yaml")
+		doc, err := configs.ParseTable([]byte(text), "table.yaml")
+		if err != nil {
+			t.Fatal(err)
+		}
+		table, err := doc.Table()
 		if err != nil {
 			t.Fatal(err)
 		}
