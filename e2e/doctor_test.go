@@ -304,12 +304,12 @@ func TestDoctorWithAnycast(t *testing.T) {
 	if !native {
 		servers, table = 2, echoes("", byLoad, 1, 1)
 	}
-	a := newAnycastLab(t, 3, servers)
+	a := newAnycastLab(t, 2, servers) // and a witness
 	for _, n := range a.nodes {
 		n.cluster = unhurried
 	}
 	a.start(table)
-	a.awaitHealthy(a.directors...)
+	a.awaitHealthy(a.nodes...)
 	if !native {
 		a.ip(a.servers[1].ns, "link set tunl0 down")
 		a.directors[0].awaitDiagnosis("server-setup: 10.8.0.22:80*tunnel interface", "!10.8.0.21", "!2001:db8:88::22")

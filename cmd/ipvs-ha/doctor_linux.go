@@ -58,7 +58,7 @@ are not possible here or yet.`,
 			if e.Wait < 0 || e.Wait > maxDoctorWait {
 				return usagef("doctor: --wait %s: must be from 0 to 10m", e.Wait)
 			}
-			e.Config, e.Version, e.Socket = cmp.Or(e.Config, "/etc/ipvs-ha/config.yaml"), currentVersion(), configs.Default().API.Socket
+			e.Config, e.Version, e.Socket = cmp.Or(e.Config, defaultConfig), currentVersion(), configs.Default().API.Socket
 			if socket, local := strings.CutPrefix(os.Getenv("IPVS_HA_API"), "unix://"); local {
 				e.Socket = socket
 			}
@@ -95,7 +95,7 @@ are not possible here or yet.`,
 	f.add(cmd, "table", "json", "yaml")
 	fileFlag(cmd, &files)
 	cmd.Flag("file").Usage = "check the real servers of this table `file` instead of the cluster's; may be repeated"
-	cmd.Flags().StringVar(&e.Config, "config", "", "configuration `file` of the agent (default /etc/ipvs-ha/config.yaml)")
+	configFlag(cmd, &e.Config)
 	cmd.Flags().DurationVar(&e.Wait, "wait", 0, "wait this long for doctor or an agent on the other hosts, at most 10m")
 	cmd.Flags().StringVar(&archive, "bundle", "", "also write a bug report to this new tar.gz `file`")
 	return cmd

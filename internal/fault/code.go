@@ -99,7 +99,6 @@ const (
 // Faults that only doctor finds.
 const (
 	Unchecked     Code = "unchecked"      // a check could not be made
-	Configuration Code = "configuration"  // the configuration, or a file that it names, is missing or wrong
 	NoAgent       Code = "no-agent"       // no agent answers on this host
 	NoAddress     Code = "no-address"     // the configuration names an address that this host does not have
 	PortTaken     Code = "port-taken"     // another program has a port of the agent

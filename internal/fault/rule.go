@@ -195,7 +195,6 @@ var rules = map[Code]Rule{
 	PairKey:     {Severity: Attention, Shared: true, Remedy: "set cluster.pair on two directors, or on none, and restart their agents"},
 
 	Unchecked:     {Severity: Attention},
-	Configuration: {Severity: Attention, Remedy: "correct it"},
 	NoAgent:       {Severity: Attention, Remedy: "run systemctl start ipvs-ha; if it stops again, see: journalctl -u ipvs-ha"},
 	NoAddress:     {Severity: Attention, Remedy: "correct the configuration; this host's addresses: ip -brief address"},
 	PortTaken:     {Severity: Attention, Remedy: "stop that program (see ss -tulpn), or choose another port in the configuration"},

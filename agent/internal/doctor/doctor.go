@@ -99,9 +99,16 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 		director bool // a witness needs none of it
 		check    func(context.Context) findings
 	}{
-		{"interfaces", false, e.interfaces}, {"capabilities", true, e.capabilities}, {"modules", true, e.modules},
-		{"sysctls", true, e.sysctls}, {"fence", true, e.fence}, {"firewall", false, e.firewall}, {"hooks", false, e.hooks},
-		{"ports", false, nil}, {"differences", false, nil}, {"real servers", true, e.servers},
+		{"interfaces", false, e.interfaces},
+		{"capabilities", true, e.capabilities},
+		{"modules", true, e.modules},
+		{"sysctls", true, e.sysctls},
+		{"fence", true, e.fence},
+		{"firewall", false, e.firewall},
+		{"hooks", false, e.hooks},
+		{"ports", false, nil},
+		{"differences", false, nil},
+		{"real servers", true, e.servers},
 	}
 	found := make([]findings, len(checks))
 	var ports, differences findings
@@ -149,7 +156,7 @@ func (e *exam) readConfig(checkFiles func(configs.Config) error) (l findings) {
 	cfg, err := configs.Load(e.Config)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		l.add(fault.Configuration, "", "there is no %s", e.Config).Remedy = "write it with ipvs-ha setup, or name another file with --config FILE"
+		l.add(fault.ConfigInvalid, "", "there is no %s", e.Config).Remedy = "write it with ipvs-ha setup, or name another file with --config FILE"
 		return l
 	case err == nil:
 		e.cfg, e.Socket = &cfg, cfg.API.Socket
@@ -161,7 +168,7 @@ func (e *exam) readConfig(checkFiles func(configs.Config) error) (l findings) {
 		if errors.Is(err, fs.ErrPermission) {
 			l.unchecked("", err.Error(), asRoot)
 		} else {
-			l.add(fault.Configuration, "", "%v", err)
+			l.add(fault.ConfigInvalid, "", "%v", err).Remedy = "correct it, and run doctor again"
 		}
 	}
 	return l

@@ -65,7 +65,7 @@ func (e *exam) findPeers(ctx context.Context) (l findings) {
 		}
 		found, err := net.DefaultResolver.LookupNetIP(ctx, family, host)
 		if err != nil {
-			l.add(fault.Configuration, "cluster.join", "%v", err).Remedy = "correct the entry, or the name service"
+			l.add(fault.ConfigInvalid, "cluster.join", "%v", err).Remedy = "correct the entry, or the name service"
 		}
 		for _, a := range found {
 			add("", netip.AddrPortFrom(a.Unmap(), uint16(port)))
