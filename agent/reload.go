@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/doctor"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reload"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -22,7 +23,7 @@ const trialTime = 30 * time.Second
 func (a *Agent) newReloader(opts Options) *reload.Reloader {
 	log := opts.Logger.With("part", "reload")
 	c := reload.Config{
-		File: opts.File, Settings: a.settings, Signals: opts.Reload, Files: checkReceivers,
+		File: opts.File, Settings: a.settings, Signals: opts.Reload, Files: checkReceivers, Programs: doctor.Programs,
 		Busy: func(busy bool) { tellReloading(busy, log) }, Events: a.events, Logger: log,
 	}
 	if a.balancer != nil {

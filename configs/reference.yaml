@@ -141,7 +141,7 @@ vip:
   fence: auto
 
   # In a cloud: the commands that move the address in IPVS_HA_VIP to this host. The
-  # default is none. "ipvs-ha checker" runs them; restart it after a change.
+  # default is none. "ipvs-ha checker" runs them.
   attach:
     run: [/usr/local/bin/vip, attach]
     # Exits with 0: attached here; 1: not here; anything else: unknown.
@@ -165,8 +165,8 @@ track:
   # or of the command line (command_line). min and max limit the number of processes.
   - {process: "java .*app.jar", match: command_line, min: 2}
   - {process: backup, invert: true}   # any form: fails while its test passes
-  # The command exits with status 0. "ipvs-ha checker" runs it; restart it after a
-  # change. All forms except interfaces may have these keys:
+  # The command exits with status 0. "ipvs-ha checker" runs it.
+  # All forms except interfaces may have these keys:
   # interval: time between two checks, 200ms to 1h. 1s; for files 250ms.
   # timeout:  of one probe, 10ms to 1m.
   # retry_interval: between probes while failures are counted, 100ms to interval, which it needs.
@@ -196,8 +196,7 @@ reconcile:
 # most 64 of each kind.
 checks:
   # The commands of exec checks: an absolute path and arguments. The table may add
-  # arguments. "ipvs-ha checker" runs the commands; restart it after a change. The
-  # default is none.
+  # arguments. "ipvs-ha checker" runs the commands. The default is none.
   commands:
     disk: [/usr/local/bin/check-disk, -w, 90]
 
@@ -215,8 +214,7 @@ checks:
   # and the checker's own user may use.
   socket: /run/ipvs-ha-checker/checker.sock
 
-# Commands to run when this director's role changes. "ipvs-ha checker" runs them; restart it
-# after a change.
+# Commands to run when this director's role changes. "ipvs-ha checker" runs them.
 hooks:
   # This director has become active, and has the virtual addresses. The default is
   # none.

@@ -134,3 +134,15 @@ func TestTrace(t *testing.T) {
 		t.Errorf("the trace ends with %+v", trace)
 	}
 }
+
+func TestSetNamed(t *testing.T) {
+	valid, files := certificate(t, time.Now().Add(time.Hour))
+	_, other := certificate(t, time.Now().Add(time.Hour))
+	p := run(t, Config{CAs: map[string]string{"ca": other.Certificate}})
+	check := ipvs.Check{Name: "tls", TLS: &ipvs.TLSCheck{Verify: true, CA: "ca"}, Interval: short, Timeout: ipvs.Duration(10 * time.Second), Rise: 1, Fall: 1}
+	server := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{valid}}, stall)
+	p.Set(Work{Checks: ipvs.Checks{check}, Targets: []Target{TargetOf(check, ipvs.ServiceKey{}, server)}})
+	await(t, p, func(r []Result) bool { return len(r) == 1 && !r[0].Passing })
+	p.SetNamed(Named{CAs: map[string]string{"ca": files.Certificate}})
+	await(t, p, func(r []Result) bool { return len(r) == 1 && r[0].Passing })
+}

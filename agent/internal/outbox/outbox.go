@@ -79,7 +79,8 @@ func (c Config) replace(ctx context.Context, former []*sender, receivers []Recei
 	senders := make([]*sender, len(receivers))
 	for i, r := range receivers {
 		if j := slices.IndexFunc(former, func(s *sender) bool { return reflect.DeepEqual(s.to.Settings, r.Settings) }); j >= 0 {
-			senders[i], former = former[j], slices.Delete(former, j, j+1)
+			senders[i] = former[j]
+			former = slices.Delete(former, j, j+1)
 		}
 	}
 	for _, s := range former {

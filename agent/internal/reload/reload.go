@@ -55,6 +55,8 @@ type Config struct {
 	Host    Host    // nil on a witness
 	// Files reads the files that mail and notify refer to.
 	Files func(configs.Config) error
+	// Programs names the programs that cannot start. That is no error, because they may be installed later.
+	Programs func(configs.Config) []api.Fault
 	// Busy is called with true before a reload, and with false before its outcome is returned.
 	Busy func(bool)
 
@@ -152,7 +154,7 @@ func (r *Reloader) reload(ctx context.Context, by string) (a answer) {
 	r.report(file, unread)
 	if r.refusal != nil {
 		r.c.Logger.Error("the configuration was not reloaded", "error", r.refusal)
-		r.c.Events.Add(api.Event{Kind: events.ReloadFailed, Cause: "asked by " + by + ", and nothing was changed: " + brief(r.refusal)})
+		r.c.Events.Add(api.Event{Kind: events.ReloadFailed, By: by, Cause: "asked by " + by + ", and nothing was changed: " + brief(r.refusal)})
 		a.err = api.NewProblem(api.Refused, "nothing was changed: "+r.refusal.Error())
 	}
 	return a
@@ -190,7 +192,7 @@ func (r *Reloader) apply(ctx context.Context, file configs.Config, by string) (a
 	if len(result.Restart) > 0 {
 		cause += "; a restart is needed for " + strings.Join(result.Restart, ", ")
 	}
-	r.c.Events.Add(api.Event{Kind: events.Reloaded, Cause: "asked by " + by + ": " + cause}) // new receivers begin with it
+	r.c.Events.Add(api.Event{Kind: events.Reloaded, By: by, Cause: "asked by " + by + ": " + cause}) // new receivers begin with it
 	if r.c.Host != nil {
 		r.c.Host.Use(next)
 	}
@@ -199,6 +201,9 @@ func (r *Reloader) apply(ctx context.Context, file configs.Config, by string) (a
 		if err := r.tellChecker(ctx, file, next); err != nil {
 			result.Warnings = append(result.Warnings, err.Error())
 		}
+	}
+	for _, f := range r.c.Programs(next) {
+		result.Warnings = append(result.Warnings, f.String())
 	}
 	for _, text := range result.Warnings {
 		r.c.Logger.Warn("after the reload: " + text)

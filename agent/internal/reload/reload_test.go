@@ -54,6 +54,7 @@ func inSite(t *testing.T, first string, test func(*testing.T, *site)) {
 		s.Reloader = New(Config{
 			File: filepath.Join(t.TempDir(), "config.yaml"), Checker: s, Host: s, Events: events.NewLog("d1", nil, log), Logger: log,
 			Files: func(configs.Config) error { return s.call("files") }, Busy: func(bool) {},
+			Programs: func(configs.Config) []api.Fault { return []api.Fault{{Message: "no /s"}} },
 		})
 		s.write(first)
 		cfg, err := configs.Load(s.c.File)
@@ -101,7 +102,7 @@ func TestReloadAppliesWhatNeedsNoRestart(t *testing.T) {
 		const restart = "note restart-needed: FILE has changes that need a restart: checks.socket, vip.attach.run"
 		s.reports("note config-changed: FILE has changes that are not reloaded: hooks.stop, track", restart)
 		result, err := s.Reload(t.Context(), "ann")
-		if err != nil || fmt.Sprint(result.Changed, result.Restart) != "[hooks.stop track] [checks.socket vip.attach.run]" {
+		if err != nil || fmt.Sprint(result.Changed, result.Restart, result.Warnings) != "[hooks.stop track] [checks.socket vip.attach.run] [no /s]" {
 			t.Errorf("%+v, %v", result, err)
 		}
 		if want := []string{"extend", "try", "use 2", `replace [["/b"] ["/s"] ["/v"]] [["/a"]]`}; !slices.Equal(s.calls, want) {

@@ -63,9 +63,8 @@ func (s *site) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// run runs the agent for a time, with an event for each cause, and compares the requests.
-func (s *site) run(d time.Duration, causes, want string) {
-	s.t.Helper()
+// runUntil runs the agent for a time, with an event for each cause.
+func (s *site) runUntil(d time.Duration, causes string) {
 	s.got, s.events = nil, events.NewLog("d1", nil, slog.New(slog.DiscardHandler))
 	s.live = notify.NewValue(s.cfg)
 	file := s.events.OpenFile(s.cfg.DataDir)
@@ -82,6 +81,12 @@ func (s *site) run(d time.Duration, causes, want string) {
 	time.Sleep(d)
 	cancel()
 	wg.Wait()
+}
+
+// run is like runUntil, and compares the requests.
+func (s *site) run(d time.Duration, causes, want string) {
+	s.t.Helper()
+	s.runUntil(d, causes)
 	if got := strings.Join(s.got, " "); got != want {
 		s.t.Errorf("requests %q, want %q\n%s", got, want, &s.log)
 	}
@@ -212,4 +217,34 @@ func TestMessages(t *testing.T) {
 			t.Errorf("%q to %s: %v\n%swant\n%s", tt.format, tt.path, err, &got, tt.want)
 		}
 	}
+}
+
+func TestReloadsLoseNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0, 0, 0)
+		s.cfg.Notify = nil
+		reload := func(after time.Duration, cause string, urls ...string) {
+			time.Sleep(after)
+			s.events.Add(api.Event{Kind: events.Reloaded, Cause: cause})
+			s.live.Set(configs.Config{DataDir: s.cfg.DataDir, Notify: urls})
+		}
+		time.AfterFunc(time.Second, func() {
+			synctest.Wait()
+			reload(0, "added", "https://a.test/")
+			reload(1500*time.Millisecond, "same", "https://a.test/") // its pause goes on
+			time.Sleep(2500 * time.Millisecond)
+			if len(s.faults.List()) != 1 {
+				t.Error("no fault after three failures")
+			}
+			reload(0, "corrected", "https://b.test/")
+			reload(time.Second, "removed")
+			time.Sleep(time.Second)
+			s.events.Add(api.Event{Kind: events.Active, Cause: "late"})
+		})
+		s.runUntil(time.Minute, "early")
+		got := strings.TrimSuffix(strings.Join(s.got, " "), " removed@6s") // it may be on its way already
+		if want := "added@1s added@2s added@4s added@5s same@5s corrected@5s"; got != want || len(s.faults.List()) > 0 {
+			t.Errorf("requests %q, want %q; faults %v", got, want, s.faults.List())
+		}
+	})
 }

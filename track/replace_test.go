@@ -1,0 +1,51 @@
+package track
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func TestTryAndSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, slow := Object{Process: "old"}, Object{Process: "slow", Primary: true, Check: ipvs.Check{Timeout: ipvs.Duration(time.Minute)}}
+		hosts := map[string]*host{"old": {problem: "old fails"}, "bad": {problem: "bad fails"}}
+		tracker := New(Config{Objects: []Object{old}})
+		tracker.look = func(o Object, _ notify.Ping) looker {
+			if o.Process == "slow" {
+				return polled(func() (string, error) { time.Sleep(5 * time.Second); return "", nil })
+			}
+			return hosts[o.Process]
+		}
+		expect := run(t, tracker)
+		expect("at first", "old fails")
+		since := tracker.Faults()[0].Since
+
+		brief, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if got := tracker.Try(brief, []Object{old, slow, {Process: "bad"}}); len(got) != 2 || got[0].Message != "bad fails" || got[1].Code != fault.PrimaryUnknown {
+			t.Errorf("before all results: %+v", got)
+		}
+		expect("a trial has no effect", "old fails")
+		if got := tracker.Try(t.Context(), []Object{old, slow}); len(got) != 0 {
+			t.Errorf("with all results: %+v", got)
+		}
+		tracker.Set([]Object{slow, old})
+		if got := tracker.Faults(); len(got) != 1 || got[0].Since != since {
+			t.Errorf("at once after Set: %+v", got)
+		}
+
+		tracker.Set(nil)
+		expect("removed", "")
+		looks := hosts["old"].looks + hosts["bad"].looks
+		time.Sleep(time.Minute)
+		if hosts["old"].looks+hosts["bad"].looks != looks {
+			t.Error("removed objects are still watched")
+		}
+	})
+}
