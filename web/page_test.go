@@ -98,6 +98,13 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.shows("#services .mark.bad", "0 of 2")
 	p.shows("#serving.failing", "web has no healthy server")
 
+	c.mu.Lock()
+	c.status.Faults = []api.Fault{{Code: "no-healthy-server", Severity: api.Attention, Object: "tcp://10.9.0.5:443", Remedy: "see: ipvs-ha health"}}
+	c.mu.Unlock()
+	p.shows("#faults", "see tcp://10.9.0.5:443")
+	p.eval("document.querySelector('#faults .soft a').click()")
+	p.shows("#services", "10.1.4.21:443")
+
 	c.fail()
 	p.shows("#serving.outage", "Nobody serves")
 	p.shows("#serving.outage", "modprobe ip_vs")

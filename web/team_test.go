@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,8 +32,9 @@ type team struct {
 	t      *testing.T
 	admin  *api.Client // of d1
 	origin string      // of d1's api.listen
-	stop   func()      // d1
-	server string      // a real server that passes its checks
+	stop   []func()    // each agent
+	first  configs.Config
+	server string // a real server that passes its checks
 }
 
 func startTeam(t *testing.T) *team {
@@ -59,21 +61,10 @@ func startTeam(t *testing.T) *team {
 		cfg.API.Listen = netip.AddrPortFrom(cfg.Cluster.Address, 17402)
 		all = append(all, cfg)
 	}
-	for i, cfg := range all {
-		ctx, cancel := context.WithCancel(context.Background())
-		ended := make(chan error, 1)
-		go func() { ended <- agent.Run(ctx, cfg, agent.Options{Kernel: memkernel.New(), Version: "v1.2.3"}) }()
-		stop := sync.OnceFunc(func() {
-			cancel()
-			if err := <-ended; err != nil {
-				t.Errorf("%s ended with %v", cfg.Node, err)
-			}
-		})
-		t.Cleanup(stop)
-		if i == 0 {
-			m.admin, m.origin, m.stop = api.NewClient("unix://"+cfg.API.Socket), "https://"+cfg.API.Listen.String(), stop
-		}
+	for _, cfg := range all {
+		m.stop = append(m.stop, m.run(cfg))
 	}
+	m.first, m.admin, m.origin = all[0], api.NewClient("unix://"+all[0].API.Socket), "https://"+all[0].API.Listen.String()
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) { // between polls
 		s, err := m.admin.Status(t.Context())
 		if err == nil && s.Serving != nil && len(s.Nodes) == len(all) && !slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return !n.Eligible }) {
@@ -83,6 +74,21 @@ func startTeam(t *testing.T) *team {
 			t.Fatalf("the cluster is not ready: %v, %+v", err, s)
 		}
 	}
+}
+
+// run runs an agent until it is stopped or the test ends.
+func (m *team) run(cfg configs.Config) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- agent.Run(ctx, cfg, agent.Options{Kernel: memkernel.New(), Version: "v1.2.3"}) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-ended; err != nil {
+			m.t.Errorf("%s ended with %v", cfg.Node, err)
+		}
+	})
+	m.t.Cleanup(stop)
+	return stop
 }
 
 // apply writes a table of two services. The only server of shop has that weight.
@@ -138,7 +144,7 @@ func TestTeam(t *testing.T) {
 	first := m.apply(1, markup)
 	token := m.token("anna", access.Operator)
 
-	p := browser.open(t, m.origin+"/#service=tcp://10.9.0.100:80")
+	p := browser.open(t, m.origin+"/#service="+url.QueryEscape(markup))
 	p.signIn(access.Credential{Secret: access.NewSecret()}.String())
 	p.shows("#sign-in", "the token is unknown or revoked")
 	p.signIn(token)
@@ -146,6 +152,7 @@ func TestTeam(t *testing.T) {
 	p.shows("#nodes [data-key=d3]", "v1.2.3")
 	p.shows("#services .more", "Scheduler\nwrr\nForwarding\nNAT (masq)\nChecks\ntcp\nComment\n"+markup)
 	p.shows("#services .more tbody", markup+" "+m.server+"\n"+markup)
+	p.await("document.querySelectorAll('#services > tbody > tr').length", "3")
 	p.shows("#history b", markup)
 	p.shows("#timeline tbody", "so far")
 
@@ -208,14 +215,19 @@ func TestTeam(t *testing.T) {
 	p.shows("#history", "third")
 	p.await(buttons, "")
 
-	m.stop()
+	// A restarted node does not know the token yet, which signs nobody out.
+	for _, stop := range m.stop {
+		stop()
+	}
 	p.shows("#serving.unknown", "State unknown")
+	m.run(m.first)
+	p.shows("#serving.unknown", "cannot check tokens")
 	if list := p.elsewhere(m.origin); len(list) > 0 {
 		t.Errorf("requests to other servers: %s", list)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := slices.IndexFunc(p.requests, func(url string) bool { return strings.Contains(url, "iha1_") }); i >= 0 {
+	if i := slices.IndexFunc(p.requests, func(u string) bool { return strings.Contains(u, "iha1_") }); i >= 0 {
 		t.Errorf("a URL has a token: %s", p.requests[i])
 	}
 	if i := slices.IndexFunc(p.errors, func(text string) bool { return !strings.HasPrefix(text, "Failed to load resource") }); i >= 0 {

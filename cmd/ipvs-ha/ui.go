@@ -19,7 +19,10 @@ real servers, changes and events, as they happen. The page can drain directors a
 servers, make a director active, and undo or confirm changes.
 
 The command serves the page on this machine until you interrupt it, and passes requests on
-to the agent. The link that it prints works once, in one browser.`,
+to the agent. The link that it prints works once, in one browser.
+
+For a page that a team can bookmark, set api.listen, create tokens with "ipvs-ha token create",
+and open https://ADDRESS:PORT of that listener.`,
 		Example: `  ipvs-ha ui
   ipvs-ha ui --listen 127.0.0.1:8080 --no-browser`,
 		Args: cobra.NoArgs,

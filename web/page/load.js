@@ -73,6 +73,10 @@ export const loadOpen = loader(async () => {
       /** @type {Report} */
       const report = await request("GET", "services?" + new URLSearchParams({ service: key }));
       [open.state] = report.services;
+      if (open.state.service !== key && view.open.delete(key)) { // the URL has its name
+        view.open.set(open.state.service, open);
+        if (view.linked === key) view.linked = open.state.service;
+      }
       if (open.revision !== report.revision) open.table = await request("GET", "service?" + new URLSearchParams({ key: open.state.service }));
       [open.revision, open.problem] = [report.revision, ""];
     } catch (error) {

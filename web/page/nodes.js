@@ -32,6 +32,7 @@ function summary(n, status) {
   if (n.state === "unreachable") return bad(n.errors[0]?.message ?? "no answer");
   if (n.role === "witness") return "votes; takes no traffic";
   if (n.primary === "no" && n.obstacles.length === 1) return "a replica; takes over when it is the primary";
+  if (n.state !== "active" && n.drained && n.obstacles.length === 1) return "serves only if no other director can";
   if (n.state !== "active" && !n.eligible) return bad("cannot take over: " + n.obstacles.join("; "));
   if (n.applied_revision < status.revision) return el("span", { class: "warn" }, `has revision ${n.applied_revision}, not yet ${status.revision}`);
   const holds = n.state === "active" && n.serving && n.vip_count > 0 && `holds ${n.vip_count === 1 ? "the VIP" : `${n.vip_count} VIPs`}`;

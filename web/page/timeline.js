@@ -53,5 +53,5 @@ export function drawTimeline(status) {
   const missing = t.silent.length > 0 && ` The events of ${t.silent.map((n) => n.node).join(", ")} are missing.`;
   fill($("#timeline tbody"), withFoot(shown.map((p) => el("tr", { "data-key": `${laneOf(p)} ${p.start}` },
     el("td", { class: "nowrap" }, clock(p.start)), el("td", { class: "nowrap" }, mark(lookOf(p), laneOf(p))), el("td", { class: "nowrap wide" }, length(p, now)),
-    el("td", { class: "rest" }, el("div", { class: "soft narrow" }, length(p, now)), prose(p.cause)))), (more || missing) && el("span", {}, more, missing), 4));
+    el("td", { class: "rest" }, el("div", { class: "soft narrow" }, length(p, now)), prose(p.group && p.end_cause ? `ended: ${p.end_cause}` : p.cause)))), (more || missing) && el("span", {}, more, missing), 4));
 }

@@ -39,7 +39,7 @@
  *   difference?: {added: number, changed: number, deleted: number, settings: boolean}, vips?: import("./warnings.js").Plan["vips"]
  * }} Revision
  * @typedef {{id: string, time: string, node: string, kind: string, cause: string, total_ms?: number, steps?: {name: string, ms: number}[]}} ClusterEvent
- * @typedef {{state: string, node?: string, group?: string, start: string, end?: string, cause: string, end_estimated?: boolean}} Period
+ * @typedef {{state: string, node?: string, group?: string, start: string, end?: string, cause: string, end_cause?: string, end_estimated?: boolean}} Period
  * @typedef {{now: string, periods: Period[], groups?: Period[], silent: {node: string}[]}} Timeline
  * @typedef {{caller: string, role: string, only?: string[], may: string[]}} Caller
  */

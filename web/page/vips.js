@@ -31,7 +31,7 @@ export function drawVIPs(status) {
   const rows = shown.map((v) => el("tr", { "data-key": v.address },
     el("th", { scope: "row" }, address(v.address.replace(v.address.includes(":") ? /\/128$/ : /\/32$/, ""))), el("td", {}, holders(v)),
     el("td", { class: "soft" }, [v.services && count(v.services, "service"), v.group && `group ${v.group}`, v.network && `network ${v.network}`, v.label].filter(Boolean).join(", "))));
-  const note = total === 0 ? "No VIP yet. To add one: ipvs-ha vip add ADDRESS" : total > list.length && shown.length === list.length && ` ${total - list.length} more: ipvs-ha vip list`;
+  const note = total === 0 ? "No VIP yet. To add one: ipvs-ha vip add, or ipvs-ha service add" : total > list.length && shown.length === list.length && ` ${total - list.length} more: ipvs-ha vip list`;
   fill($("#vips tbody"), withFoot(rows, (more || note) && el("span", {}, more, note), 3));
 }
 
@@ -54,7 +54,7 @@ function results(n, name) {
   return own.map((t) => {
     if (t.state === "passing") return line("good", t.primary ? "is the primary" : "passes");
     if (t.state !== "failing") return line("warn", ["unknown", t.cause].filter(Boolean).join(": "));
-    return t.primary ? line("soft", "is a replica") : line("bad", t.cause || "fails");
+    return t.primary ? line("soft", "is a replica") : line("bad", t.cause?.replace(name + " ", "") || "fails");
   });
 }
 

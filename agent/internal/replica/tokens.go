@@ -73,6 +73,9 @@ func (ts TokenStore) change(ctx context.Context, by string, request fsm.ChangeTo
 	return err
 }
 
+// KnowsTokens reports whether FindToken finds all tokens that existed when the agent started.
+func (ts TokenStore) KnowsTokens() bool { return ts.replica.caughtUp.Load() }
+
 // FindToken implements api.Node.
 func (ts TokenStore) FindToken(secret access.Secret) (access.Token, bool) {
 	sum := secret.Sum()
