@@ -129,6 +129,8 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 		context.AfterFunc(ctx, func() { a.balancer.director.LeaveGroups(host); left() })
 		a.balancer.start(ctx, host, recording, group)
 		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime, log); return nil })
+	} else {
+		group.Go(func() error { a.replica.CatchUp(ctx); return nil }) // as a director does: until then, tokens are unknown
 	}
 	stalled := make(chan error, 1)
 	group.Go(func() error {

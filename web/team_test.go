@@ -27,7 +27,7 @@ import (
 // markup would add an element if the page took it for HTML.
 const markup = "<img src=x>&amp;"
 
-// team is a cluster of real agents, with kernels in memory.
+// team is a cluster of real agents, with kernels in memory. d1 is a witness.
 type team struct {
 	t      *testing.T
 	admin  *api.Client // of d1
@@ -59,6 +59,9 @@ func startTeam(t *testing.T) *team {
 			Lease: time.Second, LeaderLease: time.Second, Heartbeat: 2300 * time.Millisecond, Election: 2300 * time.Millisecond, Transport: 2300 * time.Millisecond,
 		}
 		cfg.API.Listen = netip.AddrPortFrom(cfg.Cluster.Address, 17402)
+		if i == 0 { // it has the fewest parts, and must show the same page
+			cfg.Role = configs.Witness
+		}
 		all = append(all, cfg)
 	}
 	for _, cfg := range all {
@@ -67,7 +70,7 @@ func startTeam(t *testing.T) *team {
 	m.first, m.admin, m.origin = all[0], api.NewClient("unix://"+all[0].API.Socket), "https://"+all[0].API.Listen.String()
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) { // between polls
 		s, err := m.admin.Status(t.Context())
-		if err == nil && s.Serving != nil && len(s.Nodes) == len(all) && !slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return !n.Eligible }) {
+		if err == nil && s.Serving != nil && len(s.Nodes) == len(all) && !slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return !n.Eligible && n.State != api.StateWitness }) {
 			return m
 		}
 		if time.Now().After(deadline) {
