@@ -207,7 +207,7 @@ func testManyServices(t *testing.T, browser *chromium) {
 	p.await("document.querySelector('#count').value.replace(/[^0-9a-z ]/g, '')", "200 of 20000 services 1 faulty")
 	p.eval("document.forms.filter.match.value = '10.9.79.250'; document.forms.filter.dispatchEvent(new Event('input'))")
 	p.await("document.querySelectorAll('#services tbody tr').length", "1")
-	p.shows("#serving.weak", "1 service has a fault") // whatever the filter selects
+	p.shows("#serving.weak", "web: 1 of 2 servers down") // whatever the filter selects
 	p.eval("location.hash = 'service=tcp://10.9.0.4:25'")
 	p.shows("#services .more", "10.1.3.21:25")
 }

@@ -53,8 +53,8 @@ function judge(s) {
   if (s.services + s.vip_count === 0 && !s.groups) return { state: "unknown", headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
   if (s.services > 0 && !servicesAreFresh()) return { state: "unknown", headline: "The state of the services is unknown", reason: [view.problem, reason].filter(Boolean).join(". ") };
   if (agentIsLate()) return { state: "unknown", headline: "State unknown: the agent is slow to answer", reason: `Last known, ${span(Date.now() - view.heard)} ago: ${who}` };
-  const trouble = s.services > 0 ? view.worst?.trouble : 0;
-  if (trouble) return { state: "weak", headline: `${count(trouble, "service")} ${trouble === 1 ? "has" : "have"} a fault`, reason };
+  const trouble = s.services > 0 ? view.worst?.trouble : 0, first = view.worst?.services[0];
+  if (trouble && first) return { state: "weak", headline: trouble === 1 ? `${first.name || first.service}: ${first.fault}` : `${trouble} services have faults`, reason };
   return { state: "good", headline: who, reason: why };
 }
 
@@ -77,7 +77,7 @@ function totals(s) {
 export function drawBanner() {
   const s = view.status, { state, headline, reason } = judge(s);
   $("#serving").className = state;
-  say($("#headline"), headline);
+  fill($("#headline"), [el("span", {}, prose(headline))]);
   fill($("#reason"), [el("span", {}, prose(reason))]);
   fill($("#totals"), (s && !view.lost ? totals(s) : []).map(([value, label]) => el("li", {}, el("b", {}, value), " ", label)));
   say($("#connection"), view.lost ? "trying to reconnect" : s ? "live" : "connecting");
