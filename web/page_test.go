@@ -139,7 +139,11 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.click("Cancel")
 	p.await("document.querySelector('dialog').open", "false")
 	p.click("Make active d2")
+	p.eval("document.querySelector('#q-cancel').click(); document.querySelector('[data-do=transfer]').click()") // before the event "close"
+	p.eval("requestAnimationFrame(() => setTimeout(() => { window.drawn = true }))")
+	p.await("window.drawn", "true")
 	p.click("Make active")
+	p.shows("#result", "d2 is active")
 	p.shows("#headline", "d2 serves")
 
 	p.shows("#history", "taken back in 23 h")

@@ -129,7 +129,7 @@ export function ask(action, data, view, request) {
   return new Promise((resolve) => {
     let result;
     $("#q-cancel").onclick = () => dialog.close();
-    dialog.onclose = () => resolve(result);
+    dialog.onclose = () => dialog.open || resolve(result); // the event comes late, and may be that of the previous question
     form.onsubmit = async (submit) => {
       submit.preventDefault();
       $("#q-do").disabled = true;
