@@ -63,7 +63,7 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 	}
 	op := operation{kind: EventServerDrained, did: "drained the server " + d.Target().String(), by: d.By, reason: d.Reason}
 	d.By, d.Reason = author(r, d.By), cmp.Or(d.Reason, r.URL.Query().Get("message"))
-	return rs.answerDrain(w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.agent.DrainServer(ctx, d) })
+	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.agent.DrainServer(ctx, d) })
 }
 
 // DrainServer stops new connections to a real server. It returns when the active director sends
@@ -82,7 +82,7 @@ func (rs *resources) deleteDrain(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	op := operation{kind: EventServerUndrained, did: "undrained the server " + t.String()}
-	return rs.answerDrain(w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.agent.UndrainServer(ctx, t) })
+	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.agent.UndrainServer(ctx, t) })
 }
 
 // UndrainServer ends the drain with that target.
@@ -109,9 +109,9 @@ func (c *Client) Connections(ctx context.Context, t ipvs.Target) (connections Co
 	return connections, err
 }
 
-func (rs *resources) answerDrain(w http.ResponseWriter, r *http.Request, op operation, change func(context.Context) (DrainResult, error)) error {
+func answerDrain(agent Agent, w http.ResponseWriter, r *http.Request, op operation, change func(context.Context) (DrainResult, error)) error {
 	var result DrainResult
-	err := rs.operate(r, op, func(ctx context.Context) (_ bool, err error) {
+	err := perform(agent, r, op, func(ctx context.Context) (_ bool, err error) {
 		result, err = change(ctx)
 		return result.Changed, err
 	})

@@ -116,7 +116,7 @@ func (rs *resources) postConfirm(w http.ResponseWriter, r *http.Request) error {
 	if err := rs.checkRevision(r, revision); err != nil {
 		return err
 	}
-	return rs.act(w, r, EventConfirmed, fmt.Sprintf("confirmed revision %d", revision), func(ctx context.Context) error { return rs.agent.Confirm(ctx, revision) })
+	return act(rs.agent, w, r, EventConfirmed, fmt.Sprintf("confirmed revision %d", revision), func(ctx context.Context) error { return rs.agent.Confirm(ctx, revision) })
 }
 
 // Confirm keeps the change with that revision, which is awaiting confirmation. It is safe to call again.

@@ -26,7 +26,7 @@ func (c *Client) Members(ctx context.Context) (members []Member, err error) {
 
 func (rs *resources) deleteMember(w http.ResponseWriter, r *http.Request) error {
 	node := r.PathValue("node")
-	return rs.act(w, r, EventMemberRemoved, "removed the member "+node, func(ctx context.Context) error { return rs.agent.RemoveMember(ctx, node) })
+	return act(rs.agent, w, r, EventMemberRemoved, "removed the member "+node, func(ctx context.Context) error { return rs.agent.RemoveMember(ctx, node) })
 }
 
 // RemoveMember removes a member, by name or id, permanently.
@@ -36,7 +36,7 @@ func (c *Client) RemoveMember(ctx context.Context, node string) error {
 
 func (rs *resources) replaceMember(w http.ResponseWriter, r *http.Request) error {
 	node := r.PathValue("node")
-	return rs.act(w, r, EventMemberReplaced, "replaced the member "+node, func(ctx context.Context) error { return rs.agent.ReplaceMember(ctx, node) })
+	return act(rs.agent, w, r, EventMemberReplaced, "replaced the member "+node, func(ctx context.Context) error { return rs.agent.ReplaceMember(ctx, node) })
 }
 
 // ReplaceMember replaces a dead member, by name or id, with the waiting node of the same name.
@@ -54,7 +54,7 @@ func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error 
 		return NewProblem(Refused, "this agent cannot repair members")
 	}
 	node := r.PathValue("node")
-	return rs.act(w, r, EventMemberRepaired, "repaired "+node+" from "+from, func(ctx context.Context) error { return agent.RepairMember(ctx, node, from) })
+	return act(rs.agent, w, r, EventMemberRepaired, "repaired "+node+" from "+from, func(ctx context.Context) error { return agent.RepairMember(ctx, node, from) })
 }
 
 // RepairMember implements Repairer.
@@ -73,7 +73,7 @@ func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Re
 		if !ok {
 			return NewProblem(Refused, "this agent cannot recover a pair")
 		}
-		return done(w, rs.operate(r, operation{kind: EventDeclaredDead, did: "declared " + dead + " dead"}, func(ctx context.Context) (bool, error) {
+		return done(w, perform(rs.agent, r, operation{kind: EventDeclaredDead, did: "declared " + dead + " dead"}, func(ctx context.Context) (bool, error) {
 			return !dryRun, agent.Recover(ctx, dead, dryRun)
 		}))
 	}
@@ -100,7 +100,7 @@ func (rs *resources) patchMember(w http.ResponseWriter, r *http.Request) error {
 	op := settings.operation(node)
 	settings.By = author(r, settings.By)
 	var configured MemberConfigured
-	err := rs.operate(r, op, func(ctx context.Context) (_ bool, err error) {
+	err := perform(rs.agent, r, op, func(ctx context.Context) (_ bool, err error) {
 		configured, err = rs.agent.Configure(ctx, node, settings)
 		return configured.Changed, err
 	})
@@ -138,7 +138,7 @@ func (c *Client) Configure(ctx context.Context, node string, s MemberSettings) (
 
 func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error {
 	to := r.URL.Query().Get("to")
-	return rs.act(w, r, EventTransferred, "transferred leadership to "+cmp.Or(to, "the next director"), func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
+	return act(rs.agent, w, r, EventTransferred, "transferred leadership to "+cmp.Or(to, "the next director"), func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
 }
 
 // Transfer makes node the leader, by name or id. An empty node selects the best other director.
@@ -147,7 +147,7 @@ func (c *Client) Transfer(ctx context.Context, node string) error {
 }
 
 func (rs *resources) postReconcile(w http.ResponseWriter, r *http.Request) error {
-	return rs.act(w, r, EventReconciled, "had the kernels compared with the table", rs.agent.Reconcile)
+	return act(rs.agent, w, r, EventReconciled, "had the kernels compared with the table", rs.agent.Reconcile)
 }
 
 // Reconcile compares the kernel of each reachable director with the table, and repairs it.

@@ -67,8 +67,8 @@ type operation struct {
 // maxClaim is the length in bytes of the longest name that a caller may claim.
 const maxClaim = 128
 
-// operate calls do with the origin of r in its context. It records op if do has changed something, or may have.
-func (rs *resources) operate(r *http.Request, op operation, do func(context.Context) (changed bool, err error)) error {
+// perform calls do with the origin of r in its context. It records op if do has changed something, or may have.
+func perform(agent Agent, r *http.Request, op operation, do func(context.Context) (changed bool, err error)) error {
 	if op.by == "" {
 		op.by = r.URL.Query().Get("by")
 	}
@@ -89,13 +89,13 @@ func (rs *resources) operate(r *http.Request, op operation, do func(context.Cont
 	} else if err != nil || !changed {
 		return err
 	}
-	if recorder, ok := rs.agent.(Recorder); ok {
+	if recorder, ok := agent.(Recorder); ok {
 		recorder.Record(Event{Time: began, Kind: op.kind, By: o.By, Reason: o.Reason, Cause: o.Did(text.Escape(op.did))})
 	}
 	return err
 }
 
-// act is operate for a request whose response has no body.
-func (rs *resources) act(w http.ResponseWriter, r *http.Request, kind, did string, do func(context.Context) error) error {
-	return done(w, rs.operate(r, operation{kind: kind, did: did}, func(ctx context.Context) (bool, error) { return true, do(ctx) }))
+// act is perform for a request whose response has no body.
+func act(agent Agent, w http.ResponseWriter, r *http.Request, kind, did string, do func(context.Context) error) error {
+	return done(w, perform(agent, r, operation{kind: kind, did: did}, func(ctx context.Context) (bool, error) { return true, do(ctx) }))
 }

@@ -53,7 +53,7 @@ func (rs *resources) postToken(w http.ResponseWriter, r *http.Request) error {
 	op := operation{kind: EventTokenCreated, did: fmt.Sprintf("created the token %s (%s)", t.Name, access.Grant{Role: t.Role, Only: t.Only}), by: t.By}
 	t.By = author(r, t.By)
 	var credential access.Credential
-	err := rs.operate(r, op, func(ctx context.Context) (_ bool, err error) {
+	err := perform(rs.agent, r, op, func(ctx context.Context) (_ bool, err error) {
 		credential, err = rs.agent.CreateToken(ctx, t)
 		return true, err
 	})
@@ -74,7 +74,7 @@ func (c *Client) CreateToken(ctx context.Context, t NewToken) (access.Credential
 
 func (rs *resources) deleteToken(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
-	return rs.act(w, r, EventTokenRevoked, "revoked the token "+name, func(ctx context.Context) error { return rs.agent.RevokeToken(ctx, name) })
+	return act(rs.agent, w, r, EventTokenRevoked, "revoked the token "+name, func(ctx context.Context) error { return rs.agent.RevokeToken(ctx, name) })
 }
 
 // RevokeToken invalidates the named token.
