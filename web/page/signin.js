@@ -28,7 +28,7 @@ function askForToken() {
       submit.preventDefault();
       const token = input("#token").value.trim();
       try {
-        if (!/^[!-~]+$/.test(token)) throw new Error("this is not a token: a token is one word, and begins with iha1_");
+        if (!/^[!-~]+$/.test(token)) throw new Error("this is not a token: paste the one word that ipvs-ha token create printed");
         await request("GET", "whoami", { token });
         storeToken(token, input("#keep").checked);
       } catch (error) {
