@@ -215,3 +215,24 @@ func TestCausesStayText(t *testing.T) {
 		}
 	})
 }
+
+func TestReloadKeepsWaitingMail(t *testing.T) {
+	inSite(t, configs.Mail{}, func(_ *testing.T, s *site) {
+		reload := func(change func(*configs.Mail)) {
+			next := *s.Settings.Get()
+			change(&next.Mail)
+			s.Settings.Set(next)
+			s.add(time.Minute)
+		}
+		s.set(map[string]string{"MAIL": "550 no"})
+		s.add(time.Minute, events.Active)
+		reload(func(*configs.Mail) {}) // the pause after the refusal goes on
+		s.want("", "550")
+		s.set(nil)
+		reload(func(m *configs.Mail) { m.From = "corrected@x.test" })
+		s.want("active@2m5s", "")
+		reload(func(m *configs.Mail) { *m = configs.Mail{} })
+		s.add(time.Hour, events.Standby)
+		s.want("active@2m5s", "")
+	})
+}
