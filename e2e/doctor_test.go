@@ -149,6 +149,10 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	d1.consult(0).finds(1, "configuration: attention*there is no*ipvs-ha setup", "ports: attention: unchecked")
 	reset()
 	d1.consult(0).finds(1, "unchecked: 10.9.0.12*refuses connections*--wait", "!port-blocked")
+	d1.join = "localhost" // this host's own name
+	d1.configure()
+	d1.consult(0).finds(1, "ports*unchecked*names no other node", "!config-invalid", "!127.0.0.1")
+	reset()
 	d1.consult(65534).finds(1, "configuration*unchecked*secret*as root", "firewall*unchecked*as root", "fence*unchecked", "ports*unchecked*secret", "!rejected-peer")
 	both(0, []string{"!differences", "!port-blocked", "unchecked: beacons"}, []string{"!differences", "!port-blocked"})
 

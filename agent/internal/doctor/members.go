@@ -7,13 +7,13 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/visit"
 )
@@ -51,24 +51,23 @@ func (e *exam) findPeers(ctx context.Context) (l findings) {
 	if len(e.peers) > 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, agentTime)
-	defer cancel()
 	for _, entry := range e.cfg.Cluster.Join {
-		host, port := entry, int(self.Port())
-		if h, p, err := net.SplitHostPort(entry); err == nil {
-			host = h
-			port, _ = strconv.Atoi(p) // Load has checked it
-		}
-		family := "ip6"
-		if self.Addr().Is4() {
-			family = "ip4"
-		}
-		found, err := net.DefaultResolver.LookupNetIP(ctx, family, host)
-		if err != nil {
-			l.add(fault.ConfigInvalid, "cluster.join", "%v", err).Remedy = "correct the entry, or the name service"
-		}
-		for _, a := range found {
-			add("", netip.AddrPortFrom(a.Unmap(), uint16(port)))
+		if a, err := netip.ParseAddrPort(entry); err == nil {
+			add("", a)
+		} else if a, err := netip.ParseAddr(entry); err == nil {
+			add("", netip.AddrPortFrom(a, self.Port()))
+		} else if name, port, ok := nodeaddr.SplitName(entry, self.Port()); ok {
+			found, err := nodeaddr.Lookup(ctx, name)
+			usable := nodeaddr.Reachable(found, self.Addr())
+			if err == nil && len(usable) == 0 && !nodeaddr.IsOwnName(found) {
+				err = fmt.Errorf("%s resolves to %v, which this node cannot reach from %s", name, found, self.Addr())
+			}
+			if err != nil {
+				l.add(fault.ConfigInvalid, "cluster.join", "%v", err).Remedy = "correct the entry, or the name service"
+			}
+			for _, a := range usable {
+				add("", netip.AddrPortFrom(a, port))
+			}
 		}
 	}
 	return l
@@ -108,6 +107,13 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 			ports.add(fault.PortTaken, "", "%v", err)
 			return skip("that needs this host's ports", "")
 		}
+	}
+	if len(members) == 0 && c.Expect != 1 && len(e.members) == 0 {
+		select { // the others may know this node
+		case <-ctx.Done():
+		case <-time.After(e.Wait):
+		}
+		return skip("cluster.join names no other node", "add the other nodes to it, or run doctor there while it runs here with --wait")
 	}
 	deadline := time.Now().Add(e.Wait)
 	var wg sync.WaitGroup
