@@ -146,6 +146,8 @@ func TestDrainedDirectorsAreNotActive(t *testing.T) {
 		t.Errorf("the VIP went to %s, want %s", owner, first.name)
 	}
 	p.check("drain")
+	first.awaitEvent(second.name, "standby", "root drained it")
+	first.awaitEvent(first.name, "drained", "root drained "+drained.name)
 	if out, code := first.ha("drain", first.name, "--timeout", "3s"); code != 4 || !strings.Contains(out, drained.name+": drained by the operator") {
 		t.Errorf("drain of the last: exit %d, %s", code, out)
 	}

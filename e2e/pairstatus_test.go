@@ -68,7 +68,7 @@ func TestPairStatusOfALoneDirector(t *testing.T) {
 	b.says(1, "ipvs-ha recover --dead "+a.name, "status", "--check")
 	b.says(0, alone, "top")
 	b.says(0, "servers as "+b.name+" sees them", "health")
-	b.says(0, b.name+" has no connection of 10.9.0.60", "why", "10.9.0.60")
+	b.says(0, b.name+" has "+pairVIP, "why", "10.9.0.60")
 	b.says(0, a.name, "members")
 	b.says(1, "needs both directors, but "+alone, "transfer")
 	b.says(1, "needs both directors, but "+alone, "drain", b.name)
