@@ -53,13 +53,17 @@ func TestCredential(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v became %+v, %v", want, got, err)
 		}
-		checked := want.Checked()
-		if got, err := ParseCredential(checked); err != nil || !reflect.DeepEqual(got, want) || !strings.HasSuffix(checked, "_"+want.String()) {
-			t.Errorf("%+v became %+v, %v", want, got, err)
+		if err := want.CheckCopy(); err != nil {
+			t.Errorf("without a checksum: %v", err)
 		}
-		for i := len(checkedPrefix); i < len(checked); i++ {
-			if _, err := ParseCredential(checked[:i]); err == nil || !strings.Contains(err.Error(), "incomplete") {
-				t.Errorf("%d of %d characters: %v", i, len(checked), err)
+		whole := NewCredential(want.Authority, addresses).String()
+		for i := range len(whole) + 1 {
+			got, err := ParseCredential(whole[:i])
+			if err == nil {
+				err = got.CheckCopy()
+			}
+			if (err == nil) != (i == len(whole)) {
+				t.Errorf("%d of %d characters: %v", i, len(whole), err)
 			}
 		}
 		for _, text := range []string{"", "iha1_", want.String()[:60], "x" + want.String(), want.String() + "/", want.String() + strings.Repeat("A", maxCredential)} {

@@ -11,8 +11,6 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
 
 // Credential holds everything a client needs to use the API from another machine.
@@ -38,11 +36,10 @@ func NewSecret() (s Secret) {
 
 const (
 	credentialPrefix = "iha1_"
-	checkedPrefix    = "iha2_"
 	maxCredential    = 4 << 10 // characters
 )
 
-var errCredential = errors.New("not a token: a token begins with " + checkedPrefix + " or " + credentialPrefix + ", and ipvs-ha token create prints it once")
+var errCredential = errors.New("not a token: a token begins with " + credentialPrefix + ", and ipvs-ha token create prints it once")
 
 // String returns c as one word.
 func (c Credential) String() string {
@@ -51,23 +48,9 @@ func (c Credential) String() string {
 	return credentialPrefix + base64.RawURLEncoding.EncodeToString(text)
 }
 
-// Checked returns c as one word for people to copy: a checksum, followed by the form of String. The checksum
-// comes first, so that a word that is cut short still has it. Older releases read only the form of String.
-func (c Credential) Checked() string {
-	text := c.String()
-	return checkedPrefix + secret.Checksum(text) + "_" + text
-}
-
-// ParseCredential reads the forms that String and Checked return. The error does not contain the text.
+// ParseCredential reads the form that String returns. The error does not contain the text.
 func ParseCredential(text string) (c Credential, err error) {
-	text = strings.TrimSpace(text)
-	if checked, ok := strings.CutPrefix(text, checkedPrefix); ok {
-		var sum string
-		if sum, text, _ = strings.Cut(checked, "_"); sum != secret.Checksum(text) {
-			return Credential{}, errors.New("the token is incomplete or mistyped: its checksum does not fit; copy the whole line again")
-		}
-	}
-	encoded, ok := strings.CutPrefix(text, credentialPrefix)
+	encoded, ok := strings.CutPrefix(strings.TrimSpace(text), credentialPrefix)
 	if !ok || len(encoded) > maxCredential {
 		return Credential{}, errCredential
 	}
@@ -87,6 +70,39 @@ func ParseCredential(text string) (c Credential, err error) {
 		}
 	}
 	return c, nil
+}
+
+// The secret of a credential from NewCredential ends in sumMark and a checksum. Inside the secret, they leave the form
+// of a token as all releases read it, and survive in a token that is cut short.
+const (
+	sumMark = "\xf0sum"
+	sumAt   = len(Secret{}) - 4
+	markAt  = sumAt - len(sumMark)
+)
+
+// NewCredential returns a credential with a random secret, and a checksum for CheckCopy.
+func NewCredential(authority [sha256.Size]byte, addresses []string) Credential {
+	c := Credential{Secret: NewSecret(), Authority: authority, Addresses: addresses}
+	copy(c.Secret[markAt:], sumMark)
+	c.Secret = c.summed()
+	return c
+}
+
+// summed returns the secret with the checksum of the rest of c.
+func (c Credential) summed() Secret {
+	clear(c.Secret[sumAt:])
+	sum := sha256.Sum256([]byte(c.String()))
+	copy(c.Secret[sumAt:], sum[:])
+	return c.Secret
+}
+
+// CheckCopy returns an error if c differs from what NewCredential returned. Other credentials have no checksum, and
+// pass. Servers do not check it, because a client may replace the addresses.
+func (c Credential) CheckCopy() error {
+	if string(c.Secret[markAt:sumAt]) == sumMark && c.Secret != c.summed() {
+		return errors.New("the token is incomplete or mistyped: its checksum does not fit; copy the whole line again")
+	}
+	return nil
 }
 
 // CheckAddress returns an error unless address is HOST:PORT.

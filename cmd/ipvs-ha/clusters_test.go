@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
@@ -79,13 +80,18 @@ func TestLogin(t *testing.T) {
 	if code != exitOK || strings.Contains(plan, "\n-") || !strings.Contains(plan, "+  - service: tcp://10.9.0.65:80") {
 		t.Errorf("plan: exit %d\n%s", code, plan)
 	}
+	short, err := access.ParseCredential(token)
+	if err != nil {
+		t.Fatal(err)
+	}
+	short.Addresses[0] = address[:len(address)-3]
 	for _, tt := range []struct{ args, says string }{
 		{"transfer", "ipvs-ha: token ci (operator, only 10.9.0.64/27) may not do that: it needs the role operator for the whole cluster"},
 		{"get --cluster none", `no cluster "none"; known clusters: lb, other`},
 		{"get --cluster lb --api unix:///x", "are mutually exclusive"},
 		{"get --api https://d1:7402", "needs a token in $IPVS_HA_TOKEN"},
 		{"login iha1_x", "damaged"},
-		{"login " + token[:len(token)-5], "its checksum does not fit"},
+		{"login " + short.String(), "its checksum does not fit"},
 		{"login x", "not a token"},
 	} {
 		if _, errOut, code := c.run("", strings.Fields(tt.args)...); code == exitOK || !strings.Contains(errOut, tt.says) {

@@ -287,7 +287,7 @@ func (f *fake) Tokens(context.Context) ([]access.Token, error) {
 }
 
 func (f *fake) CreateToken(_ context.Context, t api.NewToken) (access.Credential, error) {
-	c := access.Credential{Secret: access.NewSecret(), Authority: f.authority, Addresses: t.Addresses}
+	c := access.NewCredential(f.authority, t.Addresses)
 	f.tokens = map[access.Secret]access.Token{c.Secret: {Name: t.Name, Role: t.Role, Only: t.Only, Expires: t.Expires, Created: time.Unix(1e9, 0), By: "ann"}}
 	return c, f.err
 }

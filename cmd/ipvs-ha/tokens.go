@@ -64,7 +64,7 @@ the directors.`,
 				if err != nil {
 					return err
 				}
-				fmt.Fprintln(cmd.OutOrStdout(), credential.Checked())
+				fmt.Fprintln(cmd.OutOrStdout(), credential)
 				if isTerminal(cmd.OutOrStdout()) {
 					fmt.Fprintln(cmd.ErrOrStderr(), "This is shown only once. On the other machine, run: ipvs-ha login TOKEN")
 				}

@@ -55,7 +55,7 @@ func (ts TokenStore) CreateToken(ctx context.Context, t api.NewToken) (access.Cr
 	if len(addresses) == 0 {
 		return access.Credential{}, api.NewProblem(api.Refused, "no node serves the API to other machines: set api.listen in the configuration of the nodes, or name the addresses")
 	}
-	credential := access.Credential{Secret: access.NewSecret(), Authority: ts.authority, Addresses: addresses}
+	credential := access.NewCredential(ts.authority, addresses)
 	sum := credential.Secret.Sum()
 	created := fsm.Token{SHA256: hex.EncodeToString(sum[:]), Token: access.Token{
 		Name: t.Name, Role: t.Role, Only: t.Only, Expires: t.Expires, By: t.By, Created: time.Now().UTC().Truncate(time.Second),

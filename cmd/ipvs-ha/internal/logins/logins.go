@@ -37,6 +37,9 @@ func (a Account) Client() (*api.Client, error) {
 		return api.NewClient(a.SSH), nil
 	}
 	credential, err := access.ParseCredential(a.Token)
+	if err == nil {
+		err = credential.CheckCopy()
+	}
 	if err != nil {
 		return nil, err
 	}
