@@ -54,3 +54,19 @@ func TestJoinListFollowsNames(t *testing.T) {
 		}
 	})
 }
+
+// TestSlowNameFoundsNoSecondCluster starts a node that would create a cluster alone, if it did not wait for its lookup.
+func TestSlowNameFoundsNoSecondCluster(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, 1)
+	first := b.run(b.config(1, 1))
+	formed(t, first)
+	cfg := b.config(2, 1)
+	cfg.Join = []string{"d1"}
+	formed(t, first, b.run(cfg, func(n *Node) {
+		n.joinList.lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) {
+			pause(ctx, 500*time.Millisecond)
+			return []netip.Addr{first.cfg.Address}, nil
+		}
+	}))
+}

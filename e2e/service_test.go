@@ -28,6 +28,8 @@ func TestServiceFromHome(t *testing.T) {
 	l.newProbe("10.9.0.100").awaitOwner(l, "")
 	setup("--others none", "0") // the VIP is on the interface now
 
+	n.sh("systemctl reload ipvs-ha")
+
 	n.sh("echo >>" + program) // an upgrade
 	setup("--service-only", "1")
 	setup("--service-only --force", "7")
