@@ -56,6 +56,15 @@ func TestHostNames(t *testing.T) {
 		t.Errorf("members add, before the cluster exists:\n%s", out)
 	}
 
+	var report []byte
+	_ = inNamespace(d1.ns, func() (err error) { // it exits with status 1
+		report, err = command(d1, "doctor", "--config", config(d1)).CombinedOutput()
+		return err
+	})
+	if out := string(report); !strings.Contains(out, "d2 does not resolve") || strings.Contains(out, "127.0.1.1") {
+		t.Errorf("doctor:\n%s", out)
+	}
+
 	write(d1.dir+".hosts", "127.0.1.1 d1\n2001:db8::12 d2\n10.9.0.12 d2\n")
 	l.awaitLeader()
 	for _, n := range l.nodes {
