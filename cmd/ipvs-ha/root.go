@@ -33,7 +33,7 @@ const (
 
 const defaultAPI = "unix:///run/ipvs-ha/api.sock"
 
-var thisHost = localagent.Host{Config: "/etc/ipvs-ha/config.yaml", Socket: strings.TrimPrefix(defaultAPI, "unix://")}
+var thisHost = localagent.Host{Config: defaultConfig, Socket: strings.TrimPrefix(defaultAPI, "unix://")}
 
 // run executes one command line and returns the exit status.
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
