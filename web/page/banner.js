@@ -48,11 +48,11 @@ function judge(s) {
   if (!s.serving && (s.vip_count > 0 || !s.groups)) return { state: "outage", headline: who, reason: "" };
   const reason = [who, why].filter(Boolean).join(s.serving?.alone ? ": " : " "), urgent = s.faults.filter((f) => f.severity !== "note").length;
   if (dead) return { state: "failing", headline: dead, reason };
+  if (agentIsLate()) return { state: "unknown", headline: "State unknown: the agent is slow to answer", reason: `Last known, ${span(Date.now() - view.heard)} ago: ${who}` };
   if (s.serving?.alone || groupsHeadline(s).weak) return { state: "weak", headline: who, reason: why };
   if (urgent > 0) return { state: "weak", headline: `${count(urgent, "fault")} ${urgent === 1 ? "needs" : "need"} attention`, reason };
   if (s.services + s.vip_count === 0 && !s.groups) return { state: "unknown", headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
   if (s.services > 0 && !servicesAreFresh()) return { state: "unknown", headline: "The state of the services is unknown", reason: [view.problem, reason].filter(Boolean).join(". ") };
-  if (agentIsLate()) return { state: "unknown", headline: "State unknown: the agent is slow to answer", reason: `Last known, ${span(Date.now() - view.heard)} ago: ${who}` };
   const trouble = s.services > 0 ? view.worst?.trouble : 0, first = view.worst?.services[0];
   if (trouble && first) return { state: "weak", headline: trouble === 1 ? `${first.name || first.service}: ${first.fault}` : `${trouble} services have faults`, reason };
   return { state: "good", headline: who, reason: why };
