@@ -30,7 +30,7 @@ func TestWireFormat(t *testing.T) {
 			"IPVS-HA1\x00\x53" + `{"id":"","refused":"it has a secret, and this node has none (cluster.secret_file)"}`,
 		},
 		{
-			"request", message(requestHeader{"call", "status", 1500}, "body"),
+			"request", message(requestHeader{Method: "call", Agent: "status", Timeout: 1500}, "body"),
 			"\x00\x00\x00\x34" + `{"method":"call","agent":"status","timeout_ms":1500}` + "\x00\x00\x00\x04body",
 		},
 		{
