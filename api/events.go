@@ -50,6 +50,7 @@ type Event struct {
 	Cause   string    `json:"cause"`            // as text
 	By      string    `json:"by,omitempty"`     // the caller of an operation; Cause names it too
 	Reason  string    `json:"reason,omitempty"` // that the caller gave
+	To      string    `json:"to,omitempty"`     // the intended successor, if the node stepped down for a planned move
 	From    string    `json:"from,omitempty"`   // the moment from which the first step is counted
 	Steps   []Step    `json:"steps,omitempty"`
 	TotalMS int64     `json:"total_ms,omitempty"` // sum of the steps

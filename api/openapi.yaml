@@ -1143,7 +1143,7 @@ components:
       type: object
       required: [state, start, cause]
       properties:
-        state: {type: string, description: "serving, nobody, or unknown: the events of a director that may have served are missing."}
+        state: {type: string, description: "serving; moving: between two directors in a planned move; nobody; or unknown: the events of a director that may have served are missing."}
         node: {type: string}
         group: {type: string}
         start: {type: string, format: date-time, description: "By the node's clock."}
@@ -1593,6 +1593,7 @@ components:
         from: {type: string, description: "The moment from which the first step is counted."}
         steps: {type: array, items: {$ref: "#/components/schemas/Step"}}
         total_ms: {type: integer, description: "The sum of the steps."}
+        to: {type: string, description: "The intended successor, if the node stepped down for a planned move."}
         groups: {type: array, maxItems: 100, items: {type: string}, description: "The groups of anycast addresses, for serving, reserve and withdrawn."}
     Step:
       type: object

@@ -11,9 +11,13 @@ import (
 // The states of a Period.
 const (
 	PeriodServing = "serving"
+	PeriodMoving  = "moving"  // between two directors in a planned move; the former one relays packets if it can
 	PeriodNobody  = "nobody"  // no director was active
 	PeriodUnknown = "unknown" // the events of a director that may have been active are missing
 )
+
+// maxMove is how long a former director relays packets. A planned move that takes longer is an outage.
+const maxMove = 2 * time.Second
 
 // MaxPeriods is the maximum length of each list of a Timeline. The newest periods are kept.
 const MaxPeriods = 500
@@ -47,6 +51,7 @@ type Period struct {
 type stint struct {
 	Period
 	term  uint64
+	heir  string    // to whom it handed over; empty: its end was not planned
 	freed time.Time // by then the predecessor had stopped serving
 }
 
@@ -78,7 +83,11 @@ func timelineOf(events Events, status Status, now time.Time) Timeline {
 		if !last.End.IsZero() && last.End.Before(s.Start) {
 			// Each term has one leader, but half of a pair serves without a term of its own.
 			adjacent := s.term != 0 && last.term != 0 && s.term-last.term <= 1 && len(status.Nodes) > 2
-			t.Periods = append(t.Periods, gapAfter(last, s.Start, adjacent || !last.End.Before(complete)))
+			gap := gapAfter(last, s.Start, adjacent || !last.End.Before(complete))
+			if last.heir == s.Node && s.Start.Sub(last.End) < maxMove {
+				gap = Period{State: PeriodMoving, Start: last.End, End: s.Start, Cause: "a planned move from " + last.Node + " to " + s.Node}
+			}
+			t.Periods = append(t.Periods, gap)
 		}
 		t.Periods = append(t.Periods, s.Period)
 		if i == 0 || s.End.IsZero() || !last.End.IsZero() && s.End.After(last.End) {
@@ -114,13 +123,16 @@ func stintsOf(events []Event) (list []stint) {
 		freed := e.Time.Add(-time.Duration(e.TotalMS) * time.Millisecond)
 		end(k, freed, unrecordedEnd)
 		open[k] = len(list)
-		list = append(list, stint{Period{State: PeriodServing, Node: e.Node, Group: k.group, Start: e.Time, Cause: e.Cause}, e.Term, freed})
+		list = append(list, stint{Period{State: PeriodServing, Node: e.Node, Group: k.group, Start: e.Time, Cause: e.Cause}, e.Term, "", freed})
 	}
 	for _, e := range events {
 		switch e.Kind {
 		case StateActive:
 			begin(key{node: e.Node}, e)
 		case StateStandby:
+			if i, ok := open[key{node: e.Node}]; ok {
+				list[i].heir = e.To
+			}
 			end(key{node: e.Node}, e.Time, e.Cause)
 		case GroupServing:
 			for _, g := range e.Groups {

@@ -11,12 +11,15 @@ func TestTimeline(t *testing.T) {
 	zero := time.Unix(1e9, 0)
 	for _, c := range []struct {
 		name    string
-		events  string // second, node, kind, and a term or group
+		events  string // second, node, kind, a term or group, and a successor
 		silent  string
 		serving string // for 10 s, at second 100
 		want    string
 	}{
-		{"a transfer", "1 d1 active 2, 10 d1 standby 2, 11 d2 active 3", "", "d2", "d1 1-10, nobody 10-11, d2 11-"},
+		{"a lost lease", "1 d1 active 2, 10 d1 standby 2, 11 d2 active 3", "", "d2", "d1 1-10, nobody 10-11, d2 11-"},
+		{"a transfer", "1 d1 active 2, 10 d1 standby 2 d2, 11 d2 active 3", "", "d2", "d1 1-10, moving 10-11, d2 11-"},
+		{"a slow transfer", "1 d1 active 2, 10 d1 standby 2 d2, 13 d2 active 3", "", "d2", "d1 1-10, nobody 10-13, d2 13-"},
+		{"a failed transfer", "1 d1 active 2, 10 d1 standby 2 d2, 11 d1 active 3", "", "d1", "d1 1-10, nobody 10-11, d1 11-"},
 		{"a crash", "1 d1 active 2, 20 d2 active 3, 50 d1 started", "", "d2", "d1 1-19?, nobody 19-20, d2 20-"},
 		{"a crash without a successor", "1 d1 active 2, 50 d1 started", "", "", "d1 1-50?, nobody 50-"},
 		{"a silent director in between", "1 d1 active 2, 10 d1 standby 2, 30 d1 active 4", "d2", "d1", "d1 1-10, unknown 10-30, d1 30-"},
@@ -37,7 +40,7 @@ func TestTimeline(t *testing.T) {
 		}
 		for text := range strings.SplitSeq("0 d1 started, 0 d2 started, "+c.events, ", ") {
 			e, second, last := Event{TotalMS: 1000}, 0, ""
-			_, _ = fmt.Sscan(text, &second, &e.Node, &e.Kind, &last)
+			_, _ = fmt.Sscan(text, &second, &e.Node, &e.Kind, &last, &e.To)
 			_, _ = fmt.Sscan(last, &e.Term)
 			e.Time, e.Groups = zero.Add(time.Duration(second)*time.Second), []string{last}
 			events.Events = append(events.Events, e)

@@ -97,6 +97,9 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 	l.node(former).awaitEvent(former, "active", "root asked for it")
 	e = l.node(former).awaitEvent(next.name, "standby", "released the lease for a transfer to "+former+": ")
 	checkSteps(t, e, "fence shut", "VIPs gone")
+	if e.To != former {
+		t.Errorf("the event names the successor %q, want %q", e.To, former)
+	}
 
 	owner := l.node(former)
 	deletedQdisc(l, owner)

@@ -46,7 +46,8 @@ function judge(s) {
   if (view.lost) return { state: "unknown", headline: "State unknown: no connection to the agent", reason: `${view.lost}. Last known, ${span(Date.now() - view.heard)} ago: ${outage ? outageHeadline(s, outage) : dead || who}` };
   if (outage) return { state: "outage", headline: outageHeadline(s, outage), reason: [cause(outage), outage.remedy].filter(Boolean).join("; ") };
   if (!s.serving && (s.vip_count > 0 || !s.groups)) return { state: "outage", headline: who, reason: "" };
-  const reason = [who, why].filter(Boolean).join(s.serving?.alone ? ": " : " "), urgent = s.faults.filter((f) => f.severity !== "note").length;
+  const reason = s.serving?.alone ? `${who}: ${why}` : [who.replace(/ serves$/, " has been serving"), why].filter(Boolean).join(" ");
+  const urgent = s.faults.filter((f) => f.severity !== "note").length;
   if (dead) return { state: "failing", headline: dead, reason };
   if (agentIsLate()) return { state: "unknown", headline: "State unknown: the agent is slow to answer", reason: `Last known, ${span(Date.now() - view.heard)} ago: ${who}` };
   if (s.serving?.alone || groupsHeadline(s).weak) return { state: "weak", headline: who, reason: why };

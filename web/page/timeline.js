@@ -39,7 +39,8 @@ function bar(p, from, now) {
 /** @param {Status} status */
 export function drawTimeline(status) {
   const t = view.timeline, now = Date.now() + view.clockAhead, onlyGroups = status.groups && status.vip_count === 0;
-  const all = [...(onlyGroups ? [] : t?.periods ?? []), ...(t?.groups ?? [])].sort((a, b) => Date.parse(b.start) - Date.parse(a.start));
+  const all = [...(onlyGroups ? [] : t?.periods ?? []), ...(t?.groups ?? [])].filter((p) => p.state !== "moving")
+    .sort((a, b) => Date.parse(b.start) - Date.parse(a.start));
   $("#timeline").hidden = $("nav [href='#timeline']").hidden = all.length === 0;
   if (!t || all.length === 0) return;
   const from = view.range < Infinity ? now - view.range : Math.min(now - 1000, Date.parse(all[all.length - 1].start));

@@ -125,6 +125,9 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		}
 	case falling:
 		event.Kind, event.Cause = events.Standby, fallCause(t)
+		if t.Fall == lease.Given {
+			event.To = t.Heir
+		}
 		if w.witness {
 			event.Kind = events.Follower
 		}
