@@ -44,7 +44,7 @@ export IPVS_HA_KERNEL = $(KERNEL)
 export IPVS_HA_ROUTING = $(ROUTING)
 
 .NOTPARALLEL:
-.PHONY: browser precompile apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test doctor-test bench-anycast
+.PHONY: browser precompile precompile-race apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test doctor-test bench-anycast
 .PHONY: help build package package-test install-test ansible-test demo test lint unit native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
@@ -146,6 +146,10 @@ kernel: guest ## the conformance suite, the converge loop and the VIPs on a real
 # Fills the build cache, so that make test does not compile at a high priority while other tests run.
 precompile:
 	go list -export -test $(KERNEL_PACKAGES) ./e2e >/dev/null
+
+# The same for make unit, which compiles and tests one package after the other.
+precompile-race:
+	CGO_ENABLED=1 go list -export -race -test ./... >/dev/null
 
 e2e: build guest ## whole clusters with IPVS, in the guest
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) \
