@@ -31,7 +31,8 @@ func (l *lab) blockChecks(servers []string, directors ...*node) (mend func()) {
 	return l.drop(frames...)
 }
 
-// drop drops the frames on the bridge that match any of the nft expressions.
+// drop drops the frames that match any of the nft expressions. The rules see the bridges of all labs, so a test that
+// runs alongside others must name its own interfaces.
 func (l *lab) drop(frames ...string) (mend func()) {
 	l.t.Helper()
 	rules := "table bridge " + l.bridge + " { chain forward { type filter hook forward priority 0;\n"
@@ -43,6 +44,7 @@ func (l *lab) drop(frames ...string) (mend func()) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		l.t.Fatalf("cut links: %v\n%s", err, out)
 	}
+	l.t.Cleanup(func() { _ = exec.Command("nft", "delete", "table", "bridge", l.bridge).Run() }) // fails after mend
 	return func() { l.run("nft", "delete", "table", "bridge", l.bridge) }
 }
 

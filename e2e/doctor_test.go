@@ -297,7 +297,7 @@ func TestDoctorInAPair(t *testing.T) {
 	}
 	p.start()
 	p.awaitHealthy(p.nodes...)
-	p.drop("ether type 0x88b5")
+	p.drop(p.bothWays(byLink)...)
 	p.nodes[0].awaitDiagnosis("beacon-path*eth0")
 }
 
