@@ -100,7 +100,7 @@ func TestCommandsThatCannotRun(t *testing.T) {
 		client     *Client
 		name, says string
 	}{
-		{c, "rm", `no command "rm": define it in the configuration, then restart ipvs-ha-checker`},
+		{c, "rm", `no command "rm": define it in the configuration, then run: ipvs-ha reload`},
 		{c, "gone", "/nowhere: no such file or directory"},
 		{nobody, "sh", "start it here: systemctl enable --now ipvs-ha-checker"},
 	} {
