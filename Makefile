@@ -45,7 +45,7 @@ export IPVS_HA_ROUTING = $(ROUTING)
 
 .NOTPARALLEL:
 .PHONY: browser precompile precompile-race apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test doctor-test bench-anycast
-.PHONY: help build package package-test install-test ansible-test demo test lint unit native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
+.PHONY: help build package package-test install-test ansible-test demo test lint unit readers native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' Makefile
@@ -85,9 +85,15 @@ browser:
 # If this user may create namespaces, each package has a network of its own, and so all ports to itself.
 # Its files are in memory, because a write that waits behind those of the compiler costs a leader its role.
 isolated = $(shell unshare --net --mount true 2>/dev/null && echo "-exec '$(GUEST) --native --tmpfs --timeout 3600 --'")
-unit: browser ## all tests that need no privilege, with the race detector; not the simulation, which has no goroutines
+# These packages start no goroutines, and the race detector would distort their tests of memory.
+READERS := ./configs ./ipvsadm ./keepalived
+raced    = $(filter-out $(shell go list $(READERS)),$(shell go list ./...))
+unit: browser ## all tests that need no privilege, with the race detector; not the readers and the simulation, which have no goroutines
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 IPVS_HA_BROWSER=required IPVS_HA_HAPROXY=required $(call report,pkgname) \
-		go test -json -count=1 -race -vet=off -p 1 -parallel 3 $(isolated) $(or $(SELECT),-skip '^TestSimulation') ./...
+		go test -json -count=1 -race -vet=off -p 1 -parallel 3 $(isolated) $(or $(SELECT),-skip '^TestSimulation') $(raced)
+
+readers: ## the readers of configurations, tables, and the files of ipvsadm and keepalived
+	$(call report,pkgname) go test -json -count=1 -vet=off -p 1 $(isolated) $(SELECT) $(READERS)
 
 package-test: build guest ## the files in the packages, the container image, and the dashboard with a real Prometheus
 	packaging/test
@@ -149,7 +155,7 @@ precompile:
 
 # The same for make unit, which compiles and tests one package after the other.
 precompile-race:
-	CGO_ENABLED=1 go list -export -race -test ./... >/dev/null
+	CGO_ENABLED=1 go list -export -race -test $(raced) >/dev/null
 
 e2e: build guest ## whole clusters with IPVS, in the guest
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) \
@@ -310,7 +316,7 @@ bench-health: build guest ## health checks compared with keepalived, and 10,000 
 	} | awk '/^[|]/ { rows = rows $$0 "\n"; next } { print; fflush() } END { printf "\n%s", rows }'
 
 # Tests that take longer in a campaign, or run only there.
-CAMPAIGN := ^(TestOneOwner|TestOneOwnerInMachineFaults|TestProbeSeesTwoOwners|TestNoNeedlessMoveWhenBusy|TestNoNeedlessMoveWithLoss|TestAllStartAtOnce|TestFarBehind|TestHeldConnections|TestReturningStandbyMovesNothing|TestDemo|TestTakeoverByNewHosts|TestTakeoverOnTheSameHosts|TestTakeoverByAPair|TestManyVIPs|TestRollingRestart|TestDirectorsAreRealServers|TestStandbyMissesAServer|TestFourStartAtOnce|TestWipedNodeComesBack|TestWipedMajorityFoundsNoSecondCluster|TestRemovedNodeComesBackOnlyAsANewOne|TestAddressChangesWithoutCeremony|TestWarm.*|TestColdJoin|TestUnnoticed.*)$$
+CAMPAIGN := ^(TestAcknowledgedWritesSurviveKills|TestHealthChecks|TestOneOwner|TestOneOwnerInMachineFaults|TestProbeSeesTwoOwners|TestNoNeedlessMoveWhenBusy|TestNoNeedlessMoveWithLoss|TestAllStartAtOnce|TestFarBehind|TestHeldConnections|TestReturningStandbyMovesNothing|TestDemo|TestTakeoverByNewHosts|TestTakeoverOnTheSameHosts|TestTakeoverByAPair|TestManyVIPs|TestRollingRestart|TestDirectorsAreRealServers|TestStandbyMissesAServer|TestFourStartAtOnce|TestWipedNodeComesBack|TestWipedMajorityFoundsNoSecondCluster|TestRemovedNodeComesBackOnlyAsANewOne|TestAddressChangesWithoutCeremony|TestWarm.*|TestColdJoin|TestUnnoticed.*)$$
 campaign: RUNS = 50
 campaign: build ## every fault RUNS times, in about an hour; prints a table
 	$(with-keepalived) && \

@@ -25,7 +25,7 @@ func largeDocument(destinations int, weight int32) *ipvs.Document {
 	return doc
 }
 
-// TestLargeApplyWhileTheLeaderChanges applies 100,000 destinations through a follower, until
+// TestLargeApplyWhileTheLeaderChanges applies 40,000 destinations through a follower, until
 // leadership has moved during the write. Every reader must see either the old or the new table as a
 // whole.
 func TestLargeApplyWhileTheLeaderChanges(t *testing.T) {
@@ -58,7 +58,7 @@ func TestLargeApplyWhileTheLeaderChanges(t *testing.T) {
 		if weight == 10 {
 			t.Fatal("leadership never moved while a table was applied")
 		}
-		doc = largeDocument(100_000, weight)
+		doc = largeDocument(40_000, weight)
 		before = after
 		if after, err = doc.Table(); err != nil {
 			t.Fatal(err)

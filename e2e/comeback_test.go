@@ -229,6 +229,7 @@ func weightWrite(writer, turn int) api.Write {
 // TestAcknowledgedWritesSurviveKills sends 500 writes through varying nodes while agents are
 // killed, leaders first. Every kernel must have every acknowledged write.
 func TestAcknowledgedWritesSurviveKills(t *testing.T) {
+	onlyInCampaign(t)
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
 	l.awaitLeader().mustApply(smallTable, "apply", "-f", "-")

@@ -76,15 +76,17 @@ func TestHealthChecks(t *testing.T) {
 		f.heal(server.backend)
 		c.awaitWeights(c.without(nil), c.nodes...)
 	}
-	c.flap(c.servers[0], owner)
-	c.come.close() // the server must now pass for a minute, which an idle guest skips
-	c.awaitWithin(2*patience, "return of the flapping server", func() error {
-		if got := owner.weights(c.vip); got != c.without(nil) {
-			return errors.New(got)
-		}
-		return nil
-	})
-	c.connect()
+	if _, campaign := runs(t); campaign {
+		c.flap(c.servers[0], owner)
+		c.come.close() // the server must now pass for a minute
+		c.awaitWithin(2*patience, "return of the flapping server", func() error {
+			if got := owner.weights(c.vip); got != c.without(nil) {
+				return errors.New(got)
+			}
+			return nil
+		})
+		c.connect()
+	}
 	c.drain(c.servers[2], owner)
 
 	dead := c.servers[1]

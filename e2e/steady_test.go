@@ -63,7 +63,10 @@ func TestNoNeedlessMoveWhenBusy(t *testing.T) {
 	noNeedlessMove(t, timing, busy)
 }
 
-func TestNoNeedlessMoveWithLoss(t *testing.T) { noNeedlessMove(t, ", profile: wan", lossy) }
+func TestNoNeedlessMoveWithLoss(t *testing.T) {
+	onlyInCampaign(t)
+	noNeedlessMove(t, ", profile: wan", lossy)
+}
 
 // noNeedlessMove watches a cluster under adverse conditions for half a minute, or for ten minutes in a
 // campaign of 50 runs.

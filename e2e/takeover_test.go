@@ -116,6 +116,7 @@ func (k takeover) switchOver(director *node) time.Duration {
 
 // TestTakeoverByNewHosts compares the takeover with a failover of keepalived itself.
 func TestTakeoverByNewHosts(t *testing.T) {
+	onlyInCampaign(t)
 	l := newLab(t, "d1", "d2", "d3", "k1", "k2")
 	c, k1, k2 := cluster{l.part(l.nodes[:3]...)}, l.node("k1"), l.node("k2")
 	k := l.takeover(k1, k2)

@@ -32,6 +32,7 @@ func TestWarmJoin(t *testing.T) {
 // TestColdJoin is the control of TestWarmJoin. The active director cannot read its large table, so no idle
 // session survives. The standby reports the reason, and takes over nevertheless.
 func TestColdJoin(t *testing.T) {
+	onlyInCampaign(t)
 	w := newWarmLab(t, func(n *node) { n.sync = ", reader: proc" })
 	w.openIdle(20)
 	opened := time.Now()
