@@ -37,6 +37,8 @@ type PairState struct {
 	Obstacle string
 	// Rival means that the peer is heard, and that each half has become a cluster of its own. Only one of them serves.
 	Rival bool
+	// Starting means that this node has only just begun to send beacons, so a path may still be about to work.
+	Starting bool
 
 	Alone, PeerAlone bool // serves without a majority lease
 	PeerServes       bool // by its beacons, alone or not

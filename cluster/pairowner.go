@@ -24,6 +24,7 @@ type pairOwner struct {
 	machine *pair.Machine // nil: the rules do not apply
 	paths   *beacon.Paths
 	peer    entry
+	began   time.Duration // when the machine was made
 
 	majority time.Duration // end of the majority lease; 0: none
 	permit   time.Duration // end of the permit for which a beacon was sent
@@ -199,7 +200,7 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 		Peer: p.peer.ID, PeerName: p.peer.Name, Alone: p.alone(now), PeerAlone: p.peerServesAlone(now), PeerServes: p.machine.PeerServes(now),
 		HearsPeer: own.HearsPeer, HeardByPeer: own.HearsPeer && p.machine.Peer().HearsPeer, HearsGateway: own.HearsGateway,
 	}
-	s.Rival = now < p.rivalUntil
+	s.Rival, s.Starting = now < p.rivalUntil, now-p.began < pathPatience
 	status := p.paths.Status(now, pathPatience+p.length)
 	for _, path := range status.Paths {
 		if path.Name == beacon.NoGateway {

@@ -96,7 +96,7 @@ func (r *pairRunner) setPeer(peer entry) {
 	if now := p.now(); peer.ID != r.peer.ID {
 		p.machine, p.permit, p.peerAlone, p.rivalUntil = nil, 0, false, 0
 		if peer.ID != "" {
-			p.machine = pair.New(p.length, r.id < peer.ID, now, r.number)
+			p.machine, p.began = pair.New(p.length, r.id < peer.ID, now, r.number), now
 			leases := r.identity.get().PairLeases
 			p.machine.Recall(leases.Longest)
 			p.machine.RecallPeer(leases.Peer)

@@ -33,9 +33,14 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 	if p.NoGateway && !reply.HasFault(status.Faults, fault.VIPLink) {
 		status.Faults = append(status.Faults, reply.Fault(fault.NoGateway, "no VIP interface has a default gateway: a takeover is slower, and the beacons lack a path"))
 	}
+	if p.Starting && slices.ContainsFunc(p.Paths, func(path cluster.PairPath) bool { return path.Problem != "" }) {
+		f := reply.Fault(fault.BeaconPath, "the beacons have just begun, and not all paths have been heard yet")
+		f.Severity, f.Remedy = api.Note, ""
+		status.Faults = append(status.Faults, f)
+	}
 	for _, path := range p.Paths {
 		status.Pair.Paths = append(status.Pair.Paths, api.BeaconPath(path))
-		if path.Problem != "" && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
+		if path.Problem != "" && !p.Starting && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
 			f := reply.Fault(fault.BeaconPath, path.Problem)
 			f.Object = "beacon path " + path.Name
 			if strings.HasPrefix(path.Name, "gateway") { // many healthy networks lack it, such as a separate cluster network
