@@ -207,7 +207,12 @@ func TestFenceIsRebuilt(t *testing.T) {
 // TestFenceLapses blocks the renewals of the nftables fence, which is an event.
 func TestFenceLapses(t *testing.T) {
 	alongside(t)
-	l, _ := vipLab(t, ", fence: nft")
+	l, _ := vipLab(t, ", fence: nft", func(l *lab) string {
+		for _, n := range l.nodes {
+			n.nice = -15 // if a busy machine ends the lease too, the fence has not lapsed
+		}
+		return ""
+	})
 	owner := l.settle()
 	blockedNFT(l, owner)()
 	owner.awaitEvent(owner.name, "fence-lapsed", "the nftables fence blocked the VIPs for ")
