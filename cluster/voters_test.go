@@ -123,7 +123,8 @@ func TestNoHoldAfterASuccessor(t *testing.T) {
 	}
 	eventually(t, "a lease by both grants", func() bool {
 		for _, r := range nodes {
-			if r.raft.isLeader() && len(r.leaseStatus().Granted) == 2 {
+			// Granted also keeps the last grant of the voter that has left.
+			if s := r.leaseStatus(); r.raft.isLeader() && s.Granted[former.ID()] != 0 && s.Until > boottime.Now() {
 				return true
 			}
 		}
