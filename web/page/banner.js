@@ -9,16 +9,18 @@ import { agentIsLate, servicesAreFresh, view } from "./view.js";
 /** @typedef {{state: "outage" | "failing" | "weak" | "unknown" | "good", headline: string, reason: string}} Verdict */
 
 /**
- * Says who serves, and since when.
+ * Says who serves, and since when: as a headline with its reason, and in one sentence for below another headline.
  * @param {Status} s
- * @returns {[string, string]}
+ * @returns {{who: string, why: string, sentence: string}}
  */
 function whoServes(s) {
   const groups = groupsHeadline(s).text;
-  if (groups && s.vip_count === 0) return [groups, ""];
-  if (!s.serving) return ["Nobody serves", ""];
-  const since = s.serving.alone ? "" : `for ${span(Date.now() - view.begun)}`;
-  return [`${s.serving.node} serves${s.serving.alone ? " alone" : ""}`, [[since, s.serving.cause].filter(Boolean).join(": "), groups].filter(Boolean).join(". ")];
+  if (groups && s.vip_count === 0) return { who: groups, why: "", sentence: groups };
+  if (!s.serving) return { who: "Nobody serves", why: "", sentence: "Nobody serves" };
+  const { node, alone } = s.serving, since = alone ? "" : `for ${span(Date.now() - view.begun)}`;
+  const why = [[since, s.serving.cause].filter(Boolean).join(": "), groups].filter(Boolean).join(". ");
+  if (alone) return { who: `${node} serves alone`, why, sentence: `${node} serves alone: ${why}` };
+  return { who: `${node} serves`, why, sentence: `${node} has been serving ${why}` };
 }
 
 /**
@@ -42,11 +44,10 @@ function deadServices(s) {
  */
 function judge(s) {
   if (!s) return { state: "unknown", headline: view.lost ? "No connection to the agent" : "Waiting for the agent", reason: view.lost };
-  const outage = s.faults.find((f) => f.severity === "outage"), [who, why] = whoServes(s), dead = deadServices(s);
+  const outage = s.faults.find((f) => f.severity === "outage"), { who, why, sentence: reason } = whoServes(s), dead = deadServices(s);
   if (view.lost) return { state: "unknown", headline: "State unknown: no connection to the agent", reason: `${view.lost}. Last known, ${span(Date.now() - view.heard)} ago: ${outage ? outageHeadline(s, outage) : dead || who}` };
   if (outage) return { state: "outage", headline: outageHeadline(s, outage), reason: [cause(outage), outage.remedy].filter(Boolean).join("; ") };
   if (!s.serving && (s.vip_count > 0 || !s.groups)) return { state: "outage", headline: who, reason: "" };
-  const reason = s.serving?.alone ? `${who}: ${why}` : [who.replace(/ serves$/, " has been serving"), why].filter(Boolean).join(" ");
   const urgent = s.faults.filter((f) => f.severity !== "note").length;
   if (dead) return { state: "failing", headline: dead, reason };
   if (agentIsLate()) return { state: "unknown", headline: "State unknown: the agent is slow to answer", reason: `Last known, ${span(Date.now() - view.heard)} ago: ${who}` };
