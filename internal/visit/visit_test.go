@@ -30,7 +30,7 @@ func connected(t *testing.T) (listener net.Listener, near, far net.Conn) {
 func TestHostKnocksOnlyAtTheVisitor(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	defer other.Close()
 	for _, own := range []bool{true, false} {
