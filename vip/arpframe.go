@@ -7,6 +7,8 @@ import (
 	"net/netip"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 var (
@@ -70,36 +72,12 @@ func unsolicitedNA(a netip.Addr, mac net.HardwareAddr, router bool) []byte {
 	message = append(message, a.AsSlice()...)
 	message = append(message, targetLinkLayer, 1)
 	message = append(message, mac...)
-	binary.BigEndian.PutUint16(message[2:], checksum6(a, allNodes, message))
-
-	f := etherHeader(allNodesMAC, mac, unix.ETH_P_IPV6)
-	f = append(f, 6<<4, 0, 0, 0)
-	f = binary.BigEndian.AppendUint16(f, uint16(len(message)))
-	f = append(f, unix.IPPROTO_ICMPV6, hopLimit)
-	f = append(f, a.AsSlice()...)
-	f = append(f, allNodes.AsSlice()...)
-	return append(f, message...)
+	return append(etherHeader(allNodesMAC, mac, unix.ETH_P_IPV6), rawip.Packet(a, allNodes, unix.IPPROTO_ICMPV6, hopLimit, message)...)
 }
 
 // targetLinkLayer is the option of a neighbour advertisement that holds the MAC address. It is 8
 // bytes long.
 const targetLinkLayer = 2
-
-// checksum6 returns the ICMPv6 checksum of a message whose checksum field is zero.
-func checksum6(from, to netip.Addr, message []byte) uint16 {
-	pseudo := append(from.AsSlice(), to.AsSlice()...)
-	pseudo = binary.BigEndian.AppendUint32(pseudo, uint32(len(message)))
-	pseudo = append(pseudo, 0, 0, 0, unix.IPPROTO_ICMPV6)
-	pseudo = append(pseudo, message...)
-	var sum uint32
-	for ; len(pseudo) > 1; pseudo = pseudo[2:] {
-		sum += uint32(binary.BigEndian.Uint16(pseudo))
-	}
-	for sum>>16 != 0 {
-		sum = sum&0xffff + sum>>16
-	}
-	return ^uint16(sum)
-}
 
 // parseAnnouncement returns the address and the MAC address that a frame announces: the sender of
 // an ARP message or the target of a neighbour advertisement.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -435,7 +436,7 @@ func (b *bench) resolves(a netip.Addr) bool {
 		group := netip.AddrFrom16([16]byte{0: 0xff, 1: 2, 11: 1, 12: 0xff, 13: raw[13], 14: raw[14], 15: raw[15]})
 		to := net.HardwareAddr{0x33, 0x33, 0xff, raw[13], raw[14], raw[15]}
 		icmp := append(append([]byte{135, 0, 0, 0, 0, 0, 0, 0}, a.AsSlice()...), append([]byte{1, 1}, here...)...)
-		binary.BigEndian.PutUint16(icmp[2:], checksum6(from, group, icmp))
+		binary.BigEndian.PutUint16(icmp[2:], checksum(slices.Concat(from.AsSlice(), group.AsSlice(), []byte{0, byte(len(icmp)), 0, unix.IPPROTO_ICMPV6}, icmp)))
 		f := etherHeader(to, here, unix.ETH_P_IPV6)
 		f = append(f, 6<<4, 0, 0, 0, 0, byte(len(icmp)), unix.IPPROTO_ICMPV6, hopLimit)
 		b.put(append(append(append(f, from.AsSlice()...), group.AsSlice()...), icmp...), to)

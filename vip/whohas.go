@@ -2,7 +2,6 @@ package vip
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -14,6 +13,8 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 // A write waits for whoHas, so it is less patient than FindRival.
@@ -118,8 +119,7 @@ func solicitation(a, from netip.Addr, mac net.HardwareAddr) []byte {
 	if !from.IsUnspecified() {
 		message = append(append(message, sourceLinkLayer, 1), mac...)
 	}
-	binary.BigEndian.PutUint16(message[2:], checksum6(from, netip.AddrFrom16(group), message))
 	return slices.Concat(
 		etherHeader(append(net.HardwareAddr{0x33, 0x33}, group[12:]...), mac, unix.ETH_P_IPV6),
-		[]byte{6 << 4, 0, 0, 0, 0, byte(len(message)), unix.IPPROTO_ICMPV6, hopLimit}, from.AsSlice(), group[:], message)
+		rawip.Packet(from, netip.AddrFrom16(group), unix.IPPROTO_ICMPV6, hopLimit, message))
 }

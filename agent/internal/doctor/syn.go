@@ -14,6 +14,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 const (
@@ -102,20 +104,18 @@ func (p syn) send(ctx context.Context, w way) (*echo, error) {
 	}
 	defer free.Close()
 	port, sequence := uint16(free.Addr().(*net.TCPAddr).Port), rand.Uint32()
-	header, protocol := 20, unix.ETH_P_IP
+	header, protocol := 20, rawip.EtherType(p.from)
 	if p.from.Is6() {
-		header, protocol = 40, unix.ETH_P_IPV6
+		header = 40
 	}
 	fd, err := listenForSegments(protocol, header, sequence+1)
 	if err != nil {
 		return nil, fmt.Errorf("open a packet socket: %w", err)
 	}
 	defer unix.Close(fd)
-	hop := &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: w.index, Halen: uint8(len(w.mac))}
-	copy(hop.Addr[:], w.mac)
 	buffer := make([]byte, header+tcpSize)
 	for range synRounds {
-		if err := unix.Sendto(fd, p.packet(port, sequence, flagSYN), 0, hop); err != nil {
+		if err := rawip.Send(fd, w.index, w.mac, protocol, p.packet(port, sequence, flagSYN)); err != nil {
 			return nil, fmt.Errorf("send on %s: %w", w.device, err)
 		}
 		for end := time.Now().Add(synWait); time.Now().Before(end) && ctx.Err() == nil; {
@@ -129,7 +129,7 @@ func (p syn) send(ctx context.Context, w way) (*echo, error) {
 			}
 			got := &echo{reset: buffer[header+13]&flagRST != 0, index: from.Ifindex, mac: from.Addr[:min(from.Halen, 8)]}
 			if !got.reset {
-				_ = unix.Sendto(fd, p.packet(port, sequence+1, flagRST), 0, hop) // otherwise the server gives up later
+				_ = rawip.Send(fd, w.index, w.mac, protocol, p.packet(port, sequence+1, flagRST)) // otherwise the server gives up later
 			}
 			return got, nil
 		}
@@ -137,34 +137,22 @@ func (p syn) send(ctx context.Context, w way) (*echo, error) {
 	return nil, ctx.Err()
 }
 
-func networkOrder(protocol int) uint16 {
-	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, uint16(protocol)))
-}
-
 // listenForSegments opens a socket that gets the TCP segments with one acknowledgement number from all interfaces,
 // before a firewall or the routing sees them.
-func listenForSegments(protocol, header int, ack uint32) (int, error) {
-	program, err := bpf.Assemble([]bpf.Instruction{
+func listenForSegments(protocol uint16, header int, ack uint32) (int, error) {
+	filter := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: uint32(header) + 8, Size: 4},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: ack, SkipFalse: 1},
 		bpf.RetConstant{Val: uint32(header) + tcpSize},
 		bpf.RetConstant{},
-	})
-	if err != nil {
-		return 0, err
-	}
-	var filter []unix.SockFilter
-	for _, i := range program {
-		filter = append(filter, unix.SockFilter{Code: i.Op, Jt: i.Jt, Jf: i.Jf, K: i.K})
 	}
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
 	}
 	err = errors.Join(
-		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}),
 		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(synWait/7)))),
-		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(protocol)}),
+		rawip.Receive(fd, protocol, filter),
 	)
 	if err != nil {
 		unix.Close(fd)
@@ -178,34 +166,12 @@ func (p syn) packet(port uint16, sequence uint32, flags byte) []byte {
 	binary.BigEndian.PutUint16(segment[2:], p.to.Port())
 	binary.BigEndian.PutUint32(segment[4:], sequence)
 	segment[12], segment[13], segment[14] = tcpSize/4<<4, flags, 0x10 // the last is the window
-	pseudo := slices.Concat(p.from.AsSlice(), p.to.Addr().AsSlice(), []byte{0, unix.IPPROTO_TCP, 0, tcpSize}, segment)
-	binary.BigEndian.PutUint16(segment[16:], checksum(pseudo))
-	packet := wrap(p.from, p.to.Addr(), unix.IPPROTO_TCP, p.hops, segment)
+	packet := rawip.Packet(p.from, p.to.Addr(), unix.IPPROTO_TCP, p.hops, segment)
 	switch {
 	case p.tunnel.Is4():
-		return wrap(p.from, p.tunnel, unix.IPPROTO_IPIP, 64, packet)
+		return rawip.Packet(p.from, p.tunnel, unix.IPPROTO_IPIP, 64, packet)
 	case p.tunnel.Is6():
-		return wrap(p.from, p.tunnel, unix.IPPROTO_IPV6, 64, packet)
+		return rawip.Packet(p.from, p.tunnel, unix.IPPROTO_IPV6, 64, packet)
 	}
 	return packet
-}
-
-// wrap puts an IP header before a payload of less than 200 bytes.
-func wrap(from, to netip.Addr, protocol, hops uint8, payload []byte) []byte {
-	if from.Is6() {
-		return slices.Concat([]byte{6 << 4, 0, 0, 0, 0, byte(len(payload)), protocol, hops}, from.AsSlice(), to.AsSlice(), payload)
-	}
-	header := slices.Concat([]byte{4<<4 | 5, 0, 0, byte(20 + len(payload)), 0, 0, 0x40, 0, hops, protocol, 0, 0}, from.AsSlice(), to.AsSlice())
-	binary.BigEndian.PutUint16(header[10:], checksum(header))
-	return append(header, payload...)
-}
-
-// checksum is that of RFC 1071, for an even number of bytes.
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for pair := range slices.Chunk(b, 2) {
-		sum += uint32(binary.BigEndian.Uint16(pair))
-	}
-	sum = sum&0xffff + sum>>16
-	return ^uint16(sum + sum>>16)
 }

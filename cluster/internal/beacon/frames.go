@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 const (
@@ -43,7 +45,7 @@ func question(own mac, from, target netip.Addr) frame {
 	t := target.As16()
 	group := netip.AddrFrom16([16]byte{0xff, 2, 11: 1, 0xff, t[13], t[14], t[15]})
 	message := slices.Concat([]byte{neighbourSolicitation, 7: 0}, t[:], []byte{sourceLinkLayer, 1}, own[:])
-	return ipFrame(mac{0x33, 0x33, 0xff, t[13], t[14], t[15]}, from, group, unix.IPPROTO_ICMPV6, neighbourHops, message, 2)
+	return frame{mac{0x33, 0x33, 0xff, t[13], t[14], t[15]}, unix.ETH_P_IPV6, rawip.Packet(from, group, unix.IPPROTO_ICMPV6, neighbourHops, message)}
 }
 
 // parseARPReply returns who is where, according to a reply to own.
@@ -74,32 +76,5 @@ func routed(via mac, from, to netip.AddrPort, payload []byte) frame {
 	binary.BigEndian.PutUint16(udp, from.Port())
 	binary.BigEndian.PutUint16(udp[2:], to.Port())
 	binary.BigEndian.PutUint16(udp[4:], uint16(cap(udp)))
-	return ipFrame(via, from.Addr(), to.Addr(), unix.IPPROTO_UDP, routedHops, append(udp, payload...), 6)
-}
-
-// ipFrame wraps message in an IP packet, and writes the message's checksum at offset sumAt.
-func ipFrame(via mac, from, to netip.Addr, proto, hops byte, message []byte, sumAt int) frame {
-	addresses, size := append(from.AsSlice(), to.AsSlice()...), binary.BigEndian.AppendUint16(nil, uint16(len(message)))
-	sum := checksum(slices.Concat(addresses, []byte{0, proto}, size, message))
-	if sum == 0 {
-		sum = 0xffff // in UDP, 0 means no checksum
-	}
-	binary.BigEndian.PutUint16(message[sumAt:], sum)
-	if to.Is6() {
-		return frame{via, unix.ETH_P_IPV6, slices.Concat([]byte{6 << 4, 0, 0, 0}, size, []byte{proto, hops}, addresses, message)}
-	}
-	const dontFragment = 0x40
-	header := append([]byte{0x45, 6: dontFragment, 8: hops, proto, 0, 0}, addresses...)
-	binary.BigEndian.PutUint16(header[2:], uint16(len(header)+len(message)))
-	binary.BigEndian.PutUint16(header[10:], checksum(header))
-	return frame{via, unix.ETH_P_IP, append(header, message...)}
-}
-
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for i, v := range b {
-		sum += uint32(v) << (8 * (1 - i%2))
-	}
-	sum = sum&0xffff + sum>>16
-	return ^uint16(sum + sum>>16)
+	return frame{via, rawip.EtherType(to.Addr()), rawip.Packet(from.Addr(), to.Addr(), unix.IPPROTO_UDP, routedHops, append(udp, payload...))}
 }

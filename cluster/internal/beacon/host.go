@@ -14,6 +14,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 const (
@@ -77,8 +79,8 @@ var relevantChanges = []bpf.Instruction{
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: 32, SkipTrue: 5},
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: 128, SkipTrue: 4},
 	bpf.LoadAbsolute{Off: 4, Size: 2}, // nlmsg_type
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(bigEndian(unix.RTM_NEWROUTE)), SkipTrue: 2},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(bigEndian(unix.RTM_DELROUTE)), SkipTrue: 1},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(rawip.BigEndian(unix.RTM_NEWROUTE)), SkipTrue: 2},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(rawip.BigEndian(unix.RTM_DELROUTE)), SkipTrue: 1},
 	bpf.RetConstant{Val: math.MaxUint32},
 	bpf.RetConstant{},
 }

@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 const (
@@ -44,19 +46,7 @@ func openSender() socket {
 // openReceiver opens a packet socket for all interfaces. The kernel would compare each IP packet with
 // a socket that is bound to its interface.
 func openReceiver(protocol uint16, filter []bpf.Instruction) socket {
-	return openSocket(unix.AF_PACKET, unix.SOCK_DGRAM, 0, func(fd int) error {
-		raw, err := bpf.Assemble(filter)
-		if err != nil {
-			return err
-		}
-		program := make([]unix.SockFilter, len(raw))
-		for i, r := range raw {
-			program[i] = unix.SockFilter{Code: r.Op, Jt: r.Jt, Jf: r.Jf, K: r.K}
-		}
-		return errors.Join(
-			unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}),
-			unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: bigEndian(protocol)}))
-	})
+	return openSocket(unix.AF_PACKET, unix.SOCK_DGRAM, 0, func(fd int) error { return rawip.Receive(fd, protocol, filter) })
 }
 
 // openFrames opens the socket for the beacons that begin with prefix.
@@ -99,17 +89,11 @@ func openAdvertisements() socket {
 	})
 }
 
-func bigEndian(v uint16) uint16 {
-	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, v))
-}
-
 func (s socket) send(index int, f frame) error {
 	if s.err != nil {
 		return s.err
 	}
-	to := &unix.SockaddrLinklayer{Protocol: bigEndian(f.protocol), Ifindex: index, Halen: uint8(len(f.to))}
-	copy(to.Addr[:], f.to[:])
-	return unix.Sendto(s.fd, f.body, 0, to)
+	return rawip.Send(s.fd, index, f.to[:], f.protocol, f.body)
 }
 
 // drainFrames empties a packet socket. visit gets each frame's interface, source and body.

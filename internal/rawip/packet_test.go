@@ -1,0 +1,55 @@
+package rawip
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/big"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// sound checks as a receiver does: with their checksum, the words add up to a multiple of 0xffff.
+func sound(b []byte) bool {
+	words := new(big.Int).SetBytes(append(slices.Clone(b), make([]byte, len(b)%2)...))
+	return words.Mod(words, big.NewInt(0xffff)).Sign() == 0
+}
+
+func TestPacket(t *testing.T) {
+	random := rand.NewChaCha8([32]byte{})
+	for header, addresses := range map[int][2]string{20: {"10.9.0.11", "10.9.0.100"}, 40: {"2001:db8::11", "ff02::1"}} {
+		from, to := netip.MustParseAddr(addresses[0]), netip.MustParseAddr(addresses[1])
+		for protocol, at := range map[uint8]int{unix.IPPROTO_TCP: 16, unix.IPPROTO_UDP: 6, unix.IPPROTO_ICMPV6: 2} {
+			for size := 20; size < 1500; size += 37 {
+				payload := make([]byte, size)
+				_, _ = random.Read(payload)
+				clear(payload[at : at+2])
+				packet := Packet(from, to, protocol, 8, payload)
+				length, hops := int(binary.BigEndian.Uint16(packet[4:])), packet[7]
+				if from.Is4() {
+					length, hops = int(binary.BigEndian.Uint16(packet[2:]))-header, packet[8]
+				}
+				pseudo := slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, protocol, byte(size >> 8), byte(size)})
+				if length != size || hops != 8 || from.Is4() && !sound(packet[:header]) || !sound(append(pseudo, packet[header:]...)) {
+					t.Fatalf("protocol %d, %d bytes: %x", protocol, size, packet)
+				}
+				if clear(packet[header+at : header+at+2]); !bytes.Equal(packet[header:], payload) {
+					t.Fatalf("protocol %d: the payload has changed: %x", protocol, packet)
+				}
+			}
+		}
+	}
+}
+
+func TestUDPAlwaysHasAChecksum(t *testing.T) {
+	a := netip.MustParseAddr("2001:db8::11")
+	for port := range 1 << 16 { // one of them makes the sum zero
+		packet := Packet(a, a, unix.IPPROTO_UDP, 8, []byte{byte(port >> 8), byte(port), 0, 1, 0, 8, 0, 0})
+		if binary.BigEndian.Uint16(packet[46:]) == 0 {
+			t.Fatalf("%x", packet)
+		}
+	}
+}
