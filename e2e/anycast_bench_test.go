@@ -28,15 +28,19 @@ func BenchmarkAnycast(b *testing.B) {
 			}
 			add := func(what, format string, args ...any) { f.add(b, what, fmt.Sprint(count), format, args...) }
 			a.start(edge("") + tunnelled("tcp", echoPort, byLoad, 1))
-			a.measureLoss(add, "`wlc` with sync", "", byLoad)
-			a.measureLoss(add, "`mh` without sync", withoutSync, byFlow)
+			// The lost director misses the end of a session. If a new one got its port, that director would drop
+			// the packets, because the old entry's server is deleted. So all sessions keep their ports until here.
+			first := a.measureLoss(add, "`wlc` with sync", "", byLoad)
+			for _, s := range slices.Concat(first, a.measureLoss(add, "`mh` without sync", withoutSync, byFlow)) {
+				_ = s.conn.Close()
+			}
 			a.measureSyncCPU(b, add)
 		})
 	}
 }
 
 // measureLoss opens connections, changes the servers, opens more, and disconnects a director when the last is safeAge old.
-func (a *anycastLab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) {
+func (a *anycastLab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) []session {
 	const old, young = 270, 30
 	a.apply(settings + echoes("", scheduler, 1, 1, 1, 1))
 	a.awaitServing(a.directors...)
@@ -61,11 +65,9 @@ func (a *anycastLab) measureLoss(add func(what, format string, args ...any), nam
 			a.t.Errorf("flows: %+v, want some loss and at most %v of silence; connections: %v", flows, silenceLimit, why)
 		}
 	}
-	for _, s := range sessions {
-		_ = s.conn.Close()
-	}
 	a.cable(lost.ns, "up")
 	a.awaitState(api.GroupServing, a.directors...)
+	return sessions
 }
 
 // measureSyncCPU sends new UDP flows, which make one sync record each, with and without sync.
