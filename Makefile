@@ -145,9 +145,11 @@ oracle-test: ## every kind of track script, with keepalived and with its import 
 # only waits. For two processors and the real clock: make e2e PACE=
 kernel e2e anycast-test doctor-test upgrade-test: PACE = 1
 KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./syncd ./vip ./agent/internal/stranded ./agent/internal/anycast ./agent/internal/strays
+# Slow tests of the VIPs that need no ip_vs. make test runs them on this host and on the first of KERNELS. To leave them out: make kernel QUICK=yes
+SLOW_VIP_TESTS := ^TestKernel(BuildDuringLoad|InterfaceChurn|Addresses|Announcements|LastSecond|FlushedRuleset|RealServer|Translated|SilentAfterTheLease)$$
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
 	$(call report,pkgname) e2e/guest/test --guest --timeout 600 -- $(KERNEL_PACKAGES) \
-		-test.timeout=10m '-test.run=$(or $(RUN),^Test(Real|Kernel))'
+		-test.timeout=10m '-test.run=$(or $(RUN),^Test(Real|Kernel))' $(if $(QUICK),'-test.skip=$(SLOW_VIP_TESTS)')
 
 # Fills the build cache, so that make test does not compile at a high priority while other tests run.
 precompile:
@@ -316,7 +318,7 @@ bench-health: build guest ## health checks compared with keepalived, and 10,000 
 	} | awk '/^[|]/ { rows = rows $$0 "\n"; next } { print; fflush() } END { printf "\n%s", rows }'
 
 # Tests that take longer in a campaign, or run only there.
-CAMPAIGN := ^(TestAcknowledgedWritesSurviveKills|TestHealthChecks|TestOneOwner|TestOneOwnerInMachineFaults|TestProbeSeesTwoOwners|TestNoNeedlessMoveWhenBusy|TestNoNeedlessMoveWithLoss|TestAllStartAtOnce|TestFarBehind|TestHeldConnections|TestReturningStandbyMovesNothing|TestDemo|TestTakeoverByNewHosts|TestTakeoverOnTheSameHosts|TestTakeoverByAPair|TestManyVIPs|TestRollingRestart|TestDirectorsAreRealServers|TestStandbyMissesAServer|TestFourStartAtOnce|TestWipedNodeComesBack|TestWipedMajorityFoundsNoSecondCluster|TestRemovedNodeComesBackOnlyAsANewOne|TestAddressChangesWithoutCeremony|TestWarm.*|TestColdJoin|TestUnnoticed.*)$$
+CAMPAIGN := ^(TestAcknowledgedWritesSurviveKills|TestHealthChecks|TestConnectionSync|TestOrderOfARole|TestTraceOfAMove|TestOneOwner|TestOneOwnerInMachineFaults|TestProbeSeesTwoOwners|TestNoNeedlessMoveWhenBusy|TestNoNeedlessMoveWithLoss|TestAllStartAtOnce|TestFarBehind|TestHeldConnections|TestReturningStandbyMovesNothing|TestDemo|TestTakeoverByNewHosts|TestTakeoverOnTheSameHosts|TestTakeoverByAPair|TestManyVIPs|TestRollingRestart|TestDirectorsAreRealServers|TestStandbyMissesAServer|TestFourStartAtOnce|TestWipedNodeComesBack|TestWipedMajorityFoundsNoSecondCluster|TestRemovedNodeComesBackOnlyAsANewOne|TestAddressChangesWithoutCeremony|TestWarm.*|TestColdJoin|TestUnnoticed.*)$$
 campaign: RUNS = 50
 campaign: build ## every fault RUNS times, in about an hour; prints a table
 	$(with-keepalived) && \

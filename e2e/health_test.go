@@ -64,6 +64,7 @@ func (l *lab) awaitPassed(n *node, address netip.AddrPort, servers int) {
 func TestHealthChecks(t *testing.T) {
 	c, directors := startChecked(t)
 	owner := c.owner()
+	c.drain(c.servers[2], owner) // first, because a failure leaves half-open connections, which count for a minute
 	for i, f := range []failure{killedServer, hungServer, silentServer} {
 		server := c.servers[i]
 		struck := time.Now()
@@ -87,7 +88,6 @@ func TestHealthChecks(t *testing.T) {
 		})
 		c.connect()
 	}
-	c.drain(c.servers[2], owner)
 
 	dead := c.servers[1]
 	silentServer.strike(dead.backend)

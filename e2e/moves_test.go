@@ -124,7 +124,11 @@ func TestOrderOfARole(t *testing.T) {
 		watching.Go(func() { w.run(ctx) })
 		defer func() { cancel(); watching.Wait(); w.close() }()
 	}
-	for i := range 4 {
+	moves := 2
+	if _, campaign := runs(t); campaign {
+		moves = 4
+	}
+	for i := range moves {
 		former := p.awaitOwner(l, "nobody")
 		if i%2 == 0 {
 			l.node(former).mustHA("transfer")

@@ -27,14 +27,18 @@ func TestTraceOfAMove(t *testing.T) {
 	l.host(client, "10.9.0.52")
 	tr := l.newTrace(netip.MustParseAddr("10.9.0.100"), netip.MustParseAddr("2001:db8::100"))
 	l.newcomers(client, 20*time.Millisecond, netip.MustParseAddrPort("10.9.0.100:80"))
-	for _, move := range []struct {
+	moves := []struct {
 		name   string
 		strike func(*node)
 	}{
 		{"transfer", func(n *node) { n.mustHA("transfer") }},
 		{"SIGTERM", func(n *node) { n.kill(syscall.SIGTERM) }},
 		{"kill -9", func(n *node) { n.kill(syscall.SIGKILL) }},
-	} {
+	}
+	if _, campaign := runs(t); !campaign {
+		moves = moves[:1]
+	}
+	for _, move := range moves {
 		former := l.settle()
 		tr.forget()
 		l.await("traffic through "+former.name, func() error { return tr.serves(former.name) })
