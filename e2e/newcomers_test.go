@@ -11,6 +11,7 @@ import (
 // newcomers are clients that connect, receive one echo and disconnect. The next one follows after a
 // short time, whether or not the last one was served.
 type newcomers struct {
+	to    []netip.AddrPort
 	limit time.Duration // for serving one
 	stop  chan struct{}
 	done  sync.WaitGroup
@@ -39,7 +40,7 @@ func (l *lab) newcomers(ns string, every time.Duration, to ...netip.AddrPort) *n
 
 // newcomersWithin returns newcomers that count as served within the given time.
 func (l *lab) newcomersWithin(limit time.Duration, ns string, every time.Duration, to ...netip.AddrPort) *newcomers {
-	n := &newcomers{limit: limit, stop: make(chan struct{}), served: map[netip.AddrPort][]time.Time{}, all: map[netip.AddrPort][]time.Time{}}
+	n := &newcomers{to: to, limit: limit, stop: make(chan struct{}), served: map[netip.AddrPort][]time.Time{}, all: map[netip.AddrPort][]time.Time{}}
 	n.slow = map[netip.AddrPort][]time.Time{}
 	n.done.Go(func() {
 		err := inNamespace(ns, func() error {
@@ -146,9 +147,9 @@ func (n *newcomers) awaitServed(l *lab, since time.Time) time.Time {
 	l.await("newcomers served", func() error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		for to, served := range n.served {
+		for _, to := range n.to {
 			last := 0
-			for _, came := range served {
+			for _, came := range n.served[to] {
 				if came.After(since) {
 					last++
 				}
