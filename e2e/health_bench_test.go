@@ -207,6 +207,7 @@ func measureBlocked(c checkedLab, b *testing.B, f *figureTable, system string) {
 // measureCutOff cuts the active director off from the servers. The others can still reach them.
 func measureCutOff(c checkedLab, b *testing.B, f *figureTable, system string) {
 	if system == "ipvs-ha" {
+		c.awaitChecked(c.owner())
 		for _, n := range c.nodes {
 			c.awaitEligible(n, "")
 		}
