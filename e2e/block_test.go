@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
-	"strings"
 	"sync"
 	"time"
 	"unsafe"
@@ -14,56 +14,75 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// filler is an nftables transaction that keeps the kernel busy for longer than a lease, because
-// each range of a concatenation is inserted in sorted order. It holds the lock that every other
-// transaction in its network namespace needs.
-var filler = sync.OnceValues(func() (string, error) {
-	const enough = time.Second // of processor time in the kernel, most of it with the lock
+// filler returns an nftables transaction that keeps the kernel busy, because each of the n ranges of a
+// concatenation is inserted in sorted order. It holds the lock that every other transaction in its
+// network namespace needs.
+func filler(n int) io.Reader {
 	const maxPort = 60_000
+	var b bytes.Buffer
+	b.WriteString("add table ip filler\nadd set ip filler s { type ipv4_addr . inet_service; flags interval; }\nadd element ip filler s {\n")
+	for i := range n {
+		fmt.Fprintf(&b, "10.%d.%d.%d/31 . %d-%d,\n", i>>15, i>>7&255, i&127*2, i%maxPort, i%maxPort+1)
+	}
+	b.WriteString("}\ndelete table ip filler\n")
+	return &b
+}
+
+// fillerSize is the size of a filler that usually lasts longer than a lease.
+var fillerSize = sync.OnceValues(func() (int, error) {
+	const enough = time.Second // of processor time in the kernel, most of it with the lock
 	for n := 4000; ; n *= 2 {
-		var b strings.Builder
-		b.WriteString("add table ip filler\nadd set ip filler s { type ipv4_addr . inet_service; flags interval; }\nadd element ip filler s {\n")
-		for i := range n {
-			fmt.Fprintf(&b, "10.%d.%d.%d/31 . %d-%d,\n", i>>15, i>>7&255, i&127*2, i%maxPort, i%maxPort+1)
-		}
-		b.WriteString("}\ndelete table ip filler\n")
 		cmd := exec.Command("unshare", "-n", "nft", "-f", "-")
-		cmd.Stdin = strings.NewReader(b.String())
+		cmd.Stdin = filler(n)
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%w: %s", err, out)
+			return 0, fmt.Errorf("%w: %s", err, out)
 		}
 		if cmd.ProcessState.SystemTime() > enough {
-			return b.String(), nil
+			return n, nil
 		}
 	}
 })
 
 // blockedNFT blocks all writes to the owner's fence in the kernel, from the end of the current
 // permit until the other transaction is done.
-func blockedNFT(l *lab, owner *node) func() {
+func blockedNFT(l *lab, owner *node) (heal func()) {
 	l.t.Helper()
-	text, err := filler()
+	size, err := fillerSize()
 	if err != nil {
 		l.t.Fatalf("fill nftables: %v", err)
 	}
-	cmd := exec.Command("ip", "netns", "exec", owner.ns, "nft", "-f", "-")
-	cmd.Stdin = strings.NewReader(text)
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Start(); err != nil {
-		l.t.Fatal(err)
-	}
-	done := make(chan error, 1)
-	go func() { done <- cmd.Wait() }()
+	done, heal := l.fillNFT(owner, size)
 	l.await("owner whose fence is not renewed", func() error {
-		if o := l.probe.owner(); o != "" {
-			return fmt.Errorf("%s accepts", o)
+		o := l.probe.owner()
+		if o == "" {
+			return nil
 		}
-		return nil
+		select {
+		case <-done: // too short for the probe: the machine was slower when the size was chosen
+			heal()
+			size += size / 2
+			done, heal = l.fillNFT(owner, size)
+		default:
+		}
+		return fmt.Errorf("%s accepts", o)
 	})
-	return func() {
-		if err := <-done; err != nil {
-			l.t.Fatalf("fill nftables: %v\n%s", err, &out)
+	return heal
+}
+
+// fillNFT starts a filler on a node's host. wait fails the test if the filler fails.
+func (l *lab) fillNFT(n *node, size int) (done <-chan struct{}, wait func()) {
+	cmd := exec.Command("ip", "netns", "exec", n.ns, "nft", "-f", "-")
+	cmd.Stdin = filler(size)
+	ended := make(chan struct{})
+	var out []byte
+	var err error
+	go func() {
+		defer close(ended)
+		out, err = cmd.CombinedOutput()
+	}()
+	return ended, func() {
+		if <-ended; err != nil {
+			l.t.Fatalf("fill nftables: %v\n%s", err, out)
 		}
 	}
 }

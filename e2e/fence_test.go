@@ -207,15 +207,19 @@ func TestFenceIsRebuilt(t *testing.T) {
 // TestFenceLapses blocks the renewals of the nftables fence, which is an event.
 func TestFenceLapses(t *testing.T) {
 	alongside(t)
-	l, _ := vipLab(t, ", fence: nft", func(l *lab) string {
-		for _, n := range l.nodes {
-			n.nice = -15 // if a busy machine ends the lease too, the fence has not lapsed
+	l, _ := vipLab(t, ", fence: nft")
+	l.await("event of a lapse", func() error { // if a busy machine ends the lease too, the fence has not lapsed
+		owner := l.settle()
+		blockedNFT(l, owner)()
+		l.settle()
+		events, err := owner.events()
+		for _, e := range events.Events {
+			if e.Node == owner.name && e.Kind == "fence-lapsed" && strings.HasPrefix(e.Cause, "the nftables fence blocked the VIPs for ") {
+				return nil
+			}
 		}
-		return ""
+		return errors.Join(err, fmt.Errorf("%+v", events))
 	})
-	owner := l.settle()
-	blockedNFT(l, owner)()
-	owner.awaitEvent(owner.name, "fence-lapsed", "the nftables fence blocked the VIPs for ")
 }
 
 // TestFenceIsIdle checks that a cluster makes no nftables transactions, which auditd would record and which make other programs
