@@ -50,6 +50,26 @@ func TestKernelAddresses(t *testing.T) {
 	}
 }
 
+// TestKernelDelivers asks a router, which has a route for every address.
+func TestKernelDelivers(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.in(b.director, "sysctl -qw net.ipv6.conf.all.forwarding=1; ip route add default via 2001:db8::200")
+	for _, a := range addresses(vip6, "fe80::100/128@eth0") {
+		b.network(func(n *rtnetlink, h host) error {
+			index := h.links[a.Interface].Index
+			if n.Delivers(a.Addr(), index) {
+				t.Errorf("the host takes packets to %s, which it does not have", a)
+			}
+			return errors.Join(n.Apply([]change{{kind: addAddress, prefix: a.Prefix, index: index, lifetime: forever}})...)
+		})
+		b.awaitDelivered(a)
+		if !a.Addr().IsLinkLocalUnicast() && !b.accepts(a.Addr()) {
+			t.Errorf("the first packet to %s is lost", a)
+		}
+	}
+}
+
 func TestKernelForeignAddresses(t *testing.T) {
 	b := newBench(t)
 	b.in(b.director, "ip route add default via 10.9.0.1; ip addr add 10.9.0.101/24 dev eth0; ip addr add 10.9.0.102/32 dev lo")

@@ -112,6 +112,9 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 			continue
 		}
 		k.held[a.Addr()] = a
+		if kind == addAddress && a.Addr().Is6() {
+			k.newestIPv6 = a.Addr()
+		}
 		if kind == addAddress && k.owner {
 			k.schedule.restart(a.Addr(), k.now())
 		}

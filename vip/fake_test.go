@@ -46,9 +46,10 @@ type fakeHost struct {
 	changed   func()
 	reroute   func()
 	heard     onAnnouncement
-	receiving bool    // reception is on
-	permitted func()  // called before a permit is granted; may be nil
-	relays    relayer // nil: the kernel cannot relay
+	receiving bool      // reception is on
+	permitted func()    // called before a permit is granted; may be nil
+	relays    relayer   // nil: the kernel cannot relay
+	delivers  time.Time // packets to new addresses are lost until then
 }
 
 func newHost() *fakeHost {
@@ -206,6 +207,8 @@ func (h *fakeHost) Covered() ([]netip.Addr, error) {
 	}
 	return addrs, nil
 }
+
+func (h *fakeHost) Delivers(netip.Addr, int) bool { return !time.Now().Before(h.delivers) }
 
 func (h *fakeHost) HideLoopback(name string) error {
 	h.mu.Lock()

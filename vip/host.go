@@ -108,6 +108,9 @@ type network interface {
 	// Apply carries out changes in order and continues after a failure. It returns one error for
 	// each change, or nil if all succeeded.
 	Apply(changes []change) []error
+	// Delivers reports whether packets to a that arrive on the link with that index stay on this host. For an
+	// IPv6 address, a worker of the kernel sees to that after Apply has returned, in the order of the changes.
+	Delivers(a netip.Addr, index int) bool
 	// HideLoopback makes an interface neither answer ARP for IPv4 addresses of other interfaces, nor
 	// announce them in its requests.
 	HideLoopback(name string) error

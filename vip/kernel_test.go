@@ -165,6 +165,26 @@ func (b *bench) own(d time.Duration, all ...Address) {
 	b.t.Helper()
 	b.k.Set(all, boottime.Now()+d)
 	b.status("owner", func(s Status) bool { return s.Owner && s.HeldCount == len(all) })
+	for _, a := range slices.Backward(all) {
+		if a.Addr().Is6() {
+			b.awaitDelivered(a)
+			return
+		}
+	}
+}
+
+// awaitDelivered waits until the director's kernel has begun to use a new IPv6 address.
+func (b *bench) awaitDelivered(a Address) {
+	b.t.Helper()
+	b.await(a.String(), func() (err error) {
+		b.network(func(n *rtnetlink, h host) error {
+			if !n.Delivers(a.Addr(), h.named(a.Interface).Index) {
+				err = errNotDelivered
+			}
+			return nil
+		})
+		return err
+	})
 }
 
 // status waits until the keeper's status satisfies want.

@@ -17,3 +17,9 @@ func IsLocal(a netip.Addr) (bool, error) {
 	}
 	return len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL, nil
 }
+
+// Delivers implements network.
+func (n *rtnetlink) Delivers(a netip.Addr, index int) bool {
+	routes, err := n.handle.RouteGetWithOptions(a.AsSlice(), &vlink.RouteGetOptions{IifIndex: index})
+	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
+}

@@ -149,16 +149,26 @@ func (k *Keeper) Relay(ctx context.Context, to []Uplink) error {
 // Receive makes the fence of this host, which is prepared, admit packets that the owner relays. The
 // owner has the hardware addresses in from. Receive returns the hardware addresses of this host for
 // the same uplinks. The fence admits the packets until the time given to Prepare, or until
-// Prepare(0).
-func (k *Keeper) Receive(ctx context.Context, from []Uplink) (own []Uplink, err error) {
-	err = k.orders.call(ctx, func() error {
-		own, err = k.receive(from)
-		return err
-	})
-	if err != nil {
-		return nil, err
+// Prepare(0). Receive waits for a quarter of that time at most until the kernel uses new IPv6 VIPs.
+func (k *Keeper) Receive(ctx context.Context, from []Uplink) ([]Uplink, error) {
+	now := k.now()
+	k.mu.Lock()
+	giveUp := now + (k.request.prepareUntil-now)/4
+	k.mu.Unlock()
+	for {
+		var own []Uplink
+		err := k.orders.call(ctx, func() (err error) {
+			own, err = k.receive(from)
+			return err
+		})
+		if err == nil {
+			return own, nil
+		}
+		if !errors.Is(err, errNotDelivered) || k.now() >= giveUp {
+			return nil, err
+		}
+		time.Sleep(time.Millisecond) // not in Run, which must be free to take the lease
 	}
-	return own, nil
 }
 
 func (k *Keeper) relayNew(to []Uplink) error {
@@ -197,6 +207,8 @@ func (k *Keeper) relayNew(to []Uplink) error {
 // its real server.
 var errRealServer = errors.New("a director is also a real server")
 
+var errNotDelivered = errors.New("the kernel does not take packets to the IPv6 VIPs yet")
+
 func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 	r := k.newestRequest()
 	switch {
@@ -206,6 +218,9 @@ func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 		return nil, errRealServer
 	case !k.prepared(r) || k.guard.state != FenceShut || !k.guard.reliable():
 		return nil, errors.New("this host is not prepared to own the VIPs")
+	}
+	if a, held := k.held[k.newestIPv6]; held && !k.network.Delivers(a.Addr(), k.host.links[a.Interface].Index) {
+		return nil, errNotDelivered
 	}
 	if err := k.relay.end(); err != nil { // two hosts never relay packets to each other
 		return nil, err

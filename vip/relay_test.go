@@ -131,6 +131,38 @@ func TestReceive(t *testing.T) {
 	})
 }
 
+// TestReceiveAwaitsIPv6 checks that a host admits no relayed packets that its kernel would lose, and that
+// it does not use up the lease of the former owner.
+func TestReceiveAwaitsIPv6(t *testing.T) {
+	for _, c := range []struct {
+		vip         string
+		late, takes time.Duration
+		err         error
+	}{
+		{"2001:db8::100/128@eth0", 20 * time.Millisecond, 20 * time.Millisecond, nil},
+		{"2001:db8::100/128@eth0", time.Hour, 100 * time.Millisecond, errNotDelivered},
+		{"10.9.0.100/32@eth0", time.Hour, 0, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHost()
+			h.delivers = time.Now().Add(c.late)
+			k, stop := h.relaying(t, false)
+			defer stop()
+			all := addresses(c.vip)
+			k.Set(all, 0)
+			synctest.Wait()
+			k.Prepare(h.now() + 400*time.Millisecond)
+			h.take()
+			began := time.Now()
+			_, err := k.Receive(t.Context(), []Uplink{{VIP: all[0].Addr(), MAC: nextUplink[0].MAC}})
+			took, did := time.Since(began), h.take()
+			if !errors.Is(err, c.err) || took != c.takes || (len(did) > 0) != (err == nil) {
+				t.Errorf("%+v: error %v after %s, with the operations %q", c, err, took, did)
+			}
+		})
+	}
+}
+
 // TestRealServersDoNotReceive checks that a director that is also a real server admits no relayed
 // packets, because it could not tell them from those for its real server.
 func TestRealServersDoNotReceive(t *testing.T) {

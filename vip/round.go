@@ -35,6 +35,7 @@ type ownerState struct {
 	owner         bool // the fence was opened and the lease has not ended
 	adding        bool // the kernel is adding addresses that held still lacks
 	held          map[netip.Addr]Address
+	newestIPv6    netip.Addr // the IPv6 VIP that was added last
 	schedule      schedule
 	nextBurst     time.Duration // no announcement is sent before this time
 }
