@@ -49,12 +49,12 @@ type outcome struct {
 	passed bool
 	failed []string // stages
 	logged string   // the last message
-	told   []string // the last messages up to the first failure, with those of subtests
+	told   []string // the last messages of each part that has failed
 	excuse string   // a reason for skipping that no stage can remove
 }
 
-// maxTold is the number of messages shown for a failed test. A CI service may keep only the end of the output.
-const maxTold = 12
+// The messages shown for a failed test, and for each of its parts. A CI service may keep only the end of the output.
+const maxTold, maxToldOfPart = 24, 12
 
 type outcomes map[string]outcome
 
@@ -95,6 +95,7 @@ func (all outcomes) read(results fs.FS, stage string) error {
 	} else if err != nil {
 		return err
 	}
+	recent := map[string][]string{} // by test or subtest, so that those that pass push no failure out
 	for decoder := json.NewDecoder(bytes.NewReader(data)); decoder.More(); {
 		var e struct{ Action, Package, Test, Output string }
 		if err := decoder.Decode(&e); err != nil {
@@ -106,8 +107,14 @@ func (all outcomes) read(results fs.FS, stage string) error {
 		test, subtest, _ := strings.Cut(e.Test, "/")
 		name := strings.TrimPrefix(e.Package, "github.com/ipvs-ha/ipvs-ha/") + "." + test
 		o := all[name]
-		if len(o.failed) == 0 && logLine.MatchString(e.Output) {
-			o.told = append(o.told[max(0, len(o.told)+1-maxTold):], strings.TrimSpace(e.Output))
+		switch part := name + "/" + subtest; {
+		case logLine.MatchString(e.Output):
+			recent[part] = append(recent[part][max(0, len(recent[part])+1-maxToldOfPart):], strings.TrimSpace(e.Output))
+		case e.Action == "fail" && len(recent[part]) > 0:
+			if subtest != "" {
+				o.told = append(o.told, "in "+subtest+":")
+			}
+			o.told = append(o.told, recent[part]...)
 		}
 		if all[name] = o; subtest != "" {
 			continue
@@ -139,7 +146,7 @@ func (all outcomes) print(w io.Writer) (failed int) {
 		case len(o.failed) > 0:
 			failed++
 			fmt.Fprintf(w, "FAILED in %s: %s\n", strings.Join(o.failed, ", "), name)
-			for _, line := range o.told {
+			for _, line := range o.told[:min(len(o.told), maxTold)] {
 				fmt.Fprintf(w, "    %.300s\n", line)
 			}
 		case o.passed:

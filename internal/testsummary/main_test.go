@@ -14,6 +14,8 @@ func TestSummary(t *testing.T) {
 		fail     = test + `"fail"}`
 		skip     = test + `"output", "Output": "a_test.go:1: needs a real kernel\n"}` + test + `"skip"}`
 		campaign = test + `"output", "Output": "a_test.go:1: only in make campaign\n"}` + test + `"skip"}`
+		nft      = `{"Package": "vip", "Test": "TestFence/nft", "Action": `
+		bpf      = `{"Package": "vip", "Test": "TestFence/bpf", "Action": `
 		green    = "unit 0 1\nkernel 0 61\n"
 	)
 	for _, c := range []struct {
@@ -26,6 +28,11 @@ func TestSummary(t *testing.T) {
 		{"no stage runs it", green, skip, skip, false, "in every stage: vip.TestFence"},
 		{"it passes in another stage", green, fail, pass, false, "FAILED in unit: vip.TestFence"},
 		{"the failure is explained", green, test + `"output", "Output": "  a_test.go:2: two owners\n"}` + fail, skip, false, "vip.TestFence\n    a_test.go:2: two owners\n0 passed"},
+		{
+			"a later subtest passes", green,
+			nft + `"output", "Output": "a_test.go:2: two owners\n"}` + strings.Repeat(bpf+`"output", "Output": "a_test.go:3: fine\n"}`, 50) + nft + `"fail"}` + bpf + `"pass"}` + fail,
+			skip, false, "vip.TestFence\n    in nft:\n    a_test.go:2: two owners\n0 passed",
+		},
 		{"it passes on a second try", green, "", fail + pass, false, "0 passed, 1 failed"},
 		{"a stage without tests fails", green + "lint 2 5\n", pass, pass, false, "lint             FAILED"},
 		{"results are cut short", green, pass, test, false, "1m1s"},
