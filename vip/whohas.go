@@ -61,7 +61,8 @@ func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr, only ne
 		for i, a := range addresses {
 			frame := arpProbe(a, l.MAC)
 			if a.Is6() {
-				frame = solicitation(a, source, l.MAC)
+				group, question := rawip.Solicitation(source, a, l.MAC)
+				frame = append(etherHeader(group[:], l.MAC, unix.ETH_P_IPV6), question...)
 			}
 			copy(frame, only)
 			if err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil {
@@ -108,18 +109,4 @@ func (h host) source6(l link) netip.Addr {
 		}
 	}
 	return source
-}
-
-// solicitation returns a neighbour solicitation for a, to its solicited-node group.
-func solicitation(a, from netip.Addr, mac net.HardwareAddr) []byte {
-	const neighbourSolicitation, sourceLinkLayer = 135, 1
-	target := a.As16()
-	group := [16]byte{0xff, 2, 11: 1, 0xff, target[13], target[14], target[15]}
-	message := append([]byte{neighbourSolicitation, 7: 0}, target[:]...)
-	if !from.IsUnspecified() {
-		message = append(append(message, sourceLinkLayer, 1), mac...)
-	}
-	return slices.Concat(
-		etherHeader(append(net.HardwareAddr{0x33, 0x33}, group[12:]...), mac, unix.ETH_P_IPV6),
-		rawip.Packet(from, netip.AddrFrom16(group), unix.IPPROTO_ICMPV6, hopLimit, message))
 }

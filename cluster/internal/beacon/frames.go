@@ -18,8 +18,7 @@ const (
 	// neighbourHops proves that no router has forwarded a message of neighbour discovery.
 	neighbourHops = 255
 
-	neighbourSolicitation, neighbourAdvertisement = 135, 136
-	sourceLinkLayer, targetLinkLayer              = 1, 2
+	neighbourAdvertisement, targetLinkLayer = 136, 2
 )
 
 // A mac is an Ethernet address. The zero value is none.
@@ -42,10 +41,8 @@ func question(own mac, from, target netip.Addr) frame {
 	if target.Is4() {
 		return frame{broadcast, unix.ETH_P_ARP, slices.Concat(arpHeader, []byte{1}, own[:], from.AsSlice(), make([]byte, len(own)), target.AsSlice())}
 	}
-	t := target.As16()
-	group := netip.AddrFrom16([16]byte{0xff, 2, 11: 1, 0xff, t[13], t[14], t[15]})
-	message := slices.Concat([]byte{neighbourSolicitation, 7: 0}, t[:], []byte{sourceLinkLayer, 1}, own[:])
-	return frame{mac{0x33, 0x33, 0xff, t[13], t[14], t[15]}, unix.ETH_P_IPV6, rawip.Packet(from, group, unix.IPPROTO_ICMPV6, neighbourHops, message)}
+	group, packet := rawip.Solicitation(from, target, own[:])
+	return frame{group, unix.ETH_P_IPV6, packet}
 }
 
 // parseARPReply returns who is where, according to a reply to own.
