@@ -28,8 +28,8 @@ func BenchmarkAnycast(b *testing.B) {
 			}
 			add := func(what, format string, args ...any) { f.add(b, what, fmt.Sprint(count), format, args...) }
 			a.start(edge("") + tunnelled("tcp", echoPort, byLoad, 1))
-			// The lost director misses the end of a session. If a new one got its port, that director would drop
-			// the packets, because the old entry's server is deleted. So all sessions keep their ports until here.
+			// The lost director misses the end of a session. If a new one got its port, it would meet the old
+			// entry there, whose server is deleted. So all sessions keep their ports until here.
 			first := a.measureLoss(add, "`wlc` with sync", "", byLoad)
 			for _, s := range slices.Concat(first, a.measureLoss(add, "`mh` without sync", withoutSync, byFlow)) {
 				_ = s.conn.Close()

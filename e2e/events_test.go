@@ -28,18 +28,23 @@ func (n *node) events(args ...string) (api.Events, error) {
 // given words. It returns the newest one.
 func (n *node) awaitEvent(on, kind, words string) (found api.Event) {
 	n.lab.t.Helper()
-	n.lab.await(fmt.Sprintf("event %s on %s: %s", kind, on, words), func() error {
-		events, err := n.events()
-		for _, e := range slices.Backward(events.Events) {
-			if e.Node == on && e.Kind == kind && strings.Contains(e.Cause, words) {
-				found = e
-				return nil
-			}
-		}
-		return errors.Join(err, fmt.Errorf("%+v", events))
+	n.lab.await(fmt.Sprintf("event %s on %s: %s", kind, on, words), func() (err error) {
+		found, err = n.findEvent(on, kind, words)
+		return err
 	})
 	n.lab.t.Logf("%s %s: term %d; %s; %s (total %d ms)", found.Node, found.Kind, found.Term, found.Cause, found.StepsText(), found.TotalMS)
 	return found
+}
+
+// findEvent is awaitEvent without the wait.
+func (n *node) findEvent(on, kind, words string) (api.Event, error) {
+	events, err := n.events()
+	for _, e := range slices.Backward(events.Events) {
+		if e.Node == on && e.Kind == kind && strings.Contains(e.Cause, words) {
+			return e, nil
+		}
+	}
+	return api.Event{}, errors.Join(err, fmt.Errorf("%+v", events))
 }
 
 // checkSteps fails the test unless the event has exactly these steps and their durations add up.

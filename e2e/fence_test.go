@@ -212,13 +212,8 @@ func TestFenceLapses(t *testing.T) {
 		owner := l.settle()
 		blockedNFT(l, owner)()
 		l.settle()
-		events, err := owner.events()
-		for _, e := range events.Events {
-			if e.Node == owner.name && e.Kind == "fence-lapsed" && strings.HasPrefix(e.Cause, "the nftables fence blocked the VIPs for ") {
-				return nil
-			}
-		}
-		return errors.Join(err, fmt.Errorf("%+v", events))
+		_, err := owner.findEvent(owner.name, "fence-lapsed", "the nftables fence blocked the VIPs for ")
+		return err
 	})
 }
 
