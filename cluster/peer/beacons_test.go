@@ -55,6 +55,36 @@ func TestDrainBeaconsIsSynchronous(t *testing.T) {
 	}
 }
 
+// The function of OnBeacon may wait for a lock that a caller of SendBeacon holds.
+func TestSendBeaconDuringClose(t *testing.T) {
+	d := (&wire{}).start(t, nodeA)
+	d.address = netip.MustParseAddrPort("127.0.0.1:0")
+	if err := d.listen(); err != nil {
+		t.Fatal(err)
+	}
+	to, beacon := d.conn.LocalAddr().(*net.UDPAddr).AddrPort(), []byte(beaconProtocol)
+	var all sync.WaitGroup
+	defer all.Wait()
+	release, refused := make(chan struct{}), make(chan struct{})
+	defer close(release)
+	d.OnBeacon(func([]byte) {
+		all.Go(d.close)
+		<-release
+	})
+	all.Go(func() { d.receive(t.Context()) })
+	all.Go(func() {
+		defer close(refused)
+		for d.SendBeacon(to, beacon) == nil {
+			time.Sleep(time.Millisecond)
+		}
+	})
+	select {
+	case <-refused:
+	case <-time.After(20 * time.Second):
+		t.Error("SendBeacon waits for close, which waits for the reader")
+	}
+}
+
 func TestBeaconsAreNoSessionDatagrams(t *testing.T) {
 	if _, ok := parseHeader(append([]byte(beaconProtocol), make([]byte, 200)...)); ok {
 		t.Error("a node without OnBeacon takes a beacon for a datagram")

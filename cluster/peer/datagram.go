@@ -197,10 +197,11 @@ func (d *Datagrams) receive(ctx context.Context) {
 // close ends receive. After that nothing is sent.
 func (d *Datagrams) close() {
 	d.mu.Lock()
-	defer d.mu.Unlock()
+	conn := d.conn
 	d.closed = true
-	if d.conn != nil {
-		d.conn.Close()
+	d.mu.Unlock()
+	if conn != nil {
+		conn.Close() // not under d.mu: it waits for the function of OnBeacon, which may wait for a sender
 	}
 }
 
