@@ -108,6 +108,7 @@ func (h *hookHost) start() {
 			h.t.Error(err)
 		}
 	}
+	synctest.Wait() // an event during a round causes another, which repeats a command that could not start
 	h.add(events.Started, "start")
 }
 
@@ -219,9 +220,13 @@ func TestHookWithoutChecker(t *testing.T) {
 		h.add(events.Standby, "2")
 		h.expect("no checker again", "standby 2 INSTANCE VI_1 FAULT 70")
 		time.AfterFunc(1500*time.Millisecond, func() { h.commands.fail(nil) })
+		began := time.Now()
 		h.stop()
-		const last = "standby 2 INSTANCE VI_1 FAULT 70"
-		h.expect("a checker that returns during the stop", last, last, last)
+		if took, f := time.Since(began), h.hooks.role.fault.Load(); took != 2*time.Second || f != nil {
+			t.Errorf("the stop takes %s, and ends with the fault %v", took, f)
+		}
+		h.commands.started = slices.Compact(h.commands.started) // the event of the stop may cause one more try
+		h.expect("a checker that returns during the stop", "standby 2 INSTANCE VI_1 FAULT 70")
 	})
 }
 
