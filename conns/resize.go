@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math"
 	"path"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -27,8 +28,10 @@ const (
 
 // readList returns the kernel's list of connections from net, a directory such as /proc/net. It reads the list again
 // if a resize may have cut it short. If the kernel needs more CPU time than limit for one list, the error is
-// ErrTooLarge. The caller is locked to its thread.
+// ErrTooLarge.
 func readList(ctx context.Context, net fs.FS, limit time.Duration) (*bytes.Buffer, error) {
+	runtime.LockOSThread() // patient counts the time of one thread
+	defer runtime.UnlockOSThread()
 	var lines bytes.Buffer
 	read := func() error {
 		f, err := net.Open(path.Base(listFile))

@@ -1,13 +1,11 @@
 package conns
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math"
-	"runtime"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -56,13 +54,6 @@ TCP  [fd09:0000:0000:0000:0000:0000:0000:0100]:0050 rr
 	return fstest.MapFS{name: {Data: []byte(text)}}.Open(name)
 }
 
-// readWhole calls readList without a limit, and on one thread, whose CPU time it counts.
-func readWhole(ctx context.Context, net fs.FS) (*bytes.Buffer, error) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	return readList(ctx, net, math.MaxInt64)
-}
-
 func TestListDuringResize(t *testing.T) {
 	small, large := census{4096, 1000}, census{8192, 1000}
 	for name, c := range map[string]struct {
@@ -88,7 +79,7 @@ func TestListDuringResize(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				net := &scriptedNet{fixed: c.fixed, now: small, script: c.script}
-				lines, err := readWhole(t.Context(), net)
+				lines, err := readList(t.Context(), net, math.MaxInt64)
 				if net.reads != c.reads {
 					t.Errorf("read the list %d times, want %d", net.reads, c.reads)
 				}
@@ -114,7 +105,7 @@ func TestListDuringResizeEndsWithContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), resizePause/2)
 		defer cancel()
 		began, table := time.Now(), census{4096, 1000}
-		_, err := readWhole(ctx, &scriptedNet{now: table, script: []listing{{0, table}}})
+		_, err := readList(ctx, &scriptedNet{now: table, script: []listing{{0, table}}}, math.MaxInt64)
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != resizePause/2 {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
@@ -124,7 +115,7 @@ func TestListDuringResizeEndsWithContext(t *testing.T) {
 func TestListWithoutCensus(t *testing.T) {
 	for _, services := range []string{"", "IP Virtual Server version 2\n", "(size=16)\n  -> 0A090015:0050 Route 1 many 0\n"} {
 		net := fstest.MapFS{"ip_vs_status": {}, "ip_vs": {Data: []byte(services)}, "ip_vs_conn": {Data: []byte(list)}}
-		if _, err := readWhole(t.Context(), net); err == nil || !strings.Contains(err.Error(), "/proc/net/ip_vs:") {
+		if _, err := readList(t.Context(), net, math.MaxInt64); err == nil || !strings.Contains(err.Error(), "/proc/net/ip_vs:") {
 			t.Errorf("%q: %v", services, err)
 		}
 	}

@@ -104,7 +104,7 @@ func (t *Table) each(ctx context.Context, each func(*Connection) error) error {
 }
 
 // list reads the kernel's list. If the kernel needs more CPU time than limit, list returns ErrTooLarge
-// without calling each. The caller is locked to its thread.
+// without calling each.
 func (t *Table) list(ctx context.Context, limit time.Duration, each func(*Connection) error) error {
 	lines, err := readList(ctx, os.DirFS(path.Dir(listFile)), limit)
 	if err != nil {
