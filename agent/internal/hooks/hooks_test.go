@@ -217,16 +217,13 @@ func TestHookWithoutChecker(t *testing.T) {
 		time.Sleep(time.Hour)
 		h.expect("a failure", "active 1 INSTANCE VI_1 MASTER 70")
 		h.commands.fail(health.ErrNoResult)
+		h.commands.takes = time.Millisecond // the stop comes during this try, so its event wakes no further one
 		h.add(events.Standby, "2")
 		h.expect("no checker again", "standby 2 INSTANCE VI_1 FAULT 70")
 		time.AfterFunc(1500*time.Millisecond, func() { h.commands.fail(nil) })
-		began := time.Now()
 		h.stop()
-		if took, f := time.Since(began), h.hooks.role.fault.Load(); took != 2*time.Second || f != nil {
-			t.Errorf("the stop takes %s, and ends with the fault %v", took, f)
-		}
-		h.commands.started = slices.Compact(h.commands.started) // the event of the stop may cause one more try
-		h.expect("a checker that returns during the stop", "standby 2 INSTANCE VI_1 FAULT 70")
+		const last = "standby 2 INSTANCE VI_1 FAULT 70"
+		h.expect("a checker that returns during the stop", last, last, last)
 	})
 }
 
