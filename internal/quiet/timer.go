@@ -1,0 +1,100 @@
+package quiet
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// An Alarm is a timer of the kernel, for which one goroutine waits in the network poller. Any goroutine may call
+// Reset and Stop. It is cheaper than a [Timer], because no second goroutine takes part.
+type Alarm struct {
+	file *os.File
+	raw  syscall.RawConn
+}
+
+// NewAlarm returns an Alarm that is due at once. The caller must call Stop.
+func NewAlarm() (*Alarm, error) {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("create a timer: %w", err)
+	}
+	a := &Alarm{file: os.NewFile(uintptr(fd), "timer")}
+	// A file without deadlines is one that the poller has refused.
+	if err = a.file.SetDeadline(time.Time{}); err == nil {
+		a.raw, err = a.file.SyscallConn()
+	}
+	if err != nil {
+		a.Stop()
+		return nil, fmt.Errorf("create a timer: %w", err)
+	}
+	a.Reset(0)
+	return a, nil
+}
+
+// Wait returns true when the alarm is due, once for each Reset at most. After Stop it returns false.
+func (a *Alarm) Wait() bool { return a.raw.Read(expired) == nil }
+
+func expired(fd uintptr) bool {
+	var count uint64
+	_, _, errno := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&count)), unsafe.Sizeof(count))
+	return errno == 0
+}
+
+// Reset makes the alarm due after d, instead of at its former time. After Stop it does nothing.
+func (a *Alarm) Reset(d time.Duration) {
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))} // 0 would disarm it
+	_ = a.raw.Control(func(fd uintptr) {
+		_, _, _ = unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, fd, 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0) // the arguments are valid
+	})
+}
+
+// Stop ends the alarm for good.
+func (a *Alarm) Stop() { _ = a.file.Close() }
+
+// A Timer is an [Alarm] for a select statement. It may fire once for its former time just after Reset.
+type Timer struct {
+	C <-chan struct{}
+
+	alarm *Alarm
+	ended chan struct{}
+}
+
+// NewTimer returns a Timer that fires at once. Its goroutine runs until Stop.
+func NewTimer() (*Timer, error) {
+	alarm, err := NewAlarm()
+	if err != nil {
+		return nil, err
+	}
+	fired := make(chan struct{}, 1)
+	t := &Timer{C: fired, alarm: alarm, ended: make(chan struct{})}
+	go func() {
+		defer close(t.ended)
+		for alarm.Wait() {
+			select {
+			case fired <- struct{}{}:
+			default:
+			}
+		}
+	}()
+	return t, nil
+}
+
+// Reset makes the timer fire after d, instead of at its former time. After Stop it does nothing.
+func (t *Timer) Reset(d time.Duration) {
+	select {
+	case <-t.C:
+	default:
+	}
+	t.alarm.Reset(d)
+}
+
+// Stop ends the timer for good.
+func (t *Timer) Stop() {
+	t.alarm.Stop()
+	<-t.ended
+}
