@@ -86,6 +86,13 @@ Exit status:
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", cmp.Or(file, "--dev"))
 				return err
 			}
+			queue := newLogQueue()
+			if log, err = newLogger(queue, level, format); err != nil {
+				return err
+			}
+			defer queue.start(cmd.ErrOrStderr(), func(dropped int64) {
+				log.Warn("lines of this log were dropped, because its reader was too slow", "lines", dropped)
+			})()
 			if dev {
 				fmt.Fprintf(cmd.OutOrStdout(), "export IPVS_HA_API=unix://%s\n", cfg.API.Socket)
 			}
@@ -99,6 +106,9 @@ Exit status:
 			// With transparent huge pages, the kernel takes back the memory that Go returns after a burst of connections.
 			if err := unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0); err != nil {
 				log.Debug("disable transparent huge pages", "error", err)
+			}
+			if !dev {
+				stayResponsive(log)
 			}
 			err = agent.Run(cmd.Context(), cfg, agent.Options{Logger: log, Version: currentVersion(), Dev: dev, File: file, Reload: reload})
 			if errors.Is(err, context.Canceled) {

@@ -104,6 +104,7 @@ const (
 	PortTaken     Code = "port-taken"     // another program has a port of the agent
 	PortBlocked   Code = "port-blocked"   // packets to a port of a member do not arrive
 	Capability    Code = "capability"     // the agent lacks a capability
+	Memory        Code = "memory"         // a lack of memory can delay or end the agent
 	NoChecker     Code = "no-checker"     // the configuration has commands, but the checker does not run
 	Differs       Code = "differs"        // two nodes have different settings
 	Clock         Code = "clock"          // the clocks of two nodes differ

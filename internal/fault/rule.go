@@ -200,6 +200,7 @@ var rules = map[Code]Rule{
 	PortTaken:     {Severity: Attention, Remedy: "stop that program (see ss -tulpn), or choose another port in the configuration"},
 	PortBlocked:   {Severity: Attention, Remedy: "allow these ports between all members, in the firewalls of both hosts and of the network"},
 	Capability:    {Severity: Attention, Remedy: "start the agent with its systemd unit, or give its container these capabilities"},
+	Memory:        {Severity: Note},
 	NoChecker:     {Severity: Attention, Remedy: "run: systemctl enable --now ipvs-ha-checker"},
 	Differs:       {Severity: Attention, Remedy: "set it the same on all nodes, and restart their agents"},
 	Clock:         {Severity: Note, Remedy: "synchronize the clocks, for example with: timedatectl set-ntp true"},

@@ -19,7 +19,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-const withTable = "name it with -f FILE, or run doctor again when the agent runs"
+const (
+	withTable   = "name it with -f FILE, or run doctor again when the agent runs"
+	hiddenAgent = "the agent's process is hidden from doctor"
+	inContainer = "run doctor in the agent's container"
+)
 
 // capabilitiesOf returns a set of capabilities of a process, such as CapEff.
 func capabilitiesOf(process, set string) (uint64, error) {
@@ -38,18 +42,27 @@ func may(capability uint) bool {
 	return have&(1<<capability) != 0
 }
 
+// agentProcess returns the id of the agent's process, or 0 if doctor cannot see it.
+func (e *exam) agentProcess(ctx context.Context) int32 {
+	agent, err := listenerOf(ctx, e.Socket)
+	if errors.Is(err, fs.ErrPermission) {
+		agent, err = listenerOf(ctx, api.ReadSocket(e.Socket))
+	}
+	if err != nil {
+		return 0
+	}
+	return agent.Pid
+}
+
 func (e *exam) capabilities(ctx context.Context) (l findings) {
 	process, set, who := "self", "CapBnd", "no program that starts here can get"
 	if e.status != nil {
-		agent, err := listenerOf(ctx, e.Socket)
-		if errors.Is(err, fs.ErrPermission) {
-			agent, err = listenerOf(ctx, api.ReadSocket(e.Socket))
-		}
-		if err != nil || agent.Pid == 0 {
-			l.beyond("", "the agent's process is hidden from doctor", "run doctor in the agent's container")
+		pid := e.agentProcess(ctx)
+		if pid == 0 {
+			l.beyond("", hiddenAgent, inContainer)
 			return l
 		}
-		process, set, who = fmt.Sprint(agent.Pid), "CapEff", "the agent lacks"
+		process, set, who = fmt.Sprint(pid), "CapEff", "the agent lacks"
 	}
 	have, err := capabilitiesOf(process, set)
 	if err != nil {
