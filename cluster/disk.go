@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
@@ -19,9 +20,11 @@ import (
 const (
 	writeLimit = 2 * time.Second // for one write to the data directory, unless Config overrides it
 	writeTicks = 10              // ticks per writeLimit
+	askTicks   = writeTicks / 2  // the last ticks of a write, which count only while the other nodes can write
 	leaveTime  = time.Second     // for the other goroutines to end when the disk stalls
 
-	probes        = 3 // test writes that must succeed in a row before the node starts
+	probeName     = "probe" // the file for test writes
+	probes        = 3       // test writes that must succeed in a row before the node starts
 	probeRetry    = 200 * time.Millisecond
 	maxProbeRetry = 10 * time.Second
 	// electionProbes is the number of probes that take as long as an election. An election makes
@@ -31,18 +34,22 @@ const (
 
 // A disk monitors the writes to the data directory. Raft's main loop waits for these writes: a
 // leader whose disk hangs would keep sending heartbeats, but commit nothing and never step down.
-// Therefore the node stops when any write takes too long, or when one of raft's writes fails.
-// See raft.md: hanging-disk.
+// Therefore the node stops when one of raft's writes fails, or when any write takes too long and the
+// other nodes can go on without it. See raft.md: hanging-disk.
 type disk struct {
 	dir   string
 	limit time.Duration
 	wrote func(took time.Duration) // called after each write
+	// dispensable reports whether the node may stop for a write that has lasted so long; see Node.dispensable.
+	dispensable func(ctx context.Context, lasted time.Duration) bool
 
 	failed chan struct{} // closed at the first failure
 	err    error         // the first failure; set before failed is closed
 	once   sync.Once
 
 	commit time.Duration // the median time of one commit in the test
+
+	probing singleflight.Group // see works
 
 	mu     sync.Mutex
 	writes map[*write]bool // in progress
@@ -52,12 +59,16 @@ type disk struct {
 // A write is one write in progress. Its time is counted in ticks: if the whole process was
 // suspended, that counts as one tick and not as a disk fault.
 type write struct {
-	what string // for the error message
-	left int    // ticks until the write is late
+	what  string // for the error message
+	left  int    // ticks until the write is late
+	began time.Time
 }
 
 func newDisk(dir string, limit time.Duration) *disk {
-	return &disk{dir: dir, limit: limit, wrote: func(time.Duration) {}, failed: make(chan struct{}), writes: map[*write]bool{}, begun: make(chan struct{}, 1)}
+	return &disk{
+		dir: dir, limit: limit, wrote: func(time.Duration) {}, dispensable: func(context.Context, time.Duration) bool { return true },
+		failed: make(chan struct{}), writes: map[*write]bool{}, begun: make(chan struct{}, 1),
+	}
 }
 
 // fail records the first failure, as an error that matches ErrDiskStalled.
@@ -85,17 +96,17 @@ func (d *disk) failure() error {
 
 // watch calls do, which writes about size bytes, while run monitors how long it takes.
 func (d *disk) watch(what string, size int, do func() error) error {
-	w := &write{what: what, left: writeTicks + writeTicks*size/int(peer.MinRate*d.limit.Seconds()+1)}
+	w := &write{what: what, began: time.Now(), left: writeTicks + writeTicks*size/int(peer.MinRate*d.limit.Seconds()+1)}
 	d.mu.Lock()
 	d.writes[w] = true
 	d.mu.Unlock()
 	wake(d.begun)
-	defer func(began time.Time) {
+	defer func() {
 		d.mu.Lock()
 		delete(d.writes, w)
 		d.mu.Unlock()
-		d.wrote(time.Since(began))
-	}(time.Now())
+		d.wrote(time.Since(w.began))
+	}()
 	return do()
 }
 
@@ -114,7 +125,7 @@ func (d *disk) run(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if d.age() {
+		if d.age(ctx) {
 			continue
 		}
 		tick.Stop()
@@ -129,15 +140,53 @@ func (d *disk) run(ctx context.Context) {
 
 // age counts one tick for each write in progress, and fails the disk if a write is late. It returns
 // false if no write is in progress.
-func (d *disk) age() bool {
+//
+// The others must be able to write for askTicks in a row: when shared storage returns, one of them is always first.
+func (d *disk) age(ctx context.Context) bool {
+	slow, found := d.oldest(func(w *write) bool { return w.left <= askTicks })
+	counts := found && d.dispensable(ctx, time.Since(slow.began))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for w := range d.writes {
-		if w.left--; w.left < 0 {
+		if w.left <= askTicks && !counts {
+			w.left = askTicks
+		} else if w.left--; w.left < 0 {
 			d.fail(w.what, fmt.Errorf("not finished within %s", d.limit))
 		}
 	}
 	return len(d.writes) > 0
+}
+
+// oldest returns the oldest write in progress that is selected.
+func (d *disk) oldest(selected func(*write) bool) (oldest write, found bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for w := range d.writes {
+		if selected(w) && (!found || w.began.Before(oldest.began)) {
+			oldest, found = *w, true
+		}
+	}
+	return oldest, found
+}
+
+// stalled returns the oldest write that has taken longer than the limit and is about to be late.
+func (d *disk) stalled() (write, bool) {
+	return d.oldest(func(w *write) bool { return w.left <= askTicks && time.Since(w.began) > d.limit })
+}
+
+// works returns nil when a test write has succeeded. Callers share one, so a disk that hangs blocks only one thread.
+func (d *disk) works(ctx context.Context) error {
+	if w, found := d.stalled(); found {
+		return fmt.Errorf("%w: %s", ErrDiskStalled, w.what)
+	}
+	select {
+	case result := <-d.probing.DoChan("", func() (any, error) {
+		return nil, d.watch("write a test file", 0, func() error { return probe(filepath.Join(d.dir, probeName)) })
+	}):
+		return result.Err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // test returns once prepare has succeeded and the disk has then completed a few writes in a row, each within the limit. It
@@ -145,7 +194,7 @@ func (d *disk) age() bool {
 // failure it calls waiting with the reason and tries again. If ctx ends first, it returns ctx's
 // error.
 func (d *disk) test(ctx context.Context, prepare func() error, waiting func(error)) (election time.Duration, err error) {
-	path := filepath.Join(d.dir, "probe")
+	path := filepath.Join(d.dir, probeName)
 	result := make(chan error, 1)
 	retry := probeRetry
 	var took []time.Duration // of prepare and the writes that succeeded since the last failure

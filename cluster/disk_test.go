@@ -171,7 +171,7 @@ func TestAgeOfWrites(t *testing.T) {
 	d := newDisk("/somewhere", time.Second)
 	age := func(ticks int) {
 		for range ticks {
-			d.age()
+			d.age(t.Context())
 		}
 	}
 	for size, ticks := range map[int]int{0: writeTicks, peer.MinRate: 2 * writeTicks} {

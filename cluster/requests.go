@@ -34,12 +34,16 @@ const (
 	methodSwap      = "swap"       // swap; from the leader to the voters
 	methodDigests   = "digests"    // -> []Digest
 	methodRepair    = "repair"     // name or id of the member whose state the node adopts
+	methodProbeDisk = "probe-disk" // answered when a test write has succeeded
 	methodCall      = "call"       // to the Config.Handler of the node
 )
 
 // unknownStream begins the refusal of a stream type that this release does not know. Callers running newer
 // releases compare it, so it must never change.
 const unknownStream = "unknown stream"
+
+// unknownRequest is the same for the method of a request.
+const unknownRequest = "unknown request"
 
 // preface returns the preface with which this node opens connections.
 func (n *Node) preface() peer.Preface {
@@ -155,6 +159,8 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return n.serveAsLeader(origin.With(ctx, origin.Origin{By: request.By, Reason: request.Reason}), request.Method, request.Body)
 	case methodSwap:
 		return nil, n.seating.answerSwap(request.Body)
+	case methodProbeDisk:
+		return nil, n.disk.works(ctx)
 	case methodDigests:
 		return n.auditor.answerDigests()
 	case methodRepair:
@@ -162,7 +168,7 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 	case methodCall:
 		return n.cfg.Handler(ctx, from.ID, request.Agent, request.Body)
 	}
-	return nil, fmt.Errorf("%w: unknown request %q; is the peer a newer version?", ErrRefused, request.Method)
+	return nil, fmt.Errorf("%w: "+unknownRequest+" %q; is the peer a newer version?", ErrRefused, request.Method)
 }
 
 // serveAsLeader serves a request to the leader. Errors match errAgain when this node does not

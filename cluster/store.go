@@ -39,6 +39,8 @@ type store struct {
 
 	restored    uint64        // index of the snapshot from which the node has started; 0: none
 	lastCommand atomic.Uint64 // no later entry is a command
+	// lastConfiguration is the same for configurations. The lease needs it, and must not wait for raft.db.
+	lastConfiguration atomic.Uint64
 }
 
 var (
@@ -168,17 +170,21 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// noteStored updates lastCommand for the entries with which the log now ends.
+// noteStored updates lastCommand and lastConfiguration for the entries with which the log now ends.
 func (s *store) noteStored(logs ...*raft.Log) {
-	last := s.lastCommand.Load()
-	for _, l := range logs {
-		if l.Type == raft.LogCommand {
-			last = l.Index
-		} else {
-			last = min(last, l.Index-1) // it may replace a command
+	note := func(newest *atomic.Uint64, kind raft.LogType) {
+		last := newest.Load()
+		for _, l := range logs {
+			if l.Type == kind {
+				last = l.Index
+			} else {
+				last = min(last, l.Index-1) // it may replace one
+			}
 		}
+		newest.Store(last)
 	}
-	s.lastCommand.Store(last)
+	note(&s.lastCommand, raft.LogCommand)
+	note(&s.lastConfiguration, raft.LogConfiguration)
 }
 
 // DeleteRange implements raft.LogStore.
@@ -269,6 +275,7 @@ func (s *store) check(snapshot *raft.SnapshotMeta, reached position) (lastIndex 
 	if last > base.Index && first > base.Index+1 {
 		return 0, damaged(s.disk.dir, snapshotsName, fmt.Sprintf("has no readable snapshot of entries 1 to %d, which %s lacks", first-1, logName))
 	}
+	s.lastConfiguration.Store(base.Index)
 	for i := first; i <= last && last > 0; i++ {
 		var entry raft.Log
 		err := s.read(i, &entry)
