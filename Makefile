@@ -188,7 +188,7 @@ apidiff: ## whether the exported Go API still has all that the releases had
 compat: apidiff ## all comparisons with the releases; they are also part of test
 	go test $(isolated) -run TestCompat ./internal/compat ./cmd/ipvs-ha ./reconcile ./vip
 
-FROM ?= 0d464c9
+FROM ?= be7b6915
 old  := $(CURDIR)/bin/_release
 # $(call build-release,COMMIT) builds $(old)/ipvs-ha.
 define build-release
@@ -224,7 +224,7 @@ bench-failover: build ## ipvs-ha compared with keepalived, in half an hour at mo
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
 		-exec "$(GUEST) --timeout 1800 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
 
-# A release that bench-native and bench-packets measure in the same run: OLD=0d464c9
+# A release that bench-native and bench-packets measure in the same run: OLD=be7b6915
 OLD ?=
 with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(old)/ipvs-ha)
 # $(call given,NAME...) is NAME=VALUE for each of these variables that has a value, each after a space.

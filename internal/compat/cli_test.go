@@ -43,7 +43,8 @@ func TestCompatFactsOfOutput(t *testing.T) {
 		"service add fwmark://7", "service set fwmark://7 --scheduler sh",
 		"destination add fwmark://7 192.0.2.21:0", "destination set fwmark://7 192.0.2.21:0 --weight 2",
 		"destination delete fwmark://7 192.0.2.21:0", "service delete fwmark://7", "rollback", "apply -f table.yaml",
-		"destination list", "members list", "vip list", "vip add 192.0.2.101", "vip delete 192.0.2.101")
+		"destination list", "members list", "vip list", "vip add 192.0.2.101", "vip delete 192.0.2.101",
+		"backup dev.backup", "restore dev.backup --dry-run", "restore dev.backup")
 	_, notes, _ := n.run("import keepalived keepalived.conf -o json")
 	addShape(t, facts, "import keepalived, standard error", notes, whole)
 

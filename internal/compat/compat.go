@@ -4,7 +4,7 @@
 // record runs the same tests in the source of a release, and stores their facts in testdata/RELEASE. A later checkout
 // must still have every stored fact, and may have more.
 //
-// Beside the facts are the release's example files, its Go API for tools/apidiff, and data directories that its
+// Beside the facts are the release's example files, its Go API for tools/apidiff, and data directories and backups that its
 // binary wrote. Release 9b261cd has no facts and no Go API: where it differs from 0d464c9, the latter holds.
 package compat
 

@@ -27,15 +27,21 @@ func (n *node) listen() {
 	n.cfg.API.Listen = netip.AddrPortFrom(n.cfg.Cluster.Address, 7402)
 }
 
+// storedContents returns what belongs to the file of a subtest of compat.EachFile.
+func storedContents(t *testing.T) (c contents) {
+	t.Helper()
+	_, name, _ := strings.Cut(t.Name(), "/")
+	data, err := os.ReadFile(filepath.Join("testdata", strings.TrimSuffix(name, filepath.Ext(name))+".json"))
+	must(t, err)
+	must(t, json.Unmarshal(data, &c))
+	return c
+}
+
 func TestCompatDataDirs(t *testing.T) {
 	t.Parallel()
 	compat.EachDataDir(t, func(t *testing.T, dir string) {
 		t.Parallel()
-		_, name, _ := strings.Cut(t.Name(), "/")
-		data, err := os.ReadFile(filepath.Join("testdata", strings.TrimSuffix(name, ".zip")+".json"))
-		must(t, err)
-		var want contents
-		must(t, json.Unmarshal(data, &want))
+		want := storedContents(t)
 		n := newNode(t)
 		n.cfg.DataDir = dir
 		n.listen()
@@ -59,6 +65,28 @@ func TestCompatDataDirs(t *testing.T) {
 		if damaged, _ := filepath.Glob(filepath.Join(dir, "*.damaged")); len(damaged) > 0 {
 			t.Errorf("set aside as damaged: %v", damaged)
 		}
+	})
+}
+
+// TestCompatBackups restores each stored backup in a new cluster.
+func TestCompatBackups(t *testing.T) {
+	t.Parallel()
+	compat.EachFile(t, "*.backup", func(t *testing.T, data []byte) {
+		t.Parallel()
+		want := storedContents(t).Answers
+		delete(want["GET /v1/table"].(map[string]any), "revision") // a restore makes a new one
+		n := newNode(t)
+		n.listen()
+		n.start()
+		n.ok("POST /v1/restore?wait=none " + string(data))
+		for _, request := range []string{"GET /v1/table", "GET /v1/drains", "GET /v1/tokens"} {
+			var got any
+			must(t, json.Unmarshal(n.ok(request), &got))
+			if err := covers(got, want[request], ""); err != nil {
+				t.Errorf("%s: %v", request, err)
+			}
+		}
+		must(t, n.answers("GET /v1/history", `"message":"checks"`))
 	})
 }
 

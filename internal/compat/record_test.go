@@ -20,8 +20,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/compat"
 )
 
-// TestRecordDataDirs lets the binary of a release write two data directories: one with only a log, and one with
-// a snapshot and later entries.
+// TestRecordDataDirs lets the binary of a release write two data directories: one with the table in its log, and one with
+// the table in a snapshot. A release that can restore also makes a backup of each.
 func TestRecordDataDirs(t *testing.T) {
 	if compat.Recording() == "" || os.Getenv("IPVS_HA_NATIVE") == "" {
 		t.Fatal("this test changes the network; run it with internal/compat/record")
@@ -36,8 +36,12 @@ func TestRecordDataDirs(t *testing.T) {
 			r.takeVIP()
 			kill := r.agent("--dev") // which records its services even if this host has no ip_vs
 			r.fill(name == "snapshot")
+			path := filepath.Join(compat.Recording(), name)
+			if has("restore") {
+				must(t, os.WriteFile(path+".backup", r.ok("GET /v1/backup"), 0o644))
+			}
 			kill()
-			r.store(filepath.Join(compat.Recording(), name))
+			r.store(path)
 		})
 	}
 }
@@ -92,6 +96,18 @@ const storedTable = `PUT /v1/table {"sync": {"id": 7}, "timeouts": {"tcp": "15m"
 	{"service": "fwmark://7", "comment": "marked"},
 	{"service": "fwmark://8"}]}`
 
+// extend uses what needs level 4.
+func (r *recorder) extend() {
+	r.ok(`POST /v1/changes {"changes": [
+		{"op": "set-sync", "sync": {"id": 7, "transport": "cluster", "prompt": false}},
+		{"op": "set-groups", "groups": {"edge": {"vips": ["198.51.100.6"], "everywhere": true, "serve": "one", "fallback": "none"}}},
+		{"op": "set-vips", "vips": [{"address": "192.0.2.101/24", "label": "eth0:web",
+			"routes": [{"to": "default", "via": "192.0.2.1", "table": 100}], "rules": [{"from": "192.0.2.101", "table": 100}]}]},
+		{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1},
+			"rpc": {"grpc": {"host": "example.org"}, "source": "inside"}}}]}`)
+	r.ok("POST /v1/restore " + string(r.ok("GET /v1/backup")))
+}
+
 func (r *recorder) fill(snapshot bool) {
 	const (
 		early = `POST /v1/changes {"id": "early", "changes": [{"op": "delete-service", "key": "fwmark://8"}]}`
@@ -106,12 +122,16 @@ func (r *recorder) fill(snapshot bool) {
 		r.ok(`POST /v1/drains {"address": "192.0.2.22", "reason": "new disk"}`)
 	}
 	r.ok(`PATCH /v1/members/dev {"drained": true, "preference": 70}`)
+	if has("restore") {
+		r.extend()
+	}
 	if snapshot {
 		for i := range 1024 { // raft's threshold
 			r.ok(fmt.Sprintf(`POST /v1/changes?wait=none {"id": "%d", "changes": [{"op": "set-timeouts", "timeouts": {"tcp": "10m"}}]}`, i))
 		}
 		await(r.t, "a snapshot", func() error {
-			if found, _ := filepath.Glob(filepath.Join(r.cfg.DataDir, "snapshots/*[0-9]")); len(found) == 0 {
+			// TERM-INDEX-TIME. Raising the level has made snapshots with a lower index.
+			if found, _ := filepath.Glob(filepath.Join(r.cfg.DataDir, "snapshots/*-[0-9][0-9][0-9][0-9]-*[0-9]")); len(found) == 0 {
 				return errors.New("none")
 			}
 			return nil
