@@ -14,6 +14,8 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 // sendTimeout bounds the wait for room in an interface's queue.
@@ -180,6 +182,11 @@ func openLinkSockets(l link) (*linkSockets, error) {
 	if err != nil {
 		_ = arp.Close()
 		return nil, err
+	}
+	for _, conn := range []*packet.Conn{arp, ip6} {
+		if raw, err := conn.SyscallConn(); err == nil {
+			_ = raw.Control(rawip.Control.Set) // fails only after Close
+		}
 	}
 	forwarding, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + l.Name + "/forwarding")
 	t := &linkSockets{

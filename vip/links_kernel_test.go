@@ -101,3 +101,17 @@ func TestKernelAlternativeNames(t *testing.T) {
 		t.Errorf("VIPs are left:\n%s", got)
 	}
 }
+
+func TestKernelAnnouncementsHavePriority(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.in(b.director, `nft 'add table netdev t; add chain netdev t out { type filter hook egress device eth0 priority 0; }
+		add rule netdev t out meta priority != 0:6 drop'`)
+	b.keep(Config{Fence: true})
+	b.own(time.Minute, addresses(both...)...)
+	for _, v := range addresses(both...) {
+		if !b.hear(patience, func(f []byte) bool { a, _, ok := parseAnnouncement(f); return ok && a == v.Addr() }) {
+			t.Errorf("no announcement of %s has priority", v)
+		}
+	}
+}

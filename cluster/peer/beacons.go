@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 const (
@@ -63,7 +65,7 @@ func (d *Datagrams) SendBeacon(to netip.AddrPort, datagram []byte) error {
 	var s session
 	s.setAddress(netip.AddrPortFrom(to.Addr().WithZone(""), to.Port())) // a link-local socket has its zone; a lookup may wait
 	var err error
-	closed := raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), datagram, unix.MSG_DONTWAIT, s.socket) })
+	closed := raw.Control(func(fd uintptr) { err = quiet.Send(int(fd), datagram, s.socket) })
 	return cmp.Or(closed, err)
 }
 
@@ -100,7 +102,7 @@ func (in *inbox) drain(fd uintptr) bool {
 }
 
 func (in *inbox) read(fd uintptr, b []byte) (int, error) {
-	n, err := unix.Read(int(fd), b)
+	n, err := quiet.Receive(int(fd), b)
 	if err != nil {
 		return 0, err
 	}

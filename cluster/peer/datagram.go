@@ -15,6 +15,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 const (
@@ -143,6 +146,7 @@ func (d *Datagrams) listen() error {
 	if err != nil {
 		return err
 	}
+	setClass(conn, rawip.Control)
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		conn.Close()
@@ -213,7 +217,7 @@ func (d *Datagrams) write(to *session, datagram []byte) error {
 	}
 	var err error
 	sent := d.raw.Write(func(fd uintptr) bool {
-		err = unix.Sendto(int(fd), datagram, unix.MSG_DONTWAIT, to.socket)
+		err = quiet.Send(int(fd), datagram, to.socket)
 		return true
 	})
 	return cmp.Or(sent, err)

@@ -10,6 +10,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 // Limits on accepted connections. A member opens about ten to each other member.
@@ -63,7 +65,9 @@ type Port struct {
 // Listen binds the address. Connections wait until [Port.Run] accepts them. After
 // [Port.Close] the error matches net.ErrClosed.
 func (p *Port) Listen() error {
-	l, err := net.Listen("tcp", p.Address.String())
+	config := net.ListenConfig{Control: opensAs(rawip.Control)}
+	config.SetMultipathTCP(false) // no peer dials with it, and such a socket refuses the class in IPv6
+	l, err := config.Listen(context.Background(), "tcp", p.Address.String())
 	if err != nil {
 		return fmt.Errorf("cluster port: %w", err)
 	}
@@ -174,6 +178,7 @@ func (p *Port) remove(conn net.Conn) {
 
 // handle authenticates the caller of an accepted connection and serves the connection.
 func (p *Port) handle(ctx context.Context, raw net.Conn) {
+	setClass(raw, rawip.Control) // until the preface names the stream; not every kernel passes on the listener's priority
 	conn := raw
 	conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if p.TLS != nil {
@@ -207,6 +212,7 @@ func (p *Port) handle(ctx context.Context, raw net.Conn) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
+	setClass(raw, classOf(from.Stream))
 	p.Serve(ctx, conn, from)
 }
 

@@ -65,3 +65,12 @@ func TestSolicitation(t *testing.T) {
 		}
 	}
 }
+
+func TestMark(t *testing.T) {
+	for address, begins := range map[string][]byte{"10.9.0.11": {0x45, 0xc0}, "2001:db8::11": {0x6c, 0}} {
+		a := netip.MustParseAddr(address)
+		if p := Control.Mark(Packet(a, a, unix.IPPROTO_UDP, 8, make([]byte, 8))); !bytes.HasPrefix(p, begins) || a.Is4() && !sound(p[:20]) {
+			t.Errorf("%x", p)
+		}
+	}
+}

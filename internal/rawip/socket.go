@@ -27,9 +27,14 @@ func Receive(fd int, protocol uint16, filter []bpf.Instruction) error {
 // Send sends a packet to a hardware address on the interface with that index. The socket's type is
 // SOCK_DGRAM, so the kernel adds the link layer's header.
 func Send(fd, index int, to []byte, protocol uint16, packet []byte) error {
+	return unix.Sendto(fd, packet, 0, Hop(index, to, protocol))
+}
+
+// Hop returns the socket address of a hardware address on the interface with that index.
+func Hop(index int, to []byte, protocol uint16) *unix.SockaddrLinklayer {
 	hop := &unix.SockaddrLinklayer{Protocol: BigEndian(protocol), Ifindex: index, Halen: uint8(len(to))}
 	copy(hop.Addr[:], to)
-	return unix.Sendto(fd, packet, 0, hop)
+	return hop
 }
 
 // BigEndian returns the number that is stored as v is in network byte order.

@@ -73,5 +73,6 @@ func routed(via mac, from, to netip.AddrPort, payload []byte) frame {
 	binary.BigEndian.PutUint16(udp, from.Port())
 	binary.BigEndian.PutUint16(udp[2:], to.Port())
 	binary.BigEndian.PutUint16(udp[4:], uint16(cap(udp)))
-	return frame{via, rawip.EtherType(to.Addr()), rawip.Packet(from.Addr(), to.Addr(), unix.IPPROTO_UDP, routedHops, append(udp, payload...))}
+	packet := rawip.Packet(from.Addr(), to.Addr(), unix.IPPROTO_UDP, routedHops, append(udp, payload...))
+	return frame{via, rawip.EtherType(to.Addr()), rawip.Control.Mark(packet)}
 }

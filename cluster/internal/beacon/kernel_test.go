@@ -199,3 +199,18 @@ func TestKernelForgedAndRepeatedBeacons(t *testing.T) {
 		}
 	}
 }
+
+func TestKernelBeaconsHavePriority(t *testing.T) {
+	s := openSender()
+	if s.err != nil {
+		t.Skip(s.err)
+	}
+	defer s.close()
+	if priority, err := unix.GetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_PRIORITY); priority != 6 {
+		t.Errorf("priority %d, %v", priority, err)
+	}
+	a := netip.MustParseAddrPort("10.9.0.11:7400")
+	if f := routed(broadcast, a, a, nil); f.body[1] != 0xc0 {
+		t.Errorf("a routed beacon lacks CS6: %x", f.body)
+	}
+}

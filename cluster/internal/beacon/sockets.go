@@ -9,6 +9,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -40,7 +41,10 @@ func openSocket(family, kind, protocol int, setUp func(fd int) error) socket {
 
 // openSender opens a packet socket that receives nothing.
 func openSender() socket {
-	return openSocket(unix.AF_PACKET, unix.SOCK_DGRAM, 0, func(int) error { return nil })
+	return openSocket(unix.AF_PACKET, unix.SOCK_DGRAM, 0, func(fd int) error {
+		rawip.Control.Set(uintptr(fd))
+		return nil
+	})
 }
 
 // openReceiver opens a packet socket for all interfaces. The kernel would compare each IP packet with
@@ -93,19 +97,20 @@ func (s socket) send(index int, f frame) error {
 	if s.err != nil {
 		return s.err
 	}
-	return rawip.Send(s.fd, index, f.to[:], f.protocol, f.body)
+	return quiet.Send(s.fd, f.body, rawip.Hop(index, f.to[:], f.protocol))
 }
 
 // drainFrames empties a packet socket. visit gets each frame's interface, source and body.
 func (s socket) drainFrames(buffer []byte, visit func(index int, from mac, body []byte)) {
 	for i := 0; i < maxDrained && s.err == nil; i++ {
-		n, from, err := unix.Recvfrom(s.fd, buffer, 0)
+		var from unix.RawSockaddrLinklayer
+		n, err := quiet.ReceiveFrame(s.fd, buffer, &from)
 		if err == unix.EAGAIN {
 			return
 		}
 		// The frames of a VLAN that this host lacks appear on the parent, as those of another host.
-		if a, ok := from.(*unix.SockaddrLinklayer); ok && err == nil && a.Pkttype != unix.PACKET_OTHERHOST {
-			visit(a.Ifindex, mac(a.Addr[:]), buffer[:n])
+		if err == nil && from.Pkttype != unix.PACKET_OTHERHOST {
+			visit(int(from.Ifindex), mac(from.Addr[:]), buffer[:n])
 		}
 	}
 }
@@ -113,7 +118,7 @@ func (s socket) drainFrames(buffer []byte, visit func(index int, from mac, body 
 // drainICMP empties the socket of openAdvertisements. visit gets the messages of neighbours.
 func (s socket) drainICMP(buffer []byte, visit func(index int, message []byte)) {
 	var control [128]byte
-	for i := 0; i < maxDrained && s.err == nil; i++ {
+	for i := 0; i < maxDrained && s.err == nil && !quiet.Empty(s.fd); i++ {
 		n, size, _, _, err := unix.Recvmsg(s.fd, buffer, control[:], 0)
 		if err == unix.EAGAIN {
 			return
