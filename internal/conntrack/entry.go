@@ -1,0 +1,80 @@
+package conntrack
+
+import (
+	"encoding/binary"
+	"iter"
+
+	vlink "github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// An entry is one message of a dump. Its addresses point into that message.
+type entry struct {
+	flow vlink.ConntrackFlow
+	tcp  vlink.ProtoInfoTCP
+}
+
+// read replaces e, and reports whether the message names an entry. A request to delete any other would empty the table.
+func (e *entry) read(message []byte) bool {
+	if len(message) < nl.SizeofNfgenmsg {
+		return false
+	}
+	e.flow = vlink.ConntrackFlow{FamilyType: message[0]}
+	for kind, value := range attributes(message[nl.SizeofNfgenmsg:]) {
+		switch kind {
+		case nl.CTA_TUPLE_ORIG:
+			e.flow.Forward = readTuple(value)
+		case nl.CTA_TUPLE_REPLY:
+			e.flow.Reverse = readTuple(value)
+		case nl.CTA_PROTOINFO:
+			if state := find(find(value, nl.CTA_PROTOINFO_TCP), nl.CTA_PROTOINFO_TCP_STATE); len(state) == 1 {
+				e.tcp.State, e.flow.ProtoInfo = state[0], &e.tcp
+			}
+		}
+	}
+	return e.flow.Forward.SrcIP != nil
+}
+
+func readTuple(tuple []byte) (t vlink.IPTuple) {
+	for kind, value := range attributes(find(tuple, nl.CTA_TUPLE_IP)) {
+		switch kind {
+		case nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC:
+			t.SrcIP = value
+		case nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST:
+			t.DstIP = value
+		}
+	}
+	protocol := find(tuple, nl.CTA_TUPLE_PROTO)
+	if number := find(protocol, nl.CTA_PROTO_NUM); len(number) == 1 {
+		t.Protocol = number[0]
+	}
+	from, to := find(protocol, nl.CTA_PROTO_SRC_PORT), find(protocol, nl.CTA_PROTO_DST_PORT)
+	if (t.Protocol == unix.IPPROTO_TCP || t.Protocol == unix.IPPROTO_UDP) && len(from) == 2 && len(to) == 2 {
+		t.SrcPort, t.DstPort = binary.BigEndian.Uint16(from), binary.BigEndian.Uint16(to)
+	}
+	return t
+}
+
+// find returns the value of an attribute, or nil.
+func find(list []byte, wanted uint16) []byte {
+	for kind, value := range attributes(list) {
+		if kind == wanted {
+			return value
+		}
+	}
+	return nil
+}
+
+// attributes yields the types and values of netlink attributes. Unlike the libraries' decoders, it allocates nothing.
+func attributes(list []byte) iter.Seq2[uint16, []byte] {
+	return func(yield func(uint16, []byte) bool) {
+		for rest := list; len(rest) >= unix.NLA_HDRLEN; {
+			size, kind := int(binary.NativeEndian.Uint16(rest)), binary.NativeEndian.Uint16(rest[2:])
+			if size < unix.NLA_HDRLEN || size > len(rest) || !yield(kind&nl.NLA_TYPE_MASK, rest[unix.NLA_HDRLEN:size]) {
+				return
+			}
+			rest = rest[min((size+unix.NLA_ALIGNTO-1)&^(unix.NLA_ALIGNTO-1), len(rest)):]
+		}
+	}
+}
