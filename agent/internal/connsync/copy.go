@@ -22,8 +22,9 @@ func (s *Sync) openConnections() {
 	}
 	s.table = conns.NewTable(source, func() ipvs.Table { return s.replica.State().Table() })
 	open := func(b ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(b) }
+	leased := leased{table: func() ipvs.Table { return s.replica.State().Table() }, own: s.connections(false), ask: fetch(s.node, peers.ConnectionStream)}
 	s.standby = &conns.Follower{
-		Fetch: fetch(s.node, peers.ConnectionStream), Table: s.connections(false), Open: open,
+		Fetch: leased.fetch, Table: leased, Open: open,
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
 	}
 	s.mesh.follower = &conns.Follower{Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true}
