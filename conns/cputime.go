@@ -17,6 +17,21 @@ func timed(f func() error) (time.Duration, error) {
 	return threadTime() - began, err
 }
 
+// yieldEvery connections take about a millisecond to read.
+const yieldEvery = 1024
+
+// yielding returns a function that calls each, and lets other goroutines run in between. After a failover all standbys
+// ask for the table at once, and Go would let each reader delay a renewal of the lease by 10 ms.
+func yielding(each func(*Connection) error) func(*Connection) error {
+	calls := 0
+	return func(c *Connection) error {
+		if calls++; calls%yieldEvery == 0 {
+			runtime.Gosched()
+		}
+		return each(c)
+	}
+}
+
 // threadTime returns the CPU time that the calling thread has used.
 func threadTime() time.Duration {
 	var t unix.Timespec

@@ -63,7 +63,7 @@ func NewTable(source Source, services func() ipvs.Table) *Table {
 
 // Each implements Reader.
 func (t *Table) Each(ctx context.Context, each func(*Connection) error) error {
-	cost, err := timed(func() error { return t.each(ctx, each) })
+	cost, err := timed(func() error { return t.each(ctx, yielding(each)) })
 	if err == nil {
 		t.cost.Store(int64(cost))
 	}
