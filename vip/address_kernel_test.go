@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +26,7 @@ func TestKernelAddresses(t *testing.T) {
 	b.own(time.Minute, all...)
 	for _, a := range all {
 		line := b.in(b.director, "ip -o addr show to "+a.Prefix.String())
-		if !strings.Contains(line, "valid_lft 5sec") && !strings.Contains(line, "valid_lft 4sec") || !strings.Contains(line, "noprefixroute") || strings.Contains(line, "tentative") {
+		if !strings.Contains(line, "valid_lft 13sec") && !strings.Contains(line, "valid_lft 12sec") || !strings.Contains(line, "noprefixroute") || strings.Contains(line, "tentative") {
 			t.Errorf("%s", line)
 		}
 	}
@@ -39,9 +40,13 @@ func TestKernelAddresses(t *testing.T) {
 	b.in(b.director, "ip link set eth0 up; ip addr replace 2001:db8::11/64 dev eth0 nodad") // the kernel removed it with the link
 	b.status("link up again", func(s Status) bool { return s.ErrorCount == 0 && s.HeldCount == 2 })
 	b.awaitAccepted(all[0].Addr())
-	// Renewals keep the addresses beyond their first lifetime.
-	deadline := time.NewTimer(addressLifetime + 2*time.Second)
-	<-deadline.C
+	// Renewals keep the addresses alive for the longest lease.
+	time.Sleep(addressLifetime + 2*time.Second)
+	for _, a := range all {
+		if line := b.in(b.director, "ip -o addr show to "+a.Prefix.String()); !regexp.MustCompile(`valid_lft (9|1\d)sec`).MatchString(line) {
+			t.Errorf("not renewed: %s", line)
+		}
+	}
 	if s := b.k.Status(); s.HeldCount != 2 || s.AddressesRepaired > 4 {
 		t.Errorf("after %s: %+v", addressLifetime, s)
 	}

@@ -108,7 +108,8 @@ func (k *Keeper) announce(done <-chan struct{}) {
 			k.nextBurst = max(k.nextBurst, now) + burstPause/maxBurst
 			l := k.host.links[k.held[a].Interface]
 			if l.Carrier {
-				if k.now() >= k.guard.permitEnd {
+				// In a full queue each frame waits, and the renewal of the permit must not.
+				if at := k.now(); at >= k.guard.permitEnd || at >= now+burstPause {
 					return
 				}
 				if err := k.announcer.Announce(l, a, k.schedule[a].framesSent > 0); err != nil {

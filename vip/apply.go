@@ -12,16 +12,16 @@ import (
 // addressesToRecord returns the addresses for the ownership record: the VIPs that the fence covers
 // and the addresses that are still on the host. The next process covers the addresses in the record
 // before it does anything else.
-func (k *Keeper) addressesToRecord(all, ours []Address) map[Address]bool {
+func (g *guard) addressesToRecord(all []Address, p plan) map[Address]bool {
 	record := make(map[Address]bool, len(all))
-	for _, a := range k.guard.admitted.VIPs {
+	for _, a := range g.admitted.VIPs {
 		record[onLoopback(a)] = true
 	}
-	for a := range k.plan.served {
+	for a := range p.served {
 		record[onLoopback(a)] = true
 	}
-	for _, a := range slices.Concat(all, ours) {
-		if k.guard.covered[a.Addr()] {
+	for _, a := range slices.Concat(all, p.ours) {
+		if g.covered[a.Addr()] {
 			record[a.withoutSubnet()] = true
 		}
 	}
@@ -39,13 +39,17 @@ func linksFor(h host, all []Address) []link {
 	return slices.Collect(maps.Values(found))
 }
 
-// apply adds, renews and removes addresses. Hundreds of addresses take longer than a short lease,
-// so it renews the owner's permit after each batch.
+// apply adds and removes addresses.
 func (k *Keeper) apply(p plan) {
 	lost := map[netip.Addr]bool{}
 	held := map[netip.Addr]Address{}
+	if len(p.ours) == 0 {
+		k.expires = forever
+	}
 	for _, a := range p.ours {
-		held[a.Addr()] = a
+		if held[a.Addr()] = a; k.held[a.Addr()] != a {
+			k.expires = 0 // an earlier process has added it
+		}
 	}
 	for _, a := range p.add {
 		if _, had := k.held[a.Addr()]; had && k.owner {
@@ -53,34 +57,41 @@ func (k *Keeper) apply(p plan) {
 		}
 	}
 	k.held = held
-	var errs []error
-	for _, step := range []struct {
-		kind      changeKind
-		addresses []Address
-	}{{addAddress, p.add}, {renewAddress, p.renew}, {relabelAddress, p.relabel}, {removeAddress, p.remove}, {addSubnetRoute, p.subnetRoutes}} {
-		for batch := range slices.Chunk(step.addresses, maxBatch) {
-			if step.kind != removeAddress && k.now() >= k.newestRequest().end() {
-				break // the next round removes the addresses
-			}
-			errs = append(errs, k.applyBatch(step.kind, batch, lost)...)
-			if k.owner && !k.keepServing() {
-				k.demote()
-			}
-			if !k.owner && k.ready { // the lease arrived during this batch
-				k.promote()
-			}
-		}
-	}
-	k.failures.set(fault.VIPAddresses, oneLine(errs))
+	k.failures.set(fault.VIPAddresses, oneLine(slices.Concat(
+		k.applyAll(addAddress, p.add, lost), k.applyAll(relabelAddress, p.relabel, nil),
+		k.applyAll(removeAddress, p.remove, nil), k.applyAll(addSubnetRoute, p.subnetRoutes, nil),
+	)))
 	k.route()
 	k.trackForeign()
 }
 
+// applyAll makes one kind of change to addresses. Hundreds of them take longer than a short lease, so it renews
+// the owner's permit after each batch.
+func (k *Keeper) applyAll(kind changeKind, addresses []Address, lost map[netip.Addr]bool) (errs []error) {
+	for batch := range slices.Chunk(addresses, maxBatch) {
+		if kind != removeAddress && k.now() >= k.newestRequest().end() {
+			k.expires = 0 // the next round removes the addresses, or renews them all
+			break
+		}
+		errs = append(errs, k.applyBatch(kind, batch, lost)...)
+		if k.owner && !k.keepServing() {
+			k.demote()
+		}
+		if !k.owner && k.ready { // the lease arrived during this batch
+			k.promote()
+		}
+	}
+	return errs
+}
+
 // applyBatch makes one kind of change to a batch of addresses.
 func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Addr]bool) []error {
-	changes := make([]change, len(batch))
+	changes, lifetime := make([]change, len(batch)), k.newestRequest().lifetime(k.now())
+	if kind != removeAddress && kind != addSubnetRoute {
+		k.expires = min(k.expires, k.now()+lifetime)
+	}
 	for i, a := range batch {
-		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.links[a.Interface].Index, lifetime: addressLifetime, label: k.plan.labels[a.Addr()]}
+		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.links[a.Interface].Index, lifetime: lifetime, label: k.plan.labels[a.Addr()]}
 	}
 	var results []error
 	k.hostCurrent, k.adding = false, kind == addAddress || kind == relabelAddress

@@ -44,6 +44,7 @@ func (b *bench) keepStoppable(c Config, all ...Address) (stop func()) {
 	b.keep(c)
 	b.t.Cleanup(sync.OnceFunc(func() { f.armed.Store(false); close(f.end) }))
 	return func() {
+		b.k.Set(all, boottime.Now()+time.Second) // Set waits for a shorter permit, so this one must not be the last
 		f.armed.Store(true)
 		var until time.Duration
 		b.await("the last permit", func() error {

@@ -33,6 +33,7 @@ type fakeHost struct {
 	addresses map[Address]time.Time // end of the lifetime; zero = forever
 	hops      map[netip.Addr]bool
 	readings  int                 // reads of the routes
+	stores    bool                // a permit is a store to memory, as with BPF
 	fenceless bool                // the fence is switched off in the configuration
 	covered   map[netip.Addr]bool // nil: no fence
 	admitted  RealServer
@@ -419,7 +420,7 @@ func (h *fakeHost) keeper(t *testing.T, dir string) (k *Keeper, stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.guard.wall = func() time.Time {
+	k.guard.deadline.wall = func() time.Time {
 		h.mu.Lock()
 		now, d := h.clock(), h.delay["wall"]
 		h.mu.Unlock()

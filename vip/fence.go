@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -30,7 +29,7 @@ type guard struct {
 	enabled  bool        // Config.Fence; never changes
 	fence    packetFence // set by Keeper.Run
 	now      func() time.Duration
-	wall     func() time.Time // time.Now except in tests
+	deadline *deadline
 	log      *slog.Logger
 	failures failures // of the Keeper
 
@@ -45,6 +44,7 @@ type guard struct {
 	permitLease     time.Duration       // end of the lease that the permit was granted for
 	granted         time.Duration       // the same, but never reset
 	renewAt         time.Duration       // the permit is not renewed before this time; see renewalPause
+	renewFor        time.Duration       // unless the lease ends later than this
 	checked         time.Duration       // when the owner last checked the fence before the end of a lease
 	distrustedUntil time.Duration       // the fence is unreliable until then: see distrustTime
 	rebuilt         uint64              // how many times another program removed the fence, or a part of it
@@ -99,40 +99,61 @@ func (g *guard) lost(err error) {
 // distrust ends ownership without touching the fence, because removing the addresses is faster
 // than rebuilding it. The next scan rebuilds the fence.
 func (g *guard) distrust() {
+	g.deadline.close()
 	g.built, g.permitEnd = false, 0
 	g.onDistrust()
 	g.setState(FenceUnknown)
 }
 
-// permit grants a permit that ends no later than until. The kernel ends the permit by the wall
-// clock, or by its ticks if the wall clock is set back. Both may run slow by one part in
-// timing.Slew, so the permit is shorter by that much.
+// permit grants a permit for the lease that ends at until, and reports whether it is valid.
 func (g *guard) permit(until time.Duration) bool {
-	wall := g.wall() // read before now, so that a delay between the two shortens the permit
+	var store permitStore
+	if f, ok := g.fence.(storingFence); ok {
+		store = f.permitStore()
+	}
+	if store == nil {
+		until = g.deadline.begin(until)
+	}
+	wall := g.deadline.wall() // read before now, so that a delay between the two shortens the permit
 	now := g.now()
-	left := until - now
-	lasts := (left - left/timing.Slew).Truncate(time.Millisecond)
-	g.permitLease, g.renewAt = until, now+renewalPause(left)
-	if lasts < fence.MinPermit {
-		// The rest of the lease is too short for a permit. The previous permit may stay unless it
-		// outlives the lease.
-		if g.permitEnd == 0 || g.permitEnd > until {
+	lasts, pause := permitLength(until-now), renewalPause(until-now)
+	g.permitLease, g.renewAt, g.renewFor = until, now+pause, until+pause
+	switch {
+	case lasts < fence.MinPermit:
+		// The rest of the lease is too short for a permit. The previous permit may stay unless it could
+		// outlive the lease.
+		if g.permitEnd == 0 || g.granted > until {
 			g.shut()
 		}
 		return false
-	}
-	if err := g.fence.Permit(wall.Add(lasts), lasts); err != nil {
-		if isGone(err) { // the next check counts the loss
-			g.distrustedUntil = g.now() + distrustTime
+	case store != nil:
+		if g.deadline.open(store); !g.catchUp() {
+			return false
 		}
-		g.renewAt = 0
-		g.fail(err)
-		return false
+	default:
+		if err := g.fence.Permit(wall.Add(lasts), lasts); err != nil {
+			if isGone(err) { // the next check counts the loss
+				g.distrustedUntil = g.now() + distrustTime
+			}
+			g.renewAt = 0
+			g.fail(err)
+			return false
+		}
+		g.deadline.done(until)
+		g.permitEnd, g.granted = now+lasts, until
 	}
-	g.permitEnd, g.granted = now+lasts, until
 	g.setState(FenceOpen)
 	g.failures.set(fault.VIPFence, nil)
 	return g.now() < g.permitEnd // the permit may have expired during the kernel call
+}
+
+// catchUp learns of the permits that Set has stored, and reports whether Set stores them.
+func (g *guard) catchUp() bool {
+	end, lease, ok := g.deadline.stored()
+	if ok {
+		g.permitEnd, g.granted = end, lease
+	}
+	return ok
 }
 
 // withdraw shuts a trusted fence. Any other fence is rebuilt after the removal of the addresses, because
@@ -148,6 +169,7 @@ func (g *guard) withdraw() {
 
 // shut ends the permit.
 func (g *guard) shut() {
+	g.deadline.close()
 	err := g.fence.Shut()
 	if isGone(err) {
 		g.lost(err)
@@ -157,7 +179,12 @@ func (g *guard) shut() {
 		g.fail(err)
 		return
 	}
+	g.noteShut()
+}
+
+func (g *guard) noteShut() {
 	g.permitEnd = 0
+	g.deadline.done(0)
 	g.setState(FenceShut)
 	g.failures.set(fault.VIPFence, nil)
 }
@@ -193,9 +220,10 @@ func (g *guard) build() bool {
 		g.fail(err)
 		return false
 	}
-	g.permitEnd = 0
-	g.setState(FenceShut)
-	g.failures.set(fault.VIPFence, nil)
+	if g.deadline.close() { // Set may have stored a permit since Build ended the last one
+		_ = g.fence.Shut() // that cannot fail; the next check reports a missing filter
+	}
+	g.noteShut()
 	return g.onBuild()
 }
 

@@ -129,6 +129,13 @@ func (f *fences) removeBPF() error {
 // usesBPF reports whether this process has built the BPF fence, and still relies on it.
 func (f *fences) usesBPF() bool { return f.kind == BPF && f.bpf.built }
 
+func (f *fences) permitStore() permitStore {
+	if !f.usesBPF() {
+		return nil
+	}
+	return f.bpf.gate.Permit
+}
+
 // Covered cannot read the maps of an earlier process, which would need CAP_SYS_ADMIN. It returns the addresses
 // that may be VIPs of that process instead, in case the ownership record is lost.
 func (f *fences) Covered() ([]netip.Addr, error) {
@@ -158,7 +165,7 @@ func expiringAddresses() (addrs []netip.Addr, err error) {
 	defer n.close()
 	h, err := n.Read()
 	for _, a := range h.addresses {
-		if a.Prefix.IsSingleIP() && a.Lifetime <= addressLifetime {
+		if a.Prefix.IsSingleIP() && a.Lifetime <= maxAddressLifetime {
 			addrs = append(addrs, a.Prefix.Addr())
 		}
 	}

@@ -30,7 +30,7 @@ type Config struct {
 
 // Keeper makes this host answer for the VIPs until a deadline. Run is the only writer of the fence,
 // of the VIPs on this host and of their announcements. The other methods are safe for concurrent
-// use. Only Relay and Receive block, until Run has carried them out.
+// use. Only Relay and Receive block, until Run has carried them out, and Set if the lease shrinks.
 type Keeper struct {
 	allow     []netip.Prefix
 	now       func() time.Duration
@@ -72,6 +72,7 @@ type Keeper struct {
 	foreignSeen uint64              // foreign announcements since the last round
 	announced   map[netip.Addr]link // VIPs that this host announces; replaced, never modified
 	quietUntil  time.Duration       // until then a renewal of the lease does not wake Run; 0 = it does
+	quietLease  time.Duration       // unless the lease ends later than this
 	status      Status
 	changed     notify.Change // of status
 	resigned    notify.Change // Status.MayServe became false
@@ -119,7 +120,7 @@ func New(c Config) (*Keeper, error) {
 	}
 	k.open = func(h onAnnouncement) (backend, error) { return openBackend(kind, c.Logger, k.scanSoon, h) }
 	k.guard = guard{
-		enabled: c.Fence, now: c.Now, wall: time.Now, log: c.Logger, failures: k.failures,
+		enabled: c.Fence, now: c.Now, deadline: &deadline{now: c.Now, wall: time.Now}, log: c.Logger, failures: k.failures,
 		onDistrust: func() { k.nextScan = k.now() }, onBuild: k.restorePermit,
 		state: FenceUnknown, covered: map[netip.Addr]bool{},
 	}
@@ -139,6 +140,9 @@ func New(c Config) (*Keeper, error) {
 // Set takes the VIPs of the cluster and the end of this host's lease, as time since boot. The host
 // is the owner of the VIPs until then. Zero, or a time in the past, means that it is not the owner.
 // The newest values win. To renew the lease, call Set again before it ends.
+//
+// With the BPF fence, Set itself renews the owner's permit. If until is earlier than before but not zero, Set
+// returns when no packet can pass after until any more: with nftables, that takes a transaction.
 func (k *Keeper) Set(all []Address, until time.Duration) {
 	k.mu.Lock()
 	tableChanged := k.request.version == 0 || !slices.Equal(all, k.request.all)
@@ -150,16 +154,20 @@ func (k *Keeper) Set(all []Address, until time.Duration) {
 	if until == 0 && k.request.leaseEnd != 0 {
 		k.request.prepareUntil = 0 // the lease that Prepare expected has come and gone
 	}
-	renewed := !tableChanged && until > k.request.leaseEnd && k.now() < k.quietUntil
+	renewed := !tableChanged && until > k.request.leaseEnd && until <= k.quietLease && k.now() < k.quietUntil
 	if until != k.request.leaseEnd {
 		if now := k.now(); now >= k.request.leaseEnd {
 			k.request.leaseSince = now
 		}
 		k.request.leaseEnd, k.request.early = until, min(earlyRelease, (until-k.now())/2)
+		k.guard.deadline.set(until)
 	}
 	k.mu.Unlock()
 	if changed && !renewed { // a standby calls Set many times a second with the same values
 		k.wake.Send()
+	}
+	if until != 0 {
+		k.guard.deadline.await(until)
 	}
 }
 

@@ -18,7 +18,7 @@ const (
 	// leaves out a share of the remaining time (timing.Slew), so a late one ends closer to the lease.
 	lastPermit = 40 * time.Millisecond
 	// permitInterval is the shortest time between two renewals of the permit, unless a quarter of the
-	// lease is shorter. The leader may renew its lease more often, but an nftables transaction costs
+	// lease is shorter, or the lease grows by more. The leader may renew its lease more often, but an nftables transaction costs
 	// as much as all messages of a renewal.
 	permitInterval = 40 * time.Millisecond
 	// A lease of more than longLease, such as that of a single director, needs a renewal only every longInterval.
@@ -33,15 +33,11 @@ func renewalPause(left time.Duration) time.Duration {
 	return min(left/4, permitInterval)
 }
 
-// openFence lets packets pass until a time since boot and reports whether it succeeded.
-func (k *Keeper) openFence(until time.Duration) bool {
-	return k.guard.ensure() && k.guard.permit(until)
-}
-
 // keepServing renews the owner's permit and reports whether this host is still the owner. Shortly
 // before an unrenewed lease ends, it checks that the fence is in place. Without a
 // fence the kernel would not stop packets, so keepServing releases the lease early.
 func (k *Keeper) keepServing() bool {
+	k.guard.catchUp()
 	r := k.newestRequest()
 	until := r.leaseEnd
 	if now := k.now(); now < until && now >= k.guard.nextCheck(r) {
@@ -83,19 +79,28 @@ func (g *guard) permitDue(until time.Duration) time.Duration {
 	return g.renewAt + (g.permitLease-g.renewAt)/3
 }
 
-// renewPermit extends the permit if that is due, and reports whether a permit is valid. If the kernel
-// refuses the renewal, the previous permit stays valid until its end.
+// renewPermit extends or shortens the permit if that is due, and reports whether a permit is valid. If the kernel
+// refuses a renewal, the previous permit stays valid until its end.
 func (k *Keeper) renewPermit() bool {
-	until, ends, granted := k.newestRequest().leaseEnd, k.guard.permitEnd, k.guard.granted
-	if until < k.guard.permitEnd || until != k.guard.permitLease && k.now() >= k.guard.renewAt {
-		k.openFence(until)
+	g := &k.guard
+	g.catchUp()
+	until, ends, granted := k.newestRequest().leaseEnd, g.permitEnd, g.granted
+	if until < granted || until != g.permitLease && (k.now() >= g.renewAt || until > g.renewFor) {
+		complete := g.ensure()
+		if g.catchUp() { // the check may have taken long
+			ends, granted = g.permitEnd, g.granted
+		}
+		if until = k.newestRequest().leaseEnd; complete {
+			g.permit(until)
+		}
 	}
+	outlasts := !g.catchUp() && g.granted > until // the kernel has refused to shorten it
 	if r, now := k.newestRequest(), k.now(); ends != 0 && now >= ends && r.leaseSince < ends && r.leaseEnd > granted {
-		k.guard.lapses++
-		k.guard.lapse = min(now, r.leaseEnd) - ends
-		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", k.guard.lapse)
+		g.lapses++
+		g.lapse = min(now, r.leaseEnd) - ends
+		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", g.lapse)
 	}
-	if k.now() < k.guard.permitEnd {
+	if k.now() < g.permitEnd && !outlasts {
 		return true
 	}
 	k.releasedLease = until

@@ -6,16 +6,10 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
-
-// addressLifetime is the valid lifetime of a VIP on the host. It cleans up after a crash and is
-// longer than any renewal interval of the lease; the fence stops packets on time. The kernel counts
-// whole seconds.
-const addressLifetime = 5 * time.Second
 
 // policy decides which VIPs this host may take.
 type policy struct {
@@ -28,7 +22,6 @@ type policy struct {
 // plan lists the changes that bring a host's addresses to the desired state.
 type plan struct {
 	add          []Address
-	renew        []Address
 	remove       []Address
 	relabel      []Address
 	labels       map[netip.Addr]string // of the wanted VIPs
@@ -61,7 +54,7 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 			continue
 		}
 		// An address with a longer lifetime was not added by ipvs-ha, even if the record has it.
-		if r.recorded[a] && ha.Lifetime <= addressLifetime {
+		if r.recorded[a] && ha.Lifetime <= maxAddressLifetime {
 			present[a] = ha
 			p.ours = append(p.ours, a)
 			continue
@@ -107,8 +100,6 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 			p.add = append(p.add, a)
 		case have.Label != p.labels[a.Addr()]:
 			p.relabel = append(p.relabel, a)
-		case have.Lifetime <= addressLifetime/2:
-			p.renew = append(p.renew, a)
 		}
 		if held {
 			p.held = append(p.held, a)

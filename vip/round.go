@@ -35,7 +35,8 @@ type ownerState struct {
 	owner         bool // the fence was opened and the lease has not ended
 	adding        bool // the kernel is adding addresses that held still lacks
 	held          map[netip.Addr]Address
-	newestIPv6    netip.Addr // the IPv6 VIP that was added last
+	expires       time.Duration // no address in held expires before this time
+	newestIPv6    netip.Addr    // the IPv6 VIP that was added last
 	schedule      schedule
 	nextBurst     time.Duration // no announcement is sent before this time
 }
@@ -67,7 +68,7 @@ func (k *Keeper) shutdown() {
 	k.standby(r)
 	k.publish()
 	if len(k.held) > 0 {
-		k.log.Error("VIPs are left on this host; they expire", "count", len(k.held), "within", addressLifetime)
+		k.log.Error("VIPs are left on this host; they expire", "count", len(k.held), "within", maxAddressLifetime)
 	}
 	if k.choice != nil {
 		if err := k.choice.rest(); err != nil {
@@ -87,12 +88,15 @@ func (k *Keeper) serve(r request) {
 		k.promote()
 		k.publish() // the scan below may take a long time
 	}
-	if k.scanDue(r, true) {
+	// A renewal would hide a change that another program has made to an address, so the scan comes first.
+	scanned := k.scanDue(r, true) || k.scanRequested() && k.renewalDue(r, k.now()) && k.failures[fault.VIPAddresses] == nil
+	if scanned {
 		k.reconcile(r, true)
 	}
 	if k.owner {
 		k.defend()
 		k.announce(nil)
+		k.renewAddresses(scanned)
 	}
 }
 
@@ -102,7 +106,9 @@ func (k *Keeper) prepare(r request) {
 	k.demote()
 	reliable := k.guard.reliable()
 	if reliable && k.scanDue(r, true) {
-		k.reconcile(r, true)
+		if k.reconcile(r, true); k.ready {
+			k.renewAddresses(true)
+		}
 		reliable = k.owner || k.guard.reliable()
 	}
 	if !reliable || !k.ready {
@@ -125,7 +131,8 @@ func (k *Keeper) promote() {
 	k.status.Opening = true
 	k.mu.Unlock()
 	r := k.newestRequest()
-	if k.guard.distrusted() && began >= r.leaseEnd-r.early || !k.openFence(r.leaseEnd) {
+	if k.guard.distrusted() && began >= r.leaseEnd-r.early || !k.guard.ensure() || !k.guard.permit(r.leaseEnd) {
+		k.guard.deadline.close()
 		if k.guard.distrusted() { // keepServing runs only for an owner, so nothing else would remove the addresses early
 			k.releasedLease = r.leaseEnd
 			k.wake.Send()
@@ -175,6 +182,7 @@ func (k *Keeper) standby(r request) {
 func (k *Keeper) demote() {
 	wasOwner := k.owner
 	k.owner, k.schedule = false, nil
+	k.guard.deadline.close()
 	if k.guard.trusted() {
 		k.relay.relayAll() // before the fence is shut, so that no packet is lost
 	}
@@ -191,7 +199,7 @@ func (k *Keeper) demote() {
 
 // runBlocking runs do, a kernel request about interfaces or addresses. Such requests wait for the
 // kernel's RTNL lock, which other programs can hold for seconds. Until do returns, runBlocking
-// renews or ends the owner's permit and sends announcements. If do removes addresses without a
+// renews or ends the owner's permit and sends announcements, and an owner whose lease returns serves again. If do removes addresses without a
 // fence and takes longer than removalGrace, runBlocking builds the fence.
 func (k *Keeper) runBlocking(do func()) {
 	if !k.owner && k.guard.built {
@@ -200,9 +208,13 @@ func (k *Keeper) runBlocking(do func()) {
 	}
 	done := make(chan struct{})
 	go func() { defer close(done); do() }()
-	for k.owner {
-		k.announce(done)
-		timer := time.NewTimer(max(k.nextOwnerTask()-k.now(), time.Millisecond))
+	for wasOwner := k.owner; k.owner || wasOwner && k.guard.trusted(); {
+		next := maxScanInterval
+		if k.owner {
+			k.announce(done)
+			next = k.nextOwnerTask() - k.now()
+		}
+		timer := time.NewTimer(max(next, time.Millisecond))
 		select {
 		case <-done:
 			timer.Stop()
@@ -212,7 +224,10 @@ func (k *Keeper) runBlocking(do func()) {
 		case <-timer.C:
 		}
 		timer.Stop()
-		if !k.keepServing() {
+		if !k.owner {
+			k.promote()
+			k.publish()
+		} else if !k.keepServing() {
 			k.demote()
 		}
 	}
@@ -255,6 +270,9 @@ func (k *Keeper) untilNextRound() time.Duration {
 	}
 	if k.owner {
 		at = min(at, k.nextOwnerTask())
+	}
+	if k.owner && k.renewalDue(r, k.now()) && k.failures[fault.VIPAddresses] == nil { // the lease has grown during this round
+		at = 0
 	}
 	if k.relay.until != 0 {
 		at = min(at, k.relay.until)
@@ -311,7 +329,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 		k.serveLocally(r)
 	}
 	if r.version > 0 {
-		k.recorder.set(k.addressesToRecord(r.all, p.ours))
+		k.recorder.set(k.guard.addressesToRecord(r.all, p))
 	}
 	k.failures.set(fault.VIPAnnouncements, k.announcer.Listen(linksFor(h, r.all)))
 	if k.ready = active && covered; k.ready && !k.owner {

@@ -129,13 +129,7 @@ func (k *Keeper) publish() {
 	listed := errs[:min(len(errs), MaxListed)]
 	held := slices.SortedFunc(maps.Keys(k.held), netip.Addr.Compare)
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.quietUntil = 0
-	if k.owner && k.relay.until == 0 {
-		k.quietUntil = k.guard.renewAt
-	}
-	before := k.status
+	before := k.status // only Run writes it
 	now := time.Now()
 	fault.Date(listed, before.Errors, now)
 	k.logged.update(k.log, listed, len(errs), now)
@@ -148,7 +142,15 @@ func (k *Keeper) publish() {
 	if k.choice != nil {
 		s.FenceKind, s.FenceReason = k.choice.inUse()
 	}
-	if s.equal(before) {
+	same := s.equal(before)
+
+	k.mu.Lock() // Set needs it, so nothing slow follows
+	defer k.mu.Unlock()
+	k.quietUntil = 0
+	if k.owner && k.relay.until == 0 {
+		k.quietUntil, k.quietLease = k.guard.renewAt, min(k.guard.renewFor, k.expires-lifetimeMargin)
+	}
+	if same {
 		return
 	}
 	k.status = s

@@ -33,6 +33,9 @@ func Now() time.Duration {
 	}
 }
 
+// Slewed returns CLOCK_BOOTTIME, the clock of BPF programs. Its values cannot be compared with those of Now.
+func Slewed() time.Duration { return time.Duration(read(unix.CLOCK_BOOTTIME)) }
+
 // read makes a raw system call, because reading a clock never blocks. For other system calls, Go's
 // runtime prepares for a long wait, which takes longer than reading the clock.
 func read(clock int32) int64 {

@@ -30,6 +30,7 @@ type Path interface {
 	// Examine tells what speaks against VIPs on this host, before the table has them.
 	Examine(ctx context.Context, q impact.Question) (impact.Answer, error)
 	// Serve attracts and accepts the traffic for p until the given time; 0 = not at all. The newest call wins.
+	// If the time is earlier than before but not 0, Serve waits until the kernel enforces it.
 	Serve(p *Placement, until time.Duration)
 	// ServeLocally accepts the packets for vips that other members forward to this host as a real server.
 	ServeLocally(vips []netip.Addr, members []cluster.Member)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 // maxDrained is larger than the number of datagrams that the socket holds.
@@ -51,11 +53,11 @@ func (w *watch) locked(do func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for range maxDrained {
-		n, err := unix.Read(w.fd, w.buffer)
+		n, err := quiet.Receive(w.fd, w.buffer)
 		if err == unix.EAGAIN {
 			break
 		}
-		messages, _ := syscall.ParseNetlinkMessage(w.buffer[:max(n, 0)])
+		messages, _ := syscall.ParseNetlinkMessage(w.buffer[:n])
 		if len(messages) == 0 || len(w.changed.links) >= maxDrained { // as after ENOBUFS
 			w.changed.all = true
 		}

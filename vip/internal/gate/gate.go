@@ -17,12 +17,14 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
 // maxEntries bounds each map. The kernel allocates 16 bytes for each possible entry in advance.
 const maxEntries = 1 << 16
 
-// A Gate is a pair of programs. SetLinks may run at the same time as the other methods; apart from that, a Gate
+// A Gate is a pair of programs. SetLinks and Permit may run at the same time as the other methods; apart from that, a Gate
 // is for one goroutine.
 type Gate struct {
 	Ingress, Egress *ebpf.Program
@@ -141,7 +143,7 @@ func (g *Gate) Close() {
 
 // Permit lets packets pass until end, and for at most d from now.
 func (g *Gate) Permit(end time.Time, d time.Duration) {
-	now := sinceBoot() // read first, so that a delay shortens the permit
+	now := boottime.Slewed() // read first, so that a delay shortens the permit
 	// Only the wall clock counts a suspend, and only the monotonic clock cannot be set back.
 	g.deadlines.permit.Store(int64(now + min(d, time.Until(end), time.Until(end.Round(0)))))
 }
@@ -150,12 +152,6 @@ func (g *Gate) Permit(end time.Time, d time.Duration) {
 func (g *Gate) Shut() {
 	g.deadlines.permit.Store(0)
 	g.deadlines.receiving.Store(0)
-}
-
-func sinceBoot() time.Duration {
-	var t unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &t) // after a failure, the deadline is in the past
-	return time.Duration(t.Nano())
 }
 
 // Cover sets the VIPs. For those that are true, this host is a real server.
@@ -179,7 +175,7 @@ func (g *Gate) Admit(directors [][6]byte) error { return g.setSenders(director, 
 // Receive admits the packets that the former owner relays, for the duration d. Until then, this host asks for
 // its IPv6 neighbours from the addresses in linkLocal, by interface index.
 func (g *Gate) Receive(from [][6]byte, linkLocal map[int]netip.Addr, d time.Duration) error {
-	end := sinceBoot() + d
+	end := boottime.Slewed() + d
 	sources := map[uint32][16]byte{}
 	for index, a := range linkLocal {
 		sources[uint32(index)] = a.As16()

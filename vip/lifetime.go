@@ -1,0 +1,47 @@
+package vip
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+// The valid lifetime of a VIP on the host cleans up after a crash; the fence stops packets on time. The kernel counts
+// whole seconds.
+const (
+	// addressLifetime is the lifetime unless the lease needs a longer one.
+	addressLifetime = 5 * time.Second
+	// lifetimeMargin is how long the addresses outlive the lease at least. It covers a late renewal, and ticks that run
+	// fast by one part in timing.Slew.
+	lifetimeMargin = 1500 * time.Millisecond
+	// maxAddressLifetime is that for the longest lease. An address with a longer one is not the Keeper's.
+	maxAddressLifetime = timing.MaxLease + 2*lifetimeMargin
+)
+
+// lifetime returns the lifetime for addresses that are added or renewed at now.
+func (r request) lifetime(now time.Duration) time.Duration {
+	needed := r.end() - now + 2*lifetimeMargin
+	return min(max((needed+time.Second-1).Truncate(time.Second), addressLifetime), maxAddressLifetime)
+}
+
+// renewalDue reports whether the addresses could expire too soon after the end of r.
+func (s *ownerState) renewalDue(r request, now time.Duration) bool {
+	return len(s.held) > 0 && min(r.end(), now+timing.MaxLease)+lifetimeMargin >= s.expires
+}
+
+// renewAddresses renews the lifetimes of the VIPs and of their subnet routes if that is due. A failure is tried again
+// only after a scan, which limits the attempts.
+func (k *Keeper) renewAddresses(scanned bool) {
+	if !k.renewalDue(k.newestRequest(), k.now()) || !scanned && k.failures[fault.VIPAddresses] != nil {
+		return
+	}
+	wanted := slices.DeleteFunc(slices.Concat(k.plan.held, k.plan.add), func(a Address) bool { return k.held[a.Addr()] != a })
+	k.expires = forever // each batch lowers it
+	errs := slices.Concat(k.applyAll(renewAddress, wanted, nil), k.applyAll(addSubnetRoute, k.plan.subnetRoutes, nil))
+	if len(errs) > 0 {
+		k.failures.set(fault.VIPAddresses, oneLine(errs))
+		k.expires, k.nextScan = 0, min(k.nextScan, k.now()+scanRetry)
+	}
+}
