@@ -1,10 +1,12 @@
 package e2e_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -131,7 +133,7 @@ func virtualServer(vip, scheduler string, delay int, check string, servers ...st
 	return config + "}\n"
 }
 
-// pidFiles returns the pid files of all processes of a director.
+// pidFiles returns the pid files of all processes of a director, that of the parent first.
 func (n *node) pidFiles() []string {
 	return []string{n.dir + "/keepalived.pid", n.dir + "/vrrp.pid", n.dir + "/checkers.pid"}
 }
@@ -147,15 +149,15 @@ func (k keepalived) launch(n *node) {
 		_ = os.Remove(f) // left over from killed processes
 	}
 	pids := n.pidFiles()
-	n.cmd = exec.Command(keepalivedPath(k.t), "--dont-fork", "--log-console", "--log-detail", "--use-file", n.dir+"/keepalived.conf",
+	n.cmd = exec.Command(cmp.Or(n.program, keepalivedPath(k.t)), "--dont-fork", "--log-console", "--log-detail", "--use-file", n.dir+"/keepalived.conf",
 		"--pid", pids[0], "--vrrp_pid", pids[1], "--checkers_pid", pids[2])
 	n.cmd.Stdout, n.cmd.Stderr = log, log
 	n.run()
 }
 
-// signal sends a signal to all processes of a director.
+// signal sends a signal to all processes of a director, the parent last.
 func (k keepalived) signal(n *node, signal syscall.Signal) {
-	for _, f := range n.pidFiles() {
+	for _, f := range slices.Backward(n.pidFiles()) {
 		text, err := os.ReadFile(f)
 		if err != nil {
 			continue
@@ -163,6 +165,19 @@ func (k keepalived) signal(n *node, signal syscall.Signal) {
 		if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
 			_ = syscall.Kill(pid, signal)
 		}
+	}
+}
+
+// crash kills all processes of a director, and lets none react to the death of another. A child
+// that outlives the parent gets SIGTERM and stops cleanly, and the parent replaces a dead child.
+func (k keepalived) crash(n *node) {
+	k.t.Helper()
+	had := k.has(n)
+	_ = n.cmd.Process.Signal(syscall.SIGSTOP)
+	k.signal(n, syscall.SIGKILL)
+	n.kill(syscall.SIGKILL)
+	if had && !k.has(n) {
+		k.t.Fatalf("%s has removed its VIP, so it was not killed", n.name)
 	}
 }
 
@@ -185,8 +200,7 @@ func (k keepalived) strike(what event, n *node) {
 	case hostLoss:
 		k.cable(n.ns, "down")
 	case kill9:
-		k.signal(n, syscall.SIGKILL)
-		n.kill(syscall.SIGKILL)
+		k.crash(n)
 	case sigstop:
 		k.signal(n, syscall.SIGSTOP)
 	case sigterm:

@@ -24,17 +24,22 @@ type node struct {
 	dir      string // data directory; the configuration and the log are next to it, with the suffixes .yaml and .log
 	socket   string
 	expect   int
-	join     string // addresses of cluster.join; empty = those of a lab of three
-	cluster  string // additional keys of "cluster", each after a comma
-	sync     string // the same for "sync"
-	noSync   bool   // the configuration has no key "sync"
-	config   string // additional lines of the configuration
-	imported string // instead of role, expect, join, cluster, sync and config: what the import has printed
-	nice     int    // negative: the agent has priority over the rest of the lab
-	uid      uint32 // 0 = root
-	witness  bool   // always true if the name starts with w
+	join     string   // addresses of cluster.join; empty = those of a lab of three
+	cluster  string   // additional keys of "cluster", each after a comma
+	sync     string   // the same for "sync"
+	noSync   bool     // the configuration has no key "sync"
+	config   string   // additional lines of the configuration
+	imported string   // instead of role, expect, join, cluster, sync and config: what the import has printed
+	nice     int      // negative: the agent has priority over the rest of the lab
+	uid      uint32   // 0 = root
+	witness  bool     // always true if the name starts with w
+	program  string   // empty = that of the environment
+	cgroup   *os.File // in which its processes start; nil = that of the test
 	cmd      *exec.Cmd
 }
+
+// binary returns the node's ipvs-ha.
+func (n *node) binary() string { return cmp.Or(n.program, os.Getenv("IPVS_HA_BIN")) }
 
 // configure writes the agent's configuration.
 func (n *node) configure() {
@@ -60,7 +65,7 @@ func (n *node) configure() {
 func (n *node) accepts() error {
 	n.lab.t.Helper()
 	n.configure()
-	out, err := exec.Command(os.Getenv("IPVS_HA_BIN"), "agent", "--check", "--config", n.dir+".yaml").CombinedOutput()
+	out, err := exec.Command(n.binary(), "agent", "--check", "--config", n.dir+".yaml").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("ipvs-ha agent --check: %w: %s", err, bytes.TrimSpace(out))
 	}
@@ -76,7 +81,7 @@ func (n *node) start() {
 		n.lab.t.Fatal(err)
 	}
 	defer log.Close()
-	n.cmd = exec.Command(os.Getenv("IPVS_HA_BIN"), "agent", "--config", n.dir+".yaml")
+	n.cmd = exec.Command(n.binary(), "agent", "--config", n.dir+".yaml")
 	n.cmd.Stdout, n.cmd.Stderr = log, log
 	if n.uid != 0 {
 		n.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: n.uid, Gid: n.uid}}
@@ -87,6 +92,10 @@ func (n *node) start() {
 // run starts the node's command on its host.
 func (n *node) run() {
 	n.lab.t.Helper()
+	if n.cgroup != nil {
+		n.cmd.SysProcAttr = cmp.Or(n.cmd.SysProcAttr, &syscall.SysProcAttr{})
+		n.cmd.SysProcAttr.UseCgroupFD, n.cmd.SysProcAttr.CgroupFD = true, int(n.cgroup.Fd())
+	}
 	err := inNamespace(n.ns, func() error {
 		// A process inherits the attributes of the thread that starts it.
 		before, err := unix.Getpriority(unix.PRIO_PROCESS, 0)
