@@ -70,22 +70,24 @@ func (a *anycastLab) measureLoss(add func(what, format string, args ...any), nam
 	return sessions
 }
 
-// measureSyncCPU sends new UDP flows, which make one sync record each, with and without sync.
+// measureSyncCPU sends new UDP flows, which make one sync record each, with and without sync. The
+// time with sync is long, because a short one measures how many comparisons of the tables happen to fall into it.
 func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, args ...any)) {
-	const lasts, every, discardPort = 5 * time.Second, 10 * time.Millisecond, 9
+	const every, discardPort = 10 * time.Millisecond, 9
+	const ports, timeouts = 60_000, "timeouts: {udp: 30s}\n" // a flow has expired before its port is used again
 	rate := 1000
 	if len(a.directors) > 4 {
 		rate = 100 // more would fill the one processor that all share
 	}
 	to := netip.AddrPortFrom(anycastVIPs[0], discardPort)
-	port := 1024
-	churn := func() {
+	flows := 0
+	churn := func(lasts time.Duration) {
 		err := inNamespace(a.client, func() error {
 			for began, at := time.Now(), time.Duration(0); at < lasts; at += every {
 				time.Sleep(time.Until(began.Add(at)))
 				for range rate / int(time.Second/every) {
-					port++
-					conn, err := net.DialUDP("udp", &net.UDPAddr{IP: net.IPv4(10, 6, 0, 1), Port: port}, net.UDPAddrFromAddrPort(to))
+					flows++
+					conn, err := net.DialUDP("udp", &net.UDPAddr{IP: net.IPv4(10, 6, 0, 1), Port: 1024 + flows%ports}, net.UDPAddrFromAddrPort(to))
 					if err != nil {
 						return err
 					}
@@ -99,29 +101,29 @@ func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, 
 			b.Fatal(err)
 		}
 	}
-	measure := func(settings string) (all float64, agents []float64) {
-		a.apply(settings + edge("") + tunnelled("udp", discardPort, byFlow, 1, 1, 1, 1))
+	measure := func(settings string, lasts time.Duration) (all float64, agents []float64) {
+		a.apply(settings + timeouts + edge("") + tunnelled("udp", discardPort, byFlow, 1, 1, 1, 1))
 		a.awaitServing(a.directors...)
 		time.Sleep(3 * time.Second)
 		var before []time.Duration
 		for _, n := range a.directors {
 			before = append(before, n.processorTime())
 		}
-		all = busyShare(b, churn)
+		all = busyShare(b, func() { churn(lasts) })
 		for i, n := range a.directors {
 			agents = append(agents, float64(n.processorTime()-before[i])/float64(lasts))
 		}
 		return all, agents
 	}
-	without, agentsWithout := measure(withoutSync)
-	with, agents := measure("")
+	without, agentsWithout := measure(withoutSync, 10*time.Second)
+	with, agents := measure("", 2*time.Minute)
 	time.Sleep(3 * time.Second) // for the kernel's counters
 	var shares []string
 	for i, n := range a.directors {
 		agents[i] -= agentsWithout[i]
-		shares = append(shares, fmt.Sprintf("%.1f", 100*float64(n.scheduled(ipvs.UDP, to))/float64(port-1024)))
+		shares = append(shares, fmt.Sprintf("%.1f", 100*float64(n.scheduled(ipvs.UDP, to))/float64(flows)))
 	}
-	add("each director's share of the flows", "%s %% of %d", strings.Join(shares, ", "), port-1024)
+	add("each director's share of the flows", "%s %% of %d", strings.Join(shares, ", "), flows)
 	add("CPU for sync, mean of a director with its kernel", "%.1f %% at %d flows/s", 100*(with-without)/float64(len(a.directors)), rate)
 	add("CPU for sync in each agent", "%.1f to %.1f %%", 100*slices.Min(agents), 100*slices.Max(agents))
 	if b.Logf("the processor was %.0f %% busy", 100*with); with > 0.9 {
