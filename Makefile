@@ -45,7 +45,7 @@ export IPVS_HA_ROUTING = $(ROUTING)
 
 .NOTPARALLEL:
 .PHONY: browser precompile precompile-race apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test doctor-test bench-anycast
-.PHONY: help build package package-test install-test ansible-test demo test lint unit readers native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
+.PHONY: help build package package-test install-test ansible-test demo test lint unit readers native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-overload bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' Makefile
@@ -125,7 +125,7 @@ ansible-test: build $(ansible)/debian.tar ## the Ansible example, twice, on Debi
 	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome)' -timeout 20m -exec '$(GUEST) --native --timeout 1200 --' ./e2e
 
 # The e2e tests that need no ip_vs. make native runs them, and make e2e runs all others.
-WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|VIPFollowsTheLeader|FenceIsRebuilt|FenceIsIdle|FenceLapses|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP
+WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|HarmOf|VIPFollowsTheLeader|FenceIsRebuilt|FenceIsIdle|FenceLapses|AloneServesThroughAStall|Secret|Turns|RoutesFollowTheVIP
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedLinkLocal|TrackedPrimary|TrackedPrimaryBindsAll|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairStatus.*|Failback|OracleRoutes|OraclePreemption|PairFaults|PairBootsAloneWithTheLastChange|PairWithIPv6Only|PairWithASecret|PairWithTwoInterfaces|PairPlannedMoves
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairRecover.*|PairGrowsAndShrinks|PairKeyOnOneNode|Cloud.*|SixteenDirectors|AnycastWithoutServices|AnycastBesideOneOwner
@@ -197,8 +197,10 @@ git archive $(1) | tar -x -C $(old)/source
 $(MAKE) -C $(old)/source build VERSION=$(1)
 mv $(old)/source/bin/ipvs-ha $(old)/ && rm -rf $(old)/source
 endef
-upgrade-test: build guest ## a rolling upgrade from the release FROM, under traffic; needs the git history
+upgrade-test: build guest ## a rolling upgrade from the release FROM, under traffic and under overload; needs the git history
 	$(call build-release,$(FROM))
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
+		e2e/guest/test --native --tmpfs --timeout 600 -- ./e2e '-test.run=TestUpgradeUnderOverload$$'
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
 		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$'
 
@@ -224,7 +226,7 @@ bench-failover: build ## ipvs-ha compared with keepalived, in half an hour at mo
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
 		-exec "$(GUEST) --timeout 1800 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
 
-# A release that bench-native and bench-packets measure in the same run: OLD=be7b6915
+# A release that bench-native, bench-overload and bench-packets measure in the same run: OLD=be7b6915
 OLD ?=
 with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(old)/ipvs-ha)
 # $(call given,NAME...) is NAME=VALUE for each of these variables that has a value, each after a space.
@@ -248,6 +250,19 @@ bench-pair: build ## a pair beside a keepalived pair, RUNS times each fault, in 
 	IPVS_HA_BENCH_COMMAND='make bench-pair RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_RUNS=$(RUNS) $(on-lab) -run '^$$' -bench 'BenchmarkPair$$' -benchtime 1x -timeout 2h \
 		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
+
+# EVENT is a pattern for the rows, with _ for a space: make bench-overload EVENT=full_link
+# The loads that affect a whole machine or need ip_vs run in the guest. Only one of the two parts: PART=native or PART=guest
+overload = IPVS_HA_BENCH_COMMAND='make bench-overload$(call given,EVENT PART OLD)' IPVS_HA_BENCH_HOST="$(host)" $(with-old) \
+	$(on-lab) -vet=off -v -parallel 5 -timeout 3h -run '^TestBenchOverload$$/$(EVENT)'
+bench-overload: build guest ## time without service under overload, for three nodes and a pair beside keepalived; prints two tables
+	$(if $(filter-out native guest,$(PART)),$(error PART=$(PART): bench-overload has the parts native and guest))
+	$(if $(OLD),$(call build-release,$(OLD)))
+	$(with-keepalived) && failed=0 && \
+	$(if $(filter guest,$(PART)),,{ $(overload) -exec "$(GUEST) --native --tmpfs --timeout 3600 --" ./e2e || failed=1; } &&) \
+	$(if $(filter native,$(PART)),,{ IPVS_HA_PACE=0 $(overload) -exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 \
+		--file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --file $$IPVS_HA_KEEPALIVED --" ./e2e || failed=1; } &&) \
+	exit $$failed
 
 # FENCE: default or nft. VIPS: 1 or 1000. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
 # make bench-packets FENCE=default VIPS=1 PART=droute_packet
@@ -292,7 +307,7 @@ bench-anycast: override PACE = 0
 bench-anycast: build guest ## 2, 4 and 8 active directors: their shares, the cost of sync, and what a host loss breaks; prints a table
 	IPVS_HA_BENCH_COMMAND='make bench-anycast$(call given,PART ROUTING)' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkAnycast/$(PART)' -benchtime 1x -timeout 1h \
-		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=16 --timeout 360 $(lab-files) $(routing-files) --' ./e2e
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=16 --timeout 720 $(lab-files) $(routing-files) --' ./e2e
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

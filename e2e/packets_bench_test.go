@@ -232,9 +232,9 @@ func packetTable(rows []packetRow) string {
 
 // slacken gives a timer slack to the agents that this goroutine starts. Without one, Go's runtime takes half of the
 // emulator's time. The thread ends with the goroutine.
-func slacken(b *testing.B) {
+func slacken(t testing.TB) {
 	runtime.LockOSThread()
 	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(2*time.Millisecond), 0, 0, 0); err != nil {
-		b.Fatal(err)
+		t.Fatal(err)
 	}
 }

@@ -134,15 +134,20 @@ const floodTable = youngTable + `
 
 var floodService = netip.MustParseAddrPort("10.9.0.100:81")
 
+// addExit adds that interface.
+func (n *node) addExit() {
+	n.lab.runIn(n.ns, "ip", "link", "add", "out", "type", "dummy")
+	n.lab.configure(n.ns, "out", netlink.LinkSetUp)
+	n.lab.address(n.ns, "out", "10.10.0.1/24")
+}
+
 // newFloodLab starts directors with a secret, and returns a sender to the active one.
 func newFloodLab(b *testing.B, profile, settings string) (*syncLab, *sender) {
 	s := newSyncLab(b, "", false)
 	secret := s.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
 	for _, n := range s.nodes {
 		n.cluster = ", profile: " + profile + secret
-		s.runIn(n.ns, "ip", "link", "add", "out", "type", "dummy")
-		s.configure(n.ns, "out", netlink.LinkSetUp)
-		s.address(n.ns, "out", "10.10.0.1/24")
+		n.addExit()
 	}
 	s.system.start()
 	s.system.owner().mustApply(floodTable+settings, "apply", "-f", "-", "--wait", "all")

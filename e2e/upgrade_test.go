@@ -101,6 +101,56 @@ func TestUpgrade(t *testing.T) {
 	})
 }
 
+// TestUpgradeUnderOverload replaces the release one director at a time while the active one's link is full. In each
+// mixture, a director of each version is active during stalls, and is then cut off while its lease may be stretched.
+func TestUpgradeUnderOverload(t *testing.T) {
+	old := os.Getenv("IPVS_HA_OLD_BIN")
+	if old == "" {
+		t.Skip("needs the binary of a release: make upgrade-test")
+	}
+	for _, f := range []formation{threeNodes, aPair} {
+		t.Run(string(f), func(t *testing.T) {
+			alongside(t)
+			o := newOverloadLab(t, f)
+			for _, n := range o.nodes {
+				n.program = old
+			}
+			o.start()
+			step := func(name string, load func(*overloadLab)) {
+				h := o.measure(func(o *overloadLab) { load(o); o.awaitActive() })
+				if t.Logf("%s: seconds without service (moves): %v", name, h); h.overlap > 0 {
+					o.logs()
+					t.Fatalf("%s: %d packets were taken while another director took them too", name, h.overlap)
+				}
+			}
+			for i, n := range o.nodes {
+				step("upgrade of "+n.name, func(o *overloadLab) {
+					defer inwardFIFO.fill(o)()
+					time.Sleep(2 * time.Second)
+					n.kill(syscall.SIGTERM)
+					n.program = ""
+					n.start()
+					time.Sleep(4 * time.Second)
+				})
+				for _, active := range o.nodes[i:min(i+2, len(o.nodes))] { // the new version, and the old one if it is left
+					step("stalls and a cut while "+active.name+" is active", func(o *overloadLab) {
+						for _, who := range []victims{theStandbys, allNodes, theActive} {
+							o.activate(active)
+							o.stall(who, time.Second)
+						}
+						o.activate(active)
+						defer o.drop(o.framesFrom(active))() // one way, so that the guarantee of a pair holds
+						o.probe.awaitOwner(o.lab, active.name)
+					})
+				}
+			}
+			if _, overlap := o.probe.moves(); overlap > 0 {
+				t.Errorf("between the steps, %d packets were taken by two directors", overlap)
+			}
+		})
+	}
+}
+
 // upgradeWrites adds one service after the other, so that no write hides the loss of another.
 type upgradeWrites struct {
 	lab  *lab

@@ -1,0 +1,232 @@
+package e2e_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// atRate calls do so many times a second, with the number of the call. It catches up after a delay.
+func atRate(ctx context.Context, rate int, do func(i int)) (calls int) {
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(2 * time.Millisecond) {
+		for due := int(time.Since(began).Seconds() * float64(rate)); calls < due && ctx.Err() == nil; calls++ {
+			do(calls)
+		}
+	}
+	return calls
+}
+
+// lasting returns a context that ends after d.
+func (l *lab) lasting(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(l.t.Context(), d)
+	l.t.Cleanup(cancel)
+	return ctx
+}
+
+// A bottleneck is one direction of each director's link, which carries 10 Mbit/s.
+type bottleneck struct {
+	inward bool
+	queue  string // the arguments of tc
+}
+
+var (
+	outwardDefault = bottleneck{false, "pfifo_fast"}     // the kernel's default, which has priorities
+	inwardFIFO     = bottleneck{true, "pfifo limit 360"} // 400 ms, as in a switch that ignores marks
+)
+
+// fill offers the link of the serving director twice its rate, until the returned function is called. That
+// fails the test unless frames had to wait.
+func (b bottleneck) fill(o *overloadLab) (end func()) {
+	o.t.Helper()
+	const size, rate = 1400, 1800 // bytes, and frames a second
+	send := map[*node]func(){}
+	tc := map[*node]func(string) string{}
+	for _, n := range o.nodes {
+		in := func(do func() error) error { return inNamespace(n.ns, do) }
+		device, options, far := "eth0", "-n "+n.ns, o.run("cat", "/sys/class/net/"+n.ns+"/address")
+		if b.inward {
+			in = func(do func() error) error { return do() }
+			device, options, far = n.ns, "", o.macOf(n.ns, "eth0").String()
+		}
+		tc[n] = func(line string) string {
+			return o.run("tc", strings.Fields(options+" "+strings.Replace(line, "DEV", "dev "+device, 1))...)
+		}
+		tc[n]("qdisc add DEV root handle 1: htb default 2")
+		tc[n]("filter add DEV parent 1: protocol ip u32 match ip protocol 1 0xff flowid 1:0") // the probe is not queued
+		tc[n]("class add DEV parent 1: classid 1:2 htb rate 10mbit")
+		tc[n]("qdisc add DEV parent 1:2 " + b.queue)
+
+		to, err := net.ParseMAC(strings.TrimSpace(far))
+		if err != nil {
+			o.t.Fatal(err)
+		}
+		frame := slices.Concat(to, []byte{2, 0, 0, 0, 0, 61, 0x88, 0xb6}, make([]byte, size-14)) // the far end drops this EtherType
+		err = in(func() error {
+			link, err := net.InterfaceByName(device)
+			if err != nil {
+				return err
+			}
+			fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+			if err != nil {
+				return err
+			}
+			o.t.Cleanup(func() { _ = unix.Close(fd) })
+			send[n] = func() { _ = unix.Sendto(fd, frame, 0, &unix.SockaddrLinklayer{Ifindex: link.Index}) }
+			return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, 16<<20) // more than the queue holds
+		})
+		if err != nil {
+			o.t.Fatal(err)
+		}
+	}
+	ctx, cancel := context.WithCancel(o.t.Context())
+	var sender sync.WaitGroup
+	o.t.Cleanup(sender.Wait)
+	last := o.serving()
+	sender.Go(func() {
+		atRate(ctx, rate, func(int) {
+			if n := o.node(o.probe.owner()); n != nil {
+				last = n
+			} else if !b.inward {
+				return // a shut fence forwards nothing
+			}
+			send[last]()
+		})
+	})
+	return func() {
+		o.t.Helper()
+		cancel()
+		sender.Wait()
+		waits := 0
+		for _, n := range o.nodes {
+			var queues []struct{ Overlimits int }
+			if err := json.Unmarshal([]byte(tc[n]("-s -j qdisc show DEV root")), &queues); err != nil {
+				o.t.Fatal(err)
+			}
+			waits += queues[0].Overlimits
+			tc[n]("qdisc del DEV root")
+		}
+		if waits == 0 {
+			o.t.Error("no link was full")
+		}
+	}
+}
+
+func (b bottleneck) filledFor(d time.Duration) func(*overloadLab) {
+	return func(o *overloadLab) {
+		defer b.fill(o)()
+		time.Sleep(d)
+	}
+}
+
+// framesFrom and framesTo match all frames of a director but those of the probe, for lab.drop.
+func (o *overloadLab) framesFrom(n *node) string {
+	return fmt.Sprintf("iifname %s oifname != %sc1", n.ns, o.prefix)
+}
+
+func (o *overloadLab) framesTo(n *node) string {
+	return fmt.Sprintf("oifname %s iifname != %sc1", n.ns, o.prefix)
+}
+
+// loseFrames drops 40 % of the frames to and from the active director, for 40 s.
+func loseFrames(o *overloadLab) {
+	const some = " numgen random mod 100 < 40"
+	defer o.drop(o.framesFrom(o.active)+some, o.framesTo(o.active)+some)()
+	time.Sleep(40 * time.Second)
+}
+
+// deafen drops all frames to the active director, for 6 s.
+func deafen(o *overloadLab) {
+	defer o.drop(o.framesTo(o.active))()
+	time.Sleep(6 * time.Second)
+}
+
+// victims chooses the directors that stall.
+type victims func(o *overloadLab) []*node
+
+func theActive(o *overloadLab) []*node   { return []*node{o.serving()} }
+func theStandbys(o *overloadLab) []*node { return o.others(o.serving()) }
+func allNodes(o *overloadLab) []*node    { return o.nodes }
+
+// stall stops the programs of some directors, but not their kernels.
+func (o *overloadLab) stall(who victims, d time.Duration) {
+	nodes := who(o)
+	o.signal(syscall.SIGSTOP, nodes...)
+	time.Sleep(d)
+	o.signal(syscall.SIGCONT, nodes...)
+}
+
+// stalling stalls some directors for a second, and then lets 4 s pass, so many times.
+func stalling(who victims, times int) func(*overloadLab) {
+	return func(o *overloadLab) {
+		for range times {
+			o.stall(who, time.Second)
+			time.Sleep(4 * time.Second)
+		}
+	}
+}
+
+// strain stalls the standbys for long enough to miss a round of the lease, but not to end it.
+func strain(o *overloadLab) {
+	o.stall(theStandbys, 170*time.Millisecond)
+	time.Sleep(3 * time.Second)
+	o.awaitActive()
+}
+
+func loseHost(o *overloadLab) {
+	o.cable(o.active.ns, "down")
+	o.probe.awaitOwner(o.lab, o.active.name)
+}
+
+// applyLargeTable commits 10,000 real servers. The kernels need not accept them.
+func applyLargeTable(o *overloadLab) {
+	if _, err := o.active.client().Write(o.lasting(patience), api.Write{Replace: sizedTable(1000, 10), Wait: api.WaitNone}); err != nil {
+		o.t.Fatal(err)
+	}
+	time.Sleep(4 * time.Second)
+	o.active = o.node(o.probe.awaitOwner(o.lab, "nobody"))
+}
+
+// poll lets 64 clients read the largest responses of the active director without a pause, for 6 s.
+func poll(o *overloadLab) {
+	paths := []string{"/v1/table", "/v1/services?limit=2000", "/metrics?scope=node,service,destination", "/v1/status"}
+	ctx, socket := o.lasting(6*time.Second), o.active.socket
+	client := &http.Client{Transport: &http.Transport{
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return api.DialSocket(ctx, socket) },
+		DisableKeepAlives: true, DisableCompression: true,
+	}}
+	var clients sync.WaitGroup
+	var answers atomic.Int32
+	for i := range 64 {
+		clients.Go(func() {
+			for ctx.Err() == nil {
+				request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+paths[i%len(paths)], nil)
+				response, err := client.Do(request)
+				if err != nil {
+					time.Sleep(100 * time.Millisecond)
+					continue
+				}
+				if _, err := io.Copy(io.Discard, response.Body); err == nil && response.StatusCode == http.StatusOK {
+					answers.Add(1)
+				}
+				_ = response.Body.Close()
+			}
+		})
+	}
+	clients.Wait()
+	if o.t.Logf("%d answers", answers.Load()); answers.Load() == 0 {
+		o.t.Error("the API has answered no client")
+	}
+}

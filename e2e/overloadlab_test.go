@@ -1,0 +1,191 @@
+package e2e_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A formation is a number of directors that run one program with its default settings.
+type formation string
+
+const (
+	threeNodes     formation = "three nodes"
+	aPair          formation = "a pair"
+	keepalivedPair formation = "keepalived"
+)
+
+// overloadLab is a formation with one VIP. Its probe passes all queues and filters of a load, so an unanswered
+// request means that the director refused it.
+type overloadLab struct {
+	*lab
+	system    system
+	formation formation
+	active    *node // when the load begins
+}
+
+// newOverloadLab starts no program, so that a load can prepare the hosts first.
+func newOverloadLab(t testing.TB, f formation) *overloadLab {
+	t.Helper()
+	var s system
+	switch f {
+	case threeNodes:
+		s = newVIPCluster(t, "lan", pairVIP)
+	case aPair:
+		p := newPairLab(t)
+		p.vips = []string{pairVIP}
+		s = p
+	case keepalivedPair:
+		l := newLab(t, "k1", "k2")
+		l.vipOnly = true
+		k := l.keepalived("1")
+		s = &k
+	}
+	o := &overloadLab{lab: s.net(), system: s, formation: f}
+	secret := o.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
+	for _, n := range o.nodes {
+		n.cluster += secret
+		n.nice = -10 // as in the systemd unit
+	}
+	return o
+}
+
+// start returns when one director serves, and the others can take over.
+func (o *overloadLab) start() {
+	o.t.Helper()
+	o.system.start()
+	o.probe = o.newProbeEvery(10*time.Millisecond, 1, pairVIP, "eth0")
+	for _, n := range o.nodes { // a load may drop ARP
+		o.runIn(n.ns, "ip", "neighbour", "replace", o.probe.from.String(), "lladdr", o.probe.mac.String(), "dev", "eth0", "nud", "permanent")
+	}
+	o.awaitActive()
+}
+
+// awaitActive waits until the formation is whole, and notes which director serves.
+func (o *overloadLab) awaitActive() {
+	o.t.Helper()
+	o.awaitReady(o.system)
+	o.active = o.node(o.probe.awaitOwner(o.lab, "nobody"))
+}
+
+// activate waits until the formation is whole, and moves the VIP to n.
+func (o *overloadLab) activate(n *node) {
+	o.t.Helper()
+	o.await(n.name+" as the active director", func() error {
+		if o.awaitActive(); o.active == n {
+			return nil
+		}
+		out, _ := o.active.ha("transfer", n.name)
+		return fmt.Errorf("%s is active: %s", o.active.name, out)
+	})
+}
+
+// serving returns the director that accepts packets now, or else the one that did last.
+func (o *overloadLab) serving() *node {
+	if n := o.node(o.probe.owner()); n != nil {
+		o.active = n
+	}
+	return o.active
+}
+
+// signal sends a signal to all processes of the directors.
+func (o *overloadLab) signal(signal syscall.Signal, nodes ...*node) {
+	for _, n := range nodes {
+		if k, ok := o.system.(*keepalived); ok {
+			k.signal(n, signal)
+		} else {
+			_ = n.cmd.Process.Signal(signal)
+		}
+	}
+}
+
+// harm is what the probe has seen in some time.
+type harm struct {
+	unserved time.Duration // no director accepted packets
+	moves    int
+	overlap  int           // packets accepted by two directors
+	shared   time.Duration // two directors accepted packets
+}
+
+func (h harm) String() string {
+	text := fmt.Sprintf("%.2f", h.unserved.Seconds())
+	if h.moves > 0 {
+		text += fmt.Sprintf(" (%d)", h.moves)
+	}
+	if h.overlap > 0 {
+		text += fmt.Sprintf(", two owners for %.2f", h.shared.Seconds())
+	}
+	return text
+}
+
+// measure returns the harm that is done until load returns and a director serves.
+func (o *overloadLab) measure(load func(*overloadLab)) harm {
+	o.t.Helper()
+	from := time.Now()
+	load(o)
+	o.awaitAccepted()
+	to := time.Now()
+	o.awaitAccepted() // the answers to earlier requests have then arrived
+	rounds := slices.SortedFunc(maps.Keys(o.probe.sentTo(o.probe.names[0], from, to)), time.Time.Compare)
+	if len(rounds) < 2 {
+		o.t.Fatal("the probe has sent nothing")
+	}
+	return harmOf(rounds, o.probe.between(rounds[0], to))
+}
+
+// awaitAccepted waits until a director accepts a new request.
+func (o *overloadLab) awaitAccepted() {
+	o.t.Helper()
+	now := time.Now()
+	o.await("director that serves", func() error {
+		if !o.probe.takenBy("", now) {
+			return fmt.Errorf("none since %s", now.Format(time.StampMilli))
+		}
+		return nil
+	})
+}
+
+// harmOf judges each round of requests, which lasts until the next one begins. A probe that is late therefore sees no gap.
+func harmOf(rounds []time.Time, accepts []acceptance) (h harm) {
+	_, h.overlap = movesOf(accepts) // which sorts them
+	last := ""
+	for i, next := range rounds[1:] {
+		var owners []string
+		for ; len(accepts) > 0 && accepts[0].sent.Before(next); accepts = accepts[1:] {
+			owners = append(owners, accepts[0].director)
+		}
+		switch owners = slices.Compact(owners); {
+		case len(owners) == 0:
+			h.unserved += next.Sub(rounds[i])
+		case len(owners) == 1:
+			if last != "" && last != owners[0] {
+				h.moves++
+			}
+			last = owners[0]
+		case h.overlap > 0:
+			h.shared += next.Sub(rounds[i])
+		}
+	}
+	return h
+}
+
+func TestHarmOf(t *testing.T) {
+	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
+	by := func(director string, ms int) acceptance { return acceptance{director, at(ms), at(ms)} }
+	rounds := []time.Time{at(0), at(10), at(20), at(500), at(510), at(520)}
+	for name, c := range map[string]struct {
+		accepts []acceptance
+		want    string
+	}{
+		"a late probe": {[]acceptance{by("a", 0), by("a", 10), by("a", 20), by("a", 500), by("a", 510)}, "0.00"},
+		"a move":       {[]acceptance{by("a", 0), by("b", 501), by("b", 511)}, "0.49 (1)"},
+		"two owners":   {[]acceptance{by("a", 0), by("a", 10), by("b", 11), by("a", 20), by("a", 500), by("a", 510)}, "0.00, two owners for 0.01"},
+	} {
+		if got := harmOf(rounds, c.accepts).String(); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
