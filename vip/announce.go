@@ -20,9 +20,9 @@ func (k *Keeper) trackForeign() {
 		for a, on := range k.held {
 			announced[a] = k.host.links[on.Interface]
 		}
-		for a := range k.schedule {
+		for a := range k.schedule.frames {
 			if _, ok := k.held[a]; !ok {
-				delete(k.schedule, a)
+				delete(k.schedule.frames, a)
 			}
 		}
 	}
@@ -112,7 +112,7 @@ func (k *Keeper) announce(done <-chan struct{}) {
 				if at := k.now(); at >= k.guard.permitEnd || at >= now+burstPause {
 					return
 				}
-				if err := k.announcer.Announce(l, a, k.schedule[a].framesSent > 0); err != nil {
+				if err := k.announcer.Announce(l, a, k.schedule.frames[a].framesSent > 0); err != nil {
 					k.log.Debug("announce", "address", a, "interface", l.Name, "error", err)
 				}
 			}

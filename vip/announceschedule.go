@@ -53,8 +53,11 @@ func (a Announce) after(n int) time.Duration {
 	return a.Every
 }
 
-// schedule holds the next announcement of each address.
-type schedule map[netip.Addr]nextFrame
+// schedule holds the next announcement of each address. The zero value is empty.
+type schedule struct {
+	frames   map[netip.Addr]nextFrame
+	earliest time.Duration // no frame is due before; spares most rounds a look at each address
+}
 
 type nextFrame struct {
 	announcements int           // completed since start
@@ -64,19 +67,24 @@ type nextFrame struct {
 
 // start begins to announce a at once. If a is already in its first series of announcements, start
 // does nothing, so that two hosts with the same address do not cause a storm.
-func (s schedule) start(a netip.Addr, now time.Duration, timing Announce) {
-	if t, ok := s[a]; ok && t.announcements < timing.Count {
+func (s *schedule) start(a netip.Addr, now time.Duration, timing Announce) {
+	if t, ok := s.frames[a]; ok && t.announcements < timing.Count {
 		return
 	}
 	s.restart(a, now)
 }
 
 // restart begins to announce a at once, because earlier announcements no longer hold.
-func (s schedule) restart(a netip.Addr, now time.Duration) { s[a] = nextFrame{at: now} }
+func (s *schedule) restart(a netip.Addr, now time.Duration) {
+	if s.frames == nil {
+		s.frames = map[netip.Addr]nextFrame{}
+	}
+	s.frames[a], s.earliest = nextFrame{at: now}, min(s.earliest, now)
+}
 
 // frameSent records that a frame for a was sent at now.
-func (s schedule) frameSent(a netip.Addr, now time.Duration, timing Announce) {
-	t := s[a]
+func (s *schedule) frameSent(a netip.Addr, now time.Duration, timing Announce) {
+	t := s.frames[a]
 	t.framesSent++
 	if a.Is4() && t.framesSent < 2 {
 		t.at = now
@@ -84,20 +92,24 @@ func (s schedule) frameSent(a netip.Addr, now time.Duration, timing Announce) {
 		t.announcements, t.framesSent = t.announcements+1, 0
 		t.at = now + timing.after(t.announcements)
 	}
-	s[a] = t
+	s.frames[a] = t
 }
 
 // due returns the addresses that have a frame to send at now, at most n. The first frames of all
 // addresses come before the second ones, so that neighbours learn hundreds of addresses as fast as
 // with one frame each. Among equals the longest overdue comes first.
-func (s schedule) due(now time.Duration, n int) []netip.Addr {
+func (s *schedule) due(now time.Duration, n int) []netip.Addr {
 	type entry struct {
 		nextFrame
 		a netip.Addr
 	}
+	if now < s.earliest {
+		return nil
+	}
 	var entries []entry
-	for a, t := range s {
-		if t.at <= now {
+	s.earliest = forever
+	for a, t := range s.frames {
+		if s.earliest = min(s.earliest, t.at); t.at <= now && n > 0 {
 			entries = append(entries, entry{t, a})
 		}
 	}
@@ -111,12 +123,5 @@ func (s schedule) due(now time.Duration, n int) []netip.Addr {
 	return due
 }
 
-// next returns when the next frame is due.
-func (s schedule) next() (at time.Duration, ok bool) {
-	for _, t := range s {
-		if !ok || t.at < at {
-			at, ok = t.at, true
-		}
-	}
-	return at, ok
-}
+// next returns when to call due.
+func (s *schedule) next() (at time.Duration, ok bool) { return s.earliest, len(s.frames) > 0 }

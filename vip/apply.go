@@ -39,30 +39,38 @@ func linksFor(h host, all []Address) []link {
 	return slices.Collect(maps.Values(found))
 }
 
-// apply adds and removes addresses.
-func (k *Keeper) apply(p plan) {
-	lost := map[netip.Addr]bool{}
-	held := map[netip.Addr]Address{}
+// observe takes the addresses that a scan has found, and returns those that the owner has lost.
+func (s *ownerState) observe(p plan) (lost map[netip.Addr]bool) {
+	lost, held := map[netip.Addr]bool{}, map[netip.Addr]Address{}
 	if len(p.ours) == 0 {
-		k.expires = forever
+		s.expires = forever
 	}
 	for _, a := range p.ours {
-		if held[a.Addr()] = a; k.held[a.Addr()] != a {
-			k.expires = 0 // an earlier process has added it
+		if held[a.Addr()] = a; s.held[a.Addr()] != a {
+			s.expires = 0 // an earlier process has added it
 		}
 	}
 	for _, a := range p.add {
-		if _, had := k.held[a.Addr()]; had && k.owner {
+		if _, had := s.held[a.Addr()]; had && s.owner {
 			lost[a.Addr()] = true
 		}
 	}
-	k.held = held
+	s.held, s.heldList = held, nil
+	return lost
+}
+
+// apply adds and removes addresses and routes. If the plan was applied before, only routes can be missing.
+func (k *Keeper) apply(p plan, again bool) {
+	var lost map[netip.Addr]bool
+	if !again {
+		lost = k.observe(p)
+		defer k.trackForeign()
+	}
 	k.failures.set(fault.VIPAddresses, oneLine(slices.Concat(
 		k.applyAll(addAddress, p.add, lost), k.applyAll(relabelAddress, p.relabel, nil),
 		k.applyAll(removeAddress, p.remove, nil), k.applyAll(addSubnetRoute, p.subnetRoutes, nil),
 	)))
 	k.route()
-	k.trackForeign()
 }
 
 // applyAll makes one kind of change to addresses. Hundreds of them take longer than a short lease, so it renews
@@ -94,7 +102,8 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.links[a.Interface].Index, lifetime: lifetime, label: k.plan.labels[a.Addr()]}
 	}
 	var results []error
-	k.hostCurrent, k.adding = false, kind == addAddress || kind == relabelAddress
+	k.hostCurrent = k.hostCurrent && (kind == renewAddress || kind == addSubnetRoute)
+	k.adding = kind == addAddress || kind == relabelAddress
 	k.runBlocking(func() {
 		if kind == relabelAddress {
 			results = relabel(k.network, changes)
@@ -103,6 +112,9 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 		}
 	})
 	k.adding = false
+	if kind == addAddress || kind == removeAddress {
+		k.heldList = nil
+	}
 	var errs []error
 	for i, a := range batch {
 		var err error

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
 
@@ -22,6 +23,7 @@ type backend struct {
 	watchLinks    func(ctx context.Context, changed func()) // calls changed when interfaces, addresses or tc filters change, until ctx is done
 	watchRoutes   func(ctx context.Context, changed func()) // calls changed when routes change, until ctx is done
 	endTranslated func(map[Address]bool) error              // nil: the host translates nothing
+	alarm         *quiet.Timer                              // nil: Run uses only the timers of the runtime
 	close         func()
 }
 
@@ -74,7 +76,13 @@ func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h onAnnounce
 	if err := cmp.Or(writer.Open(), reader.Open()); err != nil {
 		return b, err
 	}
+	alarm, err := quiet.NewTimer()
+	if err != nil {
+		return b, err
+	}
+	opened = append(opened, alarm.Stop)
 	b = backend{
+		alarm: alarm,
 		fence: f, choice: f, network: keeperNet, routes: routesNet, routeWriter: &writer, foreignRoutes: reader.Foreign,
 		announcer: newARPSockets(h), watchLinks: linkChanges.run, watchRoutes: routeChanges.run, endTranslated: endTranslated, close: closeAll,
 	}

@@ -34,6 +34,7 @@ type fakeHost struct {
 	hops      map[netip.Addr]bool
 	readings  int                 // reads of the routes
 	stores    bool                // a permit is a store to memory, as with BPF
+	scans     int                 // reads of the interfaces and addresses
 	fenceless bool                // the fence is switched off in the configuration
 	covered   map[netip.Addr]bool // nil: no fence
 	admitted  RealServer
@@ -116,6 +117,7 @@ func (h *fakeHost) Read() (host, error) {
 	if err := h.refuse["scan"]; err != nil {
 		return host{}, err
 	}
+	h.scans++
 	seen := host{links: map[string]link{}}
 	for name, l := range h.links {
 		seen.links[name] = l

@@ -227,13 +227,10 @@ func (g *guard) build() bool {
 	return g.onBuild()
 }
 
-// cover makes the fence cover every VIP and reports whether it does. It leaves out an address
+// cover makes a complete fence cover every VIP and reports whether it does. It leaves out an address
 // that the host had before the address became a VIP, because that may be the address by which the
 // host is reached. Addresses that are already covered stay covered.
 func (g *guard) cover(r request, p plan) bool {
-	if !g.ensure() {
-		return false
-	}
 	if r.version == 0 {
 		return true
 	}

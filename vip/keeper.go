@@ -54,12 +54,13 @@ type Keeper struct {
 	releasedLease  time.Duration // end of the last lease that was released early; 0 = none
 	plan           plan          // result of the last scan
 	host           host          // as of the last scan
-	hostCurrent    bool          // the Keeper has not changed an address since that scan
+	hostCurrent    bool          // the Keeper has not added or removed an address since that scan
 	failures       failures      // faults of the host, not of single addresses
 	logged         loggedFaults
 	scannedVersion uint64        // request.version at the last scan
 	nextScan       time.Duration // when the next scan is due
 	lastScan       time.Duration // when the last scan began
+	planned        time.Duration // when the scan began that plan is from
 	repaired       uint64
 	lastRepaired   netip.Addr
 	foreignCount   uint64
@@ -269,20 +270,30 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 		b.close()
 	}()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	for first := true; ; first = false {
 		next := k.round()
 		if first { // after the fence was built
 			k.relay.adopt()
 		}
-		timer := time.NewTimer(next)
+		// The alarm is cheaper, but later in a busy process. That matters if this process must enforce the lease.
+		var alarm <-chan struct{}
+		if b.alarm != nil && k.guard.catchUp() && k.guard.trusted() {
+			alarm = b.alarm.C
+			b.alarm.Reset(next)
+			timer.Stop()
+		} else {
+			timer.Reset(next)
+		}
 		select {
 		case <-ctx.Done():
 		case <-k.wake:
 		case o := <-k.orders:
 			o.run()
 		case <-timer.C:
+		case <-alarm:
 		}
-		timer.Stop()
 		if ctx.Err() != nil {
 			k.shutdown()
 			return nil

@@ -2,11 +2,15 @@ package vip
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // once makes a keeper announce only when it has a reason.
@@ -112,6 +116,51 @@ func TestKernelAnnouncementsHavePriority(t *testing.T) {
 	for _, v := range addresses(both...) {
 		if !b.hear(patience, func(f []byte) bool { a, _, ok := parseAnnouncement(f); return ok && a == v.Addr() }) {
 			t.Errorf("no announcement of %s has priority", v)
+		}
+	}
+}
+
+// TestKernelNoticesAllButVIPs checks the filter for notifications about addresses.
+func TestKernelNoticesAllButVIPs(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	var e subscription
+	b.inside(b.director, func() (err error) {
+		e, err = subscribe(1<<(unix.RTNLGRP_IPV4_IFADDR-1)|1<<(unix.RTNLGRP_IPV6_IFADDR-1), nil, 0, skipVIPs)
+		return err
+	})
+	defer e.close()
+	b.in(b.director, "ip addr flush dev eth0") // no link-local address finishes its duplicate detection later
+	for _, a := range addresses(both...) {
+		for _, c := range []struct {
+			kind     changeKind
+			lifetime time.Duration
+			noticed  bool
+		}{
+			{addAddress, addressLifetime, false},
+			{renewAddress, maxAddressLifetime + time.Second, true},
+			{renewAddress, 256*time.Second + addressLifetime, true},
+			{renewAddress, forever, true},
+			{renewAddress, maxAddressLifetime, false},
+			{removeAddress, 0, true},
+		} {
+			e.drain()
+			b.network(func(n *rtnetlink, h host) error {
+				return errors.Join(n.Apply([]change{{kind: c.kind, prefix: a.Prefix, index: h.links["eth0"].Index, lifetime: c.lifetime}})...)
+			})
+			if c.noticed {
+				b.await(fmt.Sprint(a, c), func() error {
+					if !e.drain() {
+						return errors.New("not noticed")
+					}
+					return nil
+				})
+			} else if e.drain() {
+				t.Errorf("%s: noticed %v", a, c)
+			}
+			if c.kind == addAddress && a.Addr().Is6() {
+				b.awaitDelivered(a)
+			}
 		}
 	}
 }

@@ -21,6 +21,8 @@ type policy struct {
 
 // plan lists the changes that bring a host's addresses to the desired state.
 type plan struct {
+	all          []Address // the VIPs, with primary interface names; set by reconcile, like uplinks
+	uplinks      []link    // their interfaces
 	add          []Address
 	remove       []Address
 	relabel      []Address
@@ -36,6 +38,9 @@ type plan struct {
 	missing      []string            // those of down that the host does not have
 	problems     []fault.Fault
 }
+
+// settled reports whether the host's addresses are as they should be.
+func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.relabel)+len(p.problems) == 0 }
 
 // makePlan compares the addresses of the host with the VIPs. Only an owner wants them on the host.
 // A standby gets the same list of problems, so that an operator can fix them before a failover.

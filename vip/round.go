@@ -1,7 +1,6 @@
 package vip
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"runtime"
@@ -35,6 +34,7 @@ type ownerState struct {
 	owner         bool // the fence was opened and the lease has not ended
 	adding        bool // the kernel is adding addresses that held still lacks
 	held          map[netip.Addr]Address
+	heldList      []netip.Addr  // the keys of held, sorted; nil after a change
 	expires       time.Duration // no address in held expires before this time
 	newestIPv6    netip.Addr    // the IPv6 VIP that was added last
 	schedule      schedule
@@ -64,7 +64,7 @@ func (k *Keeper) round() time.Duration {
 // shutdown is the last round.
 func (k *Keeper) shutdown() {
 	r := k.newestRequest()
-	r.leaseEnd, r.prepareUntil, k.nextScan = 0, 0, 0 // forces a scan, which finds addresses that k.held lacks
+	r.leaseEnd, r.prepareUntil, k.nextScan, k.hostCurrent = 0, 0, 0, false // forces a scan, which finds addresses that k.held lacks
 	k.standby(r)
 	k.publish()
 	if len(k.held) > 0 {
@@ -169,7 +169,7 @@ func (k *Keeper) standby(r request) {
 	}
 	if current && k.guard.built && k.guard.enabled {
 		k.route()
-		k.scannedActive, k.ready = false, false
+		k.scannedActive, k.ready, k.planned = false, false, -maxPlanAge
 		k.nextScan = min(k.nextScan, k.now()+minScanInterval)
 	}
 	if k.scanDue(r, false) || len(k.held) > 0 {
@@ -181,7 +181,7 @@ func (k *Keeper) standby(r request) {
 // that another host can open its fence.
 func (k *Keeper) demote() {
 	wasOwner := k.owner
-	k.owner, k.schedule = false, nil
+	k.owner, k.schedule = false, schedule{}
 	k.guard.deadline.close()
 	if k.guard.trusted() {
 		k.relay.relayAll() // before the fence is shut, so that no packet is lost
@@ -293,71 +293,4 @@ func (k *Keeper) nextOwnerTask() time.Duration {
 		at = min(at, max(announce, k.nextBurst))
 	}
 	return at
-}
-
-// reconcile scans the host and updates the fence and the addresses. A host that becomes the
-// owner reuses a recent scan and schedules a new one for afterwards, because changes in the last
-// minScanInterval may be missing.
-func (k *Keeper) reconcile(r request, active bool) {
-	k.mu.Lock()
-	requested := k.hostChanged
-	k.hostChanged = false
-	k.mu.Unlock()
-	reuse := k.hostCurrent && !requested && active && !k.scannedActive && k.now() < k.nextScan
-	k.scannedActive, k.ready, k.scannedVersion = active, false, r.version
-	wasOwner := k.owner
-	if reuse {
-		defer k.scanSoon()
-	} else if !k.scan() || wasOwner && !k.guard.built {
-		return
-	}
-	h := k.host
-	r.all = h.withPrimaryNames(r.all)
-	recorded, _ := k.recorder.current()
-	hops, hopsErr := k.gateways.current()
-	allowed := policy{allow: k.allow, recorded: recorded, admitted: k.guard.admitted.VIPs, hops: hops}
-	p := makePlan(h, r.all, active, allowed)
-	accepted, refused := planRouting(h, r.all, k.allow)
-	blocked, conflictsErr := k.conflicts.check(accepted)
-	k.routing.accepted, p.problems = accepted, slices.Concat(p.problems, refused, blocked)
-	covered := k.guard.cover(r, p)
-	if !covered { // no address without a covering fence
-		p.add = slices.DeleteFunc(p.add, func(a Address) bool { return !k.owner || !k.guard.covered[a.Addr()] })
-	}
-	k.plan = p
-	if covered && r.version > 0 && r.server != nil { // otherwise a real server carries on as before startup
-		k.serveLocally(r)
-	}
-	if r.version > 0 {
-		k.recorder.set(k.guard.addressesToRecord(r.all, p))
-	}
-	k.failures.set(fault.VIPAnnouncements, k.announcer.Listen(linksFor(h, r.all)))
-	if k.ready = active && covered; k.ready && !k.owner {
-		k.promote()
-	}
-	k.apply(p)
-	if k.owner || !active { // a takeover does not wait for this
-		k.guard.keepUp(k.choice, linksFor(h, r.all), k.runBlocking)
-	}
-	k.failures.set(fault.VIPRoutes, cmp.Or(hopsErr, k.routing.err, conflictsErr))
-	if len(k.failures) == 0 {
-		k.nextScan = k.lastScan + maxScanInterval
-	}
-}
-
-// scan reads the interfaces and addresses of the host and reports whether that succeeded.
-func (k *Keeper) scan() bool {
-	k.lastScan = k.now()
-	k.nextScan = k.lastScan + scanRetry
-	var h host
-	var err error
-	k.runBlocking(func() { h, err = k.network.Read() })
-	k.failures.set(fault.VIPAddresses, err)
-	k.hostCurrent = err == nil
-	if k.hostCurrent {
-		before := k.host
-		k.host = h
-		k.announceRewired(before)
-	}
-	return k.hostCurrent
 }

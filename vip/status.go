@@ -127,7 +127,10 @@ func (k *Keeper) publish() {
 	// The faults of the host come first: they explain those of single VIPs, which could push them off the list.
 	errs = append(errs, slices.SortedFunc(slices.Values(k.plan.problems), fault.Fault.Compare)...)
 	listed := errs[:min(len(errs), MaxListed)]
-	held := slices.SortedFunc(maps.Keys(k.held), netip.Addr.Compare)
+	if k.heldList == nil {
+		k.heldList = slices.SortedFunc(maps.Keys(k.held), netip.Addr.Compare)
+	}
+	held := k.heldList
 
 	before := k.status // only Run writes it
 	now := time.Now()

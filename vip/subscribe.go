@@ -30,7 +30,9 @@ type subscription struct {
 	pause    time.Duration              // after a relevant message; the next scan is not due earlier anyway
 }
 
-func subscribeLinks() (subscription, error) { return subscribe(linkGroups, nil, minScanInterval, nil) }
+func subscribeLinks() (subscription, error) {
+	return subscribe(linkGroups, nil, minScanInterval, skipVIPs)
+}
 
 func subscribeRoutes(relevant func(netlink.Message) bool) (subscription, error) {
 	return subscribe(routeGroups, relevant, minRouteInterval, skipLocalRoutes)
@@ -66,6 +68,31 @@ var skipLocalRoutes = []bpf.Instruction{
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.RTN_ANYCAST, SkipTrue: 1},
 	bpf.RetConstant{Val: math.MaxUint32},
 	bpf.RetConstant{Val: 0},
+}
+
+// skipVIPs drops the notifications that a VIP was added or renewed, which would make each renewal cost a scan. It knows
+// a VIP by its form: a single address that lives for maxAddressLifetime at most.
+var skipVIPs = []bpf.Instruction{
+	bpf.LoadAbsolute{Off: 4, Size: 2}, // nlmsg_type
+	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: bpfValue(unix.RTM_NEWADDR), SkipTrue: 12},
+	bpf.LoadAbsolute{Off: unix.SizeofNlMsghdr, Size: 2}, // ifa_family and ifa_prefixlen
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.AF_INET<<8 | 32, SkipTrue: 1},
+	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.AF_INET6<<8 | 128, SkipTrue: 9},
+	bpf.LoadConstant{Dst: bpf.RegA, Val: unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg},
+	bpf.LoadConstant{Dst: bpf.RegX, Val: unix.IFA_CACHEINFO},
+	bpf.LoadExtension{Num: bpf.ExtNetlinkAttr},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 5},
+	bpf.TAX{},
+	bpf.LoadIndirect{Off: unix.SizeofRtAttr + 4, Size: 4}, // ifa_valid
+	bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: ^bpfValue32(0xff), SkipTrue: 2},
+	bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: bpfValue32(uint32(maxAddressLifetime / time.Second)), SkipTrue: 1},
+	bpf.RetConstant{Val: 0},
+	bpf.RetConstant{Val: math.MaxUint32},
+}
+
+// bpfValue32 is bpfValue for four bytes.
+func bpfValue32(v uint32) uint32 {
+	return binary.BigEndian.Uint32(binary.NativeEndian.AppendUint32(nil, v))
 }
 
 // bpfValue converts a number in the kernel's byte order to what a BPF filter loads, which is big

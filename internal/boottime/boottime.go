@@ -23,7 +23,7 @@ var slept atomic.Int64
 func Now() time.Duration {
 	// CLOCK_BOOTTIME runs during a suspend, CLOCK_MONOTONIC does not. A delay between the two reads
 	// makes the difference too small, never too large, so the largest difference is the right one.
-	asleep := read(unix.CLOCK_BOOTTIME) - read(unix.CLOCK_MONOTONIC)
+	asleep := read(unix.CLOCK_BOOTTIME) - monotonic()
 	for {
 		most := slept.Load()
 		if asleep <= most {
@@ -32,6 +32,11 @@ func Now() time.Duration {
 		slept.CompareAndSwap(most, asleep)
 	}
 }
+
+// monotonic returns CLOCK_MONOTONIC without a system call: the runtime reads it through the vDSO.
+//
+//go:linkname monotonic runtime.nanotime
+func monotonic() int64
 
 // Slewed returns CLOCK_BOOTTIME, the clock of BPF programs. Its values cannot be compared with those of Now.
 func Slewed() time.Duration { return time.Duration(read(unix.CLOCK_BOOTTIME)) }

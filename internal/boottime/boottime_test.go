@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestNowIsTheUptime(t *testing.T) {
@@ -25,6 +27,12 @@ func TestNowIsTheUptime(t *testing.T) {
 	}
 	if after < before {
 		t.Errorf("time went from %v back to %v", before, after)
+	}
+}
+
+func TestTheRuntimeReadsTheMonotonicClock(t *testing.T) {
+	if before, got, after := read(unix.CLOCK_MONOTONIC), monotonic(), read(unix.CLOCK_MONOTONIC); got < before || got > after {
+		t.Errorf("%d is not between %d and %d", got, before, after)
 	}
 }
 

@@ -2,7 +2,6 @@
 package nft
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -26,10 +25,10 @@ const (
 // kernel waits until no CPU can see the objects that the transaction removed. After a failure the client
 // opens new sockets, so that a late reply is not mistaken for the reply to the next request.
 type Client struct {
-	conn      *nftables.Conn // nil: not open
-	socket    *netlink.Conn  // the socket of conn
-	genSocket *netlink.Conn  // for reading the ruleset's generation; nil: not open
-	gen       uint32         // generation of the ruleset after the last transaction; 0 = unknown
+	conn      *nftables.Conn    // nil: not open
+	socket    *netlink.Conn     // the socket of conn
+	genSocket *generationSocket // nil: not open
+	gen       uint32            // generation of the ruleset after the last transaction; 0 = unknown
 }
 
 // Read calls do with the connection if the table exists, and reports whether it does.
@@ -111,7 +110,7 @@ func (f *Client) Close() {
 		f.conn, f.socket = nil, nil
 	}
 	if f.genSocket != nil {
-		_ = f.genSocket.Close()
+		_ = unix.Close(f.genSocket.fd)
 		f.genSocket = nil
 	}
 }
@@ -168,44 +167,6 @@ func (f *Client) Verify(want func() Layout) (err error) {
 	}
 	f.gen = gen
 	return nil
-}
-
-// Generation returns the generation of the ruleset. Each transaction that changes the ruleset
-// increments it.
-func (f *Client) Generation() (uint32, error) {
-	if f.genSocket == nil {
-		conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
-		if err != nil {
-			return 0, err
-		}
-		f.genSocket = conn
-	}
-	if err := f.genSocket.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
-		return 0, err
-	}
-	const header = 4 // struct nfgenmsg
-	answer, err := f.genSocket.Execute(netlink.Message{
-		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
-		Data:   make([]byte, header),
-	})
-	if err != nil {
-		return 0, err
-	}
-	if len(answer) == 0 || len(answer[0].Data) < header {
-		return 0, errors.New("empty reply")
-	}
-	attributes, err := netlink.NewAttributeDecoder(answer[0].Data[header:])
-	if err != nil {
-		return 0, err
-	}
-	attributes.ByteOrder = binary.BigEndian
-	var gen uint32
-	for attributes.Next() {
-		if attributes.Type() == unix.NFTA_GEN_ID {
-			gen = attributes.Uint32()
-		}
-	}
-	return gen, attributes.Err()
 }
 
 // Forget makes the next call of Verify read the tables.

@@ -35,7 +35,7 @@ func Empty(fd int) bool {
 	return err == unix.EAGAIN
 }
 
-// Send sends one message to an IPv4, IPv6 or link-layer address. The error is unix.EAGAIN if the socket's buffer is full.
+// Send sends one message to an IPv4, IPv6, link-layer or netlink address. The error is unix.EAGAIN if the socket's buffer is full.
 func Send(fd int, b []byte, to unix.Sockaddr) error {
 	var address unsafe.Pointer
 	var size uintptr
@@ -49,6 +49,9 @@ func Send(fd int, b []byte, to unix.Sockaddr) error {
 	case *unix.SockaddrLinklayer:
 		address = unsafe.Pointer(&unix.RawSockaddrLinklayer{Family: unix.AF_PACKET, Protocol: to.Protocol, Ifindex: int32(to.Ifindex), Halen: to.Halen, Addr: to.Addr})
 		size = unix.SizeofSockaddrLinklayer
+	case *unix.SockaddrNetlink:
+		address = unsafe.Pointer(&unix.RawSockaddrNetlink{Family: unix.AF_NETLINK, Pid: to.Pid, Groups: to.Groups})
+		size = unix.SizeofSockaddrNetlink
 	default:
 		return unix.EAFNOSUPPORT
 	}

@@ -115,7 +115,8 @@ func (h eligibility) faults() []fault.Fault {
 		list = append(list, *h.replica)
 	}
 	// The newest first: it explains a move, and an older one is probably shared.
-	list = append(list, slices.SortedStableFunc(slices.Values(h.tracked), func(a, b fault.Fault) int { return b.Since.Compare(a.Since) })...)
+	list = append(list, h.tracked...)
+	slices.SortStableFunc(list[len(list)-len(h.tracked):], func(a, b fault.Fault) int { return b.Since.Compare(a.Since) })
 	list = append(list, h.kernel.Errors...)
 	if h.kernel.LastFull.IsZero() {
 		list = append(list, fault.Fault{Code: fault.NotProgrammed, Message: "the kernel is being programmed"})

@@ -1,0 +1,87 @@
+package vip
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// maxPlanAge is how long a plan stands while the kernel reports no change. With a thousand VIPs, a new one takes
+// milliseconds. The kernel reports each change of an interface or an address, but not those of sysctl arp_ignore.
+const maxPlanAge = 10 * time.Second
+
+// reconcile is a scan: it compares the host with the request, and updates the fence and the addresses. A host that
+// becomes the owner reuses a recent scan and schedules a new one for afterwards, because changes in the last
+// minScanInterval may be missing.
+func (k *Keeper) reconcile(r request, active bool) {
+	k.mu.Lock()
+	requested := k.hostChanged
+	k.hostChanged = false
+	k.mu.Unlock()
+	unchanged := k.hostCurrent && !requested
+	reuse := unchanged && active && !k.scannedActive && k.now() < k.nextScan
+	stands := unchanged && active == k.scannedActive && r.version == k.scannedVersion && k.now() < k.planned+maxPlanAge &&
+		k.plan.settled() && len(k.failures) == 0 && k.guard.built
+	k.scannedActive, k.ready, k.scannedVersion = active, false, r.version
+	wasOwner := k.owner
+	if reuse {
+		defer k.scanSoon()
+	} else {
+		k.lastScan = k.now()
+		k.nextScan = k.lastScan + scanRetry
+		if !stands && (!k.readHost() || wasOwner && !k.guard.built) {
+			return
+		}
+	}
+	recorded, _ := k.recorder.current()
+	hops, hopsErr := k.gateways.current()
+	var refused []fault.Fault
+	if !stands {
+		all := k.host.withPrimaryNames(r.all)
+		k.plan = makePlan(k.host, all, active, policy{allow: k.allow, recorded: recorded, admitted: k.guard.admitted.VIPs, hops: hops})
+		k.plan.all, k.plan.uplinks, k.planned = all, linksFor(k.host, all), k.lastScan
+		k.routing.accepted, refused = planRouting(k.host, all, k.allow)
+	}
+	r.all = k.plan.all
+	blocked, conflictsErr := k.conflicts.check(k.routing.accepted)
+	k.plan.problems = slices.Concat(k.plan.problems, refused, blocked)
+	covered := k.guard.ensure() && (stands || k.guard.cover(r, k.plan))
+	if !covered { // no address without a covering fence
+		k.plan.add = slices.DeleteFunc(k.plan.add, func(a Address) bool { return !k.owner || !k.guard.covered[a.Addr()] })
+	}
+	if covered && r.version > 0 && r.server != nil && (!stands || len(r.server.VIPs) > 0) { // otherwise a real server carries on as before startup
+		k.serveLocally(r)
+	}
+	if r.version > 0 && !stands {
+		k.recorder.set(k.guard.addressesToRecord(r.all, k.plan))
+	}
+	k.failures.set(fault.VIPAnnouncements, cmp.Or(k.announcer.Listen(k.plan.uplinks), k.announcer.Receive(k.owner)))
+	if k.ready = active && covered; k.ready && !k.owner {
+		k.promote()
+	}
+	k.apply(k.plan, stands)
+	if k.owner || !active { // a takeover does not wait for this
+		k.guard.keepUp(k.choice, k.plan.uplinks, k.runBlocking)
+	}
+	k.failures.set(fault.VIPRoutes, cmp.Or(hopsErr, k.routing.err, conflictsErr))
+	if len(k.failures) == 0 {
+		k.nextScan = k.lastScan + maxScanInterval
+	}
+}
+
+// readHost reads the interfaces and addresses of the host and reports whether that succeeded.
+func (k *Keeper) readHost() bool {
+	var h host
+	var err error
+	k.runBlocking(func() { h, err = k.network.Read() })
+	k.failures.set(fault.VIPAddresses, err)
+	k.hostCurrent = err == nil
+	if k.hostCurrent {
+		before := k.host
+		k.host = h
+		k.announceRewired(before)
+	}
+	return k.hostCurrent
+}
