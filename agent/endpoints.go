@@ -29,7 +29,8 @@ type endpoints struct {
 	*events.Collector
 	servers.Inspector
 	api.Reloader
-	node peers.Node
+	node     peers.Node
+	statuses *peers.Shared[api.Status]
 }
 
 func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node {
@@ -45,10 +46,17 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node 
 		Monitor:    status.NewMonitor(a.reporter, a.recorder, version),
 		Manager:    members.New(a.node, a.replica, a.reporter),
 		Collector:  a.collector,
-		Inspector:  servers.NewInspector(a.node, a.replica, checker),
+		Inspector:  servers.NewInspector(a.asked, a.replica, checker),
 		Reloader:   a.reloader,
-		node:       a.node,
+		node:       a.asked,
+		statuses:   &peers.Shared[api.Status]{},
 	}
+}
+
+// Status implements api.Agent. The time that a caller has waited is not taken from the members, whose answers have a
+// limit of their own.
+func (e endpoints) Status(ctx context.Context) (api.Status, error) {
+	return e.statuses.Ask(ctx, "", func() (api.Status, error) { return e.Reporter.Status(context.WithoutCancel(ctx)) })
 }
 
 // Services implements api.Agent.

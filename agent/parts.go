@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/mail"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reload"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
@@ -39,6 +40,7 @@ type Agent struct {
 	recorder  *metrics.Recorder
 	pace      *status.Pace
 	node      *cluster.Node
+	asked     peers.Node // node, for the questions of API clients
 	replica   *replica.Replica
 	events    *events.Log
 	file      *events.File
@@ -60,9 +62,10 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	if err := a.openNode(cfg, shared, &owner, opts); err != nil {
 		return nil, err
 	}
+	a.asked = peers.Sharing(a.node)
 	a.events = events.NewLog(cfg.Node, a.recorder, opts.Logger.With("part", "events"))
 	a.file = a.events.OpenFile(cfg.DataDir)
-	a.collector = events.NewCollector(a.node, a.events)
+	a.collector = events.NewCollector(a.asked, a.events)
 	var reported status.Director
 	if cfg.Role == configs.Director {
 		b, err := openBalancer(ctx, settings, opts, a.node, a.replica, a.events, &a.prompter)

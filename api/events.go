@@ -93,7 +93,7 @@ func (rs *resources) getEvents(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	events.Events, events.Silent = orEmpty(events.Events), orEmpty(events.Silent)
-	return writeJSON(w, events)
+	return writeLarge(w, r, func() any { return events })
 }
 
 // readEventQuery reads the parameters node and since.

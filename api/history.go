@@ -83,7 +83,7 @@ func (rs *resources) getRevision(w http.ResponseWriter, r *http.Request) error {
 	}
 	change.Before.Services, change.After.Services = orEmpty(change.Before.Services), orEmpty(change.After.Services)
 	change.Before, change.After = visible(r, change.Before), visible(r, change.After)
-	return writeJSON(w, change)
+	return writeLarge(w, r, func() any { return change })
 }
 
 // RevisionChange returns the change that produced a revision.

@@ -160,7 +160,7 @@ func (rs *resources) getStatus(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, status)
+	return writeLarge(w, r, func() any { return status })
 }
 
 // completeStatus returns the agent's status with no nil lists, which JSON would show as null.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ipvs-ha/ipvs-ha/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -170,7 +171,7 @@ func (m *monitoring) renderMetrics(ctx context.Context, q MetricsQuery) (answer 
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := errors.Join(m.agent.Metrics(zip, q), zip.Close()); err != nil {
+	if err := timing.InTurn(ctx, func() error { return errors.Join(m.agent.Metrics(zip, q), zip.Close()) }); err != nil {
 		return nil, nil, err
 	}
 	size := min(int64(compressed.Len()), maxUnread)

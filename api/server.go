@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -85,6 +86,7 @@ func (s *Server) identified(routes map[string]route, identify Identify) http.Han
 func (s *Server) mux(routes map[string]route) http.Handler {
 	mux := http.NewServeMux()
 	for pattern, route := range routes {
+		lane := timing.NewLane() // those who poll one resource delay no other, and no stream
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			limit, begin := int64(MaxRequest), withTimeout
 			switch pattern {
@@ -105,7 +107,7 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 				ctx = OnAlone(ctx, func(director string) { w.Header().Set(headerAlone, director) })
 			}
 			if err == nil {
-				err = route.handle(w, r.WithContext(ctx))
+				err = route.handle(w, r.WithContext(lane.With(ctx)))
 			}
 			if err != nil {
 				s.fail(w, pattern, err)
@@ -121,7 +123,7 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 // fail answers a request with err.
 func (s *Server) fail(w http.ResponseWriter, request string, err error) {
 	p := problemOf(err)
-	if p.Kind == Internal {
+	if p.Kind == Internal && !errors.Is(err, context.Canceled) { // canceled: the client is gone
 		s.log.Warn("request failed", "request", request, "error", err)
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
@@ -181,13 +183,30 @@ func readJSON(r *http.Request, v any) error {
 
 func writeJSON(w http.ResponseWriter, v any) error {
 	body, err := json.Marshal(v)
-	if err != nil {
-		return err
+	if err == nil {
+		writeEncoded(w, body)
 	}
+	return err
+}
+
+// writeLarge is writeJSON for an answer that grows with the table or the history. It builds and encodes the answer
+// in a turn, which ends before the client reads.
+func writeLarge(w http.ResponseWriter, r *http.Request, answer func() any) error {
+	var body []byte
+	err := timing.InTurn(r.Context(), func() (err error) {
+		body, err = json.Marshal(answer())
+		return err
+	})
+	if err == nil {
+		writeEncoded(w, body)
+	}
+	return err
+}
+
+func writeEncoded(w http.ResponseWriter, body []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write(append(body, '\n')) // fails only when the client is gone
-	return nil
 }
 
 // orEmpty returns list, or an empty list instead of nil, which JSON would show as null.

@@ -104,7 +104,7 @@ func (rs *resources) getServices(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	report.Services = orEmpty(report.Services)
-	return writeJSON(w, report)
+	return writeLarge(w, r, func() any { return report })
 }
 
 // readServicesQuery reads the query that ServicesQuery.encode returned.

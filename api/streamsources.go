@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
 // eventSource returns the events that query selects, and then all later ones. The id of a message is the position
@@ -103,11 +105,15 @@ func (s *Serving) withoutAge() *Serving {
 // servicesSource returns the services that query selects, or why there are none.
 func (s *streams) servicesSource(query ServicesQuery) func(context.Context) []message {
 	return func(ctx context.Context) []message {
+		var m message
 		report, err := s.agent.Services(ctx, query)
-		if err != nil {
-			return []message{newMessage("problem", problemOf(err))}
+		if err == nil {
+			report.Services = orEmpty(report.Services)
+			err = timing.InTurn(ctx, func() error { m = newMessage("services", report); return nil })
 		}
-		report.Services = orEmpty(report.Services)
-		return []message{newMessage("services", report)}
+		if err != nil {
+			m = newMessage("problem", problemOf(err))
+		}
+		return []message{m}
 	}
 }

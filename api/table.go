@@ -37,7 +37,7 @@ func (rs *resources) getTable(w http.ResponseWriter, r *http.Request) error {
 		}
 		w.Header().Set(headerAge, age)
 	}
-	return writeJSON(w, visible(r, view.Table.Document()))
+	return writeLarge(w, r, func() any { return visible(r, view.Table.Document()) })
 }
 
 // Table returns the table. If stale is set, the agent returns its own copy at once.

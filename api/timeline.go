@@ -189,7 +189,7 @@ func (rs *resources) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, t)
+	return writeLarge(w, r, func() any { return t })
 }
 
 // Timeline returns who served when.

@@ -98,7 +98,7 @@ func (rs *resources) getVIPs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, vips)
+	return writeLarge(w, r, func() any { return vips })
 }
 
 // VIPs returns all virtual addresses of the table, sorted, and who has them.

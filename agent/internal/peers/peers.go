@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
 // A Node is this agent's view of the cluster, and its way to the other agents. *cluster.Node implements it.
@@ -24,6 +25,9 @@ type Node interface {
 	Stream(ctx context.Context, id, method string) (io.ReadCloser, error)
 	DialSync(ctx context.Context, id string) (net.Conn, error)
 }
+
+// largeAnswer is the size in bytes from which decoding takes about a millisecond.
+const largeAnswer = 64 << 10
 
 // AskActive sends a request to the active director, and decodes the answer into answer. A director that holds
 // the lease without a quorum is not asked, unless it is half of a pair.
@@ -42,7 +46,10 @@ func AskActive(ctx context.Context, node Node, method string, request, answer an
 	if body, err = node.Call(ctx, state.Active, method, body); err != nil {
 		return reply.Problem(err)
 	}
-	return json.Unmarshal(body, answer)
+	if len(body) < largeAnswer {
+		return json.Unmarshal(body, answer)
+	}
+	return timing.InTurn(ctx, func() error { return json.Unmarshal(body, answer) })
 }
 
 // ErrNotActive refuses a request that only the active director can answer.

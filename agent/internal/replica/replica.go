@@ -56,6 +56,7 @@ type Replica struct {
 	setWhole context.CancelFunc
 	started  time.Time
 	changes  changeHistory
+	indexes  peers.Shared[uint64] // of the leader
 }
 
 // New returns a Replica.
@@ -121,7 +122,7 @@ func (r *Replica) tryCatchUp(ctx context.Context) error {
 
 // awaitCommitted waits until the state has every write that was committed before the call.
 func (r *Replica) awaitCommitted(ctx context.Context) error {
-	index, err := r.node.ReadIndex(ctx)
+	index, err := r.indexes.Ask(ctx, "", func() (uint64, error) { return r.node.ReadIndex(ctx) })
 	if err == nil {
 		err = r.machine.Wait(ctx, index)
 	}

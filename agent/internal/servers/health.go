@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/health/judge"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -72,7 +73,15 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 }
 
 // Count counts the destinations of each service of t, the table of effective, by their state.
-func (c *Checker) Count(ctx context.Context, t ipvs.Table, effective ipvs.Effective) (map[ipvs.ServiceKey]api.ServerCounts, error) {
+func (c *Checker) Count(ctx context.Context, t ipvs.Table, effective ipvs.Effective) (all map[ipvs.ServiceKey]api.ServerCounts, err error) {
+	err = timing.InTurn(ctx, func() (err error) {
+		all, err = c.count(ctx, t, effective)
+		return err
+	})
+	return all, err
+}
+
+func (c *Checker) count(ctx context.Context, t ipvs.Table, effective ipvs.Effective) (map[ipvs.ServiceKey]api.ServerCounts, error) {
 	all := make(map[ipvs.ServiceKey]api.ServerCounts, t.Len())
 	for batch := range slices.Chunk(slices.Collect(t.Services()), surveyBatch) {
 		results := make([][]judge.Server, len(batch))
