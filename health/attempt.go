@@ -100,11 +100,12 @@ func (r *route) control(_, _ string, c syscall.RawConn) error {
 // attempt is one probe of one server, in a goroutine of its own.
 type attempt struct {
 	route
-	target Target
-	share  uint8 // result of a probe that has passed
-	pings  *pings
-	trace  *Trace // nil: no trace is recorded
-	doubt  error  // the outcome if a UDP server is silent; see refuser.doubt
+	target  Target
+	share   uint8 // result of a probe that has passed
+	pings   *pings
+	backlog *backlog
+	trace   *Trace // nil: no trace is recorded
+	doubt   error  // the outcome if a UDP server is silent; see refuser.doubt
 
 	// For Prober.hangUp:
 	conn    *conn     // nil without a TCP connection
@@ -134,10 +135,11 @@ const maxAnswer = 256 << 10
 // conn is a connection whose reads have a limit and end with a context.
 type conn struct {
 	net.Conn
-	left    int // bytes that may still be read
-	stop    func() bool
-	failed  error // of the last read
-	expired bool  // the context has ended before the question
+	left     int // bytes that may still be read
+	stop     func() bool
+	failed   error    // of the last read
+	expired  bool     // the context has ended before the question
+	computes *backlog // set during a TLS handshake, which leaves its processor to others while it waits for the server
 }
 
 func (c *conn) Read(b []byte) (n int, err error) {
@@ -145,9 +147,21 @@ func (c *conn) Read(b []byte) (n int, err error) {
 		c.failed = errors.New("the answer is too long")
 		return 0, c.failed
 	}
+	if c.computes != nil {
+		c.computes.pause()
+		defer c.computes.compute()
+	}
 	n, c.failed = c.Conn.Read(b[:min(len(b), c.left)])
 	c.left -= n
 	return n, c.failed
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	if c.computes != nil {
+		c.computes.pause()
+		defer c.computes.compute()
+	}
+	return c.Conn.Write(b)
 }
 
 func (c *conn) Close() error {

@@ -49,7 +49,7 @@ type loop struct {
 	connector   *connector
 	load        load
 	behind      bool          // more probes are due than a turn starts
-	lag         time.Duration // how late the timers of this process are at the moment
+	lag         time.Duration // how late the timers of this process, or the starts behind a backlog, are at the moment
 	ended       uint64
 
 	connections, questions, commands gate
@@ -174,6 +174,12 @@ func (l *loop) turn(ctx context.Context) {
 	}
 	l.behind = true
 	for range maxStarts {
+		if l.prober.backlog.full() { // it wakes the loop when it has shrunk
+			if l.behind = false; len(l.idle) > 0 {
+				l.lag = max(l.lag, now-l.idle[0].at)
+			}
+			break
+		}
 		p := l.idle.due(l.now())
 		if p == nil {
 			l.behind = false
@@ -209,7 +215,9 @@ func (l *loop) start(ctx context.Context, p *probe) {
 	l.load.started(p.at, p.began, l.period(p))
 	timeout := time.Duration(p.def.check.Timeout)
 	if def, began, lag := p.def, p.began, l.lag; !def.halfOpen {
+		l.prober.backlog.add()
 		l.group.Go(func() {
+			l.prober.backlog.remove()
 			// A question takes several steps, and each will be as late as this one.
 			patience := min(maxSteps*max(lag, l.now()-began), timeout)
 			a := &attempt{target: p.target, pings: &l.pings}

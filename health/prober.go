@@ -48,6 +48,7 @@ type Runner interface {
 type Prober struct {
 	hangUps  chan struct{} // an element for each connection that has outlived its probe
 	refusals refusals
+	backlog  *backlog
 
 	config  Config
 	named   atomic.Pointer[Named] // replaces those fields of config
@@ -66,6 +67,7 @@ func New(c Config) *Prober {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	p := &Prober{hangUps: make(chan struct{}, hangUpLimit()), config: c, log: c.Logger, wake: notify.NewPing(), results: newResults()}
+	p.backlog = newBacklog(p.wake)
 	p.SetNamed(Named{CAs: c.CAs, Certificates: c.Certificates, Sources: c.Sources})
 	return p
 }

@@ -129,7 +129,7 @@ func (a *attempt) dialTLS(ctx context.Context, c *tlsClient, host string, protoc
 		}
 		config.CurvePreferences = curves
 		a.tls = tls.Client(a.conn, config)
-		if err = a.tls.Handshake(); err == nil {
+		if err = a.backlog.handshake(a.tls, a.conn); err == nil {
 			a.noteTLS(a.tls.ConnectionState())
 			return nil
 		}

@@ -54,6 +54,7 @@ func (p *Prober) Once(ctx context.Context, check ipvs.Check, target Target) Trac
 // ask probes a target in the calling goroutine. A panic is a failure of the server, because an
 // answer has caused it. The caller must call hangUp afterwards.
 func (p *Prober) ask(ctx context.Context, d *definition, a *attempt, timeout time.Duration) (err error) {
+	a.backlog = p.backlog
 	target := a.target
 	defer func() {
 		if cause := recover(); cause != nil {
