@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 const (
@@ -22,7 +24,10 @@ type task func(ctx context.Context)
 // not on events. A leadership change wakes it. If a wake-up is lost, it acts when the interval has
 // passed.
 func (n *Node) runLeader(ctx context.Context) error {
-	timer := time.NewTimer(0)
+	timer, err := quiet.NewTimer()
+	if err != nil {
+		return err
+	}
 	defer timer.Stop()
 	for {
 		select {

@@ -22,7 +22,7 @@ func (k *Keeper) trackForeign() {
 		}
 		for a := range k.schedule.frames {
 			if _, ok := k.held[a]; !ok {
-				delete(k.schedule.frames, a)
+				k.schedule.stop(a)
 			}
 		}
 	}
@@ -96,27 +96,26 @@ func (k *Keeper) announce(done <-chan struct{}) {
 	if now < k.nextBurst {
 		return
 	}
-	left := maxBurst
-	for due := k.schedule.due(now, left); len(due) > 0; due = k.schedule.due(now, left) {
-		left -= len(due)
-		for _, a := range due {
-			select {
-			case <-done:
-				return
-			default:
-			}
-			k.nextBurst = max(k.nextBurst, now) + burstPause/maxBurst
-			l := k.host.links[k.held[a].Interface]
-			if l.Carrier {
-				// In a full queue each frame waits, and the renewal of the permit must not.
-				if at := k.now(); at >= k.guard.permitEnd || at >= now+burstPause {
-					return
-				}
-				if err := k.announcer.Announce(l, a, k.schedule.frames[a].framesSent > 0); err != nil {
-					k.log.Debug("announce", "address", a, "interface", l.Name, "error", err)
-				}
-			}
-			k.schedule.frameSent(a, now, k.timing)
+	for range maxBurst {
+		t := k.schedule.due(now)
+		if t == nil {
+			return
 		}
+		select {
+		case <-done:
+			return
+		default:
+		}
+		k.nextBurst = max(k.nextBurst, now) + burstPause/maxBurst
+		if l := k.host.links[k.held[t.a].Interface]; l.Carrier {
+			// In a full queue each frame waits, and the renewal of the permit must not.
+			if at := k.now(); at >= k.guard.permitEnd || at >= now+burstPause {
+				return
+			}
+			if err := k.announcer.Announce(l, t.a, t.framesSent > 0); err != nil {
+				k.log.Debug("announce", "address", t.a, "interface", l.Name, "error", err)
+			}
+		}
+		k.schedule.frameSent(t, now, k.timing)
 	}
 }

@@ -1,9 +1,8 @@
 package vip
 
 import (
-	"cmp"
+	"container/heap"
 	"net/netip"
-	"slices"
 	"time"
 )
 
@@ -55,14 +54,16 @@ func (a Announce) after(n int) time.Duration {
 
 // schedule holds the next announcement of each address. The zero value is empty.
 type schedule struct {
-	frames   map[netip.Addr]nextFrame
-	earliest time.Duration // no frame is due before; spares most rounds a look at each address
+	frames map[netip.Addr]*nextFrame
+	queues [2]frameQueue // by framesSent
 }
 
 type nextFrame struct {
+	a             netip.Addr
 	announcements int           // completed since start
 	framesSent    int           // frames sent of the current announcement; IPv4 has two
 	at            time.Duration // when the next frame is due, as time since boot
+	index         int           // in its queue
 }
 
 // start begins to announce a at once. If a is already in its first series of announcements, start
@@ -76,52 +77,77 @@ func (s *schedule) start(a netip.Addr, now time.Duration, timing Announce) {
 
 // restart begins to announce a at once, because earlier announcements no longer hold.
 func (s *schedule) restart(a netip.Addr, now time.Duration) {
-	if s.frames == nil {
-		s.frames = map[netip.Addr]nextFrame{}
+	if s.stop(a); s.frames == nil {
+		s.frames = map[netip.Addr]*nextFrame{}
 	}
-	s.frames[a], s.earliest = nextFrame{at: now}, min(s.earliest, now)
+	s.frames[a] = &nextFrame{a: a, at: now}
+	heap.Push(&s.queues[0], s.frames[a])
 }
 
-// frameSent records that a frame for a was sent at now.
-func (s *schedule) frameSent(a netip.Addr, now time.Duration, timing Announce) {
-	t := s.frames[a]
+// stop ends the announcements of a.
+func (s *schedule) stop(a netip.Addr) {
+	if t, ok := s.frames[a]; ok {
+		heap.Remove(&s.queues[t.framesSent], t.index)
+		delete(s.frames, a)
+	}
+}
+
+// frameSent records that t was sent at now.
+func (s *schedule) frameSent(t *nextFrame, now time.Duration, timing Announce) {
+	heap.Remove(&s.queues[t.framesSent], t.index)
 	t.framesSent++
-	if a.Is4() && t.framesSent < 2 {
+	if t.a.Is4() && t.framesSent < 2 {
 		t.at = now
 	} else {
 		t.announcements, t.framesSent = t.announcements+1, 0
 		t.at = now + timing.after(t.announcements)
 	}
-	s.frames[a] = t
+	heap.Push(&s.queues[t.framesSent], t)
 }
 
-// due returns the addresses that have a frame to send at now, at most n. The first frames of all
-// addresses come before the second ones, so that neighbours learn hundreds of addresses as fast as
-// with one frame each. Among equals the longest overdue comes first.
-func (s *schedule) due(now time.Duration, n int) []netip.Addr {
-	type entry struct {
-		nextFrame
-		a netip.Addr
-	}
-	if now < s.earliest {
-		return nil
-	}
-	var entries []entry
-	s.earliest = forever
-	for a, t := range s.frames {
-		if s.earliest = min(s.earliest, t.at); t.at <= now && n > 0 {
-			entries = append(entries, entry{t, a})
+// due returns the frame to send at now, or nil. The first frames of all addresses come before the
+// second ones, so that neighbours learn hundreds of addresses as fast as with one frame each. Among
+// equals the longest overdue comes first.
+func (s *schedule) due(now time.Duration) *nextFrame {
+	for _, q := range s.queues {
+		if len(q) > 0 && q[0].at <= now {
+			return q[0]
 		}
 	}
-	slices.SortFunc(entries, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.framesSent, b.framesSent), cmp.Compare(a.at, b.at), a.a.Compare(b.a))
-	})
-	due := make([]netip.Addr, min(len(entries), n))
-	for i := range due {
-		due[i] = entries[i].a
-	}
-	return due
+	return nil
 }
 
-// next returns when to call due.
-func (s *schedule) next() (at time.Duration, ok bool) { return s.earliest, len(s.frames) > 0 }
+// next returns when the next frame is due.
+func (s *schedule) next() (at time.Duration, ok bool) {
+	for _, q := range s.queues {
+		if len(q) > 0 && (!ok || q[0].at < at) {
+			at, ok = q[0].at, true
+		}
+	}
+	return at, ok
+}
+
+// frameQueue implements heap.Interface. The earliest frame is on top.
+type frameQueue []*nextFrame
+
+func (q frameQueue) Len() int { return len(q) }
+
+func (q frameQueue) Less(i, j int) bool {
+	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].a.Less(q[j].a)
+}
+
+func (q frameQueue) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].index, q[j].index = i, j
+}
+
+func (q *frameQueue) Push(t any) {
+	t.(*nextFrame).index = len(*q)
+	*q = append(*q, t.(*nextFrame))
+}
+
+func (q *frameQueue) Pop() any {
+	last := (*q)[len(*q)-1]
+	*q = (*q)[:len(*q)-1]
+	return last
+}

@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -9,12 +10,14 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -54,6 +57,7 @@ type linkSockets struct {
 	link      link
 	arp       net.PacketConn
 	ip6       net.PacketConn
+	sender    syscall.RawConn // of arp
 	router    bool
 	bind6     func() error // makes ip6 receive; nil: it does
 	receive   func(on bool) error
@@ -183,11 +187,6 @@ func openLinkSockets(l link) (*linkSockets, error) {
 		_ = arp.Close()
 		return nil, err
 	}
-	for _, conn := range []*packet.Conn{arp, ip6} {
-		if raw, err := conn.SyscallConn(); err == nil {
-			_ = raw.Control(rawip.Control.Set) // fails only after Close
-		}
-	}
 	forwarding, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + l.Name + "/forwarding")
 	t := &linkSockets{
 		link: l, arp: arp, ip6: ip6, router: err == nil && strings.TrimSpace(string(forwarding)) != "0",
@@ -199,11 +198,20 @@ func openLinkSockets(l link) (*linkSockets, error) {
 			return errors.Join(arp.SetBPF(every), ip6.SetBPF(advertisements))
 		},
 	}
-	if err := bind(arp, unix.ETH_P_ARP, 0); err != nil {
+	if t.sender, err = arp.SyscallConn(); err == nil {
+		err = errors.Join(t.sender.Control(rawip.Control.Set), bind(arp, unix.ETH_P_ARP, 0))
+	}
+	if err != nil {
 		t.close()
 		return nil, err
 	}
 	return t, nil
+}
+
+// send sends a frame of any protocol without waiting.
+func (t *linkSockets) send(frame []byte, to net.HardwareAddr) (err error) {
+	closed := t.sender.Control(func(fd uintptr) { err = quiet.Send(int(fd), frame, rawip.Hop(t.link.Index, to, 0)) })
+	return cmp.Or(closed, err)
 }
 
 // bind makes conn receive a protocol on the interface with that index; 0 = on all.
@@ -245,15 +253,14 @@ func (w *arpSockets) Announce(l link, a netip.Addr, second bool) error {
 	if t == nil {
 		return nil // a link without ARP, or Listen has reported the error
 	}
-	conn := t.ip6
-	if a.Is4() {
-		conn = t.arp
-	}
-	if err := conn.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
+	frame, to := announcement(a, l.MAC, second, t.router)
+	if err := t.send(frame, to); err != unix.EAGAIN {
 		return err
 	}
-	frame, to := announcement(a, l.MAC, second, t.router)
-	_, err := conn.WriteTo(frame, &packet.Addr{HardwareAddr: to})
+	if err := t.arp.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
+		return err
+	}
+	_, err := t.arp.WriteTo(frame, &packet.Addr{HardwareAddr: to})
 	return err
 }
 
