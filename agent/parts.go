@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,7 +25,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
@@ -81,25 +79,9 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	a.reloader = a.newReloader(opts)
 	a.reporter = status.New(status.Config{
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
-		Outbox: a.unsent, File: a.fileFaults,
+		Outbox: a.unsent, File: a.reloader.Faults,
 	})
 	return a, nil
-}
-
-// fileFaults returns the faults of the configuration file and of the data directory.
-func (a *Agent) fileFaults() []fault.Fault {
-	return slices.Concat(a.reloader.Faults(), diskFaults(a.node.DiskStall()))
-}
-
-// diskFaults returns the fault of a write that has stalled since that time, unless it is zero.
-func diskFaults(since time.Time) []fault.Fault {
-	if since.IsZero() {
-		return nil
-	}
-	return []fault.Fault{{
-		Code: fault.Disk, Since: since, Message: "the disk of the data directory stalls, so this node stores no change",
-		Remedy: "repair the storage; the node stays as it is until the other members can go on without it",
-	}}
 }
 
 // openNode builds the cluster node and the replica.

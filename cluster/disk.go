@@ -40,7 +40,7 @@ type disk struct {
 	dir   string
 	limit time.Duration
 	wrote func(took time.Duration) // called after each write
-	// dispensable reports whether the node may stop for a write that has lasted so long; see Node.dispensable.
+	// dispensable reports whether the node may stop for a write that has lasted so long; see base.dispensable.
 	dispensable func(ctx context.Context, lasted time.Duration) bool
 
 	failed chan struct{} // closed at the first failure
@@ -143,8 +143,8 @@ func (d *disk) run(ctx context.Context) {
 //
 // The others must be able to write for askTicks in a row: when shared storage returns, one of them is always first.
 func (d *disk) age(ctx context.Context) bool {
-	slow, found := d.oldest(func(w *write) bool { return w.left <= askTicks })
-	counts := found && d.dispensable(ctx, time.Since(slow.began))
+	slow := d.oldest(func(w *write) bool { return w.left <= askTicks })
+	counts := !slow.IsZero() && d.dispensable(ctx, time.Since(slow))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for w := range d.writes {
@@ -157,27 +157,27 @@ func (d *disk) age(ctx context.Context) bool {
 	return len(d.writes) > 0
 }
 
-// oldest returns the oldest write in progress that is selected.
-func (d *disk) oldest(selected func(*write) bool) (oldest write, found bool) {
+// oldest returns the start of the oldest write in progress that is selected, or the zero time.
+func (d *disk) oldest(selected func(*write) bool) (began time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for w := range d.writes {
-		if selected(w) && (!found || w.began.Before(oldest.began)) {
-			oldest, found = *w, true
+		if selected(w) && (began.IsZero() || w.began.Before(began)) {
+			began = w.began
 		}
 	}
-	return oldest, found
+	return began
 }
 
-// stalled returns the oldest write that has taken longer than the limit and is about to be late.
-func (d *disk) stalled() (write, bool) {
+// stalledSince returns the start of the oldest write that should have ended by now, or the zero time.
+func (d *disk) stalledSince() time.Time {
 	return d.oldest(func(w *write) bool { return w.left <= askTicks && time.Since(w.began) > d.limit })
 }
 
 // works returns nil when a test write has succeeded. Callers share one, so a disk that hangs blocks only one thread.
 func (d *disk) works(ctx context.Context) error {
-	if w, found := d.stalled(); found {
-		return fmt.Errorf("%w: %s", ErrDiskStalled, w.what)
+	if !d.stalledSince().IsZero() {
+		return ErrDiskStalled
 	}
 	select {
 	case result := <-d.probing.DoChan("", func() (any, error) {

@@ -13,36 +13,29 @@ import (
 // to write. Shared storage has usually returned by then.
 const olderPatience = 5
 
-// DiskStall returns when a write to the data directory began that should have ended by now, or else the zero time.
-// The node keeps running while the others cannot go on without it.
-func (n *Node) DiskStall() time.Time {
-	w, _ := n.disk.stalled()
-	return w.began
-}
-
 // dispensable reports whether this node may stop because a write has lasted so long. If the others cannot write either,
 // as on shared storage, stopping would only take the VIPs away.
-func (n *Node) dispensable(ctx context.Context, lasted time.Duration) bool {
-	if n.raft.Load() == nil || n.leaving.Load() || n.work.Err() != nil { // it serves nothing yet, or stops anyway
+func (b *base) dispensable(ctx context.Context, lasted time.Duration) bool {
+	if b.raft.Load() == nil || b.leaving.Load() || b.work.Err() != nil { // it serves nothing yet, or stops anyway
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.disk.limit)
+	ctx, cancel := context.WithTimeout(ctx, b.cfg.writeLimit)
 	defer cancel()
-	others, votes := n.raft.otherVoters()
+	others, votes := b.raft.otherVoters()
 	needed := len(others)/2 + 1
-	if votes && !n.raft.paired.Load() {
+	if votes && !b.raft.paired.Load() {
 		needed = (len(others)+1)/2 + 1
 	}
 	type answer struct{ writes, mayServe bool }
 	answers := make(chan answer, len(others))
 	for _, s := range others {
 		go func() {
-			e := n.raft.member(s)
-			_, err := n.requests.Do(ctx, e.ID, e.Address, peer.Request{Method: methodProbeDisk})
-			answers <- answer{writes(err, lasted >= olderPatience*n.disk.limit), !e.Witness && !n.book.lastAnswers()[e.ID].Fitness.Barred}
+			e := b.raft.member(s)
+			_, err := b.requests.Do(ctx, e.ID, e.Address, peer.Request{Method: methodProbeDisk})
+			answers <- answer{writes(err, lasted >= olderPatience*b.cfg.writeLimit), !e.Witness && !b.book.lastAnswers()[e.ID].Fitness.Barred}
 		}()
 	}
-	heir := n.cfg.Witness // which has no VIPs to leave
+	heir := b.cfg.Witness // which has no VIPs to leave
 	for range others {
 		if a := <-answers; a.writes {
 			if needed, heir = needed-1, heir || a.mayServe; needed <= 0 && heir {

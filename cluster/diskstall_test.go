@@ -82,7 +82,7 @@ func TestSharedStallFailsNoDisk(t *testing.T) {
 		if err := d.failure(); err != nil {
 			t.Errorf("while all disks stall: %v", err)
 		}
-		if since, err := (&Node{disk: d}).DiskStall(), d.works(t.Context()); since.IsZero() || !errors.Is(err, ErrDiskStalled) {
+		if since, err := d.stalledSince(), d.works(t.Context()); since.IsZero() || !errors.Is(err, ErrDiskStalled) {
 			t.Errorf("the disk stalls since %v, and tells the others: %v", since, err)
 		}
 		if age(true, 1); !errors.Is(d.failure(), ErrDiskStalled) {
@@ -90,8 +90,8 @@ func TestSharedStallFailsNoDisk(t *testing.T) {
 		}
 		return nil
 	})
-	if w, found := d.stalled(); found {
-		t.Errorf("after the write: %+v stalls", w)
+	if since := d.stalledSince(); !since.IsZero() {
+		t.Errorf("after the write, the disk stalls since %v", since)
 	}
 }
 
