@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -28,6 +29,8 @@ type entry struct {
 	MACs     string `json:"macs,omitempty"`     // see Config.MACs
 	Version  string `json:"version,omitempty"`  // see Config.Version
 	Requires string `json:"requires,omitempty"` // see Config.Requires
+
+	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch; older releases send none
 }
 
 // An addressBook holds the newest known name, role, address and level of each member, so that

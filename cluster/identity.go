@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"golang.org/x/sys/unix"
 )
@@ -42,6 +44,8 @@ type record struct {
 	// FormerPromised is the longest lease that an earlier run may have granted. It is 0 once
 	// that lease has ended, and when it is not longer than Promised.
 	FormerPromised time.Duration `json:"former_promised,omitempty"`
+	// Binding says to whom the long promises may have gone.
+	Binding lease.Binding `json:"binding,omitzero"`
 	// BootstrapVote is this node's only vote for the bootstrap of a cluster.
 	BootstrapVote *bootstrapVote `json:"pledge,omitempty"`
 	// Servers is the cluster's first configuration. Only the bootstrap coordinator has it. The

@@ -3,12 +3,17 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
+
+// maxByTCP bounds the unanswered lease requests to one voter over TCP, each of which needs a connection. With more
+// than one, a lost segment does not hold up the next request.
+const maxByTCP = 3
 
 // An ask is a lease request or a poll that a voter has not answered yet. It is sent as a datagram
 // first. If there is no answer when the next request is due, it is also sent over TCP: a firewall may
@@ -17,13 +22,14 @@ type ask struct {
 	leaseMessage
 	voter  string
 	round  uint64        // of a poll
-	repeat time.Duration // when to send it over TCP, since boot; 0: already sent
+	repeat time.Duration // when to send it over TCP, since boot; 0: sent, or left to the datagram
 	until  time.Duration // when an answer becomes useless, since boot
+	byTCP  bool
 }
 
 // Request implements lease.Node.
 func (l *leaseRunner) Request(voter string, r lease.Request) {
-	l.ask(ask{voter: voter, leaseMessage: leaseMessage{kind: leaseRequest, request: r}}, r.Length)
+	l.ask(ask{voter: voter, leaseMessage: leaseMessage{kind: leaseRequest, request: r}}, l.cfg.Profile.Patience(r.Length))
 }
 
 // Poll implements lease.Node.
@@ -42,7 +48,7 @@ func (l *leaseRunner) ask(a ask, timeout time.Duration) {
 	if l.tell(a.voter, &a.leaseMessage) {
 		a.repeat = now + l.cfg.Profile.Interval()
 	} else {
-		l.askByTCP(a)
+		l.askByTCP(&a)
 	}
 	l.asks = append(l.asks, a)
 }
@@ -50,7 +56,15 @@ func (l *leaseRunner) ask(a ask, timeout time.Duration) {
 // repeatAsks retransmits over TCP the asks that voters have not answered in time. It returns when it must be called
 // again, or next if that is earlier. The caller must hold mu.
 func (l *leaseRunner) repeatAsks(next time.Duration) time.Duration {
+	if len(l.asks) == 0 {
+		return next
+	}
 	now := l.cfg.Now()
+	for i := len(l.asks) - 1; i >= 0; i-- {
+		if a := l.asks[i]; a.repeat == 0 && !a.byTCP && now >= a.until {
+			l.answered(l.machine, a.voter, &leaseMessage{kind: leaseRefusal, number: a.number})
+		}
+	}
 	for i := range l.asks {
 		switch a := &l.asks[i]; {
 		case a.repeat == 0 || l.closed:
@@ -58,16 +72,25 @@ func (l *leaseRunner) repeatAsks(next time.Duration) time.Duration {
 			next = min(next, a.repeat)
 		default:
 			a.repeat = 0
-			l.askByTCP(*a)
+			l.askByTCP(a)
 		}
 	}
 	return next
 }
 
-// askByTCP sends a over TCP. If that fails, no answer by datagram is expected either. The caller must
-// hold mu.
-func (l *leaseRunner) askByTCP(a ask) {
-	timeout := a.until - l.cfg.Now()
+// askByTCP sends an ask over TCP, unless that is busy with earlier ones. The caller must hold mu.
+func (l *leaseRunner) askByTCP(open *ask) {
+	busy := 0
+	for i := range l.asks {
+		if o := &l.asks[i]; o.voter == open.voter && o.byTCP && o.kind == leaseRequest {
+			busy++
+		}
+	}
+	if open.kind == leaseRequest && busy >= maxByTCP {
+		return
+	}
+	open.byTCP = true
+	a, timeout := *open, open.until-l.cfg.Now()
 	l.sending.Go(func() {
 		ctx, cancel := context.WithTimeout(l.work, timeout)
 		defer cancel()
@@ -82,8 +105,21 @@ func (l *leaseRunner) askByTCP(a ask) {
 		if err != nil {
 			answer = leaseMessage{kind: leaseRefusal, number: a.number}
 		}
-		l.do(func(m *lease.Machine) { l.answered(m, a.voter, &answer) })
+		l.do(func(m *lease.Machine) {
+			if err != nil && a.kind == leaseRequest && !errors.Is(err, ErrRefused) {
+				l.leaveToDatagram(a.number)
+			} else {
+				l.answered(m, a.voter, &answer)
+			}
+		})
 	})
+}
+
+// leaveToDatagram lets an ask wait for its datagram's answer, which may be slow when TCP fails. The caller must hold mu.
+func (l *leaseRunner) leaveToDatagram(number uint64) {
+	if i := slices.IndexFunc(l.asks, func(a ask) bool { return a.number == number }); i >= 0 {
+		l.asks[i].byTCP = false
+	}
 }
 
 // call sends a request to a voter over TCP and reads the answer.

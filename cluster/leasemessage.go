@@ -42,6 +42,8 @@ const (
 	leasePoll
 	leasePollAnswer
 	leaseRelease // has no answer
+
+	leaseStretched // only on the wire: a request whose Usual follows the other fields
 )
 
 // Message limits. Longer strings are truncated; a request with the fitness of more nodes goes over TCP.
@@ -58,7 +60,11 @@ var errLeaseMessage = errors.New("not a lease message of this release")
 
 // append appends m to b. It returns false if a datagram cannot carry m.
 func (m *leaseMessage) append(b []byte) ([]byte, bool) {
-	e := leaseEncoder{b: append(b, byte(m.kind))}
+	kind := m.kind
+	if kind == leaseRequest && m.request.Usual != 0 {
+		kind = leaseStretched
+	}
+	e := leaseEncoder{b: append(b, byte(kind))}
 	e.number(m.number)
 	switch m.kind {
 	case leaseRequest:
@@ -68,6 +74,9 @@ func (m *leaseMessage) append(b []byte) ([]byte, bool) {
 		e.id(m.request.Target)
 		e.text(m.request.Why)
 		e.others(m.request.Fitness)
+		if kind == leaseStretched {
+			e.time(m.request.Usual)
+		}
 	case leaseGrant:
 		e.fitness(m.report.Fitness)
 		e.number(m.report.LastIndex)
@@ -96,8 +105,12 @@ func parseLeaseMessage(b []byte) (m leaseMessage, err error) {
 	m.kind = leaseKind(d.byte())
 	m.number = d.number()
 	switch m.kind {
-	case leaseRequest:
+	case leaseRequest, leaseStretched:
 		m.request = lease.Request{Term: d.number(), Sent: d.time(), Length: d.time(), Target: d.id(), Why: d.text(), Fitness: d.others()}
+		if m.kind == leaseStretched {
+			m.kind, m.request.Usual = leaseRequest, d.time()
+			d.check(m.request.Usual != 0)
+		}
 	case leaseGrant:
 		m.report = lease.Report{Fitness: d.fitness(), LastIndex: d.number(), HandedOver: d.bool(), Why: d.text(), ReleasedByID: d.id()}
 	case leaseRefusal:

@@ -29,6 +29,10 @@ var leaseMessages = []struct {
 	{leaseMessage{kind: leaseGrant, number: 1, report: lease.Report{
 		Fitness: lease.Fitness{Class: 5, Preference: 6, Weights: lease.Weights{1, 0, 258}}, LastIndex: 7,
 	}}, "02 0000000000000001 05 86 0001 0000 0102 0000 0000 0000 0000 0000000000000007 00 00 0000000000000000"},
+	{
+		leaseMessage{kind: leaseRequest, number: 1, request: lease.Request{Term: 2, Sent: 3, Length: 5, Usual: 4}},
+		"07 0000000000000001 0000000000000002 0000000000000003 0000000000000005 0000000000000000 00 00 0000000000000004",
+	},
 	{leaseMessage{kind: leaseRefusal, number: 1}, "03 0000000000000001"},
 	{leaseMessage{kind: leasePoll, number: 1, poll: lease.PollRequest{
 		Term: 2, LastIndex: 3, LastTerm: 4, Fitness: lease.Fitness{Class: 5, Preference: 6},

@@ -4,10 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
 // answerRequest serves methodLease. While a promise to another leader binds this node, the
@@ -17,7 +15,7 @@ func (l *leaseRunner) answerRequest(ctx context.Context, from string, body []byt
 	if err := json.Unmarshal(body, &r); err != nil {
 		return nil, err
 	}
-	if err := l.recordPromised(r.Length); err != nil {
+	if err := l.promises.cover(r.Length); err != nil {
 		return nil, err
 	}
 	deadline := l.cfg.Now() + r.Length
@@ -59,18 +57,4 @@ func (l *leaseRunner) answerPoll(from string, body []byte) ([]byte, error) {
 	var answer lease.PollAnswer
 	l.do(func(m *lease.Machine) { answer = m.HandlePoll(from, r) })
 	return json.Marshal(answer)
-}
-
-// recordPromised makes sure that record.Promised covers a lease of that length before this
-// node grants it. A leader whose timings are longer than this node's gets its lease too:
-// otherwise the VIPs would have no owner until another node leads.
-func (l *leaseRunner) recordPromised(length time.Duration) error {
-	if length <= l.identity.get().Promised {
-		return nil
-	}
-	if length > timing.MaxLease {
-		return fmt.Errorf("%w: a lease of %s: must be at most %s", ErrRefused, length, timing.MaxLease)
-	}
-	_, err := l.identity.update(func(r *record) error { r.Promised = max(r.Promised, length); return nil })
-	return err
 }

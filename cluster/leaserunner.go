@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 // A leaseRunner runs this node's lease.Machine: it sends the machine's requests, calls the
@@ -19,13 +19,16 @@ type leaseRunner struct {
 	*base
 	transport *transport
 	pair      *pairOwner
-	early     chan struct{}                        // wakes run: Advance is due earlier than planned
+	promises  *promiseKeeper
 	datagram  func(to string, message []byte) bool // peer.Datagrams.Send; tests wrap it
 
 	judging sync.Mutex // keeps an older fitness from overtaking a newer one, which would lift a bar
 
 	mu       sync.Mutex
 	machine  *lease.Machine
+	alarm    *quiet.Alarm   // wakes run; nil until that begins
+	seen     leaseView      // after the last call to Advance
+	binding  lease.Binding  // the newest one
 	planned  time.Duration  // the next call to Advance, since boot
 	after    []func()       // calls that do makes after it has unlocked mu
 	transfer *transfer      // in progress; nil: none
@@ -37,12 +40,21 @@ type leaseRunner struct {
 }
 
 func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to string, message []byte) bool, notBefore time.Duration) *leaseRunner {
-	l := &leaseRunner{base: b, transport: t, pair: pair, early: make(chan struct{}, 1), datagram: datagram, asked: rand.Uint64()}
+	l := &leaseRunner{base: b, transport: t, pair: pair, datagram: datagram, asked: rand.Uint64()}
+	l.promises = &promiseKeeper{base: b, lease: l, changed: make(chan struct{}, 1)}
 	l.machine = lease.New(lease.Config{
 		ID: b.id, Timing: b.cfg.Profile, Witness: b.cfg.Witness, Hold: b.cfg.Hold, NoSuccession: b.cfg.NoSuccession,
-		NotBefore: notBefore, Now: b.cfg.Now, Raft: leaseRaft{b.raft}, Node: l, Gate: pair.gate,
+		NotBefore: notBefore, Now: b.cfg.Now, Raft: leaseRaft{b.raft}, Node: l, Gate: l.gate, Longest: b.raft.longestLease,
 	})
 	return l
+}
+
+// gate implements lease.Config.Gate.
+func (l *leaseRunner) gate(length time.Duration, grant func() bool) (allowed bool) {
+	return l.pair.gate(length, func() (bool, time.Duration) {
+		ok := grant()
+		return ok, l.machine.Bound(l.id)
+	})
 }
 
 // do calls f with the machine locked, and then carries out the actions that the machine requested.
@@ -62,9 +74,13 @@ func (l *leaseRunner) locked(f func(*lease.Machine)) (after []func()) {
 	l.machine.SetFitness(fitness)
 	l.pair.setFitness(fitness, l.machine.Told().Class)
 	f(l.machine)
+	l.pair.setPromised(l.machine.Bound(l.id))
 	if next := l.repeatAsks(l.machine.Next()); next < l.planned {
-		l.planned = next
-		wake(l.early)
+		l.plan(next)
+	}
+	if b, ok := l.machine.Binding(); ok && b != l.binding {
+		l.binding = b
+		wake(l.promises.changed)
 	}
 	after, l.after = l.after, nil
 	return after
@@ -83,54 +99,63 @@ func (l *leaseRunner) run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
+	alarm, err := quiet.NewAlarm()
+	if err != nil {
+		return fmt.Errorf("lease: %w", err)
+	}
+	defer context.AfterFunc(ctx, alarm.Stop)()
+	l.mu.Lock()
+	l.alarm = alarm
+	l.mu.Unlock()
 	defer l.sending.Wait()
-	l.sending.Go(func() { l.clearFormerPromised(ctx) })
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	alone := false
-	for {
-		select {
-		case <-ctx.Done():
-			l.do((*lease.Machine).Close)
-			l.mu.Lock()
-			l.closed = true
-			l.mu.Unlock()
-			return nil
-		case <-timer.C:
-		case <-l.early:
-		}
+	l.sending.Go(func() { l.promises.run(ctx) })
+	for alarm.Wait() {
 		l.do(func(m *lease.Machine) {
-			m.Advance()
-			l.planned = l.repeatAsks(m.Next())
-			timer.Reset(max(l.planned-l.cfg.Now(), 0))
+			l.planned = 0 // the alarm has gone off
+			l.advance(m)
 		})
-		if now := readLease(l, (*lease.Machine).Alone); now != alone {
-			alone = now
-			l.logAlone(alone)
-		}
+	}
+	l.do((*lease.Machine).Close)
+	l.mu.Lock()
+	l.closed = true
+	l.mu.Unlock()
+	return nil
+}
+
+// advance calls Advance, and sets the alarm for the next call. The caller must hold mu.
+func (l *leaseRunner) advance(m *lease.Machine) {
+	m.Advance()
+	if next := l.repeatAsks(m.Next()); next != l.planned || next == 0 {
+		l.plan(next)
+	}
+	seen := leaseView{alone: m.Alone(), stretched: m.Stretch().Length != 0, outlives: !l.raft.isLeader() && m.Outlives()}
+	if before := l.seen; seen != before {
+		l.seen = seen
+		l.after = append(l.after, func() { l.tellChange(before, seen) })
 	}
 }
 
-// clearFormerPromised clears record.FormerPromised once the leases that it covers have ended.
-func (l *leaseRunner) clearFormerPromised(ctx context.Context) {
-	former := l.identity.get().FormerPromised
-	if former == 0 {
-		return
-	}
-	select {
-	case <-ctx.Done():
-		return
-	case <-time.After(timing.Outlast(former)):
-	}
-	if _, err := l.identity.update(func(r *record) error { r.FormerPromised = 0; return nil }); err != nil {
-		l.log.Warn("the next start of this node may be delayed by leases that have already ended", "error", err)
+// plan sets the alarm. The caller must hold mu.
+func (l *leaseRunner) plan(at time.Duration) {
+	if l.planned = at; l.alarm != nil {
+		l.alarm.Reset(at - l.cfg.Now())
 	}
 }
 
-func (l *leaseRunner) logAlone(alone bool) {
-	if alone {
+// advanceSoon must be called when raft's state has changed.
+func (l *leaseRunner) advanceSoon() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.plan(0)
+}
+
+// leaseView is what others must be told of when it changes.
+type leaseView struct{ alone, stretched, outlives bool }
+
+func (l *leaseRunner) tellChange(before, now leaseView) {
+	if now.alone && !before.alone {
 		l.log.Warn("the other voter does not answer; this node keeps the lease without a quorum")
-	} else {
+	} else if before.alone && !now.alone {
 		l.log.Info("this node no longer keeps the lease without a quorum")
 	}
 	l.cfg.OnChange()
@@ -159,10 +184,18 @@ func (l *leaseRunner) Prepare(term uint64, limit time.Duration) {
 // Stand implements lease.Node. A TimeoutNow request makes raft 1.8.0 start an election at once
 // (timeoutNow in raft.go); raft has no method for that. See raft.md: timeout-now.
 func (l *leaseRunner) Stand() {
-	l.after = append(l.after, func() {
-		l.log.Info("the leader's lease has expired; this node stands for election")
-		time.AfterFunc(l.cfg.Profile.Lease, l.cfg.OnChange)
-		l.cfg.Owner.Prepare()
+	if l.closed {
+		return
+	}
+	again := l.machine.Outlives() // see raft.md: same-leader
+	l.sending.Go(func() {         // raft may be waiting for the disk
+		if again {
+			l.log.Info("this node still has the lease, and stands for election again")
+		} else {
+			l.log.Info("the leader's lease has expired; this node stands for election")
+			time.AfterFunc(l.cfg.Profile.Lease, l.cfg.OnChange)
+			l.cfg.Owner.Prepare()
+		}
 		l.transport.toRaft(l.work, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: l.transport.header}, RespChan: make(chan raft.RPCResponse, 1)})
 	})
 }

@@ -15,7 +15,8 @@ type transfer struct {
 	lease.Transfer
 	// done is closed when the voters know that the lease is released, or when the release
 	// has failed.
-	done chan struct{}
+	done  chan struct{}
+	ended sync.Once
 }
 
 const (
@@ -98,7 +99,7 @@ func (l *leaseRunner) Leave(term uint64, until time.Duration) {
 	})
 }
 
-// Release implements lease.Node. The transfer target's lease request has triggered the release
+// Release implements lease.Node. In a transfer, the target's lease request has triggered the release
 // and waits for its answer.
 func (l *leaseRunner) Release(r lease.Release) {
 	if l.closed {
@@ -122,7 +123,7 @@ func (l *leaseRunner) Release(r lease.Release) {
 				l.sendRelease(r)
 			}
 			if t != nil {
-				close(t.done)
+				t.ended.Do(func() { close(t.done) })
 			}
 		}()
 	})
@@ -132,18 +133,27 @@ func (l *leaseRunner) Release(r lease.Release) {
 // misses the message waits until its promise ends.
 func (l *leaseRunner) sendRelease(r lease.Release) {
 	l.tellRelease(r) // the same message over TCP is slower, but reaches the voters that miss the datagram
+	ctx, cancel := context.WithTimeout(l.work, releaseTimeout)
+	defer cancel()
+	var voters []entry
+	others, _ := l.raft.otherVoters()
+	for _, s := range others {
+		voters = append(voters, l.raft.member(s))
+	}
+	l.sendReleaseTo(ctx, voters, r)
+}
+
+// sendReleaseTo sends r over TCP to the other nodes in the list.
+func (l *leaseRunner) sendReleaseTo(ctx context.Context, nodes []entry, r lease.Release) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(l.work, releaseTimeout)
-	defer cancel()
 	var sent sync.WaitGroup
-	others, _ := l.raft.otherVoters()
-	for _, s := range others {
-		sent.Go(func() {
-			_, _ = l.requests.Do(ctx, string(s.ID), l.raft.member(s).Address, peer.Request{Method: methodRelease, Body: body})
-		})
+	for _, e := range nodes {
+		if e.ID != l.id {
+			sent.Go(func() { _, _ = l.requests.Do(ctx, e.ID, e.Address, peer.Request{Method: methodRelease, Body: body}) })
+		}
 	}
 	sent.Wait()
 }

@@ -27,9 +27,10 @@ type pairOwner struct {
 	began   time.Duration // when the machine was made
 
 	majority time.Duration // end of the majority lease; 0: none
+	renewed  time.Duration // when that was last set
 	permit   time.Duration // end of the permit for which a beacon was sent
 	granted  time.Duration // when this node last granted the peer a lease; 0: never
-	bound    time.Duration // a claim that began earlier could end within a promise of this node
+	promised time.Duration // the end of this node's promises to others
 	fitness  Fitness
 	told     int // the damped class
 
@@ -47,12 +48,13 @@ type pairOwner struct {
 func (p *pairOwner) Hold(until time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.now() < p.rivalUntil {
+	now := p.now()
+	if now < p.rivalUntil {
 		until = 0
 	}
-	p.majority = until
-	if now := p.now(); p.machine != nil && until > now {
-		p.machine.Majority(min(until, now+p.length)) // a single voter's lease is longer
+	p.majority, p.renewed = until, now
+	if p.machine != nil {
+		p.machine.Majority(now, until)
 	}
 	p.push()
 }
@@ -122,17 +124,24 @@ func (p *pairOwner) setFitness(f Fitness, told int) {
 	}
 }
 
-// gate implements lease.Config.Gate. It shares its lock with the permit, so that this node never has one while it
+// setPromised takes the end of this node's promises to others, which a release brings forward.
+func (p *pairOwner) setPromised(until time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.promised = until
+}
+
+// gate serves lease.Config.Gate. It shares its lock with the permit, so that this node never has one while it
 // grants a lease. This is rule 10.
-func (p *pairOwner) gate(length time.Duration, grant func() bool) (allowed bool) {
+func (p *pairOwner) gate(length time.Duration, grant func() (ok bool, promised time.Duration)) (allowed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
 	if p.machine != nil && !p.machine.MayGrant(now) {
 		return false
 	}
-	if grant() {
-		p.granted, p.bound = now, max(p.bound, now+length-p.length)
+	if ok, promised := grant(); ok {
+		p.granted, p.promised = now, promised
 		if p.machine != nil {
 			p.machine.Recall(length)
 			p.machine.Granted(now)
@@ -142,7 +151,9 @@ func (p *pairOwner) gate(length time.Duration, grant func() bool) (allowed bool)
 }
 
 // backed reports whether this node's majority lease is being renewed.
-func (p *pairOwner) backed(now time.Duration) bool { return now < p.majority-p.length/2 }
+func (p *pairOwner) backed(now time.Duration) bool {
+	return now < min(p.majority-p.length/2, p.renewed+p.length/2)
+}
 
 // calm reports whether either node's majority lease is being renewed.
 func (p *pairOwner) calm(now time.Duration) bool {

@@ -89,7 +89,11 @@ func (h *half) leased() Tenure {
 	return t
 }
 
-func (h *half) grants() bool { return h.p.gate(halfLease, func() bool { return true }) }
+func (h *half) grants() bool { return h.grant(halfLease, halfLease) }
+
+func (h *half) grant(usual, length time.Duration) bool {
+	return h.p.gate(usual, func() (bool, time.Duration) { return true, h.now + length })
+}
 
 func (h *half) expect(t *testing.T, tenures ...string) {
 	t.Helper()
@@ -137,7 +141,7 @@ func TestEndsOfServingAlone(t *testing.T) {
 // TestClaimOutlastsALongPromise grants a lease to a peer with a slower profile, which then falls silent.
 func TestClaimOutlastsALongPromise(t *testing.T) {
 	h := newHalf()
-	h.p.gate(20*halfLease, func() bool { return true })
+	h.grant(20*halfLease, 20*halfLease)
 	if h.run(20*halfLease, nil); h.until != 0 {
 		t.Error("it serves within the peer's lease")
 	}

@@ -119,7 +119,7 @@ func (m *membership) finishRecovery(ctx context.Context) {
 		return
 	}
 	m.log.Warn("cluster recovered; this node is its only member", "id", rec.ClusterID, "dead", rec.Peer.Name)
-	wake(m.lease.early)
+	m.lease.advanceSoon()
 	wake(m.wakePeers)
 	if m.cfg.Pair.Recovered != nil {
 		m.cfg.Pair.Recovered(rec.Peer.Name)

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 // pathPatience is how long a path may be silent, beyond one lease, before State names it.
@@ -47,15 +48,13 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 		defer stop()
 		r := pairRunner{pairHalf: h, paths: paths, number: paths.FirstNumber()}
 		defer r.setPeer(entry{})
-		timer := time.NewTimer(0)
-		defer timer.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				r.sayGoodbye()
-				return nil
-			case <-timer.C:
-			}
+		alarm, err := quiet.NewAlarm()
+		if err != nil {
+			return fmt.Errorf("beacons of the pair: %w", err)
+		}
+		defer alarm.Stop()
+		defer context.AfterFunc(ctx, alarm.Stop)()
+		for alarm.Wait() {
 			rec := h.identity.get()
 			if rec.Peer.ID == "" {
 				return nil
@@ -65,8 +64,10 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			timer.Reset(next - h.cfg.Now())
+			alarm.Reset(next - h.cfg.Now())
 		}
+		r.sayGoodbye()
+		return nil
 	})
 	return group.Wait()
 }
@@ -104,7 +105,7 @@ func (r *pairRunner) setPeer(peer entry) {
 		if now >= p.majority {
 			p.end(now, Tenure{Fall: lease.Stopped})
 		} else if p.machine != nil {
-			p.machine.Majority(min(p.majority, now+p.length))
+			p.machine.Majority(now, p.majority)
 		}
 		p.push()
 	}
@@ -191,9 +192,11 @@ func (p *pairOwner) decide(now time.Duration, heard []beacon.Message, gateway, h
 	if gateway {
 		m.Gateway(now)
 	}
+	m.Majority(now, p.majority)
+	m.Promised(p.promised)
 	class := uint8(min(p.told, lease.MaxClass))
 	// The class of a witness is that of a node that is barred, or stops.
-	if serves := m.Until() != 0; p.fitness.Class == lease.WitnessClass || !carrier || !serves && (!hasTable || now < p.bound) {
+	if serves := m.Until() != 0; p.fitness.Class == lease.WitnessClass || !carrier || !serves && !hasTable {
 		class = pair.NotReady
 	}
 	out.Beacon = m.Tick(now, class, p.backed(now))

@@ -40,8 +40,9 @@ func (h *heartbeats) answered(id raft.ServerID, term uint64, sent time.Duration)
 }
 
 // needless reports whether a heartbeat of this term would tell neither the leader nor the follower
-// anything. The follower has granted a lease request within the last half lease period. It has also
-// recently answered one of raft's own messages. An idle leader resends the commit index, so this needs no
+// anything. The follower has promised the lease for another half lease period. It has also
+// recently answered one of raft's own messages, or the leader is under strain, in which TCP fails long before
+// datagrams do. An idle leader resends the commit index, so this needs no
 // heartbeat. Raft waits for the answer to each heartbeat. If TCP loses a segment, raft has no contact
 // with the follower for 200 ms, which can depose a leader without other followers.
 func (h *heartbeats) needless(id raft.ServerID, term uint64) bool {
@@ -52,11 +53,8 @@ func (h *heartbeats) needless(id raft.ServerID, term uint64) bool {
 	h.mu.Lock()
 	last := h.sent[id]
 	h.mu.Unlock()
-	if last.term != term || now-last.at >= 2*p.Heartbeat {
-		return false
-	}
-	granted := readLease(h.lease, func(m *lease.Machine) time.Duration { return m.GrantedIn(term, string(id)) })
-	return granted != 0 && now-granted <= p.Lease/2
+	answers := last.term == term && now-last.at < 2*p.Heartbeat
+	return readLease(h.lease, func(m *lease.Machine) bool { return m.Follows(term, string(id)) && (answers || m.Strained()) })
 }
 
 // isHeartbeat reports whether a request is one of raft's heartbeats: only these have no indexes.

@@ -38,6 +38,13 @@ type State struct {
 	Active, ActiveName string
 	Pair               PairState
 	Failback           Failback // the one that is pending; only the leader knows it
+
+	// Outlives means that raft has ended this node's leadership, but its lease goes on, and it is standing again.
+	Outlives bool
+	// Stretch describes this node's lease while that is stretched. StretchObstacle says which voter keeps the lease
+	// from stretching as far as this node's timings allow; "": none.
+	Stretch         Stretch
+	StretchObstacle string
 }
 
 // A Member is a member of the cluster, or a node that is waiting to join.
@@ -86,13 +93,15 @@ func (n *Node) State() State {
 	state.Term, state.IsLeader = n.raft.leading()
 	if !state.IsLeader {
 		state.Holds, state.Passes = readLease(n.lease, (*lease.Machine).Alone), readLease(n.lease, (*lease.Machine).HandsOver)
+		state.Outlives = !state.Holds && !state.Passes && readLease(n.lease, (*lease.Machine).Outlives)
 		state.Stands = role == raft.Candidate && readLease(n.lease, (*lease.Machine).Stands)
 	}
+	state.Stretch, state.StretchObstacle = readLease(n.lease, (*lease.Machine).Stretch), n.stretchObstacle()
 	state.Active, state.ActiveName = state.Leader, state.LeaderName
 	var serves bool
 	state.Pair, serves = n.pair.state()
 	state.Pair.Wanted, state.Pair.Obstacle = n.cfg.Pair.Wanted, n.pairObstacle(n.book.lastAnswers())
-	if state.Holds = state.Holds || serves && !state.IsLeader && !state.Passes; state.Holds {
+	if state.Holds = state.Holds || serves && !state.IsLeader && !state.Passes && !state.Outlives; state.Holds || state.Outlives {
 		state.Active, state.ActiveName = n.id, n.cfg.Node
 	} else if state.Pair.PeerAlone && !serves {
 		state.Active, state.ActiveName = state.Pair.Peer, state.Pair.PeerName

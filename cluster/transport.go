@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
@@ -79,6 +80,10 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if t.standsIn() {
 		resp.Term, resp.Granted = args.Term, true
+		return nil
+	}
+	// A candidate votes for itself, so its own promise counts too.
+	if !readLease(t.lease, func(m *lease.Machine) bool { return m.MayPreVote(t.lease.id) }) {
 		return nil
 	}
 	return retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })

@@ -22,11 +22,11 @@ func (m *Machine) Alone() bool {
 // mayExtend reports whether this node is half of a pair and has a lease to extend. If
 // the log has entries from a later term, another leader may have been elected without this node's
 // vote, by voters that have since left the cluster.
-func (m *Machine) mayExtend() bool {
-	if !m.cfg.Hold || m.phase != Held || m.changing || !m.cfg.Raft.Pair() {
+func (h *holder) mayExtend() bool {
+	if !h.cfg.Hold || h.phase != Held || h.changing || !h.cfg.Raft.Pair() {
 		return false
 	}
-	return m.cfg.Raft.LastTerm() <= m.term
+	return h.cfg.Raft.LastTerm() <= h.term
 }
 
 // extendAlone extends the lease using only this node's own promise, and reports whether that was

@@ -25,7 +25,7 @@ func (m *Machine) Settled() bool {
 	if len(voters) == 1 && now < m.started+SoleLease { // an earlier run may have had a sole lease
 		return false
 	}
-	return now >= m.until+timing.FenceLateness || m.voters.backedUntil(voters, m.cfg.Timing.Lease)+leaseStep >= m.until
+	return now >= m.until+timing.FenceLateness || m.voters.backedUntil(voters)+leaseStep >= m.until
 }
 
 // EndChange must be called when raft has finished the change: it is committed, it has not begun, or

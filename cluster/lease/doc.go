@@ -16,7 +16,7 @@
 //	  | ready, or two thirds of the former lease have passed
 //	Requesting the voters are asked
 //	  | a majority grants
-//	Held       renewed until another node leads (Idle)
+//	Held       renewed until another node leads (Idle), even if raft deposes this one
 //	  | the transfer target asks for the lease
 //	Leaving    this node is still serving, and hands its connections to the target
 //	  | done, or the lease has ended
@@ -32,6 +32,10 @@
 // When the leader is lost, a follower need not wait for raft's timers. It knows when the
 // lease that it has granted ends, polls the other voters, and stands for election when a
 // majority agrees.
+//
+// Under strain the leader asks for a longer lease (stretch.go), takes unanswered requests back
+// (probe.go), and keeps its lease while raft elects it again (outlive.go). binding.go spares a
+// restarted voter the long wait.
 //
 // A pair of voters can keep serving when they lose contact, if the operator wants that:
 // neither can be elected without the other's vote, so the one that has the lease extends it

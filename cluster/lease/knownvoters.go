@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -11,6 +10,8 @@ import (
 // A voter is what the leader knows about one voter.
 type voter struct {
 	granted     time.Duration // when the newest granted request was sent; 0: none
+	until       time.Duration // the latest end of a lease that its grants allow; 0: none
+	probed      time.Duration // when the newest answered probe was sent; 0: none
 	requests    int           // in flight
 	report      Report        // the answer to the newest request
 	knowsTarget bool          // it has granted a request that names the transfer target
@@ -71,29 +72,47 @@ func (k knownVoters) allGranted(members []Voter, since time.Duration) bool {
 	return !slices.ContainsFunc(members, func(v Voter) bool { return k.granted(v.ID) < since })
 }
 
-// backedUntil returns the end of a lease of that length, as granted by a majority of members, or 0
-// if no majority has granted the lease.
-func (k knownVoters) backedUntil(members []Voter, length time.Duration) time.Duration {
-	if since := k.backedSince(members); since != 0 {
-		return since + length - length/timing.Drift - timing.FenceLateness
+// leaseUntil returns the end of the lease that a grant of a request allows.
+func leaseUntil(sent, length time.Duration) time.Duration {
+	return sent + length - length/timing.Drift - timing.FenceLateness
+}
+
+// ofMajority returns the latest time that a majority of members has reached, or 0.
+func (k knownVoters) ofMajority(members []Voter, of func(*voter) time.Duration) time.Duration {
+	times := make([]time.Duration, 0, 8)
+	for _, m := range members {
+		if v := k.byID[m.ID]; v != nil {
+			times = append(times, of(v))
+		}
 	}
-	return 0
+	majority := len(members)/2 + 1
+	if len(times) < majority {
+		return 0
+	}
+	slices.Sort(times)
+	return times[len(times)-majority]
+}
+
+// backedUntil returns the end of the lease that a majority of members has granted, or 0.
+func (k knownVoters) backedUntil(members []Voter) time.Duration {
+	return k.ofMajority(members, func(v *voter) time.Duration { return v.until })
 }
 
 // backedSince returns the send time of the newest request that a majority of members has granted, or 0.
 func (k knownVoters) backedSince(members []Voter) time.Duration {
-	var granted []time.Duration
-	for _, v := range members {
-		if at := k.granted(v.ID); at != 0 {
-			granted = append(granted, at)
-		}
+	return k.ofMajority(members, func(v *voter) time.Duration { return v.granted })
+}
+
+// answeredProbes reports whether a majority of members has answered a probe sent no earlier than since.
+func (k knownVoters) answeredProbes(members []Voter, since time.Duration) bool {
+	return k.ofMajority(members, func(v *voter) time.Duration { return v.probed }) >= since
+}
+
+// forgetGrants makes the grants so far count for no lease.
+func (k knownVoters) forgetGrants() {
+	for _, v := range k.byID {
+		v.until = 0
 	}
-	majority := len(members)/2 + 1
-	if len(granted) < majority {
-		return 0
-	}
-	slices.SortFunc(granted, func(a, b time.Duration) int { return cmp.Compare(b, a) })
-	return granted[majority-1]
 }
 
 // report returns another voter's latest answer. It returns false if the answer is to a request

@@ -6,9 +6,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
-// maxRequests is the maximum number of unanswered lease requests to one voter. With more than one,
-// a lost message does not hold up the next request.
-const maxRequests = 3
+// maxRequests is the maximum number of unanswered lease requests to one voter. Lost and slow messages must
+// not hold up the next request, so Node.Request should give up on one within that many intervals.
+const maxRequests = 64
 
 // leaseStep is the shortest extension of a lease. The requests in one round are sent
 // at almost the same time.
@@ -20,23 +20,19 @@ const leaseStep = time.Millisecond
 // only when an ordinary promise covers the rest of such a lease; see Settled.
 const SoleLease = 5 * time.Second
 
-// lead requests and renews the lease of this node, which leads in term.
+// lead requests and renews the lease of this node, which was elected in term.
 func (m *Machine) lead(now time.Duration, term uint64) {
-	length := m.cfg.Timing.Lease
 	if m.term != term {
 		m.beginTerm(now, term)
 	}
-	if m.until != 0 && now >= m.until {
-		m.noteEnd(now)
-		// The voters may receive this node's requests and be bound by them, while their answers
-		// are lost. Send none for a while, so that another node can be elected.
-		switch {
-		case m.cfg.Raft.Sole() || m.mayExtend(): // no other node can be elected
-		case m.muteUntil < m.until:
-			m.muteUntil = max(m.until+length, now+m.interval()) // let a resumed process hear of its successor first
-		case now > m.until+length && m.muteUntil < now-4*length:
-			m.muteUntil = now + 4*length
+	if m.asking() {
+		m.watch(now)
+	}
+	if now >= m.until {
+		if m.until != 0 {
+			m.noteEnd(now)
 		}
+		m.lapse(now)
 	}
 	switch {
 	case m.leave(now):
@@ -53,25 +49,44 @@ func (m *Machine) lead(now time.Duration, term uint64) {
 	}
 	if now >= m.round {
 		m.asked, m.round = now, now+m.interval()
-		m.request(now)
-		m.renew(now)
+		if m.probes.on {
+			m.hold(0)
+			m.probe(now)
+		} else {
+			m.askForLease(now)
+		}
 	}
 	m.wake(m.round)
+	if now < m.until {
+		m.wake(m.until)
+	}
 }
 
-// beginTerm resets the state from the previous term.
+// asking reports whether this node wants the lease in its term.
+func (h *holder) asking() bool { return h.phase == Requesting || h.phase == Held }
+
+// beginTerm resets the state from the previous term. A lease that this node is still using goes on.
 func (m *Machine) beginTerm(now time.Duration, term uint64) {
 	if m.phase == Leaving { // the target has lost its leadership to this node
 		m.stay(now)
 	}
-	m.phase, m.term, m.since, m.until, m.round = Requesting, term, now, 0, now
-	m.transfer, m.changing, m.muteUntil = nil, false, 0
+	serves := m.phase == Held && now < m.served && m.promise.leader == m.cfg.ID
+	m.term, m.since, m.round = term, now, now
+	m.transfer, m.changing, m.muteUntil, m.deposed, m.stoodAgain = nil, false, 0, 0, false
 	m.voters = newKnownVoters(m.cfg.ID)
+	if serves {
+		return
+	}
+	m.phase, m.until, m.backed, m.askedUntil, m.probes = Requesting, 0, 0, 0, probes{}
 	m.leaveUntil = now + m.cfg.Timing.Lease
 	m.tenures.elected(term, now, 2*m.cfg.Timing.Election)
 	// A promise to the former leader means that the former leader may still be serving. Its lease can be
 	// shorter than this node's.
-	if left := m.promise.binds(now, m.cfg.ID); left > timing.FenceLateness && !m.fitness.now.Barred {
+	left := m.promise.binds(now, m.cfg.ID)
+	if left > m.cfg.Timing.Lease && m.grantedLong && m.promise.applies(inherit) { // the load moves too
+		m.strain.note(Inherited, now+lastingStrain)
+	}
+	if left > timing.FenceLateness && !m.fitness.now.Barred {
 		m.phase = Preparing
 		m.cfg.Node.Prepare(term, min(left, m.cfg.Timing.Lease)*2/3)
 	}
@@ -85,15 +100,28 @@ func (m *Machine) Prepared(term uint64) {
 	}
 }
 
-// request asks every voter for the lease.
-func (m *Machine) request(now time.Duration) {
-	r := Request{Term: m.term, Sent: now, Length: m.cfg.Timing.Lease, Fitness: m.voters.fitness(m.recently(now))}
+// askForLease begins a round of requests.
+func (m *Machine) askForLease(now time.Duration) {
+	if m.probes.giveUp == 0 { // the first requests may wait for the former leader
+		m.probes.giveUp = now + 2*m.cfg.Timing.Lease
+	}
+	m.chooseLength(now)
+	r := Request{Term: m.term, Sent: now, Length: m.length, Fitness: m.voters.fitness(m.recently(now))}
+	if m.length > m.cfg.Timing.Lease {
+		r.Usual = m.cfg.Timing.Lease
+	}
 	if m.transfer != nil {
 		r.Target, r.Why = m.transfer.Target, m.transfer.Why
 	}
+	m.request(r)
+	m.renew(now)
+}
+
+// request sends r to every voter.
+func (m *Machine) request(r Request) {
 	for _, v := range m.cfg.Raft.Voters() {
 		if v.ID == m.cfg.ID {
-			m.requestOwn(now, r)
+			m.requestOwn(r)
 		} else if to := m.voters.get(v.ID); to.requests < maxRequests {
 			to.requests++
 			m.cfg.Node.Request(v.ID, r)
@@ -101,16 +129,29 @@ func (m *Machine) request(now time.Duration) {
 	}
 }
 
-// requestOwn requests the lease from this node as a voter.
-func (m *Machine) requestOwn(now time.Duration, r Request) {
-	term, _ := m.cfg.Raft.Leads()
-	wait, ok := m.promise.grant(now, m.cfg.ID, r, term)
+// requestOwn passes r to this node as a voter. Raft's term is later than r's only if this node has been deposed; see
+// unrivalled.
+func (m *Machine) requestOwn(r Request) {
+	now, own := r.Sent, m.voters.get(m.cfg.ID)
+	if r.Length == 0 {
+		m.shorten(now, m.cfg.ID, r.Term, r.Sent, now+m.interval())
+		own.probed = now
+		return
+	}
+	wait, ok := m.promise.grant(now, m.cfg.ID, r, r.Term)
 	if ok {
-		own := m.voters.get(m.cfg.ID)
 		own.granted = now
+		m.count(own, r)
 		own.learn(r.Target, m.transfer)
 	} else if wait > 0 {
 		m.round = min(m.round, now+wait)
+	}
+}
+
+// count records the end of the lease that v's grant of r allows.
+func (h *holder) count(v *voter, r Request) {
+	if r.Sent > h.probes.last || !h.promise.applies(voidGrants) {
+		v.until = max(v.until, leaseUntil(r.Sent, r.Length))
 	}
 }
 
@@ -136,6 +177,11 @@ func (m *Machine) Granted(id string, r Request, report Report, err error) {
 	if err != nil {
 		return
 	}
+	if r.Length == 0 {
+		m.probed(now, v, r.Sent)
+		return
+	}
+	m.count(v, r)
 	if r.Sent >= v.granted { // answers may arrive out of order
 		if m.fitness.now.Barred && report.Fitter(m.fitness.now) { // nobody serves until the transfer
 			m.cfg.Node.Reconsider()
@@ -148,32 +194,38 @@ func (m *Machine) Granted(id string, r Request, report Report, err error) {
 	m.renew(now)
 	m.relax()
 	m.wake(m.round)
+	if m.deposed != 0 && !m.stoodAgain {
+		m.wake(now)
+	}
 }
 
 // relax delays the next round of requests if every voter has granted the last one. An idle leader thus
 // sends fewer requests, but retransmits a lost one without delay.
-func (m *Machine) relax() {
-	if m.phase == Held && m.round == m.asked+m.interval() && m.voters.allGranted(m.cfg.Raft.Voters(), m.asked) {
-		m.round = m.asked + m.cfg.Timing.CalmInterval()
+func (h *holder) relax() {
+	if h.phase == Held && h.round == h.asked+h.interval() && h.voters.allGranted(h.cfg.Raft.Voters(), h.asked) {
+		h.round = h.asked + h.cfg.Timing.CalmInterval()
 	}
 }
 
 // renew extends the lease to the time that a majority has granted.
 func (m *Machine) renew(now time.Duration) {
-	if term, leads := m.cfg.Raft.Leads(); !leads || term != m.term || m.phase != Requesting && m.phase != Held {
+	if !m.mayRenew() {
 		return
 	}
 	voters := m.cfg.Raft.Voters()
+	since := m.voters.backedSince(voters)
+	if now < m.until {
+		m.backed = max(m.backed, since)
+	}
 	// A newly elected node does not take the lease yet if a fitter director can lead.
 	if m.until == 0 && now < m.leaveUntil && m.voters.hasFitter(voters, m.fitness.now, m.others) {
 		m.cfg.Node.Reconsider()
 		return
 	}
-	length := m.cfg.Timing.Lease
-	if m.cfg.Raft.Sole() {
-		length = max(length, SoleLease)
+	until := m.voters.backedUntil(voters)
+	if since != 0 && m.cfg.Raft.Sole() {
+		until = max(until, leaseUntil(since, SoleLease))
 	}
-	until := m.voters.backedUntil(voters, length)
 	if until < m.until+leaseStep || until <= now {
 		// The rest of a sole lease is never extended, and a fence would shut well before its end.
 		if len(voters) == 1 && now < until && until+leaseStep < m.until && m.served != 0 {
@@ -181,12 +233,17 @@ func (m *Machine) renew(now time.Duration) {
 		}
 		return
 	}
-	if m.until != 0 && m.until <= now {
-		m.noteEnd(now)
+	if m.until <= now {
+		if m.until != 0 {
+			m.watch(now)
+			m.noteEnd(now)
+		}
+		m.backed = now // the requests may have waited for the former leader
 	}
 	m.phase, m.until = Held, until
+	m.probes = probes{last: m.probes.last, giveUp: until + m.cfg.Timing.Lease*2/3} // late answers may still renew it
 	m.serve(now)
-	m.cfg.Node.Backed(now - m.voters.backedSince(voters))
+	m.cfg.Node.Backed(now - since)
 }
 
 // LeaveUntil makes this newly elected node leave the lease to a fitter director until the time
@@ -198,29 +255,35 @@ func (m *Machine) LeaveUntil(at time.Duration) {
 
 // Report returns a voter's latest answer to this leader. It returns false if the answer is
 // older than two leases.
-func (m *Machine) Report(id string) (Report, bool) {
-	return m.voters.report(id, m.recently(m.cfg.Now()))
+func (h *holder) Report(id string) (Report, bool) {
+	return h.voters.report(id, h.recently(h.cfg.Now()))
 }
 
 // GrantedIn returns when this leader sent the newest request that the voter has granted in that term;
 // 0: none.
-func (m *Machine) GrantedIn(term uint64, id string) time.Duration {
-	if m.term != term {
+func (h *holder) GrantedIn(term uint64, id string) time.Duration {
+	if h.term != term {
 		return 0
 	}
-	return m.voters.granted(id)
+	return h.voters.granted(id)
+}
+
+// Follows reports whether a voter has promised this node, the leader of term, at least another half of a lease.
+func (h *holder) Follows(term uint64, id string) bool {
+	v := h.voters.byID[id]
+	return h.term == term && v != nil && v.until-h.cfg.Now() >= h.cfg.Timing.Lease/2
 }
 
 // noteEnd records the end of a lease that has expired, or whose holder no longer leads.
-func (m *Machine) noteEnd(now time.Duration) {
-	if !m.tenures.open() {
+func (h *holder) noteEnd(now time.Duration) {
+	if !h.tenures.open() {
 		return
 	}
-	if term, _ := m.cfg.Raft.Leads(); now < m.until && term > m.term {
-		m.tenures.lost(now, Tenure{Fall: Deposed})
+	if term, _ := h.cfg.Raft.Leads(); now < h.until && term > h.term {
+		h.tenures.lost(now, Tenure{Fall: Deposed})
 		return
 	}
 	// The lease has expired, or raft has deposed this leader because too few voters answer.
-	how := m.voters.unheard(m.cfg.Raft.Voters(), now-m.cfg.Timing.Lease/2, m.cfg.Node.Name)
-	m.tenures.lost(min(now, m.until), how)
+	how := h.voters.unheard(h.cfg.Raft.Voters(), now-h.cfg.Timing.Lease/2, h.cfg.Node.Name)
+	h.tenures.lost(min(now, h.until), how)
 }

@@ -84,9 +84,12 @@ type Config struct {
 	Now       func() time.Duration // since boot
 	Raft      Raft
 	Node      Node
-	// Gate decides whether another node may be granted a lease of that length now. If so, it calls grant, which
-	// reports whether the lease was granted, and returns true. Nil: always.
+	// Gate decides whether another node may be granted a lease now, whose length is given without stretching. If so, it
+	// calls grant, which reports whether the lease was granted, and returns true. Nil: always.
 	Gate func(length time.Duration, grant func() bool) (allowed bool)
+	// Longest returns the shortest Timing.Stretch of the other voters, where an older release counts as 0.
+	// Nil: the lease never stretches.
+	Longest func() time.Duration
 }
 
 // A Phase is the state of this node's lease during its term as leader.
@@ -109,13 +112,16 @@ const (
 // Next.
 type Machine struct {
 	*core
+	grantor
+	holder
 	successor
-	votes   []vote    // vote requests waiting for a promise to end
-	asks    []waiting // lease requests waiting for one
 	started time.Duration
 	leader  string // id of the last leader that this node saw
+}
 
-	// State of the leader in term.
+// A holder is the state of the leader in term.
+type holder struct {
+	*core
 	phase      Phase
 	term       uint64
 	since      time.Duration // when this node was seen to lead
@@ -126,21 +132,31 @@ type Machine struct {
 	round      time.Duration // when they will be asked again
 	transfer   *Transfer     // nil: none
 	leaves     *Transfer     // the transfer that this node is carrying out in phase Leaving
+	leavesBy   time.Duration // when that phase ends at the latest
 	leaveUntil time.Duration // until then the lease is left to a fitter director
 	muteUntil  time.Duration // no lease request is sent before this time
 	changing   bool          // see BeginChange
 
-	releasedBy releasedBy
+	backed     time.Duration // the newest request that a majority has granted, or the lease's start; 0: no lease
+	length     time.Duration // of the newest request
+	stretched  time.Duration // since when requests are longer than usual
+	askedUntil time.Duration // the latest end that a request has asked for
+	probes     probes
+	deposed    time.Duration // when this node was seen not to lead any more; 0: it leads
+	stoodAgain bool          // it has stood for election since
 }
 
 // A core holds the state shared by a node's roles.
 type core struct {
-	cfg     Config
-	promise promise
-	fitness damper
-	tenures tenures
-	next    time.Duration      // see Machine.Next
-	others  map[string]Fitness // of the other directors by id, as reported by the leader
+	cfg         Config
+	promise     promise
+	fitness     damper
+	tenures     tenures
+	strain      strain
+	grantedLong bool               // the last request of another node that this node has granted was stretched
+	next        time.Duration      // see Machine.Next
+	due         time.Duration      // next, as Advance has left it
+	others      map[string]Fitness // of the other directors by id, as reported by the leader
 }
 
 // releasedBy identifies the last leader that told this node that it had released its lease.
@@ -152,7 +168,10 @@ type releasedBy struct {
 // New returns the machine of a node that has just started.
 func New(cfg Config) *Machine {
 	c := &core{cfg: cfg, promise: promise{notBefore: cfg.NotBefore}, tenures: tenures{tell: cfg.Node.Tenure}}
-	return &Machine{core: c, successor: successor{core: c}, phase: Idle, started: cfg.Now(), voters: newKnownVoters(cfg.ID)}
+	return &Machine{
+		core: c, grantor: grantor{core: c}, successor: successor{core: c}, started: cfg.Now(),
+		holder: holder{core: c, phase: Idle, voters: newKnownVoters(cfg.ID)},
+	}
 }
 
 // A Status is a view of a Machine. Times are since boot.
@@ -190,7 +209,13 @@ func (c *core) recently(now time.Duration) time.Duration { return now - 2*c.cfg.
 // whether the leader is lost. Advance must also be called when raft's state has changed.
 func (m *Machine) Advance() {
 	now := m.cfg.Now()
+	m.noteStall(now)
 	m.next = now + m.cfg.Timing.Lease
+	m.advance(now)
+	m.due = max(m.next, now)
+}
+
+func (m *Machine) advance(now time.Duration) {
 	m.retry(now)
 	if m.phase == Closed {
 		return
@@ -205,7 +230,7 @@ func (m *Machine) Advance() {
 		m.lead(now, term)
 	}
 	alone := m.extendAlone(now)
-	if leads || alone {
+	if leads || alone || m.outlive(now) {
 		return
 	}
 	if m.leave(now) {
@@ -215,17 +240,16 @@ func (m *Machine) Advance() {
 		m.wake(m.served)
 		return
 	}
-	m.noteEnd(now)
-	m.hold(0)
+	m.abdicate(now)
 	if leader := m.cfg.Raft.Leader(); leader != "" && leader != m.cfg.ID && m.phase != Releasing && m.phase != Released {
 		m.phase = Idle
 	}
 	m.succeed(now)
 }
 
-// Close ends the lease. After that the machine sends no more requests.
+// Close ends the lease. After that the machine sends no more requests, and grants none.
 func (m *Machine) Close() {
-	m.phase = Closed
+	m.phase, m.closed = Closed, true
 	m.tenures.lost(m.cfg.Now(), Tenure{Fall: Stopped})
 	m.hold(0)
 }

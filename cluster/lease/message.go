@@ -6,9 +6,11 @@ import "time"
 type Request struct {
 	Term   uint64        `json:"term"`           // of the leader that sends the request
 	Sent   time.Duration `json:"sent"`           // by the leader's clock
-	Length time.Duration `json:"length"`         // at most timing.MaxLease
+	Length time.Duration `json:"length"`         // at most timing.MaxLease; 0: a probe, which withdraws the earlier requests
 	Target string        `json:"heir,omitempty"` // id of the transfer target, which the voters may elect; "": none
 	Why    string        `json:"why,omitempty"`  // the reason for the transfer
+	// Usual is the leader's Timing.Lease if Length is stretched, and otherwise 0.
+	Usual time.Duration `json:"usual,omitempty"`
 	// Fitness holds the other directors' fitness by id, without reasons.
 	Fitness map[string]Fitness `json:"fitness,omitempty"`
 }

@@ -20,12 +20,18 @@ type promise struct {
 	notBefore time.Duration // the end of all promises that an earlier run of this node may have made
 	floor     uint64        // leaders of older terms get no grant
 	pending   uint64        // the term of the vote that raft is deciding on; 0: none
+
+	earlier   time.Duration // the end of the promises to leader in other terms, or by an earlier run
+	withdrawn time.Duration // leader has withdrawn the requests of term that it sent up to then
+	campaign  uint64        // in the terms after term and up to this one, this node has voted only for leader
+
+	without rule // set by tests only
 }
 
 // grant promises the lease to leader. It returns false while a promise binds this node,
 // with the time until it ends, or false and 0 if the request's term is over.
 func (p *promise) grant(now time.Duration, leader string, r Request, raftTerm uint64) (wait time.Duration, ok bool) {
-	if r.Term < p.pending || r.Term < p.floor || r.Term < raftTerm {
+	if p.isOver(leader, r.Term, raftTerm) || p.isTo(leader, r.Term) && r.Sent <= p.withdrawn && p.withdrawn != 0 {
 		return 0, false
 	}
 	if wait := p.binds(now, leader); wait > 0 {
@@ -34,8 +40,8 @@ func (p *promise) grant(now time.Duration, leader string, r Request, raftTerm ui
 	if wait := p.yielding(now); p.leader == leader && wait > 0 {
 		return wait, false
 	}
-	if p.leader != leader || p.term != r.Term { // another run of the same node may have a different clock
-		p.sent, p.target = 0, ""
+	if !p.isTo(leader, r.Term) { // another run of the same node may have a different clock
+		p.sent, p.target, p.earlier, p.withdrawn, p.campaign = 0, "", p.until, 0, 0
 	}
 	if r.Sent >= p.sent {
 		p.sent, p.target = r.Sent, r.Target
@@ -43,6 +49,48 @@ func (p *promise) grant(now time.Duration, leader string, r Request, raftTerm ui
 	// An earlier run of the same leader may have received a longer promise.
 	p.leader, p.term, p.until, p.yielded = leader, r.Term, max(p.until, now+r.Length), false
 	return 0, true
+}
+
+func (p *promise) isTo(leader string, term uint64) bool { return p.leader == leader && p.term == term }
+
+// newestTerm returns the newest term in which this node may have voted.
+func (p *promise) newestTerm(raftTerm uint64) uint64 { return max(p.pending, p.floor, raftTerm) }
+
+// isOver reports whether another node than leader may have been elected with this node's vote since term.
+func (p *promise) isOver(leader string, term, raftTerm uint64) bool {
+	if p.isTo(leader, term) {
+		term = max(term, p.campaign)
+	}
+	return term < p.newestTerm(raftTerm)
+}
+
+// noteCampaign must precede each vote that raft decides on.
+func (p *promise) noteCampaign(candidate string, term, raftTerm uint64) {
+	if candidate == p.leader && !p.isOver(candidate, p.term, raftTerm) && p.applies(campaign) {
+		p.campaign = max(p.campaign, term)
+	} else {
+		p.campaign = 0
+	}
+}
+
+// withdraw lets the promise end at until, because leader no longer counts on the requests that it sent in term up to
+// sent. It reports whether the promise has changed. A series of withdrawals changes it once.
+func (p *promise) withdraw(leader string, term uint64, sent, until time.Duration) (changed bool) {
+	if !p.isTo(leader, term) || sent <= p.sent && p.applies(orderProbes) {
+		return false
+	}
+	changed = p.withdrawn < p.sent
+	p.withdrawn = max(p.withdrawn, sent)
+	if !changed {
+		return false
+	}
+	if p.yielded { // another node is about to stand
+		until = min(until, p.until)
+	}
+	if p.until = until; p.applies(keepEarlier) {
+		p.until = max(until, p.earlier)
+	}
+	return true
 }
 
 // extend renews the promise that this node, id, made to itself as the leader of term, even if it
@@ -111,6 +159,12 @@ func (p *promise) release(leader string, term uint64, sent time.Duration) (ended
 	return true
 }
 
+// ranOut makes a promise that leader has just released look like one that has ended now.
+func (p *promise) ranOut(leader string, term uint64, sent, now time.Duration) {
+	p.leader, p.term, p.until, p.earlier = leader, term, now, 0
+	p.sent, p.withdrawn, p.campaign = sent, sent, 0
+}
+
 // beginVote returns 0 if raft may decide on a vote for candidate, or how long a promise
 // still forbids that.
 func (p *promise) beginVote(now time.Duration, candidate string, term uint64) time.Duration {
@@ -125,6 +179,9 @@ func (p *promise) beginVote(now time.Duration, candidate string, term uint64) ti
 func (p *promise) endVote(term uint64, granted bool, raftTerm uint64) {
 	if granted || raftTerm >= term {
 		p.floor = max(p.floor, term)
+	}
+	if !granted && raftTerm >= term { // this node may have voted for itself
+		p.campaign = 0
 	}
 	if p.pending == term {
 		p.pending = 0

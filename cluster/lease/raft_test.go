@@ -14,24 +14,26 @@ type entry struct {
 // raft is the part of a host that elects a leader and replicates the configuration: the parts
 // of raft that the lease depends on, hashicorp/raft's quirks included. Messages carry the whole log.
 type raft struct {
-	h        *host
-	role     string // "" follower, "candidate", "leader"
-	leader   string
-	heard    time.Duration // from the leader, by the clock
-	commit   int           // entries
-	votes    map[string]bool
-	match    map[string]int           // entries that a follower has
-	replied  map[string]time.Duration // send time of the last message that it answered
-	timer    int
-	giving   bool // a transfer is under way
-	changing bool // a voter change is under way
+	h          *host
+	role       string // "" follower, "candidate", "leader"
+	leader     string
+	heard      time.Duration // from the leader, by the clock
+	commit     int           // entries
+	votes      map[string]bool
+	match      map[string]int           // entries that a follower has
+	replied    map[string]time.Duration // send time of the last message that it answered
+	ticked     time.Duration            // when the leader last checked its followers
+	timer      int
+	asksAround bool // for pre-votes, for which hashicorp/raft becomes a candidate
+	giving     bool // a transfer is under way
+	changing   bool // a voter change is under way
 }
 
 // Leads implements Raft.
 func (r *raft) Leads() (uint64, bool) { return r.h.term, r.role == "leader" }
 
 // Follows implements Raft.
-func (r *raft) Follows() bool { return r.role == "" }
+func (r *raft) Follows() bool { return r.role == "" && !r.asksAround }
 
 // Leader implements Raft.
 func (r *raft) Leader() string { return r.leader }
@@ -72,6 +74,13 @@ func (r *raft) isVoter() bool {
 	return slices.ContainsFunc(r.Voters(), func(v Voter) bool { return v.ID == r.h.id })
 }
 
+// send sends one of raft's requests.
+func (r *raft) send(to string, do func(*host)) {
+	if r.h.w.noRaft[to] <= r.h.w.now {
+		r.h.send(to, do)
+	}
+}
+
 // begin starts a follower.
 func (r *raft) begin() { r.heard = r.h.clock(); r.wait() }
 
@@ -96,8 +105,9 @@ func (r *raft) follow(term uint64) {
 	if term > r.h.term {
 		r.h.term, r.h.votedFor = term, ""
 	}
+	r.asksAround = false
 	if r.role != "" {
-		r.role, r.leader = "", ""
+		r.role, r.leader, r.heard = "", "", r.h.clock()
 		r.h.machine.Advance()
 	}
 }
@@ -105,6 +115,10 @@ func (r *raft) follow(term uint64) {
 // preVote asks whether an election could be won.
 func (r *raft) preVote() {
 	if !r.isVoter() {
+		return
+	}
+	r.asksAround = true
+	if !r.h.machine.MayPreVote(r.h.id) {
 		return
 	}
 	willing, voters, term := 1, len(r.Voters()), r.h.term
@@ -117,9 +131,12 @@ func (r *raft) preVote() {
 		if v.ID == r.h.id {
 			continue
 		}
-		r.h.send(v.ID, func(peer *host) {
+		r.send(v.ID, func(peer *host) {
 			t, l := peer.LastTerm(), peer.LastIndex()
-			if peer.raft.leader != "" || lastTerm < t || lastTerm == t && last < l || !peer.machine.MayPreVote(r.h.id) {
+			if l := peer.raft.leader; l != "" && l != r.h.id {
+				return
+			}
+			if lastTerm < t || lastTerm == t && last < l || !peer.machine.MayPreVote(r.h.id) {
 				return
 			}
 			peer.send(r.h.id, func(*host) {
@@ -148,7 +165,7 @@ func (r *raft) stand(forced bool) {
 		if v.ID == h.id {
 			continue
 		}
-		h.send(v.ID, func(peer *host) {
+		r.send(v.ID, func(peer *host) {
 			peer.machine.HandleVote(h.id, term, func(pass bool) {
 				if !pass {
 					return
@@ -228,6 +245,12 @@ func (r *raft) replicate(term uint64) {
 		return
 	}
 	now := h.clock()
+	for _, v := range r.Voters() {
+		if h.machine.Strained() && h.machine.Follows(term, v.ID) && now-r.ticked < h.profile.LeaderLease { // the transport answers the heartbeat
+			r.replied[v.ID] = now
+		}
+	}
+	r.ticked = now
 	if !r.majority(func(id string) bool { return id == h.id || now-r.replied[id] < h.profile.LeaderLease }) {
 		r.follow(h.term)
 		return
@@ -244,7 +267,7 @@ func (r *raft) append(term uint64) {
 		if v.ID == h.id {
 			continue
 		}
-		h.send(v.ID, func(peer *host) {
+		r.send(v.ID, func(peer *host) {
 			if !peer.raft.take(h.id, term, log, commit) {
 				later := peer.term
 				peer.send(h.id, func(h *host) {
@@ -286,7 +309,7 @@ func (r *raft) take(leader string, term uint64, log []entry, commit int) bool {
 		return false
 	}
 	changed := r.leader != leader
-	if term > h.term || r.role != "" {
+	if term > h.term || !r.Follows() {
 		r.follow(term)
 	}
 	r.leader, r.heard = leader, h.clock()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,6 +25,8 @@ type scenario struct {
 	profiles   bool   // the timings change at restarts
 	spare      bool   // faults strike only the last host, which is not serving
 	primary    bool   // directors are barred, and in the end all but one
+	overload   bool   // more faults, which last longer, and among them those of an overload
+	without    rule
 }
 
 var scenarios = []scenario{
@@ -39,14 +42,23 @@ var scenarios = []scenario{
 	{name: "short leases", nodes: 3, voters: 3, profile: "rack"},
 	{name: "following a primary", nodes: 3, voters: 3, primary: true},
 	{name: "pair that holds for a primary", nodes: 2, voters: 2, hold: true, primary: true},
+	{name: "three under overload", nodes: 3, voters: 3, overload: true},
+	{name: "two under overload", nodes: 2, voters: 2, overload: true},
+	{name: "changing timings under overload", nodes: 3, voters: 3, profiles: true, overload: true},
+	{name: "changing voters under overload", nodes: 5, voters: 3, membership: true, overload: true},
+	{name: "a primary under overload", nodes: 3, voters: 3, primary: true, overload: true},
 }
 
 // calm is how soon after the last fault a node must be serving.
 const calm = 12 * time.Second
 
-// play runs one schedule.
-func (s scenario) play(seed uint64, seeded fault, trace *strings.Builder) *world {
+// afterOverload is the same with the longest faults and leases.
+const afterOverload = 40 * time.Second
+
+// start returns a calm world in which the first host serves.
+func (s scenario) start(seed uint64, seeded fault, trace *strings.Builder) *world {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]string]time.Duration{}, lost: map[[2]string]time.Duration{}, seeded: seeded, trace: trace}
+	w.slow, w.noRaft, w.without, w.disk = map[string]delay{}, map[string]time.Duration{}, s.without, 20*ms
 	profile, _ := timing.ByName(s.profile)
 	var voters []Voter
 	for i := range s.nodes {
@@ -63,6 +75,15 @@ func (s scenario) play(seed uint64, seeded fault, trace *strings.Builder) *world
 	}
 	w.nodes[0].do(func() { w.nodes[0].raft.stand(true) })
 	w.run(500 * ms)
+	return w
+}
+
+// play runs one schedule.
+func (s scenario) play(seed uint64, seeded fault, trace *strings.Builder) *world {
+	w := s.start(seed, seeded, trace)
+	if s.overload {
+		w.stuck, w.disk = w.rng.IntN(2) == 0, w.upTo(2*time.Second)
+	}
 	if s.voters == 1 {
 		w.nodes[0].do(func() { w.nodes[0].raft.change(w.nodes[1].id) })
 		w.run(w.now + w.upTo(SoleLease+time.Second))
@@ -77,6 +98,9 @@ func (s scenario) play(seed uint64, seeded fault, trace *strings.Builder) *world
 	strikes, pause := 1+w.rng.IntN(6), 400*ms
 	if s.membership {
 		strikes, pause = 3*strikes, pause/4
+	}
+	if s.overload {
+		strikes *= 2
 	}
 	for range strikes {
 		w.run(w.now + w.upTo(pause))
@@ -113,6 +137,13 @@ func (s scenario) strike(w *world) {
 	if w.rng.IntN(3) == 0 {
 		length = w.upTo(30 * ms)
 	}
+	if s.overload && w.rng.IntN(3) == 0 {
+		s.burden(w, h)
+		return
+	}
+	if s.overload && w.rng.IntN(4) == 0 {
+		length *= 3
+	}
 	back := func() {
 		if !h.up {
 			h.start()
@@ -140,7 +171,10 @@ func (s scenario) strike(w *world) {
 		if s.profiles {
 			name := timing.Names[w.rng.IntN(len(timing.Names))]
 			h.profile, _ = timing.ByName(name)
-			w.log("%s has the profile %s", h.id, name)
+			if s.overload { // an older release, or a setting of its own
+				h.profile.Stretch = []time.Duration{0, h.profile.Stretch, h.profile.Stretch, 2 * h.profile.Lease, 4 * time.Second}[w.rng.IntN(5)]
+			}
+			w.log("%s has the profile %s, and stretches to %v", h.id, name, h.profile.Stretch)
 		}
 		w.after(length, back)
 	case 1: // the host loses power: the fence is gone with it
@@ -181,6 +215,44 @@ func (s scenario) strike(w *world) {
 	}
 }
 
+// burden injects one fault of an overload.
+func (s scenario) burden(w *world, h *host) {
+	length := w.upTo(3 * time.Second)
+	switch w.rng.IntN(5) {
+	case 4:
+		w.log("raft does not reach %s for %v", h.id, 2*length)
+		w.noRaft[h.id] = w.now + 2*length
+	case 0:
+		w.slow[h.id] = delay{w.upTo(700 * ms), w.now + length}
+		w.log("messages to %s take %v for %v", h.id, w.slow[h.id].by, length)
+	case 1:
+		w.log("%s hears nothing for %v", h.id, length)
+		w.deafen(h, length)
+	case 2:
+		w.log("all but %s are stopped for %v", h.id, length/3)
+		w.stop(length/3, w.others(h)...)
+	case 3:
+		w.log("all are stopped for %v", length/3)
+		w.stop(length/3, w.nodes...)
+	}
+}
+
+func (w *world) deafen(h *host, d time.Duration) {
+	for _, o := range w.nodes {
+		w.cut[[2]string{o.id, h.id}] = w.now + d
+	}
+}
+
+func (w *world) stop(d time.Duration, hosts ...*host) {
+	for _, h := range hosts {
+		h.stopped = w.now + d
+	}
+}
+
+func (w *world) others(h *host) []*host {
+	return slices.DeleteFunc(slices.Clone(w.nodes), func(o *host) bool { return o == h })
+}
+
 // TestSimulation runs schedules against all scenarios: two nodes never serve at once, and some node
 // serves soon after the last fault. LEASE_SCHEDULES sets the number of schedules, and LEASE_SEED the first seed.
 func TestSimulation(t *testing.T) {
@@ -197,8 +269,12 @@ func TestSimulation(t *testing.T) {
 			var worst time.Duration
 			for seed := first; seed < first+uint64((schedules+len(scenarios)-1)/len(scenarios)); seed++ {
 				w := s.play(seed, "", nil)
-				began := w.now
-				for len(w.bad) == 0 && w.owner() == nil && w.now < began+calm {
+				began, limit := w.now, calm
+				if s.overload {
+					limit = afterOverload
+					w.run(w.now + 3*time.Second) // long leases overlap late
+				}
+				for len(w.bad) == 0 && w.owner() == nil && w.now < began+limit {
 					w.run(w.now + 10*ms)
 				}
 				worst = max(worst, w.now-began)

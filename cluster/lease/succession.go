@@ -16,6 +16,10 @@ type successor struct {
 	polls   uint64        // so far
 	yielded time.Duration // until then this node leaves the election to another node
 	stands  time.Duration // until then an election may give this node the lease at once
+
+	noted     time.Duration // the end of the last promise that has run out
+	stalledIn time.Duration // the end of the last promise during which this node was stalled
+	excused   time.Duration // until then the leader's silence may be this node's fault
 }
 
 // A poll asks the voters whether they would elect this node in place of the former leader. Without
@@ -35,6 +39,7 @@ type poll struct {
 // succeed makes this node stand for election as soon as the leader's lease has ended, as far as
 // this node knows. Raft's own timers are much longer, and random.
 func (s *successor) succeed(now time.Duration) {
+	s.follow(now)
 	if s.poll != nil {
 		s.advancePoll(now)
 		return
@@ -56,11 +61,39 @@ func (s *successor) succeed(now time.Duration) {
 			s.attempt = until + turn
 		}
 	}
-	if at := max(s.attempt, s.yielded); now < at {
+	if at := max(s.attempt, s.yielded, s.excused); now < at {
 		s.wake(at)
 		return
 	}
 	s.beginPoll(now)
+}
+
+// follow watches the promise to another node.
+func (s *successor) follow(now time.Duration) {
+	p := &s.promise
+	switch {
+	case p.leader == "" || p.leader == s.cfg.ID:
+	case s.grantedLong && now < leaseEnd(p.until):
+		s.stayFollower()
+	case now >= leaseEnd(p.until) && s.noted != p.until && p.applies(afterFailover):
+		// Whatever has stopped the leader may strike its successor too.
+		s.noted = p.until
+		s.strain.note(Failover, p.until+lastingStrain)
+	}
+}
+
+// stayFollower keeps raft's timers from running out during a long lease. A candidate takes no part in the succession.
+func (s *successor) stayFollower() {
+	if p := &s.promise; p.applies(stayFollower) {
+		s.cfg.Node.Heard(p.leader, p.term)
+	}
+}
+
+// noteStall gives the leader half a lease to be heard if this node has not run for a while, once for each promise.
+func (s *successor) noteStall(now time.Duration) {
+	if s.due != 0 && now-s.due > s.interval() && s.stalledIn != s.promise.until && s.promise.applies(excuseStall) {
+		s.stalledIn, s.excused = s.promise.until, now+s.cfg.Timing.Lease/2
+	}
 }
 
 // maySucceed reports whether this node may stand for election once the lease of former has
@@ -123,6 +156,9 @@ func (s *successor) Polled(voter string, round uint64, answer PollAnswer) {
 	if p == nil || round != s.polls || !p.open[voter] {
 		return
 	}
+	if answer.Wait > s.cfg.Timing.Lease { // this node has missed the long request
+		s.stayFollower()
+	}
 	switch {
 	case answer.Free:
 		p.willing++
@@ -183,7 +219,7 @@ func (s *successor) pollAgain(now time.Duration) {
 // stand makes this node stand for election, unless the leader has renewed its lease or this node
 // has left the election to another node since the poll began.
 func (s *successor) stand(now time.Duration) {
-	if s.promise.leader != s.former || s.promise.until != s.ended || !s.maySucceed(s.former) || now < s.yielded || !s.promise.yield(now, s.cfg.ID) {
+	if s.promise.leader != s.former || s.promise.until != s.ended || !s.maySucceed(s.former) || now < max(s.yielded, s.excused) || !s.promise.yield(now, s.cfg.ID) {
 		s.wake(now + s.interval())
 		return
 	}
@@ -204,7 +240,8 @@ func (s *successor) HandlePoll(from string, r PollRequest) PollAnswer {
 	now := s.cfg.Now()
 	term, _ := s.cfg.Raft.Leads()
 	lastTerm, lastIndex := s.cfg.Raft.LastTerm(), s.cfg.Raft.LastIndex()
-	wait := s.promise.leaseBinds(now, from)
+	s.noteStall(now)
+	wait := max(s.promise.leaseBinds(now, from), s.excused-now)
 	older := r.LastTerm < lastTerm || r.LastTerm == lastTerm && r.LastIndex < lastIndex
 	same := r.LastTerm == lastTerm && r.LastIndex == lastIndex
 	mine := same && now >= leaseEnd(s.promise.until) && s.maySucceed(s.promise.leader) && comesFirst(s.Told(), s.cfg.ID, r.Fitness.Bounded(), from)

@@ -262,7 +262,7 @@ func TestResumedLeaderWaits(t *testing.T) {
 		f := newFollower("d1")
 		f.pair, f.machine.cfg.Hold, f.machine.cfg.Raft = pair, true, &leader{follower: f}
 		f.machine.Advance()
-		f.machine.Granted("d2", Request{Term: 3, Sent: f.now}, Report{}, nil)
+		f.machine.Granted("d2", Request{Term: 3, Sent: f.now, Length: length}, Report{}, nil)
 		f.requests, f.now = nil, f.now+3*length
 		f.machine.Advance()
 		if asks := len(f.requests) > 0; asks != pair {

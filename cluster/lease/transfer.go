@@ -63,8 +63,9 @@ func (m *Machine) handOver(now time.Duration, w *waiting) bool {
 		m.release(now)
 		return true
 	}
-	m.cfg.Node.Leave(m.term, m.served)
-	m.wake(m.served)
+	m.leavesBy = min(m.served, now+m.cfg.Timing.Lease) // the target stays prepared for no longer
+	m.cfg.Node.Leave(m.term, m.leavesBy)
+	m.wake(m.leavesBy)
 	return true
 }
 
@@ -73,11 +74,11 @@ func (m *Machine) leave(now time.Duration) bool {
 	if m.phase != Leaving {
 		return false
 	}
-	if now >= m.served {
+	if now >= min(m.served, m.leavesBy) {
 		m.release(now)
 		return false
 	}
-	m.wake(m.served)
+	m.wake(m.leavesBy)
 	return true
 }
 
@@ -101,7 +102,7 @@ func (m *Machine) stay(now time.Duration) {
 // release starts releasing the lease for the transfer target.
 func (m *Machine) release(now time.Duration) {
 	t := m.leaves
-	m.phase, m.leaves = Releasing, nil
+	m.phase, m.leaves, m.askedUntil = Releasing, nil, 0
 	m.tenures.lost(now, Tenure{Fall: Given, Heir: t.Name, Why: t.Why})
 	m.hold(0)
 	m.cfg.Node.Release(Release{Term: m.term, Sent: now, Why: t.Why})

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,15 @@ const (
 	maxVotes = 16
 	maxAsks  = 64
 )
+
+// A grantor is a voter's part in the protocol.
+type grantor struct {
+	*core
+	votes      []vote    // vote requests waiting for a promise to end
+	asks       []waiting // lease requests waiting for one
+	releasedBy releasedBy
+	closed     bool
+}
 
 // A waiting is a lease request that waits for a promise to end, so that the next lease can begin
 // at once.
@@ -29,6 +39,10 @@ type waiting struct {
 // once, possibly before it returns; answer must not block. Errors match ErrRefused.
 func (m *Machine) HandleRequest(from string, r Request, deadline time.Duration, answer func(Report, error)) {
 	now := m.cfg.Now()
+	if r.Length == 0 {
+		answer(Report{}, m.answerProbe(now, from, r))
+		return
+	}
 	if len(m.asks) >= maxAsks {
 		answer(Report{}, fmt.Errorf("%w: %d requests are already waiting", ErrRefused, len(m.asks)))
 		return
@@ -41,33 +55,40 @@ func (m *Machine) HandleRequest(from string, r Request, deadline time.Duration, 
 }
 
 // grant answers w, unless w still has to wait.
-func (m *Machine) grant(now time.Duration, w *waiting) (done bool) {
+func (g *grantor) grant(now time.Duration, w *waiting) (done bool) {
+	if g.closed {
+		w.answer(Report{}, fmt.Errorf("%w: this node is shutting down", ErrRefused))
+		return true
+	}
 	if w.releases && now < w.deadline {
-		m.wake(w.deadline)
+		g.wake(w.deadline)
 		return false
 	}
-	before := m.promise.target
-	term, _ := m.cfg.Raft.Leads()
+	before := g.promise.target
+	term, _ := g.cfg.Raft.Leads()
 	// The leader counts its lease from before the request arrived. A longer promise would only delay
 	// the successor.
 	rest := w.Request
 	rest.Length -= now - w.arrived
 	var wait time.Duration
 	var ok bool
-	grant := func() bool { wait, ok = m.promise.grant(now, w.from, rest, term); return ok }
-	if m.cfg.Gate == nil {
+	grant := func() bool { wait, ok = g.promise.grant(now, w.from, rest, term); return ok }
+	if g.awaitsTerm(rest, term) {
+		wait = g.interval()
+	} else if g.cfg.Gate == nil {
 		grant()
-	} else if !m.cfg.Gate(rest.Length, grant) {
+	} else if !g.cfg.Gate(cmp.Or(rest.Usual, rest.Length), grant) {
 		w.answer(Report{}, fmt.Errorf("%w: this node serves alone", ErrRefused))
 		return true
 	}
 	switch {
 	case ok:
-		if m.promise.target != before {
-			m.renewWaits(now)
+		if g.promise.target != before {
+			g.renewWaits(now)
 		}
-		m.cfg.Node.Heard(w.from, w.Term)
-		w.answer(m.report(now, w), nil)
+		g.cfg.Node.Heard(w.from, w.Term)
+		g.grantedLong, g.strain = w.Usual != 0, strain{} // the leader judges the strain
+		w.answer(g.report(now, w), nil)
 		return true
 	case wait == 0:
 		w.answer(Report{}, fmt.Errorf("%w: term %d is over", ErrRefused, w.Term))
@@ -76,20 +97,20 @@ func (m *Machine) grant(now time.Duration, w *waiting) (done bool) {
 		w.answer(Report{}, fmt.Errorf("%w: another leader's lease has not ended", ErrRefused))
 		return true
 	}
-	m.wake(min(now+wait, w.deadline))
+	g.wake(min(now+wait, w.deadline))
 	return false
 }
 
 // report stores the contents of a granted request and returns the answer.
-func (m *Machine) report(now time.Duration, w *waiting) Report {
-	if w.Target == m.cfg.ID {
-		m.tenures.chosen(m.cfg.Node.Name(w.from), bounded(w.Why))
+func (g *grantor) report(now time.Duration, w *waiting) Report {
+	if w.Target == g.cfg.ID {
+		g.tenures.chosen(g.cfg.Node.Name(w.from), bounded(w.Why))
 	}
-	m.others = w.Fitness
-	r := Report{Fitness: m.Told(), LastIndex: m.cfg.Raft.LastIndex(), HandedOver: w.handedOver, Why: w.why}
-	if by := m.releasedBy; by.id != "" && by.term < w.Request.Term {
+	g.others = w.Fitness
+	r := Report{Fitness: g.Told(), LastIndex: g.cfg.Raft.LastIndex(), HandedOver: w.handedOver, Why: w.why}
+	if by := g.releasedBy; by.id != "" && by.term < w.Request.Term {
 		if by.id == w.from { // that node leads again
-			m.releasedBy = releasedBy{}
+			g.releasedBy = releasedBy{}
 		} else if !w.handedOver {
 			r.ReleasedByID, r.Why = by.id, by.why
 		}
@@ -102,7 +123,11 @@ func (m *Machine) HandleRelease(from string, r Release) {
 	now := m.cfg.Now()
 	m.tenures.freed(m.cfg.Node.Name(from), bounded(r.Why), now) // before this node may have the lease
 	m.releasedBy = releasedBy{from, bounded(r.Why), r.Term}
+	unplanned := m.promise.leader == from && m.promise.target == ""
 	if m.promise.release(from, r.Term, r.Sent) {
+		if unplanned { // the succession needs to know the former leader
+			m.promise.ranOut(from, r.Term, r.Sent, now)
+		}
 		m.renewWaits(now)
 		m.retry(now)
 	}
@@ -121,60 +146,72 @@ type vote struct {
 
 // HandleVote determines whether raft may decide on a vote for candidate. It calls decide once,
 // possibly before it returns; decide must not block. After decide(true), the caller must call VoteDecided.
-func (m *Machine) HandleVote(candidate string, term uint64, decide func(pass bool)) {
-	now := m.cfg.Now()
-	wait := m.promise.beginVote(now, candidate, term)
+func (g *grantor) HandleVote(candidate string, term uint64, decide func(pass bool)) {
+	now := g.cfg.Now()
+	wait := g.beginVote(now, candidate, term)
 	switch {
 	case wait == 0:
 		decide(true)
-	case len(m.votes) >= maxVotes:
+	case len(g.votes) >= maxVotes:
 		decide(false)
 	default:
-		m.votes = append(m.votes, vote{candidate, term, now + wait, decide})
-		m.wake(now + wait)
+		g.votes = append(g.votes, vote{candidate, term, now + wait, decide})
+		g.wake(now + wait)
 	}
 }
 
-// MayPreVote reports whether no promise forbids a vote for candidate.
+// beginVote returns 0 if raft may decide on the vote, or how long a promise still forbids that.
+func (g *grantor) beginVote(now time.Duration, candidate string, term uint64) time.Duration {
+	if g.promise.bindsVote(now, candidate) == 0 {
+		raftTerm, _ := g.cfg.Raft.Leads()
+		g.promise.noteCampaign(candidate, term, raftTerm)
+	}
+	return g.promise.beginVote(now, candidate, term)
+}
+
+// MayPreVote reports whether no promise forbids a vote for candidate, which may be this node, and no stall of this
+// node has kept it from hearing the leader.
 func (m *Machine) MayPreVote(candidate string) bool {
-	return m.promise.bindsVote(m.cfg.Now(), candidate) == 0
+	now := m.cfg.Now()
+	m.noteStall(now)
+	return m.promise.bindsVote(now, candidate) == 0 && (now >= m.excused || candidate == m.promise.leader)
 }
 
 // Called must be called when the leader from tells this node to stand for election.
-func (m *Machine) Called(from string) { m.tenures.called(m.cfg.Node.Name(from), m.cfg.Now()) }
+func (g *grantor) Called(from string) { g.tenures.called(g.cfg.Node.Name(from), g.cfg.Now()) }
 
 // VoteDecided must be called when raft has decided on a vote in that term.
-func (m *Machine) VoteDecided(term uint64, granted bool) {
-	raftTerm, _ := m.cfg.Raft.Leads()
-	m.promise.endVote(term, granted, raftTerm)
+func (g *grantor) VoteDecided(term uint64, granted bool) {
+	raftTerm, _ := g.cfg.Raft.Leads()
+	g.promise.endVote(term, granted, raftTerm)
 }
 
 // retry answers the waiting requests that no promise forbids any more.
-func (m *Machine) retry(now time.Duration) {
-	m.votes = slices.DeleteFunc(m.votes, func(v vote) bool {
-		wait := m.promise.beginVote(now, v.candidate, v.term)
+func (g *grantor) retry(now time.Duration) {
+	g.votes = slices.DeleteFunc(g.votes, func(v vote) bool {
+		wait := g.beginVote(now, v.candidate, v.term)
 		if wait > 0 && now < v.last {
-			m.wake(v.last)
+			g.wake(v.last)
 			return false
 		}
 		v.decide(wait == 0)
 		return true
 	})
-	waiting := m.asks
-	m.asks = nil // HandleRequest may be called during the loop and must not see them
+	waiting := g.asks
+	g.asks = nil // HandleRequest may be called during the loop and must not see them
 	for i := range waiting {
-		if !m.grant(now, &waiting[i]) {
-			m.asks = append(m.asks, waiting[i])
+		if !g.grant(now, &waiting[i]) {
+			g.asks = append(g.asks, waiting[i])
 		}
 	}
 }
 
 // renewWaits updates how long votes wait, after the leader has released its lease or has
 // named a transfer target.
-func (m *Machine) renewWaits(now time.Duration) {
-	for i := range m.votes {
-		v := &m.votes[i]
-		v.last = now + m.promise.bindsVote(now, v.candidate)
+func (g *grantor) renewWaits(now time.Duration) {
+	for i := range g.votes {
+		v := &g.votes[i]
+		v.last = now + g.promise.bindsVote(now, v.candidate)
 	}
-	m.wake(0)
+	g.wake(0)
 }

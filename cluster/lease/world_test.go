@@ -15,20 +15,28 @@ const ms = time.Millisecond
 // A world is a cluster in simulated time: machines with a raft, a clock and a fence each, and a
 // network between them. A given seed always produces the same schedule.
 type world struct {
-	rng    *rand.Rand
-	now    time.Duration // true time
-	events []event       // the next one is last
-	nodes  []*host
-	cut    map[[2]string]time.Duration // by sender and receiver: nothing arrives until this time
-	lost   map[[2]string]time.Duration // the same for lease requests alone
-	loss   float64                     // of all messages
-	late   float64                     // share of the datagrams that arrive late
-	strike func()                      // injects one fault
-	seeded fault
-	bad    []string // broken promises
-	owners []string // in order
-	trace  *strings.Builder
+	rng     *rand.Rand
+	now     time.Duration // true time
+	events  []event       // the next one is last
+	nodes   []*host
+	cut     map[[2]string]time.Duration // by sender and receiver: nothing arrives until this time
+	lost    map[[2]string]time.Duration // the same for lease requests alone
+	slow    map[string]delay            // by receiver
+	noRaft  map[string]time.Duration    // by receiver: a firewall lets only lease messages in until this time
+	stuck   bool                        // a fence may miss every order to shut early, except that of a release
+	without rule
+	disk    time.Duration // the longest write of a binding
+	loss    float64       // of all messages
+	late    float64       // share of the datagrams that arrive late
+	strike  func()        // injects one fault
+	seeded  fault
+	bad     []string // broken promises
+	owners  []string // in order
+	trace   *strings.Builder
 }
+
+// A delay is a queue in front of a host.
+type delay struct{ by, until time.Duration }
 
 // A fault is seeded to show that the simulation finds it.
 type fault string
@@ -104,6 +112,9 @@ type host struct {
 	votedFor string
 	log      []entry
 	promised time.Duration // the longest lease that it may grant
+	former   time.Duration // a longer one of an earlier run
+	binding  Binding
+	storing  bool // a newer binding
 
 	// Process state.
 	run     int // counts the processes
@@ -115,6 +126,7 @@ type host struct {
 
 	// Kernel state. It outlives the process.
 	open        time.Duration // true time until which the fence lets packets pass
+	reliable    time.Duration // the same, if it shuts as early as it may
 	receives    time.Duration // true time until which it admits packets that the owner from relays
 	from        *host
 	receivesFor time.Duration // the length of its lease when it began to admit them
@@ -148,6 +160,7 @@ func (h *host) do(f func()) {
 		h.w.bad = append(h.w.bad, h.id+" keeps serving although it is barred")
 	}
 	f()
+	h.storeBinding()
 	h.arm()
 }
 
@@ -183,6 +196,9 @@ func (h *host) send(to string, do func(*host)) {
 	delay := 50*time.Microsecond + w.upTo(500*time.Microsecond)
 	if w.rng.Float64() < w.loss { // TCP retransmits it
 		delay += 200 * ms
+	}
+	if queue := w.slow[to]; queue.until > w.now {
+		delay += queue.by
 	}
 	if end := w.cut[[2]string{h.id, to}]; end > w.now {
 		if w.rng.IntN(2) == 0 {
@@ -233,16 +249,40 @@ func (h *host) start() {
 	h.run++
 	h.up, h.stopped, h.armed = true, 0, 0
 	h.raft = raft{h: h}
-	notBefore := h.clock() + h.promised
+	wait := max(h.promised, h.former)
+	notBefore := h.clock() + wait
 	if h.w.seeded == forgetPromises {
 		notBefore = 0
 	}
-	h.promised = max(h.promised, h.profile.Lease)
+	h.promised, h.former = max(h.profile.Lease, h.profile.Stretch), wait
+	h.after(timing.Outlast(wait), func() { h.former = 0 })
 	h.machine = New(Config{
 		ID: h.id, Timing: h.profile, Witness: h.witness, Hold: h.hold,
-		NotBefore: notBefore, Now: h.clock, Raft: &h.raft, Node: h,
+		NotBefore: notBefore, Now: h.clock, Raft: &h.raft, Node: h, Longest: h.longest,
 	})
+	h.machine.promise.without = h.w.without
+	if h.binding.Leader != "" && h.w.seeded != forgetPromises {
+		h.binding = h.machine.Recall(h.binding, h.term)
+	}
+	h.storing = false
 	h.do(func() { h.raft.begin(); h.machine.Advance() })
+}
+
+// storeBinding writes a new binding, which takes a while.
+func (h *host) storeBinding() {
+	if b, ok := h.machine.Binding(); ok && b != h.binding && !h.storing {
+		h.storing = true
+		h.after(h.w.upTo(h.w.disk), func() { h.binding, h.storing = b, false })
+	}
+}
+
+// longest implements Config.Longest.
+func (h *host) longest() time.Duration {
+	longest := timing.MaxLease
+	for _, v := range h.Voters() {
+		longest = min(longest, h.w.host(v.ID).profile.Stretch)
+	}
+	return longest
 }
 
 // kill ends the process without warning. The fence stays.
@@ -267,7 +307,10 @@ func (h *host) Request(voter string, r Request) {
 			h.machine.Granted(voter, r, report, err)
 		}
 	}
-	h.after(h.profile.Lease, func() { answer(Report{}, ErrRefused) })
+	if r.Length > h.profile.Lease && h.machine.Stretch().Length == 0 && h.machine.strain.until == 0 {
+		h.w.bad = append(h.w.bad, h.id+" stretches its lease without strain")
+	}
+	h.after(h.profile.Patience(r.Length), func() { answer(Report{}, ErrRefused) })
 	if h.w.lost[[2]string{h.id, voter}] > h.w.now {
 		return
 	}
@@ -300,7 +343,8 @@ func (h *host) Poll(voter string, round uint64, r PollRequest) {
 func (h *host) Hold(until time.Duration) {
 	w := h.w
 	if until == 0 {
-		if max(h.open, h.receives) > w.now {
+		h.receives = min(h.receives, w.now+deposed)
+		if !w.stuck {
 			h.shut(deposed)
 		}
 		return
@@ -332,18 +376,26 @@ func (h *host) Hold(until time.Duration) {
 			w.owners = append(w.owners, h.id)
 		}
 	}
-	h.open = max(h.trueTime(until)+lateness, w.now)
+	if !w.stuck {
+		h.open = w.now
+	}
+	h.open = max(h.trueTime(until)+lateness, h.open)
+	h.reliable = w.now + (h.trueTime(until)-w.now)*(timing.Slew-1)/timing.Slew
 }
 
 // Backed implements Node.
 func (h *host) Backed(took time.Duration) {
-	if took < 0 || took > h.machine.cfg.Timing.Lease {
+	if took < 0 || took > max(h.machine.cfg.Timing.Lease, h.machine.cfg.Timing.Stretch) {
 		h.w.bad = append(h.w.bad, fmt.Sprintf("%s says that a majority needed %v to renew its lease", h.id, took))
 	}
 }
 
 // Heard implements Node.
-func (h *host) Heard(string, uint64) {}
+func (h *host) Heard(leader string, term uint64) {
+	if h.Follows() && h.term == term && h.leader == leader {
+		h.heard = h.clock()
+	}
+}
 
 // shut makes the fence drop all packets after d.
 func (h *host) shut(d time.Duration) {

@@ -50,6 +50,9 @@ func (p Profile) Check() error {
 	if p.Lease < MinLease || p.Lease > MaxLease {
 		bad("lease", p.Lease, "must be from %s to %s", MinLease, MaxLease)
 	}
+	if p.Stretch < 0 || p.Stretch > MaxLease {
+		bad("stretch", p.Stretch, "must be from 0 to %s", MaxLease)
+	}
 	if least := 23 * p.Lease / 10; p.Heartbeat < least {
 		bad("heartbeat", p.Heartbeat, "must be at least 2.3 times lease (%s), i.e. %s, or raft starts an election before the promises of the voters expire", p.Lease, least)
 	}

@@ -64,6 +64,8 @@ type Profile struct {
 	// random intervals of one to two times Commit. Followers learn of each commit at once, so resending matters
 	// only if that message is lost.
 	Commit time.Duration `json:"commit"`
+	// Stretch is the length of a lease under strain. Up to Lease, it has no effect. Members may differ in it: the shortest counts.
+	Stretch time.Duration `json:"-"`
 }
 
 const ms = time.Millisecond
@@ -83,11 +85,20 @@ func (p Profile) CalmInterval() time.Duration {
 	return max(interval, min(2*interval, 100*ms))
 }
 
+// Patience returns how long a leader waits for the answer to a request of that length. The limit of ten leases
+// bounds the number of unanswered requests.
+func (p Profile) Patience(length time.Duration) time.Duration {
+	if length == 0 { // a probe finds out how slow the voters are
+		length = p.Stretch
+	}
+	return min(max(length, p.Lease), 10*p.Lease)
+}
+
 var profiles = map[string]Profile{
 	"rack": {Lease: 30 * ms, Heartbeat: 250 * ms, Election: 250 * ms, LeaderLease: 100 * ms, Stagger: 20 * ms, Transport: 250 * ms, Commit: 200 * ms},
 	"fast": {Lease: 100 * ms, Heartbeat: 250 * ms, Election: 250 * ms, LeaderLease: 100 * ms, Stagger: 50 * ms, Transport: 250 * ms, Commit: 200 * ms},
-	"lan":  {Lease: 300 * ms, Heartbeat: 700 * ms, Election: 700 * ms, LeaderLease: 350 * ms, Stagger: 50 * ms, Transport: 700 * ms, Commit: 500 * ms},
-	"wan":  {Lease: 2000 * ms, Heartbeat: 5000 * ms, Election: 5000 * ms, LeaderLease: 2000 * ms, Stagger: 100 * ms, Transport: 5000 * ms, Commit: 2000 * ms},
+	"lan":  {Lease: 300 * ms, Heartbeat: 700 * ms, Election: 700 * ms, LeaderLease: 350 * ms, Stagger: 50 * ms, Transport: 700 * ms, Commit: 500 * ms, Stretch: 2500 * ms},
+	"wan":  {Lease: 2000 * ms, Heartbeat: 5000 * ms, Election: 5000 * ms, LeaderLease: 2000 * ms, Stagger: 100 * ms, Transport: 5000 * ms, Commit: 2000 * ms, Stretch: 6000 * ms},
 }
 
 // Names lists the profiles, from the shortest lease to the longest.
@@ -123,8 +134,12 @@ var values = []value{
 	{"commit", func(p *Profile) *time.Duration { return &p.Commit }},
 }
 
-// With returns p with the nonzero values of o.
+// With returns p with the nonzero values of o. Whoever chooses a lease expects failovers that fast, so it stretches
+// only if o says so.
 func (p Profile) With(o Profile) Profile {
+	if o.Lease != 0 || o.Stretch != 0 {
+		p.Stretch = o.Stretch
+	}
 	for _, v := range values {
 		if d := *v.of(&o); d != 0 {
 			*v.of(&p) = d

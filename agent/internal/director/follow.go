@@ -81,6 +81,8 @@ type follower struct {
 	holds bool // this node keeps the lease without a quorum, and is not half of a pair
 	alone bool // this half of a pair serves alone
 
+	stretch stretchWatch
+
 	waits bool // this director copies no connections, perhaps for lack of a backup daemon
 
 	judged struct { // the last result of table with this director's own verdicts
@@ -129,6 +131,9 @@ func (f *follower) update() roleState {
 		f.noteHold()
 	}
 	f.noteAlone(state)
+	if e, ok := f.stretch.look(state, f.role.Lease() > boottime.Now(), boottime.Now()); ok {
+		f.events.Add(e)
+	}
 	f.next.Serves = f.announce(state) // after the VIPs, for which a failover waits
 	f.role.Set(f.next)
 	return s
@@ -157,7 +162,7 @@ func differ(d, given reconcile.Desired) bool {
 //
 // An unfit leader may hand leadership over at once instead of requesting the lease, so it
 // stays in its role until it has the lease. A former leader stays active while it keeps the
-// lease without a quorum, since no other node can commit anything then, and during a
+// lease without a quorum or stands again, since no other node can commit anything then, and during a
 // planned transfer until its successor is ready. A barred director is a standby in all these cases.
 // So is half of a pair that is elected while the other half serves alone: it will hand leadership over.
 func (f *follower) leads(state cluster.State) bool {
@@ -168,7 +173,8 @@ func (f *follower) leads(state cluster.State) bool {
 	if state.IsLeader {
 		return f.given.Role == syncd.Active || f.role.Lease() != 0 || !state.Pair.PeerAlone && (!f.next.CaughtUp || eligible(fitness))
 	}
-	return (state.Holds || state.Passes) && f.next.Active || state.Holds && f.role.Lease() != 0
+	keeps := state.Holds || state.Outlives
+	return (keeps || state.Passes) && f.next.Active || keeps && f.role.Lease() != 0
 }
 
 // desired returns the state that this director's kernel must have in role.

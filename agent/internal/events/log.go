@@ -33,6 +33,8 @@ const (
 	Quorum              = "quorum"  // the end of holding
 	Alone               = "alone"   // half of a pair serves without a majority
 	AloneEnded          = "alone-ended"
+	Stretched           = "stretched" // the lease is longer than usual, because of overload
+	StretchEnded        = "stretch-ended"
 	FenceRebuilt        = "fence-rebuilt"
 	FenceLapsed         = "fence-lapsed" // it shut during a valid lease
 	AddressRestored     = "address-restored"

@@ -23,6 +23,7 @@
 //  11. A leader whose peer serves transfers leadership to it. Package cluster does that.
 //  12. Announce the VIPs again when the peer is heard again or stops serving, and after every
 //     announcement by a deaf peer.
+//  13. Serve no earlier than 2 L/3 after your promise to the peer has ended, however long that is.
 //
 // If the owner's beacons arrive, the standby does not claim. If the standby's arrive, the owner
 // stops extending, and its fence shuts before the wait is over. So the two never both serve if,

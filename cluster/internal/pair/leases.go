@@ -46,7 +46,8 @@ func (l *leases) expire(now time.Duration) {
 func (m *Machine) Longest() time.Duration { return m.leases.longest() }
 
 // Recall tells of a lease that the peer may use although no beacon has said so: after New, the last
-// Longest of the previous run, and with each Granted, the length granted. Without it, a director
+// Longest of the previous run, and with each Granted, the usual length of the
+// peer's requests. Without it, a director
 // with a much shorter lease can end its wait before the peer's next beacon, or within its permit.
 func (m *Machine) Recall(lease time.Duration) {
 	if l := &m.leases; lease >= l.former {

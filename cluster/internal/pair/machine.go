@@ -28,6 +28,8 @@ type Machine struct {
 	connected time.Duration // when this director was last not cut off
 	cut       time.Duration // when it had last been cut off for L/2
 
+	promised time.Duration // the end of its promises to the peer
+
 	quiet   time.Duration // it does not claim before then
 	waiting time.Duration // the start of the wait; forever if that is the next tick
 	sure    time.Duration // when the claim was last not in doubt
@@ -50,7 +52,7 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		leases:  leases{own: lease},
 		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
 		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
-		until:   never, heard: never, mutual: never, cut: never, quiet: never,
+		until:   never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
 		ticked: now, connected: now,
 	}
 }
@@ -154,6 +156,10 @@ func (m *Machine) hasWaited(now time.Duration) bool {
 	if m.doubt && now-m.sure < 7*l && m.applies(waitInDoubt) { // rule 7
 		return false
 	}
+	// Rule 13. A peer that makes a permit of the lease at its very end needs the time to be heard.
+	if now < m.promised+2*l/3 && m.applies(awaitPromise) {
+		return false
+	}
 	if !m.applies(fullWait) {
 		return now-m.waiting >= l/2
 	}
@@ -162,9 +168,14 @@ func (m *Machine) hasWaited(now time.Duration) bool {
 
 func (m *Machine) hearsPeer(now time.Duration) bool { return now-m.heard < m.Longest()/2 }
 
-// Majority reports a lease that both voters have granted to this director. It serves at once, and
-// extends the lease as its permit (rule 3).
-func (m *Machine) Majority(until time.Duration) { m.own.State, m.until = Serving, max(m.until, until) }
+// Majority reports a lease that both voters have granted to this director, when it is granted and
+// before each tick. It serves at once, and extends the lease as its permit (rule 3). However long
+// the lease, the permit has the usual length: the peer's promise can end early.
+func (m *Machine) Majority(now, until time.Duration) {
+	if now < until {
+		m.own.State, m.until = Serving, max(m.until, min(until, now+m.leases.own))
+	}
+}
 
 // MayGrant reports whether this director may grant its peer a lease (rule 10). The caller holds
 // one lock from MayGrant to Granted, and from Tick until the fence knows Until.
@@ -178,6 +189,10 @@ func (m *Machine) Granted(now time.Duration) {
 		m.own.State, m.quiet = Standby, max(m.quiet, now+m.Longest()/2)
 	}
 }
+
+// Promised tells when this director's promises to its peer end. They outlast the wait of rule 1 if the
+// lease is stretched. The claim goes on meanwhile, so that the two waits do not add up (rule 13).
+func (m *Machine) Promised(until time.Duration) { m.promised = until }
 
 // Release ends the permit for a planned move, and leaves the peer L to take over. The caller shuts
 // the fence before it grants a lease.

@@ -21,6 +21,7 @@ const (
 	yieldToFitter                   // rule 9
 	withholdGrant                   // rule 10
 	grantEndsClaim                  // rule 10
+	awaitPromise                    // rule 13
 	freshAnswer                     // see Machine.Gateway
 )
 

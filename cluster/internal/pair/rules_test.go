@@ -96,7 +96,7 @@ func TestRules(t *testing.T) {
 			return b.run(lan) == Claiming && b.hears(standby, lan) == Claiming && b.owns()
 		}},
 		{"3 an owner extends a majority lease", 0, func(b *bench) bool {
-			b.Majority(lan)
+			b.Majority(0, lan)
 			return b.run(5*lan) == Serving && b.Until() == b.now+lan-lan/timing.Drift-timing.FenceLateness
 		}},
 		{"3 a lapsed permit is gone", lapse, func(b *bench) bool {
@@ -186,6 +186,11 @@ func TestRules(t *testing.T) {
 			b.owns()
 			b.Release(b.now)
 			return b.Until() == 0 && b.MayGrant(b.now) && b.hears(standby, lan-tick) == Standby && b.hears(standby, tick) == Claiming
+		}},
+		{"13 a long promise does not add to the wait without a gateway", awaitPromise, func(b *bench) bool {
+			b.answers = false
+			b.Promised(8 * lan)
+			return b.run(8*lan+lan/2) == Claiming && b.run(2*tick) == Serving
 		}},
 		{"after a boot it has heard nothing", 0, func(b *bench) bool {
 			return b.Tick(ms, 0, false) == Beacon{Number: 1, State: Claiming, Lease: lan} && b.Ask(ms)

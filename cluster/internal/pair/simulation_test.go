@@ -35,6 +35,9 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 	l, shortest := w.longest, slices.Min(leases)
 	w.trace, w.backdate = trace, w.rng.IntN(2) == 0
 	w.delay = oneOf(w, shortest/300, shortest/30, shortest/6)
+	if seeded == (fault{}) && seed/uint64(len(profiles))%2 == 1 || seeded.without == awaitPromise {
+		w.stretch = oneOf(w, 3*l, 8*l)
+	}
 	pace := oneOf(w, l/2, 2*l, 6*l)
 	spared := oneOf(w, w.hosts[0], w.hosts[1], nil) // its link and gateway always work
 	for w.now < 100*l && w.err == nil {
@@ -72,6 +75,9 @@ func (w *world) strike(h *host, leases []time.Duration) {
 		h.lease = oneOf(w, leases...)
 	case 9, 10:
 		h.leads, h.peer.leads = w.rng.IntN(2) == 0, w.rng.IntN(8) == 0
+		if w.stretch != 0 {
+			h.stretch = oneOf(w, 0, w.stretch, w.stretch)
+		}
 	case 11:
 		h.class = oneOf[uint8](w, 0, 0, 1, 2, NotReady)
 	case 12:
@@ -93,7 +99,7 @@ func (w *world) calm() error {
 	h.class, h.peer.class, h.leads, h.peer.leads = 0, oneOf[uint8](w, 0, 1, NotReady), false, false
 	h.pause, h.peer.pause = 0, 0
 	w.run(max(h.paused, h.peer.paused, h.next, h.peer.next) - w.now)
-	limit := 8 * l // late messages arrive for 4 L
+	limit := 8*l + w.stretch // late messages arrive for 4 L
 	if w.rng.IntN(2) == 0 {
 		w.kill(h.peer, forever)
 	}
@@ -149,6 +155,7 @@ func TestSimulationFindsSeededFaults(t *testing.T) {
 		"the peer's lease is forgotten": {noPeerRecall: true},
 		"10 grants during the permit":   {without: withholdGrant},
 		"10 a claim outlives a grant":   {without: grantEndsClaim},
+		"13 it serves during a promise": {without: awaitPromise},
 		"longer leases are forgotten":   {noRecall: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -62,6 +62,7 @@ type leaseMessage struct {
 	grant        bool
 	run          uint64        // of the leader
 	sent, length time.Duration // by the leader's clock
+	usual        time.Duration // the length when it is not stretched
 }
 
 // A host runs a Machine as the agent does.
@@ -74,7 +75,8 @@ type host struct {
 	lease        time.Duration // of the next run
 	peerLease    time.Duration // on its disk
 	class        uint8
-	leads        bool // raft's choice is arbitrary: both may lead
+	stretch      time.Duration // what it asks for under strain; 0: there is none
+	leads        bool          // raft's choice is arbitrary: both may lead
 	out          [paths]condition
 	gatewayWorks bool
 
@@ -102,6 +104,7 @@ type world struct {
 	hosts    [2]*host
 	messages []leaseMessage // by time
 	longest  time.Duration  // of all leases in this world
+	stretch  time.Duration  // the longest request in this world
 	delay    time.Duration  // the longest on a path that works
 	backdate bool           // the runner dates beacons to the middle of the last interval
 
@@ -154,7 +157,11 @@ func (w *world) start(h *host) {
 		h.RecallPeer(h.peerLease)
 	}
 	h.dead, h.step, h.majority, h.backed = false, readClock, 0, 0
-	h.promisedSelf, h.promisedPeer = now+w.longest, now+w.longest
+	wait := max(w.longest, w.stretch)
+	h.promisedSelf, h.promisedPeer = now+wait, now+wait
+	if w.stretch != 0 { // otherwise rule 13 would hide the faults of other rules
+		h.Promised(h.promisedPeer)
+	}
 	h.inbox = slices.DeleteFunc(h.inbox, func(a arrival) bool { return a.at < w.now })
 }
 
@@ -255,6 +262,7 @@ func (w *world) tick(h *host) {
 			if !w.seeded.drainsLate {
 				w.drain(h)
 			}
+			h.Majority(h.read, h.majority)
 			h.beacon = h.Tick(h.read, h.class, h.read < h.backed)
 			if w.seeded.drainsLate {
 				w.drain(h)
@@ -270,8 +278,9 @@ func (w *world) tick(h *host) {
 	}
 	h.step, h.next = readClock, w.now+h.Interval()+w.upTo(h.Interval()/50)
 	if now := h.clock(w.now); h.leads && now >= h.promisedPeer {
-		h.promisedSelf = max(h.promisedSelf, now+h.own.Lease)
-		w.post(leaseMessage{at: w.travel(h.out[port]), to: h.peer, run: h.run, sent: now, length: h.own.Lease})
+		length := max(h.own.Lease, h.stretch)
+		h.promisedSelf = max(h.promisedSelf, now+length)
+		w.post(leaseMessage{at: w.travel(h.out[port]), to: h.peer, run: h.run, sent: now, length: length, usual: h.own.Lease})
 	}
 }
 
@@ -349,13 +358,16 @@ func (w *world) deliver(m leaseMessage) {
 		w.post(m)
 	case m.grant:
 		if until := m.sent + m.length - m.length/timing.Drift - timing.FenceLateness; m.run == h.run && until > max(now, h.majority) {
-			h.majority, h.backed = until, until-m.length/2
-			h.Majority(until)
+			h.majority, h.backed = until, min(until-m.usual/2, now+m.usual/2)
+			h.Majority(now, until)
 			w.hold(h)
 		}
 	case now >= h.promisedSelf && h.MayGrant(now):
 		h.promisedPeer = max(h.promisedPeer, now+m.length)
-		w.recall(h, m.length)
+		w.recall(h, m.usual)
+		if m.length > m.usual {
+			h.Promised(h.promisedPeer)
+		}
 		h.Granted(now)
 		m.at, m.to, m.grant = w.travel(h.out[port]), h.peer, true
 		w.post(m)

@@ -1,0 +1,22 @@
+package reply
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+)
+
+var stretchCauses = map[lease.Cause]string{
+	lease.SlowVoters: "the voters did not answer in time",
+	lease.SlowLeader: "this node was stalled, or too busy to renew it in time",
+	lease.NoLeader:   "raft's messages did not get through",
+	lease.Failover:   "the former active director has failed",
+	lease.Inherited:  "it was stretched on the former active director",
+}
+
+// Stretched says how far the lease is stretched, and why.
+func Stretched(s cluster.Stretch) string {
+	return fmt.Sprintf("the lease is stretched to %s, because %s", s.Length.Round(10*time.Millisecond), stretchCauses[s.Cause])
+}

@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+)
+
+// ReleaseLease tells the other members that the node of cfg, whose process has ended while it led, no longer uses its
+// lease. They then elect a successor without waiting for a lease that may be stretched. The caller must have made
+// sure that the host has stopped serving. ReleaseLease fails if the node is running, and does nothing if it did not
+// lead. Members that miss the message wait until the lease ends.
+func ReleaseLease(ctx context.Context, cfg Config) error {
+	var rec record
+	data, err := os.ReadFile(filepath.Join(cfg.DataDir, identityName))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &rec)
+	}
+	if err != nil || !rec.led() {
+		return err
+	}
+	n, err := New(cfg) // its lock keeps the next run from starting meanwhile
+	if err != nil {
+		return err
+	}
+	// A copy of the data directory on another host must not speak for the original.
+	if rec = n.identity.get(); rec.led() && n.book.get(n.id).Address == n.self.Address {
+		n.lease.sendReleaseTo(ctx, n.book.list(), lease.Release{Term: rec.Binding.Term, Sent: n.cfg.Now(), Why: "its agent has ended"})
+		n.requests.CloseIdle()
+	}
+	return n.Close()
+}
+
+// led reports whether the node was the leader when it last ran, as far as it has recorded.
+func (r record) led() bool { return r.ID != "" && r.Binding.Leader == r.ID && !r.Superseded }

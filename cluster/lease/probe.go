@@ -1,0 +1,93 @@
+package lease
+
+import (
+	"fmt"
+	"time"
+)
+
+// The voters may receive a leader's requests, and be bound by them, while their answers are lost. So a leader whose
+// lease has lapsed stops asking. Where leases stretch, it sends probes: requests without a length, which withdraw
+// its earlier ones and bind nobody. It asks again as soon as a majority answers. Older releases know no probes, so
+// beside them it stays silent for a while.
+
+// probes is the leader's state while it has no lease.
+type probes struct {
+	on      bool
+	began   time.Duration // when the first of this series was sent
+	last    time.Duration // when the newest was sent; grants of requests up to then do not count
+	stalled bool          // this node's own stall has put giveUp off since the last renewal
+	giveUp  time.Duration // without a lease, probing begins then; 0: no request was sent in this term
+}
+
+// lapse decides how a leader without a lease goes on.
+func (h *holder) lapse(now time.Duration) {
+	length := h.cfg.Timing.Lease
+	if h.longest() > length && h.promise.applies(withdraw) {
+		switch p := &h.probes; {
+		case p.on || p.giveUp == 0 || now < p.giveUp || !h.asking():
+		case now-h.asked >= length/2 && !p.stalled: // the voters have not been asked, or their answers are unread
+			p.stalled, p.giveUp = true, now+length
+		default:
+			h.beginProbes(now)
+		}
+		return
+	}
+	h.probes.on = false
+	switch {
+	case h.until == 0:
+	case h.cfg.Raft.Sole() || h.mayExtend(): // no other node can be elected
+	case h.muteUntil < h.until:
+		h.muteUntil = max(h.until+length, now+h.interval()) // let a resumed process hear of its successor first
+	case now > h.until+length && h.muteUntil < now-4*length:
+		h.muteUntil = now + 4*length
+	}
+}
+
+// beginProbes gives up all grants. The lease must have ended.
+func (h *holder) beginProbes(now time.Duration) {
+	h.probes.on, h.probes.began, h.round, h.backed, h.askedUntil = true, now, now, 0, 0
+	if h.promise.applies(voidGrants) {
+		h.voters.forgetGrants()
+	}
+}
+
+// probe sends a probe to every voter.
+func (m *Machine) probe(now time.Duration) {
+	m.probes.last = now
+	m.request(Request{Term: m.term, Sent: now})
+}
+
+// probed handles a voter's answer to a probe that was sent at that time.
+func (h *holder) probed(now time.Duration, v *voter, sent time.Duration) {
+	v.probed = max(v.probed, sent)
+	if !h.probes.on || !h.voters.answeredProbes(h.cfg.Raft.Voters(), h.probes.began) {
+		return
+	}
+	patience := h.cfg.Timing.Lease
+	if h.promise.applies(adaptPatience) {
+		patience = min(patience+2*(now-sent), h.longest())
+	}
+	h.probes.on, h.probes.giveUp, h.round = false, now+patience, now
+	h.strain.note(SlowVoters, now+briefStrain)
+	h.wake(now)
+}
+
+// answerProbe handles a probe sent by the node from. Its answer says that a request would not be refused.
+func (g *grantor) answerProbe(now time.Duration, from string, r Request) error {
+	// A leader that can hear needs a moment to ask again.
+	g.shorten(now, from, r.Term, r.Sent, now+g.interval())
+	if term, _ := g.cfg.Raft.Leads(); g.promise.isOver(from, r.Term, term) {
+		return fmt.Errorf("%w: term %d is over", ErrRefused, r.Term)
+	}
+	if g.cfg.Gate != nil && !g.cfg.Gate(0, func() bool { return false }) {
+		return fmt.Errorf("%w: this node serves alone", ErrRefused)
+	}
+	return nil
+}
+
+// shorten lets the promise to leader end at until, because leader has withdrawn all that it sent up to sent.
+func (g *grantor) shorten(now time.Duration, leader string, term uint64, sent, until time.Duration) {
+	if g.promise.withdraw(leader, term, sent, until) {
+		g.renewWaits(now)
+	}
+}

@@ -1,0 +1,281 @@
+package lease
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+const second = time.Second
+
+// unserved lets d pass, and returns for how long no fence was certain to be open.
+func (w *world) unserved(d time.Duration) (lost time.Duration) {
+	for end := w.now + d; w.now < end; {
+		w.run(w.now + 2*ms)
+		if h := w.owner(); h == nil || h.reliable <= w.now {
+			lost += 2 * ms
+		}
+	}
+	return lost
+}
+
+// loses returns an error if more than limit of the next d is without service.
+func (w *world) loses(what string, d, limit time.Duration) error {
+	if lost := w.unserved(d); lost > limit {
+		return fmt.Errorf("%s costs %v, more than %v", what, lost, limit)
+	}
+	return nil
+}
+
+// stays returns an error if the VIPs have ever moved.
+func (w *world) stays() error {
+	if len(w.owners) != 1 {
+		return fmt.Errorf("the VIPs have moved: %q", w.owners)
+	}
+	return nil
+}
+
+// strain gives the owner lasting strain, and waits until all is calm but for that.
+func (w *world) strain() *host {
+	owner := w.owner()
+	w.stop(400*ms, w.others(owner)...)
+	w.run(w.now + 1500*ms)
+	return w.owner()
+}
+
+func (w *world) powerOff(h *host) { h.kill(); h.shut(0) }
+
+func (w *world) awaitElection(h *host) {
+	for end := w.now + 5*second; h.role != "leader" && w.now < end; {
+		w.run(w.now + ms/100)
+	}
+}
+
+// stalls stops some hosts three times. Only the first time may cost anything.
+func stalls(who func(*world) []*host, first time.Duration, mayMove bool) func(*world) error {
+	return func(w *world) error {
+		w.stop(second, who(w)...)
+		err := w.loses("the first stall", 5*second, first)
+		if mayMove {
+			w.owners = w.owners[len(w.owners)-1:]
+		}
+		for range 2 {
+			w.stop(2*second, who(w)...)
+			err = errors.Join(err, w.loses("a later stall", 6*second, 0))
+		}
+		return errors.Join(err, w.stays())
+	}
+}
+
+// overloads are the cases that stretching must bear, and what it must not slow down. Each begins in a calm cluster
+// of three.
+var overloads = []struct {
+	name string
+	run  func(w *world) error
+}{
+	{"stalls of the owner", stalls(func(w *world) []*host { return []*host{w.owner()} }, 150*ms, true)},
+	{"stalls of the standbys", stalls(func(w *world) []*host { return w.others(w.owner()) }, 900*ms, false)},
+	{"stalls of all", stalls(func(w *world) []*host { return w.nodes }, 900*ms, false)},
+	{"a queue that fills", func(w *world) (err error) {
+		for by := 10 * ms; by <= 400*ms; by += 10 * ms {
+			w.slow["d1"] = delay{by, w.now + 12*second}
+			err = errors.Join(err, w.loses("a growing queue", 12*ms, 0))
+		}
+		return errors.Join(err, w.loses("a full queue", 15*second, 0), w.stays())
+	}},
+	{"a queue that is full at once", func(w *world) error {
+		w.slow["d1"] = delay{400 * ms, w.now + 12*second}
+		for _, h := range w.others(w.owner()) { // no other director can take over
+			h.machine.cfg.Witness = true
+		}
+		return w.loses("a full queue", 12*second, 1500*ms)
+	}},
+	{"a deaf leader", func(w *world) error {
+		w.deafen(w.owner(), time.Minute)
+		return w.loses("a deaf leader", 6*second, 400*ms)
+	}},
+	{"a calm host loss", func(w *world) error {
+		w.powerOff(w.owner())
+		return w.loses("a host loss", 2*second, 310*ms)
+	}},
+	{"a host loss under strain", func(w *world) error {
+		w.powerOff(w.strain())
+		return w.loses("a host loss", 6*second, 2510*ms)
+	}},
+	{"a host loss after the strain", func(w *world) error {
+		owner := w.strain()
+		var err error
+		for end := w.now + lastingStrain + 3*second; w.now < end && err == nil; {
+			if err = w.loses("shrinking", 100*ms, 0); !owner.machine.Settled() {
+				return errors.New("the voters cannot change")
+			}
+			if left := owner.machine.until - owner.clock(); left > owner.machine.length {
+				return fmt.Errorf("a lease of %v has not been renewed by requests for %v", left, owner.machine.length)
+			}
+		}
+		w.powerOff(owner)
+		return errors.Join(err, w.loses("a host loss", 4*second, 310*ms))
+	}},
+	{"a lost message", func(w *world) error {
+		w.stop(120*ms, w.others(w.owner())...)
+		err := w.loses("a hiccup", briefStrain+3*second, 0)
+		w.powerOff(w.owner())
+		return errors.Join(err, w.loses("a host loss", 4*second, 310*ms))
+	}},
+	{"a standby that is gone", func(w *world) error {
+		w.powerOff(w.nodes[2])
+		w.run(w.now + second)
+		if s := w.owner().machine.Stretch(); s.Length != 0 {
+			return fmt.Errorf("the lease is stretched: %+v", s)
+		}
+		return nil
+	}},
+	{"an older release", func(w *world) error {
+		w.nodes[2].profile.Stretch = 0
+		w.powerOff(w.strain())
+		return w.loses("a host loss", 4*second, 360*ms)
+	}},
+	{"a planned move under strain", func(w *world) error {
+		owner := w.strain()
+		next := w.others(owner)[0]
+		owner.do(func() { owner.raft.transfer(next.id) })
+		err := w.loses("a planned move", second, 20*ms)
+		if w.owner() != next {
+			return fmt.Errorf("%s does not serve after a second", next.id)
+		}
+		w.stop(second, w.nodes...)
+		return errors.Join(err, w.loses("a stall after the move", 3*second, 0))
+	}},
+	{"a planned move to a restarted voter", func(w *world) error {
+		owner := w.strain()
+		next := w.others(owner)[0]
+		w.run(w.now + 2*second)
+		next.kill()
+		next.start()
+		w.run(w.now + 400*ms)
+		w.powerOff(w.others(owner)[1])
+		owner.do(func() { owner.raft.transfer(next.id) })
+		if err := w.loses("a planned move", second, 20*ms); err != nil || w.owner() == next {
+			return err
+		}
+		return fmt.Errorf("%s does not serve after a second", next.id)
+	}},
+	{"a transfer whose target is lost", func(w *world) error {
+		owner := w.strain()
+		next := w.others(owner)[0]
+		owner.do(func() { owner.raft.transfer(next.id) })
+		w.awaitElection(next)
+		w.run(w.now + ms)
+		w.powerOff(next)
+		w.run(w.now + 2*second)
+		if h := w.owner(); h == nil && owner.machine.Bound("") > owner.clock() {
+			return errors.New("a lease that nobody uses still binds")
+		}
+		return nil
+	}},
+	{"an election that takes long", func(w *world) error {
+		owner := w.strain()
+		w.slow[owner.id] = delay{800 * ms, w.now + 10*second} // each vote comes too late for some elections
+		owner.profile.Election = 300 * ms
+		owner.do(func() { owner.raft.follow(owner.term) })
+		return errors.Join(w.loses("failing elections", 12*second, 0), w.stays())
+	}},
+}
+
+// traps are schedules that chance finds too rarely. Each has two owners without its rule.
+var traps = map[rule]func(w *world){
+	keepEarlier: func(w *world) { // the fence of the last run stays open
+		owner := w.strain()
+		w.run(w.now + 2*second)
+		w.stuck = true
+		owner.kill()
+		owner.start()
+		w.run(w.now + 310*ms)
+		owner.do(func() { owner.raft.stand(true) })
+		w.awaitElection(owner)
+		w.deafen(owner, time.Minute)
+	},
+	durableTerm: func(w *world) { // the lease rests on a voter that has not heard of the term
+		former := w.strain()
+		next, voter := w.others(former)[0], w.others(former)[1]
+		w.run(w.now + 2*second)
+		w.noRaft[voter.id] = w.now + 3500*ms
+		former.do(func() { former.raft.transfer(next.id) })
+		w.run(w.now + 500*ms)
+		w.lost[[2]string{next.id, former.id}] = time.Hour
+		w.run(w.now + 2600*ms)
+		voter.kill()
+		voter.start()
+		w.cut[[2]string{next.id, former.id}], w.cut[[2]string{next.id, voter.id}] = time.Hour, time.Hour
+		w.run(w.now + 410*ms)
+		former.do(func() { former.raft.stand(true) })
+	},
+}
+
+// spring runs a trap, and returns the broken promises.
+func spring(trap func(*world), without rule) (bad []string) {
+	for seed := uint64(1); seed <= 20; seed++ {
+		w := scenario{nodes: 3, voters: 3, without: without}.start(seed, "", nil)
+		trap(w)
+		w.run(w.now + 4*second)
+		bad = append(bad, w.bad...)
+	}
+	return bad
+}
+
+// bear runs all overloads with some seeds, and returns the first failure.
+func bear(without rule, seeds uint64) error {
+	for seed := uint64(1); seed <= seeds; seed++ {
+		for _, o := range overloads {
+			var trace strings.Builder
+			w := scenario{nodes: 3, voters: 3, without: without}.start(seed, "", &trace)
+			w.run(w.now + second + w.upTo(second))
+			if err := o.run(w); err != nil || len(w.bad) > 0 {
+				return fmt.Errorf("%s, seed %d: %v; %q\n%s", o.name, seed, err, w.bad, trace.String())
+			}
+		}
+	}
+	return nil
+}
+
+func TestSimulationBearsOverload(t *testing.T) {
+	if err := bear(0, 30); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestSimulationNeedsEachRule switches each rule of stretching off.
+func TestSimulationNeedsEachRule(t *testing.T) {
+	for r := voidGrants; r <= recallBinding; r++ {
+		t.Run(fmt.Sprint("rule ", r), func(t *testing.T) {
+			t.Parallel()
+			if r >= stretchEarly {
+				err := bear(r, 30)
+				if err == nil {
+					t.Fatal("all overloads pass without it")
+				}
+				t.Log(strings.SplitN(err.Error(), "\n", 2)[0])
+				return
+			}
+			if trap := traps[r]; trap != nil {
+				if with, without := spring(trap, 0), spring(trap, r); len(with) > 0 || len(without) == 0 {
+					t.Errorf("two owners with it: %q; without it: %q", with, without)
+				}
+				return
+			}
+			s := scenario{nodes: 3, voters: 3, overload: true, without: r}
+			for seed := uint64(1); seed < 20_000; seed++ {
+				w := s.play(seed, "", nil)
+				if w.run(w.now + timing.MaxLease/3); len(w.bad) > 0 {
+					t.Logf("schedule %d: %s", seed, w.bad[0])
+					return
+				}
+			}
+			t.Error("no schedule has two owners without it")
+		})
+	}
+}

@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+// A promiseKeeper records how long this voter's promises may be, and to whom the long ones went. They outlast its
+// process.
+type promiseKeeper struct {
+	*base
+	lease   *leaseRunner
+	changed chan struct{} // wakes run: leaseRunner.binding has changed
+}
+
+// recall passes the last run's record.Binding to the machine. Then it sets record.Promised to the longest
+// lease that this run may grant, and keeps a longer one from an earlier run in record.FormerPromised. Raft must not
+// have begun to work.
+func (k *promiseKeeper) recall() error {
+	rec, length := k.identity.get(), max(k.cfg.Profile.Lease, k.cfg.Profile.Stretch)
+	var binding lease.Binding
+	if rec.Binding.Leader != "" {
+		term, err := k.raft.store.GetUint64([]byte("CurrentTerm")) // see raft.md: bootstrap-term
+		if err != nil {
+			return fmt.Errorf("raft log: %w", err)
+		}
+		k.lease.do(func(m *lease.Machine) { binding = m.Recall(rec.Binding, term); k.lease.binding = binding })
+	}
+	if rec.Promised == length && rec.FormerPromised == 0 && rec.Binding == binding {
+		return nil
+	}
+	former := max(rec.Promised, rec.FormerPromised)
+	if former <= length {
+		former = 0
+	}
+	_, err := k.identity.update(func(r *record) error {
+		r.Promised, r.FormerPromised, r.Binding = length, former, binding
+		return nil
+	})
+	return err
+}
+
+// cover makes sure that record.Promised covers a lease of that length before this
+// node grants it. A leader whose timings are longer than this node's gets its lease too:
+// otherwise the VIPs would have no owner until another node leads.
+func (k *promiseKeeper) cover(length time.Duration) error {
+	if length <= k.identity.get().Promised {
+		return nil
+	}
+	if length > timing.MaxLease {
+		return fmt.Errorf("%w: a lease of %s: must be at most %s", ErrRefused, length, timing.MaxLease)
+	}
+	_, err := k.identity.update(func(r *record) error { r.Promised = max(r.Promised, length); return nil })
+	return err
+}
+
+// run updates the record until ctx ends. Nothing waits for these writes: they only shorten the wait of
+// the next run.
+func (k *promiseKeeper) run(ctx context.Context) {
+	var formerEnded <-chan time.Time
+	if former := k.identity.get().FormerPromised; former != 0 {
+		formerEnded = time.After(timing.Outlast(former))
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-formerEnded:
+			k.shortenNextStart(func(r *record) { r.FormerPromised = 0 })
+		case <-k.changed:
+			pause(ctx, k.cfg.Profile.Interval()) // the new leader's first entry comes first
+			if b := k.newestBinding(); b != k.identity.get().Binding && ctx.Err() == nil {
+				k.shortenNextStart(func(r *record) { r.Binding = b })
+			}
+		}
+	}
+}
+
+// recordStop records what is left of the promises of a node that has stopped.
+func (k *promiseKeeper) recordStop() {
+	if k.cfg.Profile.Stretch == 0 {
+		return
+	}
+	end := readLease(k.lease, func(m *lease.Machine) time.Duration { m.Close(); return m.Bound("") })
+	left, binding := max(end-k.cfg.Now(), k.cfg.Profile.Lease), k.newestBinding()
+	k.shortenNextStart(func(r *record) { r.Promised, r.FormerPromised, r.Binding = left, 0, binding })
+}
+
+func (k *promiseKeeper) newestBinding() lease.Binding {
+	return readLease(k.lease, func(*lease.Machine) lease.Binding { return k.lease.binding })
+}
+
+func (k *promiseKeeper) shortenNextStart(change func(*record)) {
+	if _, err := k.identity.update(func(r *record) error { change(r); return nil }); err != nil {
+		k.log.Warn("the next start of this node may be delayed by leases that have already ended", "error", err)
+	}
+}

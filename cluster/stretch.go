@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+// A Stretch describes a lease that is longer than Profile.Lease, because its holder is under strain.
+type Stretch = lease.Stretch
+
+// longestLease implements lease.Config.Longest. The address book also knows the voters that do not answer.
+func (s *raftState) longestLease() time.Duration {
+	longest := timing.MaxLease
+	others, _ := s.otherVoters()
+	for _, v := range others {
+		longest = min(longest, s.member(v).Stretch)
+	}
+	return longest
+}
+
+// stretchObstacle returns State.StretchObstacle.
+func (b *base) stretchObstacle() string {
+	own := b.cfg.Profile.Stretch
+	others, _ := b.raft.otherVoters()
+	for _, v := range others {
+		switch e := b.raft.member(v); {
+		case e.Stretch >= own || e.Name == "":
+		case e.Stretch == 0:
+			return fmt.Sprintf("the lease does not stretch under overload, because %s runs an older release or has stretching switched off", cmp.Or(e.Name, e.ID))
+		default:
+			return fmt.Sprintf("the lease stretches to %s at most, not to %s, because of the timings of %s", e.Stretch, own, e.Name)
+		}
+	}
+	return ""
+}
