@@ -115,6 +115,7 @@ type Cluster struct {
 	Profile    Profile
 	SecretFile string         // absolute path; empty: no secret
 	Timing     timing.Profile // non-zero values override those of Profile
+	NoStretch  bool           // cluster.timing.stretch is 0
 
 	OnQuorumLoss   OnQuorumLoss
 	AllowTwoVoters bool // Expect may be 2
@@ -133,7 +134,10 @@ type Cluster struct {
 // returned the Config.
 func (c Cluster) Timings() timing.Profile {
 	p, _ := timing.ByName(string(c.Profile)) // Load knows no others
-	return p.With(c.Timing)
+	if p = p.With(c.Timing); c.NoStretch {
+		p.Stretch = 0
+	}
+	return p
 }
 
 // Sync holds this host's connection sync settings.
@@ -377,6 +381,9 @@ func (c *Config) check(f *file) {
 		case c.Cluster.Expect > 2:
 			f.failf("cluster.on_quorum_loss", "hold needs exactly two voters, but cluster.expect is %d: the other voters elect a new director, so a director without a majority must release", c.Cluster.Expect)
 		}
+	}
+	if t := c.Cluster.Timings(); t.Stretch != 0 && t.Stretch < t.Lease {
+		f.failf("cluster.timing.stretch", "%s: must be at least lease, %s; or 0, which switches stretching off", t.Stretch, t.Lease)
 	}
 	for _, e := range broken(c.Cluster.Timings().Check()) {
 		f.failf("cluster.timing."+e.Key, "%s", e.Reason)

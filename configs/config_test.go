@@ -140,6 +140,7 @@ func TestConfigRefuses(t *testing.T) {
 		{"profile", "cluster: {name: lb, address: 10.9.0.11, expect: 1, profile: slow}", "cluster.profile: \"slow\" is not one of [rack fast lan wan]"},
 		{"timings", "cluster:\n  name: lb\n  address: 10.9.0.11\n  expect: 1\n  timing:\n    heartbeat: 500ms\n    transport: 200ms\n", "c.yaml:6: cluster.timing.heartbeat: 500ms: must be at least 2.3 times lease (300ms), i.e. 690ms, or raft starts an election before the promises of the voters expire\n        heartbeat: 500ms\n                   ^\nc.yaml:7: cluster.timing.transport: 200ms: must be above lease, 300ms"},
 		{"timings of the profile", "cluster: {name: lb, address: 10.9.0.11, expect: 1, timing: {lease: 400ms}}", "c.yaml:1: cluster.timing.heartbeat: 700ms: must be at least 2.3 times lease (400ms), i.e. 920ms"},
+		{"stretch", "cluster: {name: lb, address: 10.9.0.11, expect: 1, timing: {stretch: 200ms}}", "c.yaml:1: cluster.timing.stretch: 200ms: must be at least lease, 300ms; or 0"},
 		{"lease", "cluster: {name: lb, address: 10.9.0.11, expect: 1, timing: {lease: 10ms}}", "c.yaml:1: cluster.timing.lease: 10ms is not from 20ms to 10s"},
 		{"relative secret_file", "cluster: {name: lb, address: 10.9.0.11, expect: 1, secret_file: secret}", "c.yaml:1: cluster.secret_file: \"secret\" is not an absolute path"},
 		{"relative data_dir", minimal + "data_dir: data", "c.yaml:2: data_dir: \"data\" is not an absolute path"},
@@ -317,10 +318,29 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	}
 }
 
+func TestStretchByDefault(t *testing.T) {
+	for keys, want := range map[string]time.Duration{
+		"":                                       2500 * time.Millisecond,
+		", profile: wan":                         6 * time.Second,
+		", profile: fast":                        0,
+		", profile: rack":                        0,
+		", timing: {lease: 300ms}":               0,
+		", timing: {commit: 1s}":                 2500 * time.Millisecond,
+		", timing: {stretch: 0}":                 0,
+		", profile: fast, timing: {stretch: 1s}": time.Second,
+		", timing: {lease: 200ms, stretch: 4s}":  4 * time.Second,
+	} {
+		c, err := Parse([]byte("node: d1\ncluster: {name: lb, address: 10.9.0.11, expect: 1"+keys+"}"), "c.yaml")
+		if got := c.Cluster.Timings().Stretch; err != nil || got != want {
+			t.Errorf("%q: stretches to %v, want %v; error: %v", keys, got, want, err)
+		}
+	}
+}
+
 // TestKeysSetEveryField fails when a field of Config has no key.
 func TestKeysSetEveryField(t *testing.T) {
 	var c Config
-	if fields, keys := countFields(reflect.TypeOf(c)), len(c.keys()); fields != keys+2 { // notify sets two, and the hooks share Then
+	if fields, keys := countFields(reflect.TypeOf(c)), len(c.keys()); fields != keys+3 { // notify and stretch set two each, and the hooks share Then
 		t.Errorf("Config has %d fields, and there are %d keys", fields, keys)
 	}
 }

@@ -34,6 +34,7 @@ func (c *Config) keys() []key {
 		{"cluster.failback", failback(&c.Cluster.Failback), "off", "A time from 1s to 24h: this director [takes the VIPs back](failover.md#failback) from one with a lower preference (`ipvs-ha prefer`), once it has been eligible for that long. `off`: a preference alone moves nothing."},
 		{"cluster.secret_file", text(&c.Cluster.SecretFile, checkPath), "none", "A file with the secret that all nodes share: one line of at least 32 printable characters. The secret authenticates and encrypts the cluster port and gossip. Only the file's owner and group may have access to it. A second line lets you [replace the secret](security.md#replacing-the-secret)."},
 		{"cluster.timing.lease", duration(&c.Cluster.Timing.Lease, timing.MinLease, timing.MaxLease), "the profile's", "The length of a lease, which the leader renews three to six times per period. 20ms to 10s, and at least 6 kernel ticks. All of `cluster.timing` must be the same on all nodes, except [while you change it](failover.md#duration)."},
+		{"cluster.timing.stretch", c.stretch(), "the profile's", "The length of a lease [under overload](failover.md#overload), from `lease` to 10s; `0` switches stretching off. 2.5s with `lan`, and 6s with `wan`. It is off with `fast`, `rack`, or a `lease` of your own. The shortest value among the voters counts."},
 		{"cluster.timing.heartbeat", duration(&c.Cluster.Timing.Heartbeat, time.Millisecond, maxTiming), "the profile's", "How long a follower waits for a heartbeat before raft itself calls an election. At least 2.3 times `lease`."},
 		{"cluster.timing.election", duration(&c.Cluster.Timing.Election, time.Millisecond, maxTiming), "the profile's", "How long an election may take before the next one begins. At least `heartbeat`."},
 		{"cluster.timing.leader_lease", duration(&c.Cluster.Timing.LeaderLease, time.Millisecond, maxTiming), "the profile's", "How long a leader stays leader without answers from a majority. At least 2/5 of `heartbeat`, and at most 1.5 times `lease` or 350ms, whichever is longer."},
@@ -92,6 +93,15 @@ const maxTiming = time.Minute
 
 // maxItems is the largest number of networks, of prefixes, and of addresses to join.
 const maxItems = 64
+
+// stretch reads cluster.timing.stretch, for which 0 is not the default.
+func (c *Config) stretch() reader {
+	read := duration(&c.Cluster.Timing.Stretch, 0, timing.MaxLease)
+	return func(f *file, path string, n *yaml.Node) {
+		read(f, path, n)
+		c.Cluster.NoStretch = c.Cluster.Timing.Stretch == 0
+	}
+}
 
 func (c *Config) network(name string) reader {
 	return func(f *file, path string, n *yaml.Node) {

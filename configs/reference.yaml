@@ -85,6 +85,10 @@ cluster:
     # The length of a lease, which the leader renews three to six times per period.
     # 20ms to 10s, and at least 6 kernel ticks.
     lease: 300ms
+    # The length of a lease under overload, from lease to 10s; 0 switches stretching
+    # off. 2.5s with lan, and 6s with wan. It is off with fast, rack, or a lease of
+    # your own. The shortest value among the voters counts.
+    stretch: 2.5s
     # How long a follower waits for a heartbeat before raft itself calls an
     # election. At least 2.3 times lease.
     heartbeat: 700ms

@@ -40,7 +40,7 @@ func changedKeys(a, b configs.Config) (keys []string) {
 }
 
 // renamed has the keys that are not named after their fields.
-var renamed = map[string]string{"receivers": "notify", "hooks.skip_standby": "hooks.standby_first"}
+var renamed = map[string]string{"receivers": "notify", "hooks.skip_standby": "hooks.standby_first", "cluster.no_stretch": "cluster.timing.stretch"}
 
 var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
 
