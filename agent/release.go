@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/strays"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -24,20 +27,46 @@ import (
 // because nothing would tell it about new members. The table stays. An agent running with the same configuration
 // would restore all of them. Release succeeds if there is nothing to remove.
 //
-// The host stops serving groups, but stays in reserve for them.
+// If the agent has crashed while it led, the other members are told that its lease is free. The host stops serving
+// groups, but stays in reserve for them.
 func Release(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, false) }
 
 // ReleaseAll is like Release, but the host also stops announcing and accepting the addresses of groups.
 func ReleaseAll(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, true) }
 
 func release(ctx context.Context, cfg configs.Config, all bool) error {
-	released := errors.Join(vip.Release(cfg.DataDir), unlessWitness(cfg.Role, anycast.Release(all)))
+	released := vip.Release(cfg.DataDir)
+	if released == nil {
+		defer releaseLease(ctx, cfg)()
+	}
+	released = errors.Join(released, unlessWitness(cfg.Role, anycast.Release(all)))
 	if all { // a director in reserve still gets connections from the others
 		released = errors.Join(released, unlessWitness(cfg.Role, strays.Remove()))
 	}
 	var guard fence.SyncGuard
 	defer guard.Close()
 	return errors.Join(released, unlessWitness(cfg.Role, guard.Remove()), unlessWitness(cfg.Role, stopMaster(ctx)), vip.EndRelay(ctx))
+}
+
+// leaseTimeout limits releaseLease, which a hung disk or a lost member must not hold up.
+const leaseTimeout = 500 * time.Millisecond
+
+// releaseLease begins to tell the other members that this host has stopped serving, and returns a function that
+// waits for that. A failure only delays the successor until the lease ends.
+func releaseLease(ctx context.Context, cfg configs.Config) (wait func()) {
+	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
+	go func() {
+		defer cancel()
+		settings := clusterConfig(cfg, slog.New(slog.DiscardHandler), fsm.New(nil))
+		var err error
+		if settings.Secret, err = readSecret(cfg); err == nil {
+			err = cluster.ReleaseLease(ctx, settings)
+		}
+		if err != nil {
+			slog.Debug("the other members wait until the lease ends", "error", err)
+		}
+	}()
+	return func() { <-ctx.Done() }
 }
 
 // unlessWitness returns err, but nil for a permission error on a witness. A witness runs without privileges, so it
