@@ -207,6 +207,7 @@ type NodeStatus struct {
 	DriftRepaired   uint64            `json:"drift_repaired"` // objects repaired since the agent started
 	Errors          []ObjectError     `json:"errors"`
 	Serving         *Serving          `json:"serving,omitempty"` // nil: the node is not serving
+	Stretch         *Stretch          `json:"stretch,omitempty"` // nil: this node has no stretched lease
 	Pace            *Pace             `json:"pace,omitempty"`    // nil: an older release
 	Faults          []Fault           `json:"faults"`            // of this node; their Nodes is empty
 	Version         string            `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
@@ -238,6 +239,13 @@ type Pace struct {
 	Timers int64 `json:"timers_us"` // how late a timer fired
 	Grants int64 `json:"grants_us"` // how long the voters took to renew the node's lease; 0: it had none
 	Write  int64 `json:"write_us"`  // how long it takes to write one log entry to disk, on average
+}
+
+// Stretch describes a lease that is longer than the configured one, because of overload.
+type Stretch struct {
+	Lease   int64  `json:"lease_us"` // its length, in microseconds
+	Cause   string `json:"cause"`    // one word, such as slow-voters; later versions may add causes
+	Seconds int64  `json:"seconds"`  // since it is stretched
 }
 
 // ObjectError is an error for one object on a node.

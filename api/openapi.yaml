@@ -1265,6 +1265,7 @@ components:
         drift_repaired: {type: integer, description: "Number of objects that another program changed and the agent repaired, since the agent's start."}
         errors: {type: array, items: {$ref: "#/components/schemas/ObjectError"}}
         serving: {$ref: "#/components/schemas/Serving"}
+        stretch: {$ref: "#/components/schemas/Stretch"}
         pace: {$ref: "#/components/schemas/Pace"}
         pair: {$ref: "#/components/schemas/PairStatus"}
         faults: {type: array, items: {$ref: "#/components/schemas/Fault"}, description: "The faults of this node."}
@@ -1278,6 +1279,14 @@ components:
         timers_us: {type: integer, description: "By how much a timer was late."}
         grants_us: {type: integer, description: "How long the voters took to renew the node's lease; 0: it had none."}
         write_us: {type: integer, description: "How long it takes to write one entry of the log to disk, on average."}
+    Stretch:
+      type: object
+      description: The node's lease is longer than the configured one, because of overload. Missing otherwise.
+      required: [lease_us, cause, seconds]
+      properties:
+        lease_us: {type: integer, description: "The length of the lease, in microseconds."}
+        cause: {type: string, description: "One word: slow-voters, slow-leader, no-leader, failover or inherited. Later versions may add causes."}
+        seconds: {type: integer, description: "For how long it has been stretched."}
     ConnectionStatus:
       type: object
       description: What the kernel of a director knows of the clients' connections. Missing for a witness and for older releases.
@@ -1585,7 +1594,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, services-down, services-up, fault, fault-ended, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded; for operations: drained, undrained, preferred, transferred, member-removed, member-replaced, member-repaired, declared-dead, token-created, token-revoked, server-drained, server-undrained, confirmed, reconciled. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, stretched, stretch-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, services-down, services-up, fault, fault-ended, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded; for operations: drained, undrained, preferred, transferred, member-removed, member-replaced, member-repaired, declared-dead, token-created, token-revoked, server-drained, server-undrained, confirmed, reconciled. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         by: {type: string, description: "The caller of an operation. The cause names it too."}

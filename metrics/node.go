@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -55,12 +56,23 @@ func ofNode() []metric {
 		series(gauge, "failures_tolerated", "Voters that can still be lost without ending failover and changes.", func(s *Sample) int { _, _, n := s.quorum(); return n }),
 		series(gauge, "faults", "Faults of this node in ipvs-ha status.", func(s *Sample) int { return s.faults(api.Attention) }, "severity", string(api.Attention)),
 		series(gauge, "faults", "Faults of this node in ipvs-ha status.", func(s *Sample) int { return s.faults(api.Note) }, "severity", string(api.Note)),
+		stretched(lease.SlowVoters), stretched(lease.SlowLeader), stretched(lease.NoLeader), stretched(lease.Failover), stretched(lease.Inherited),
 		series(gauge, "table_revision", "Revision of the table on this node.", func(s *Sample) uint64 { return s.Revision }),
 		series(gauge, "table_services", "Virtual services in the table.", func(s *Sample) int { return s.Table.Len() }),
 		series(gauge, "table_destinations", "Destinations in the table.", func(s *Sample) int { return s.Table.Destinations() }),
 		series(gauge, "table_vips", "Virtual addresses in the table, outside groups. The active director has all of them; see ipvs_ha_vips.", func(s *Sample) int { return len(s.Table.VIPs()) }),
 		series(gauge, "table_groups", "Groups of anycast addresses in the table.", func(s *Sample) int { return len(s.Table.Groups()) }),
 	}
+}
+
+// stretched returns the series of one cause of a stretched lease.
+func stretched(cause lease.Cause) metric {
+	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is stretched for this cause, and otherwise 0.", func(s *Sample) float64 {
+		if s.Cluster.Stretch.Cause != cause {
+			return 0
+		}
+		return s.Cluster.Stretch.Length.Seconds()
+	}, "cause", string(cause))
 }
 
 // ofDirector returns the series that only directors have.

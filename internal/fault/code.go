@@ -126,30 +126,32 @@ const (
 
 // Cluster faults, based on what package cluster reports.
 const (
-	CutOff       Code = "cut-off"       // this node may be the only one that is cut off
-	NoMajority   Code = "no-majority"   // most voters cannot be reached
-	Election     Code = "election"      // a leader is being elected
-	Unreachable  Code = "unreachable"   // a node is not responding
-	NotJoined    Code = "not-joined"    // a node is waiting to join
-	NoPrimary    Code = "no-primary"    // the VIPs follow a primary, and there is none
-	TwoPrimaries Code = "two-primaries" // more than one director says that it is the primary
-	NotEligible  Code = "not-eligible"  // a director is not eligible, for a reason other than a fault
-	Failback     Code = "failback"      // a preferred director is going to take the VIPs back
-	Timings      Code = "timings"       // two nodes have different timings
-	TrackDiffers Code = "track-differs" // two directors track different objects
-	Unpunctual   Code = "unpunctual"    // a node is too slow for the leases of its profile
-	OldRelease   Code = "old-release"   // a member's release does not understand all changes
-	Holding      Code = "holding"       // a director holds the VIPs without a quorum
-	OneDirector  Code = "one-director"  // there is no standby
-	TwoVoters    Code = "two-voters"    // losing one voter means losing the majority
-	HoldIgnored  Code = "hold-ignored"  // cluster.on_quorum_loss: hold has no effect
-	RejectedPeer Code = "rejected-peer" // a peer failed authentication, or has a different cluster name
-	OtherCluster Code = "other-cluster" // another cluster of the same name is running
-	NoDatagrams  Code = "no-datagrams"  // datagrams are not getting through between two nodes
-	Diverged     Code = "diverged"      // a node's replicated state is wrong
-	Disputed     Code = "disputed"      // replicated states differ, and no majority shows which is right
-	Versions     Code = "versions"      // nodes run different versions
-	NodeError    Code = "node-error"    // an error from a release that has no codes
+	CutOff         Code = "cut-off"         // this node may be the only one that is cut off
+	NoMajority     Code = "no-majority"     // most voters cannot be reached
+	Election       Code = "election"        // a leader is being elected
+	Unreachable    Code = "unreachable"     // a node is not responding
+	NotJoined      Code = "not-joined"      // a node is waiting to join
+	NoPrimary      Code = "no-primary"      // the VIPs follow a primary, and there is none
+	TwoPrimaries   Code = "two-primaries"   // more than one director says that it is the primary
+	NotEligible    Code = "not-eligible"    // a director is not eligible, for a reason other than a fault
+	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
+	Stretched      Code = "stretched"       // the lease is longer than usual, because of overload
+	StretchLimited Code = "stretch-limited" // a voter keeps the lease from stretching
+	Timings        Code = "timings"         // two nodes have different timings
+	TrackDiffers   Code = "track-differs"   // two directors track different objects
+	Unpunctual     Code = "unpunctual"      // a node is too slow for the leases of its profile
+	OldRelease     Code = "old-release"     // a member's release does not understand all changes
+	Holding        Code = "holding"         // a director holds the VIPs without a quorum
+	OneDirector    Code = "one-director"    // there is no standby
+	TwoVoters      Code = "two-voters"      // losing one voter means losing the majority
+	HoldIgnored    Code = "hold-ignored"    // cluster.on_quorum_loss: hold has no effect
+	RejectedPeer   Code = "rejected-peer"   // a peer failed authentication, or has a different cluster name
+	OtherCluster   Code = "other-cluster"   // another cluster of the same name is running
+	NoDatagrams    Code = "no-datagrams"    // datagrams are not getting through between two nodes
+	Diverged       Code = "diverged"        // a node's replicated state is wrong
+	Disputed       Code = "disputed"        // replicated states differ, and no majority shows which is right
+	Versions       Code = "versions"        // nodes run different versions
+	NodeError      Code = "node-error"      // an error from a release that has no codes
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
 	Unconfirmed    Code = "unconfirmed"     // a change to the table is awaiting confirmation

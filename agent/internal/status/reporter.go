@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
@@ -187,6 +188,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	}
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
+	reportStretch(&status, state, boottime.Now())
 	r.pace.report(&status, r.cfg.Cluster.Timings())
 	return status
 }
