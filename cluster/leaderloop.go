@@ -39,7 +39,7 @@ func (n *Node) runLeader(ctx context.Context) error {
 		case <-n.wakeLeader:
 		case <-timer.C:
 		}
-		timer.Reset(leaderInterval)
+		timer.Reset(quiet.UntilBeat(leaderInterval))
 		if !n.raft.isLeader() {
 			timer.Reset(followInterval)
 			n.seating.follow()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 const (
@@ -83,7 +84,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			last = state
 			n.cfg.OnChange()
 		}
-		interval := settledInterval
+		interval := quiet.UntilBeat(settledInterval)
 		if !settled {
 			interval = unsettledInterval
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
@@ -23,7 +24,9 @@ type backend struct {
 	watchLinks    func(ctx context.Context, changed func()) // calls changed when interfaces, addresses or tc filters change, until ctx is done
 	watchRoutes   func(ctx context.Context, changed func()) // calls changed when routes change, until ctx is done
 	endTranslated func(map[Address]bool) error              // nil: the host translates nothing
-	alarm         *quiet.Timer                              // nil: Run uses only the timers of the runtime
+	alarm         alarm
+	untilBeat     func(time.Duration) time.Duration // quiet.UntilBeat
+	glance        func()                            // checks what no notification reports and cannot wait for a scan; never waits, and may call scanSoon
 	close         func()
 }
 
@@ -76,13 +79,13 @@ func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h onAnnounce
 	if err := cmp.Or(writer.Open(), reader.Open()); err != nil {
 		return b, err
 	}
-	alarm, err := quiet.NewTimer()
+	timer, err := quiet.NewTimer()
 	if err != nil {
 		return b, err
 	}
-	opened = append(opened, alarm.Stop)
+	opened = append(opened, timer.Stop)
 	b = backend{
-		alarm: alarm,
+		alarm: alarm{timer.C, timer.Reset}, untilBeat: quiet.UntilBeat, glance: f.ruleset.glance,
 		fence: f, choice: f, network: keeperNet, routes: routesNet, routeWriter: &writer, foreignRoutes: reader.Foreign,
 		announcer: newARPSockets(h), watchLinks: linkChanges.run, watchRoutes: routeChanges.run, endTranslated: endTranslated, close: closeAll,
 	}

@@ -39,13 +39,14 @@ func permitLength(left time.Duration) time.Duration {
 
 // set takes a new end of the lease. Two cases are left to Run: a withdrawn lease, because the relay of a planned move
 // must come first, and a permit that has ended, because this host may not be the owner any more.
-func (d *deadline) set(until time.Duration) {
+func (d *deadline) set(until time.Duration) (stored bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lease = until
-	if d.store != nil && until != 0 && (until < d.limit || d.now() < d.end) {
+	if stored = d.store != nil && until != 0 && (until < d.limit || d.now() < d.end); stored {
 		d.write()
 	}
+	return stored
 }
 
 func (d *deadline) write() {

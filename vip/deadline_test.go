@@ -163,3 +163,43 @@ func TestRenewalOvertakesAnnouncements(t *testing.T) {
 		}
 	})
 }
+
+// TestWholeLeaseIsServed renews no lease. The first permit leaves out a tenth of it.
+func TestWholeLeaseIsServed(t *testing.T) {
+	eachFake(t, func(t *testing.T, h *fakeHost, k *Keeper) {
+		for _, lease := range []time.Duration{calmLease, 390 * time.Millisecond, stretchedLease, timing.MaxLease} {
+			own(h, k, calmLease, addresses(vip4)...)
+			time.Sleep(calmLease / 3)
+			until := h.now() + lease
+			k.Set(addresses(vip4), until)
+			for ; h.now() < until-10*time.Millisecond; time.Sleep(time.Millisecond) {
+				if !h.open("10.9.0.100") {
+					t.Fatalf("the fence is shut %v before the end of a lease of %v", until-h.now(), lease)
+				}
+			}
+			time.Sleep(until - h.now())
+			synctest.Wait()
+			if h.open("10.9.0.100") || k.Status().MayServe() || h.has(vip4) {
+				t.Errorf("after the lease: %+v", k.Status())
+			}
+		}
+	})
+}
+
+// TestRunSleepsThroughRenewals counts the checks of the fence, one of which is part of each renewal by Run.
+func TestRunSleepsThroughRenewals(t *testing.T) {
+	bubble(t, storing, func(h *fakeHost, k *Keeper) {
+		const renewals = 300
+		own(h, k, calmLease, addresses(vip4)...)
+		for range renewals {
+			time.Sleep(calmLease / 3)
+			k.Set(addresses(vip4), h.now()+calmLease)
+			synctest.Wait()
+		}
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.checks > renewals/2 || h.checks+h.glances < renewals {
+			t.Errorf("%d checks and %d glances for %d renewals", h.checks, h.glances, renewals)
+		}
+	})
+}

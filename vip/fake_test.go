@@ -17,6 +17,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -32,9 +34,11 @@ type fakeHost struct {
 	links     map[string]link
 	addresses map[Address]time.Time // end of the lifetime; zero = forever
 	hops      map[netip.Addr]bool
-	readings  int                 // reads of the routes
-	stores    bool                // a permit is a store to memory, as with BPF
-	scans     int                 // reads of the interfaces and addresses
+	readings  int  // reads of the routes
+	stores    bool // a permit is a store to memory, as with BPF
+	scans     int  // reads of the interfaces and addresses
+	checks    int  // of the fence
+	glances   int
 	fenceless bool                // the fence is switched off in the configuration
 	covered   map[netip.Addr]bool // nil: no fence
 	admitted  RealServer
@@ -327,6 +331,7 @@ func (h *fakeHost) flush() {
 func (h *fakeHost) Check() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.checks++
 	missing := h.covered == nil
 	if d := h.delay["check"]; d > 0 {
 		h.mu.Unlock()
@@ -431,8 +436,12 @@ func (h *fakeHost) keeper(t *testing.T, dir string) (k *Keeper, stop func()) {
 	}
 	k.open = func(hd onAnnouncement) (backend, error) {
 		h.heard = hd
+		fired := notify.NewPing()
+		timer := time.AfterFunc(time.Hour, fired.Send)
 		return backend{
-			fence: h, relays: h.relays, network: h, routes: h, routeWriter: &fakeRoutes{}, announcer: h, close: func() {},
+			alarm: alarm{fired, func(d time.Duration) { timer.Reset(d) }}, untilBeat: func(d time.Duration) time.Duration { return d },
+			glance: func() { h.mu.Lock(); h.glances++; h.mu.Unlock() },
+			fence:  h, relays: h.relays, network: h, routes: h, routeWriter: &fakeRoutes{}, announcer: h, close: func() { timer.Stop() },
 			watchLinks:  func(ctx context.Context, changed func()) { h.changed = changed; <-ctx.Done() },
 			watchRoutes: func(ctx context.Context, read func()) { h.reroute = read; <-ctx.Done() },
 		}, nil

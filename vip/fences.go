@@ -66,9 +66,8 @@ type fences struct {
 
 	nft     fence.NFT // also for the relay
 	bpf     bpfFence
-	noBPF   bool   // the host has no filters of the BPF fence
-	ruleset uint32 // generation at the last Check
-	changed func() // called when a scan should follow
+	noBPF   bool // the host has no filters of the BPF fence
+	ruleset rulesetWatch
 }
 
 // openFences opens sockets in the network namespace of the calling thread.
@@ -82,7 +81,7 @@ func openFences(want FenceKind, log *slog.Logger, changed func()) (*fences, erro
 		filters.Close()
 		return nil, fmt.Errorf("open a netlink socket: %w", err)
 	}
-	f := &fences{want: want, log: log, changed: changed, bpf: bpfFence{filters: filters, routes: routes}}
+	f := &fences{want: want, log: log, ruleset: rulesetWatch{changed: changed}, bpf: bpfFence{filters: filters, routes: routes}}
 	if want == Auto {
 		f.use(BPF, "vip.fence is auto, and the host allows it")
 	} else {
@@ -182,21 +181,16 @@ func (f *fences) Admitted() (RealServer, error) {
 	return f.nft.Admitted()
 }
 
-// Check also asks for a scan if another program has changed nftables beside the BPF fence. It may have loaded a
-// saved fence, which is shut.
 func (f *fences) Check() error {
 	if f.kind == BPF {
-		if generation, err := f.nft.Generation(); err == nil && generation != f.ruleset {
-			f.ruleset = generation
-			f.changed()
-		}
+		f.ruleset.check()
 	}
 	return f.mechanism.Check()
 }
 
 func (f *fences) Remove() error { return errors.Join(f.nft.Remove(), f.removeBPF()) }
 
-func (f *fences) Close() { f.nft.Close(); f.bpf.close() }
+func (f *fences) Close() { f.nft.Close(); f.ruleset.close(); f.bpf.close() }
 
 // upkeep returns the work on the fence that may wait for the kernel's locks, or nil. It may run at the same
 // time as the other methods.

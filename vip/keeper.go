@@ -74,6 +74,7 @@ type Keeper struct {
 	announced   map[netip.Addr]link // VIPs that this host announces; replaced, never modified
 	quietUntil  time.Duration       // until then a renewal of the lease does not wake Run; 0 = it does
 	quietLease  time.Duration       // unless the lease ends later than this
+	rest        rest
 	status      Status
 	changed     notify.Change // of status
 	resigned    notify.Change // Status.MayServe became false
@@ -155,17 +156,27 @@ func (k *Keeper) Set(all []Address, until time.Duration) {
 	if until == 0 && k.request.leaseEnd != 0 {
 		k.request.prepareUntil = 0 // the lease that Prepare expected has come and gone
 	}
-	renewed := !tableChanged && until > k.request.leaseEnd && until <= k.quietLease && k.now() < k.quietUntil
-	if until != k.request.leaseEnd {
-		if now := k.now(); now >= k.request.leaseEnd {
-			k.request.leaseSince = now
+	var quiet bool // Run need not wake
+	var glance func()
+	if changed {
+		now, renewed := k.now(), !tableChanged && until > k.request.leaseEnd
+		quiet = renewed && until <= k.quietLease && now < k.quietUntil
+		if until != k.request.leaseEnd {
+			if now >= k.request.leaseEnd {
+				k.request.leaseSince = now
+			}
+			k.request.leaseEnd, k.request.early = until, min(earlyRelease, (until-now)/2)
+			if k.guard.deadline.set(until) && renewed && k.rest.extend(k.request, now) {
+				quiet, glance = true, k.rest.glance
+			}
 		}
-		k.request.leaseEnd, k.request.early = until, min(earlyRelease, (until-k.now())/2)
-		k.guard.deadline.set(until)
 	}
 	k.mu.Unlock()
-	if changed && !renewed { // a standby calls Set many times a second with the same values
+	if changed && !quiet { // a standby calls Set many times a second with the same values
 		k.wake.Send()
+	}
+	if glance != nil {
+		glance()
 	}
 	if until != 0 {
 		k.guard.deadline.await(until)
@@ -277,22 +288,37 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if first { // after the fence was built
 			k.relay.adopt()
 		}
-		// The alarm is cheaper, but later in a busy process. That matters if this process must enforce the lease.
+		// The alarm is later than a timer in a busy process. That matters if this process must enforce the lease.
 		var alarm <-chan struct{}
-		if b.alarm != nil && k.guard.catchUp() && k.guard.trusted() {
-			alarm = b.alarm.C
-			b.alarm.Reset(next)
+		if k.owner && k.guard.catchUp() && k.guard.trusted() && k.relay.until == 0 {
 			timer.Stop()
+			alarm = b.alarm.fired
+			b.alarm.reset(next)
+			until := k.nextScan
+			if at, ok := k.nextAnnouncement(); ok {
+				until = min(until, at)
+			}
+			k.mu.Lock()
+			if !k.hostChanged {
+				k.rest = rest{b.alarm, until, k.expires - lifetimeMargin, b.glance}
+			}
+			k.mu.Unlock()
 		} else {
 			timer.Reset(next)
 		}
+		var o order
 		select {
 		case <-ctx.Done():
 		case <-k.wake:
-		case o := <-k.orders:
-			o.run()
+		case o = <-k.orders:
 		case <-timer.C:
 		case <-alarm:
+		}
+		k.mu.Lock()
+		k.rest = rest{}
+		k.mu.Unlock()
+		if o.do != nil {
+			o.run()
 		}
 		if ctx.Err() != nil {
 			k.shutdown()

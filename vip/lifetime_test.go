@@ -17,7 +17,7 @@ func manyAddresses(n int) (all []Address) {
 }
 
 func TestAddressesOutliveTheLease(t *testing.T) {
-	bubble(t, nil, func(h *fakeHost, k *Keeper) {
+	eachFake(t, func(t *testing.T, h *fakeHost, k *Keeper) {
 		all := addresses(vip4)
 		own(h, k, calmLease, all...)
 		for _, c := range []struct{ lease, longest time.Duration }{

@@ -69,6 +69,16 @@ func (g *guard) nextCheck(r request) time.Duration {
 	return next
 }
 
+// nextRefresh returns when the permit of a long lease is renewed although the lease was not. It would otherwise end
+// before lastPermit.
+func (g *guard) nextRefresh() time.Duration {
+	gap := g.granted - g.permitEnd
+	if g.permitEnd == 0 || g.renewAt == 0 || gap <= lastPermit*3/4 {
+		return forever
+	}
+	return g.permitEnd - gap/3
+}
+
 // permitDue returns the latest time to renew the permit for a lease that ends at until. The first Set
 // after renewAt usually wakes the Keeper earlier, so that a timer does not have to wake the process. The
 // time is 0 if the lease was not renewed since the last permit.
@@ -85,7 +95,7 @@ func (k *Keeper) renewPermit() bool {
 	g := &k.guard
 	g.catchUp()
 	until, ends, granted := k.newestRequest().leaseEnd, g.permitEnd, g.granted
-	if until < granted || until != g.permitLease && (k.now() >= g.renewAt || until > g.renewFor) {
+	if until < granted || k.now() >= g.nextRefresh() || until != g.permitLease && (k.now() >= g.renewAt || until > g.renewFor) {
 		complete := g.ensure()
 		if g.catchUp() { // the check may have taken long
 			ends, granted = g.permitEnd, g.granted

@@ -284,13 +284,18 @@ func (k *Keeper) untilNextRound() time.Duration {
 func (k *Keeper) nextOwnerTask() time.Duration {
 	at := k.guard.permitEnd
 	if r := k.newestRequest(); r.leaseEnd > k.now() {
-		at = min(at, k.guard.nextCheck(r))
+		at = min(at, k.guard.nextCheck(r), k.guard.nextRefresh())
 		if due := k.guard.permitDue(r.leaseEnd); due != 0 {
 			at = min(at, due)
 		}
 	}
-	if announce, ok := k.schedule.next(); ok {
-		at = min(at, max(announce, k.nextBurst))
+	if announce, ok := k.nextAnnouncement(); ok {
+		at = min(at, announce)
 	}
 	return at
+}
+
+func (s *ownerState) nextAnnouncement() (at time.Duration, ok bool) {
+	at, ok = s.schedule.next()
+	return max(at, s.nextBurst), ok
 }

@@ -67,7 +67,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 	}
 	k.failures.set(fault.VIPRoutes, cmp.Or(hopsErr, k.routing.err, conflictsErr))
 	if len(k.failures) == 0 {
-		k.nextScan = k.lastScan + maxScanInterval
+		k.nextScan = min(k.lastScan+maxScanInterval, k.now()+k.untilBeat(maxScanInterval))
 	}
 }
 

@@ -2,6 +2,7 @@ package quiet
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -70,4 +71,15 @@ func TestSendAndReceive(t *testing.T) {
 			t.Errorf("received %q, %v", b[:n], err)
 		}
 	}
+}
+
+func TestUntilBeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // it begins at midnight
+		for _, want := range []time.Duration{time.Second, 600 * time.Millisecond, 200 * time.Millisecond, 800 * time.Millisecond} {
+			if got := UntilBeat(time.Second); got != want {
+				t.Errorf("at %v: %v, want %v", time.Now(), got, want)
+			}
+			time.Sleep(400 * time.Millisecond)
+		}
+	})
 }

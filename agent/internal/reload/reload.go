@@ -22,6 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 const (
@@ -116,13 +117,14 @@ func (r *Reloader) Run(ctx context.Context) error {
 			r.c.Logger.Warn("the checker may lack commands", "error", err)
 		}
 	}
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTimer(quiet.UntilBeat(lookEvery))
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
+			tick.Reset(quiet.UntilBeat(lookEvery))
 			if now := stampOf(r.c.File); now != r.seen {
 				r.seen, r.refusal = now, nil
 				r.report(r.read())
