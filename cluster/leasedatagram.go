@@ -20,7 +20,11 @@ func (l *leaseRunner) hear(from string, datagram []byte) {
 	if _, ok := l.raft.server(from); !ok { // removed a moment ago
 		return
 	}
-	after := l.locked(func(m *lease.Machine) {
+	locked := l.locked
+	if message.kind == leaseGrant { // each round has judged the fitness
+		locked = l.lockedAsJudged
+	}
+	after := locked(func(m *lease.Machine) {
 		l.handle(m, from, &message)
 		// While all is well, the alarm would go off before the next round, and find nothing to do.
 		if l.alarm != nil && len(l.asks) == 0 && l.planned < l.cfg.Now()+l.cfg.Profile.CalmInterval()*3/2 {

@@ -73,6 +73,18 @@ func (l *leaseRunner) locked(f func(*lease.Machine)) (after []func()) {
 	defer l.mu.Unlock()
 	l.machine.SetFitness(fitness)
 	l.pair.setFitness(fitness, l.machine.Told().Class)
+	return l.apply(f)
+}
+
+// lockedAsJudged is like locked, but keeps the fitness of the last call.
+func (l *leaseRunner) lockedAsJudged(f func(*lease.Machine)) (after []func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.apply(f)
+}
+
+// apply calls f, and looks after its effects. The caller must hold mu.
+func (l *leaseRunner) apply(f func(*lease.Machine)) (after []func()) {
 	f(l.machine)
 	l.pair.setPromised(l.machine.Bound(l.id))
 	if next := l.repeatAsks(l.machine.Next()); next < l.planned {
@@ -125,6 +137,7 @@ func (l *leaseRunner) run(ctx context.Context) error {
 // advance calls Advance, and sets the alarm for the next call. The caller must hold mu.
 func (l *leaseRunner) advance(m *lease.Machine) {
 	m.Advance()
+	l.transport.beats.tend()
 	if next := l.repeatAsks(m.Next()); next != l.planned || next == 0 {
 		l.plan(next)
 	}

@@ -1,42 +1,62 @@
 package cluster
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
 // Raft's heartbeats keep a leader and its followers from timing out. Lease requests
 // prove the same, and more often: a leader of that term is alive, and the voter that grants the
 // request follows it. So they replace most heartbeats. See raft.md: heartbeats.
 
-// heartbeats decides which of raft's heartbeats a leader has to send. Its methods are safe for
-// concurrent use.
+// heartbeats decides which of raft's heartbeats a leader has to send. The lock of the leaseRunner guards it.
 type heartbeats struct {
-	lease *leaseRunner
-
-	mu   sync.Mutex
-	sent map[raft.ServerID]contact // the last raft message that each follower has answered
+	lease     *leaseRunner
+	followers map[raft.ServerID]*contact
 }
 
-// A contact is a message from the leader of a term to a follower.
+// A contact is what a leader knows of raft's messages to a follower. Times are since boot.
 type contact struct {
-	term uint64
-	at   time.Duration // since boot, when it was sent
+	term     uint64
+	answered time.Duration // when the last raft message that it has answered was sent; 0: none
+	noted    time.Duration // when raft last counted an answer
+	held     chan bool     // of a heartbeat that waits; gets whether it is needless; nil: none
+}
+
+// of returns the entry of a node in term, or nil if the term is over.
+func (h *heartbeats) of(id raft.ServerID, term uint64) *contact {
+	f := h.followers[id]
+	switch {
+	case f != nil && f.term > term:
+		return nil
+	case f != nil && f.term == term:
+		return f
+	case f != nil:
+		f.release(false)
+	case h.followers == nil:
+		h.followers = map[raft.ServerID]*contact{}
+	}
+	f = &contact{term: term}
+	h.followers[id] = f
+	return f
+}
+
+func (f *contact) release(needless bool) {
+	if f.held != nil {
+		f.held <- needless
+		f.held = nil
+	}
 }
 
 // answered records that a follower has answered a raft message that was sent at that time.
 func (h *heartbeats) answered(id raft.ServerID, term uint64, sent time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.sent == nil {
-		h.sent = map[raft.ServerID]contact{}
+	h.lease.mu.Lock()
+	defer h.lease.mu.Unlock()
+	if f := h.of(id, term); f != nil {
+		f.answered, f.noted = sent, max(f.noted, sent)
 	}
-	h.sent[id] = contact{term, sent}
 }
 
 // needless reports whether a heartbeat of this term would tell neither the leader nor the follower
@@ -45,16 +65,71 @@ func (h *heartbeats) answered(id raft.ServerID, term uint64, sent time.Duration)
 // datagrams do. An idle leader resends the commit index, so this needs no
 // heartbeat. Raft waits for the answer to each heartbeat. If TCP loses a segment, raft has no contact
 // with the follower for 200 ms, which can depose a leader without other followers.
-func (h *heartbeats) needless(id raft.ServerID, term uint64) bool {
-	p, now := h.lease.cfg.Profile, h.lease.cfg.Now()
-	if p.Lease == 0 {
+func (h *heartbeats) needless(id raft.ServerID, f *contact, now time.Duration) bool {
+	m := h.lease.machine
+	return m.Follows(f.term, string(id)) && (f.answered != 0 && now-f.answered < 2*h.lease.cfg.Profile.Heartbeat || m.Strained())
+}
+
+// skip reports whether a heartbeat is needless. While all is calm, it holds the heartbeat back until raft needs it:
+// raft would begin the next one within a fifth of Profile.Heartbeat, and its timers wake several threads.
+func (h *heartbeats) skip(id raft.ServerID, term uint64) bool {
+	l := h.lease
+	l.mu.Lock()
+	f, now := h.of(id, term), l.cfg.Now()
+	if f == nil || !h.needless(id, f, now) {
+		l.mu.Unlock()
 		return false
 	}
-	h.mu.Lock()
-	last := h.sent[id]
-	h.mu.Unlock()
-	answers := last.term == term && now-last.at < 2*p.Heartbeat
-	return readLease(h.lease, func(m *lease.Machine) bool { return m.Follows(term, string(id)) && (answers || m.Strained()) })
+	if l.machine.Strained() || h.due(term, now) {
+		f.noted = now
+		l.mu.Unlock()
+		return true
+	}
+	held := make(chan bool, 1)
+	f.release(false) // a removed and added member has two goroutines for a moment
+	f.held = held
+	l.mu.Unlock()
+	select {
+	case needless := <-held:
+		return needless
+	case <-l.work.Done():
+		return false
+	}
+}
+
+// due reports whether raft's contact with a majority must be refreshed now, or the next round would be late for that.
+func (h *heartbeats) due(term uint64, now time.Duration) bool {
+	p := h.lease.cfg.Profile
+	others, _ := h.lease.raft.otherVoters()
+	fresh := 1
+	for _, v := range others {
+		if f := h.followers[v.ID]; f != nil && f.term == term && now-f.noted+p.CalmInterval() < p.LeaderLease*2/3 {
+			fresh++
+		}
+	}
+	return fresh <= (len(others)+1)/2
+}
+
+// tend releases the heartbeats that must not wait for the next round.
+func (h *heartbeats) tend() {
+	if len(h.followers) == 0 {
+		return
+	}
+	now := h.lease.cfg.Now()
+	term, leads := h.lease.raft.leading()
+	for id, f := range h.followers {
+		switch {
+		case !leads || f.term != term:
+			f.release(true)
+			delete(h.followers, id)
+		case f.held == nil:
+		case !h.needless(id, f, now):
+			f.release(false)
+		case h.lease.machine.Strained() || h.due(f.term, now):
+			f.noted = now
+			f.release(true)
+		}
+	}
 }
 
 // isHeartbeat reports whether a request is one of raft's heartbeats: only these have no indexes.

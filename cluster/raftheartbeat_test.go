@@ -5,7 +5,40 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
+
+func (r *running) needless(to *running, term uint64) bool {
+	return readLease(r.lease, func(*lease.Machine) bool {
+		beats, id := &r.transport.beats, raft.ServerID(to.id)
+		f := beats.of(id, term)
+		return f != nil && beats.needless(id, f, r.cfg.Now())
+	})
+}
+
+// TestHeldHeartbeatsKeepTheLeader: heartbeats wait while all is calm, and those of the remaining follower go on when
+// the other is lost.
+func TestHeldHeartbeatsKeepTheLeader(t *testing.T) {
+	t.Parallel()
+	_, nodes := three(t, func(c *Config) { c.Profile = leaseProfile; c.Profile.Commit = c.Profile.Heartbeat })
+	leader, followers := leaderOf(nodes...)
+	follower := func(id string) (f contact) {
+		leader.lease.mu.Lock()
+		defer leader.lease.mu.Unlock()
+		if known := leader.transport.beats.followers[raft.ServerID(id)]; known != nil {
+			f = *known
+		}
+		return f
+	}
+	eventually(t, "a heartbeat that waits", func() bool { return follower(followers[0].id).held != nil }, nodes...)
+	followers[1].kill()
+	since := leader.cfg.Now()
+	eventually(t, "contact without a message", func() bool {
+		f := follower(followers[0].id)
+		return f.noted > since+2*leaseProfile.LeaderLease && f.noted > f.answered && leader.raft.isLeader()
+	}, leader, followers[0])
+}
 
 // TestLeaseReplacesHeartbeats: raft's messages no longer reach a follower, but the lease
 // requests do. The follower must not stand for election. The leader must send its heartbeats to that
@@ -16,12 +49,12 @@ func TestLeaseReplacesHeartbeats(t *testing.T) {
 	leader, followers := leaderOf(nodes...)
 	needless := func(f *running) func() bool {
 		return func() bool {
-			return leader.transport.beats.needless(raft.ServerID(f.id), leader.raft.Load().CurrentTerm())
+			return leader.needless(f, leader.raft.Load().CurrentTerm())
 		}
 	}
 	cut, other := followers[0], followers[1]
 	eventually(t, "a needless heartbeat", needless(cut), nodes...)
-	if leader.transport.beats.needless(raft.ServerID(cut.id), leader.raft.Load().CurrentTerm()-1) {
+	if leader.needless(cut, leader.raft.Load().CurrentTerm()-1) {
 		t.Error("a heartbeat of an earlier term is needless")
 	}
 	leader.noRaftTo.Store(&cut.id)

@@ -39,7 +39,7 @@ var (
 // seconds (maxFailureScale in replication.go), and a node that comes back would get no changes
 // until then. Heartbeats fail at once. See raft.md: backoff.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if isHeartbeat(args) && t.beats.needless(id, args.Term) {
+	if isHeartbeat(args) && t.beats.skip(id, args.Term) {
 		resp.Term, resp.Success = args.Term, true // the next answer is decoded into resp, so resp must not refer to t.header
 		return nil
 	}
