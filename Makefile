@@ -129,7 +129,7 @@ WITHOUT_IPVS := MistakenVIPs|OneOwner|ProbeSeesTwoOwners|MovesOf|HarmOf|VIPFollo
 WITHOUT_IPVS := $(WITHOUT_IPVS)|LinkOfVIPsDown|DrainedDirectorsAreNotActive|TrackedGateway|TrackedProcess|TrackedLinkLocal|TrackedPrimary|TrackedPrimaryBindsAll|TrackedBesideASharedFault|UnnoticedMoves|NoNeedlessMoveWhenBusy
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairStatus.*|Failback|OracleRoutes|OraclePreemption|PairFaults|PairBootsAloneWithTheLastChange|PairWithIPv6Only|PairWithASecret|PairWithTwoInterfaces|PairPlannedMoves
 WITHOUT_IPVS := $(WITHOUT_IPVS)|PairRecover.*|PairGrowsAndShrinks|PairKeyOnOneNode|Cloud.*|SixteenDirectors|AnycastWithoutServices|AnycastBesideOneOwner
-WITHOUT_IPVS := $(WITHOUT_IPVS)|OracleTrack.*|OracleNotify|Reload|Doctor.*|HostNames
+WITHOUT_IPVS := $(WITHOUT_IPVS)|OracleTrack.*|OracleNotify|Reload|Doctor.*|HostNames|Stretch.*|FullLink
 WITHOUT_IPVS := ^Test($(WITHOUT_IPVS)|ReturningStandbyMovesNothing|StatusSaysWhoServes|StatusOfABlockedPort|WitnessNeedsNoRoot|EventsTellWhyTheRoleMoved|Leaving.*)$$
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host

@@ -70,6 +70,7 @@ func (c *contestant) suffer(what event) (o outcome) {
 	c.held.rests.Store(false)
 	defer c.held.rests.Store(true) // while another system is measured
 	c.awaitWhole()
+	l.awaitShortLease(c.system)
 	c.held.awaitMature()
 	p := l.newProbe("10.9.0.100")
 	defer p.close()

@@ -47,13 +47,19 @@ var (
 	inwardFIFO     = bottleneck{true, "pfifo limit 360"} // 400 ms, as in a switch that ignores marks
 )
 
-// fill offers the link of the serving director twice its rate, until the returned function is called. That
-// fails the test unless frames had to wait.
-func (b bottleneck) fill(o *overloadLab) (end func()) {
+// narrowLinks are the bottlenecks of a lab.
+type narrowLinks struct {
+	bottleneck
+	send map[*node]func() // one frame
+	tc   map[*node]func(arguments string) string
+}
+
+// narrow adds the bottlenecks. The kernel drops packets while a queue is replaced, so this precedes the measurement.
+func (b bottleneck) narrow(o *overloadLab) {
 	o.t.Helper()
-	const size, rate = 1400, 1800 // bytes, and frames a second
-	send := map[*node]func(){}
-	tc := map[*node]func(string) string{}
+	const size = 1400
+	send, tc := map[*node]func(){}, map[*node]func(string) string{}
+	o.links = narrowLinks{b, send, tc}
 	for _, n := range o.nodes {
 		in := func(do func() error) error { return inNamespace(n.ns, do) }
 		device, options, far := "eth0", "-n "+n.ns, o.run("cat", "/sys/class/net/"+n.ns+"/address")
@@ -91,6 +97,12 @@ func (b bottleneck) fill(o *overloadLab) (end func()) {
 			o.t.Fatal(err)
 		}
 	}
+}
+
+// fillLink offers the narrow link of the serving director twice its rate, until the returned function is called. That
+// fails the test unless frames have had to wait.
+func (o *overloadLab) fillLink() (end func()) {
+	const rate = 1800 // frames a second
 	ctx, cancel := context.WithCancel(o.t.Context())
 	var sender sync.WaitGroup
 	o.t.Cleanup(sender.Wait)
@@ -99,10 +111,10 @@ func (b bottleneck) fill(o *overloadLab) (end func()) {
 		atRate(ctx, rate, func(int) {
 			if n := o.node(o.probe.owner()); n != nil {
 				last = n
-			} else if !b.inward {
+			} else if !o.links.inward {
 				return // a shut fence forwards nothing
 			}
-			send[last]()
+			o.links.send[last]()
 		})
 	})
 	return func() {
@@ -112,11 +124,10 @@ func (b bottleneck) fill(o *overloadLab) (end func()) {
 		waits := 0
 		for _, n := range o.nodes {
 			var queues []struct{ Overlimits int }
-			if err := json.Unmarshal([]byte(tc[n]("-s -j qdisc show DEV root")), &queues); err != nil {
+			if err := json.Unmarshal([]byte(o.links.tc[n]("-s -j qdisc show DEV root")), &queues); err != nil {
 				o.t.Fatal(err)
 			}
 			waits += queues[0].Overlimits
-			tc[n]("qdisc del DEV root")
 		}
 		if waits == 0 {
 			o.t.Error("no link was full")
@@ -124,9 +135,9 @@ func (b bottleneck) fill(o *overloadLab) (end func()) {
 	}
 }
 
-func (b bottleneck) filledFor(d time.Duration) func(*overloadLab) {
+func fullLink(d time.Duration) func(*overloadLab) {
 	return func(o *overloadLab) {
-		defer b.fill(o)()
+		defer o.fillLink()()
 		time.Sleep(d)
 	}
 }
@@ -181,8 +192,8 @@ func stalling(who victims, times int) func(*overloadLab) {
 // strain stalls the standbys for long enough to miss a round of the lease, but not to end it.
 func strain(o *overloadLab) {
 	o.stall(theStandbys, 170*time.Millisecond)
-	time.Sleep(3 * time.Second)
-	o.awaitActive()
+	time.Sleep(time.Second)
+	o.serving()
 }
 
 func loseHost(o *overloadLab) {

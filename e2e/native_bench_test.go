@@ -231,6 +231,7 @@ func BenchmarkNative(b *testing.B) {
 func sufferNatively(s system, what event) (o outcome) {
 	l := s.net()
 	l.awaitReady(s)
+	l.awaitShortLease(s)
 	p := l.newProbe("10.9.0.100")
 	defer p.close()
 	come := l.newcomers(l.prefix+"c2", newcomerInterval, netip.MustParseAddrPort("10.9.0.100:80"))
@@ -297,6 +298,7 @@ func nativeRow(what event, title string, outcomes []outcome) string {
 func idleShares(s system) (shares [2]float64) {
 	l := s.net()
 	l.awaitReady(s)
+	l.awaitShortLease(s)
 	owner := s.owner()
 	before := map[*node]time.Duration{}
 	began := time.Now()

@@ -23,8 +23,8 @@ type overload struct {
 }
 
 var overloads = []overload{
-	{name: "full link outward", load: outwardDefault.filledFor(12 * time.Second)},
-	{name: "full link inward", load: inwardFIFO.filledFor(12 * time.Second)},
+	{name: "full link outward", prepare: outwardDefault.narrow, load: fullLink(12 * time.Second)},
+	{name: "full link inward", prepare: inwardFIFO.narrow, load: fullLink(12 * time.Second)},
 	{name: "packet loss", load: loseFrames},
 	{name: "stall of the active node", load: stalling(theActive, 1), again: stalling(theActive, 2)},
 	{name: "stall of the standbys", load: stalling(theStandbys, 1), again: stalling(theStandbys, 2)},
@@ -124,6 +124,7 @@ func (c overload) run(t *testing.T, e entrant) (rows []harm) {
 	if c.prepare != nil {
 		c.prepare(o)
 	}
+	o.awaitShortLease(o.system)
 	o.serving()
 	if c.strain {
 		strain(o)

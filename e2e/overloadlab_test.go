@@ -25,6 +25,7 @@ type overloadLab struct {
 	system    system
 	formation formation
 	active    *node // when the load begins
+	links     narrowLinks
 }
 
 // newOverloadLab starts no program, so that a load can prepare the hosts first.

@@ -106,6 +106,7 @@ func newDuellist(title string, s system, network *pairLab) *duellist {
 // prepare starts the probe and the client.
 func (d *duellist) prepare() {
 	p := d.network
+	p.awaitShortLease(d.system)
 	p.runIn(d.client, "ip", "neighbour", "flush", "all") // no run pays for the one before
 	p.probe = p.newProbe(pairVIP)
 	d.come = p.newcomers(d.client, newcomerInterval, netip.MustParseAddrPort(pairVIP+":80"))

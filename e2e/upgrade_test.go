@@ -116,6 +116,7 @@ func TestUpgradeUnderOverload(t *testing.T) {
 				n.program = old
 			}
 			o.start()
+			inwardFIFO.narrow(o)
 			step := func(name string, load func(*overloadLab)) {
 				h := o.measure(func(o *overloadLab) { load(o); o.awaitActive() })
 				if t.Logf("%s: seconds without service (moves): %v", name, h); h.overlap > 0 {
@@ -125,7 +126,7 @@ func TestUpgradeUnderOverload(t *testing.T) {
 			}
 			for i, n := range o.nodes {
 				step("upgrade of "+n.name, func(o *overloadLab) {
-					defer inwardFIFO.fill(o)()
+					defer o.fillLink()()
 					time.Sleep(2 * time.Second)
 					n.kill(syscall.SIGTERM)
 					n.program = ""

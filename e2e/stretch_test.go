@@ -1,0 +1,135 @@
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// inEachFormation runs a test with three nodes and with a pair, which have these additional keys of "cluster".
+func inEachFormation(t *testing.T, keys string, test func(t *testing.T, o *overloadLab)) {
+	alongside(t)
+	for _, f := range []formation{threeNodes, aPair} {
+		t.Run(string(f), func(t *testing.T) {
+			alongside(t)
+			o := newOverloadLab(t, f)
+			for _, n := range o.nodes {
+				n.cluster += keys
+			}
+			o.start()
+			test(t, o)
+		})
+	}
+}
+
+// stretch returns what the node reports about its own lease, or nil if that is not stretched.
+func (n *node) stretch() (*api.Stretch, error) {
+	own, err := n.sees(n)
+	return own.Stretch, err
+}
+
+// awaitShortLease waits until no director reports a stretched lease, so that a failover is that of a calm cluster.
+func (l *lab) awaitShortLease(s system) {
+	l.t.Helper()
+	switch s.(type) {
+	case keepalived, *keepalived:
+		return
+	}
+	l.awaitWithin(10*patience, "short lease", func() error { // each stall of this machine stretches it again
+		for _, n := range l.nodes {
+			if stretch, err := n.stretch(); err != nil || stretch != nil {
+				return fmt.Errorf("%s: %+v, %v", n.name, stretch, err)
+			}
+		}
+		return nil
+	})
+}
+
+// stretchLease stalls all directors, which may move the VIP. It returns when the active one reports a stretched
+// lease, and its kernel has a permit for at least so long.
+func (o *overloadLab) stretchLease(least time.Duration) {
+	o.t.Helper()
+	o.stall(allNodes, 500*time.Millisecond)
+	o.await("stretched lease", func() error {
+		o.awaitActive()
+		if stretch, err := o.active.stretch(); err != nil || stretch == nil {
+			return errors.Join(err, fmt.Errorf("%s reports none", o.active.name))
+		}
+		if left := o.active.permit(); left < least {
+			return fmt.Errorf("the permit of %s lasts for %v", o.active.name, left)
+		}
+		return nil
+	})
+}
+
+// permit returns for how long the node's fence stays open without a renewal.
+func (n *node) permit() time.Duration {
+	left, close := n.watchPermit()
+	defer close()
+	return left()
+}
+
+// checkHarmless fails the test unless the active director accepts every packet during the load.
+func (o *overloadLab) checkHarmless(name string, load func(*overloadLab)) {
+	o.t.Helper()
+	if h := o.measure(load); h != (harm{}) {
+		o.logs()
+		o.t.Fatalf("%s: %+v seconds without service (moves), want none", name, h)
+	}
+}
+
+// TestStretchOutlastsStalls has the default timings. Each stall is longer than the short lease and raft's timeouts.
+func TestStretchOutlastsStalls(t *testing.T) {
+	inEachFormation(t, "", func(_ *testing.T, o *overloadLab) {
+		for name, who := range map[string]victims{"the active node": theActive, "the standbys": theStandbys, "all nodes": allNodes} {
+			o.stretchLease(1500 * time.Millisecond)
+			o.checkHarmless("a stall of "+name, func(o *overloadLab) {
+				o.stall(who, 800*time.Millisecond)
+				time.Sleep(2500 * time.Millisecond) // the lease from before the stall has ended
+			})
+		}
+	})
+}
+
+// TestStretchDelaysNoHandover checks that the successor serves before the former lease would have ended. That lease is
+// far longer than a busy machine needs for a move.
+func TestStretchDelaysNoHandover(t *testing.T) {
+	inEachFormation(t, ", timing: {stretch: 10s}", func(t *testing.T, o *overloadLab) {
+		for _, what := range []event{transfer, sigterm, kill9} {
+			o.stretchLease(6 * time.Second)
+			former := o.active
+			began := time.Now()
+			ends := began.Add(former.permit())
+			o.system.strike(what, former)
+			if what == kill9 { // as the systemd unit does
+				o.runIn(former.ns, former.binary(), "release", "--config", former.dir+".yaml")
+			}
+			next := o.probe.awaitOwner(o.lab, former.name)
+			if _, overlap := o.probe.moves(); overlap > 0 {
+				t.Errorf("%s: %d packets were taken while another director took them too", what, overlap)
+			}
+			if !slices.ContainsFunc(o.probe.between(began, ends), func(a acceptance) bool { return a.director != former.name }) {
+				o.logs()
+				t.Fatalf("%s: %s has waited for the end of the lease, %v later", what, next, ends.Sub(began))
+			}
+			o.system.heal(what, former)
+			o.awaitActive()
+		}
+	})
+}
+
+// TestFullLink checks that the messages of the lease overtake the traffic. The queue delays that for up to 3.4 s,
+// far longer than the lease. A lease of one's own does not stretch, and so hides nothing.
+func TestFullLink(t *testing.T) {
+	inEachFormation(t, unhurried, func(_ *testing.T, o *overloadLab) {
+		for _, n := range o.nodes {
+			o.runIn(n.ns, "ip", "link", "set", "eth0", "txqueuelen", "3000")
+		}
+		outwardDefault.narrow(o)
+		o.checkHarmless("a full link", fullLink(6*time.Second))
+	})
+}
