@@ -26,7 +26,8 @@
 // # Structure
 //
 // The goroutine of Keeper.Run is the only writer of the fence, the relay, the VIPs, their routes, their announcements
-// and the ARP sysctls of a real server, with one exception: Keeper.Set renews an open BPF fence (deadline.go). Run reads the clock before and after each write: permit.go decides
-// when the fence opens and shuts, and fence.go acts. Other goroutines write the ownership record, read
-// the gateways and conflicting routes, and read each netlink or packet socket. They wake the Keeper, which never waits for them.
+// and the ARP sysctls of a real server, with one exception: Keeper.Set renews an open BPF fence (deadline.go). Run
+// reads the clock before and after each write: permit.go decides when the fence opens and shuts, and fence.go acts.
+// Other goroutines write the ownership record, read the gateways and conflicting routes, and read each netlink or
+// packet socket. They wake the Keeper, which never waits for them.
 package vip

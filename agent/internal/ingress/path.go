@@ -18,7 +18,7 @@ import (
 )
 
 // A Path brings the traffic for the VIPs to this host. Its methods may be called from any goroutine, and only those
-// with a context may block. Times are since boot.
+// with a context may block, and Serve. Times are since boot.
 type Path interface {
 	// Run does the work that the other methods ask for. It gives up the VIPs when ctx ends.
 	Run(ctx context.Context) error
