@@ -70,6 +70,9 @@ const unhurried = ", timing: {lease: 900ms, heartbeat: 2100ms, election: 2100ms,
 // slowly returns unhurried, for vipLab.
 func slowly(*lab) string { return unhurried }
 
+// unstretched keeps the lease short after any trouble, for vipLab.
+func unstretched(*lab) string { return ", timing: {stretch: 0}" }
+
 // slow configures the nodes with slow timings.
 func (l *lab) slow() {
 	for _, n := range l.nodes {

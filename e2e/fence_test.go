@@ -207,7 +207,7 @@ func TestFenceIsRebuilt(t *testing.T) {
 // TestFenceLapses blocks the renewals of the nftables fence, which is an event.
 func TestFenceLapses(t *testing.T) {
 	alongside(t)
-	l, _ := vipLab(t, ", fence: nft")
+	l, _ := vipLab(t, ", fence: nft", unstretched) // a filler that outlasts a stretched lease takes minutes on a busy machine
 	l.await("event of a lapse", func() error { // if a busy machine ends the lease too, the fence has not lapsed
 		owner := l.settle()
 		blockedNFT(l, owner)()

@@ -50,14 +50,18 @@ func alongside(t *testing.T) {
 }
 
 // TestOneOwner injects the faults of one host on the owner, and checks that no two directors ever accept
-// packets at the same time.
+// packets at the same time. Each fault stretches the lease for the next one, so the short lease has labs of its own.
 func TestOneOwner(t *testing.T) {
 	alongside(t)
-	for _, fence := range fences {
-		t.Run(fence, func(t *testing.T) {
+	run := func(name, fence string, cluster ...func(*lab) string) {
+		t.Run(name, func(t *testing.T) {
 			alongside(t)
-			oneOwner(t, fence+": ", faultsOf(fence, func(f fault) bool { return !f.shared }), func(t *testing.T) *lab { return ownerLab(t, fence) })
+			oneOwner(t, name+": ", faultsOf(fence, func(f fault) bool { return !f.shared }), func(t *testing.T) *lab { return ownerLab(t, fence, cluster...) })
 		})
+	}
+	for _, fence := range fences {
+		run(fence, fence)
+		run(fence+" without stretching", fence, unstretched)
 	}
 }
 

@@ -130,6 +130,9 @@ func TestFullLink(t *testing.T) {
 			o.runIn(n.ns, "ip", "link", "set", "eth0", "txqueuelen", "3000")
 		}
 		outwardDefault.narrow(o)
+		owner, terms := o.settle(), o.terms()
+		o.probe.forget()
 		o.checkHarmless("a full link", fullLink(6*time.Second))
+		o.checkUnmoved(owner, terms) // half of a pair also serves without a lease
 	})
 }
