@@ -36,7 +36,7 @@ func ReleaseAll(ctx context.Context, cfg configs.Config) error { return release(
 
 func release(ctx context.Context, cfg configs.Config, all bool) error {
 	released := vip.Release(cfg.DataDir)
-	if released == nil {
+	if released == nil && !vip.PermitMayRun() {
 		defer releaseLease(ctx, cfg)()
 	}
 	released = errors.Join(released, unlessWitness(cfg.Role, anycast.Release(all)))

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -69,11 +70,17 @@ func (p *pairOwner) ownPermit() time.Duration {
 	return min(p.permit, p.machine.Until())
 }
 
-// Release implements Owner.
+// Release implements Owner. The permit ends only for a peer that is waiting for the lease.
 func (p *pairOwner) Release(ctx context.Context, next string) error {
 	p.mu.Lock()
-	p.resign(Tenure{Fall: lease.Given, Heir: p.peer.Name})
+	keeps := next == "" && p.now() < p.ownPermit()
+	if !keeps {
+		p.resign(Tenure{Fall: lease.Given, Heir: p.peer.Name})
+	}
 	p.mu.Unlock()
+	if keeps {
+		return errors.New("this half of a pair serves on alone")
+	}
 	return p.Owner.Release(ctx, next)
 }
 

@@ -138,6 +138,17 @@ func TestEndsOfServingAlone(t *testing.T) {
 	}
 }
 
+// TestPermitOutlastsAFailedMove: a stretched lease is released when its transfer has failed, but nobody waits for it.
+func TestPermitOutlastsAFailedMove(t *testing.T) {
+	h := newHalf()
+	h.p.Hold(h.now + 8*halfLease)
+	h.run(halfLease, nil)
+	h.p.Hold(0)
+	if err := h.p.Release(t.Context(), ""); err == nil || !h.run(10*halfLease, nil) {
+		t.Errorf("it does not serve on alone; the release returned %v", err)
+	}
+}
+
 // TestClaimOutlastsALongPromise grants a lease to a peer with a slower profile, which then falls silent.
 func TestClaimOutlastsALongPromise(t *testing.T) {
 	h := newHalf()

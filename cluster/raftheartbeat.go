@@ -148,6 +148,19 @@ func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 type leaderContact struct {
 	handle atomic.Pointer[func(raft.RPC)] // raft's handler; nil until raft runs
 	next   time.Duration                  // no heartbeat is passed on before this time; guarded by leaseRunner.mu
+	last   atomic.Pointer[passedOn]
+}
+
+// passedOn is a heartbeat that raft has got in place of a lease request.
+type passedOn struct{ at, granted time.Time }
+
+// lastContact returns when the leader was last heard. Raft's own time is later during a stretched lease.
+func (h *leaderContact) lastContact(r *raft.Raft) time.Time {
+	at := r.LastContact()
+	if p := h.last.Load(); p != nil && p.at.Equal(at) {
+		return p.granted
+	}
+	return at
 }
 
 // Heard implements lease.Node. It gives raft a heartbeat from the leader that this node follows, at most
@@ -166,7 +179,9 @@ func (l *leaseRunner) Heard(leader string, term uint64) {
 	h.next = now + l.cfg.Profile.Heartbeat/10
 	header := l.transport.header
 	header.ID, header.Addr = []byte(leader), []byte(address)
+	granted := time.Now().Add(-l.machine.Silence())
 	l.after = append(l.after, func() {
 		(*handle)(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term}, RespChan: make(chan raft.RPCResponse, 1)})
+		h.last.Store(&passedOn{r.LastContact(), granted})
 	})
 }

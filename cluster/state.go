@@ -34,7 +34,7 @@ type State struct {
 	OtherClusters []string
 	// Active is the id of the node that serves the clients or is about to, and ActiveName is its name; "" unknown.
 	// Questions about traffic go to this node, and writes go to Leader. It is the leader, or the node that serves
-	// without a quorum.
+	// without a quorum or without its leadership.
 	Active, ActiveName string
 	Pair               PairState
 	Failback           Failback // the one that is pending; only the leader knows it
@@ -116,7 +116,7 @@ func (n *Node) State() State {
 			state.Failback = *pending
 		}
 	} else {
-		if heard := r.LastContact(); !heard.IsZero() {
+		if heard := n.transport.heard.lastContact(r); !heard.IsZero() {
 			state.LeaderAge = time.Since(heard)
 		}
 	}

@@ -71,6 +71,17 @@ func TestLeaseOutlivesLeadership(t *testing.T) {
 	}
 }
 
+// TestLeaderAgeDuringALongLease: raft's timers are kept from running out, but that is no contact with the leader.
+func TestLeaderAgeDuringALongLease(t *testing.T) {
+	t.Parallel()
+	_, _, nodes := stretched(t)
+	nodes[1].cut()
+	eventually(t, "an age that grows on a follower", func() bool {
+		s := nodes[1].State()
+		return s.Raft == "follower" && s.Leader == nodes[0].id && s.LeaderAge > 2*leaseProfile.Heartbeat
+	}, nodes...)
+}
+
 func TestNoStretchBesideAnOlderVoter(t *testing.T) {
 	t.Parallel()
 	older := ""

@@ -75,6 +75,7 @@ func (m *Machine) beginTerm(now time.Duration, term uint64) {
 	m.transfer, m.changing, m.muteUntil, m.deposed, m.stoodAgain = nil, false, 0, 0, false
 	m.voters = newKnownVoters(m.cfg.ID)
 	if serves {
+		m.tenures.current.Term = term
 		return
 	}
 	m.phase, m.until, m.backed, m.askedUntil, m.probes = Requesting, 0, 0, 0, probes{}
@@ -238,8 +239,9 @@ func (m *Machine) renew(now time.Duration) {
 			m.watch(now)
 			m.noteEnd(now)
 		}
-		m.backed = now // the requests may have waited for the former leader
+		m.backed, m.stretched = now, 0 // the requests may have waited for the former leader
 	}
+	m.noteLength(now, until-since)
 	m.phase, m.until = Held, until
 	m.probes = probes{last: m.probes.last, giveUp: until + m.cfg.Timing.Lease*2/3} // late answers may still renew it
 	m.serve(now)

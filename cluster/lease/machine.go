@@ -49,7 +49,8 @@ type Node interface {
 	// Backed reports how long ago this node sent the lease requests that a majority has just
 	// granted.
 	Backed(took time.Duration)
-	// Heard reports that this node has granted a request from the leader of that term.
+	// Heard reports that this node has granted a request from the leader of that term. It is repeated while a
+	// stretched lease runs; see Machine.Silence.
 	Heard(leader string, term uint64)
 	// Prepare prepares this node to serve. The node has been elected, and the former leader is still serving. The
 	// node calls Machine.Prepared once it is ready, after limit at the latest.
@@ -139,7 +140,7 @@ type holder struct {
 
 	backed     time.Duration // the newest request that a majority has granted, or the lease's start; 0: no lease
 	length     time.Duration // of the newest request
-	stretched  time.Duration // since when requests are longer than usual
+	stretched  time.Duration // since when the lease is longer than usual; 0: it is not
 	askedUntil time.Duration // the latest end that a request has asked for
 	probes     probes
 	deposed    time.Duration // when this node was seen not to lead any more; 0: it leads

@@ -53,6 +53,9 @@ func (p *promise) grant(now time.Duration, leader string, r Request, raftTerm ui
 
 func (p *promise) isTo(leader string, term uint64) bool { return p.leader == leader && p.term == term }
 
+// isWithdrawn reports whether the leader has taken back all the requests that this node has granted.
+func (p *promise) isWithdrawn() bool { return p.withdrawn != 0 && p.withdrawn >= p.sent }
+
 // newestTerm returns the newest term in which this node may have voted.
 func (p *promise) newestTerm(raftTerm uint64) uint64 { return max(p.pending, p.floor, raftTerm) }
 
@@ -79,7 +82,7 @@ func (p *promise) withdraw(leader string, term uint64, sent, until time.Duration
 	if !p.isTo(leader, term) || sent <= p.sent && p.applies(orderProbes) {
 		return false
 	}
-	changed = p.withdrawn < p.sent
+	changed = !p.isWithdrawn()
 	p.withdrawn = max(p.withdrawn, sent)
 	if !changed {
 		return false

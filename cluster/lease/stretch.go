@@ -50,9 +50,9 @@ func (s *strain) note(cause Cause, until time.Duration) {
 // Strained reports whether this node has seen trouble recently, whether or not its lease may stretch.
 func (h *holder) Strained() bool { return h.cfg.Now() < h.strain.until }
 
-// Stretch describes the lease that this node asks for.
+// Stretch describes this node's lease.
 func (h *holder) Stretch() Stretch {
-	if h.phase != Held || h.cfg.Now() >= h.until || h.length <= h.cfg.Timing.Lease {
+	if h.phase != Held || h.cfg.Now() >= h.until || h.stretched == 0 {
 		return Stretch{}
 	}
 	return Stretch{Length: h.length, Cause: h.strain.cause, Since: h.stretched, Until: h.strain.until}
@@ -96,10 +96,16 @@ func (h *holder) chooseLength(now time.Duration) {
 	if h.boundsLong(now) && h.promise.applies(taper) {
 		length = max(length, min(h.askedUntil+2*leaseStep-now, h.length))
 	}
-	if length > lease && h.length <= lease {
+	h.length, h.askedUntil = length, max(h.askedUntil, now+length)
+}
+
+// noteLength records whether the lease that a majority has just granted is stretched.
+func (h *holder) noteLength(now, granted time.Duration) {
+	if min(granted, h.length) <= h.cfg.Timing.Lease {
+		h.stretched = 0
+	} else if h.stretched == 0 {
 		h.stretched = now
 	}
-	h.length, h.askedUntil = length, max(h.askedUntil, now+length)
 }
 
 // boundsLong reports whether this node's requests may bind a voter for longer than an ordinary lease from now.

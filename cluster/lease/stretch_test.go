@@ -279,3 +279,42 @@ func TestSimulationNeedsEachRule(t *testing.T) {
 		})
 	}
 }
+
+// TestStretchReportsWhatIsGranted: a long request that nobody answers stretches nothing.
+func TestStretchReportsWhatIsGranted(t *testing.T) {
+	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
+	owner := w.owner()
+	w.stop(400*ms, w.others(owner)...)
+	if w.run(w.now + 190*ms); owner.machine.length <= length || owner.machine.Stretch().Length != 0 {
+		t.Errorf("it asks for %v, and reports %+v", owner.machine.length, owner.machine.Stretch())
+	}
+	w.run(w.now + second)
+	if s := owner.machine.Stretch(); s.Length != owner.profile.Stretch || s.Cause != SlowVoters || s.Since < owner.clock()-second {
+		t.Errorf("at %v it reports %+v", owner.clock(), s)
+	}
+}
+
+// TestTenureFollowsTheTerm: a tenure goes on through an election, and the next one begins in that term.
+func TestTenureFollowsTheTerm(t *testing.T) {
+	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
+	owner := w.strain()
+	before := owner.machine.tenures.current
+	owner.do(func() { owner.raft.follow(owner.term) })
+	w.run(w.now + second)
+	if now := owner.machine.tenures.current; now.Leased != before.Leased || now.Ended != 0 || now.Term != owner.term || now.Term == before.Term {
+		t.Errorf("in term %d the tenure is %+v; it was %+v", owner.term, now, before)
+	}
+}
+
+// TestReleaseThatOneVoterHearsLate: the successor asks that voter again at once.
+func TestReleaseThatOneVoterHearsLate(t *testing.T) {
+	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
+	owner := w.strain()
+	w.powerOff(owner)
+	for i, h := range w.others(owner) {
+		h.after(time.Duration(1+3*i)*ms, func() { h.machine.HandleRelease(owner.id, Release{Term: owner.term, Sent: owner.clock()}) })
+	}
+	if err := w.loses("a crash", second, 30*ms); err != nil {
+		t.Error(err)
+	}
+}

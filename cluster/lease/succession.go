@@ -162,6 +162,10 @@ func (s *successor) Polled(voter string, round uint64, answer PollAnswer) {
 	switch {
 	case answer.Free:
 		p.willing++
+	case answer.Wait > 0 && s.promise.isWithdrawn(): // the voter is about to hear of that too
+		p.again[voter] = now + min(answer.Wait, s.interval()/5)
+		s.wake(p.again[voter])
+		return
 	case answer.Wait > 0 && answer.Wait <= s.interval(): // a leader's messages reach some voters a little later than others
 		p.again[voter] = now + answer.Wait
 		s.wake(now + answer.Wait)

@@ -19,6 +19,7 @@ type grantor struct {
 	votes      []vote    // vote requests waiting for a promise to end
 	asks       []waiting // lease requests waiting for one
 	releasedBy releasedBy
+	granted    time.Duration // when this node last granted another node's request
 	closed     bool
 }
 
@@ -86,6 +87,7 @@ func (g *grantor) grant(now time.Duration, w *waiting) (done bool) {
 		if g.promise.target != before {
 			g.renewWaits(now)
 		}
+		g.granted = now
 		g.cfg.Node.Heard(w.from, w.Term)
 		g.grantedLong, g.strain = w.Usual != 0, strain{} // the leader judges the strain
 		w.answer(g.report(now, w), nil)
@@ -117,6 +119,9 @@ func (g *grantor) report(now time.Duration, w *waiting) Report {
 	}
 	return r
 }
+
+// Silence returns the time since this node last granted another node's request.
+func (g *grantor) Silence() time.Duration { return g.cfg.Now() - g.granted }
 
 // HandleRelease handles the message that the node from has released the lease.
 func (m *Machine) HandleRelease(from string, r Release) {

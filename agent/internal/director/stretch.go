@@ -26,7 +26,7 @@ func (w *stretchWatch) look(state cluster.State, leased bool, now time.Duration)
 		return api.Event{Kind: events.Stretched, Term: state.Term, Cause: reply.Stretched(state.Stretch)}, true
 	case !stretched && w.told:
 		w.told = false // without a lease, the event standby tells the end
-		return api.Event{Kind: events.StretchEnded, Term: state.Term, Cause: "the lease has its usual length again"}, leased && state.IsLeader
+		return api.Event{Kind: events.StretchEnded, Term: state.Term, Cause: "the lease has its usual length again"}, leased && state.IsLeader && !state.Pair.Alone
 	}
 	return api.Event{}, false
 }

@@ -13,7 +13,7 @@ import (
 // reportStretch adds to the status of this node how its lease is stretched, or what keeps it from stretching. now is
 // the time since boot.
 func reportStretch(status *api.NodeStatus, state cluster.State, now time.Duration) {
-	if state.IsLeader && state.StretchObstacle != "" {
+	if state.StretchObstacle != "" {
 		status.Faults = append(status.Faults, reply.Fault(fault.StretchLimited, state.StretchObstacle))
 	}
 	s := state.Stretch

@@ -11,7 +11,7 @@ import (
 
 func TestReportStretch(t *testing.T) {
 	var status api.NodeStatus
-	if reportStretch(&status, cluster.State{StretchObstacle: "only the leader says so"}, time.Hour); status.Stretch != nil || len(status.Faults) > 0 {
+	if reportStretch(&status, cluster.State{}, time.Hour); status.Stretch != nil || len(status.Faults) > 0 {
 		t.Errorf("a calm follower reports %+v", status)
 	}
 	s := cluster.Stretch{Length: 2500 * time.Millisecond, Cause: lease.SlowVoters, Since: time.Hour - 7*time.Second, Until: time.Hour + 23*time.Second}

@@ -66,7 +66,7 @@ func (w *roleWatch) look(s observation) []api.Event {
 	case resting:
 		return nil
 	case rising:
-		if w.ready == 0 && s.role.Active && (s.role.Term == w.tenure.Term || w.tenure.Rise == lease.Alone) { // a lone director has no term of its own
+		if w.ready == 0 && s.role.Active && (s.role.Term >= w.tenure.Term || w.tenure.Rise == lease.Alone) { // a lone director has no term of its own
 			w.ready = s.role.Since
 		}
 		if w.up == 0 && s.owner {
