@@ -174,6 +174,27 @@ func stall(t *testing.T, n *Node) (resume func()) {
 	return sync.OnceFunc(func() { _ = tx.Rollback() })
 }
 
+func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
+	t.Parallel()
+	_, nodes := three(t, func(c *Config) { c.writeLimit = writeLimit })
+	leader, followers := leaderOf(nodes...)
+	for _, r := range followers {
+		r.spoil()
+	}
+	resume := stall(t, leader.Node)
+	defer resume()
+	leader.write()
+	eventually(t, "a stall beyond the limit", func() bool {
+		since := leader.State().DiskStalled
+		return !since.IsZero() && time.Since(since) > writeLimit*5/4
+	}, nodes...)
+	resume()
+	if err := leader.disk.failure(); err != nil {
+		t.Fatal(err)
+	}
+	insist(t, leader, "goes on")
+}
+
 // TestUncommittedRemovalIsNoVerdict: the removal of a node is not committed and may never be.
 // The node must not record it.
 func TestUncommittedRemovalIsNoVerdict(t *testing.T) {

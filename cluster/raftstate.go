@@ -228,7 +228,7 @@ func (l leaseRaft) Sole() bool {
 // Pair is false under the rules of Config.Pair, which must be the only way to serve alone.
 func (l leaseRaft) Pair() bool { return !l.paired.Load() && l.committedPair() }
 
-// committedPair reads the log to see whether the configuration is committed, because hashicorp/raft
+// committedPair asks the store whether the configuration is committed, because hashicorp/raft
 // 1.8.0 always reports 0 as latest_configuration_index in Raft.Stats. See raft.md: configuration-index.
 func (s *raftState) committedPair() bool {
 	voters, self := 0, false
@@ -246,12 +246,5 @@ func (s *raftState) committedPair() bool {
 	if voters != 2 || !self {
 		return false
 	}
-	r := s.Load()
-	for i, last := r.CommitIndex()+1, r.LastIndex(); i <= last; i++ {
-		var entry raft.Log
-		if err := s.store.read(i, &entry); err != nil || entry.Type == raft.LogConfiguration {
-			return false
-		}
-	}
-	return true
+	return s.store.lastConfiguration.Load() <= s.Load().CommitIndex()
 }

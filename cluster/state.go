@@ -45,6 +45,9 @@ type State struct {
 	// from stretching as far as this node's timings allow; "": none.
 	Stretch         Stretch
 	StretchObstacle string
+	// DiskStalled is the start of a write to the data directory that should have ended by now; zero: none. The node
+	// keeps running while the others cannot go on without it.
+	DiskStalled time.Time
 }
 
 // A Member is a member of the cluster, or a node that is waiting to join.
@@ -83,6 +86,7 @@ func (n *Node) State() State {
 		ClusterID: n.identity.get().ClusterID, Waiting: n.joiner.waiting(),
 		Raft: "stopped", LeaderAge: -1, Rejected: n.port.Rejected(), OtherClusters: n.otherClusters(n.port.OtherClusters()),
 	}
+	state.DiskStalled = n.disk.stalledSince()
 	r := n.raft.Load()
 	if r == nil {
 		return state

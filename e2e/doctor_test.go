@@ -66,6 +66,9 @@ func (c *consultation) end() verdict {
 	v := verdict{status: c.cmd.ProcessState.ExitCode()}
 	for _, a := range d.Areas {
 		for _, f := range a.Findings {
+			if f.Code == "memory" { // the lab has no systemd, and the host's limits and swap vary
+				continue
+			}
 			v.lines = append(v.lines, fmt.Sprintf("%s: %s: %s: %s", a.Name, f.Severity, f.Code, f))
 			if f.Remedy == "" && f.Code != "unchecked" && a.Name != "cluster" {
 				t.Errorf("a finding without a remedy: %s", f)

@@ -119,13 +119,16 @@ func TestChecker(t *testing.T) {
 var errNoShare = errors.New("no share")
 
 // TestUnitFile checks that systemd restarts the agent after every exit, except when the node must
-// not come back.
+// not come back, and protects it from a lack of memory.
 func TestUnitFile(t *testing.T) {
 	unit, err := os.ReadFile("../../configs/ipvs-ha.service")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{"Restart=always", fmt.Sprintf("RestartPreventExitStatus=%d", exitRemoved), "StartLimitIntervalSec=0"} {
+	for _, line := range []string{
+		"Restart=always", fmt.Sprintf("RestartPreventExitStatus=%d", exitRemoved), "StartLimitIntervalSec=0",
+		"LimitMEMLOCK=128M", "MemorySwapMax=0", "OOMScoreAdjust=" + oomScore,
+	} {
 		if !strings.Contains(string(unit), "\n"+line+"\n") {
 			t.Errorf("configs/ipvs-ha.service lacks %s", line)
 		}

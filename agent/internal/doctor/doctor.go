@@ -129,6 +129,7 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 	}
 	if e.status != nil {
 		cluster = append(cluster, e.lastingFaults(ctx, client, asked, areas)...)
+		areas = append(areas, Area{"memory", memoryOf(os.DirFS("/"), e.agentProcess(ctx))})
 	}
 	areas = append(areas, Area{"cluster", cluster})
 	for _, a := range areas {

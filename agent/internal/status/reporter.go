@@ -183,6 +183,12 @@ func (r *Reporter) Own() api.NodeStatus {
 	if r.file != nil {
 		own = append(own, r.file()...)
 	}
+	if !state.DiskStalled.IsZero() {
+		own = append(own, fault.Fault{
+			Code: fault.Disk, Since: state.DiskStalled, Message: "the disk of the data directory stalls, so this node stores no change",
+			Remedy: "repair the storage; the node stays as it is until the other members can go on without it",
+		})
+	}
 	for _, f := range own {
 		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), status.Serving != nil))
 	}
