@@ -53,7 +53,7 @@ func entrants() []entrant {
 	all := []entrant{{string(threeNodes), threeNodes, ""}, {string(aPair), aPair, ""}, {string(keepalivedPair), keepalivedPair, ""}}
 	if old := os.Getenv("IPVS_HA_OLD_BIN"); old != "" {
 		for _, f := range []formation{threeNodes, aPair} {
-			all = append(all, entrant{fmt.Sprintf("%s, %s", releaseTitle(), f), f, old})
+			all = append(all, entrant{fmt.Sprintf("%s of %s", f, releaseTitle()), f, old}) // becomes part of paths in YAML, so it has no comma
 		}
 	}
 	return all
