@@ -208,7 +208,7 @@ func TestFenceIsRebuilt(t *testing.T) {
 func TestFenceLapses(t *testing.T) {
 	alongside(t)
 	l, _ := vipLab(t, ", fence: nft", unstretched) // a filler that outlasts a stretched lease takes minutes on a busy machine
-	l.await("event of a lapse", func() error { // if a busy machine ends the lease too, the fence has not lapsed
+	l.await("event of a lapse", func() error {     // if a busy machine ends the lease too, the fence has not lapsed
 		owner := l.settle()
 		blockedNFT(l, owner)()
 		l.settle()
