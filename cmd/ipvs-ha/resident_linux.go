@@ -5,7 +5,9 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -17,6 +19,9 @@ const (
 	// minProcs lets the kernel, which prefers a thread that has slept, run a renewal beside a busy goroutine. Go's
 	// scheduler has no priorities.
 	minProcs = 2
+	// timeSlice is the shortest that Linux offers. A thread with a shorter slice runs sooner after it wakes, and gets
+	// no more processor time for it.
+	timeSlice = 100 * time.Microsecond
 )
 
 // stayResponsive keeps a host that lacks memory or processors from delaying the lease, as far as this process may.
@@ -25,12 +30,37 @@ func stayResponsive(log *slog.Logger) {
 	if runtime.GOMAXPROCS(0) < minProcs {
 		runtime.GOMAXPROCS(minProcs)
 	}
+	if err := shortenSlices(); err != nil {
+		log.Info("the agent's threads cannot ask to be scheduled promptly", "error", err)
+	}
 	if err := lockProgram(); err != nil {
 		log.Info("the program is not locked in memory; see: ipvs-ha doctor", "error", err)
 	}
 	if err := avoidOOMKiller("/proc/self/oom_score_adj"); err != nil {
 		log.Info("the agent is not protected from the OOM killer; see: ipvs-ha doctor", "error", err)
 	}
+}
+
+// shortenSlices gives timeSlice to all threads, whose later ones inherit it. Before Linux 6.12 it has no effect.
+func shortenSlices() error {
+	for range 2 { // a thread may be created during the first pass
+		threads, err := os.ReadDir("/proc/self/task")
+		if err != nil {
+			return err
+		}
+		for _, thread := range threads {
+			id, _ := strconv.Atoi(thread.Name()) // they are all numbers
+			attr, err := unix.SchedGetAttr(id, 0)
+			if err == nil && attr.Policy == unix.SCHED_NORMAL {
+				attr.Runtime = uint64(timeSlice)
+				err = unix.SchedSetAttr(id, attr, 0)
+			}
+			if err != nil && err != unix.ESRCH {
+				return os.NewSyscallError("sched_setattr", err)
+			}
+		}
+	}
+	return nil
 }
 
 // lockProgram locks the files that this process has mapped, all or none. Call it before the agent maps its data.

@@ -55,6 +55,23 @@ func TestAgentStaysResponsive(t *testing.T) {
 	}
 }
 
+func TestAgentAsksForShortSlices(t *testing.T) {
+	before, err := unix.SchedGetAttr(0, 0)
+	if err == nil {
+		err = shortenSlices()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := uint64(timeSlice)
+	if before.Runtime == 0 { // the kernel has no slices to choose
+		want = 0
+	}
+	if after, err := unix.SchedGetAttr(0, 0); err != nil || after.Runtime != want || after.Nice != before.Nice {
+		t.Errorf("from %+v to %+v; error: %v", before, after, err)
+	}
+}
+
 func TestAgentKeepsAChosenOOMScore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "oom_score_adj")
 	for before, want := range map[string]string{"0\n": "-900", "-1000\n": "-1000\n", "500\n": "500\n"} {
