@@ -45,6 +45,7 @@ func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to str
 	l.machine = lease.New(lease.Config{
 		ID: b.id, Timing: b.cfg.Profile, Witness: b.cfg.Witness, Hold: b.cfg.Hold, NoSuccession: b.cfg.NoSuccession,
 		NotBefore: notBefore, Now: b.cfg.Now, Raft: leaseRaft{b.raft}, Node: l, Gate: l.gate, Longest: b.raft.longestLease,
+		Elected: b.raft.elected.Load,
 	})
 	return l
 }

@@ -24,7 +24,8 @@ type raftState struct {
 	book  *addressBook
 	store *store // opened by Run
 
-	paired atomic.Bool // record.Peer is set
+	elected atomic.Uint64 // the newest term in which this node was elected; see Node.observe
+	paired  atomic.Bool   // record.Peer is set
 }
 
 // leading returns raft's term and whether this node leads in that term.

@@ -91,6 +91,9 @@ type Config struct {
 	// Longest returns the shortest Timing.Stretch of the other voters, where an older release counts as 0.
 	// Nil: the lease never stretches.
 	Longest func() time.Duration
+	// Elected returns the newest term in which this node was elected. On a busy host, raft may have ended that
+	// leadership before Advance is called. Nil: unknown.
+	Elected func() uint64
 }
 
 // A Phase is the state of this node's lease during its term as leader.

@@ -15,12 +15,20 @@ func (h *holder) Outlives() bool {
 // unrivalled reports whether this node knows of no other leader since its term, and has helped elect none. The
 // voters that it knows are then still those of its term.
 func (h *holder) unrivalled() bool {
-	p := &h.promise
-	if !h.asking() || h.fitness.now.Barred || p.leader != h.cfg.ID || max(p.pending, p.floor) > h.term || !p.applies(outlive) {
+	p, term := &h.promise, h.newestTerm()
+	if !h.asking() || h.fitness.now.Barred || p.leader != h.cfg.ID || max(p.pending, p.floor) > term || !p.applies(outlive) {
 		return false
 	}
 	leader := h.cfg.Raft.Leader()
-	return leader == h.cfg.ID || leader == "" && h.cfg.Raft.LastTerm() <= h.term
+	return leader == h.cfg.ID || leader == "" && h.cfg.Raft.LastTerm() <= term
+}
+
+// newestTerm returns the newest term in which this node was elected.
+func (h *holder) newestTerm() uint64 {
+	if h.cfg.Elected == nil || !h.promise.applies(missedElection) {
+		return h.term
+	}
+	return max(h.term, h.cfg.Elected())
 }
 
 // mayRenew reports whether grants count in m.term.
@@ -35,6 +43,9 @@ func (h *holder) mayRenew() bool {
 func (m *Machine) outlive(now time.Duration) bool {
 	if m.transfer != nil || !m.unrivalled() {
 		return false
+	}
+	if term := m.newestTerm(); term != m.term {
+		m.beginTerm(now, term)
 	}
 	if m.deposed == 0 {
 		m.deposed = now

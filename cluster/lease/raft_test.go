@@ -18,6 +18,8 @@ type raft struct {
 	role       string // "" follower, "candidate", "leader"
 	leader     string
 	heard      time.Duration // from the leader, by the clock
+	elected    uint64        // the last term in which it led
+	unseen     bool          // the machine does not run before the next leadership has ended
 	commit     int           // entries
 	votes      map[string]bool
 	match      map[string]int           // entries that a follower has
@@ -224,6 +226,12 @@ func (r *raft) won(voter string, term uint64) {
 	h.log = append(slices.Clip(h.log), entry{term: h.term})
 	h.w.log("%s leads in term %d", h.id, h.term)
 	h.w.tempt()
+	if r.elected = term; r.unseen || h.w.stuck && h.w.rng.IntN(8) == 0 {
+		r.unseen = false
+		r.append(term)
+		r.follow(term)
+		return
+	}
 	r.replicate(term)
 	h.machine.Advance()
 }

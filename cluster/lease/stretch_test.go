@@ -177,6 +177,12 @@ var overloads = []struct {
 		}
 		return nil
 	}},
+	{"a leadership that ends unseen", func(w *world) error {
+		owner := w.strain()
+		owner.unseen = true
+		owner.do(func() { owner.raft.follow(owner.term) })
+		return errors.Join(w.loses("two elections", 5*second, 0), w.stays())
+	}},
 	{"an election that takes long", func(w *world) error {
 		owner := w.strain()
 		w.slow[owner.id] = delay{800 * ms, w.now + 10*second} // each vote comes too late for some elections

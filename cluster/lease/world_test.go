@@ -259,6 +259,7 @@ func (h *host) start() {
 	h.machine = New(Config{
 		ID: h.id, Timing: h.profile, Witness: h.witness, Hold: h.hold,
 		NotBefore: notBefore, Now: h.clock, Raft: &h.raft, Node: h, Longest: h.longest,
+		Elected: func() uint64 { return h.elected },
 	})
 	h.machine.promise.without = h.w.without
 	if h.binding.Leader != "" && h.w.seeded != forgetPromises {
