@@ -4,16 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 const (
 	leaderInterval = 250 * time.Millisecond // between checks in the leader loop, while this node leads
-	followInterval = 5 * time.Second        // the same, while it does not
-	changeTimeout  = 5 * time.Second        // for one raft configuration change
-	stuckTimeout   = 5 * time.Second        // for a leadership transfer that blocks writes
+	idleInterval   = time.Second            // the same, after it has had nothing to watch for idleAfter
+	followInterval = 5 * time.Second        // the same, while it does not lead
+	idleAfter      = 5 * time.Second
+	changeTimeout  = 5 * time.Second // for one raft configuration change
+	stuckTimeout   = 5 * time.Second // for a leadership transfer that blocks writes
 )
 
 // A task runs on the leader loop.
@@ -29,17 +34,23 @@ func (n *Node) runLeader(ctx context.Context) error {
 		return err
 	}
 	defer timer.Stop()
+	var pace leaderPace
 	for {
+		woken := false
 		select {
 		case <-ctx.Done():
 			return nil
 		case task := <-n.tasks:
 			task(ctx)
+			if pace.next(n.cfg.Now(), false) == idleInterval {
+				timer.Reset(leaderInterval)
+			}
+			pace.next(n.cfg.Now(), true)
 			continue
 		case <-n.wakeLeader:
+			woken = true
 		case <-timer.C:
 		}
-		timer.Reset(quiet.UntilBeat(leaderInterval))
 		if !n.raft.isLeader() {
 			timer.Reset(followInterval)
 			n.seating.follow()
@@ -57,7 +68,29 @@ func (n *Node) runLeader(ctx context.Context) error {
 		n.seating.adjust(ctx)
 		n.leadership.handOver(ctx)
 		n.half.followOwner()
+		timer.Reset(quiet.UntilBeat(pace.next(n.cfg.Now(), woken || n.leadership.watches())))
 	}
+}
+
+// A leaderPace slows the leader loop down while it has nothing to watch.
+type leaderPace struct{ busy time.Duration }
+
+// next returns the interval of the loop.
+func (p *leaderPace) next(now time.Duration, busy bool) time.Duration {
+	if busy {
+		p.busy = now
+	}
+	if now-p.busy < idleAfter {
+		return leaderInterval
+	}
+	return idleInterval
+}
+
+// watches reports whether time alone, or another node's report, may give the leader loop work: this node is not fit, a
+// director wants to fail back, or a member has no vote.
+func (l *leadership) watches() bool {
+	return l.pending.Load() == nil || len(l.claimants()) > 0 ||
+		slices.ContainsFunc(l.raft.servers(), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
 
 // taskTimeout bounds a task. A leadership transfer may take two elections.
