@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
@@ -86,7 +87,7 @@ func (s *Sync) guardSync(ctx context.Context) error {
 		}
 		return nil
 	}
-	tick := time.NewTicker(syncGuardCheck)
+	tick := time.NewTimer(quiet.UntilBeat(syncGuardCheck))
 	defer tick.Stop()
 	for {
 		if s.loop.Status().Seen > 0 { // before that, a guard from an earlier run stays
@@ -96,6 +97,7 @@ func (s *Sync) guardSync(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
+			tick.Reset(quiet.UntilBeat(syncGuardCheck))
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -28,7 +29,7 @@ import (
 func (d *Director) Run(ctx context.Context) error {
 	caughtUp := make(chan bool, 1)
 	go func() { caughtUp <- d.replica.CatchUp(ctx) }()
-	poll := time.NewTicker(connsync.PollInterval)
+	poll := time.NewTimer(quiet.UntilBeat(connsync.PollInterval))
 	defer poll.Stop()
 	f := follower{Director: d, due: time.NewTimer(0)}
 	defer f.due.Stop()
@@ -42,6 +43,7 @@ func (d *Director) Run(ctx context.Context) error {
 			}
 			waiting = false
 		case <-poll.C:
+			poll.Reset(quiet.UntilBeat(connsync.PollInterval))
 		}
 	}
 	for {
@@ -66,6 +68,7 @@ func (d *Director) Run(ctx context.Context) error {
 		case <-woken:
 		case <-f.due.C:
 		case <-poll.C:
+			poll.Reset(quiet.UntilBeat(connsync.PollInterval))
 			f.listen()
 		}
 	}

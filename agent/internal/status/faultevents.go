@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 const (
@@ -29,13 +30,14 @@ const (
 // cluster: the leader about members, and the active director about services.
 func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log) error {
 	var w faultWatch
-	tick := time.NewTicker(faultPoll)
+	tick := time.NewTimer(quiet.UntilBeat(faultPoll))
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
+			tick.Reset(quiet.UntilBeat(faultPoll))
 		}
 		own, state := r.Own(), r.node.State()
 		faults := own.Faults
