@@ -42,7 +42,7 @@ func (l *leaseRunner) ask(a ask, timeout time.Duration) {
 	if l.closed {
 		return
 	}
-	now := l.cfg.Now()
+	now := l.now()
 	l.asked++
 	a.number, a.until = l.asked, now+timeout
 	if l.tell(a.voter, &a.leaseMessage) {
@@ -59,7 +59,7 @@ func (l *leaseRunner) repeatAsks(next time.Duration) time.Duration {
 	if len(l.asks) == 0 {
 		return next
 	}
-	now := l.cfg.Now()
+	now := l.now()
 	for i := len(l.asks) - 1; i >= 0; i-- {
 		if a := l.asks[i]; a.repeat == 0 && !a.byTCP && now >= a.until {
 			l.answered(l.machine, a.voter, &leaseMessage{kind: leaseRefusal, number: a.number})
@@ -90,7 +90,7 @@ func (l *leaseRunner) askByTCP(open *ask) {
 		return
 	}
 	open.byTCP = true
-	a, timeout := *open, open.until-l.cfg.Now()
+	a, timeout := *open, open.until-l.now()
 	l.sending.Go(func() {
 		ctx, cancel := context.WithTimeout(l.work, timeout)
 		defer cancel()

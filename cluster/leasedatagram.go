@@ -27,7 +27,7 @@ func (l *leaseRunner) hear(from string, datagram []byte) {
 	after := locked(func(m *lease.Machine) {
 		l.handle(m, from, &message)
 		// While all is well, the alarm would go off before the next round, and find nothing to do.
-		if l.alarm != nil && len(l.asks) == 0 && l.planned < l.cfg.Now()+l.cfg.Profile.CalmInterval()*3/2 {
+		if l.alarm != nil && len(l.asks) == 0 && l.planned < l.now()+l.cfg.Profile.CalmInterval()*3/2 {
 			l.advance(m)
 		}
 	})
@@ -60,7 +60,7 @@ func (l *leaseRunner) handle(m *lease.Machine, from string, message *leaseMessag
 			return
 		}
 		number := message.number // the answer may have to wait
-		m.HandleRequest(from, r, l.cfg.Now()+r.Length, func(report lease.Report, err error) {
+		m.HandleRequest(from, r, l.now()+r.Length, func(report lease.Report, err error) {
 			answer := leaseMessage{kind: leaseGrant, number: number, report: report}
 			if err != nil {
 				answer = leaseMessage{kind: leaseRefusal, number: number}

@@ -26,6 +26,7 @@ type leaseRunner struct {
 
 	mu       sync.Mutex
 	machine  *lease.Machine
+	entered  time.Duration  // when the current call of apply began; 0: none
 	alarm    *quiet.Alarm   // wakes run; nil until that begins
 	seen     leaseView      // after the last call to Advance
 	binding  lease.Binding  // the newest one
@@ -44,7 +45,7 @@ func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to str
 	l.promises = &promiseKeeper{base: b, lease: l, changed: make(chan struct{}, 1)}
 	l.machine = lease.New(lease.Config{
 		ID: b.id, Timing: b.cfg.Profile, Witness: b.cfg.Witness, Hold: b.cfg.Hold, NoSuccession: b.cfg.NoSuccession,
-		NotBefore: notBefore, Now: b.cfg.Now, Raft: leaseRaft{b.raft}, Node: l, Gate: l.gate, Longest: b.raft.longestLease,
+		NotBefore: notBefore, Now: l.now, Raft: leaseRaft{b.raft}, Node: l, Gate: l.gate, Longest: b.raft.longestLease,
 		Elected: b.raft.elected.Load,
 	})
 	return l
@@ -86,6 +87,8 @@ func (l *leaseRunner) lockedAsJudged(f func(*lease.Machine)) (after []func()) {
 
 // apply calls f, and looks after its effects. The caller must hold mu.
 func (l *leaseRunner) apply(f func(*lease.Machine)) (after []func()) {
+	l.entered = l.cfg.Now()
+	defer func() { l.entered = 0 }()
 	f(l.machine)
 	l.pair.setPromised(l.machine.Bound(l.id))
 	if next := l.repeatAsks(l.machine.Next()); next < l.planned {
@@ -97,6 +100,15 @@ func (l *leaseRunner) apply(f func(*lease.Machine)) (after []func()) {
 	}
 	after, l.after = l.after, nil
 	return after
+}
+
+// now returns the time since boot. One call of apply reads the clock once, which costs system calls: to the machine,
+// that is like a pause after each reading. The caller must hold mu.
+func (l *leaseRunner) now() time.Duration {
+	if l.entered != 0 {
+		return l.entered
+	}
+	return l.cfg.Now()
 }
 
 // readLease returns the result of f, which only reads the machine.

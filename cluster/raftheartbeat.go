@@ -115,8 +115,9 @@ func (h *heartbeats) tend() {
 	if len(h.followers) == 0 {
 		return
 	}
-	now := h.lease.cfg.Now()
+	now := h.lease.now()
 	term, leads := h.lease.raft.leading()
+	due := leads && h.due(term, now)
 	for id, f := range h.followers {
 		switch {
 		case !leads || f.term != term:
@@ -125,9 +126,10 @@ func (h *heartbeats) tend() {
 		case f.held == nil:
 		case !h.needless(id, f, now):
 			f.release(false)
-		case h.lease.machine.Strained() || h.due(f.term, now):
+		case due || h.lease.machine.Strained():
 			f.noted = now
 			f.release(true)
+			due = h.due(term, now)
 		}
 	}
 }
@@ -167,7 +169,7 @@ func (h *leaderContact) lastContact(r *raft.Raft) time.Time {
 // ten times in the period after which raft would stand for election. All other changes to raft's
 // state are left to raft's own messages.
 func (l *leaseRunner) Heard(leader string, term uint64) {
-	h, now := &l.transport.heard, l.cfg.Now()
+	h, now := &l.transport.heard, l.now()
 	r, handle := l.raft.Load(), h.handle.Load()
 	if now < h.next || r == nil || handle == nil || r.State() != raft.Follower || r.CurrentTerm() != term {
 		return
