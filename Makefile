@@ -44,7 +44,7 @@ export IPVS_HA_KERNEL = $(KERNEL)
 export IPVS_HA_ROUTING = $(ROUTING)
 
 .NOTPARALLEL:
-.PHONY: browser precompile precompile-race apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test doctor-test bench-anycast
+.PHONY: bench-idle-vips browser precompile precompile-race apidiff compat upgrade-test linearizability linearizability-long demo-anycast anycast-test doctor-test bench-anycast
 .PHONY: help build package package-test install-test ansible-test demo test lint unit readers native oracle-test kernel e2e bench bench-failover bench-native bench-pair bench-overload bench-packets bench-vips bench-order bench-join bench-sync bench-agent bench-health steady campaign campaign-native simulation guest fmt licenses clean
 
 help: ## this list
@@ -273,6 +273,9 @@ bench-packets: build guest ## instructions for each forwarded packet and each ne
 	IPVS_HA_BENCH_COMMAND='make bench-packets$(call given,FENCE VIPS PART OLD KERNEL)' $(with-old) $(on-lab) -vet=off -run '^$$' -benchtime 1x -timeout 30m \
 		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE),.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 180 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --' ./e2e
+
+bench-idle-vips: build ## idle directors with one VIP and with 1,000; prints a table
+	$(on-lab) -run '^$$' -bench BenchmarkIdleVIPs -benchtime 1x -exec "$(GUEST) --native --tmpfs --timeout 600 --" ./e2e
 
 bench-vips: RUNS = 5
 bench-vips: build ## moving 300 addresses, with ipvs-ha and with keepalived; prints a table
