@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,6 +84,25 @@ func TestRefusedShorterPermit(t *testing.T) {
 		k.Set(addresses(vip4), began+calmLease)
 		if h.open("10.9.0.100") || h.now() != began {
 			t.Errorf("after %v, the permit lasts %v", h.now()-began, h.permitLeft())
+		}
+	})
+}
+
+// TestNoOwnerWithoutAFence: renewals do not keep a host serving whose fence is gone and cannot be rebuilt.
+func TestNoOwnerWithoutAFence(t *testing.T) {
+	eachFake(t, func(t *testing.T, h *fakeHost, k *Keeper) {
+		all := addresses(vip4)
+		own(h, k, calmLease, all...)
+		h.mu.Lock()
+		h.refuse["build"] = errors.New("refused")
+		h.mu.Unlock()
+		h.flush()
+		for range 20 {
+			k.Set(all, h.now()+calmLease)
+			time.Sleep(calmLease / 3)
+		}
+		if s := k.Status(); s.Owner || s.HeldCount != 0 {
+			t.Errorf("without a fence: %+v", s)
 		}
 	})
 }

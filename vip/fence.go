@@ -217,6 +217,7 @@ func (g *guard) build() bool {
 	err := g.fence.Build(slices.Collect(maps.Keys(g.covered)), g.admitted)
 	g.built = err == nil
 	if err != nil {
+		g.deadline.close() // a permit means nothing without a fence
 		g.fail(err)
 		return false
 	}
