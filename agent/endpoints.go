@@ -56,7 +56,8 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node 
 // Status implements api.Agent. The time that a caller has waited is not taken from the members, whose answers have a
 // limit of their own.
 func (e endpoints) Status(ctx context.Context) (api.Status, error) {
-	return e.statuses.Ask(ctx, "", func() (api.Status, error) { return e.Reporter.Status(context.WithoutCancel(ctx)) })
+	ctx = context.WithoutCancel(ctx) // a caller that gave up would otherwise ask all members on its own
+	return e.statuses.Ask(ctx, "", func() (api.Status, error) { return e.Reporter.Status(ctx) })
 }
 
 // Services implements api.Agent.

@@ -159,7 +159,7 @@ func (o *owner) resign(ctx context.Context) error {
 func (o *owner) Record(t cluster.Tenure) { o.record(t) }
 
 // push passes the VIPs of the role to the path, with the time until which this node owns them.
-// It does not block.
+// It blocks only while the kernel shortens a permit.
 func (o *owner) push() {
 	o.pushing.Lock()
 	defer o.pushing.Unlock()

@@ -120,9 +120,17 @@ func (r *Replica) tryCatchUp(ctx context.Context) error {
 	return r.awaitCommitted(ctx)
 }
 
+// readIndex shares its answer with other readers. Without a leader they would only wait for each other's errors.
+func (r *Replica) readIndex(ctx context.Context) (uint64, error) {
+	if r.node.State().Leader == "" {
+		return r.node.ReadIndex(ctx)
+	}
+	return r.indexes.Ask(ctx, "", func() (uint64, error) { return r.node.ReadIndex(ctx) })
+}
+
 // awaitCommitted waits until the state has every write that was committed before the call.
 func (r *Replica) awaitCommitted(ctx context.Context) error {
-	index, err := r.indexes.Ask(ctx, "", func() (uint64, error) { return r.node.ReadIndex(ctx) })
+	index, err := r.readIndex(ctx)
 	if err == nil {
 		err = r.machine.Wait(ctx, index)
 	}
