@@ -51,6 +51,9 @@ func (m *Machine) outlive(now time.Duration) bool {
 		m.deposed = now
 		m.strain.note(NoLeader, now+briefStrain)
 	}
+	if now >= m.served { // a deposed transfer target must stop taking relayed packets
+		m.hold(0)
+	}
 	switch {
 	case now >= m.until && (now >= m.strain.until || m.longest() == m.cfg.Timing.Lease): // only probes can end a lapse
 		return false

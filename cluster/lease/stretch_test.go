@@ -324,3 +324,18 @@ func TestReleaseThatOneVoterHearsLate(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestDeposedTargetTakesNoRelay: only a node that serves is spared Hold(0) when raft deposes it.
+func TestDeposedTargetTakesNoRelay(t *testing.T) {
+	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
+	target := w.nodes[1]
+	w.powerOff(w.nodes[0])
+	w.lost[[2]string{target.id, w.nodes[2].id}] = time.Hour
+	w.awaitElection(target)
+	w.run(w.now + 10*ms)
+	target.receives = w.now + length
+	target.do(func() { target.raft.follow(target.term + 1) })
+	if left := target.receives - w.now; left > deposed {
+		t.Errorf("it takes relayed packets for another %v", left)
+	}
+}

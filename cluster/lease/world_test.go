@@ -117,10 +117,11 @@ type host struct {
 	storing  bool // a newer binding
 
 	// Process state.
-	run     int // counts the processes
-	up      bool
-	stopped time.Duration // until then the process does not run
-	machine *Machine
+	run        int // counts the processes
+	up         bool
+	stopped    time.Duration // until then the process does not run
+	machine    *Machine
+	askedUntil time.Duration // the latest end that a request has asked for
 	raft
 	armed time.Duration // when Advance is called, by its clock
 
@@ -247,7 +248,7 @@ func (w *world) host(id string) *host {
 // start starts a process.
 func (h *host) start() {
 	h.run++
-	h.up, h.stopped, h.armed = true, 0, 0
+	h.up, h.stopped, h.armed, h.askedUntil = true, 0, 0, 0
 	h.raft = raft{h: h}
 	wait := max(h.promised, h.former)
 	notBefore := h.clock() + wait
@@ -308,9 +309,10 @@ func (h *host) Request(voter string, r Request) {
 			h.machine.Granted(voter, r, report, err)
 		}
 	}
-	if r.Length > h.profile.Lease && h.machine.Stretch().Length == 0 && h.machine.strain.until == 0 {
+	if r.Length > max(h.profile.Lease, h.askedUntil+2*leaseStep-r.Sent) && !h.machine.Strained() {
 		h.w.bad = append(h.w.bad, h.id+" stretches its lease without strain")
 	}
+	h.askedUntil = max(h.askedUntil, r.Sent+r.Length)
 	h.after(h.profile.Patience(r.Length), func() { answer(Report{}, ErrRefused) })
 	if h.w.lost[[2]string{h.id, voter}] > h.w.now {
 		return
