@@ -61,6 +61,10 @@ type raftSink struct{ *limitedLog }
 
 // Accept implements hclog.SinkAdapter.
 func (s raftSink) Accept(_ string, level hclog.Level, message string, args ...any) {
+	// Held heartbeats cause this for a healthy follower. Messages that fail have lines of their own. See raft.md: heartbeats.
+	if message == "failed to contact" {
+		return
+	}
 	to := slog.LevelDebug
 	switch level {
 	case hclog.Error:

@@ -19,6 +19,7 @@ func TestLimitedLog(t *testing.T) {
 	log.Error("failed to heartbeat to", "peer", "b")
 	log.Named("x").With("k", "v").Warn("odd")
 	log.Info("steady")
+	log.Warn("failed to contact", "server-id", "a steady follower")
 	if n := strings.Count(out.String(), "failed to heartbeat"); n != 2 {
 		t.Errorf("%d lines for two peers:\n%s", n, out.String())
 	}
