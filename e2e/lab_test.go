@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,6 +36,10 @@ func TestMain(m *testing.M) {
 		if os.Getenv("IPVS_HA_BIN") == "" {
 			fmt.Println("IPVS_HA_BIN does not name the ipvs-ha binary")
 			os.Exit(1)
+		}
+		// Go asks once whether there is IPv6, in the namespace of the first listener. A lab's may not have it yet.
+		if first, err := net.Listen("tcp", ":0"); err == nil {
+			first.Close()
 		}
 		code := m.Run()
 		results.print(os.Stdout)
