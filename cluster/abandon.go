@@ -31,11 +31,24 @@ func ReleaseLease(ctx context.Context, cfg Config) error {
 		return err
 	}
 	// A copy of the data directory on another host must not speak for the original.
-	if rec = n.identity.get(); rec.led() && n.book.get(n.id).Address == n.self.Address {
-		n.lease.sendReleaseTo(ctx, n.book.list(), lease.Release{Term: rec.Binding.Term, Sent: n.cfg.Now(), Why: "its agent has ended"})
-		n.requests.CloseIdle()
+	if n.identity.get().led() && n.book.get(n.id).Address == n.self.Address {
+		err = n.lease.releaseLast(ctx, n.disk)
 	}
-	return n.Close()
+	return errors.Join(err, n.Close())
+}
+
+// releaseLast releases the leases of all terms so far. The record may lack the last election, but raft's term does not.
+func (l *leaseRunner) releaseLast(ctx context.Context, d *disk) (err error) {
+	if l.raft.store, err = openStore(d, false); err != nil {
+		return err
+	}
+	term, err := l.raft.store.GetUint64([]byte("CurrentTerm")) // see raft.md: bootstrap-term
+	if err != nil {
+		return err
+	}
+	l.sendReleaseTo(ctx, l.book.list(), lease.Release{Term: term, Sent: l.cfg.Now(), Why: "its agent has ended"})
+	l.requests.CloseIdle()
+	return nil
 }
 
 // led reports whether the node was the leader when it last ran, as far as it has recorded.
