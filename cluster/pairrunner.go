@@ -209,6 +209,7 @@ func (p *pairOwner) extend(term uint64) (view pairView, announce bool, interval 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m, now, before := p.machine, p.now(), p.permit
+	m.Sent(now)
 	p.permit = m.Until()
 	serves := now < p.permit
 	switch {

@@ -9,7 +9,8 @@
 //  1. A ready standby claims, unless it must yield. It serves 7 L/6 after the claim was sent.
 //  2. The wait starts over if it sent nothing for L/3, or if contact or doubt begins or ends.
 //  3. An owner extends its permit to L with each beacon. If the permit lapses, it is a standby.
-//  4. Read the clock, empty the sockets, decide, send, then extend. Ignore older beacons.
+//  4. Read the clock, empty the sockets, decide, send, then extend, unless that took L/3. Ignore
+//     older beacons.
 //  5. Yield to a peer that claims or serves and does not hear you: only you know of the conflict.
 //     An owner goes on yielding if that peer falls silent.
 //  6. But if that peer is cut off, it is probably deaf. Yield only if you neither serve nor hear

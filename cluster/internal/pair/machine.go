@@ -21,6 +21,7 @@ type Machine struct {
 
 	own, peer Beacon
 	until     time.Duration // the end of the permit
+	unsent    time.Duration // the same without the last tick's extension
 
 	ticked    time.Duration
 	heard     time.Duration // the peer's last beacon
@@ -52,7 +53,7 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		leases:  leases{own: lease},
 		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
 		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
-		until:   never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
+		until:   never, unsent: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
 		ticked: now, connected: now,
 	}
 }
@@ -71,7 +72,7 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 
 // Tick decides, and returns the beacon to send. backed says that this director's majority lease is
 // being renewed. The caller keeps the order of rule 4: it reads now, empties its sockets into Hear
-// and Gateway, calls Tick, sends the beacon, and only then passes Until to the fence.
+// and Gateway, calls Tick, sends the beacon, calls Sent, and only then passes Until to the fence.
 func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	// The peer may know no longer lease than this director's own.
 	stalled := now-m.ticked > m.leases.own/3
@@ -79,7 +80,7 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 		m.waiting = now
 	}
 	heardPeer, doubted := m.own.HearsPeer, m.doubt
-	m.ticked = now
+	m.ticked, m.unsent = now, m.until
 	m.own.Number++
 	m.own.Class = class
 	m.leases.expire(now)
@@ -100,6 +101,17 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	}
 	m.rival = rival
 	return m.own
+}
+
+// Sent reports that the last tick's beacon has been sent. A late one extends no permit (rule 4): two
+// pauses in a row could otherwise keep an owner serving for longer than its peer waits for a beacon.
+func (m *Machine) Sent(now time.Duration) {
+	if now-m.ticked <= m.leases.shortest()/3 || m.until <= m.unsent || !m.applies(sendInTime) {
+		return
+	}
+	if m.until = m.unsent; m.own.State == Serving && now >= m.until {
+		m.own.State = Standby
+	}
 }
 
 // observe sets the beacon's flags, and the doubt.
@@ -173,7 +185,8 @@ func (m *Machine) hearsPeer(now time.Duration) bool { return now-m.heard < m.Lon
 // the lease, the permit has the usual length: the peer's promise can end early.
 func (m *Machine) Majority(now, until time.Duration) {
 	if now < until {
-		m.own.State, m.until = Serving, max(m.until, min(until, now+m.leases.own))
+		until = min(until, now+m.leases.own)
+		m.own.State, m.until, m.unsent = Serving, max(m.until, until), max(m.unsent, until)
 	}
 }
 

@@ -10,6 +10,7 @@ const (
 	restartOnChange                 // rule 2
 	lapse                           // rule 3
 	ignoreOlder                     // rule 4
+	sendInTime                      // rule 4
 	hearerYields                    // rule 5
 	claimStands                     // rule 5
 	deafPeer                        // rule 6

@@ -142,6 +142,15 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+// TestTwoPausesInARow repeats schedules that occur once in some hundred thousand.
+func TestTwoPausesInARow(t *testing.T) {
+	for _, seed := range []uint64{194969, 223986, 511571} {
+		if with, without := play(seed, fault{}, nil), play(seed, fault{without: sendInTime}, nil); with != nil || without == nil {
+			t.Errorf("seed %d: %v; without the rule: %v", seed, with, without)
+		}
+	}
+}
+
 // TestSimulationFindsSeededFaults covers the faults that soon break the guarantee. TestRules covers
 // every rule.
 func TestSimulationFindsSeededFaults(t *testing.T) {

@@ -270,6 +270,7 @@ func (w *world) tick(h *host) {
 		case send:
 			w.send(h)
 		case extend:
+			h.Sent(h.clock(w.now))
 			w.hold(h)
 		}
 	}
