@@ -90,7 +90,7 @@ func TestAnnouncementsArePaced(t *testing.T) {
 			if total == 1 {
 				start = at
 			}
-			if took := at - start; total == count && (len(frames) != count || took > (count-1)/maxBurst*burstPause+time.Millisecond) { // times are rounded
+			if took := at - start; total == count && (len(frames) != count || took > count*burstPause/maxBurst) { // the first burst may be cut short
 				t.Errorf("the first %d frames were about %d addresses and took %s", count, len(frames), took)
 			}
 		}
