@@ -144,7 +144,7 @@ oracle-test: ## every kind of track script, with keepalived and with its import 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
 kernel e2e anycast-test doctor-test upgrade-test: PACE = 1
-KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./syncd ./vip ./agent/internal/stranded ./agent/internal/anycast ./agent/internal/strays
+KERNEL_PACKAGES := ./kernel ./reconcile ./health ./ipvsadm ./conns ./syncd ./vip ./agent/internal/staleconns ./agent/internal/anycast ./agent/internal/anycast/resetguard
 # Slow tests of the VIPs that need no ip_vs. make test runs them on this host and on the first of KERNELS. To leave them out: make kernel QUICK=yes
 SLOW_VIP_TESTS := ^TestKernel(BuildDuringLoad|InterfaceChurn|Addresses|Announcements|LastSecond|FlushedRuleset|RealServer|Translated|SilentAfterTheLease)$$
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest

@@ -9,9 +9,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast/resetguard"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/attach"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/coexist"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/why"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
@@ -19,12 +21,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/stranded"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/strays"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/staleconns"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/why"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -40,14 +40,14 @@ type balancer struct {
 	kernel      hostKernel
 	loop        *reconcile.Loop
 	path        ingress.Path
-	announcer   *anycast.Keeper // nil: the agent does not own this host's network
-	strays      *strays.Keeper  // runs with announcer
+	announcer   *anycast.Keeper    // nil: the agent does not own this host's network
+	strays      *resetguard.Keeper // runs with announcer
 	attacher    *attach.Attacher
 	tracker     *track.Tracker
 	hooks       *hooks.Hooks
-	sweeper     *stranded.Sweeper
-	others      *coexist.Watcher
-	tenure      *tenure.Watcher
+	sweeper     *staleconns.Sweeper
+	others      *firewall.Watcher
+	tenure      *roleevents.Watcher
 	checker     *servers.Checker
 	connections *connsync.Sync
 	director    *director.Director
@@ -80,11 +80,11 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	current := &role.Current{}
 	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "track")})
 	b.attacher = attach.New(cfg, b.path, current, log.With("part", "attach"))
-	b.sweeper = stranded.New(stranded.Config{
+	b.sweeper = staleconns.New(staleconns.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
 		Members: func() []cluster.Member { return node.State().Members }, Table: func() ipvs.Table { return r.State().Table() },
 	})
-	b.tenure = tenure.OfDirector(e, current, b.path)
+	b.tenure = roleevents.OfDirector(e, current, b.path)
 	b.checker = servers.NewChecker(servers.Config{
 		Name: cfg.Node, Node: node, Replica: r, Role: current, Events: e,
 		Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "health"),
@@ -93,11 +93,11 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.connections = connsync.New(connsync.Config{
 		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
 	})
-	b.others = coexist.New(coexist.Config{
+	b.others = firewall.New(firewall.Config{
 		Table: func() ipvs.Table { return r.State().Table() }, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
 		VIPs: func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
-	b.strays = strays.New(strays.Config{
+	b.strays = resetguard.New(resetguard.Config{
 		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.State().Table(), known },
 		Changed: r.Changed, Logger: log.With("part", "anycast"),
 	})

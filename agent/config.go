@@ -9,8 +9,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/doctor"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/mail"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/doctor"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox/mail"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/doctor"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/doctor"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"

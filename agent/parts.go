@@ -13,14 +13,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/mail"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox/mail"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox/webhook"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reload"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/webhook"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -44,7 +44,7 @@ type Agent struct {
 	file      *events.File
 	collector *events.Collector
 	unsent    *outbox.Faults
-	tenure    *tenure.Watcher
+	tenure    *roleevents.Watcher
 	reporter  *status.Reporter
 	prompter  vip.Prompter // from the rules of a pair to the keeper
 	balancer  *balancer    // nil on a witness
@@ -73,7 +73,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		a.balancer, a.tenure, reported = b, b.tenure, b.director
 		owner.Owner = b.director.Owner()
 	} else {
-		a.tenure = tenure.OfWitness(a.events)
+		a.tenure = roleevents.OfWitness(a.events)
 		owner.Owner = witness{a.tenure}
 	}
 	a.reloader = a.newReloader(opts)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/strays"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast/resetguard"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -41,7 +41,7 @@ func release(ctx context.Context, cfg configs.Config, all bool) error {
 	}
 	released = errors.Join(released, unlessWitness(cfg.Role, anycast.Release(all)))
 	if all { // a director in reserve still gets connections from the others
-		released = errors.Join(released, unlessWitness(cfg.Role, strays.Remove()))
+		released = errors.Join(released, unlessWitness(cfg.Role, resetguard.Remove()))
 	}
 	var guard fence.SyncGuard
 	defer guard.Close()

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/doctor"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/doctor"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reload"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"

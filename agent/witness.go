@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 )
 
 // A witness is the cluster.Owner of a node that owns nothing. It may still lead, and records when it does.
-type witness struct{ tenure *tenure.Watcher }
+type witness struct{ tenure *roleevents.Watcher }
 
 func (w witness) Record(t cluster.Tenure) { w.tenure.Record(t) }
 

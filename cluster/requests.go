@@ -11,7 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
-	"github.com/ipvs-ha/ipvs-ha/internal/visit"
+	"github.com/ipvs-ha/ipvs-ha/internal/portcheck"
 )
 
 // The requests between nodes. Any node that knows the cluster's name may send the first
@@ -85,7 +85,7 @@ func (n *Node) refuse(from peer.Preface) string {
 		return fmt.Sprintf("another cluster of the same name: %s here, %s there", rec.ClusterID, from.ClusterID)
 	}
 	switch from.Stream {
-	case peer.StreamRequest, peer.StreamBytes, visit.Stream:
+	case peer.StreamRequest, peer.StreamBytes, portcheck.Stream:
 		return ""
 	case peer.StreamSync:
 		if err := n.checkMember(from); err != nil {
@@ -113,7 +113,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn, from peer.Preface) {
 		if n.cfg.Sync != nil {
 			n.cfg.Sync(ctx, from.ID, conn)
 		}
-	case visit.Stream:
+	case portcheck.Stream:
 		n.visits.Serve(ctx, conn, from)
 	case peer.StreamBytes:
 		peer.ServeBytes(ctx, conn, func(ctx context.Context, method string, w io.Writer) error {

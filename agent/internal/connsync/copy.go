@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/livesync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync/livesync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/conns"

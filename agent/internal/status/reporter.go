@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/tenure"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -40,7 +40,7 @@ type Config struct {
 	Node     peers.Node
 	Replica  *replica.Replica
 	Director Director // nil on a witness
-	Tenure   *tenure.Watcher
+	Tenure   *roleevents.Watcher
 	Pace     *Pace
 	Outbox   *outbox.Faults
 	File     func() []fault.Fault // of the configuration file; may be nil
@@ -53,7 +53,7 @@ type Reporter struct {
 	node     peers.Node
 	replica  *replica.Replica
 	director Director // nil on a witness
-	tenure   *tenure.Watcher
+	tenure   *roleevents.Watcher
 	pace     *Pace
 	outbox   *outbox.Faults
 	file     func() []fault.Fault

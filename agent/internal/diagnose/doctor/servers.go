@@ -1,0 +1,216 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/portcheck"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+const (
+	maxProbed  = 1000 // destinations
+	maxProbing = 32   // servers at the same time
+	serverTime = 30 * time.Second
+	dialTime   = 2500 * time.Millisecond // enough for a second SYN
+)
+
+// A use is a destination of a service.
+type use struct {
+	service ipvs.ServiceKey
+	ipvs.Destination
+}
+
+// servers sends each real server a first packet as a client's would arrive, and looks at the answer.
+func (e *exam) servers(ctx context.Context) (l findings) {
+	switch {
+	case e.table == nil:
+		l.beyond("", "that needs the table", withTable)
+		return l
+	case e.table.Destinations() == 0:
+		return nil
+	case !may(unix.CAP_NET_RAW):
+		l.unchecked("", "sending packets as a director does needs CAP_NET_RAW", asRoot)
+		return l
+	}
+	uses, left := map[netip.Addr][]use{}, maxProbed
+	for s := range e.table.Services() {
+		for _, d := range s.Destinations {
+			if left--; left >= 0 {
+				uses[d.Addr.Addr()] = append(uses[d.Addr.Addr()], use{s.Key, d})
+			}
+		}
+	}
+	if left < 0 {
+		l.beyond("", fmt.Sprintf("%d destinations after the first %d", -left, maxProbed), "name a table with the others with -f FILE")
+	}
+	hosts := slices.SortedFunc(maps.Keys(uses), netip.Addr.Compare)
+	found, deadline := make([]findings, len(hosts)), time.Now().Add(serverTime)
+	var group errgroup.Group
+	group.SetLimit(maxProbing)
+	for i, host := range hosts {
+		group.Go(func() error {
+			found[i] = e.server(ctx, host, uses[host], deadline)
+			return nil
+		})
+	}
+	_ = group.Wait() // none fails
+	return alike(slices.Concat(l, slices.Concat(found...)))
+}
+
+// alike joins the checks that were left out for one reason.
+func alike(all findings) (l findings) {
+	const named = 3
+	objects := map[int][]string{}
+	for _, f := range all {
+		i := slices.IndexFunc(l, func(o api.Fault) bool {
+			return f.Code == string(fault.Unchecked) && o.Message == f.Message && o.Remedy == f.Remedy
+		})
+		if i < 0 {
+			i, l = len(l), append(l, f)
+		}
+		if !slices.Contains(objects[i], f.Object) {
+			objects[i] = append(objects[i], f.Object)
+		}
+	}
+	for i, list := range objects {
+		if l[i].Object = strings.Join(list[:min(len(list), named)], ", "); len(list) > named {
+			l[i].Object += fmt.Sprintf(" and %d more", len(list)-named)
+		}
+	}
+	return l
+}
+
+const tryClient = "connect from a client, then run: ipvs-ha why CLIENT"
+
+// server checks one host for all its services.
+func (e *exam) server(ctx context.Context, host netip.Addr, uses []use, deadline time.Time) (l findings) {
+	if local, _ := vip.IsLocal(host); local || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == host }) {
+		if e.status == nil { // otherwise status has the fault
+			l.beyond(host.String(), "the agent prepares a director that is a real server", "run doctor again when it runs")
+		}
+		return l
+	}
+	var hidden []netip.Addr // the VIPs for which it must not answer
+	for _, u := range uses {
+		if ctx.Err() != nil || time.Now().After(deadline) {
+			l.unchecked(u.Addr.String(), fmt.Sprint("the other servers have used up the ", serverTime), "repair those, or name a smaller table with -f FILE")
+			continue
+		}
+		l = append(l, e.destination(ctx, u)...)
+		if a := u.service.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == host.Is4() && a != host && !slices.Contains(hidden, a) {
+			hidden = append(hidden, a)
+		}
+	}
+	if way, err := wayTo(host); err == nil && way.direct && way.mac != nil {
+		answered, err := vip.AnsweredBy(ctx, way.device, way.mac, hidden)
+		if err != nil {
+			l.unchecked(host.String(), err.Error(), "")
+		}
+		for _, a := range answered {
+			protocol, remedy := "ARP", "on %s, run sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2, and have %s only on lo"
+			if a.Is6() {
+				protocol, remedy = "neighbour discovery", "on %s, have %s only on lo"
+			}
+			l.add(fault.ServerAnswers, host.String(), "it answers %s for %s, so clients may bypass the directors", protocol, a).Remedy = fmt.Sprintf(remedy, host, a)
+		}
+	}
+	return l
+}
+
+// destination checks a server for one service. It uses TCP for every service: a reset shows as well as a SYN-ACK that
+// the server has an address.
+func (e *exam) destination(ctx context.Context, u use) (l findings) {
+	who, host, virtual, tcp := u.Addr.String(), u.Addr.Addr(), u.service.Addr, u.service.Protocol == ipvs.TCP
+	switch {
+	case u.service.FWMark != 0 || u.Addr.Port() == 0:
+		l.beyond(who, "a service for a firewall mark or for all ports has no address and port to try", tryClient)
+		return l
+	case virtual.Is4() != host.Is4() || u.Tunnel.Type != ipvs.IPIP:
+		l.beyond(who, "doctor tries only ipip tunnels within one address family", tryClient)
+		return l
+	}
+	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "tcp", who)
+	if err == nil {
+		conn.Close()
+	}
+	own := portcheck.StateOf(err)
+	way, unrouted := wayTo(host)
+	silent := func(format string, args ...any) {
+		f := l.add(fault.ServerSilent, who, format, args...)
+		if u.Weight == 0 || e.drained(u) {
+			f.Severity = api.Note
+		}
+	}
+	switch {
+	case unrouted != nil:
+		silent("%v", unrouted)
+		return l
+	case u.Forward == ipvs.DRoute && !way.direct:
+		l.add(fault.ServerSetup, who, "droute needs it in a network of this director, but it is behind a router").Remedy = "use forward: tunnel or masq, or connect the directors to its network"
+		return l
+	case way.direct && way.mac == nil && !way.noARP:
+		silent("no host on %s answers for this address", way.device)
+		return l
+	}
+
+	// A masq server gets packets from the client's address. The VIP stands for that, if it is this host's.
+	p := syn{from: way.source, to: netip.AddrPortFrom(virtual, u.service.Port), hops: 1}
+	if u.Forward == ipvs.Masq {
+		local, _ := vip.IsLocal(virtual)
+		switch p = (syn{from: virtual, to: u.Addr, hops: 64}); {
+		case tcp && own != portcheck.Open:
+			silent("it does not accept connections: %v", err)
+			return l
+		case !local:
+			l.beyond(who, "only the director that has the VIP sees the route back", "run doctor on the active director")
+			return l
+		case way.sameNetwork(virtual):
+			l.beyond(who, "the route back, because the server is in the VIP's network", tryClient)
+			return l
+		}
+	}
+	if u.Forward == ipvs.Tunnel {
+		p.tunnel = host
+	}
+	got, failed := p.send(ctx, way)
+	remedy := impact.WayBack(u.Destination, virtual.String(), "clients")
+	switch {
+	case failed != nil:
+		l.unchecked(who, failed.Error(), "")
+	case got == nil && own != portcheck.Open && own != portcheck.Refused && tcp:
+		silent("it answers neither at its own address nor at %s", p.to)
+	case got == nil && own != portcheck.Open && own != portcheck.Refused:
+		l.beyond(who, "it drops TCP, with which doctor tries a server", tryClient)
+	case u.Forward == ipvs.Masq && got != nil && got.index == way.index && (!way.direct || way.noARP || slices.Equal(got.mac, way.mac)):
+	case u.Forward == ipvs.Masq && sysctl("net.ipv4.vs.conntrack") == "1":
+		l.beyond(who, "it has no route back, which it does not need if this director rewrites source addresses", tryClient)
+	case u.Forward == ipvs.Masq:
+		l.add(fault.ServerSetup, who, "its replies for %s do not come back through this director", u.service).Remedy = remedy
+	case got == nil:
+		l.add(fault.ServerSetup, who, "it answers at its own address, but not at %s by %s", p.to, u.Forward).Remedy = remedy
+	case got.reset && tcp && own == portcheck.Open:
+		l.add(fault.ServerSetup, who, "its program listens only on the server's own address, and refuses %s", p.to).Remedy = "make it listen on all addresses, or also on " + virtual.String()
+	case got.reset && tcp:
+		silent("it has %s, but no program listens on port %d", virtual, p.to.Port())
+	}
+	return l
+}
+
+// drained reports whether an operator has drained the server.
+func (e *exam) drained(u use) bool {
+	return slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Target().Covers(u.service, u.Addr) })
+}

@@ -1,0 +1,174 @@
+// Package firewall finds other software on a director that breaks services: a firewall, Docker's forward policy, or
+// kube-proxy. It says which packets a service needs, asks package ruleset what becomes of them, and words the remedy.
+package firewall
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A Kind names packets that a service needs.
+type Kind int
+
+// The kinds.
+const (
+	Opening Kind = iota // a client's first packet
+	Later               // a client's packets after the SYN
+	Closing             // a client's FIN
+	Replies             // of a real server behind NAT
+)
+
+// A Finding says that the firewall drops packets of a service, or that it may.
+type Finding struct {
+	Kind    Kind
+	Server  netip.AddrPort // of Replies
+	Certain bool
+	Message string
+	Remedy  string
+}
+
+// A host is what decides about packets on this director. Its methods do no I/O, except through route.
+type host struct {
+	rules   *ruleset.Ruleset
+	legacy  [2][]string // tables of iptables-legacy and ip6tables-legacy
+	tracked bool        // net.ipv4.vs.conntrack: IPVS keeps the entries of conntrack
+	strict  bool        // nf_conntrack_tcp_loose is off
+
+	route func(netip.Addr) (link ruleset.Link, local bool) // the zero Link: unknown
+	work  int                                              // so far
+}
+
+func (h *host) legacyOf(ipv6 bool) []string {
+	if ipv6 {
+		return h.legacy[1]
+	}
+	return h.legacy[0]
+}
+
+// judge says what becomes of p, if the client is behind one of links. It is dropped only if it is for all of them.
+func (h *host) judge(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judgement) {
+	legacy := h.legacyOf(p.IPv6)
+	if p.Marked = slices.Contains(legacy, "mangle"); slices.Contains(legacy, "raw") {
+		p.State = 0
+	}
+	if len(links) == 0 {
+		links = []ruleset.Link{{}}
+	}
+	for i, link := range links {
+		if p.Way == ruleset.Through {
+			p.Out = link
+		} else {
+			p.In = link
+		}
+		j := h.rules.Judge(p)
+		h.work += j.Work + 1
+		switch {
+		case i == 0, j.Fate == ruleset.Diverted:
+			all = j
+		case all.Fate == ruleset.Accepted && j.Fate != ruleset.Accepted:
+			all.Fate, all.Place = ruleset.Unclear, j.Place
+		case all.Fate == ruleset.Dropped && j.Fate != ruleset.Dropped:
+			all.Fate = ruleset.Unclear
+		}
+		if j.State != all.State {
+			all.State = 0
+		}
+	}
+	return all
+}
+
+// examine judges the packets between a client and the service with that key. A client with the zero address stands
+// for all. s is nil if a program on the host has the port.
+//
+// Unless net.ipv4.vs.conntrack is set, IPVS discards conntrack's entry with each packet. Conntrack then takes every
+// packet for the first of a connection: a SYN or an ACK is new, and a FIN or a SYN-ACK is invalid. If it is set,
+// conntrack follows a connection with masq, but otherwise waits for a SYN-ACK that it never sees.
+func (h *host) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
+	note := func(kind Kind, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) {
+		if j.Fate != ruleset.Accepted {
+			found = append(found, describe(kind, key, server, p, j))
+		}
+	}
+	p := ruleset.Packet{
+		IPv6: key.Family == ipvs.IPv6, Protocol: uint8(key.Protocol), From: client, To: key.Addr, ToPort: key.Port,
+		Flags: ruleset.SYN, State: ruleset.New,
+	}
+	if s == nil {
+		p.Way = ruleset.ToProgram
+	}
+	var first ruleset.Judgement
+	if key.FWMark == 0 { // otherwise the addresses and ports are unknown
+		first = h.judge(p, links)
+		note(Opening, netip.AddrPort{}, p, first)
+	}
+	if s == nil || first.Fate == ruleset.Diverted {
+		return found
+	}
+	tracked := h.tracked || key.Port == 21 // ip_vs_ftp does so for its connections
+	var remote, oneWay bool
+	for _, d := range s.Destinations {
+		link, local := h.route(d.Addr.Addr())
+		if local || h.work > maxWork {
+			continue
+		}
+		if remote = true; d.Forward != ipvs.Masq {
+			oneWay = true
+			continue
+		}
+		reply := ruleset.Packet{
+			Way: ruleset.Through, IPv6: p.IPv6, Protocol: p.Protocol, From: d.Addr.Addr(), FromPort: d.Addr.Port(), To: client,
+			Flags: ruleset.SYN | ruleset.ACK, In: link,
+		}
+		switch {
+		case tracked && first.State != ruleset.Untracked:
+			if h.tracked && first.State == ruleset.New {
+				reply.State = ruleset.Established
+			}
+		case key.Protocol == ipvs.TCP:
+			reply.State = ruleset.Invalid
+		case key.Protocol == ipvs.UDP:
+			reply.State = ruleset.New
+		}
+		note(Replies, d.Addr, reply, h.judge(reply, links))
+	}
+	if key.Protocol != ipvs.TCP || !remote || tracked && !oneWay {
+		return found
+	}
+	later, closing := p, p
+	later.Flags, closing.Flags, closing.State = ruleset.ACK, ruleset.FIN|ruleset.ACK, ruleset.Invalid
+	if h.tracked || h.strict {
+		later.State = ruleset.Invalid
+	}
+	for i, p := range []ruleset.Packet{later, closing} {
+		if j := h.judge(p, links); j.Fate == ruleset.Dropped && (first.Fate != ruleset.Dropped || j.Place != first.Place) {
+			note(Later+Kind(i), netip.AddrPort{}, p, j)
+			break // they have one remedy
+		}
+	}
+	return found
+}
+
+// describe words a judgement.
+func describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) Finding {
+	owner := ownerOf(j.Place, kind)
+	f := Finding{Kind: kind, Server: server, Certain: j.Fate == ruleset.Dropped, Remedy: remedy(owner, kind, p, j.Place)}
+	packets := map[Kind]string{
+		Opening: "new connections to " + key.String(),
+		Later:   "the packets to " + key.String() + " that follow the SYN",
+		Closing: "the packets that close connections to " + key.String() + ", which then stay ESTABLISHED",
+		Replies: fmt.Sprintf("the replies of %s for %s", server, key),
+	}[kind]
+	switch j.Fate {
+	case ruleset.Dropped:
+		f.Message = fmt.Sprintf("%s drops %s (%s)", owner, packets, j.Place)
+	case ruleset.Unclear:
+		f.Message = fmt.Sprintf("%s may drop %s (%s)", owner, packets, j.Place)
+	default:
+		f.Message = fmt.Sprintf("the agent cannot tell what %s does with %s", j.Place, packets)
+	}
+	return f
+}

@@ -1,0 +1,136 @@
+package firewall
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// An owner is the program that wrote a rule.
+type owner string
+
+const (
+	firewalld owner = "firewalld"
+	ufw       owner = "ufw"
+	docker    owner = "Docker's forward policy"
+	iptables  owner = "iptables"
+	nftables  owner = "nftables"
+)
+
+func ownerOf(at ruleset.Place, kind Kind) owner {
+	policy := at.Handle == 0 && at.Table == "filter"
+	switch {
+	case at.Table == "firewalld":
+		return firewalld
+	case at.Family == "inet" || !slices.Contains([]string{"filter", "raw", "mangle", "security"}, at.Table) ||
+		!slices.Contains([]string{"PREROUTING", "INPUT", "FORWARD"}, at.Base):
+		return nftables
+	case policy && kind == Replies && at.Reaches("DOCKER-USER"):
+		return docker
+	case strings.HasPrefix(at.Chain, "ufw"), policy && (at.Reaches("ufw-user-input") || at.Reaches("ufw6-user-input")):
+		return ufw
+	}
+	return iptables
+}
+
+// A selector describes the packets of a service, or those of a real server, in the words of each program.
+type selector struct {
+	address, protocol string // protocol is empty if it is unknown
+	port              uint16 // 0: all
+	reply, ipv6       bool
+	afterSYN          bool
+}
+
+func either[T any](first bool, a, b T) T {
+	if first {
+		return a
+	}
+	return b
+}
+
+func (s selector) nft() string {
+	text := fmt.Sprintf("%s %s %s", either(s.ipv6, "ip6", "ip"), either(s.reply, "saddr", "daddr"), s.address)
+	if s.port != 0 {
+		text += fmt.Sprintf(" %s %s %d", s.protocol, either(s.reply, "sport", "dport"), s.port)
+	} else if s.protocol != "" {
+		text += " meta l4proto " + s.protocol
+	}
+	return text + either(s.afterSYN, " tcp flags '&' syn == 0", "")
+}
+
+func (s selector) iptables() string {
+	text := either(s.reply, "-s ", "-d ") + s.address + either(s.protocol != "", " -p "+s.protocol, "")
+	return text + either(s.port != 0, fmt.Sprintf(" --%s %d", either(s.reply, "sport", "dport"), s.port), "")
+}
+
+func (s selector) ufw() string {
+	text := either(s.protocol != "", "proto "+s.protocol+" ", "") + either(s.reply, "from ", "to ") + s.address
+	return text + either(s.port != 0, fmt.Sprintf(" port %d", s.port), "")
+}
+
+// remedy says how to let p pass the place that drops it.
+func remedy(o owner, kind Kind, p ruleset.Packet, at ruleset.Place) string {
+	s := selector{address: p.To.String(), port: p.ToPort, ipv6: p.IPv6, afterSYN: kind == Later || kind == Closing}
+	if kind == Replies {
+		s.address, s.port, s.reply = p.From.String(), p.FromPort, true
+	}
+	if p.Protocol == 0 {
+		s.port = 0
+	} else {
+		s.protocol = ipvs.Protocol(p.Protocol).String()
+	}
+	command := either(s.ipv6, "ip6tables", "iptables")
+	accept := s.iptables() + either(s.afterSYN, " --tcp-flags SYN NONE", "") + " -j ACCEPT"
+	const keep = "add to the saved rules, and run: "
+	switch {
+	case o == firewalld:
+		return s.firewalld(at)
+	case o == docker:
+		return fmt.Sprintf(keep+"%s -I DOCKER-USER %s", command, accept)
+	case o == ufw && (s.afterSYN || s.protocol == "sctp"):
+		six := either(s.ipv6, "6", "")
+		return fmt.Sprintf("make this the first rule in /etc/ufw/before%s.rules, and run ufw reload: -A ufw%s-before-%s %s", six, six, either(s.reply, "forward", "input"), accept)
+	case o == ufw:
+		return "run: ufw " + either(s.reply, "route ", "") + "prepend allow " + s.ufw()
+	case o == iptables:
+		return fmt.Sprintf(keep+"%s %s-I %s %s", command, either(at.Table == "filter", "", "-t "+at.Table+" "), at.Base, accept)
+	}
+	return fmt.Sprintf(keep+"nft insert rule %s %s %s %s accept", at.Family, word(at.Table), word(at.Base), s.nft())
+}
+
+// firewalld drops invalid packets before it looks at any setting, so only notrack gets them through.
+func (s selector) firewalld(at ruleset.Place) string {
+	family := either(s.ipv6, "ipv6", "ipv4")
+	port := either(s.port == 0, "1-65535", fmt.Sprint(s.port))
+	notrack := fmt.Sprintf("--direct --add-rule %s raw PREROUTING 0 %s", family, s.iptables())
+	var steps []string
+	switch zone, inZone := strings.CutPrefix(at.Chain, "filter_IN_"); {
+	case strings.HasSuffix(at.Chain, "_deny") || strings.HasSuffix(at.Chain, "_pre") || strings.HasPrefix(zone, "policy_"):
+		return "remove the rich rule or the policy that does so; see: firewall-cmd --list-all-zones; firewall-cmd --list-all-policies"
+	case s.afterSYN:
+		steps = []string{notrack + " -j CT --notrack"}
+	case s.reply:
+		rule := fmt.Sprintf("rule family=%s source address=%s", family, s.address) + either(s.protocol == "", "", " source-port port="+port+" protocol="+s.protocol)
+		steps = []string{
+			notrack + " -m addrtype ! --dst-type LOCAL -j CT --notrack", // the answers to health checks need tracking
+			"--new-policy ipvs",
+			"--policy ipvs --add-ingress-zone ANY",
+			"--policy ipvs --add-egress-zone ANY",
+			"--policy ipvs --add-rich-rule '" + rule + " accept'",
+		}
+	default:
+		steps = []string{either(inZone, "--zone "+word(strings.TrimSuffix(zone, "_post"))+" ", "") + "--add-port " + port + "/" + s.protocol}
+	}
+	return "run: firewall-cmd --permanent " + strings.Join(steps, "; firewall-cmd --permanent ") + "; firewall-cmd --reload"
+}
+
+var plain = regexp.MustCompile(`^[\w./-]+$`)
+
+// word quotes a name for the shell.
+func word(name string) string {
+	return either(plain.MatchString(name), name, "'"+strings.ReplaceAll(name, "'", `'\''`)+"'")
+}

@@ -1,0 +1,251 @@
+package firewall
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+const (
+	interval  = 5 * time.Second // between two looks
+	refresh   = time.Minute     // after which routes and interfaces are looked at again
+	restShare = 200             // the pause after a look, as a multiple of its duration
+	maxPause  = 5 * time.Minute
+	maxWork   = 5_000_000 // rules in one look; further services are not judged
+)
+
+// Config holds what a Watcher needs.
+type Config struct {
+	Table    func() ipvs.Table    // the operator's
+	VIPs     func() []vip.Address // with their interfaces on this host
+	Restored func() reconcile.Restored
+	Logger   *slog.Logger
+}
+
+// A Watcher looks at the other software on this director.
+type Watcher struct {
+	cfg    Config
+	faults atomic.Pointer[faults]
+
+	mu     sync.Mutex
+	reader ruleset.Reader
+	rules  *ruleset.Ruleset
+	err    error
+	rested time.Time // when the rules may be read again
+}
+
+// faults holds the first fault of each Kind, or the zero value.
+type faults [Replies + 1]fault.Fault
+
+// New returns a Watcher.
+func New(c Config) *Watcher {
+	w := &Watcher{cfg: c}
+	w.faults.Store(&faults{})
+	return w
+}
+
+// Notices returns functions that each return a fault for status, or nil. They never wait for the firewall.
+func (w *Watcher) Notices() []func() *fault.Fault {
+	list := []func() *fault.Fault{w.KubeProxy}
+	for kind := range len(faults{}) {
+		list = append(list, func() *fault.Fault {
+			f := w.faults.Load()[kind]
+			return either(f.Code == "", nil, &f)
+		})
+	}
+	return list
+}
+
+// read returns the state of the host, without its routes.
+func (w *Watcher) read() (*host, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if start := time.Now(); !start.Before(w.rested) {
+		w.rules, w.err = w.reader.Read()
+		w.rested = time.Now().Add(min(5*time.Since(start), interval))
+	}
+	if w.err != nil {
+		return nil, w.err
+	}
+	h := &host{rules: w.rules}
+	if !h.rules.Empty() {
+		h.tracked, h.strict = sysctl("ipv4/vs/conntrack") == "1", sysctl("netfilter/nf_conntrack_tcp_loose") == "0"
+	}
+	return h, nil
+}
+
+// complete adds to h what is asked for only when packets are judged.
+func (h *host) complete() *network {
+	n := newNetwork()
+	h.legacy, h.route = [2][]string{legacyTables("ip"), legacyTables("ip6")}, n.route
+	return n
+}
+
+// A survey is the result of one look at all services.
+type survey struct {
+	host   *host
+	table  ipvs.Table
+	at     time.Time
+	faults faults
+}
+
+// Close releases the Watcher's socket. Run calls it.
+func (w *Watcher) Close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reader.Close()
+}
+
+// Look returns the faults of all services as they are now.
+func (w *Watcher) Look() ([]fault.Fault, error) {
+	s, err := w.look(survey{})
+	return slices.DeleteFunc(s.faults[:], func(f fault.Fault) bool { return f.Code == "" }), err
+}
+
+// Run keeps the faults up to date until ctx ends.
+func (w *Watcher) Run(ctx context.Context) error {
+	defer w.Close()
+	var last survey
+	failed := false
+	for pause := interval; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+		start := time.Now()
+		next, err := w.look(last)
+		w.publish(last.faults, next.faults)
+		last, pause = next, min(max(interval, restShare*time.Since(start)), maxPause)
+		if err != nil {
+			pause = maxPause // each attempt may run modprobe
+			if !failed {
+				w.cfg.Logger.Info("status cannot say whether the firewall breaks a service", "error", err)
+			}
+		}
+		failed = err != nil
+	}
+}
+
+// publish keeps the faults that two looks in a row have found. One look may fall into a reload of the firewall.
+func (w *Watcher) publish(before, now faults) {
+	shown := w.faults.Load()
+	for kind, f := range now {
+		if before[kind].Code == "" {
+			now[kind] = fault.Fault{}
+		} else if f.Code != "" && shown[kind].Code == "" {
+			w.cfg.Logger.Warn(f.Message, "remedy", f.Remedy)
+		}
+	}
+	w.faults.Store(&now)
+}
+
+// look judges all services for all clients, unless nothing has changed since the last time.
+func (w *Watcher) look(last survey) (survey, error) {
+	s := survey{table: w.cfg.Table(), at: time.Now()}
+	if s.table.Len() == 0 {
+		return s, nil
+	}
+	h, err := w.read()
+	if err != nil || h.rules.Empty() {
+		return s, err
+	}
+	if o := last.host; o != nil && o.rules == h.rules && o.tracked == h.tracked && o.strict == h.strict && s.table.Same(last.table) && s.at.Sub(last.at) < refresh {
+		return last, nil
+	}
+	outer, own := h.complete().outer(), w.vipLinks()
+	var more [len(faults{})]int
+	for service := range s.table.Services() {
+		if h.work > maxWork {
+			break
+		}
+		links := outer
+		if link := own(service.Key.Addr); outer != nil && link.Name != "" {
+			links = ahead(link, outer) // the remedy is for the first
+		}
+		for _, f := range h.examine(service.Key, service, netip.Addr{}, links) {
+			if f.Certain && s.faults[f.Kind].Code == "" {
+				s.faults[f.Kind] = fault.Fault{Code: fault.Firewall, Message: f.Message, Remedy: f.Remedy}
+			} else if f.Certain {
+				more[f.Kind]++
+			}
+		}
+	}
+	for kind, n := range more {
+		s.faults[kind].Message += either(n > 0, fmt.Sprintf(", and %d more like it", n), "")
+	}
+	s.host = h
+	return s, nil
+}
+
+// ahead returns links with first at the start.
+func ahead(first ruleset.Link, links []ruleset.Link) []ruleset.Link {
+	return slices.Insert(slices.DeleteFunc(slices.Clone(links), func(l ruleset.Link) bool { return l == first }), 0, first)
+}
+
+// vipLinks returns a function that gives the interface of a VIP, or the zero Link.
+func (w *Watcher) vipLinks() func(netip.Addr) ruleset.Link {
+	names, links := map[netip.Addr]string{}, map[string]ruleset.Link{"": {}}
+	for _, v := range w.cfg.VIPs() {
+		names[v.Addr()] = v.Interface
+	}
+	return func(a netip.Addr) ruleset.Link {
+		name := names[a]
+		if _, known := links[name]; !known {
+			links[name] = named(name)
+		}
+		return links[name]
+	}
+}
+
+// Examine says what the firewall does now with the packets between a client and a service, or a port of a VIP. The
+// findings include doubts.
+func (w *Watcher) Examine(client netip.Addr, key ipvs.ServiceKey) []Finding {
+	service, own := w.cfg.Table().Service(key), w.vipLinks()(key.Addr)
+	if service == nil && own.Name == "" || client.Is6() != (key.Family == ipvs.IPv6) {
+		return nil
+	}
+	return w.follow(client, key, service, own)
+}
+
+// ExamineProgram is like Examine for the port of a program on this host.
+func (w *Watcher) ExamineProgram(client netip.Addr, port ipvs.ServiceKey) []Finding {
+	return w.follow(client, port, nil, ruleset.Link{})
+}
+
+// follow judges the packets of a client. own is the interface of the VIP, or the zero Link.
+func (w *Watcher) follow(client netip.Addr, key ipvs.ServiceKey, service *ipvs.Service, own ruleset.Link) []Finding {
+	h, err := w.read()
+	if err != nil {
+		return unknown("the agent cannot " + err.Error())
+	}
+	back, local := h.complete().route(client)
+	if local { // its packets take another way
+		return nil
+	}
+	links := []ruleset.Link{back}
+	if own.Name != "" {
+		links = ahead(own, links)
+	}
+	found := h.examine(key, service, client, links)
+	if len(h.legacyOf(client.Is6())) > 0 {
+		found = append(found, unknown(fmt.Sprintf("the agent cannot read the rules of %s-legacy, which this host may have", either(client.Is6(), "ip6tables", "iptables")))...)
+	}
+	return found
+}
+
+// unknown returns the findings about rules that cannot be read.
+func unknown(message string) []Finding {
+	return []Finding{{Kind: Opening, Message: message}, {Kind: Replies, Message: message}}
+}

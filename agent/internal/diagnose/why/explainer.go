@@ -1,0 +1,214 @@
+// Package why explains why the connections of a client fail. An Explainer collects the facts on the active director,
+// and diagnosis.go, which does no I/O, draws the conclusions.
+package why
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
+	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// listTime bounds the time that the kernel spends listing its connections.
+const listTime = 3 * time.Second
+
+// Config holds what an Explainer needs.
+type Config struct {
+	Name    string // of this node
+	Replica *replica.Replica
+	Role    role.Reader
+	Path    ingress.Path
+	Checker *servers.Checker
+	Others  *firewall.Watcher
+	Counter traffic.Counter // this host's kernel; nil = it cannot count
+	OnHost  bool            // the kernel is no fake, and lists its connections
+	Blocked func() string   // why the director is not serving; "" = it is
+	Groups  func() []api.GroupStatus
+	Logger  *slog.Logger
+}
+
+// An Explainer answers the question on a director.
+type Explainer struct {
+	cfg     Config
+	listing chan struct{} // size 1: full while the kernel is listing its connections
+}
+
+// New returns an Explainer.
+func New(c Config) *Explainer { return &Explainer{cfg: c, listing: make(chan struct{}, 1)} }
+
+// Ask asks the active director, or all directors if the client may use a group of t.
+func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.WhyQuery) (why api.Why, err error) {
+	if len(t.Groups()) > 0 && (query.Service == nil || t.Spread(*query.Service)) {
+		ctx, cancel := context.WithTimeout(ctx, opinionTime)
+		defer cancel()
+		return combine(t, query, peers.AskAll[Opinion](ctx, node, peers.Directors(node.State()), peers.OwnWhy, query))
+	}
+	err = peers.AskActive(ctx, node, peers.Why, query, &why)
+	return why, err
+}
+
+// Explain collects what this director, the active one, knows about a client, and judges it.
+func (e *Explainer) Explain(ctx context.Context, query api.WhyQuery) (api.Why, error) {
+	if !e.cfg.Role.Get().Active {
+		return api.Why{}, peers.ErrNotActive
+	}
+	o, err := e.Own(ctx, query)
+	return o.Why, err
+}
+
+// Own serves peers.OwnWhy.
+func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error) {
+	o := Opinion{Why: api.Why{Node: e.cfg.Name, Client: query.Client}, Active: e.cfg.Role.Get().Active, Groups: e.cfg.Groups()}
+	why := &o.Why
+	state := e.cfg.Replica.State()
+	if query.Service == nil && state.Table().Len() == 0 && o.Active {
+		why.Facts = overview(e.cfg.Name, e.cfg.Path.Status().Held, readListeners(ipvs.TCP))
+	}
+	known, err := e.flowsOf(ctx, state.Table(), query.Client)
+	if err != nil && state.Table().Len() > 0 { // without services, the host needs no IPVS
+		why.Missing = err.Error()
+	}
+	keys := slices.SortedFunc(maps.Keys(known), ipvs.ServiceKey.Compare)
+	others := keys
+	if query.Service != nil {
+		keys = []ipvs.ServiceKey{*query.Service}
+	}
+	why.Services = make([]api.WhyService, min(len(keys), api.MaxWhyServices))
+	group, ctx := errgroup.WithContext(ctx)
+	for n := range why.Services {
+		d := diagnosis{
+			now: time.Now(), node: e.cfg.Name, client: query.Client, key: keys[n],
+			table: state.Table(), drains: state.Effective().Drains(), history: state.History(),
+			flows: known[keys[n]], partial: err != nil, others: others, sysctls: readSysctls(query.Client),
+		}
+		o.Flows = append(o.Flows, len(d.flows))
+		group.Go(func() error {
+			err := e.examine(ctx, &d)
+			why.Services[n] = d.judge()
+			return err
+		})
+	}
+	err = group.Wait()
+	return o, err
+}
+
+// examine adds to d the state of a service on this host.
+func (e *Explainer) examine(ctx context.Context, to *diagnosis) error {
+	if e.cfg.OnHost {
+		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key), e.cfg.Others.KubeProxy()
+	}
+	balanced := to.table.Service(to.key) != nil
+	if !balanced && !slices.ContainsFunc(to.table.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == to.key.Addr }) {
+		return nil
+	}
+	if to.table.GroupOf(to.key.Addr) == nil && e.cfg.Role.Get().Active { // a group has no lease, fence or ARP
+		to.blocked = e.cfg.Blocked()
+		e.examineAddress(ctx, to)
+	}
+	if !balanced {
+		to.listeners = new(readListeners(to.key.Protocol))
+		return nil
+	}
+	to.missing = errors.New("it lists no destinations")
+	if e.cfg.Counter != nil {
+		to.servers, to.missing = e.cfg.Counter.Destinations(ctx, to.key)
+	}
+	h, err := e.cfg.Checker.Health(ctx, api.HealthQuery{Service: &to.key})
+	to.health = h.Servers
+	return err
+}
+
+// examineAddress adds to d the state of the service's address on this host, and another host that
+// answers for the address.
+func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
+	role, a := e.cfg.Role.Get(), to.key.Addr
+	if !e.cfg.Path.TakesVIPs() || role.VIPs == nil || !a.IsValid() {
+		return
+	}
+	for _, f := range role.VIPs.Refused {
+		if strings.HasPrefix(f.Object, "vip "+a.String()+"/") {
+			to.address = address{managed: true, fault: f.Message}
+			return
+		}
+	}
+	i := slices.IndexFunc(role.VIPs.Addresses, func(v vip.Address) bool { return v.Prefix.Addr() == a })
+	if i < 0 {
+		return
+	}
+	status := e.cfg.Path.Status()
+	to.address = address{managed: true, serves: status.MayServe(), fence: status.Fence}
+	for _, f := range status.Errors {
+		if strings.HasPrefix(f.Object, a.String()+"/") && f.Code != fault.VIPRouting { // that fault leaves the address
+			to.address.fault = f.Message
+		}
+	}
+	if !to.address.serves || !a.Is4() { // the diagnosis is about ARP
+		return
+	}
+	var err error
+	if to.rival, err = e.cfg.Path.Rival(ctx, role.VIPs.Addresses[i]); err != nil {
+		e.cfg.Logger.Debug("cannot look for another host with a virtual address", "error", err)
+	}
+}
+
+// flowsOf returns the connections of a client in this host's kernel, by service. On error, some may be missing.
+func (e *Explainer) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr) (map[ipvs.ServiceKey][]flow, error) {
+	if !e.cfg.OnHost {
+		return nil, errors.New("the kernel lists no connections")
+	}
+	select { // a listing keeps a CPU busy, so the next one waits
+	case e.listing <- struct{}{}:
+		defer func() { <-e.listing }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	ctx, cancel := context.WithTimeout(ctx, listTime)
+	defer cancel()
+	f := flows{table: t, client: client, found: map[flowKey]flow{}}
+	err := kernel.ClientConnections(ctx, client, f.add)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		err = fmt.Errorf("the kernel has too many connections to list them within %s", listTime)
+	case err == nil && len(f.found) == maxFlows:
+		err = fmt.Errorf("the client has connections to more than %d real servers", maxFlows)
+	}
+	return f.byService(), err
+}
+
+// readSysctls reads the settings of this host that affect a client's connections.
+func readSysctls(client netip.Addr) sysctls {
+	forwarding := "/proc/sys/net/ipv4/ip_forward"
+	if client.Is6() {
+		forwarding = "/proc/sys/net/ipv6/conf/all/forwarding"
+	}
+	forwards, err := os.ReadFile(forwarding)
+	host := reconcile.HostSysctls{}
+	ends, _ := host.Sysctl("expire_nodest_conn") // a sysctl that this host lacks is off
+	leaves, _ := host.Sysctl("expire_quiescent_template")
+	return sysctls{
+		endsDeleted: ends == "1", leavesZero: leaves == "1",
+		forwards: err != nil || strings.TrimSpace(string(forwards)) != "0",
+	}
+}

@@ -1,0 +1,67 @@
+package staleconns
+
+import (
+	"net/netip"
+
+	vlink "github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A flowFilter selects the conntrack entries of connections that needed a VIP on this host.
+type flowFilter struct {
+	vips, own addresses
+	ended     map[tuple]bool // to the stranded sockets
+	away      func() bool
+	table     ipvs.Table
+	marked    addresses // real servers of firewall-mark services
+}
+
+func (f *flowFilter) setTable(t ipvs.Table) {
+	f.table, f.marked = t, addresses{}
+	for s := range t.Services() {
+		if s.Key.FWMark != 0 {
+			for _, d := range s.Destinations {
+				f.marked[d.Addr.Addr()] = true
+			}
+		}
+	}
+}
+
+func tupleOf(t vlink.IPTuple) tuple {
+	return tuple{t.Protocol, netip.AddrPortFrom(addrOf(t.SrcIP), t.SrcPort), netip.AddrPortFrom(addrOf(t.DstIP), t.DstPort)}
+}
+
+// MatchConntrackFlow implements vlink.CustomConntrackFilter.
+func (f flowFilter) MatchConntrackFlow(flow *vlink.ConntrackFlow) bool {
+	tcp, _ := flow.ProtoInfo.(*vlink.ProtoInfoTCP)
+	open := tcp != nil && tcp.State < nl.TCP_CONNTRACK_TIME_WAIT
+	return f.stranded(tupleOf(flow.Forward), tupleOf(flow.Reverse), open) && f.away()
+}
+
+// stranded judges an entry by its two directions. open means a TCP connection that has not ended.
+func (f flowFilter) stranded(request, reply tuple, open bool) bool {
+	switch {
+	case f.ended[request], f.ended[reply.reversed()], f.vips[request.from.Addr()]:
+		return true
+	case f.balanced(request, reply): // it goes on elsewhere, and needs its entry if the VIP returns
+		return false
+	case f.vips[reply.to.Addr()]: // source NAT to a VIP
+		return true
+	case !f.vips[request.to.Addr()]:
+		return false
+	case reply.from != request.to: // destination NAT, such as a container's port
+		return true
+	}
+	// What this host sends or routes to the VIP reaches the new owner.
+	return !f.own[reply.to.Addr()] && !open
+}
+
+// balanced reports whether IPVS forwards a connection.
+func (f flowFilter) balanced(request, reply tuple) bool {
+	has := func(port uint16) bool {
+		return f.table.Service(ipvs.ServiceAt(ipvs.Protocol(request.protocol), netip.AddrPortFrom(request.to.Addr(), port))) != nil
+	}
+	return f.marked[reply.from.Addr()] || has(request.to.Port()) || has(0)
+}

@@ -1,0 +1,118 @@
+package staleconns
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/mdlayher/netlink"
+	vlink "github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// This file speaks sock_diag(7) itself, because vlink.SocketDestroy handles only TCP over IPv4, and ignores the cookie
+// that tells a socket from a newer one with the same ports.
+
+const (
+	idSize = 48 // of struct inet_diag_sockid
+	// connected has a bit for each state in which a socket waits for its peer. An unconnected UDP socket is in TCP_CLOSE.
+	connected = 0xffe &^ (1<<vlink.TCP_LISTEN | 1<<vlink.TCP_CLOSE | 1<<vlink.TCP_TIME_WAIT)
+)
+
+type socket struct {
+	tuple  // from this host
+	family uint8
+	id     [idSize]byte
+}
+
+// request returns a message with a struct inet_diag_req_v2.
+func (s socket) request(kind netlink.HeaderType, flags netlink.HeaderFlags) netlink.Message {
+	data := binary.NativeEndian.AppendUint32([]byte{s.family, s.protocol, 0, 0}, connected)
+	return netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | flags}, Data: append(data, s.id[:]...)}
+}
+
+// read reads the beginning of a struct inet_diag_msg.
+func (s *socket) read(data []byte) {
+	s.id = [idSize]byte(data[4:])
+	size := 16
+	if s.family == unix.AF_INET {
+		size = 4
+	}
+	s.from = netip.AddrPortFrom(addrOf(s.id[4:4+size]), binary.BigEndian.Uint16(s.id[0:]))
+	s.to = netip.AddrPortFrom(addrOf(s.id[20:20+size]), binary.BigEndian.Uint16(s.id[2:]))
+}
+
+// findSockets returns the connected sockets whose own address is a VIP, and their TCP clients on this host. Any other
+// client of a VIP talks to the new owner. After an error, the list holds what could be read.
+func findSockets(vips addresses) (list []socket, failed error) {
+	var clients []socket
+	served := map[tuple]bool{}
+	for _, protocol := range []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+		for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} { // an IPv6 socket may have an IPv4 connection
+			err := eachSocket(family, protocol, func(s socket) {
+				if vips[s.from.Addr()] {
+					list, served[s.reversed()] = append(list, s), true
+				} else if vips[s.to.Addr()] && protocol == unix.IPPROTO_TCP {
+					clients = append(clients, s)
+				}
+			})
+			if err != nil {
+				failed = fmt.Errorf("list the sockets, which needs the kernel modules tcp_diag and udp_diag: %w", err)
+			}
+		}
+	}
+	// Clients come first: after an interrupted sweep, only their servers' sockets identify them.
+	return append(slices.DeleteFunc(clients, func(s socket) bool { return !served[s.tuple] }), list...), failed
+}
+
+func eachSocket(family, protocol uint8, visit func(socket)) error {
+	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	s := socket{tuple: tuple{protocol: protocol}, family: family}
+	if _, err := conn.Send(s.request(unix.SOCK_DIAG_BY_FAMILY, netlink.Dump)); err != nil {
+		return err
+	}
+	for m, err := range conn.ReceiveIter() {
+		if err != nil {
+			return err
+		}
+		if m.Header.Type == unix.SOCK_DIAG_BY_FAMILY && len(m.Data) >= 4+idSize {
+			s.read(m.Data)
+			visit(s)
+		}
+	}
+	return nil
+}
+
+// endSockets makes the sockets fail with ECONNABORTED.
+func endSockets(list []socket, away func() bool) (ended int, failed error) {
+	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+	if err != nil {
+		return 0, fmt.Errorf("close sockets: %w", err)
+	}
+	defer conn.Close()
+	return destroy(conn, list, away)
+}
+
+func destroy(conn *netlink.Conn, list []socket, away func() bool) (ended int, failed error) {
+	for _, s := range list {
+		if !away() {
+			break
+		}
+		switch _, err := conn.Execute(s.request(unix.SOCK_DESTROY, netlink.Acknowledge)); {
+		case err == nil:
+			ended++
+		case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ESTALE): // closed in the meantime
+		case errors.Is(err, unix.EOPNOTSUPP):
+			failed = errors.New("the kernel cannot close sockets: it lacks CONFIG_INET_DIAG_DESTROY")
+		default:
+			failed = fmt.Errorf("close the socket from %s to %s: %w", s.from, s.to, err)
+		}
+	}
+	return ended, failed
+}

@@ -1,0 +1,173 @@
+// Package staleconns ends the connections that a VIP leaves behind when it goes to another director. No packet can tell
+// their sockets that they are dead, so programs on this host would wait until TCP gives up.
+//
+// The loss of the lease is not enough, and neither is another leader: the VIPs may return without having been
+// elsewhere, and the connections then continue. The proof is that another member answers for a VIP on the link, which
+// an agent can also see while it is cut off from the cluster, or has stopped its node.
+package staleconns
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+const (
+	// pause comes before each search for the new owner, and keeps the first out of the way of the failover.
+	pause = 500 * time.Millisecond
+	// givenUp is the time without VIPs after which no proof is needed: this host's link may be down.
+	givenUp = 15 * time.Second
+	// retryPause follows a failed sweep.
+	retryPause = time.Minute
+	// lastLook limits how long a stopping agent searches.
+	lastLook = time.Second
+)
+
+// Config holds what a Sweeper needs.
+type Config struct {
+	Path    ingress.Path
+	Role    role.Reader
+	Members func() []cluster.Member
+	Table   func() ipvs.Table
+	Logger  *slog.Logger
+}
+
+// A Sweeper decides when the connections of the VIPs end.
+type Sweeper struct {
+	cfg   Config
+	host  host
+	fault atomic.Pointer[fault.Fault]
+
+	served []netip.Addr // the VIPs for which this host is a real server
+	asked  int          // counts the searches, which take the VIPs in turn
+}
+
+// host is the kernel's side of a Sweeper.
+type host interface {
+	// clean reports whether there is certainly nothing to end.
+	clean(vips addresses) bool
+	// sweep ends connections for as long as away returns true.
+	sweep(vips addresses, t ipvs.Table, away func() bool) (sockets, flows int, err error)
+}
+
+type addresses map[netip.Addr]bool
+
+// New returns a Sweeper for this host.
+func New(c Config) *Sweeper { return &Sweeper{cfg: c, host: linux{}} }
+
+// Fault returns why connections could not be ended, or nil.
+func (s *Sweeper) Fault() *fault.Fault { return s.fault.Load() }
+
+// Run sweeps once after each loss of the VIPs, and at the start, because the previous run may have crashed. ctx ends
+// when the path gives up the VIPs.
+func (s *Sweeper) Run(ctx context.Context) error {
+	var (
+		swept bool
+		lost  time.Time
+		due   <-chan time.Time
+	)
+	for {
+		changed, decided, status := s.cfg.Path.Changed(), s.cfg.Role.Changed(), s.cfg.Path.Status()
+		if ctx.Err() != nil { // status may no longer list the real server's VIPs
+			if !swept {
+				s.finish(ctx)
+			}
+			return nil
+		}
+		s.served = status.Served
+		if !away(status) {
+			swept, due = false, nil
+			s.fault.Store(nil)
+		} else if !swept && due == nil && s.cfg.Role.Get().VIPs != nil {
+			lost, due = time.Now(), time.After(pause)
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-decided:
+		case <-due:
+			if swept = s.try(ctx, time.Since(lost) >= givenUp); s.Fault() != nil {
+				due = time.After(retryPause)
+			} else if !swept {
+				due = time.After(pause)
+			}
+		}
+	}
+}
+
+// finish sweeps after the handover of a stopping agent.
+func (s *Sweeper) finish(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLook)
+	defer cancel()
+	for ctx.Err() == nil && len(s.otherMACs()) > 0 && s.Fault() == nil && !s.try(ctx, false) {
+		time.Sleep(lastLook / 10)
+	}
+}
+
+func away(s vip.Status) bool { return !s.MayServe() && s.HeldCount == 0 }
+
+// try sweeps if the VIPs have moved or are given up. It reports whether nothing is left to do.
+func (s *Sweeper) try(ctx context.Context, givenUp bool) bool {
+	var placed []vip.Address
+	if p := s.cfg.Role.Get().VIPs; p != nil {
+		placed = p.Addresses
+	}
+	vips := addresses{}
+	for _, a := range placed {
+		vips[a.Prefix.Addr()] = true
+	}
+	for _, a := range s.served {
+		delete(vips, a)
+	}
+	if len(vips) == 0 || s.host.clean(vips) {
+		s.fault.Store(nil)
+		return true
+	}
+	stillAway := func() bool { return away(s.cfg.Path.Status()) }
+	if !givenUp && !s.moved(ctx, placed) || !stillAway() {
+		return false
+	}
+	sockets, flows, err := s.host.sweep(vips, s.cfg.Table(), stillAway)
+	if sockets+flows > 0 {
+		s.cfg.Logger.Info("ended the connections of VIPs that have left this host", "sockets", sockets, "conntrack", flows)
+	}
+	if err == nil {
+		s.fault.Store(nil)
+	} else if s.Fault() == nil {
+		const what = "cannot end the connections of VIPs that have left this host"
+		s.cfg.Logger.Warn(what, "error", err)
+		s.fault.Store(&fault.Fault{Code: fault.Stranded, Message: what + ": " + err.Error(), Since: time.Now()})
+	}
+	return err == nil
+}
+
+// moved reports whether another member answers for a VIP. One lease covers them all. A router with proxy ARP may
+// answer too, which proves nothing.
+func (s *Sweeper) moved(ctx context.Context, placed []vip.Address) bool {
+	rival, err := s.cfg.Path.Rival(ctx, placed[s.asked%len(placed)])
+	s.asked++
+	if err != nil {
+		s.cfg.Logger.Debug("cannot look for the new owner of the VIPs", "error", err)
+	}
+	return rival != nil && slices.Contains(s.otherMACs(), rival.MAC)
+}
+
+func (s *Sweeper) otherMACs() (list []string) {
+	for _, m := range s.cfg.Members() {
+		if !m.Local {
+			list = append(list, strings.Fields(m.MACs)...)
+		}
+	}
+	return list
+}
