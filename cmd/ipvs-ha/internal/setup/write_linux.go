@@ -1,29 +1,28 @@
-package main
+package setup
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 
-	"github.com/spf13/cobra"
-
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // underSystemd reports whether the units can run this configuration.
-func (s *setup) underSystemd() bool {
-	return s.file == nodefiles.DefaultConfig && nodefiles.HasSystemd()
+func (s *Setup) underSystemd() bool {
+	return s.File == nodefiles.DefaultConfig && nodefiles.HasSystemd()
 }
 
 // write makes the host have the files, and the service if no package provides it.
-func (s *setup) write(cmd *cobra.Command, files []nodefiles.File) (changed bool, err error) {
+func (s *Setup) write(ctx context.Context, files []nodefiles.File) (changed bool, err error) {
 	var service []nodefiles.File
 	if s.underSystemd() && os.Geteuid() == 0 && nodefiles.OtherUnit() == "" {
-		if service, err = nodefiles.ServiceFiles(s.isWitness); err != nil {
+		if service, err = nodefiles.ServiceFiles(s.IsWitness); err != nil {
 			return false, err
 		}
 	}
@@ -31,19 +30,19 @@ func (s *setup) write(cmd *cobra.Command, files []nodefiles.File) (changed bool,
 	if err != nil {
 		return false, err
 	}
-	out := cmd.OutOrStdout()
+	out := s.Out
 	replaces := false
 	for _, c := range changes {
 		fmt.Fprint(out, source.EscapeLines(c.Conflict))
 		replaces = replaces || c.Conflict != ""
 	}
-	if replaces && !s.force {
+	if replaces && !s.Force {
 		return false, errors.New("nothing was written, because existing files differ; to replace them, add --force")
 	}
 	// The service comes first: the secret must belong to its user.
 	changed, err = writeChanged(out, service)
 	if err == nil && len(service) > 0 && (changed || !nodefiles.HasUser()) {
-		changed, err = true, nodefiles.Activate(cmd.Context(), s.isWitness)
+		changed, err = true, nodefiles.Activate(ctx, s.IsWitness)
 	}
 	if err != nil {
 		return false, err
@@ -74,33 +73,33 @@ func writeChanged(out io.Writer, files []nodefiles.File) (bool, error) {
 }
 
 // printNext prints what to do after the files are written.
-func (s *setup) printNext(out io.Writer, n nodefiles.Node, text string) {
+func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 	fmt.Fprintf(out, "this node is %s at %s\n", n.Name, n.Address)
 	for _, entry := range n.Track {
 		fmt.Fprintf(out, "this director tracks %s\n", entry)
 	}
-	if s.join == "" && len(n.Join) > 1 {
+	if s.Join == "" && len(n.Join) > 1 {
 		where, hint, secret := "every other node", "It contains the cluster's secret", nodefiles.SecretFlags(text)
 		if n.Pair {
 			where = n.Join[1]
 		}
-		if s.secretFile != "" { // whoever keeps the secret out of the arguments does not want it in a log
-			hint, secret = "It needs the same secret", " --secret-file "+nodefiles.Quote(s.secretFile)
+		if s.SecretFile != "" { // whoever keeps the secret out of the arguments does not want it in a log
+			hint, secret = "It needs the same secret", " --secret-file "+nodefiles.Quote(s.SecretFile)
 		}
-		n.Sync = cmp.Or(n.Sync, s.sync) // "none" is passed on too
-		fmt.Fprintf(out, "\nOn %s, run this line as root. %s:\n  %s%s\n", where, hint, n.JoinLine(s.iface, false), secret)
+		n.Sync = cmp.Or(n.Sync, s.Sync) // "none" is passed on too
+		fmt.Fprintf(out, "\nOn %s, run this line as root. %s:\n  %s%s\n", where, hint, n.JoinLine(s.Interface, false), secret)
 		if len(n.Witness) > 0 {
-			fmt.Fprintf(out, "On the witness, %s, run:\n  %s%s\n", n.Witness[0], n.JoinLine(s.iface, true), secret)
+			fmt.Fprintf(out, "On the witness, %s, run:\n  %s%s\n", n.Witness[0], n.JoinLine(s.Interface, true), secret)
 		}
 	}
-	if s.join == "" && len(n.Join) == 2 && !n.Pair {
+	if s.Join == "" && len(n.Join) == 2 && !n.Pair {
 		fmt.Fprint(out, "\nThese two nodes do NOT fail over: if either is lost, nobody serves.\n")
 		if n.VIP != "" {
 			fmt.Fprintf(out, "%sFor a pair, run this command again with --pair --force.\n", pairOrWitness)
 		}
 		fmt.Fprintln(out, "To add a witness later, run: ipvs-ha members add --witness")
 	}
-	if len(n.Join) > 1 || s.join != "" {
+	if len(n.Join) > 1 || s.Join != "" {
 		fmt.Fprintln(out, "\nFirewalls must pass ports 7400 and 7401, TCP and UDP, between all nodes.")
 		if n.Sync != "" && n.Sync != "none" {
 			fmt.Fprintf(out, "Directors must also accept the sync daemon's multicast on %s, by default UDP port 8848.\n", n.Sync)
@@ -108,10 +107,10 @@ func (s *setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 	}
 	start := "systemctl enable --now ipvs-ha"
 	if !s.underSystemd() {
-		start = "ipvs-ha agent --config " + nodefiles.Quote(s.file)
+		start = "ipvs-ha agent --config " + nodefiles.Quote(s.File)
 	}
 	fmt.Fprintf(out, "\nStart each node, in any order, and look at the cluster:\n  %s\n  ipvs-ha status\n", start)
-	if s.join == "" && n.VIP != "" {
+	if s.Join == "" && n.VIP != "" {
 		fmt.Fprintln(out, "Then give it a virtual address:\n  ipvs-ha vip add ADDRESS")
 	}
 }

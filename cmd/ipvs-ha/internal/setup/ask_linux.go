@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"bufio"
@@ -16,28 +16,28 @@ import (
 )
 
 // first returns the configuration of the first node.
-func (s *setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, error) {
-	n := nodefiles.Node{Pair: s.pair}
+func (s *Setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, error) {
+	n := nodefiles.Node{Pair: s.Pair}
 	var own hostnet.Interface
 	var others, witness hostnet.Peers
 	all := func() hostnet.Peers { return slices.Concat(hostnet.Peers{hostnet.At(own.Address)}, others, witness) }
-	q.ask(s.cluster, "Name of the cluster", "lb", func(answer string) error {
+	q.ask(s.Cluster, "Name of the cluster", "lb", func(answer string) error {
 		n.Cluster = answer
 		return nodefiles.CheckNames("n", answer)
 	})
-	q.ask(s.iface, "Network interface to the other nodes", hosts.Standard(), func(answer string) (err error) {
+	q.ask(s.Interface, "Network interface to the other nodes", hosts.Standard(), func(answer string) (err error) {
 		if own, err = hosts.Named(answer); err == nil {
 			own = own.For(nil, s.former)
 		}
 		return err
 	})
-	q.ask(s.vip, "Interface for the virtual addresses, or none", own.Name, func(answer string) (err error) {
+	q.ask(s.VIP, "Interface for the virtual addresses, or none", own.Name, func(answer string) (err error) {
 		if n.VIP, err = hostnet.ForVIPs(answer); err == nil && n.Pair && n.VIP == "" {
 			return errPairWithoutVIP
 		}
 		return err
 	})
-	q.ask(s.others, "This node is "+own.Address.String()+". Addresses or names of the other nodes, or none", "none", func(answer string) (err error) {
+	q.ask(s.Others, "This node is "+own.Address.String()+". Addresses or names of the other nodes, or none", "none", func(answer string) (err error) {
 		if others, err = hostnet.ParsePeers(q.ctx, answer); err != nil {
 			return fmt.Errorf("the other nodes: %w", err)
 		}
@@ -47,15 +47,15 @@ func (s *setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 		}
 		return cmp.Or(hosts.CheckDifferent(all()), err, doubt(others, own.Address))
 	})
-	if q.err == nil && !n.Pair && (s.witness != "" || len(others) == 1) {
+	if q.err == nil && !n.Pair && (s.Witness != "" || len(others) == 1) {
 		// Only a person gets a pair by default: a script does not consent to its weaker guarantee.
-		offersPair := q.in != nil && s.witness == "" && n.VIP != ""
+		offersPair := q.in != nil && s.Witness == "" && n.VIP != ""
 		question, standard, want := "Address or name of the witness, or none", "none", "one address or none"
 		if offersPair {
 			fmt.Fprintf(q.out, "\n%s", pairOrWitness)
 			question, standard, want = "Address or name of a witness, or pair", "pair", "one address or pair"
 		}
-		q.ask(s.witness, question, standard, func(answer string) (err error) {
+		q.ask(s.Witness, question, standard, func(answer string) (err error) {
 			if witness, n.Pair = nil, answer == "pair" && offersPair; n.Pair {
 				return nil
 			} else if answer == "pair" {
@@ -68,7 +68,7 @@ func (s *setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 			return cmp.Or(hosts.CheckDifferent(all()), doubt(witness, own.Address))
 		})
 	}
-	s.iface, s.doubts = own.Name, all().Doubts(own.Address)
+	s.Interface, s.doubts = own.Name, all().Doubts(own.Address)
 	n.Address, n.Join, n.Witness = own.Address, all().Hosts(), witness.Hosts()
 	n.Expect = expected(len(n.Join), 0)
 	return n, q.err
@@ -83,6 +83,8 @@ func doubt(peers hostnet.Peers, own netip.Addr) error {
 	}
 	return nil
 }
+
+var errDeclined = errors.New("nothing was changed")
 
 // questions asks for values that the command line does not provide.
 type questions struct {
@@ -114,7 +116,7 @@ func (q *questions) ask(given, question, standard string, accept func(answer str
 		case err == nil, inDoubt && (!asks || answer == last):
 			return
 		case !asks:
-			q.err = usagef("setup: %w", err)
+			q.err = FlagError{err}
 		case inDoubt:
 			fmt.Fprintf(q.out, "%v; correct the answer, or press Enter to keep it\n", err)
 			last, standard = answer, answer

@@ -1,0 +1,233 @@
+// Package setup asks for what the flags of "ipvs-ha setup" leave open, and writes a node's files.
+package setup
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/hostnet"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// pairOrWitness explains the two ways in which two directors survive the loss of either.
+const pairOrWitness = `Two directors fail over as a pair, or with a witness. A pair needs no third machine, but if
+the two lose all contact, both may serve. A witness prevents that: it is a third node that
+only votes, runs on any machine that both directors can reach, and needs no ip_vs.
+`
+
+// Setup holds the answers to the questions, and the other flags.
+type Setup struct {
+	File      string
+	Force     bool
+	Name      string
+	Cluster   string
+	Interface string // to the other nodes
+	VIP       string // for virtual addresses, or none
+	Sync      string // for multicast sync, or none
+	Others    string // on the first node: the other nodes, or none
+	Witness   string // on the first node: the witness, or none
+	Track     []string
+	Pair      bool
+
+	Join       string // on the other nodes: all nodes
+	Secret     string
+	SecretFile string
+	Checksum   string // of Secret
+	IsWitness  bool
+
+	In            io.Reader
+	Out, Warnings io.Writer
+	CanAsk        bool                                         // In and Out are a terminal
+	Daemons       func(context.Context) ([]ipvs.Daemon, error) // of this host, which multicast
+
+	former netip.Addr // cluster.address in the existing file
+	doubts []string   // about host names
+}
+
+// FlagError reports a flag that is missing or has an invalid value.
+type FlagError struct{ error }
+
+func flagf(format string, args ...any) error { return FlagError{fmt.Errorf(format, args...)} }
+
+// WriteService installs or updates only the program, its units and its user.
+func (s *Setup) WriteService(ctx context.Context) (changed bool, err error) {
+	switch unit := nodefiles.OtherUnit(); {
+	case !nodefiles.HasSystemd():
+		return false, errors.New("systemd does not run this host; let its service manager run: ipvs-ha agent --config " + s.File)
+	case unit != "":
+		return false, fmt.Errorf("%s exists; upgrade its package, or remove it", unit)
+	case os.Geteuid() != 0:
+		return false, errors.New("only root can install the service")
+	}
+	// An existing secret may not belong to the new user yet.
+	files, err := nodefiles.ExistingSecret(s.File)
+	if err != nil {
+		return false, err
+	}
+	return s.write(ctx, files)
+}
+
+// WriteNode writes the configuration and the secret, and prints what to do next.
+func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
+	// What can fail comes before the dialogue, so that no answers are lost.
+	name, err := hostName(s.Name)
+	if err != nil {
+		return false, err
+	}
+	if err := nodefiles.CheckNames(name, "lb"); err != nil {
+		return false, fmt.Errorf("%w; name this node with --node", err)
+	}
+	text, err := s.readSecret()
+	if err != nil {
+		return false, err
+	}
+	if old, err := configs.Load(s.File); err == nil {
+		s.former = old.Cluster.Address
+	}
+	node, err := s.node(ctx)
+	if err != nil {
+		return false, err
+	}
+	node.Name = name
+	if node.Sync, err = s.syncInterface(ctx); err != nil {
+		return false, err
+	}
+	if s.IsWitness && len(s.Track) > 0 { // the directors' line, with --witness added
+		fmt.Fprintln(s.Out, "--track is left out: a witness tracks nothing")
+	} else if err := node.SetTrack(s.Track); err != nil {
+		return false, flagf("--track: %w", err)
+	}
+	files, err := node.Files(s.File, text)
+	if err != nil {
+		return false, err
+	}
+	for _, doubt := range s.doubts {
+		fmt.Fprintf(s.Warnings, "warning: %s; the agent will keep trying\n", doubt)
+	}
+	if changed, err = s.write(ctx, files); changed {
+		s.printNext(s.Out, node, text)
+	}
+	return changed, err
+}
+
+// readSecret returns the content of the secret file: the given secret, the existing one, or a new one.
+func (s *Setup) readSecret() (text string, err error) {
+	switch {
+	case s.Secret != "":
+		if text, err = nodefiles.ParseSecret(s.Secret); err != nil {
+			err = fmt.Errorf("the cluster's secret: %w", err)
+		}
+	case s.SecretFile != "":
+		text, err = nodefiles.ReadSecret(s.SecretFile, s.In)
+	default:
+		if text, err = nodefiles.ReadSecret(nodefiles.SecretFile(s.File), nil); errors.Is(err, os.ErrNotExist) {
+			text, err = secret.New(), nil
+		}
+	}
+	if inUse, _, _ := strings.Cut(text, "\n"); err == nil && s.Checksum != "" && s.Checksum != secret.Checksum(inUse) {
+		return "", errors.New("the cluster's secret is incomplete or mistyped: it does not fit --secret-checksum; copy the whole line again")
+	}
+	return text, err
+}
+
+// node asks for what the flags leave open, and returns the configuration.
+func (s *Setup) node(ctx context.Context) (nodefiles.Node, error) {
+	hosts, err := hostnet.List()
+	if err != nil {
+		return nodefiles.Node{}, err
+	}
+	if s.Join != "" {
+		return s.next(ctx, hosts)
+	}
+	q := questions{ctx: ctx, out: s.Out}
+	if s.CanAsk {
+		if err := nodefiles.CheckWritable(s.File); err != nil {
+			return nodefiles.Node{}, err
+		}
+		if _, err := os.Stat(s.File); err == nil && !s.Force {
+			fmt.Fprintf(q.out, "%s exists. Without --force, your answers are only compared with it.\n", s.File)
+		}
+		q.in = bufio.NewReader(s.In)
+	} else if s.Others == "" {
+		return nodefiles.Node{}, flagf("without a terminal, --others is required: the addresses of the other nodes, or none")
+	}
+	return s.first(&q, hosts)
+}
+
+// maxExpect is the highest cluster.expect.
+const maxExpect = 7
+
+// expected returns cluster.expect for the node at index in a list of that many nodes; -1: it is not in the list. Of a
+// long list only the first nodes create the cluster: if all could, they might create two.
+func expected(nodes, index int) int {
+	switch {
+	case index < 0:
+		return 0
+	case nodes <= maxExpect:
+		return nodes
+	case index < cluster.WantedVoters:
+		return cluster.WantedVoters
+	}
+	return 0
+}
+
+var errPairWithoutVIP = errors.New("a pair needs an interface for virtual addresses: name one, or use a witness instead")
+
+// checkPair returns an error if n cannot be half of a pair. A node that replaces one of the two need not
+// be in the list.
+func checkPair(n nodefiles.Node) error {
+	switch {
+	case len(n.Join) > 2:
+		return fmt.Errorf("a pair is two nodes, but there are %d: leave out --pair, which three nodes do not need", len(n.Join))
+	case len(n.Join) == 1 && (n.Expect == 1 || n.Join[0] == n.Address.String()):
+		return errors.New("a pair needs the address of the other node")
+	case n.VIP == "":
+		return errPairWithoutVIP
+	}
+	return nil
+}
+
+// next returns the configuration of a node that is given the list of all nodes. A node that is not in the list only
+// joins an existing cluster.
+func (s *Setup) next(ctx context.Context, hosts hostnet.Interfaces) (nodefiles.Node, error) {
+	join, err := hostnet.ParsePeers(ctx, s.Join)
+	if err == nil {
+		err = hosts.CheckDifferent(join)
+	}
+	if err != nil {
+		return nodefiles.Node{}, flagf("--join: %w", err)
+	}
+	index, own, err := hosts.Find(join, s.Interface, s.former)
+	n := nodefiles.Node{Cluster: s.Cluster, Address: own.Address, Join: join.Hosts(), Expect: expected(len(join), index), IsWitness: s.IsWitness, Pair: s.Pair}
+	if err == nil && !n.IsWitness {
+		n.VIP, err = hostnet.ForVIPs(cmp.Or(s.VIP, own.Name))
+	}
+	if err == nil && n.Pair {
+		err = checkPair(n)
+	}
+	if err != nil {
+		return nodefiles.Node{}, FlagError{err}
+	}
+	s.doubts = join.Doubts(own.Address)
+	return n, nil
+}
+
+// hostName returns name, or the host's name if name is empty.
+func hostName(name string) (string, error) {
+	host, err := os.Hostname()
+	if name == "" && err != nil {
+		return "", fmt.Errorf("read the host's name: %w", err)
+	}
+	return cmp.Or(name, strings.ToLower(host)), nil
+}
