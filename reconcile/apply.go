@@ -20,7 +20,7 @@ const maxBatch = 400
 // applyResult is the outcome of a list of changes.
 type applyResult struct {
 	done      []ipvs.Change // changes that took effect
-	refused   []refusal
+	refused   []fault.Fault
 	failing   []ipvs.ServiceKey // services that the entries of refused belong to
 	unapplied []ipvs.Change     // changes that were refused, not needed in this form, or not tried
 	existing  bool              // the current stage edits objects that exist although the plan adds them
@@ -28,18 +28,17 @@ type applyResult struct {
 	stalled   bool              // the kernel stopped responding; some changes were not tried
 }
 
-// nameOf returns the name of the object that c changes, for Status.Errors.
-func nameOf(c ipvs.Change) string {
-	name := c.Key.String()
-	if addr, ok := c.Target(); ok {
-		name += " destination " + addr.String()
-	}
-	return name
+// subjectOf returns the object that c changes.
+func subjectOf(c ipvs.Change) fault.Subject {
+	server, _ := c.Target()
+	return fault.Subject{Service: c.Key, Server: server}
 }
 
 func (a *applyResult) refuse(c ipvs.Change, err error) {
-	r := refusalOf(fault.Refused, nameOf(c), err)
-	r.key = c.Key
+	r := refusalOf(fault.Refused, c.Key.String(), err)
+	if r.Subject = subjectOf(c); r.Server.IsValid() {
+		r.Object += " destination " + r.Server.String()
+	}
 	a.refused = append(a.refused, r)
 	a.failing = append(a.failing, c.Key)
 }

@@ -96,8 +96,8 @@ type Loop struct {
 	scansDone      uint64   // requested scans that are done
 	status         Status
 	tried          uint64                   // revision of the last table that was applied as far as possible
-	refused        []refusal                // errors of that table
-	shown          []refusal                // errors in status.Errors, except those of the sync daemons
+	refused        []fault.Fault            // errors of that table
+	shown          []fault.Fault            // errors in status.Errors, except those of the sync daemons
 	carried        uint64                   // while a scan is pending: revision of the table that is applied except for open; else 0
 	open           map[ipvs.ServiceKey]bool // services whose state the scan will show
 	changed        notify.Change            // of the fields above

@@ -56,7 +56,7 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 		l.schedule.planScan(len(l.applied.refused) > 0 || l.applied.conflict || !l.applied.known, l.interval, found.took, l.jitter)
 	}()
 	if found.err != nil {
-		l.applied.refused = []refusal{refusalOf(fault.Kernel, "table", fmt.Errorf("read the kernel's table: %w", found.err))}
+		l.applied.refused = []fault.Fault{refusalOf(fault.Kernel, "table", fmt.Errorf("read the kernel's table: %w", found.err))}
 		l.applied.conflict, l.scanPending = true, false
 		return
 	}
@@ -73,7 +73,7 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 	modified := func(k ipvs.ServiceKey) bool { return found.modified[k] }
 	l.applied.foreign, l.applied.lastRead, l.applied.traffic = found.plan.Foreign, found.read, found.traffic
 	l.applied.failing, l.applied.unapplied = map[ipvs.ServiceKey]bool{}, unapplied{}
-	l.applied.refused = slices.DeleteFunc(slices.Clone(before.refused), func(r refusal) bool { return !modified(r.key) })
+	l.applied.refused = slices.DeleteFunc(slices.Clone(before.refused), func(r fault.Fault) bool { return !modified(r.Service) })
 	for k := range found.modified {
 		if before.failing[k] {
 			l.applied.failing[k] = true
@@ -116,7 +116,7 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 	if len(again) > 0 {
 		l.verifyLater(before, again)
 	}
-	slices.SortStableFunc(l.applied.refused, func(a, b refusal) int { return a.Compare(b.Fault) })
+	slices.SortStableFunc(l.applied.refused, fault.Fault.Compare)
 	l.applied.conflict = a.conflict || l.scanPending
 }
 
@@ -124,14 +124,14 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 // objects that failed before stay in the list of errors.
 func (l *Loop) verifyLater(before appliedState, again []ipvs.Change) {
 	l.scanPending = true
-	objects := map[string]bool{}
+	objects := map[fault.Subject]bool{}
 	for _, c := range again {
-		objects[nameOf(c)] = true
+		objects[subjectOf(c)] = true
 	}
 	for _, r := range before.refused {
-		if objects[r.Object] {
+		if objects[r.Subject] {
 			l.applied.refused = append(l.applied.refused, r)
-			l.applied.failing[r.key] = true
+			l.applied.failing[r.Service] = true
 		}
 	}
 }

@@ -32,7 +32,7 @@ type appliedState struct {
 	failing   map[ipvs.ServiceKey]bool // services that are not as desired; the next repair tries them again
 	unapplied unapplied                // objects of these services that are not as desired
 	conflict  bool                     // the kernel is not entirely as assumed; a scan is needed
-	refused   []refusal                // errors of the last repair
+	refused   []fault.Fault            // errors of the last repair
 	foreign   []ipvs.ServiceKey        // foreign services at the last repair
 	written   written                  // additions and edits by the last repair and since
 	lastRead  time.Time                // when the scan of the last repair had read the kernel; zero before the first
@@ -70,7 +70,7 @@ func (b *appliedState) openServices() (open map[ipvs.ServiceKey]bool, known bool
 }
 
 // concernsTable reports whether r concerns the whole table.
-func concernsTable(r refusal) bool { return r.key == ipvs.ServiceKey{} }
+func concernsTable(r fault.Fault) bool { return r.Service == ipvs.ServiceKey{} }
 
 // round makes the kernel match d. It never waits for a scan: scans run in the background, and a
 // later round gets the result as found, which is nil if no scan has finished.

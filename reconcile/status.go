@@ -40,15 +40,9 @@ type Restored struct {
 	Last, Before time.Time       // the last two times; zero: never
 }
 
-// refusal is a fault of the table or the sync daemons.
-type refusal struct {
-	fault.Fault
-	key ipvs.ServiceKey // service of the object; zero: the table as a whole
-}
-
 // refusalOf returns the fault of an object. The code is replaced when err says that the kernel
 // lacks a module.
-func refusalOf(code fault.Code, object string, err error) refusal {
+func refusalOf(code fault.Code, object string, err error) fault.Fault {
 	f := fault.Fault{Code: code, Object: object, Message: err.Error()}
 	var failed *kernel.OpError
 	if errors.As(err, &failed) && failed.Remedy != "" {
@@ -61,16 +55,12 @@ func refusalOf(code fault.Code, object string, err error) refusal {
 	case errors.Is(err, kernel.ErrNoScheduler):
 		f.Code = fault.NoScheduler
 	}
-	return refusal{Fault: f}
+	return f
 }
 
 // listed returns the first faults of refused, at most MaxListed.
-func listed(refused []refusal) []fault.Fault {
-	list := make([]fault.Fault, min(len(refused), MaxListed))
-	for i := range list {
-		list[i] = refused[i].Fault
-	}
-	return list
+func listed(refused []fault.Fault) []fault.Fault {
+	return append([]fault.Fault{}, refused[:min(len(refused), MaxListed)]...)
 }
 
 // Status returns the current status.
@@ -104,8 +94,8 @@ func (l *Loop) WaitApplied(ctx context.Context, revision uint64, services ...ipv
 		}
 		refused := l.refused
 		if len(named) > 0 {
-			refused = slices.DeleteFunc(slices.Clone(refused), func(r refusal) bool {
-				return r.key != ipvs.ServiceKey{} && !named[r.key]
+			refused = slices.DeleteFunc(slices.Clone(refused), func(r fault.Fault) bool {
+				return r.Service != ipvs.ServiceKey{} && !named[r.Service]
 			})
 		}
 		return true, fault.Join(listed(refused), MaxListed, len(refused))
@@ -154,7 +144,7 @@ type outcome struct {
 	known    bool                     // the table was applied, except open, and a scan follows
 	open     map[ipvs.ServiceKey]bool // services whose state only the next scan can determine
 	conflict bool                     // the kernel's state is unknown or unexpected; the next scan determines Converged
-	refused  []refusal                // faults of table and timeouts; without Since
+	refused  []fault.Fault            // faults of table and timeouts; without Since
 	absent   int                      // services that the kernel refused
 	warnings []fault.Fault            // without Since
 	daemons  []ipvs.Daemon
@@ -218,7 +208,7 @@ func (l *Loop) publishRole(number uint64) {
 }
 
 // setErrors sets the sync daemons and the errors of s, and returns the number of errors.
-func (s *Status) setErrors(refused []refusal, daemons []ipvs.Daemon, daemon error) int {
+func (s *Status) setErrors(refused []fault.Fault, daemons []ipvs.Daemon, daemon error) int {
 	if daemon != nil {
 		refused = append(slices.Clip(refused), refusalOf(fault.Sync, "sync daemons", daemon))
 	}

@@ -64,10 +64,10 @@ func New(c Config) *Tracker {
 func newEntry(o Object) *entry {
 	e := &entry{
 		Object:  o,
-		failing: fault.Fault{Code: o.code(), Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
+		failing: fault.Fault{Code: o.code(), Subject: fault.Subject{Interface: o.Interface, Tracked: o.String()}, Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
 	}
 	e.unknown = fault.Fault{
-		Code: fault.TrackedUnknown, Object: e.failing.Object, Lag: o.lag(),
+		Code: fault.TrackedUnknown, Subject: e.failing.Subject, Object: e.failing.Object, Lag: o.lag(),
 		Message: o.uncertainty("it has no result yet"), Since: time.Now(),
 	}
 	if o.Primary {
@@ -76,8 +76,7 @@ func newEntry(o Object) *entry {
 	return e
 }
 
-// Faults returns the current faults, sorted by message. The object of a fault is the name of
-// an interface, or names another object, such as "process haproxy". An object whose state is
+// Faults returns the current faults, sorted by message. An object whose state is
 // unknown also keeps the fault of its last result.
 func (t *Tracker) Faults() []fault.Fault {
 	t.mu.Lock()

@@ -104,7 +104,7 @@ func TestInterfaces(t *testing.T) {
 		time.Sleep(listPause)
 		expect("no carrier", "interface eth1 has no carrier")
 		first := tracker.Faults()[0]
-		if first.Code != fault.TrackedInterface || first.Object != "eth1" {
+		if first.Code != fault.TrackedInterface || first.Object != "eth1" || first.Interface != "eth1" {
 			t.Errorf("%+v is not a fault of eth1", first)
 		}
 		h.change(func() { h.links[1].Flags, h.links[0].Name = 0, "eth9" })
@@ -142,7 +142,7 @@ func TestWatch(t *testing.T) {
 		expect("not looked yet", "")
 		h.wake.Send()
 		expect("a death", "gone")
-		if f := tracker.Faults()[0]; f.Code != fault.TrackedProcess || f.Lag != minPause || f.Object != "process haproxy" {
+		if f := tracker.Faults()[0]; f.Code != fault.TrackedProcess || f.Lag != minPause || f.Object != "process haproxy" || f.Subject != (fault.Subject{Tracked: "process haproxy"}) {
 			t.Errorf("%+v is not a fault of a process", f)
 		}
 		time.Sleep(time.Second) // longer than a restart

@@ -59,8 +59,7 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prosp
 		return nil, err
 	}
 	for i, a := range all {
-		name := a.withoutSubnet().String()
-		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[name], diverting[name], h.oddSubnet(a)
+		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[a.subject()], diverting[a.subject()], h.oddSubnet(a)
 	}
 	askNeighbours(ctx, h, all, q.Probe, list)
 	return list, nil
@@ -119,18 +118,18 @@ func prospects(h host, all []Address, r policy) []Prospect {
 		r.recorded[a.withoutSubnet()] = true
 	}
 	p := makePlan(h, all, false, r)
-	obstacles := byObject(p.problems)
+	obstacles := bySubject(p.problems)
 	list := make([]Prospect, len(all))
 	for i, a := range all {
 		present := p.foreign[a.Addr()]
-		list[i] = Prospect{Obstacle: obstacles[a.withoutSubnet().String()], Present: present, Own: present && h.aloneInSubnet(a.Addr())}
+		list[i] = Prospect{Obstacle: obstacles[a.subject()], Present: present, Own: present && h.aloneInSubnet(a.Addr())}
 	}
 	return list
 }
 
 // examineRouting returns, by VIP, why this host would not install a route or a rule, and which would divert the
 // cluster's packets.
-func examineRouting(ctx context.Context, h host, all []Address, allow []netip.Prefix, q Inquiry) (refused, diverting map[string]string, err error) {
+func examineRouting(ctx context.Context, h host, all []Address, allow []netip.Prefix, q Inquiry) (refused, diverting map[fault.Subject]string, err error) {
 	accepted, disallowed := planRouting(h, all, allow)
 	var reader fib.Conn
 	defer reader.Close()
@@ -144,13 +143,13 @@ func examineRouting(ctx context.Context, h host, all []Address, allow []netip.Pr
 		})
 	})
 	blocked, err := c.check(accepted)
-	return byObject(slices.Concat(disallowed, blocked)), byObject(paths.diverted(accepted, q)), cmp.Or(err, ctx.Err())
+	return bySubject(slices.Concat(disallowed, blocked)), bySubject(paths.diverted(accepted, q)), cmp.Or(err, ctx.Err())
 }
 
-func byObject(faults []fault.Fault) map[string]string {
-	messages := map[string]string{}
+func bySubject(faults []fault.Fault) map[fault.Subject]string {
+	messages := map[fault.Subject]string{}
 	for _, f := range faults {
-		messages[f.Object] = f.Message
+		messages[f.Subject] = f.Message
 	}
 	return messages
 }

@@ -151,7 +151,7 @@ func (p *plan) checkARPReplies(h host, all []Address) {
 			if i < 0 {
 				continue
 			}
-			p.problems = append(p.problems, fault.Fault{Code: fault.VIPAnswers, Object: "interface " + l.Name, Message: fmt.Sprintf(
+			p.problems = append(p.problems, fault.Fault{Code: fault.VIPAnswers, Subject: fault.Subject{Interface: l.Name}, Object: "interface " + l.Name, Message: fmt.Sprintf(
 				"answers ARP for %s, a VIP on %s: set sysctl net.ipv4.conf.%s.arp_ignore=1",
 				all[i].Addr(), all[i].Interface, strings.ReplaceAll(l.Name, ".", "/"))})
 			break
@@ -164,7 +164,15 @@ func (p *plan) problem(a Address, reason string) {
 	if slices.Contains(p.down, a.Interface) {
 		code = fault.VIPWithoutLink
 	}
-	p.problems = append(p.problems, fault.Fault{Code: code, Object: a.String(), Message: reason})
+	p.problems = append(p.problems, a.fault(code, reason))
+}
+
+func (a Address) subject() fault.Subject {
+	return fault.Subject{Address: a.Addr(), Interface: a.Interface}
+}
+
+func (a Address) fault(code fault.Code, message string) fault.Fault {
+	return fault.Fault{Code: code, Subject: a.subject(), Object: a.String(), Message: message}
 }
 
 // obstacle returns why this host must not or cannot take a, or "".

@@ -53,6 +53,9 @@ func TestObstacles(t *testing.T) {
 					t.Errorf("interfaces that are down: %v", down)
 				}
 				for _, f := range k.Status().Errors {
+					if f.Object == tc.vip && f.Subject != addresses(tc.vip)[0].subject() {
+						t.Errorf("subject of %s: %v", f.Object, f.Subject)
+					}
 					if f.Object == tc.vip && (f.Code == fault.VIPWithoutLink) != tc.down {
 						t.Errorf("code %s, interface down: %v", f.Code, tc.down)
 					}

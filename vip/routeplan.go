@@ -16,7 +16,7 @@ type attachment struct {
 }
 
 func (a attachment) fault(reason string) fault.Fault {
-	return fault.Fault{Code: fault.VIPRouting, Object: a.vip.String(), Message: a.String() + ": " + reason}
+	return a.vip.fault(fault.VIPRouting, a.String()+": "+reason)
 }
 
 // planRouting returns the routes and rules that this host accepts, and why it refuses the others. Routes come

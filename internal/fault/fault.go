@@ -6,11 +6,24 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Fault describes what is wrong with one object.
+// Subject tells programs what a fault concerns. Fields that do not apply are zero.
+type Subject struct {
+	Address   netip.Addr      // a virtual address
+	Interface string          // a network interface, or that of Address
+	Service   ipvs.ServiceKey // a service, or that of Server
+	Server    netip.AddrPort  // a destination
+	Tracked   string          // an entry of "track"; only to be compared
+}
+
+// Fault describes what is wrong with one object. Programs decide by Code and Subject, never by the texts.
 type Fault struct {
+	Subject
 	Code    Code
 	Object  string    // human-readable, named by the package that reports the fault
 	Message string    // human-readable

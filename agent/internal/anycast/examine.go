@@ -3,7 +3,6 @@ package anycast
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -23,8 +22,8 @@ func (k *Keeper) Examine(q impact.AnycastQuestion, answer impact.Answer) error {
 	backupOnly := syncd.Host{}.BackupOnly()
 	for _, a := range vips {
 		f := impact.Finding{Present: h.others[a]}
-		if refusal := refuse(h, a, k.allow); refusal != nil {
-			f.Obstacle = strings.TrimPrefix(refusal.Message, notAnnounced) + "; " + refusal.Remedy
+		if reason, remedy := refuse(h, a, k.allow); reason != "" {
+			f.Obstacle = reason + "; " + remedy
 			f.Unsuited = allows(k.allow, a) // vip.allow may differ between directors on purpose
 		} else if backupOnly {
 			f.Obstacle, f.Unsuited = "with the sysctl net.ipv4.vs.backup_only it cannot forward while it receives connections; set that to 0", true

@@ -130,10 +130,7 @@ func (k *Keeper) apply(h host, p plan) Status {
 			h.places[at] = present
 			return
 		}
-		s.Faults = append(s.Faults, fault.Fault{
-			Code: fault.Anycast, Object: "vip " + at.addr.String(), Message: err.Error(),
-			Remedy: "the agent needs CAP_NET_ADMIN and the module dummy, and for IPv6 the sysctl disable_ipv6 at 0",
-		})
+		s.Faults = append(s.Faults, faultOf(at.addr, err.Error(), "the agent needs CAP_NET_ADMIN and the module dummy, and for IPv6 the sysctl disable_ipv6 at 0"))
 	}
 	for _, at := range p.remove {
 		change(at, k.network.remove(at), false)

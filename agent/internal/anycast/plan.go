@@ -61,8 +61,8 @@ type plan struct {
 func makePlan(h host, wishes []Wish, allow []netip.Prefix, serves bool) (p plan) {
 	wanted := map[place]bool{}
 	for _, w := range wishes {
-		if f := refuse(h, w.Addr, allow); f != nil {
-			p.refused = append(p.refused, *f)
+		if reason, remedy := refuse(h, w.Addr, allow); reason != "" {
+			p.refused = append(p.refused, faultOf(w.Addr, "not announced: "+reason, remedy))
 			continue
 		}
 		if w.Waits && !h.places[place{Reserve, w.Addr}] && !h.places[place{Hidden, w.Addr}] {
@@ -90,25 +90,23 @@ func makePlan(h host, wishes []Wish, allow []netip.Prefix, serves bool) (p plan)
 	return p
 }
 
-const notAnnounced = "not announced: "
+func faultOf(a netip.Addr, message, remedy string) fault.Fault {
+	return fault.Fault{Code: fault.Anycast, Subject: fault.Subject{Address: a}, Object: "vip " + a.String(), Message: message, Remedy: remedy}
+}
 
 func allows(allow []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(allow, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// refuse returns why this host must not have an address, or nil.
-func refuse(h host, a netip.Addr, allow []netip.Prefix) *fault.Fault {
-	f := &fault.Fault{Code: fault.Anycast, Object: "vip " + a.String()}
+// refuse returns why this host must not have an address, or "".
+func refuse(h host, a netip.Addr, allow []netip.Prefix) (reason, remedy string) {
 	if !allows(allow, a) {
-		f.Message, f.Remedy = notAnnounced+"it is outside vip.allow", "add its network to vip.allow in the configuration, and restart the agent"
-		return f
+		return "it is outside vip.allow", "add its network to vip.allow in the configuration, and restart the agent"
 	}
 	for _, s := range h.subnets {
 		if s.prefix.Contains(a) { // all directors would answer ARP for it
-			f.Message = fmt.Sprintf(notAnnounced+"it is in the subnet %s of %s", s.prefix, s.on)
-			f.Remedy = "choose an address that only routers lead to, or list it under vips"
-			return f
+			return fmt.Sprintf("it is in the subnet %s of %s", s.prefix, s.on), "choose an address that only routers lead to, or list it under vips"
 		}
 	}
-	return nil
+	return "", ""
 }

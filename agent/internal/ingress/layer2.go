@@ -60,6 +60,7 @@ func (l *Layer2) Place(t ipvs.Table, last *Placement) *Placement {
 		if name == "" {
 			p.Refused = append(p.Refused, fault.Fault{
 				Code:    fault.VIP,
+				Subject: fault.Subject{Address: v.Prefix.Addr()},
 				Object:  "vip " + v.Prefix.String(),
 				Message: fmt.Sprintf("this node's configuration names no interface for network %s (vip.networks)", v.Network),
 			})

@@ -62,7 +62,7 @@ func TestPlaceAndServe(t *testing.T) {
 	if len(k.all) != 2 || k.all[0].Interface != "eth0" || k.all[1].Interface != "eth1" || k.until != time.Second {
 		t.Errorf("the keeper has %v until %s", k.all, k.until)
 	}
-	if !p.Unfit || len(p.Refused) != 1 || p.Refused[0].Object != "vip 10.3.0.1/32" || p.Refused[0].Since.IsZero() {
+	if !p.Unfit || len(p.Refused) != 1 || p.Refused[0].Object != "vip 10.3.0.1/32" || p.Refused[0].Address.String() != "10.3.0.1" || p.Refused[0].Since.IsZero() {
 		t.Fatalf("%+v", p)
 	}
 	if again := path.Place(table, p); !again.Refused[0].Since.Equal(p.Refused[0].Since) {
