@@ -59,7 +59,7 @@ func (s *Sync) hears() bool {
 		return true
 	}
 	name := syncd.Interface(table, s.cfg.Sync.Interface)
-	down := slices.ContainsFunc(s.tracker.Faults(), func(f fault.Fault) bool { return f.Interface == name })
+	down := slices.ContainsFunc(s.tracker.Faults(), func(f fault.Fault) bool { return name != "" && f.Interface == name })
 	return !down && len(s.loop.Status().Daemons) > 0 && s.node.State().Active != ""
 }
 
