@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/netif"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -78,7 +78,7 @@ func (r *route) configure(fd int) error {
 	if r.device == "" {
 		return nil
 	}
-	err := unix.BindToDevice(fd, netif.Short(r.device))
+	err := unix.BindToDevice(fd, host.Short(r.device))
 	switch {
 	case errors.Is(err, unix.ENODEV):
 		return errNoInterface(r.device)

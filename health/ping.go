@@ -17,7 +17,7 @@ import (
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/netif"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 func askPing(ctx context.Context, a *attempt) error {
@@ -48,7 +48,7 @@ type pingRoute struct {
 func (p *pings) socket(r route) (*pingSocket, error) {
 	key := pingRoute{is6: r.to.Addr().Is6(), from: r.from, mark: r.mark, device: r.device}
 	if r.device != "" {
-		device, err := netif.ByName(r.device)
+		device, err := host.ByName(r.device)
 		if err != nil {
 			return nil, errNoInterface(r.device)
 		}

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/netif"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // Host is the network configuration of this host.
@@ -19,7 +19,7 @@ type Host struct{}
 // Index implements Interfaces. Unlike package net it does not list all interfaces, which needs a
 // kernel lock that is held while another program adds hundreds of addresses.
 func (Host) Index(name string) (int, error) {
-	request, err := unix.NewIfreq(netif.Short(name))
+	request, err := unix.NewIfreq(host.Short(name))
 	if err != nil { // longer than the kernel allows
 		return 0, fmt.Errorf("interface %s: %w", name, os.ErrNotExist)
 	}

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/netif"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -197,7 +197,7 @@ func (s *Syncer) ensure(ctx context.Context, want ipvs.Daemon, status *Status) e
 	if want.Interface == "" {
 		return fmt.Errorf("start the %s daemon: no sync interface is configured on this node", want.State)
 	}
-	want.Interface = netif.Short(want.Interface)
+	want.Interface = host.Short(want.Interface)
 	// Read the index before the start. If the interface is replaced in between, the daemon counts
 	// as bound to the old interface, and the next call restarts it.
 	index, err := s.interfaces.Index(want.Interface)

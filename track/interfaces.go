@@ -12,7 +12,7 @@ import (
 	rtnetlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/netif"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -53,7 +53,7 @@ func (t *Tracker) watchInterfaces(ctx context.Context, entries []*entry) {
 			if flags, exists, err := t.flags(e.Interface); err != nil {
 				t.setUnknown(e, err.Error())
 			} else {
-				t.set(e, e.outcome(netif.Problem(e.Interface, flags, exists)), 0)
+				t.set(e, e.outcome(host.Problem(e.Interface, flags, exists)), 0)
 			}
 		}
 		select {

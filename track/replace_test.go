@@ -14,7 +14,7 @@ import (
 func TestTryAndSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, slow := Object{Process: "old"}, Object{Process: "slow", Primary: true, Check: ipvs.Check{Timeout: ipvs.Duration(time.Minute)}}
-		hosts := map[string]*host{"old": {problem: "old fails"}, "bad": {problem: "bad fails"}}
+		hosts := map[string]*fakeHost{"old": {problem: "old fails"}, "bad": {problem: "bad fails"}}
 		tracker := New(Config{Objects: []Object{old}})
 		tracker.look = func(o Object, _ notify.Ping) looker {
 			if o.Process == "slow" {

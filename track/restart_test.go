@@ -46,7 +46,7 @@ func TestRestarts(t *testing.T) {
 		"crashing":        {down: 100 * ms, up: 100 * ms, moves: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			h := &host{}
+			h := &fakeHost{}
 			tracker := New(Config{Objects: []Object{{Process: "haproxy", Check: c.check}}})
 			tracker.look = func(_ Object, wake notify.Ping) looker { h.wake = wake; return h }
 			run(t, tracker)("at first", "")
@@ -87,14 +87,14 @@ func TestNoResultIsUnknown(t *testing.T) {
 }
 
 // Run implements health.Runner.
-func (h *host) Run(context.Context, string, []string, netip.AddrPort) (share uint8, err error) {
+func (h *fakeHost) Run(context.Context, string, []string, netip.AddrPort) (share uint8, err error) {
 	h.change(func() { err = h.err })
 	return 100, err
 }
 
 func TestPrimaryCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &host{}
+		h := &fakeHost{}
 		command := func(name string) Object {
 			return Object{Primary: true, Check: ipvs.Check{Exec: &ipvs.ExecCheck{Run: name}}}
 		}

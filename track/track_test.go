@@ -20,8 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// host is a fake host.
-type host struct {
+// fakeHost is a fake host.
+type fakeHost struct {
 	mu      sync.Mutex
 	links   []net.Interface
 	err     error // of the list of interfaces, and of looks
@@ -31,7 +31,7 @@ type host struct {
 	changed notify.Ping // nil = no goroutine has subscribed to link changes
 }
 
-func (h *host) flags(name string) (net.Flags, bool, error) {
+func (h *fakeHost) flags(name string) (net.Flags, bool, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, link := range h.links {
@@ -42,21 +42,21 @@ func (h *host) flags(name string) (net.Flags, bool, error) {
 	return 0, false, h.err
 }
 
-func (h *host) subscribe(_ context.Context, changed notify.Ping) error {
+func (h *fakeHost) subscribe(_ context.Context, changed notify.Ping) error {
 	h.change(func() { h.changed = changed })
 	return nil
 }
 
-func (h *host) look(context.Context) (string, error) {
+func (h *fakeHost) look(context.Context) (string, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.looks++
 	return h.problem, h.err
 }
 
-func (h *host) close() {}
+func (h *fakeHost) close() {}
 
-func (h *host) change(do func()) {
+func (h *fakeHost) change(do func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	do()
@@ -94,7 +94,7 @@ func run(t *testing.T, tracker *Tracker) (expect func(what, want string)) {
 func TestInterfaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const well = net.FlagUp | net.FlagRunning
-		h := &host{links: []net.Interface{{Name: "eth0", Flags: well}, {Name: "eth1", Flags: well}}}
+		h := &fakeHost{links: []net.Interface{{Name: "eth0", Flags: well}, {Name: "eth1", Flags: well}}}
 		tracker := New(Config{Objects: []Object{{Interface: "eth1"}, {Interface: "eth0"}, {Interface: "eth1"}}})
 		tracker.flags, tracker.subscribe = h.flags, h.subscribe
 		expect := run(t, tracker)
@@ -132,7 +132,7 @@ func TestInterfaces(t *testing.T) {
 // TestWatch checks how many checks a decision takes, and that a change is seen at once.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &host{}
+		h := &fakeHost{}
 		tracker := New(Config{Objects: []Object{{Process: "haproxy", Check: ipvs.Check{Rise: 2}}}})
 		tracker.look = func(_ Object, wake notify.Ping) looker { h.wake = wake; return h }
 		expect := run(t, tracker)

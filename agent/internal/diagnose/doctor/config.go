@@ -17,7 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/netif"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // Interfaces returns the interfaces and addresses that cfg names and this host lacks.
@@ -28,11 +28,11 @@ func Interfaces(cfg configs.Config) []api.Fault {
 			return
 		}
 		var flags net.Flags
-		i, err := netif.ByName(name)
+		i, err := host.ByName(name)
 		if err == nil {
 			flags = i.Flags
 		}
-		if problem := netif.Problem(name, flags, err == nil); problem != "" {
+		if problem := host.Problem(name, flags, err == nil); problem != "" {
 			l.add(code, key, "%s", problem).Remedy = "repair it, or correct " + key + "; this host's interfaces: ip -brief link"
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/netif"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // Interface is a network interface of this host that is up, with its first unicast address.
@@ -100,7 +100,7 @@ func (list Interfaces) With(addresses []netip.Addr) (Interface, bool) {
 
 // Named returns the interface with that name or alternative name.
 func (list Interfaces) Named(name string) (Interface, error) {
-	names, primary := make([]string, len(list)), netif.Primary(name)
+	names, primary := make([]string, len(list)), host.Primary(name)
 	for n, i := range list {
 		if i.Name == primary {
 			return i, nil
@@ -116,7 +116,7 @@ func ForVIPs(name string) (string, error) {
 	if name == "none" {
 		return "", nil
 	}
-	if _, err := netif.ByName(name); err != nil {
+	if _, err := host.ByName(name); err != nil {
 		return "", fmt.Errorf("no interface %q for virtual addresses", name)
 	}
 	return name, nil

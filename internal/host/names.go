@@ -1,6 +1,6 @@
-// Package netif finds network interfaces by any of their names, as ip(8) does. Package net knows no
+// Package host finds network interfaces by any of their names, as ip(8) does. Package net knows no
 // alternative names, and most kernel interfaces only those of up to 15 bytes.
-package netif
+package host
 
 import (
 	"net"
