@@ -48,7 +48,7 @@ type pingRoute struct {
 func (p *pings) socket(r route) (*pingSocket, error) {
 	key := pingRoute{is6: r.to.Addr().Is6(), from: r.from, mark: r.mark, device: r.device}
 	if r.device != "" {
-		device, err := host.ByName(r.device)
+		device, err := host.LinkNamed(r.device)
 		if err != nil {
 			return nil, errNoInterface(r.device)
 		}

@@ -28,7 +28,7 @@ func Interfaces(cfg configs.Config) []api.Fault {
 			return
 		}
 		var flags net.Flags
-		i, err := host.ByName(name)
+		i, err := host.LinkNamed(name)
 		if err == nil {
 			flags = i.Flags
 		}

@@ -116,7 +116,7 @@ func ForVIPs(name string) (string, error) {
 	if name == "none" {
 		return "", nil
 	}
-	if _, err := host.ByName(name); err != nil {
+	if _, err := host.LinkNamed(name); err != nil {
 		return "", fmt.Errorf("no interface %q for virtual addresses", name)
 	}
 	return name, nil
