@@ -9,7 +9,7 @@ import (
 )
 
 // virtualAddress reads an entry of virtual_ipaddress or virtual_ipaddress_excluded.
-func (c agents) virtualAddress(entry *statement, i *instance) {
+func (c *converter) virtualAddress(entry *statement, i *instance) {
 	entry.done = true
 	r := &c.router
 	v := address{at: entry.line, interfaceName: i.interfaceName}
@@ -62,7 +62,7 @@ func checkVIP(v ipvs.VIP) error { return (&ipvs.VIPs{Listed: true, List: []ipvs.
 var optionsWithValue = []string{"dev", "brd", "broadcast", "scope", "label", "peer", "preferred_lft"}
 
 // addressOptions reads the words after an address. It returns why keepalived ignores the address, or "".
-func (c agents) addressOptions(entry *statement, v *address) string {
+func (c *converter) addressOptions(entry *statement, v *address) string {
 	for i := 1; i <= entry.count(); i++ {
 		word, value := entry.arg(i), ""
 		if slices.Contains(optionsWithValue, word) {

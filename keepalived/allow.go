@@ -15,7 +15,7 @@ import (
 const maxAllowed = 64
 
 // vipYAML returns the key vip of a director's configuration, or "".
-func (c agents) vipYAML(at line) string {
+func (c *converter) vipYAML(at line) string {
 	var parts, networks, allowed []string
 	for _, name := range slices.Sorted(maps.Keys(c.networks)) {
 		networks = append(networks, yamlText(name)+": "+yamlText(c.networks[name]))
@@ -44,7 +44,7 @@ func (c agents) vipYAML(at line) string {
 
 // allowed returns the prefixes for vip.allow. keepalived takes any address, and the file does not say
 // which subnets a host has, so they cover all that the table needs.
-func (c agents) allowed(at line) []netip.Prefix {
+func (c *converter) allowed(at line) []netip.Prefix {
 	var list []netip.Prefix
 	single := func(a netip.Addr) { list = append(list, netip.PrefixFrom(a, a.BitLen())) }
 	for _, v := range c.router.vips[:min(len(c.router.vips), ipvs.MaxVIPs)] {

@@ -14,7 +14,7 @@ var addressCommand = regexp.MustCompile(`^(?:/\S*/)?ip (?:-[46] )?(?:a|ad|add|ad
 
 // anycast converts services whose quorum_up and quorum_down only add and delete their address. A routing daemon
 // announces such an address from each host, which is what a group without a fallback does. Other services keep their commands.
-func (c scripts) anycast() {
+func (c *converter) anycast() {
 	pairs := map[ipvs.ServiceKey]bool{}
 	var found []*notifier
 	vips := map[netip.Addr]bool{} // see changesVIP
@@ -76,7 +76,7 @@ func changesAddress(v *statement, keyword string, a netip.Addr) bool {
 }
 
 // anycastObstacles returns why addresses cannot be in a group. pairs are the services that add and delete theirs.
-func (c scripts) anycastObstacles(pairs map[ipvs.ServiceKey]bool) map[netip.Addr]string {
+func (c *converter) anycastObstacles(pairs map[ipvs.ServiceKey]bool) map[netip.Addr]string {
 	obstacles := map[netip.Addr]string{}
 	for _, s := range c.doc.Services {
 		switch {

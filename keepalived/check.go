@@ -26,7 +26,7 @@ type probe struct {
 }
 
 // readCheck reads a check of r. It returns false for other statements.
-func (c checks) readCheck(r *server, s *statement) bool {
+func (c *converter) readCheck(r *server, s *statement) bool {
 	p := probe{at: s.line, retries: 1, after: time.Second}
 	p.Address, p.Port = r.addr.Addr(), r.addr.Port()
 	switch s.keyword() {
@@ -62,11 +62,11 @@ func (c checks) readCheck(r *server, s *statement) bool {
 
 // connections reads the settings in check that all kinds have. It reports whether one of them is about the
 // connection, and not about the schedule.
-func (c checks) connections(p *probe, check *statement) (found bool) {
+func (c *converter) connections(p *probe, check *statement) (found bool) {
 	for _, s := range check.body {
 		if c.connection(p, s) {
 			s.done, found = true, true
-		} else if p.timings.read(c.converter, s) {
+		} else if p.timings.read(c, s) {
 			s.done, found = true, found || s.keyword() == "connect_timeout"
 		}
 	}
@@ -74,7 +74,7 @@ func (c checks) connections(p *probe, check *statement) (found bool) {
 }
 
 // connection reads where a check connects from and to. It returns false for other statements.
-func (c checks) connection(p *probe, s *statement) bool {
+func (c *converter) connection(p *probe, s *statement) bool {
 	switch s.keyword() {
 	case "connect_ip":
 		if a, ok := c.checkAddress(s, p.bindto); ok {
@@ -109,7 +109,7 @@ func (c checks) connection(p *probe, s *statement) bool {
 }
 
 // checkAddress reads one end of a check's connection. other is the other end, if it is known.
-func (c checks) checkAddress(s *statement, other netip.Addr) (netip.Addr, bool) {
+func (c *converter) checkAddress(s *statement, other netip.Addr) (netip.Addr, bool) {
 	a, ok := hostPort(s.arg(1), "")
 	switch {
 	case !ok:
@@ -130,7 +130,7 @@ func (c *converter) ignore(s *statement, reason string) {
 // dnsTypes are the record types that keepalived asks for.
 var dnsTypes = []string{"A", "NS", "CNAME", "SOA", "MX", "TXT", "AAAA", "RRSIG", "DNSKEY"}
 
-func (c checks) dnsCheck(check *statement, p probe) probe {
+func (c *converter) dnsCheck(check *statement, p probe) probe {
 	p.name, p.DNS, p.retries, p.after = "dns", &ipvs.DNSCheck{}, 3, 0
 	c.connections(&p, check)
 	for _, s := range check.all("type") {
@@ -157,7 +157,7 @@ func (c checks) dnsCheck(check *statement, p probe) probe {
 const defaultHelo = "smtpchecker.keepalived.org"
 
 // smtpCheck returns a check for each host block, and one for the connection settings outside them.
-func (c checks) smtpCheck(check *statement, p probe) (list []probe) {
+func (c *converter) smtpCheck(check *statement, p probe) (list []probe) {
 	p.name, p.SMTP = "smtp", &ipvs.SMTPCheck{Helo: defaultHelo}
 	for _, s := range check.all("helo_name") {
 		if name := s.arg(1); name != "" {

@@ -36,7 +36,7 @@ func (u *uniqueNames) next(base string) string {
 }
 
 // checksOf returns the names of the checks of r, which is d in a service of v, and defines them.
-func (c checks) checksOf(v *virtual, r *server, d ipvs.Destination) ipvs.CheckNames {
+func (c *converter) checksOf(v *virtual, r *server, d ipvs.Destination) ipvs.CheckNames {
 	var names []string
 	for _, p := range r.probes {
 		if len(names) == ipvs.MaxServiceChecks {
@@ -54,7 +54,7 @@ func (c checks) checksOf(v *virtual, r *server, d ipvs.Destination) ipvs.CheckNa
 }
 
 // define returns the name of the definition of p for d, or "" if there can be none.
-func (c checks) define(p probe, v *virtual, r *server, d ipvs.Destination) string {
+func (c *converter) define(p probe, v *virtual, r *server, d ipvs.Destination) string {
 	t := p.timings.over(r.timings).over(v.timings)
 	switch {
 	case p.command != nil:
@@ -87,7 +87,7 @@ func (c checks) define(p probe, v *virtual, r *server, d ipvs.Destination) strin
 }
 
 // setTimings writes all timings, because the defaults differ from keepalived's.
-func (c checks) setTimings(p *probe, t timings) {
+func (c *converter) setTimings(p *probe, t timings) {
 	interval := *cmp.Or(t.interval, new(defaultInterval))
 	p.Interval = c.between(p, "delay_loop", interval, 200*time.Millisecond, time.Hour)
 	keyword := "connect_timeout"
@@ -110,7 +110,7 @@ func (c checks) setTimings(p *probe, t timings) {
 }
 
 // between clamps a duration to the range that a check can have.
-func (c checks) between(p *probe, keyword string, d, low, high time.Duration) ipvs.Duration {
+func (c *converter) between(p *probe, keyword string, d, low, high time.Duration) ipvs.Duration {
 	limited := min(max(d, low), high)
 	if limited != d {
 		c.notes.add(Differs, p.at, keyword, "%s becomes %s, because the value must be from %s to %s", ipvs.Duration(d), ipvs.Duration(limited), ipvs.Duration(low), ipvs.Duration(high))
@@ -119,7 +119,7 @@ func (c checks) between(p *probe, keyword string, d, low, high time.Duration) ip
 }
 
 // nameOf returns the name of the definition that equals p, or "". Equal checks have one definition.
-func (c checks) nameOf(p probe) string {
+func (c *converter) nameOf(p probe) string {
 	defined := &c.defined
 	text, err := json.Marshal(p.Check)
 	if name, known := defined.names[string(text)]; known {

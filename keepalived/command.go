@@ -84,7 +84,7 @@ func (c *converter) noteHidden(at line, keyword, text string) {
 }
 
 // noteChecker notes what the commands in the agent's configuration need.
-func (c agents) noteChecker(at line) {
+func (c *converter) noteChecker(at line) {
 	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges, cannot write files, and see no processes of other users; if they need more, see \"Privileged commands\" in docs/hooks.md")
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // miscCheck reads MISC_CHECK. It returns nothing if keepalived ignores the check.
-func (c checks) miscCheck(check *statement, p probe) []probe {
+func (c *converter) miscCheck(check *statement, p probe) []probe {
 	p.retries = 0
 	c.connections(&p, check)
 	for _, s := range check.all("misc_path") {
@@ -49,7 +49,7 @@ const ownCommands = maxNamed * 3 / 4
 
 // exec returns the check that runs the command of p for d, and defines the command. It returns nil if
 // there can be none.
-func (c checks) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
+func (c *converter) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 	l, check := &c.local, &ipvs.ExecCheck{}
 	yaml, ok := commandOf(commandFor(p, d))
 	if l.commands[yaml] == "" && len(l.commands) >= ownCommands && !p.dynamic && !opensFile(p.command) {
@@ -63,7 +63,7 @@ func (c checks) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 		}
 		if l.commands == nil {
 			l.commands = map[string]string{}
-			agents(c).noteChecker(p.at)
+			c.noteChecker(p.at)
 		}
 		name := l.commandNames.next(commandName(p.command[0]))
 		l.commands[yaml] = name

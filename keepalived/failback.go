@@ -14,7 +14,7 @@ const (
 
 // preempt converts the priority of best, and the preemption of all instances. keepalived preempts by default,
 // but only a file that asks for it gets cluster.failback.
-func (c agents) preempt(root *statement, best *instance) {
+func (c *converter) preempt(root *statement, best *instance) {
 	at, keyword := best.line, "vrrp_instance"
 	if s := best.last("priority"); s != nil {
 		at, keyword = s.line, "priority"
@@ -58,7 +58,7 @@ type preemption struct {
 }
 
 // preemption reads the lines of i that take effect in keepalived. strict is vrrp_strict.
-func (c agents) preemption(i *instance, strict bool) (p preemption) {
+func (c *converter) preemption(i *instance, strict bool) (p preemption) {
 	strict = isOn(i.statement, "strict_mode", strict)
 	owner := i.priority == ownerPriority
 	master := i.master && !i.usesAH() || owner && (i.master || !i.has("state"))
@@ -125,7 +125,7 @@ func (r *router) failbackKey() string {
 
 // notePreference says how the priorities become preferences. A file has only its own host's priority, so even
 // the default needs a note: the other host's may be higher or lower.
-func (c agents) notePreference(at line, keyword string, priority int64) {
+func (c *converter) notePreference(at line, keyword string, priority int64) {
 	p := preference(priority)
 	low, high := priority, priority
 	for low > 1 && preference(low-1) == p {

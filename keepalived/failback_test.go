@@ -66,7 +66,7 @@ func TestPreferencesKeepTheOrder(t *testing.T) {
 			t.Errorf("the priorities %d and %d become %d and %d", low, low+1, a, b)
 		}
 		for _, priority := range []int64{low, low + 1} {
-			c := agents{&converter{notes: &notes{}}}
+			c := &converter{notes: &notes{}}
 			c.notePreference(line{}, "priority", priority)
 			if text := c.notes.list[0].Reason; a == b && !strings.Contains(text, "share a number") {
 				t.Errorf("priority %d: %s", priority, text)

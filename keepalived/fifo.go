@@ -19,7 +19,7 @@ type fifo struct {
 }
 
 // fifos converts notify_fifo, vrrp_notify_fifo, lvs_notify_fifo and their scripts.
-func (c scripts) fifos(globals *statement, speakers []speaker) {
+func (c *converter) fifos(globals *statement, speakers []speaker) {
 	var list []*fifo
 	for _, prefix := range []string{"", "vrrp_", "lvs_"} {
 		s := c.firstOf(globals, prefix+"notify_fifo")
@@ -74,7 +74,7 @@ func (c scripts) fifos(globals *statement, speakers []speaker) {
 }
 
 // fifoPath returns a path for f that the agent can use. A script is told the path, but other readers are not.
-func (c scripts) fifoPath(f *fifo, taken map[string]bool) string {
+func (c *converter) fifoPath(f *fifo, taken map[string]bool) string {
 	if path.Dir(f.path) == fifoDirectory {
 		return f.path
 	}
@@ -96,7 +96,7 @@ func (c scripts) fifoPath(f *fifo, taken map[string]bool) string {
 }
 
 // instanceLines returns the setting for the lines about instances and groups.
-func (c scripts) instanceLines(f *fifo, globals *statement, speakers []speaker) []string {
+func (c *converter) instanceLines(f *fifo, globals *statement, speakers []speaker) []string {
 	var entries []string
 	changes := globals.all("vrrp_notify_priority_changes")
 	for _, one := range speakers {
@@ -123,7 +123,7 @@ func (c scripts) instanceLines(f *fifo, globals *statement, speakers []speaker) 
 }
 
 // healthLines returns the settings for the lines about servers and services. They are those of the first of each.
-func (c scripts) healthLines(f *fifo, globals *statement) (settings []string) {
+func (c *converter) healthLines(f *fifo, globals *statement) (settings []string) {
 	first := c.hooks.virtuals[0]
 	servers, services := first.serverEdges(first.members[0], globals), first.serviceEdges()
 	for _, n := range c.hooks.virtuals {

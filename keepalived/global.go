@@ -10,7 +10,7 @@ import (
 )
 
 // global converts the settings for IPVS in global_defs. It needs the instances.
-func (c agents) global(root *statement) {
+func (c *converter) global(root *statement) {
 	for _, g := range root.all("global_defs") {
 		for _, s := range g.all("lvs_timeouts") {
 			c.timeouts(s)
@@ -27,7 +27,7 @@ func (c agents) global(root *statement) {
 }
 
 // timeouts reads "lvs_timeouts [tcp N] [tcpfin N] [udp N]".
-func (c agents) timeouts(s *statement) {
+func (c *converter) timeouts(s *statement) {
 	t := &ipvs.Timeouts{}
 	if c.doc.Timeouts != nil {
 		t = c.doc.Timeouts
@@ -51,7 +51,7 @@ func (c agents) timeouts(s *statement) {
 
 // syncDaemon reads "lvs_sync_daemon INTERFACE [[inst] INSTANCE] [id N] [maxlen N] [port N] [ttl N]
 // [group ADDRESS]", or the lvs_sync_daemon_interface of the instance in.
-func (c agents) syncDaemon(s *statement, in *instance) {
+func (c *converter) syncDaemon(s *statement, in *instance) {
 	if c.router.sync != "" || s.arg(1) == "" {
 		c.notes.add(Ignored, s.line, s.keyword(), "only the first lvs_sync_daemon with an interface counts")
 		markAll(s)
@@ -91,7 +91,7 @@ func (c agents) syncDaemon(s *statement, in *instance) {
 }
 
 // syncOptions reads the words after the interface of lvs_sync_daemon, and returns the name of the instance.
-func (c agents) syncOptions(s *statement, sync *ipvs.Sync) (name string) {
+func (c *converter) syncOptions(s *statement, sync *ipvs.Sync) (name string) {
 	number := func(to *int, i int, low, high int64) {
 		if n, ok := c.numberAt(s, i, low, high, true); ok {
 			*to = int(n)

@@ -101,7 +101,7 @@ func (n *notifier) serviceEdges() edges {
 }
 
 // healthScripts converts notify_up, notify_down, quorum_up and quorum_down.
-func (c scripts) healthScripts(globals *statement) {
+func (c *converter) healthScripts(globals *statement) {
 	for _, n := range c.hooks.virtuals {
 		service := "service: " + yamlText(n.services[0].String())
 		for _, m := range n.members {
@@ -116,7 +116,7 @@ func (c scripts) healthScripts(globals *statement) {
 }
 
 // healthHook adds an entry for the scripts of owner whose keywords begin with prefix.
-func (c scripts) healthHook(to *[]string, owner *statement, prefix, subject string, e edges) {
+func (c *converter) healthHook(to *[]string, owner *statement, prefix, subject string, e edges) {
 	entry, down := []string{subject}, false
 	for _, state := range []string{"up", "down"} {
 		s, args := c.notifyScript(owner, prefix+state)
@@ -141,7 +141,7 @@ func (c scripts) healthHook(to *[]string, owner *statement, prefix, subject stri
 }
 
 // changesVIP reports whether a command is like "ip address add VIP".
-func (c scripts) changesVIP(args []string) bool {
+func (c *converter) changesVIP(args []string) bool {
 	if path.Base(args[0]) != "ip" || !slices.ContainsFunc(args, func(arg string) bool { return arg == "a" || arg == "addr" || arg == "address" }) {
 		return false
 	}

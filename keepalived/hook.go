@@ -13,9 +13,6 @@ const (
 	maxFIFOInstances = 1024
 )
 
-// scripts is the part of the converter for notify scripts and FIFOs.
-type scripts struct{ *converter }
-
 // hooks are the parts of "hooks" in the agent's configuration. Commands and entries are in YAML.
 type hooks struct {
 	roles                    map[string][]string // the commands of each of roleHooks
@@ -37,7 +34,7 @@ type speaker struct {
 }
 
 // convertHooks converts all notify scripts and FIFOs. It needs the instances and the services.
-func (c scripts) convertHooks(root *statement) {
+func (c *converter) convertHooks(root *statement) {
 	speakers := c.speakers(root)
 	c.hooks.roles = map[string][]string{}
 	for _, one := range speakers {
@@ -53,7 +50,7 @@ func (c scripts) convertHooks(root *statement) {
 }
 
 // speakers returns the instances and then the groups, which is the order in which keepalived reports a change.
-func (c scripts) speakers(root *statement) (list []speaker) {
+func (c *converter) speakers(root *statement) (list []speaker) {
 	names := map[string]bool{}
 	for _, i := range c.router.instances {
 		list, names[i.arg(1)] = append(list, speaker{i.statement, "INSTANCE", i.priority}), true
@@ -78,7 +75,7 @@ func (c scripts) speakers(root *statement) (list []speaker) {
 }
 
 // roleScripts adds the scripts of an instance or group to the hooks. keepalived starts that for the state first.
-func (c scripts) roleScripts(owner speaker) {
+func (c *converter) roleScripts(owner speaker) {
 	add := func(hook string, s *statement, args []string) {
 		if len(c.hooks.roles[hook]) == maxHookCommands {
 			c.notes.add(Lost, s.line, s.keyword(), "a hook has at most %d commands; write a script that runs the others", maxHookCommands)
@@ -106,7 +103,7 @@ func (c scripts) roleScripts(owner speaker) {
 }
 
 // firstOf returns the statement of owner with that keyword that keepalived uses, or nil.
-func (c scripts) firstOf(owner *statement, keyword string) (first *statement) {
+func (c *converter) firstOf(owner *statement, keyword string) (first *statement) {
 	for _, s := range owner.all(keyword) {
 		switch {
 		case first != nil:
@@ -122,7 +119,7 @@ func (c scripts) firstOf(owner *statement, keyword string) (first *statement) {
 }
 
 // notifyScript returns the statement of owner with that keyword, and its command. It returns nil if no command is to run.
-func (c scripts) notifyScript(owner *statement, keyword string) (*statement, []string) {
+func (c *converter) notifyScript(owner *statement, keyword string) (*statement, []string) {
 	s := c.firstOf(owner, keyword)
 	if s == nil {
 		return nil, nil
@@ -145,13 +142,13 @@ func (c scripts) notifyScript(owner *statement, keyword string) (*statement, []s
 }
 
 // hookCommand returns the command of s in YAML, and notes what it needs. It returns "" if it is too long.
-func (c scripts) hookCommand(s *statement, args []string) string {
+func (c *converter) hookCommand(s *statement, args []string) string {
 	command, ok := commandOf(args)
 	if !ok {
 		c.notes.add(Lost, s.line, s.keyword(), "the command is too long for the agent's configuration; put it into a script, and add that to hooks")
 		return ""
 	}
-	agents(c).noteChecker(s.line)
+	c.noteChecker(s.line)
 	c.noteCommand(s.line, s.keyword(), args)
 	if !strings.HasSuffix(s.keyword(), "fifo_script") {
 		c.notes.add(Differs, s.line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/hooks.md")

@@ -14,7 +14,7 @@ import (
 )
 
 // httpCheck reads HTTP_GET or SSL_GET. Each url becomes a check of its own.
-func (c checks) httpCheck(check *statement, p probe) (list []probe) {
+func (c *converter) httpCheck(check *statement, p probe) (list []probe) {
 	p.name, p.after = "http", 3*time.Second
 	c.connections(&p, check)
 	name := ""
@@ -53,7 +53,7 @@ func (c checks) httpCheck(check *statement, p probe) (list []probe) {
 
 // withHost returns the HTTP check of p with its inherited names: host is the nearest virtualhost, and outer
 // that of the virtual server. For SNI, keepalived passes over that of the real server.
-func (c checks) withHost(p probe, host, outer string) *ipvs.HTTPCheck {
+func (c *converter) withHost(p probe, host, outer string) *ipvs.HTTPCheck {
 	h := *p.HTTP
 	h.Host = cmp.Or(h.Host, host)
 	if h.TLS == nil {
@@ -74,7 +74,7 @@ func (c checks) withHost(p probe, host, outer string) *ipvs.HTTPCheck {
 }
 
 // url reads the url block of a check. It returns nil if keepalived ignores the block.
-func (c checks) url(u *statement) *ipvs.HTTPCheck {
+func (c *converter) url(u *statement) *ipvs.HTTPCheck {
 	h := &ipvs.HTTPCheck{}
 	pattern, negative := "", false
 	var options []string
@@ -133,7 +133,7 @@ func (c checks) url(u *statement) *ipvs.HTTPCheck {
 }
 
 // digest returns the MD5 digest in s, or "" if keepalived ignores it.
-func (c checks) digest(s *statement) string {
+func (c *converter) digest(s *statement) string {
 	text := strings.ToLower(s.arg(1))
 	if len(text) != 32 || strings.Trim(text, "0123456789abcdef") != "" {
 		c.notes.add(Ignored, s.line, "digest", "keepalived ignores this line, because %q is not 32 hexadecimal digits; only the status counts", s.arg(1))
@@ -143,7 +143,7 @@ func (c checks) digest(s *statement) string {
 }
 
 // statusCodes adds the codes in s, like "200-299 301", to list.
-func (c checks) statusCodes(s *statement, list []ipvs.StatusRange) []ipvs.StatusRange {
+func (c *converter) statusCodes(s *statement, list []ipvs.StatusRange) []ipvs.StatusRange {
 	for _, word := range s.args() {
 		var r ipvs.StatusRange
 		if err := r.UnmarshalText([]byte(word)); err != nil {
@@ -174,7 +174,7 @@ var regexFlags = map[string]string{
 var endsWithDollar = regexp.MustCompile(`(^|[^\\])(\\\\)*\$$`)
 
 // regex returns the pattern of the url u in the syntax of RE2, or "" if it has no equivalent.
-func (c checks) regex(u *statement, pattern string, options []string) string {
+func (c *converter) regex(u *statement, pattern string, options []string) string {
 	flags := ""
 	for _, word := range options {
 		flag, known := regexFlags[word]

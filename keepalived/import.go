@@ -75,16 +75,16 @@ func read(data []byte, name string, o Options) (*Import, error) {
 		return nil, c.nothingToConvert(data, r)
 	}
 	c.serviceCommands = commandsOf(services)
-	agents{c}.instances(routers)
-	agents{c}.global(routers)
+	c.instances(routers)
+	c.global(routers)
 	c.virtualServers(services)
-	scripts{c}.convertHooks(routers)
+	c.convertHooks(routers)
 	c.finish()
-	mails{c}.mail(routers, services)
+	c.mail(routers, services)
 	c.leftovers(routers)
 	c.leftovers(services)
 	c.noteDropped()
-	im := &Import{Document: c.doc, Nodes: agents{c}.nodes()}
+	im := &Import{Document: c.doc, Nodes: c.nodes()}
 	im.Notes, im.Incomplete = c.notes.sorted(), c.incomplete()
 	return im, im.validate()
 }
@@ -142,13 +142,6 @@ type converter struct {
 	mailYAML string // the key mail of the directors; empty: none
 }
 
-// agents is the part of the converter for the agents' configurations: what keepalived's vrrp_instance and
-// its neighbours say about the hosts.
-type agents struct{ *converter }
-
-// checks is the part of the converter for health checks.
-type checks struct{ *converter }
-
 func (c *converter) noteIDs(r *reader) {
 	if len(r.ids) == 0 || r.id != "" {
 		return
@@ -177,7 +170,7 @@ func (c *converter) virtualServers(root *statement) {
 		}
 		c.virtualServer(s)
 	}
-	checks{c}.finishLocalChecks()
+	c.finishLocalChecks()
 }
 
 // finish removes what a table cannot contain, so that the document is valid.
@@ -200,7 +193,7 @@ func (c *converter) finish() {
 		services = append(services, s)
 	}
 	c.doc.Services = services
-	agents{c}.finishVIPs()
+	c.finishVIPs()
 	c.finishSync()
 	c.noteChecks()
 }

@@ -51,7 +51,7 @@ const (
 const unknownInterface = "INTERFACE"
 
 // instances converts vrrp_instance, vrrp_sync_group and all that they refer to.
-func (c agents) instances(root *statement) {
+func (c *converter) instances(root *statement) {
 	r := &c.router
 	r.vipIndex = map[netip.Addr]int{}
 	standard := defaultInterface
@@ -69,7 +69,7 @@ func (c agents) instances(root *statement) {
 }
 
 // instance reads the settings of a vrrp_instance, and its addresses.
-func (c agents) instance(s *statement, interfaceName string) *instance {
+func (c *converter) instance(s *statement, interfaceName string) *instance {
 	i := &instance{statement: s, interfaceName: interfaceName, priority: defaultPriority}
 	for _, name := range s.all("interface") {
 		i.interfaceName = c.interfaceName(name, 1)
@@ -114,7 +114,7 @@ func (c *converter) interfaceName(s *statement, i int) string {
 
 // peers reads the addresses of the hosts. Instances on other networks know the same hosts by other
 // addresses, so the first instance that has peers decides.
-func (c agents) peers(i *instance) {
+func (c *converter) peers(i *instance) {
 	r := &c.router
 	source, peers, at := "", []string{}, i.line
 	if s := i.last("unicast_src_ip", "mcast_src_ip"); s != nil {
@@ -158,7 +158,7 @@ func sameSet(a, b []string) bool {
 }
 
 // hostAddress returns the word with index i, or "" if a node cannot have that address.
-func (c agents) hostAddress(s *statement, i int, keyword string) string {
+func (c *converter) hostAddress(s *statement, i int, keyword string) string {
 	a, err := netip.ParseAddr(s.arg(i))
 	switch {
 	case err != nil:
@@ -172,7 +172,7 @@ func (c agents) hostAddress(s *statement, i int, keyword string) string {
 }
 
 // chooseInterface sets the main interface, which has the most VIPs.
-func (c agents) chooseInterface() {
+func (c *converter) chooseInterface() {
 	r := &c.router
 	count := map[string]int{}
 	for _, v := range r.vips {
@@ -210,7 +210,7 @@ func (c *converter) network(interfaceName string) string {
 }
 
 // finishVIPs sets the VIPs of the table.
-func (c agents) finishVIPs() {
+func (c *converter) finishVIPs() {
 	r := &c.router
 	vips := ipvs.VIPs{Listed: true}
 	plain := true

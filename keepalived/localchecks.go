@@ -24,7 +24,7 @@ type localChecks struct {
 }
 
 // source returns the name of the source address of p, or "".
-func (c checks) source(p probe) string {
+func (c *converter) source(p probe) string {
 	l := &c.local
 	if !p.bindto.IsValid() || p.bindto.IsUnspecified() {
 		return ""
@@ -48,12 +48,12 @@ func (c checks) source(p probe) string {
 	return l.sources[p.bindto]
 }
 
-func (c checks) isVIP(a netip.Addr) bool {
+func (c *converter) isVIP(a netip.Addr) bool {
 	return slices.ContainsFunc(c.router.vips, func(vip address) bool { return vip.prefix.Addr() == a })
 }
 
 // clientCertificate returns the name of the certificate in the SSL block, or "".
-func (c checks) clientCertificate() string {
+func (c *converter) clientCertificate() string {
 	if block := c.local.ssl; block != nil {
 		c.local.ssl = nil
 		c.readSSL(block)
@@ -64,7 +64,7 @@ func (c checks) clientCertificate() string {
 	return "client"
 }
 
-func (c checks) readSSL(block *statement) {
+func (c *converter) readSSL(block *statement) {
 	for _, s := range block.all("ca") {
 		c.notes.add(Ignored, s.line, "ca", "keepalived loads %s, but verifies no server. To verify them, define the file in checks.ca, and set tls.ca and tls.verify in the checks", s.arg(1))
 	}
@@ -91,7 +91,7 @@ func (c checks) readSSL(block *statement) {
 }
 
 // finishLocalChecks notes an SSL block that no check uses.
-func (c checks) finishLocalChecks() {
+func (c *converter) finishLocalChecks() {
 	if block := c.local.ssl; block != nil {
 		c.notes.add(Ignored, block.line, "SSL", "no SSL_GET uses this block")
 		markAll(block)
@@ -99,7 +99,7 @@ func (c checks) finishLocalChecks() {
 }
 
 // localYAML returns "checks" of the configuration of the director with that address, or "".
-func (c checks) localYAML(director string) string {
+func (c *converter) localYAML(director string) string {
 	text := ""
 	for _, s := range c.localSections(director) {
 		text += "  " + s.key + ":" + s.comment + "\n    " + strings.Join(s.entries, "\n    ") + "\n"
@@ -116,7 +116,7 @@ type section struct {
 	entries      []string
 }
 
-func (c checks) localSections(director string) []section {
+func (c *converter) localSections(director string) []section {
 	l := &c.local
 	commands, sources, certificates := section{key: "commands"}, section{key: "sources"}, section{key: "certificates"}
 	for command, name := range l.commands {

@@ -18,9 +18,6 @@ const (
 var mailSettings = strings.Fields(`notification_email notification_email_from smtp_server smtp_helo_name smtp_connect_timeout
 	no_email_faults no_checker_emails`)
 
-// mails is the part of the converter for mail.
-type mails struct{ *converter }
-
 // alerts counts the objects of one topic about which keepalived sends mail, and those about which it does not.
 type alerts struct{ on, off int }
 
@@ -34,7 +31,7 @@ func (a *alerts) add(on bool) {
 
 // mail converts the settings for mail. keepalived sends it only if it has a recipient, a server, and an object with
 // smtp_alert.
-func (c mails) mail(routers, services *statement) {
+func (c *converter) mail(routers, services *statement) {
 	global := &statement{}
 	for _, g := range routers.all("global_defs") {
 		global.body = append(global.body, g.body...)
@@ -142,7 +139,7 @@ func mailServer(s *statement) string {
 }
 
 // mailbox returns an address of keepalived as the agent takes it, or "".
-func (c mails) mailbox(r recipient, keyword string) string {
+func (c *converter) mailbox(r recipient, keyword string) string {
 	address := strings.TrimRight(r.address, ",;") // mail servers tolerate these
 	if name, rest, ok := strings.Cut(address, "<"); ok && name != "" && configs.CheckMailbox(address) != nil {
 		address = fmt.Sprintf("%q <%s", strings.TrimSpace(name), rest)
@@ -159,7 +156,7 @@ func (c mails) mailbox(r recipient, keyword string) string {
 }
 
 // mailEntry sets the key mail of the directors.
-func (c mails) mailEntry(global *statement, recipients []recipient, roles, servers alerts) {
+func (c *converter) mailEntry(global *statement, recipients []recipient, roles, servers alerts) {
 	var to, topics []string
 	for _, r := range recipients {
 		switch address := c.mailbox(r, "notification_email"); {

@@ -20,7 +20,7 @@ const (
 )
 
 // nodes returns the configurations of all agents.
-func (c agents) nodes() []Node {
+func (c *converter) nodes() []Node {
 	r := &c.router
 	at := c.start
 	if len(r.instances) > 0 {
@@ -50,7 +50,7 @@ func (c agents) nodes() []Node {
 			title += ", the host of this keepalived.conf"
 		}
 		cluster := c.cluster(address, addresses, size+r.failbackKey())
-		list = append(list, Node{title, cluster + c.accepted(at, cluster, c.director(at)+checks(c).localYAML(address))})
+		list = append(list, Node{title, cluster + c.accepted(at, cluster, c.director(at)+c.localYAML(address))})
 	}
 	if witness {
 		list = append(list, Node{"witness, on a third machine", "role: witness\n" + c.cluster("ADDRESS-OF-THE-WITNESS", addresses, size)})
@@ -59,7 +59,7 @@ func (c agents) nodes() []Node {
 }
 
 // directors returns the addresses of the directors, or placeholders.
-func (c agents) directors() []string {
+func (c *converter) directors() []string {
 	r := &c.router
 	if r.source == "" && len(c.ids) > 1 && len(r.peers) > 1 {
 		return r.peers[:min(len(r.peers), maxVoters)] // lines with @ID would leave one out
@@ -88,7 +88,7 @@ func placeholderName(id string) string {
 	}, id)
 }
 
-func (c agents) cluster(address string, join []string, size string) string {
+func (c *converter) cluster(address string, join []string, size string) string {
 	quoted := make([]string, len(join))
 	for i, one := range join {
 		quoted[i] = yamlText(one)
@@ -97,7 +97,7 @@ func (c agents) cluster(address string, join []string, size string) string {
 }
 
 // clusterName returns a name with the virtual_router_id, which is unique on its network, too.
-func (c agents) clusterName() string {
+func (c *converter) clusterName() string {
 	if list := c.router.instances; len(list) > 0 && list[0].id != 0 {
 		return "lb" + strconv.Itoa(list[0].id)
 	}
@@ -105,7 +105,7 @@ func (c agents) clusterName() string {
 }
 
 // director returns the settings that only directors have.
-func (c agents) director(at line) string {
+func (c *converter) director(at line) string {
 	r := &c.router
 	var b strings.Builder
 	sync := r.sync

@@ -15,7 +15,7 @@ type unit struct {
 }
 
 // roles converts priorities and sync groups. All VIPs have one director here.
-func (c agents) roles(root *statement) {
+func (c *converter) roles(root *statement) {
 	r := &c.router
 	if len(r.instances) == 0 {
 		return
@@ -38,7 +38,7 @@ func (c agents) roles(root *statement) {
 }
 
 // units returns the units in the order of their first instances.
-func (c agents) units(root *statement) (units []*unit) {
+func (c *converter) units(root *statement) (units []*unit) {
 	of := map[string]*unit{} // by instance
 	for _, i := range c.router.instances {
 		of[i.arg(1)] = nil
@@ -87,7 +87,7 @@ func trackedBy(s *statement) (list []string) {
 }
 
 // noteApart adds a note, and returns true, if the file wants a and b on different hosts at times.
-func (c agents) noteApart(a, b *unit) bool {
+func (c *converter) noteApart(a, b *unit) bool {
 	const remedy = "Here one director has all VIPs, and the others are standby; VIPs that must move apart need hosts and a cluster of their own"
 	x, y := a.first, b.first
 	differ := !slices.Equal(a.tracked, b.tracked)

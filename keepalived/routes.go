@@ -14,7 +14,7 @@ const firstRulePriority = 16384
 
 // routing gives virtual_routes and virtual_rules to the VIPs. A line is converted whole, or not at all.
 type routing struct {
-	agents
+	*converter
 	vips    []ipvs.VIP // in the order of router.vips
 	index   map[netip.Addr]int
 	routes  map[int][]ipvs.Route // by index in vips
@@ -25,9 +25,9 @@ type routing struct {
 }
 
 // addRouting adds the routes and rules of all instances to vips, and reports whether there are any.
-func (c agents) addRouting(vips []ipvs.VIP) bool {
+func (c *converter) addRouting(vips []ipvs.VIP) bool {
 	g := &routing{
-		agents: c, vips: vips, index: map[netip.Addr]int{},
+		converter: c, vips: vips, index: map[netip.Addr]int{},
 		routes: map[int][]ipvs.Route{}, rules: map[int][]ipvs.Rule{}, effects: map[string]string{}, counted: map[int]uint32{},
 	}
 	for n, v := range vips {

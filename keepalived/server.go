@@ -103,7 +103,7 @@ func (c *converter) serverSetting(r *server, s *statement) bool {
 			r.inhibit = &value
 		}
 	default:
-		return checks{c}.readCheck(r, s)
+		return c.readCheck(r, s)
 	}
 	return true
 }
@@ -139,7 +139,7 @@ func (c *converter) addDestinations(v *virtual, s *ipvs.Service) {
 		if r.inhibits(v) {
 			drains++
 		}
-		d.Checks = checks{c}.checksOf(v, r, d)
+		d.Checks = c.checksOf(v, r, d)
 		c.hooks.addServer(v, r, s.Key, d.Addr)
 		s.Destinations = append(s.Destinations, d)
 	}

@@ -22,7 +22,7 @@ type trackable struct {
 
 // tracking converts the lists of tracked objects.
 type tracking struct {
-	agents
+	*converter
 	root        *statement
 	scriptUser  *statement                       // of global_defs, or nil
 	definitions map[string]map[string]*statement // by the keyword of the list, and by name
@@ -33,9 +33,9 @@ type tracking struct {
 }
 
 // tracks converts the interfaces, scripts, processes and files that instances and sync groups track.
-func (c agents) tracks(root *statement) {
+func (c *converter) tracks(root *statement) {
 	t := &tracking{
-		agents: c, root: root,
+		converter: c, root: root,
 		definitions: map[string]map[string]*statement{
 			"track_script":  named(root, "vrrp_script"),
 			"track_process": named(root, "vrrp_track_process"),

@@ -14,7 +14,7 @@ const (
 	maxRepeat      = 1000 // of RE2
 )
 
-func (c checks) udpCheck(check *statement, p probe) probe {
+func (c *converter) udpCheck(check *statement, p probe) probe {
 	p.name, p.UDP = "udp", &ipvs.UDPCheck{Send: defaultPayload}
 	c.connections(&p, check)
 	for _, s := range check.all("payload") {
@@ -43,7 +43,7 @@ func (c checks) udpCheck(check *statement, p probe) probe {
 
 // octets joins the hexadecimal numbers in s. A digit that is left over at the end of a word is an octet.
 // It returns "" if there are other characters than those in digits.
-func (c checks) octets(s *statement, digits string) string {
+func (c *converter) octets(s *statement, digits string) string {
 	var b strings.Builder
 	for _, word := range strings.Fields(strings.ToLower(s.rest())) {
 		if n := len(word) - 1; n%2 == 0 {
@@ -81,7 +81,7 @@ func bytePattern(digits string) string {
 }
 
 // replyLength returns a regular expression for the rest of an answer, after that many bytes.
-func (c checks) replyLength(check *statement, compared int) string {
+func (c *converter) replyLength(check *statement, compared int) string {
 	low, high := 0, 255
 	for _, s := range check.all("min_reply_length", "max_reply_length") {
 		if n, ok := c.number(s, 0, 65535, true); ok && s.keyword() == "min_reply_length" {

@@ -49,7 +49,7 @@ func checkConfig(text string) error {
 
 // accepted returns the settings of a director without those that an agent would refuse, and adds a note
 // for each of those. cluster is the one line before the settings.
-func (c agents) accepted(at line, cluster, settings string) string {
+func (c *converter) accepted(at line, cluster, settings string) string {
 	lines := slices.Collect(strings.Lines(settings))
 	for range maxRefusals {
 		var refusal *source.Error
