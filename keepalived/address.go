@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 	v := address{at: entry.line, interfaceName: i.interfaceName}
 	leave := func(kind Kind, format string, args ...any) {
 		c.notes.add(kind, entry.line, "virtual_ipaddress", format, args...)
-		markAll(entry)
+		entry.markAll()
 	}
 	text, _, _ := strings.Cut(entry.arg(0), "/")
 	a, err := netip.ParseAddr(text)
@@ -36,9 +37,8 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 		}
 		i.family = ipvs.FamilyOf(a)
 	}
-	if err := checkVIP(ipvs.VIP{Prefix: v.prefix}); err != nil {
-		reason := strings.TrimPrefix(err.Error(), "vips[0].address: ")
-		leave(Lost, "this cannot be a VIP: %s", strings.Replace(reason, "address "+a.String(), "it", 1))
+	if err := firstMistake(ipvs.VIP{Prefix: v.prefix}); err != nil {
+		leave(Lost, "this cannot be a VIP: %s", strings.Replace(err.Reason, "address "+a.String(), "it", 1))
 		return
 	}
 	if reason := c.addressOptions(entry, &v); reason != "" {
@@ -56,7 +56,11 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 	}
 }
 
-func checkVIP(v ipvs.VIP) error { return (&ipvs.VIPs{Listed: true, List: []ipvs.VIP{v}}).Validate() }
+// firstMistake returns why a table cannot have these VIPs, or nil.
+func firstMistake(list ...ipvs.VIP) *ipvs.FieldError {
+	first, _ := errors.AsType[*ipvs.FieldError](ipvs.VIPs{Listed: true, List: list}.Validate())
+	return first
+}
 
 // optionsWithValue are the words after an address that take a value.
 var optionsWithValue = []string{"dev", "brd", "broadcast", "scope", "label", "peer", "preferred_lft"}
@@ -76,13 +80,13 @@ func (c *converter) addressOptions(entry *statement, v *address) string {
 		case "dev":
 			v.interfaceName = c.interfaceName(entry, i)
 		case "label":
-			switch err := checkVIP(ipvs.VIP{Prefix: v.prefix, Label: value}); {
+			switch err := firstMistake(ipvs.VIP{Prefix: v.prefix, Label: value}); {
 			case len(value) > 15:
 				return "its label has more than 15 characters"
 			case v.prefix.Addr().Is6():
 				note(Ignored, "keepalived ignores the label %s, because the address is IPv6", value)
 			case err != nil:
-				note(Lost, "%s", strings.TrimPrefix(err.Error(), "vips[0].label: "))
+				note(Lost, "%s", err.Reason)
 			default:
 				v.label = value
 			}

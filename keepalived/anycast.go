@@ -50,7 +50,7 @@ func (c *converter) anycast() {
 			group.VIPs, added[a] = append(group.VIPs, a), true
 		}
 		for _, s := range n.all("quorum_up", "quorum_down") {
-			markAll(s)
+			s.markAll()
 		}
 		c.notes.add(Todo, at.line, "quorum_up", "the commands only add and delete the address of the service, so it is in the group anycast: each director has it while all its services have their quorum, and not while its agent is stopped. Let the routing daemon announce the addresses of the interface ipvs-serve; see docs/anycast.md")
 	}

@@ -50,10 +50,10 @@ func (c *converter) readCheck(r *server, s *statement) bool {
 		r.probes = append(r.probes, c.miscCheck(s, p)...)
 	case "FILE_CHECK":
 		c.notes.add(Lost, s.line, "FILE_CHECK", "there is no check of a file; use an exec check whose command prints weight=N%%, or ipvs-ha destination set --weight")
-		markAll(s)
+		s.markAll()
 	case "BFD_CHECK":
 		c.notes.add(Lost, s.line, "BFD_CHECK", "there is no BFD; use a ping or tcp check with a short interval")
-		markAll(s)
+		s.markAll()
 	default:
 		return false
 	}
@@ -124,7 +124,7 @@ func (c *converter) checkAddress(s *statement, other netip.Addr) (netip.Addr, bo
 // ignore notes why keepalived ignores s.
 func (c *converter) ignore(s *statement, reason string) {
 	c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because %s", reason)
-	markAll(s)
+	s.markAll()
 }
 
 // dnsTypes are the record types that keepalived asks for.

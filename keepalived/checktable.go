@@ -40,7 +40,7 @@ func (c *converter) checksOf(v *virtual, r *server, d ipvs.Destination) ipvs.Che
 	var names []string
 	for _, p := range r.probes {
 		if len(names) == ipvs.MaxServiceChecks {
-			c.notes.omit(p.at, r.keyword(), "a destination has at most %d checks; the others are left out", ipvs.MaxServiceChecks)
+			c.notes.Omit(p.at, r.keyword(), "a destination has at most %d checks; the others are left out", ipvs.MaxServiceChecks)
 			break
 		}
 		if name := c.define(p, v, r, d); name != "" && !slices.Contains(names, name) {
@@ -67,7 +67,7 @@ func (c *converter) define(p probe, v *virtual, r *server, d ipvs.Destination) s
 	case p.Ping != nil:
 		p.Port = 0
 	case p.Port == 0 && d.Addr.Port() == 0:
-		c.notes.omit(p.at, p.name, "the check is left out, because neither the check nor the real server has a port; add connect_port")
+		c.notes.Omit(p.at, p.name, "the check is left out, because neither the check nor the real server has a port; add connect_port")
 		return ""
 	case p.Port == 0:
 		c.notes.add(Differs, p.at, p.name, "neither the check nor the real server has a port, so keepalived probes port 0; here the check uses the port of the service")
@@ -129,12 +129,12 @@ func (c *converter) nameOf(p probe) string {
 		err = p.Validate()
 	}
 	if err != nil {
-		c.notes.omit(p.at, p.name, "the check is left out, because it is not valid here: %v", err)
+		c.notes.Omit(p.at, p.name, "the check is left out, because it is not valid here: %v", err)
 		return ""
 	}
 	size := len(p.name) + len(`"-1000":,`) + len(text)
 	if len(c.doc.Checks) == ipvs.MaxChecks || defined.bytes+size >= ipvs.MaxCheckBytes {
-		c.notes.omit(p.at, p.name, "the check is left out, and its server counts as up, because a table has at most %d different checks with %d KiB in all; let the servers share checks", ipvs.MaxChecks, ipvs.MaxCheckBytes>>10)
+		c.notes.Omit(p.at, p.name, "the check is left out, and its server counts as up, because a table has at most %d different checks with %d KiB in all; let the servers share checks", ipvs.MaxChecks, ipvs.MaxCheckBytes>>10)
 		return ""
 	}
 	if defined.names == nil {

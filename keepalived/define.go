@@ -90,7 +90,7 @@ func (r *reader) substitute(l *input) {
 		}
 		r.steps++
 		if count++; count > maxReplacements || len(l.text)+len(text) > maxLine {
-			r.notes.omit(l.line, "$", "the line is left out, because it is too long after its parameters are replaced; does one refer to itself?")
+			r.notes.Omit(l.line, "$", "the line is left out, because it is too long after its parameters are replaced; does one refer to itself?")
 			l.text = ""
 			return
 		}
@@ -146,11 +146,11 @@ func (r *reader) find(l line, text string) (int, []string) {
 func (r *reader) special(l line, name, argument string) []string {
 	switch name {
 	case "_ENV":
-		r.notes.omit(l, "${_ENV "+argument+"}", "the environment of keepalived is not known here; write the value into the file, and import the file again")
+		r.notes.Omit(l, "${_ENV "+argument+"}", "the environment of keepalived is not known here; write the value into the file, and import the file again")
 		return []string{""}
 	case "_RANDOM":
 		first, _, _ := strings.Cut(argument, " ")
-		r.notes.add(Differs, l, "${_RANDOM}", "keepalived takes a random number here; the import takes the lowest")
+		r.notes.Differs(l, "${_RANDOM}", "keepalived takes a random number here; the import takes the lowest")
 		if first == "" {
 			first = "0"
 		}

@@ -24,7 +24,7 @@ func (c *converter) miscCheck(check *statement, p probe) []probe {
 	}
 	if len(p.command) == 0 || needsShell(p.command) {
 		c.notes.add(Ignored, check.line, "MISC_CHECK", "keepalived ignores this check, because misc_path names no program; it uses no shell")
-		markAll(check)
+		check.markAll()
 		return nil
 	}
 	c.noteCommand(p.at, "misc_path", p.command)
@@ -58,7 +58,7 @@ func (c *converter) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 	}
 	if l.commands[yaml] == "" {
 		if !ok || len(l.commands) == maxNamed {
-			c.notes.omit(p.at, "MISC_CHECK", "the check is left out, and its server counts as up, because the command is too long, or because an agent has at most %d commands", maxNamed)
+			c.notes.Omit(p.at, "MISC_CHECK", "the check is left out, and its server counts as up, because the command is too long, or because an agent has at most %d commands", maxNamed)
 			return nil
 		}
 		if l.commands == nil {

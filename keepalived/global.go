@@ -54,7 +54,7 @@ func (c *converter) timeouts(s *statement) {
 func (c *converter) syncDaemon(s *statement, in *instance) {
 	if c.router.sync != "" || s.arg(1) == "" {
 		c.notes.add(Ignored, s.line, s.keyword(), "only the first lvs_sync_daemon with an interface counts")
-		markAll(s)
+		s.markAll()
 		return
 	}
 	sync, name := ipvs.Sync{ID: -1}, ""

@@ -14,22 +14,22 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 	for _, entry := range group.body {
 		entry.done = true
 		if c.expanded > ipvs.MaxDestinations {
-			c.notes.omit(group.line, "virtual_server_group", "the group is left out, because the groups have more than %d addresses in all", ipvs.MaxDestinations)
-			markAll(group)
+			c.notes.Omit(group.line, "virtual_server_group", "the group is left out, because the groups have more than %d addresses in all", ipvs.MaxDestinations)
+			group.markAll()
 			return nil
 		}
 		found, reason := entryKeys(entry)
 		c.expanded += len(found)
 		if reason != "" {
 			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores this entry, because %s", reason)
-			markAll(entry)
+			entry.markAll()
 		} else if unread := entry.unread(); len(unread) > 0 {
 			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores %q at the end of the line", strings.Join(unread, " "))
-			markAll(entry)
+			entry.markAll()
 		}
 		if len(keys)+len(found) > ipvs.MaxServices {
-			c.notes.omit(entry.line, "virtual_server_group", "the group has more services than the limit of %d", ipvs.MaxServices)
-			markAll(group)
+			c.notes.Omit(entry.line, "virtual_server_group", "the group has more services than the limit of %d", ipvs.MaxServices)
+			group.markAll()
 			return keys
 		}
 		keys = append(keys, found...)

@@ -67,7 +67,7 @@ func (c *converter) speakers(root *statement) (list []speaker) {
 			continue
 		}
 		for _, s := range g.all("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify") {
-			markAll(s)
+			s.markAll()
 			c.notes.add(Ignored, s.line, s.keyword(), "keepalived never runs this command, because the group has no instance")
 		}
 	}
@@ -97,7 +97,7 @@ func (c *converter) roleScripts(owner speaker) {
 		}
 	}
 	for _, s := range owner.all("notify_deleted", "notify_master_rx_lower_pri") {
-		markAll(s)
+		s.markAll()
 		c.notes.add(Lost, s.line, s.keyword(), "there is no such event; ipvs-ha events lists the events that there are")
 	}
 }
@@ -107,7 +107,7 @@ func (c *converter) firstOf(owner *statement, keyword string) (first *statement)
 	for _, s := range owner.all(keyword) {
 		switch {
 		case first != nil:
-			markAll(s)
+			s.markAll()
 			c.notes.add(Ignored, s.line, keyword, "keepalived ignores this line, because the first one counts")
 		case s.count() == 0:
 			c.notes.add(Ignored, s.line, keyword, "keepalived ignores this line, because it has no argument")

@@ -46,7 +46,7 @@ func (c *converter) httpCheck(check *statement, p probe) (list []probe) {
 	}
 	if len(list) == 0 {
 		c.notes.add(Ignored, check.line, check.keyword(), "keepalived ignores this check, because it has no url")
-		markAll(check)
+		check.markAll()
 	}
 	return list
 }
@@ -104,7 +104,7 @@ func (c *converter) url(u *statement) *ipvs.HTTPCheck {
 		case "regex_no_match":
 			negative = true
 		case "regex_stack": // tunes PCRE
-			markAll(s)
+			s.markAll()
 			c.drop(s)
 		default:
 			s.done = false
@@ -112,7 +112,7 @@ func (c *converter) url(u *statement) *ipvs.HTTPCheck {
 	}
 	if h.Path == "" {
 		c.notes.add(Ignored, u.line, "url", "keepalived ignores this url, because it has no path")
-		markAll(u)
+		u.markAll()
 		return nil
 	}
 	if !strings.HasPrefix(h.Path, "/") {

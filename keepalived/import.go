@@ -53,26 +53,18 @@ func read(data []byte, name string, o Options) (*Import, error) {
 		merged:       map[ipvs.ServiceKey]map[netip.AddrPort]bool{},
 		networks:     map[string]string{},
 	}
-	r := &reader{files: o.Files, id: o.ID, notes: c.notes, defined: standard(o.ID)}
-	if r.files == nil {
-		r.files = noFiles{}
-	}
-	r.open(name, data)
-	lines, err := r.all()
+	config, err := load(data, name, o.ID, o.Files, c.notes)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkSize(lines); err != nil {
-		return nil, err
+	if c.ids = config.IDs; len(c.ids) > 0 && o.ID == "" {
+		c.notes.add(Todo, c.start, "@"+c.ids[0], "some lines are only for the hosts %s; import the file once for each host, with --config-id", joinWords(c.ids))
 	}
-	c.noteIDs(r)
-	c.ids = r.ids
-
-	routers := (&parser{lines: lines, notes: c.notes, skip: checkerRoot}).parse(routerRoot)
+	routers := config.Routers()
 	c.dropDuplicates(routers, "vrrp_instance", "vrrp_sync_group")
-	services := (&parser{lines: lines, notes: c.notes, skip: routerRoot, quiet: true}).parse(checkerRoot)
+	services := config.Services()
 	if len(services.all("virtual_server")) == 0 && len(routers.all("vrrp_instance")) == 0 {
-		return nil, c.nothingToConvert(data, r)
+		return nil, c.nothingToConvert(data, config.Includes)
 	}
 	c.serviceCommands = commandsOf(services)
 	c.instances(routers)
@@ -110,11 +102,6 @@ func (c *converter) dropDuplicates(root *statement, keywords ...string) {
 	})
 }
 
-type noFiles struct{}
-
-func (noFiles) Glob(string) ([]string, error) { return nil, nil }
-func (noFiles) Read(string) ([]byte, error)   { return nil, nil }
-
 // converter converts statements, and collects the results.
 type converter struct {
 	start        line // the place of notes about the whole file
@@ -142,13 +129,6 @@ type converter struct {
 	mailYAML string // the key mail of the directors; empty: none
 }
 
-func (c *converter) noteIDs(r *reader) {
-	if len(r.ids) == 0 || r.id != "" {
-		return
-	}
-	c.notes.add(Todo, c.start, "@"+r.ids[0], "some lines are only for the hosts %s; import the file once for each host, with --config-id", joinWords(r.ids))
-}
-
 // virtualServers converts all virtual servers.
 func (c *converter) virtualServers(root *statement) {
 	for _, group := range root.all("virtual_server_group") {
@@ -165,7 +145,7 @@ func (c *converter) virtualServers(root *statement) {
 	}
 	for _, s := range root.all("virtual_server") {
 		if c.added > ipvs.MaxDestinations { // a note has said so
-			markAll(s)
+			s.markAll()
 			continue
 		}
 		c.virtualServer(s)
@@ -179,7 +159,7 @@ func (c *converter) finish() {
 	for _, s := range c.doc.Services {
 		at := c.places[s.Key]
 		if len(services) == ipvs.MaxServices || destinations+len(s.Destinations) > ipvs.MaxDestinations || len(s.Destinations) > ipvs.MaxServiceDestinations {
-			c.notes.omit(at, "virtual_server", "%s is left out, because it exceeds the limits of a table", s.Key)
+			c.notes.Omit(at, "virtual_server", "%s is left out, because it exceeds the limits of a table", s.Key)
 			continue
 		}
 		if !c.removeInvalid(&s, at) {
@@ -235,14 +215,14 @@ func (c *converter) removeInvalid(s *ipvs.Service, at line) bool {
 	bare := whole
 	bare.Destinations = nil
 	if err := bare.Validate(); err != nil {
-		c.notes.omit(at, "virtual_server", "%s is left out, because it is not valid here: %v", s.Key, err)
+		c.notes.Omit(at, "virtual_server", "%s is left out, because it is not valid here: %v", s.Key, err)
 		return false
 	}
 	var valid []ipvs.Destination
 	for _, d := range s.Destinations {
 		bare.Destinations = []ipvs.Destination{d}
 		if err := bare.Validate(); err != nil {
-			c.notes.omit(at, "real_server", "%s of %s is left out, because it is not valid here: %v", cmp.Or(d.Name, d.Addr.String()), s.Key, err)
+			c.notes.Omit(at, "real_server", "%s of %s is left out, because it is not valid here: %v", cmp.Or(d.Name, d.Addr.String()), s.Key, err)
 			continue
 		}
 		valid = append(valid, d)

@@ -106,7 +106,7 @@ func (c *converter) interfaceName(s *statement, i int) string {
 	name := s.arg(i)
 	odd := func(r rune) bool { return r <= ' ' || r > '~' || r == '/' || r == ':' }
 	if name == "" || len(name) > 15 || name == "." || name == ".." || strings.ContainsFunc(name, odd) {
-		c.notes.omit(s.line, s.keyword(), "%q is not the name of an interface; replace %s in the agents' configurations", name, unknownInterface)
+		c.notes.Omit(s.line, s.keyword(), "%q is not the name of an interface; replace %s in the agents' configurations", name, unknownInterface)
 		return unknownInterface
 	}
 	return name
@@ -217,7 +217,7 @@ func (c *converter) finishVIPs() {
 	listed := map[netip.Addr]bool{}
 	for _, v := range r.vips {
 		if len(vips.List) == ipvs.MaxVIPs {
-			c.notes.omit(v.at, "virtual_ipaddress", "the table can list %d VIPs, and the file has %d; the others are left out", ipvs.MaxVIPs, len(r.vips))
+			c.notes.Omit(v.at, "virtual_ipaddress", "the table can list %d VIPs, and the file has %d; the others are left out", ipvs.MaxVIPs, len(r.vips))
 			break
 		}
 		one := ipvs.VIP{Prefix: v.prefix, Label: v.label}

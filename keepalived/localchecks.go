@@ -94,7 +94,7 @@ func (c *converter) readSSL(block *statement) {
 func (c *converter) finishLocalChecks() {
 	if block := c.local.ssl; block != nil {
 		c.notes.add(Ignored, block.line, "SSL", "no SSL_GET uses this block")
-		markAll(block)
+		block.markAll()
 	}
 }
 

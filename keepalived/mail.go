@@ -96,7 +96,7 @@ func (c *converter) mail(routers, services *statement) {
 	all := append(global.all(mailSettings...), switches...)
 	slices.SortFunc(all, func(a, b *statement) int { return a.order - b.order })
 	for _, s := range slices.Compact(all) {
-		markAll(s)
+		s.markAll()
 		c.notes.add(Ignored, s.line, "mail", "keepalived sends no mail, because %s. The agents send none either; to get mail, see docs/mail.md", silent)
 	}
 }
@@ -171,7 +171,7 @@ func (c *converter) mailEntry(global *statement, recipients []recipient, roles, 
 	last := func(keyword string) *statement {
 		all := global.all(keyword)
 		for _, s := range all[:max(len(all)-1, 0)] {
-			markAll(s)
+			s.markAll()
 			c.notes.add(Ignored, s.line, keyword, "keepalived uses only the last %s", keyword)
 		}
 		return global.last(keyword)
@@ -197,7 +197,7 @@ func (c *converter) mailEntry(global *statement, recipients []recipient, roles, 
 		}
 	}
 	for _, s := range global.all("no_checker_emails") { // the agents always mail about servers, not about single checks
-		markAll(s)
+		s.markAll()
 		c.drop(s)
 	}
 	if roles.on > 0 {

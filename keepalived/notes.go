@@ -43,12 +43,13 @@ type Place struct {
 	Line int    `json:"line"`
 }
 
-// notes collects notes and merges identical ones.
+// notes collects notes and merges identical ones. It implements syntax.Notes.
 type notes struct {
-	list    []*Note
-	known   map[string]*Note
-	count   map[Kind]int
-	omitted error // the first note of omit
+	list     []*Note
+	known    map[string]*Note
+	count    map[Kind]int
+	omitted  error // the first note of Omit
+	misspelt *Note // the first about a word that may stand for virtual_server, vrrp_instance or the like
 }
 
 // Limits of the notes.
@@ -60,12 +61,29 @@ const (
 // full reports whether there is no room for another note of that kind.
 func (n *notes) full(kind Kind) bool { return n.count[kind] > maxNotes }
 
-// omit adds a note about a part of the file without which the result must not be used as it is.
-func (n *notes) omit(l line, keyword, format string, args ...any) {
+// Omit adds a note about a part of the file without which the result must not be used as it is.
+func (n *notes) Omit(l line, keyword, format string, args ...any) {
 	if n.omitted == nil {
 		n.omitted = errors.New(source.Escape(fmt.Sprintf("%s line %d: %s", l.file, l.number, fmt.Sprintf(format, args...))))
 	}
 	n.add(Lost, l, keyword, format, args...)
+}
+
+func (n *notes) Full() bool { return n.full(Ignored) }
+
+func (n *notes) Ignored(l line, keyword, format string, args ...any) {
+	n.add(Ignored, l, keyword, format, args...)
+}
+
+func (n *notes) Differs(l line, keyword, format string, args ...any) {
+	n.add(Differs, l, keyword, format, args...)
+}
+
+func (n *notes) Unknown(l line, word, meant, text string) {
+	n.add(Ignored, l, word, "%s", text)
+	if n.misspelt == nil && strings.HasPrefix(meant, "v") && !n.Full() {
+		n.misspelt = n.list[len(n.list)-1]
+	}
 }
 
 // add adds a note about the keyword at l.

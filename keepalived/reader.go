@@ -1,10 +1,13 @@
 package keepalived
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // Limits of a configuration.
@@ -39,9 +42,9 @@ type input struct {
 
 // reader reads lines the way keepalived does.
 type reader struct {
-	files Files
+	files includes
 	id    string // for lines with @ID
-	notes *notes
+	notes Notes
 	ids   []string // of lines with @ID, without duplicates
 
 	sources  []*lines    // open files, and expansions within them
@@ -183,16 +186,16 @@ func (r *reader) raw() (input, bool) {
 	text = strings.TrimRight(text, "\r")
 	l := input{line: line{file: top.file, number: top.number, written: strings.TrimSpace(text), order: r.steps}}
 	if strings.Contains(text, noBreakSpace) {
-		r.notes.add(Ignored, l.line, "", "keepalived reads a no-break space as a letter, and ignores the line; the import reads it as a space")
+		r.notes.Ignored(l.line, "", "keepalived reads a no-break space as a letter, and ignores the line; the import reads it as a space")
 		text = strings.ReplaceAll(text, noBreakSpace, " ")
 	}
 	switch {
 	case text == "":
 		r.defining, r.comment = nil, nil // an empty line ends a definition
 	case len(text) > maxLine:
-		r.notes.add(Ignored, l.line, "", "keepalived ignores this line, because it has more than %d bytes", maxLine)
+		r.notes.Ignored(l.line, "", "keepalived ignores this line, because it has more than %d bytes", maxLine)
 	case strings.Contains(text, "\x00"):
-		r.notes.add(Ignored, l.line, "", "keepalived ignores this line, because it has a NUL byte")
+		r.notes.Ignored(l.line, "", "keepalived ignores this line, because it has a NUL byte")
 	default:
 		var comment string
 		l.text, comment = splitComment(text)
@@ -296,4 +299,13 @@ func splitComment(text string) (plain, comment string) {
 		b.WriteByte(c)
 	}
 	return strings.TrimRight(b.String(), " \t"), ""
+}
+
+// decode returns the text of a file. It reads what an editor has made unreadable for keepalived, and says so.
+func (r *reader) decode(name string, data []byte) string {
+	text := source.Decode(data)
+	if !bytes.Equal(text, data) {
+		r.notes.Differs(line{file: name, number: 1}, "", "keepalived misreads this file, because it has a byte order mark, UTF-16, or lines that end with CR alone; the import reads it as it was meant")
+	}
+	return string(text)
 }

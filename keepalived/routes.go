@@ -47,7 +47,7 @@ func (c *converter) addRouting(vips []ipvs.VIP) bool {
 }
 
 func (g *routing) convert(i *instance, keyword string, entry *statement) {
-	markAll(entry)
+	entry.markAll()
 	if g.lines++; g.lines > ipvs.MaxRoutes {
 		g.notes.add(Lost, entry.line, keyword, "the table can have %d routes and rules; the others are left out", ipvs.MaxRoutes)
 		return
@@ -159,13 +159,13 @@ func (g *routing) addRule(i *instance, w *routeWords) {
 
 // admit reports whether the table can have the one route or rule of with, and does not have it yet.
 func (g *routing) admit(w *routeWords, with ipvs.VIP, source netip.Addr, key, effect string) bool {
-	alone := ipvs.VIPs{Listed: true, List: []ipvs.VIP{with}}
+	alone := []ipvs.VIP{with}
 	if n, ok := g.index[source]; ok && source != with.Prefix.Addr() {
-		alone.List = append(alone.List, ipvs.VIP{Prefix: g.vips[n].Prefix})
+		alone = append(alone, ipvs.VIP{Prefix: g.vips[n].Prefix})
 	}
-	if err := alone.Validate(); err != nil {
-		first, _, _ := strings.Cut(err.Error(), "\n")
-		w.fail(Lost, "%s", strings.NewReplacer("vips[0].routes[0].", "", "vips[0].rules[0].", "").Replace(first))
+	if err := firstMistake(alone...); err != nil {
+		err.Path = strings.TrimPrefix(strings.TrimPrefix(err.Path, "vips[0].routes[0]."), "vips[0].rules[0].")
+		w.fail(Lost, "%v", err)
 	}
 	earlier, twice := g.effects[key]
 	if twice && earlier != effect {

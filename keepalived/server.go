@@ -48,12 +48,12 @@ func (c *converter) realServer(v *virtual, s *statement) {
 	addr, ok := hostPort(s.arg(1), s.arg(2))
 	if !ok {
 		c.notes.add(Ignored, s.line, "real_server", "keepalived ignores this real server, because %q is not an address and a port", s.rest())
-		markAll(s)
+		s.markAll()
 		return
 	}
 	if len(v.servers) == ipvs.MaxServiceDestinations {
-		c.notes.omit(s.line, "real_server", "this and the following real servers are left out, because a service has at most %d", ipvs.MaxServiceDestinations)
-		markAll(s)
+		c.notes.Omit(s.line, "real_server", "this and the following real servers are left out, because a service has at most %d", ipvs.MaxServiceDestinations)
+		s.markAll()
 		return
 	}
 	r := &server{statement: s, addr: addr, forward: v.forward}
@@ -69,13 +69,13 @@ func (c *converter) realServer(v *virtual, s *statement) {
 		}
 		if v.family != 0 && v.family != family {
 			c.notes.add(Ignored, s.line, "real_server", "keepalived leaves %s out, because the virtual server is %s; only TUN can mix IPv4 and IPv6", addr.Addr(), v.family)
-			markAll(s)
+			s.markAll()
 			return
 		}
 	}
 	if v.written[addr] {
 		c.notes.add(Ignored, s.line, "real_server", "%s is in this virtual server twice; the first one counts", s.rest())
-		markAll(s)
+		s.markAll()
 		return
 	}
 	v.servers, v.written[addr] = append(v.servers, r), true

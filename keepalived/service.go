@@ -34,7 +34,7 @@ func (c *converter) virtualServer(s *statement) {
 	s.done = true
 	v := &virtual{statement: s, weight: 1, written: map[netip.AddrPort]bool{}}
 	if !c.addresses(v) {
-		markAll(s)
+		s.markAll()
 		return
 	}
 	for _, inner := range s.body {
@@ -45,13 +45,13 @@ func (c *converter) virtualServer(s *statement) {
 	}
 	if len(v.servers) == 0 {
 		c.notes.add(Ignored, s.line, "virtual_server", "%s has no real server, so keepalived leaves it out", s.rest())
-		markAll(s)
+		s.markAll()
 		return
 	}
 	c.complete(v)
 	for _, k := range v.keys {
 		if c.added += len(v.servers); c.added > ipvs.MaxDestinations {
-			c.notes.omit(s.line, "virtual_server", "this and the following virtual servers are left out, because a table has at most %d destinations", ipvs.MaxDestinations)
+			c.notes.Omit(s.line, "virtual_server", "this and the following virtual servers are left out, because a table has at most %d destinations", ipvs.MaxDestinations)
 			return
 		}
 		c.addService(v, k)
@@ -358,7 +358,7 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 		switch {
 		case known[d.Addr]:
 		case len(first.Destinations) == ipvs.MaxServiceDestinations:
-			c.notes.omit(v.line, "real_server", "real servers of %s are left out, because a service has at most %d", k, ipvs.MaxServiceDestinations)
+			c.notes.Omit(v.line, "real_server", "real servers of %s are left out, because a service has at most %d", k, ipvs.MaxServiceDestinations)
 			return
 		default:
 			known[d.Addr] = true

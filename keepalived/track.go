@@ -92,12 +92,12 @@ func (t *tracking) lists(owner *statement, i *instance) {
 			kind, name := list.keyword(), s.arg(0)
 			if seen[kind+" "+name] {
 				t.notes.add(Ignored, s.line, kind, "keepalived ignores this line, because %s is already in the list", name)
-				markAll(s)
+				s.markAll()
 				continue
 			}
 			object := t.find(kind, s)
 			if object == nil {
-				markAll(s)
+				s.markAll()
 				continue
 			}
 			w, ok := t.entryWeight(kind, s, object.weight)
@@ -135,7 +135,7 @@ func (t *tracking) find(kind string, entry *statement) *trackable {
 	if _, done := t.converted[s]; !done {
 		convert := map[string]func(*statement) *trackable{"track_script": t.script, "track_process": t.process, "track_file": t.file}[kind]
 		if t.converted[s] = convert(s); t.converted[s] == nil {
-			markAll(s)
+			s.markAll()
 		}
 	}
 	return t.converted[s]
@@ -250,7 +250,7 @@ func (t *tracking) noteUnused() {
 		if _, used := t.converted[s]; used {
 			continue
 		}
-		markAll(s)
+		s.markAll()
 		if s.keyword() != "track_file" {
 			t.notes.add(Ignored, s.line, s.keyword(), "nothing tracks this definition of %s, so it has no effect", s.arg(1))
 		}

@@ -57,7 +57,7 @@ func (c *converter) accepted(at line, cluster, settings string) string {
 			break
 		}
 		from, to := entryAround(lines, refusal.Line-2)
-		c.notes.omit(at, "", "this is left out of the agents' configuration, which refuses it (%s: %s): %.300s", refusal.Path, refusal.Reason, strings.Join(strings.Fields(strings.Join(lines[from:to], "")), " "))
+		c.notes.Omit(at, "", "this is left out of the agents' configuration, which refuses it (%s: %s): %.300s", refusal.Path, refusal.Reason, strings.Join(strings.Fields(strings.Join(lines[from:to], "")), " "))
 		lines = slices.Delete(lines, from, to)
 	}
 	return strings.Join(lines, "")
