@@ -11,26 +11,26 @@ import (
 
 // virtualAddress reads an entry of virtual_ipaddress or virtual_ipaddress_excluded.
 func (c *converter) virtualAddress(entry *statement, i *instance) {
-	entry.done = true
+	entry.Done = true
 	r := &c.router
-	v := address{at: entry.line, interfaceName: i.interfaceName}
+	v := address{at: entry.Line, interfaceName: i.interfaceName}
 	leave := func(kind Kind, format string, args ...any) {
-		c.notes.add(kind, entry.line, "virtual_ipaddress", format, args...)
-		entry.markAll()
+		c.notes.add(kind, entry.Line, "virtual_ipaddress", format, args...)
+		entry.MarkAll()
 	}
-	text, _, _ := strings.Cut(entry.arg(0), "/")
+	text, _, _ := strings.Cut(entry.Arg(0), "/")
 	a, err := netip.ParseAddr(text)
 	if err != nil {
-		leave(Ignored, "keepalived ignores %q, because it is not an address", entry.arg(0))
+		leave(Ignored, "keepalived ignores %q, because it is not an address", entry.Arg(0))
 		return
 	}
-	if v.prefix, err = netip.ParsePrefix(entry.arg(0)); err != nil {
+	if v.prefix, err = netip.ParsePrefix(entry.Arg(0)); err != nil {
 		v.prefix = netip.PrefixFrom(a, a.BitLen())
-		if text != entry.arg(0) {
-			c.notes.add(Ignored, entry.line, "virtual_ipaddress", "keepalived reads %q as %s", entry.arg(0), v.prefix)
+		if text != entry.Arg(0) {
+			c.notes.add(Ignored, entry.Line, "virtual_ipaddress", "keepalived reads %q as %s", entry.Arg(0), v.prefix)
 		}
 	}
-	if entry.in == "virtual_ipaddress" {
+	if entry.In == "virtual_ipaddress" {
 		if i.family != 0 && i.family != ipvs.FamilyOf(a) {
 			leave(Ignored, "keepalived ignores %s, because the instance is %s; only virtual_ipaddress_excluded can mix IPv4 and IPv6", a, i.family)
 			return
@@ -52,7 +52,7 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 	case r.vips[at].interfaceName != v.interfaceName:
 		leave(Lost, "%s is on %s already; a VIP has one interface", a, r.vips[at].interfaceName)
 	default:
-		leave(Ignored, "%s is in line %d already; the first one counts", a, r.vips[at].at.number)
+		leave(Ignored, "%s is in line %d already; the first one counts", a, r.vips[at].at.Number)
 	}
 }
 
@@ -67,15 +67,15 @@ var optionsWithValue = []string{"dev", "brd", "broadcast", "scope", "label", "pe
 
 // addressOptions reads the words after an address. It returns why keepalived ignores the address, or "".
 func (c *converter) addressOptions(entry *statement, v *address) string {
-	for i := 1; i <= entry.count(); i++ {
-		word, value := entry.arg(i), ""
+	for i := 1; i <= entry.Count(); i++ {
+		word, value := entry.Arg(i), ""
 		if slices.Contains(optionsWithValue, word) {
-			if i++; i > entry.count() {
+			if i++; i > entry.Count() {
 				return word + " has no value"
 			}
-			value = entry.arg(i)
+			value = entry.Arg(i)
 		}
-		note := func(kind Kind, format string, args ...any) { c.notes.add(kind, entry.line, word, format, args...) }
+		note := func(kind Kind, format string, args ...any) { c.notes.add(kind, entry.Line, word, format, args...) }
 		switch word {
 		case "dev":
 			v.interfaceName = c.interfaceName(entry, i)
@@ -95,7 +95,7 @@ func (c *converter) addressOptions(entry *statement, v *address) string {
 			note(Differs, "the table has the VIP without a prefix length, so the host gets no route to its subnet")
 		case "scope":
 			if value == "global" {
-				c.dropWord(entry.line, word)
+				c.dropWord(entry.Line, word)
 				break
 			}
 			note(Differs, "a VIP has the scope global, not %s", value)
@@ -110,7 +110,7 @@ func (c *converter) addressOptions(entry *statement, v *address) string {
 		case "peer", "home", "-nodad", "mngtmpaddr", "autojoin":
 			note(Lost, "a VIP has no setting %q", strings.TrimSpace(word+" "+value))
 		default:
-			c.notes.add(Ignored, entry.line, "virtual_ipaddress", "keepalived does not know %q after an address, and ignores it", word)
+			c.notes.add(Ignored, entry.Line, "virtual_ipaddress", "keepalived does not know %q after an address, and ignores it", word)
 		}
 	}
 	return ""

@@ -37,22 +37,22 @@ func (c *converter) anycast() {
 	obstacles := c.anycastObstacles(pairs)
 	group, added := ipvs.Group{Name: "anycast", Everywhere: true, NoFallback: true}, map[netip.Addr]bool{}
 	for _, n := range found {
-		a, at := n.services[0].Addr, n.last("quorum_up")
+		a, at := n.services[0].Addr, n.Last("quorum_up")
 		obstacle := obstacles[a]
 		if obstacle == "" && !added[a] && len(added) == ipvs.MaxGroupVIPs {
 			obstacle = "the groups are full"
 		}
 		if obstacle != "" {
-			c.notes.add(Differs, at.line, "quorum_up", "the commands that add and delete the address stay commands. It cannot be an anycast address of a group, because %s", obstacle)
+			c.notes.add(Differs, at.Line, "quorum_up", "the commands that add and delete the address stay commands. It cannot be an anycast address of a group, because %s", obstacle)
 			continue
 		}
 		if n.anycast = true; !added[a] {
 			group.VIPs, added[a] = append(group.VIPs, a), true
 		}
-		for _, s := range n.all("quorum_up", "quorum_down") {
-			s.markAll()
+		for _, s := range n.All("quorum_up", "quorum_down") {
+			s.MarkAll()
 		}
-		c.notes.add(Todo, at.line, "quorum_up", "the commands only add and delete the address of the service, so it is in the group anycast: each director has it while all its services have their quorum, and not while its agent is stopped. Let the routing daemon announce the addresses of the interface ipvs-serve; see docs/anycast.md")
+		c.notes.add(Todo, at.Line, "quorum_up", "the commands only add and delete the address of the service, so it is in the group anycast: each director has it while all its services have their quorum, and not while its agent is stopped. Let the routing daemon announce the addresses of the interface ipvs-serve; see docs/anycast.md")
 	}
 	if len(group.VIPs) > 0 {
 		slices.SortFunc(group.VIPs, netip.Addr.Compare)
@@ -62,11 +62,11 @@ func (c *converter) anycast() {
 
 // changesAddress reports whether v has one statement with that keyword, which adds a for quorum_up, or else deletes it.
 func changesAddress(v *statement, keyword string, a netip.Addr) bool {
-	found := v.all(keyword)
+	found := v.All(keyword)
 	if len(found) != 1 {
 		return false
 	}
-	args, user := found[0].command() // if it is no such command, healthHook converts it
+	args, user := found[0].Command() // if it is no such command, healthHook converts it
 	parts := addressCommand.FindStringSubmatch(strings.Join(args, " "))
 	if parts == nil || strings.HasPrefix(parts[1], "d") != (keyword == "quorum_down") || len(user) > 2 || slices.ContainsFunc(user, func(name string) bool { return name != "root" }) {
 		return false

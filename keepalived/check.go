@@ -27,9 +27,9 @@ type probe struct {
 
 // readCheck reads a check of r. It returns false for other statements.
 func (c *converter) readCheck(r *server, s *statement) bool {
-	p := probe{at: s.line, retries: 1, after: time.Second}
+	p := probe{at: s.Line, retries: 1, after: time.Second}
 	p.Address, p.Port = r.addr.Addr(), r.addr.Port()
-	switch s.keyword() {
+	switch s.Keyword() {
 	case "TCP_CHECK":
 		p.name, p.TCP = "tcp", &ipvs.TCPCheck{}
 		c.connections(&p, s)
@@ -49,11 +49,11 @@ func (c *converter) readCheck(r *server, s *statement) bool {
 	case "MISC_CHECK":
 		r.probes = append(r.probes, c.miscCheck(s, p)...)
 	case "FILE_CHECK":
-		c.notes.add(Lost, s.line, "FILE_CHECK", "there is no check of a file; use an exec check whose command prints weight=N%%, or ipvs-ha destination set --weight")
-		s.markAll()
+		c.notes.add(Lost, s.Line, "FILE_CHECK", "there is no check of a file; use an exec check whose command prints weight=N%%, or ipvs-ha destination set --weight")
+		s.MarkAll()
 	case "BFD_CHECK":
-		c.notes.add(Lost, s.line, "BFD_CHECK", "there is no BFD; use a ping or tcp check with a short interval")
-		s.markAll()
+		c.notes.add(Lost, s.Line, "BFD_CHECK", "there is no BFD; use a ping or tcp check with a short interval")
+		s.MarkAll()
 	default:
 		return false
 	}
@@ -63,11 +63,11 @@ func (c *converter) readCheck(r *server, s *statement) bool {
 // connections reads the settings in check that all kinds have. It reports whether one of them is about the
 // connection, and not about the schedule.
 func (c *converter) connections(p *probe, check *statement) (found bool) {
-	for _, s := range check.body {
+	for _, s := range check.Body {
 		if c.connection(p, s) {
-			s.done, found = true, true
+			s.Done, found = true, true
 		} else if p.timings.read(c, s) {
-			s.done, found = true, found || s.keyword() == "connect_timeout"
+			s.Done, found = true, found || s.Keyword() == "connect_timeout"
 		}
 	}
 	return found
@@ -75,7 +75,7 @@ func (c *converter) connections(p *probe, check *statement) (found bool) {
 
 // connection reads where a check connects from and to. It returns false for other statements.
 func (c *converter) connection(p *probe, s *statement) bool {
-	switch s.keyword() {
+	switch s.Keyword() {
 	case "connect_ip":
 		if a, ok := c.checkAddress(s, p.bindto); ok {
 			p.Address = a
@@ -97,7 +97,7 @@ func (c *converter) connection(p *probe, s *statement) bool {
 			p.Mark = uint32(n)
 		}
 	case "bind_if":
-		if name := s.arg(1); name == "" || len(name) > 15 {
+		if name := s.Arg(1); name == "" || len(name) > 15 {
 			c.ignore(s, "the name of an interface has 1 to 15 characters")
 		} else {
 			p.Network = c.network(name)
@@ -110,12 +110,12 @@ func (c *converter) connection(p *probe, s *statement) bool {
 
 // checkAddress reads one end of a check's connection. other is the other end, if it is known.
 func (c *converter) checkAddress(s *statement, other netip.Addr) (netip.Addr, bool) {
-	a, ok := hostPort(s.arg(1), "")
+	a, ok := hostPort(s.Arg(1), "")
 	switch {
 	case !ok:
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because %q is not an address", s.arg(1))
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this line, because %q is not an address", s.Arg(1))
 	case other.IsValid() && other.Is4() != a.Addr().Is4():
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived cannot use %s, because %s has another address family", a.Addr(), other)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived cannot use %s, because %s has another address family", a.Addr(), other)
 		ok = false
 	}
 	return a.Addr(), ok
@@ -123,8 +123,8 @@ func (c *converter) checkAddress(s *statement, other netip.Addr) (netip.Addr, bo
 
 // ignore notes why keepalived ignores s.
 func (c *converter) ignore(s *statement, reason string) {
-	c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because %s", reason)
-	s.markAll()
+	c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this line, because %s", reason)
+	s.MarkAll()
 }
 
 // dnsTypes are the record types that keepalived asks for.
@@ -133,15 +133,15 @@ var dnsTypes = []string{"A", "NS", "CNAME", "SOA", "MX", "TXT", "AAAA", "RRSIG",
 func (c *converter) dnsCheck(check *statement, p probe) probe {
 	p.name, p.DNS, p.retries, p.after = "dns", &ipvs.DNSCheck{}, 3, 0
 	c.connections(&p, check)
-	for _, s := range check.all("type") {
-		if kind := strings.ToUpper(s.arg(1)); slices.Contains(dnsTypes, kind) {
+	for _, s := range check.All("type") {
+		if kind := strings.ToUpper(s.Arg(1)); slices.Contains(dnsTypes, kind) {
 			p.DNS.Type = kind
 		} else {
 			c.ignore(s, "it knows only the types "+joinWords(dnsTypes))
 		}
 	}
-	for _, s := range check.all("name") {
-		switch name := s.arg(1); {
+	for _, s := range check.All("name") {
+		switch name := s.Arg(1); {
 		case p.DNS.Name != "":
 			c.ignore(s, "the first name counts")
 		case name != "." && strings.HasPrefix(name, ".") || strings.Contains(name, ".."):
@@ -159,14 +159,14 @@ const defaultHelo = "smtpchecker.keepalived.org"
 // smtpCheck returns a check for each host block, and one for the connection settings outside them.
 func (c *converter) smtpCheck(check *statement, p probe) (list []probe) {
 	p.name, p.SMTP = "smtp", &ipvs.SMTPCheck{Helo: defaultHelo}
-	for _, s := range check.all("helo_name") {
-		if name := s.arg(1); name != "" {
+	for _, s := range check.All("helo_name") {
+		if name := s.Arg(1); name != "" {
 			p.SMTP.Helo = name
 		} else {
 			c.ignore(s, "the name is missing")
 		}
 	}
-	hosts, outer := check.all("host"), p
+	hosts, outer := check.All("host"), p
 	if c.connections(&outer, check) || len(hosts) == 0 {
 		list = append(list, outer)
 	}
@@ -174,7 +174,7 @@ func (c *converter) smtpCheck(check *statement, p probe) (list []probe) {
 	p.timings.timeout = nil
 	for _, s := range hosts {
 		host := p
-		host.at = s.line
+		host.at = s.Line
 		c.connections(&host, s)
 		list = append(list, host)
 	}

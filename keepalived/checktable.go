@@ -40,7 +40,7 @@ func (c *converter) checksOf(v *virtual, r *server, d ipvs.Destination) ipvs.Che
 	var names []string
 	for _, p := range r.probes {
 		if len(names) == ipvs.MaxServiceChecks {
-			c.notes.Omit(p.at, r.keyword(), "a destination has at most %d checks; the others are left out", ipvs.MaxServiceChecks)
+			c.notes.Omit(p.at, r.Keyword(), "a destination has at most %d checks; the others are left out", ipvs.MaxServiceChecks)
 			break
 		}
 		if name := c.define(p, v, r, d); name != "" && !slices.Contains(names, name) {

@@ -15,30 +15,30 @@ import (
 func (c *converter) miscCheck(check *statement, p probe) []probe {
 	p.retries = 0
 	c.connections(&p, check)
-	for _, s := range check.all("misc_path") {
+	for _, s := range check.All("misc_path") {
 		var rest []string
-		if p.command, rest = s.command(); len(rest) > 0 {
-			c.notes.add(Ignored, s.line, "misc_path", "keepalived does not pass %q to the command, because it is not inside the quotes around the command", strings.Join(rest, " "))
+		if p.command, rest = s.Command(); len(rest) > 0 {
+			c.notes.add(Ignored, s.Line, "misc_path", "keepalived does not pass %q to the command, because it is not inside the quotes around the command", strings.Join(rest, " "))
 		}
-		p.at = s.line
+		p.at = s.Line
 	}
 	if len(p.command) == 0 || needsShell(p.command) {
-		c.notes.add(Ignored, check.line, "MISC_CHECK", "keepalived ignores this check, because misc_path names no program; it uses no shell")
-		check.markAll()
+		c.notes.add(Ignored, check.Line, "MISC_CHECK", "keepalived ignores this check, because misc_path names no program; it uses no shell")
+		check.MarkAll()
 		return nil
 	}
 	c.noteCommand(p.at, "misc_path", p.command)
-	for _, s := range check.all("misc_timeout") {
+	for _, s := range check.All("misc_timeout") {
 		if n, ok := c.number(s, 0, 4294, false); ok && n > 0 {
 			p.timings.timeout = new(time.Duration(n) * time.Second)
 		}
 	}
-	for _, s := range check.all("misc_dynamic") {
+	for _, s := range check.All("misc_dynamic") {
 		p.dynamic = true
-		c.notes.add(Lost, s.line, "misc_dynamic", "the exit status still sets the weight, in steps of 1%% of the weight in the table, but never above it; give the server the highest weight that the script reports")
+		c.notes.add(Lost, s.Line, "misc_dynamic", "the exit status still sets the weight, in steps of 1%% of the weight in the table, but never above it; give the server the highest weight that the script reports")
 	}
-	for _, s := range check.all("user") {
-		c.notes.add(Differs, s.line, "user", "the command runs as the checker's user, not as %s", s.rest())
+	for _, s := range check.All("user") {
+		c.notes.add(Differs, s.Line, "user", "the command runs as the checker's user, not as %s", s.Rest())
 	}
 	return []probe{p}
 }

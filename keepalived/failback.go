@@ -15,14 +15,14 @@ const (
 // preempt converts the priority of best, and the preemption of all instances. keepalived preempts by default,
 // but only a file that asks for it gets cluster.failback.
 func (c *converter) preempt(root *statement, best *instance) {
-	at, keyword := best.line, "vrrp_instance"
-	if s := best.last("priority"); s != nil {
-		at, keyword = s.line, "priority"
+	at, keyword := best.Line, "vrrp_instance"
+	if s := best.Last("priority"); s != nil {
+		at, keyword = s.Line, "priority"
 	}
 	c.notePreference(at, keyword, best.priority)
 
 	strict := false
-	for _, g := range root.all("global_defs") {
+	for _, g := range root.All("global_defs") {
 		strict = isOn(g, "vrrp_strict", strict)
 	}
 	var (
@@ -41,9 +41,9 @@ func (c *converter) preempt(root *statement, best *instance) {
 	switch {
 	case asked != nil:
 		c.router.failback = min(max(longest, minFailback), maxFailback)
-		c.notes.add(Differs, asked.line, asked.keyword(), "the directors get cluster.failback: %v. The time starts when the preferred director is eligible and knows the connections, and it also applies after ipvs-ha transfer", c.router.failback)
+		c.notes.add(Differs, asked.Line, asked.Keyword(), "the directors get cluster.failback: %v. The time starts when the preferred director is eligible and knows the connections, and it also applies after ipvs-ha transfer", c.router.failback)
 		for _, s := range refused {
-			c.notes.add(Lost, s.line, "nopreempt", "another instance preempts, and all VIPs move together, so these move back too; to prevent that, delete cluster.failback")
+			c.notes.add(Lost, s.Line, "nopreempt", "another instance preempts, and all VIPs move together, so these move back too; to prevent that, delete cluster.failback")
 		}
 	case len(refused) < len(c.router.instances):
 		c.notes.add(Differs, at, keyword, "the VIPs do not move back by themselves when a host with a higher priority returns; ipvs-ha transfer moves them. If they should, add failback: 30s to cluster in the directors' configuration")
@@ -61,22 +61,22 @@ type preemption struct {
 func (c *converter) preemption(i *instance, strict bool) (p preemption) {
 	strict = isOn(i.statement, "strict_mode", strict)
 	owner := i.priority == ownerPriority
-	master := i.master && !i.usesAH() || owner && (i.master || !i.has("state"))
+	master := i.master && !i.usesAH() || owner && (i.master || !i.Has("state"))
 	if strict {
 		master = owner
 	}
-	switch s := i.last("preempt", "nopreempt"); {
+	switch s := i.Last("preempt", "nopreempt"); {
 	case s == nil:
-	case s.keyword() == "preempt":
+	case s.Keyword() == "preempt":
 		p.asked = s
 	case owner:
-		c.notes.add(Ignored, s.line, "nopreempt", "keepalived ignores this line, because the priority is 255")
+		c.notes.add(Ignored, s.Line, "nopreempt", "keepalived ignores this line, because the priority is 255")
 	case master:
-		c.notes.add(Ignored, s.line, "nopreempt", "keepalived ignores this line, because the state is MASTER")
+		c.notes.add(Ignored, s.Line, "nopreempt", "keepalived ignores this line, because the state is MASTER")
 	default:
 		p.refused = s
 	}
-	s := i.last("preempt_delay")
+	s := i.Last("preempt_delay")
 	if s == nil {
 		return p
 	}
@@ -85,12 +85,12 @@ func (c *converter) preemption(i *instance, strict bool) (p preemption) {
 	case !ok:
 		return p
 	case p.refused != nil:
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the delay of %v, because of nopreempt", delay)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores the delay of %v, because of nopreempt", delay)
 		return p
 	case master && delay > 0:
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the delay of %v and preempts at once, because the instance starts as MASTER", delay)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores the delay of %v and preempts at once, because the instance starts as MASTER", delay)
 	case strict && delay > 0:
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the delay of %v and preempts at once, because of strict mode", delay)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores the delay of %v and preempts at once, because of strict mode", delay)
 	default:
 		p.delay = delay
 	}
@@ -100,9 +100,9 @@ func (c *converter) preemption(i *instance, strict bool) (p preemption) {
 
 // isOn returns the value of a switch in block, or old. It consumes nothing, because the switch has other effects.
 func isOn(block *statement, keyword string, old bool) bool {
-	for _, s := range block.body {
-		if s.keyword() == keyword {
-			old = slices.Contains([]string{"", "true", "on", "yes"}, s.look(1))
+	for _, s := range block.Body {
+		if s.Keyword() == keyword {
+			old = slices.Contains([]string{"", "true", "on", "yes"}, s.Look(1))
 		}
 	}
 	return old
@@ -110,8 +110,8 @@ func isOn(block *statement, keyword string, old bool) bool {
 
 // usesAH reports whether i has AH authentication, with which keepalived starts as BACKUP. It consumes nothing.
 func (i *instance) usesAH() bool {
-	return slices.ContainsFunc(i.body, func(block *statement) bool {
-		return slices.ContainsFunc(block.body, func(s *statement) bool { return s.keyword() == "auth_type" && s.peek() == "AH" })
+	return slices.ContainsFunc(i.Body, func(block *statement) bool {
+		return slices.ContainsFunc(block.Body, func(s *statement) bool { return s.Keyword() == "auth_type" && s.Peek() == "AH" })
 	})
 }
 

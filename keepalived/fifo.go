@@ -26,13 +26,13 @@ func (c *converter) fifos(globals *statement, speakers []speaker) {
 		script, args := c.notifyScript(globals, prefix+"notify_fifo_script")
 		if s == nil {
 			if script != nil {
-				c.notes.add(Ignored, script.line, script.keyword(), "keepalived never runs this command, because there is no %snotify_fifo", prefix)
+				c.notes.add(Ignored, script.Line, script.Keyword(), "keepalived never runs this command, because there is no %snotify_fifo", prefix)
 			}
 			continue
 		}
-		name := path.Join("/", s.arg(1)) // keepalived works in the root directory
-		if user := s.args()[1:]; len(user) > 0 {
-			c.notes.add(Differs, s.line, s.keyword(), "the FIFO belongs to the agent's user, not to %q; all users may read it", strings.Join(user, " "))
+		name := path.Join("/", s.Arg(1)) // keepalived works in the root directory
+		if user := s.Args()[1:]; len(user) > 0 {
+			c.notes.add(Differs, s.Line, s.Keyword(), "the FIFO belongs to the agent's user, not to %q; all users may read it", strings.Join(user, " "))
 		}
 		i := slices.IndexFunc(list, func(f *fifo) bool { return f.path == name })
 		if i < 0 {
@@ -40,7 +40,7 @@ func (c *converter) fifos(globals *statement, speakers []speaker) {
 		}
 		f := list[i]
 		if script != nil && (f.reader != "" || f.vrrp && f.lvs) {
-			c.notes.add(Ignored, script.line, script.keyword(), "keepalived ignores this line, because another keyword has the same FIFO")
+			c.notes.add(Ignored, script.Line, script.Keyword(), "keepalived ignores this line, because another keyword has the same FIFO")
 		} else if script != nil {
 			f.reader = c.hookCommand(script, args)
 		}
@@ -60,9 +60,9 @@ func (c *converter) fifos(globals *statement, speakers []speaker) {
 		}
 		switch {
 		case len(lines) == 0:
-			c.notes.add(Ignored, f.line, f.keyword(), "the file has nothing about which this FIFO gets lines, so it is left out")
+			c.notes.add(Ignored, f.Line, f.Keyword(), "the file has nothing about which this FIFO gets lines, so it is left out")
 		case len(f.path) > maxArgumentLen-len(fifoDirectory)-3 || strings.Contains(f.path, "\x00"):
-			c.notes.add(Lost, f.line, f.keyword(), "the path is not valid in the agent's configuration")
+			c.notes.add(Lost, f.Line, f.Keyword(), "the path is not valid in the agent's configuration")
 		default:
 			entry := []string{"path: " + yamlText(c.fifoPath(f, taken))}
 			if f.reader != "" {
@@ -79,7 +79,7 @@ func (c *converter) fifoPath(f *fifo, taken map[string]bool) string {
 		return f.path
 	}
 	if f.reader == "" && !hiddenPath.MatchString(f.path) {
-		c.notes.add(Todo, f.line, f.keyword(), "the agent's systemd unit does not let it create the FIFO there. Put the line \"p %s 0644 ipvs-ha ipvs-ha\" into /etc/tmpfiles.d/notify-fifo.conf, and run systemd-tmpfiles --create when keepalived has stopped", f.path)
+		c.notes.add(Todo, f.Line, f.Keyword(), "the agent's systemd unit does not let it create the FIFO there. Put the line \"p %s 0644 ipvs-ha ipvs-ha\" into /etc/tmpfiles.d/notify-fifo.conf, and run systemd-tmpfiles --create when keepalived has stopped", f.path)
 		return f.path
 	}
 	moved := path.Join(fifoDirectory, path.Base(f.path))
@@ -88,9 +88,9 @@ func (c *converter) fifoPath(f *fifo, taken map[string]bool) string {
 	}
 	taken[moved] = true
 	if f.reader == "" {
-		c.notes.add(Todo, f.line, f.keyword(), "the systemd units of ipvs-ha hide %s, so the FIFO is %s; change the path in its reader", f.path, moved)
+		c.notes.add(Todo, f.Line, f.Keyword(), "the systemd units of ipvs-ha hide %s, so the FIFO is %s; change the path in its reader", f.path, moved)
 	} else {
-		c.notes.add(Todo, f.line, f.keyword(), "the agent's systemd unit does not let it create %s, so the FIFO is %s. The script gets that as its last argument; check that it uses it", f.path, moved)
+		c.notes.add(Todo, f.Line, f.Keyword(), "the agent's systemd unit does not let it create %s, so the FIFO is %s. The script gets that as its last argument; check that it uses it", f.path, moved)
 	}
 	return moved
 }
@@ -98,12 +98,12 @@ func (c *converter) fifoPath(f *fifo, taken map[string]bool) string {
 // instanceLines returns the setting for the lines about instances and groups.
 func (c *converter) instanceLines(f *fifo, globals *statement, speakers []speaker) []string {
 	var entries []string
-	changes := globals.all("vrrp_notify_priority_changes")
+	changes := globals.All("vrrp_notify_priority_changes")
 	for _, one := range speakers {
-		changes = append(changes, one.all("notify_priority_changes")...)
-		switch name := one.arg(1); {
+		changes = append(changes, one.All("notify_priority_changes")...)
+		switch name := one.Arg(1); {
 		case len(entries) == maxFIFOInstances || name == "" || len(name) > 255 || strings.ContainsFunc(name, unicode.IsControl):
-			c.notes.add(Lost, one.line, one.keyword(), "the FIFO gets no lines about it: it takes %d names, each of 1 to 255 bytes without control characters", maxFIFOInstances)
+			c.notes.add(Lost, one.Line, one.Keyword(), "the FIFO gets no lines about it: it takes %d names, each of 1 to 255 bytes without control characters", maxFIFOInstances)
 		case one.kind == "GROUP":
 			entries = append(entries, "{group: "+yamlText(name)+"}")
 		default:
@@ -112,13 +112,13 @@ func (c *converter) instanceLines(f *fifo, globals *statement, speakers []speake
 	}
 	for _, s := range changes {
 		if on, _ := c.boolean(s); on {
-			c.notes.add(Lost, s.line, s.keyword(), "priorities do not change, so the FIFO gets no lines with MASTER_PRIORITY or BACKUP_PRIORITY")
+			c.notes.add(Lost, s.Line, s.Keyword(), "priorities do not change, so the FIFO gets no lines with MASTER_PRIORITY or BACKUP_PRIORITY")
 		}
 	}
 	if len(entries) == 0 {
 		return nil
 	}
-	c.notes.add(Differs, f.line, f.keyword(), "a line about an instance always has the priority in this file, on each host. There are no lines with MASTER_RX_LOWER_PRI")
+	c.notes.add(Differs, f.Line, f.Keyword(), "a line about an instance always has the priority in this file, on each host. There are no lines with MASTER_RX_LOWER_PRI")
 	return []string{"instances: [" + strings.Join(entries, ", ") + "]"}
 }
 
@@ -128,12 +128,12 @@ func (c *converter) healthLines(f *fifo, globals *statement) (settings []string)
 	servers, services := first.serverEdges(first.members[0], globals), first.serviceEdges()
 	for _, n := range c.hooks.virtuals {
 		if n.serviceEdges() != services || slices.ContainsFunc(n.members, func(m member) bool { return n.serverEdges(m, globals) != servers }) {
-			c.notes.add(Differs, n.line, f.keyword(), "alpha, omega or sorry_server differ from the first server, whose settings decide which lines the FIFO gets at the start and the stop")
+			c.notes.add(Differs, n.Line, f.Keyword(), "alpha, omega or sorry_server differ from the first server, whose settings decide which lines the FIFO gets at the start and the stop")
 		}
-		if n.arg(1) == "group" {
-			c.notes.add(Differs, n.line, f.keyword(), "the FIFO gets lines for each service of the group, with its address instead of the group's name")
+		if n.Arg(1) == "group" {
+			c.notes.add(Differs, n.Line, f.Keyword(), "the FIFO gets lines for each service of the group, with its address instead of the group's name")
 		} else if n.services[0].FWMark != 0 && n.protocol != 0 || slices.ContainsFunc(n.members, func(m member) bool { return m.addr != m.destination }) {
-			c.notes.add(Differs, n.line, f.keyword(), "the lines about these real servers have the port in the table, and for a fwmark the protocol none")
+			c.notes.add(Differs, n.Line, f.Keyword(), "the lines about these real servers have the port in the table, and for a fwmark the protocol none")
 		}
 	}
 	for i, e := range []edges{servers, services} {

@@ -4,6 +4,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
 
 // Files gives access to the files that a configuration includes. Names have the form that the
@@ -27,12 +29,12 @@ func (Disk) Read(name string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Mode().Perm()&0o111 != 0 {
-		return nil, errSkipped
+		return nil, syntax.ErrSkipped
 	}
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxBytes+1))
+	return io.ReadAll(io.LimitReader(f, syntax.MaxBytes+1))
 }

@@ -11,16 +11,16 @@ import (
 
 // global converts the settings for IPVS in global_defs. It needs the instances.
 func (c *converter) global(root *statement) {
-	for _, g := range root.all("global_defs") {
-		for _, s := range g.all("lvs_timeouts") {
+	for _, g := range root.All("global_defs") {
+		for _, s := range g.All("lvs_timeouts") {
 			c.timeouts(s)
 		}
-		for _, s := range g.all("lvs_sync_daemon") {
+		for _, s := range g.All("lvs_sync_daemon") {
 			c.syncDaemon(s, nil)
 		}
 	}
 	for _, i := range c.router.instances {
-		for _, s := range i.all("lvs_sync_daemon_interface") {
+		for _, s := range i.All("lvs_sync_daemon_interface") {
 			c.syncDaemon(s, i)
 		}
 	}
@@ -32,11 +32,11 @@ func (c *converter) timeouts(s *statement) {
 	if c.doc.Timeouts != nil {
 		t = c.doc.Timeouts
 	}
-	for i := 1; i <= s.count(); i++ {
-		word := s.arg(i)
+	for i := 1; i <= s.Count(); i++ {
+		word := s.Arg(i)
 		to := map[string]*ipvs.Seconds{"tcp": &t.TCP, "tcpfin": &t.TCPFin, "udp": &t.UDP}[word]
 		if to == nil {
-			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %q, because it is not tcp, tcpfin or udp", word)
+			c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores %q, because it is not tcp, tcpfin or udp", word)
 			continue
 		}
 		i++
@@ -52,9 +52,9 @@ func (c *converter) timeouts(s *statement) {
 // syncDaemon reads "lvs_sync_daemon INTERFACE [[inst] INSTANCE] [id N] [maxlen N] [port N] [ttl N]
 // [group ADDRESS]", or the lvs_sync_daemon_interface of the instance in.
 func (c *converter) syncDaemon(s *statement, in *instance) {
-	if c.router.sync != "" || s.arg(1) == "" {
-		c.notes.add(Ignored, s.line, s.keyword(), "only the first lvs_sync_daemon with an interface counts")
-		s.markAll()
+	if c.router.sync != "" || s.Arg(1) == "" {
+		c.notes.add(Ignored, s.Line, s.Keyword(), "only the first lvs_sync_daemon with an interface counts")
+		s.MarkAll()
 		return
 	}
 	sync, name := ipvs.Sync{ID: -1}, ""
@@ -62,9 +62,9 @@ func (c *converter) syncDaemon(s *statement, in *instance) {
 		name = c.syncOptions(s, &sync)
 	}
 	if name != "" && len(c.router.instances) > 0 { // without instances, keepalived does not look for it
-		at := slices.IndexFunc(c.router.instances, func(i *instance) bool { return i.arg(1) == name })
+		at := slices.IndexFunc(c.router.instances, func(i *instance) bool { return i.Arg(1) == name })
 		if at < 0 {
-			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because there is no vrrp_instance %s", name)
+			c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this line, because there is no vrrp_instance %s", name)
 			return
 		}
 		if in = c.router.instances[at]; sync.ID < 0 {
@@ -76,15 +76,15 @@ func (c *converter) syncDaemon(s *statement, in *instance) {
 		if len(c.router.instances) > 0 {
 			sync.ID = max(cmp.Or(in, c.router.instances[0]).id, 1)
 		}
-		c.notes.add(Todo, s.line, s.keyword(), "keepalived sends its connections with the sync id 0, which a cluster cannot have, so the table has the id %d. Before a takeover, run on the active keepalived host: ipvsadm --stop-daemon master; ipvsadm --start-daemon master --mcast-interface %s --syncid %[1]d%[3]s", sync.ID, shellQuote(s.arg(1)), daemonFlags(sync))
+		c.notes.add(Todo, s.Line, s.Keyword(), "keepalived sends its connections with the sync id 0, which a cluster cannot have, so the table has the id %d. Before a takeover, run on the active keepalived host: ipvsadm --stop-daemon master; ipvsadm --start-daemon master --mcast-interface %s --syncid %[1]d%[3]s", sync.ID, shellQuote(s.Arg(1)), daemonFlags(sync))
 	}
 	c.router.sync = c.interfaceName(s, 1)
 	if sync.MaxLen != 0 && (ipvs.Sync{MaxLen: sync.MaxLen}).Validate() != nil {
-		c.notes.add(Differs, s.line, s.keyword(), "maxlen %d is out of range here, so the kernel's default is used", sync.MaxLen)
+		c.notes.add(Differs, s.Line, s.Keyword(), "maxlen %d is out of range here, so the kernel's default is used", sync.MaxLen)
 		sync.MaxLen = 0
 	}
 	if err := sync.Validate(); err != nil {
-		c.notes.add(Lost, s.line, s.keyword(), "the settings are not valid here, so the directors do not receive keepalived's connections: %v", err)
+		c.notes.add(Lost, s.Line, s.Keyword(), "the settings are not valid here, so the directors do not receive keepalived's connections: %v", err)
 		sync = ipvs.Sync{ID: sync.ID}
 	}
 	c.doc.Sync = &sync
@@ -97,11 +97,11 @@ func (c *converter) syncOptions(s *statement, sync *ipvs.Sync) (name string) {
 			*to = int(n)
 		}
 	}
-	for i := 2; i <= s.count(); i += 2 {
-		switch word := s.arg(i); word {
+	for i := 2; i <= s.Count(); i += 2 {
+		switch word := s.Arg(i); word {
 		case "inst":
 			if name == "" {
-				name = s.arg(i + 1)
+				name = s.Arg(i + 1)
 			}
 		case "id":
 			number(&sync.ID, i+1, 0, 255)
@@ -112,9 +112,9 @@ func (c *converter) syncOptions(s *statement, sync *ipvs.Sync) (name string) {
 		case "ttl":
 			number(&sync.TTL, i+1, 1, 255)
 		case "group":
-			switch a, _ := netip.ParseAddr(s.arg(i + 1)); {
+			switch a, _ := netip.ParseAddr(s.Arg(i + 1)); {
 			case !a.IsMulticast():
-				c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the group %q, because it is not a multicast address", s.arg(i+1))
+				c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores the group %q, because it is not a multicast address", s.Arg(i+1))
 			case a.Is4():
 				sync.Group, sync.Group6 = a, netip.Addr{}
 			default:
@@ -127,7 +127,7 @@ func (c *converter) syncOptions(s *statement, sync *ipvs.Sync) (name string) {
 			case 3:
 				number(&sync.ID, i, 0, 255)
 			default:
-				c.notes.add(Ignored, s.line, s.keyword(), "keepalived does not know %q, and ignores it", word)
+				c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived does not know %q, and ignores it", word)
 			}
 			i-- // it has no value
 		}

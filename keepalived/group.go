@@ -11,25 +11,25 @@ import (
 
 // groupKeys returns the keys of the services in a virtual_server_group, without their protocol.
 func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
-	for _, entry := range group.body {
-		entry.done = true
+	for _, entry := range group.Body {
+		entry.Done = true
 		if c.expanded > ipvs.MaxDestinations {
-			c.notes.Omit(group.line, "virtual_server_group", "the group is left out, because the groups have more than %d addresses in all", ipvs.MaxDestinations)
-			group.markAll()
+			c.notes.Omit(group.Line, "virtual_server_group", "the group is left out, because the groups have more than %d addresses in all", ipvs.MaxDestinations)
+			group.MarkAll()
 			return nil
 		}
 		found, reason := entryKeys(entry)
 		c.expanded += len(found)
 		if reason != "" {
-			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores this entry, because %s", reason)
-			entry.markAll()
-		} else if unread := entry.unread(); len(unread) > 0 {
-			c.notes.add(Ignored, entry.line, "virtual_server_group", "keepalived ignores %q at the end of the line", strings.Join(unread, " "))
-			entry.markAll()
+			c.notes.add(Ignored, entry.Line, "virtual_server_group", "keepalived ignores this entry, because %s", reason)
+			entry.MarkAll()
+		} else if unread := entry.Unread(); len(unread) > 0 {
+			c.notes.add(Ignored, entry.Line, "virtual_server_group", "keepalived ignores %q at the end of the line", strings.Join(unread, " "))
+			entry.MarkAll()
 		}
 		if len(keys)+len(found) > ipvs.MaxServices {
-			c.notes.Omit(entry.line, "virtual_server_group", "the group has more services than the limit of %d", ipvs.MaxServices)
-			group.markAll()
+			c.notes.Omit(entry.Line, "virtual_server_group", "the group has more services than the limit of %d", ipvs.MaxServices)
+			group.MarkAll()
 			return keys
 		}
 		keys = append(keys, found...)
@@ -38,7 +38,7 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 		return slices.ContainsFunc(keys, func(k ipvs.ServiceKey) bool { return k.Family == family })
 	}
 	if has(0) && has(ipvs.IPv4) && has(ipvs.IPv6) {
-		c.notes.add(Ignored, group.line, "virtual_server_group", "keepalived ignores this group, because it has both IPv4 and IPv6, and a fwmark that names neither")
+		c.notes.add(Ignored, group.Line, "virtual_server_group", "keepalived ignores this group, because it has both IPv4 and IPv6, and a fwmark that names neither")
 		return nil
 	}
 	return keys
@@ -47,28 +47,28 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 // entryKeys returns the keys of one entry: "fwmark N [FAMILY]", or "ADDRESSES [PORT]", or the reason
 // why the entry is not valid.
 func entryKeys(entry *statement) ([]ipvs.ServiceKey, string) {
-	argument := entry.arg(1)
-	if entry.arg(0) == "fwmark" {
+	argument := entry.Arg(1)
+	if entry.Arg(0) == "fwmark" {
 		mark, err := strconv.ParseUint(argument, 10, 32)
 		if err != nil || mark == 0 {
 			return nil, strconv.Quote(argument) + " is not a firewall mark"
 		}
 		k := ipvs.ServiceKey{FWMark: uint32(mark)}
-		if entry.count() > 1 {
-			k.Family = map[string]ipvs.Family{"inet": ipvs.IPv4, "inet6": ipvs.IPv6}[entry.arg(2)]
+		if entry.Count() > 1 {
+			k.Family = map[string]ipvs.Family{"inet": ipvs.IPv4, "inet6": ipvs.IPv6}[entry.Arg(2)]
 			if k.Family == 0 {
-				return nil, strconv.Quote(entry.arg(2)) + " is not inet or inet6"
+				return nil, strconv.Quote(entry.Arg(2)) + " is not inet or inet6"
 			}
 		}
 		return []ipvs.ServiceKey{k}, ""
 	}
-	first, ok := hostPort(entry.arg(0), argument)
+	first, ok := hostPort(entry.Arg(0), argument)
 	if !ok {
-		return nil, strconv.Quote(strings.Join(entry.fields(), " ")) + " is not an address and a port"
+		return nil, strconv.Quote(strings.Join(entry.Fields(), " ")) + " is not an address and a port"
 	}
-	last, ok := lastOf(entry.arg(0), first.Addr())
+	last, ok := lastOf(entry.Arg(0), first.Addr())
 	if !ok || last.Less(first.Addr()) {
-		return nil, strconv.Quote(entry.arg(0)) + " is not a range of addresses"
+		return nil, strconv.Quote(entry.Arg(0)) + " is not a range of addresses"
 	}
 	var keys []ipvs.ServiceKey
 	for a := first.Addr(); ; a = a.Next() {

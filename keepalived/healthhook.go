@@ -30,7 +30,7 @@ type member struct {
 func (h *hooks) addServer(v *virtual, r *server, k ipvs.ServiceKey, destination netip.AddrPort) {
 	if len(h.virtuals) == 0 || h.virtuals[len(h.virtuals)-1].virtual != v {
 		h.virtuals = append(h.virtuals, &notifier{
-			virtual: v, alpha: holds(v.statement, "alpha"), omega: sync.OnceValue(func() bool { return v.has("omega") }),
+			virtual: v, alpha: holds(v.statement, "alpha"), omega: sync.OnceValue(func() bool { return v.Has("omega") }),
 		})
 	}
 	n := h.virtuals[len(h.virtuals)-1]
@@ -60,14 +60,14 @@ func (e edges) yaml() (settings []string) {
 
 // holds reports whether s has a statement with that keyword, and consumes nothing.
 func holds(s *statement, keyword string) bool {
-	return slices.ContainsFunc(s.body, func(inner *statement) bool { return inner.keyword() == keyword })
+	return slices.ContainsFunc(s.Body, func(inner *statement) bool { return inner.Keyword() == keyword })
 }
 
 // alphaIn returns the setting of alpha in a real_server or a check.
 func alphaIn(s *statement, inherited bool) bool {
-	for _, inner := range s.body {
-		if inner.keyword() == "alpha" {
-			inherited = !slices.Contains([]string{"false", "off", "no"}, inner.peek())
+	for _, inner := range s.Body {
+		if inner.Keyword() == "alpha" {
+			inherited = !slices.Contains([]string{"false", "off", "no"}, inner.Peek())
 		}
 	}
 	return inherited
@@ -76,15 +76,15 @@ func alphaIn(s *statement, inherited bool) bool {
 // startsDown reports whether keepalived waits for the first result of m, because one of its checks has alpha.
 func (n *notifier) startsDown(m member) bool {
 	own := alphaIn(m.statement, n.alpha)
-	return slices.ContainsFunc(m.body, func(check *statement) bool {
-		return (strings.HasSuffix(check.keyword(), "_CHECK") || strings.HasSuffix(check.keyword(), "_GET")) && alphaIn(check, own)
+	return slices.ContainsFunc(m.Body, func(check *statement) bool {
+		return (strings.HasSuffix(check.Keyword(), "_CHECK") || strings.HasSuffix(check.Keyword(), "_GET")) && alphaIn(check, own)
 	})
 }
 
 // serverEdges: keepalived reports the first result of a server with alpha, and otherwise only a failure.
 func (n *notifier) serverEdges(m member, globals *statement) edges {
 	e := edges{"up", n.omega()}
-	if globals.has("rs_init_notifies") || n.startsDown(m) {
+	if globals.Has("rs_init_notifies") || n.startsDown(m) {
 		e.assume = "nothing"
 	}
 	return e
@@ -123,15 +123,15 @@ func (c *converter) healthHook(to *[]string, owner *statement, prefix, subject s
 		switch {
 		case s == nil:
 		case slices.ContainsFunc(args, func(arg string) bool { return arg == "ipvsadm" || strings.HasSuffix(arg, "/ipvsadm") }):
-			c.notes.add(Lost, s.line, s.keyword(), "the command changes the kernel's table, which belongs to the agent, so it is left out. Add the service that it changes to the table, with the same checks")
+			c.notes.add(Lost, s.Line, s.Keyword(), "the command changes the kernel's table, which belongs to the agent, so it is left out. Add the service that it changes to the table, with the same checks")
 		case c.changesVIP(args):
-			c.notes.add(Lost, s.line, s.keyword(), "the command adds or deletes a VIP, which only the agent may do, so it is left out. The active director has all VIPs, whatever the state of the services")
+			c.notes.add(Lost, s.Line, s.Keyword(), "the command adds or deletes a VIP, which only the agent may do, so it is left out. The active director has all VIPs, whatever the state of the services")
 		case len(*to) == maxHealthHooks:
-			c.notes.add(Lost, s.line, s.keyword(), "the agent's configuration has commands for at most %d servers and as many services; one entry without a name is for all", maxHealthHooks)
+			c.notes.add(Lost, s.Line, s.Keyword(), "the agent's configuration has commands for at most %d servers and as many services; one entry without a name is for all", maxHealthHooks)
 		default:
 			if command := c.hookCommand(s, args); command != "" {
 				entry, down = append(entry, state+": "+command), state == "down"
-				c.notes.add(Differs, s.line, "notify_up, quorum_up", "each director runs the commands for servers and services, from the results of the active director. None runs before a server's first result, even without alpha")
+				c.notes.add(Differs, s.Line, "notify_up, quorum_up", "each director runs the commands for servers and services, from the results of the active director. None runs before a server's first result, even without alpha")
 			}
 		}
 	}

@@ -41,8 +41,8 @@ func (c *converter) convertHooks(root *statement) {
 		c.roleScripts(one)
 	}
 	globals := &statement{}
-	for _, g := range root.all("global_defs") {
-		globals.body = append(globals.body, g.body...)
+	for _, g := range root.All("global_defs") {
+		globals.Body = append(globals.Body, g.Body...)
 	}
 	c.anycast()
 	c.healthScripts(globals)
@@ -53,22 +53,22 @@ func (c *converter) convertHooks(root *statement) {
 func (c *converter) speakers(root *statement) (list []speaker) {
 	names := map[string]bool{}
 	for _, i := range c.router.instances {
-		list, names[i.arg(1)] = append(list, speaker{i.statement, "INSTANCE", i.priority}), true
+		list, names[i.Arg(1)] = append(list, speaker{i.statement, "INSTANCE", i.priority}), true
 	}
-	for _, g := range root.all("vrrp_sync_group") {
+	for _, g := range root.All("vrrp_sync_group") {
 		members := false
-		for _, group := range g.all("group") {
-			for _, entry := range group.body {
-				members = members || slices.ContainsFunc(entry.fields(), func(name string) bool { return names[name] })
+		for _, group := range g.All("group") {
+			for _, entry := range group.Body {
+				members = members || slices.ContainsFunc(entry.Fields(), func(name string) bool { return names[name] })
 			}
 		}
 		if members {
 			list = append(list, speaker{g, "GROUP", 0})
 			continue
 		}
-		for _, s := range g.all("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify") {
-			s.markAll()
-			c.notes.add(Ignored, s.line, s.keyword(), "keepalived never runs this command, because the group has no instance")
+		for _, s := range g.All("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify") {
+			s.MarkAll()
+			c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived never runs this command, because the group has no instance")
 		}
 	}
 	return list
@@ -78,7 +78,7 @@ func (c *converter) speakers(root *statement) (list []speaker) {
 func (c *converter) roleScripts(owner speaker) {
 	add := func(hook string, s *statement, args []string) {
 		if len(c.hooks.roles[hook]) == maxHookCommands {
-			c.notes.add(Lost, s.line, s.keyword(), "a hook has at most %d commands; write a script that runs the others", maxHookCommands)
+			c.notes.add(Lost, s.Line, s.Keyword(), "a hook has at most %d commands; write a script that runs the others", maxHookCommands)
 		} else if command := c.hookCommand(s, args); command != "" {
 			c.hooks.roles[hook] = append(c.hooks.roles[hook], command)
 		}
@@ -90,27 +90,27 @@ func (c *converter) roleScripts(owner speaker) {
 	}
 	if s, args := c.notifyScript(owner.statement, "notify"); s != nil {
 		for _, hook := range roleHooks {
-			add(hook.name, s, slices.Concat(args, []string{owner.kind, owner.arg(1), hook.state, strconv.FormatInt(owner.priority, 10)}))
+			add(hook.name, s, slices.Concat(args, []string{owner.kind, owner.Arg(1), hook.state, strconv.FormatInt(owner.priority, 10)}))
 		}
 		if owner.kind == "INSTANCE" {
-			c.notes.add(Differs, s.line, "notify", "the last argument is always the priority in this file, on each host, and whatever the weights of tracked objects are")
+			c.notes.add(Differs, s.Line, "notify", "the last argument is always the priority in this file, on each host, and whatever the weights of tracked objects are")
 		}
 	}
-	for _, s := range owner.all("notify_deleted", "notify_master_rx_lower_pri") {
-		s.markAll()
-		c.notes.add(Lost, s.line, s.keyword(), "there is no such event; ipvs-ha events lists the events that there are")
+	for _, s := range owner.All("notify_deleted", "notify_master_rx_lower_pri") {
+		s.MarkAll()
+		c.notes.add(Lost, s.Line, s.Keyword(), "there is no such event; ipvs-ha events lists the events that there are")
 	}
 }
 
 // firstOf returns the statement of owner with that keyword that keepalived uses, or nil.
 func (c *converter) firstOf(owner *statement, keyword string) (first *statement) {
-	for _, s := range owner.all(keyword) {
+	for _, s := range owner.All(keyword) {
 		switch {
 		case first != nil:
-			s.markAll()
-			c.notes.add(Ignored, s.line, keyword, "keepalived ignores this line, because the first one counts")
-		case s.count() == 0:
-			c.notes.add(Ignored, s.line, keyword, "keepalived ignores this line, because it has no argument")
+			s.MarkAll()
+			c.notes.add(Ignored, s.Line, keyword, "keepalived ignores this line, because the first one counts")
+		case s.Count() == 0:
+			c.notes.add(Ignored, s.Line, keyword, "keepalived ignores this line, because it has no argument")
 		default:
 			first = s
 		}
@@ -124,17 +124,17 @@ func (c *converter) notifyScript(owner *statement, keyword string) (*statement, 
 	if s == nil {
 		return nil, nil
 	}
-	args, user := s.command()
+	args, user := s.Command()
 	switch text := strings.Join(args, " "); {
 	case len(args) == 0:
-		c.notes.add(Ignored, s.line, keyword, "keepalived ignores this line, because it has no command")
+		c.notes.add(Ignored, s.Line, keyword, "keepalived ignores this line, because it has no command")
 	case needsShell(args):
-		c.notes.add(Ignored, s.line, keyword, "keepalived uses no shell, finds no program %s, and never runs this command", args[0])
+		c.notes.add(Ignored, s.Line, keyword, "keepalived uses no shell, finds no program %s, and never runs this command", args[0])
 	case stopsKeepalived(text):
-		c.notes.add(Todo, s.line, keyword, "the command stops keepalived to give up the VIPs. That has no effect on ipvs-ha, so it is left out. To give them up when a program on this host fails, track it; see docs/tracking.md")
+		c.notes.add(Todo, s.Line, keyword, "the command stops keepalived to give up the VIPs. That has no effect on ipvs-ha, so it is left out. To give them up when a program on this host fails, track it; see docs/tracking.md")
 	default:
 		if len(user) > 0 {
-			c.notes.add(Differs, s.line, keyword, "keepalived takes %q for the user and group of the command, not for arguments, and ignores the line if they do not exist. Here all commands run as the checker's user", strings.Join(user, " "))
+			c.notes.add(Differs, s.Line, keyword, "keepalived takes %q for the user and group of the command, not for arguments, and ignores the line if they do not exist. Here all commands run as the checker's user", strings.Join(user, " "))
 		}
 		return s, args
 	}
@@ -145,13 +145,13 @@ func (c *converter) notifyScript(owner *statement, keyword string) (*statement, 
 func (c *converter) hookCommand(s *statement, args []string) string {
 	command, ok := commandOf(args)
 	if !ok {
-		c.notes.add(Lost, s.line, s.keyword(), "the command is too long for the agent's configuration; put it into a script, and add that to hooks")
+		c.notes.add(Lost, s.Line, s.Keyword(), "the command is too long for the agent's configuration; put it into a script, and add that to hooks")
 		return ""
 	}
-	c.noteChecker(s.line)
-	c.noteCommand(s.line, s.keyword(), args)
-	if !strings.HasSuffix(s.keyword(), "fifo_script") {
-		c.notes.add(Differs, s.line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/hooks.md")
+	c.noteChecker(s.Line)
+	c.noteCommand(s.Line, s.Keyword(), args)
+	if !strings.HasSuffix(s.Keyword(), "fifo_script") {
+		c.notes.add(Differs, s.Line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/hooks.md")
 	}
 	return command
 }

@@ -18,25 +18,25 @@ func (c *converter) httpCheck(check *statement, p probe) (list []probe) {
 	p.name, p.after = "http", 3*time.Second
 	c.connections(&p, check)
 	name := ""
-	for _, s := range check.all("enable_sni", "sni_name") {
+	for _, s := range check.All("enable_sni", "sni_name") {
 		switch {
-		case check.keyword() != "SSL_GET":
+		case check.Keyword() != "SSL_GET":
 			c.ignore(s, "HTTP_GET uses no TLS")
-		case s.keyword() == "sni_name":
-			p.sni, name = true, cmp.Or(s.arg(1), name)
+		case s.Keyword() == "sni_name":
+			p.sni, name = true, cmp.Or(s.Arg(1), name)
 		default:
 			if value, ok := c.boolean(s); ok {
 				p.sni = value
 			}
 		}
 	}
-	for _, u := range check.all("url") {
+	for _, u := range check.All("url") {
 		one := p
-		one.at = u.line
+		one.at = u.Line
 		if one.HTTP = c.url(u); one.HTTP == nil {
 			continue
 		}
-		if check.keyword() == "SSL_GET" {
+		if check.Keyword() == "SSL_GET" {
 			one.name, one.HTTP.TLS = "https", &ipvs.TLSCheck{Cert: c.clientCertificate()}
 			if p.sni {
 				one.HTTP.TLS.ServerName = name
@@ -45,8 +45,8 @@ func (c *converter) httpCheck(check *statement, p probe) (list []probe) {
 		list = append(list, one)
 	}
 	if len(list) == 0 {
-		c.notes.add(Ignored, check.line, check.keyword(), "keepalived ignores this check, because it has no url")
-		check.markAll()
+		c.notes.add(Ignored, check.Line, check.Keyword(), "keepalived ignores this check, because it has no url")
+		check.MarkAll()
 	}
 	return list
 }
@@ -78,13 +78,13 @@ func (c *converter) url(u *statement) *ipvs.HTTPCheck {
 	h := &ipvs.HTTPCheck{}
 	pattern, negative := "", false
 	var options []string
-	for _, s := range u.body {
-		s.done = true
-		switch s.keyword() {
+	for _, s := range u.Body {
+		s.Done = true
+		switch s.Keyword() {
 		case "path":
-			h.Path = s.arg(1)
+			h.Path = s.Arg(1)
 		case "virtualhost":
-			h.Host = cmp.Or(s.arg(1), h.Host)
+			h.Host = cmp.Or(s.Arg(1), h.Host)
 		case "digest":
 			if h.MD5 != "" {
 				c.ignore(s, "the first digest counts")
@@ -94,34 +94,34 @@ func (c *converter) url(u *statement) *ipvs.HTTPCheck {
 		case "status_code":
 			h.Status = c.statusCodes(s, h.Status)
 		case "regex":
-			if list := s.escaped(); len(list) == 1 {
+			if list := s.Escaped(); len(list) == 1 {
 				pattern = list[0]
 			} else {
-				c.notes.add(Ignored, s.line, "regex", "keepalived ignores this line, because it needs one word or quoted text")
+				c.notes.add(Ignored, s.Line, "regex", "keepalived ignores this line, because it needs one word or quoted text")
 			}
 		case "regex_options":
-			options = append(options, s.args()...)
+			options = append(options, s.Args()...)
 		case "regex_no_match":
 			negative = true
 		case "regex_stack": // tunes PCRE
-			s.markAll()
+			s.MarkAll()
 			c.drop(s)
 		default:
-			s.done = false
+			s.Done = false
 		}
 	}
 	if h.Path == "" {
-		c.notes.add(Ignored, u.line, "url", "keepalived ignores this url, because it has no path")
-		u.markAll()
+		c.notes.add(Ignored, u.Line, "url", "keepalived ignores this url, because it has no path")
+		u.MarkAll()
 		return nil
 	}
 	if !strings.HasPrefix(h.Path, "/") {
-		c.notes.add(Differs, u.line, "path", "%q does not begin with /; the import adds it", h.Path)
+		c.notes.add(Differs, u.Line, "path", "%q does not begin with /; the import adds it", h.Path)
 		h.Path = "/" + h.Path
 	}
 	switch {
 	case pattern == "":
-		for _, s := range u.all("regex_options", "regex_no_match", "regex_min_offset", "regex_max_offset") {
+		for _, s := range u.All("regex_options", "regex_no_match", "regex_min_offset", "regex_max_offset") {
 			c.ignore(s, "the url has no regex")
 		}
 	case negative:
@@ -134,9 +134,9 @@ func (c *converter) url(u *statement) *ipvs.HTTPCheck {
 
 // digest returns the MD5 digest in s, or "" if keepalived ignores it.
 func (c *converter) digest(s *statement) string {
-	text := strings.ToLower(s.arg(1))
+	text := strings.ToLower(s.Arg(1))
 	if len(text) != 32 || strings.Trim(text, "0123456789abcdef") != "" {
-		c.notes.add(Ignored, s.line, "digest", "keepalived ignores this line, because %q is not 32 hexadecimal digits; only the status counts", s.arg(1))
+		c.notes.add(Ignored, s.Line, "digest", "keepalived ignores this line, because %q is not 32 hexadecimal digits; only the status counts", s.Arg(1))
 		return ""
 	}
 	return text
@@ -144,10 +144,10 @@ func (c *converter) digest(s *statement) string {
 
 // statusCodes adds the codes in s, like "200-299 301", to list.
 func (c *converter) statusCodes(s *statement, list []ipvs.StatusRange) []ipvs.StatusRange {
-	for _, word := range s.args() {
+	for _, word := range s.Args() {
 		var r ipvs.StatusRange
 		if err := r.UnmarshalText([]byte(word)); err != nil {
-			c.notes.add(Ignored, s.line, "status_code", "keepalived ignores %s", strconv.Quote(word))
+			c.notes.add(Ignored, s.Line, "status_code", "keepalived ignores %s", strconv.Quote(word))
 			continue
 		}
 		list = append(list, r)
@@ -179,15 +179,15 @@ func (c *converter) regex(u *statement, pattern string, options []string) string
 	for _, word := range options {
 		flag, known := regexFlags[word]
 		if !known {
-			c.notes.add(Lost, u.line, "regex_options", "%s has no equivalent; check that the regular expression still matches", word)
+			c.notes.add(Lost, u.Line, "regex_options", "%s has no equivalent; check that the regular expression still matches", word)
 		}
 		flags += flag
 	}
 	if _, err := regexp.Compile(pattern); err != nil {
-		c.notes.add(Lost, u.line, "regex", "the body is not compared with %q, because RE2 cannot read it: %v", pattern, err)
+		c.notes.add(Lost, u.Line, "regex", "the body is not compared with %q, because RE2 cannot read it: %v", pattern, err)
 		return ""
 	}
-	c.notes.add(Differs, u.line, "regex", "keepalived also searches the status line and the headers; here the pattern sees only the first 64 KiB of the body")
+	c.notes.add(Differs, u.Line, "regex", "keepalived also searches the status line and the headers; here the pattern sees only the first 64 KiB of the body")
 	if endsWithDollar.MatchString(pattern) && !slices.Contains(options, "multiline") && !slices.Contains(options, "dollar_endonly") {
 		pattern = strings.TrimSuffix(pattern, "$") + `\n?$` // PCRE also matches before a last line break
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
 
 // Options say how to read a configuration. The zero value reads no included files.
@@ -44,7 +45,7 @@ func Read(data []byte, name string, o Options) (*Import, error) {
 
 func read(data []byte, name string, o Options) (*Import, error) {
 	c := &converter{
-		start:        line{file: name, number: 1},
+		start:        line{File: name, Number: 1},
 		notes:        &notes{},
 		groups:       map[string]*statement{},
 		groupEntries: map[*statement][]ipvs.ServiceKey{},
@@ -53,7 +54,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 		merged:       map[ipvs.ServiceKey]map[netip.AddrPort]bool{},
 		networks:     map[string]string{},
 	}
-	config, err := load(data, name, o.ID, o.Files, c.notes)
+	config, err := syntax.Read(data, name, o.ID, o.Files, c.notes)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +64,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	routers := config.Routers()
 	c.dropDuplicates(routers, "vrrp_instance", "vrrp_sync_group")
 	services := config.Services()
-	if len(services.all("virtual_server")) == 0 && len(routers.all("vrrp_instance")) == 0 {
+	if len(services.All("virtual_server")) == 0 && len(routers.All("vrrp_instance")) == 0 {
 		return nil, c.nothingToConvert(data, config.Includes)
 	}
 	c.serviceCommands = commandsOf(services)
@@ -84,23 +85,29 @@ func read(data []byte, name string, o Options) (*Import, error) {
 // dropDuplicates removes statements without a name or with that of an earlier one, as keepalived does.
 func (c *converter) dropDuplicates(root *statement, keywords ...string) {
 	seen := map[string]bool{}
-	root.body = slices.DeleteFunc(root.body, func(s *statement) bool {
-		if !slices.Contains(keywords, s.keyword()) {
+	root.Body = slices.DeleteFunc(root.Body, func(s *statement) bool {
+		if !slices.Contains(keywords, s.Keyword()) {
 			return false
 		}
-		if s.keyword() == "vrrp_instance" && s.count() != 1 {
-			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this block, because it needs one word as its name, not %q", s.peek())
+		if s.Keyword() == "vrrp_instance" && s.Count() != 1 {
+			c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this block, because it needs one word as its name, not %q", s.Peek())
 			return true
 		}
-		key := s.keyword() + " " + s.arg(1)
+		key := s.Keyword() + " " + s.Arg(1)
 		if seen[key] {
-			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this block, because %s is already defined", s.arg(1))
+			c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this block, because %s is already defined", s.Arg(1))
 		}
 		twice := seen[key]
 		seen[key] = true
 		return twice
 	})
 }
+
+// Every part of the converter handles these.
+type (
+	statement = syntax.Statement
+	line      = syntax.Line
+)
 
 // converter converts statements, and collects the results.
 type converter struct {
@@ -131,21 +138,21 @@ type converter struct {
 
 // virtualServers converts all virtual servers.
 func (c *converter) virtualServers(root *statement) {
-	for _, group := range root.all("virtual_server_group") {
-		group.done = false // until a virtual server refers to it
-		if _, twice := c.groups[group.arg(1)]; !twice {
-			c.groups[group.arg(1)] = group
+	for _, group := range root.All("virtual_server_group") {
+		group.Done = false // until a virtual server refers to it
+		if _, twice := c.groups[group.Arg(1)]; !twice {
+			c.groups[group.Arg(1)] = group
 		}
 	}
-	for _, block := range root.all("SSL") {
+	for _, block := range root.All("SSL") {
 		if old := c.local.ssl; old != nil {
 			c.ignore(old, "the last SSL block counts")
 		}
 		c.local.ssl = block
 	}
-	for _, s := range root.all("virtual_server") {
+	for _, s := range root.All("virtual_server") {
 		if c.added > ipvs.MaxDestinations { // a note has said so
-			s.markAll()
+			s.MarkAll()
 			continue
 		}
 		c.virtualServer(s)

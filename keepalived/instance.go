@@ -55,12 +55,12 @@ func (c *converter) instances(root *statement) {
 	r := &c.router
 	r.vipIndex = map[netip.Addr]int{}
 	standard := defaultInterface
-	for _, g := range root.all("global_defs") {
-		if s := g.last("default_interface"); s != nil {
+	for _, g := range root.All("global_defs") {
+		if s := g.Last("default_interface"); s != nil {
 			standard = c.interfaceName(s, 1)
 		}
 	}
-	for _, s := range root.all("vrrp_instance") {
+	for _, s := range root.All("vrrp_instance") {
 		r.instances = append(r.instances, c.instance(s, standard))
 	}
 	c.chooseInterface()
@@ -71,20 +71,20 @@ func (c *converter) instances(root *statement) {
 // instance reads the settings of a vrrp_instance, and its addresses.
 func (c *converter) instance(s *statement, interfaceName string) *instance {
 	i := &instance{statement: s, interfaceName: interfaceName, priority: defaultPriority}
-	for _, name := range s.all("interface") {
+	for _, name := range s.All("interface") {
 		i.interfaceName = c.interfaceName(name, 1)
 	}
-	for _, state := range s.all("state") {
-		if word := state.arg(1); word != "MASTER" && word != "BACKUP" {
-			c.notes.add(Ignored, state.line, "state", "keepalived reads %q as BACKUP", word)
+	for _, state := range s.All("state") {
+		if word := state.Arg(1); word != "MASTER" && word != "BACKUP" {
+			c.notes.add(Ignored, state.Line, "state", "keepalived reads %q as BACKUP", word)
 		}
-		i.master = i.master || state.arg(1) == "MASTER"
+		i.master = i.master || state.Arg(1) == "MASTER"
 	}
-	for _, priority := range s.all("priority") {
+	for _, priority := range s.All("priority") {
 		n, _ := c.number(priority, 1, 255, true)
 		i.priority = cmp.Or(n, defaultPriority)
 	}
-	for _, id := range s.all("virtual_router_id") {
+	for _, id := range s.All("virtual_router_id") {
 		if n, ok := c.number(id, 1, 255, true); ok {
 			i.id = int(n)
 		}
@@ -92,8 +92,8 @@ func (c *converter) instance(s *statement, interfaceName string) *instance {
 			c.drop(id)
 		}
 	}
-	for _, list := range s.all("virtual_ipaddress", "virtual_ipaddress_excluded") {
-		for _, entry := range list.body {
+	for _, list := range s.All("virtual_ipaddress", "virtual_ipaddress_excluded") {
+		for _, entry := range list.Body {
 			c.virtualAddress(entry, i)
 		}
 	}
@@ -103,10 +103,10 @@ func (c *converter) instance(s *statement, interfaceName string) *instance {
 
 // interfaceName returns the argument with index i, or a placeholder if no interface can have that name.
 func (c *converter) interfaceName(s *statement, i int) string {
-	name := s.arg(i)
+	name := s.Arg(i)
 	odd := func(r rune) bool { return r <= ' ' || r > '~' || r == '/' || r == ':' }
 	if name == "" || len(name) > 15 || name == "." || name == ".." || strings.ContainsFunc(name, odd) {
-		c.notes.Omit(s.line, s.keyword(), "%q is not the name of an interface; replace %s in the agents' configurations", name, unknownInterface)
+		c.notes.Omit(s.Line, s.Keyword(), "%q is not the name of an interface; replace %s in the agents' configurations", name, unknownInterface)
 		return unknownInterface
 	}
 	return name
@@ -116,26 +116,26 @@ func (c *converter) interfaceName(s *statement, i int) string {
 // addresses, so the first instance that has peers decides.
 func (c *converter) peers(i *instance) {
 	r := &c.router
-	source, peers, at := "", []string{}, i.line
-	if s := i.last("unicast_src_ip", "mcast_src_ip"); s != nil {
-		source, at = c.hostAddress(s, 1, s.keyword()), s.line
+	source, peers, at := "", []string{}, i.Line
+	if s := i.Last("unicast_src_ip", "mcast_src_ip"); s != nil {
+		source, at = c.hostAddress(s, 1, s.Keyword()), s.Line
 	}
-	for _, list := range i.all("unicast_peer") {
-		for _, entry := range list.body {
-			entry.done = true
+	for _, list := range i.All("unicast_peer") {
+		for _, entry := range list.Body {
+			entry.Done = true
 			peer := c.hostAddress(entry, 0, "unicast_peer")
-			for at := 1; strings.HasSuffix(entry.look(at), "_ttl"); at += 2 {
-				c.dropWord(entry.line, entry.arg(at))
-				entry.arg(at + 1)
+			for at := 1; strings.HasSuffix(entry.Look(at), "_ttl"); at += 2 {
+				c.dropWord(entry.Line, entry.Arg(at))
+				entry.Arg(at + 1)
 			}
 			switch {
 			case peer == "" || slices.Contains(peers, peer):
 			case peer == source:
-				c.notes.add(Ignored, entry.line, "unicast_peer", "%s is this host", peer)
+				c.notes.add(Ignored, entry.Line, "unicast_peer", "%s is this host", peer)
 			case strings.Contains(peer, ":") != strings.Contains(cmp.Or(source, cmp.Or(peers...), peer), ":"):
-				c.notes.add(Ignored, entry.line, "unicast_peer", "keepalived ignores %s, because the instance has the other address family", peer)
+				c.notes.add(Ignored, entry.Line, "unicast_peer", "keepalived ignores %s, because the instance has the other address family", peer)
 			case len(peers) == maxVoters:
-				c.notes.add(Todo, entry.line, "unicast_peer", "--config prints %d directors; give the other hosts the same configuration, with their own address", maxVoters)
+				c.notes.add(Todo, entry.Line, "unicast_peer", "--config prints %d directors; give the other hosts the same configuration, with their own address", maxVoters)
 			default:
 				peers = append(peers, peer)
 			}
@@ -145,9 +145,9 @@ func (c *converter) peers(i *instance) {
 	case len(r.peers) == 0 && len(peers) > 0, r.source == "" && len(r.peers) == 0:
 		r.source, r.peers = source, peers
 	case len(peers) > 0 && (len(peers) != len(r.peers) || source != "" && source == r.source && !sameSet(peers, r.peers)):
-		c.notes.add(Lost, i.line, "vrrp_instance", "%s runs on other hosts than the instances before it: its peers are %s. A cluster has one set of directors for all VIPs", i.arg(1), joinWords(peers))
+		c.notes.add(Lost, i.Line, "vrrp_instance", "%s runs on other hosts than the instances before it: its peers are %s. A cluster has one set of directors for all VIPs", i.Arg(1), joinWords(peers))
 	case len(peers) > 0 && !sameSet(peers, r.peers):
-		c.notes.add(Differs, i.line, "unicast_peer", "the cluster uses one address of each host, those of an earlier instance, and not %s. If these are other hosts, they need a cluster of their own", joinWords(slices.DeleteFunc(append(peers, source), func(a string) bool { return a == "" })))
+		c.notes.add(Differs, i.Line, "unicast_peer", "the cluster uses one address of each host, those of an earlier instance, and not %s. If these are other hosts, they need a cluster of their own", joinWords(slices.DeleteFunc(append(peers, source), func(a string) bool { return a == "" })))
 	case source != "" && source != r.source:
 		c.notes.add(Differs, at, "", "the cluster uses one address of each host, those of an earlier instance, and not %s", source)
 	}
@@ -159,12 +159,12 @@ func sameSet(a, b []string) bool {
 
 // hostAddress returns the word with index i, or "" if a node cannot have that address.
 func (c *converter) hostAddress(s *statement, i int, keyword string) string {
-	a, err := netip.ParseAddr(s.arg(i))
+	a, err := netip.ParseAddr(s.Arg(i))
 	switch {
 	case err != nil:
-		c.notes.add(Ignored, s.line, keyword, "%q is not an address", s.arg(i))
+		c.notes.add(Ignored, s.Line, keyword, "%q is not an address", s.Arg(i))
 	case ipvs.CheckUnicast(a) != nil || a.Is4In6() || a.Zone() != "":
-		c.notes.add(Todo, s.line, keyword, "a node cannot use %s; give the agents other addresses of the hosts", a)
+		c.notes.add(Todo, s.Line, keyword, "a node cannot use %s; give the agents other addresses of the hosts", a)
 	default:
 		return a.String()
 	}

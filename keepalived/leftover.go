@@ -3,6 +3,8 @@ package keepalived
 import (
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
 
 // dropped holds the keywords that have no meaning in ipvs-ha, and where they are.
@@ -13,7 +15,7 @@ type dropped struct {
 
 // meaningless are keywords that only tune VRRP, its announcements or keepalived's own processes, or that ask
 // for what ipvs-ha always does. One note lists them all.
-var meaningless = keywords(`advert_int authentication auth_hmac version unicast_ttl unicast_fault_no_peer
+var meaningless = syntax.Keywords(`advert_int authentication auth_hmac version unicast_ttl unicast_fault_no_peer
 	mcast_dst_ip check_unicast_src native_ipv6 accept debug skip_check_adv_addr
 	garp_master_delay garp_master_refresh garp_master_repeat garp_master_refresh_repeat garp_lower_prio_delay
 	garp_lower_prio_repeat garp_extra_if vmac_garp_intvl garp_group down_timer_adverts timer_expired_backup thread_timer_expired
@@ -118,7 +120,7 @@ var differences = map[string]remedy{
 
 // leftovers notes all statements that no converter has used, so that nothing is lost silently.
 func (c *converter) leftovers(root *statement) {
-	for _, s := range root.body {
+	for _, s := range root.Body {
 		c.leftover(s)
 	}
 }
@@ -132,41 +134,41 @@ func (c *converter) noteDropped() {
 }
 
 func (c *converter) leftover(s *statement) {
-	name := s.keyword()
+	name := s.Keyword()
 	remedy, hasRemedy := remedies[name]
 	difference, differs := differences[name]
 	_, drop := meaningless[name]
 	switch {
-	case s.done:
+	case s.Done:
 		c.leftoverWords(s)
 		markRepeated(s)
-		for _, inner := range s.body {
+		for _, inner := range s.Body {
 			c.leftover(inner)
 		}
 	case hasRemedy:
-		c.notes.add(remedy.kind, s.line, name, "%s", remedy.text)
+		c.notes.add(remedy.kind, s.Line, name, "%s", remedy.text)
 	case differs && isOff(s), drop:
 		c.drop(s)
 	case differs:
-		c.notes.add(difference.kind, s.line, strings.TrimSpace(name+" "+s.rest()), "%s", difference.text)
+		c.notes.add(difference.kind, s.Line, strings.TrimSpace(name+" "+s.Rest()), "%s", difference.text)
 	default:
-		c.notes.add(Lost, s.line, name, "there is no equivalent")
+		c.notes.add(Lost, s.Line, name, "there is no equivalent")
 	}
 }
 
 // settings are keywords of which a block has one value, the last.
-var settings = keywords("weight delay_loop connect_timeout connect_port delay_before_retry retry protocol persistence_timeout priority interface virtual_router_id")
+var settings = syntax.Keywords("weight delay_loop connect_timeout connect_port delay_before_retry retry protocol persistence_timeout priority interface virtual_router_id")
 
 // markRepeated finds the settings that a later line of the block overrides.
 func markRepeated(block *statement) {
-	if len(block.body) < 2 {
+	if len(block.Body) < 2 {
 		return
 	}
 	last := map[string]*statement{}
-	for _, s := range slices.Backward(block.body) {
-		if _, single := settings[s.keyword()]; single && !s.listed {
-			if s.again = last[s.keyword()]; s.again == nil {
-				last[s.keyword()] = s
+	for _, s := range slices.Backward(block.Body) {
+		if _, single := settings[s.Keyword()]; single && !s.Listed {
+			if s.Again = last[s.Keyword()]; s.Again == nil {
+				last[s.Keyword()] = s
 			}
 		}
 	}
@@ -174,32 +176,32 @@ func markRepeated(block *statement) {
 
 // leftoverWords notes the arguments of a converted statement that the converter has not read.
 func (c *converter) leftoverWords(s *statement) {
-	unread := s.unread()
-	name := s.keyword()
+	unread := s.Unread()
+	name := s.Keyword()
 	_, drop := meaningless[name]
 	difference, differs := differences[name]
 	switch text := strings.Join(unread, " "); {
-	case s.again != nil && s.again.peek() != s.peek():
-		c.notes.add(Ignored, s.line, name, "the block sets it again, and the last valid value counts")
-	case s.again != nil:
+	case s.Again != nil && s.Again.Peek() != s.Peek():
+		c.notes.add(Ignored, s.Line, name, "the block sets it again, and the last valid value counts")
+	case s.Again != nil:
 	case len(unread) == 0:
-	case s.listed:
-		c.notes.add(Lost, s.line, s.in, "%q after %s is not converted", text, name)
+	case s.Listed:
+		c.notes.add(Lost, s.Line, s.In, "%q after %s is not converted", text, name)
 	case drop:
 		c.drop(s)
-	case s.readsNoMore():
-		c.notes.add(Ignored, s.line, name, "keepalived ignores %q at the end of the line", text)
+	case s.ReadsNoMore():
+		c.notes.add(Ignored, s.Line, name, "keepalived ignores %q at the end of the line", text)
 	case differs:
-		c.notes.add(difference.kind, s.line, strings.TrimSpace(name+" "+s.rest()), "%s", difference.text)
+		c.notes.add(difference.kind, s.Line, strings.TrimSpace(name+" "+s.Rest()), "%s", difference.text)
 	default:
-		c.notes.add(Lost, s.line, name, "%q is not converted", text)
+		c.notes.add(Lost, s.Line, name, "%q is not converted", text)
 	}
 }
 
-func isOff(s *statement) bool { return slices.Contains([]string{"false", "off", "no"}, s.look(1)) }
+func isOff(s *statement) bool { return slices.Contains([]string{"false", "off", "no"}, s.Look(1)) }
 
 // drop adds s to the keywords that one note sums up.
-func (c *converter) drop(s *statement) { c.dropWord(s.line, s.keyword()) }
+func (c *converter) drop(s *statement) { c.dropWord(s.Line, s.Keyword()) }
 
 func (c *converter) dropWord(l line, word string) {
 	d := &c.dropped

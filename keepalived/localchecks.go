@@ -65,36 +65,36 @@ func (c *converter) clientCertificate() string {
 }
 
 func (c *converter) readSSL(block *statement) {
-	for _, s := range block.all("ca") {
-		c.notes.add(Ignored, s.line, "ca", "keepalived loads %s, but verifies no server. To verify them, define the file in checks.ca, and set tls.ca and tls.verify in the checks", s.arg(1))
+	for _, s := range block.All("ca") {
+		c.notes.add(Ignored, s.Line, "ca", "keepalived loads %s, but verifies no server. To verify them, define the file in checks.ca, and set tls.ca and tls.verify in the checks", s.Arg(1))
 	}
 	file := func(keyword string) (name string) {
-		for _, s := range block.all(keyword) {
-			name = cmp.Or(s.arg(1), name)
+		for _, s := range block.All(keyword) {
+			name = cmp.Or(s.Arg(1), name)
 		}
 		return name
 	}
 	certificate, key := file("certificate"), file("key")
 	if file("password") != "" { // the note is not at its line, which it would print
-		c.notes.add(Todo, block.line, "SSL", "the agents take no password; if the key is encrypted, decrypt it with openssl pkey")
+		c.notes.add(Todo, block.Line, "SSL", "the agents take no password; if the key is encrypted, decrypt it with openssl pkey")
 	}
 	switch {
 	case certificate == "" && key == "":
 	case certificate == "" || key == "":
-		c.notes.add(Ignored, block.line, "SSL", "keepalived sends no client certificate, because that needs both certificate and key, not only %s", certificate+key)
+		c.notes.add(Ignored, block.Line, "SSL", "keepalived sends no client certificate, because that needs both certificate and key, not only %s", certificate+key)
 	case !path.IsAbs(certificate) || !path.IsAbs(key):
-		c.notes.add(Lost, block.line, "SSL", "the checks send no client certificate, because %s and %s are not both absolute paths; see checks.certificates in docs/configuration.md", certificate, key)
+		c.notes.add(Lost, block.Line, "SSL", "the checks send no client certificate, because %s and %s are not both absolute paths; see checks.certificates in docs/configuration.md", certificate, key)
 	default:
 		c.local.certificate = "{certificate: " + yamlText(certificate) + ", key: " + yamlText(key) + "}"
-		c.notes.add(Todo, block.line, "SSL", "each director needs the client certificate and its key, readable by the user ipvs-ha")
+		c.notes.add(Todo, block.Line, "SSL", "each director needs the client certificate and its key, readable by the user ipvs-ha")
 	}
 }
 
 // finishLocalChecks notes an SSL block that no check uses.
 func (c *converter) finishLocalChecks() {
 	if block := c.local.ssl; block != nil {
-		c.notes.add(Ignored, block.line, "SSL", "no SSL_GET uses this block")
-		block.markAll()
+		c.notes.add(Ignored, block.Line, "SSL", "no SSL_GET uses this block")
+		block.MarkAll()
 	}
 }
 

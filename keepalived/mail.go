@@ -33,13 +33,13 @@ func (a *alerts) add(on bool) {
 // smtp_alert.
 func (c *converter) mail(routers, services *statement) {
 	global := &statement{}
-	for _, g := range routers.all("global_defs") {
-		global.body = append(global.body, g.body...)
+	for _, g := range routers.All("global_defs") {
+		global.Body = append(global.Body, g.Body...)
 	}
 	var switches []*statement
 	// alert returns the value of the last valid keyword in s.
 	alert := func(s *statement, keyword string, standard bool) bool {
-		for _, one := range s.all(keyword) {
+		for _, one := range s.All(keyword) {
 			switches = append(switches, one)
 			if value, ok := c.boolean(one); ok {
 				standard = value
@@ -53,15 +53,15 @@ func (c *converter) mail(routers, services *statement) {
 	for _, g := range blocks(routers, "vrrp_sync_group") {
 		on := alert(g, "smtp_alert", standard)
 		for _, list := range blocks(g, "group") {
-			for _, member := range list.body {
-				for name := range strings.FieldsSeq(member.keyword() + " " + member.peek()) {
+			for _, member := range list.Body {
+				for name := range strings.FieldsSeq(member.Keyword() + " " + member.Peek()) {
 					inGroup[name] = inGroup[name] || on
 				}
 			}
 		}
 	}
 	for _, i := range blocks(routers, "vrrp_instance") {
-		name, _, _ := strings.Cut(i.peek(), " ")
+		name, _, _ := strings.Cut(i.Peek(), " ")
 		roles.add(alert(i, "smtp_alert", standard) || inGroup[name])
 	}
 	// Only real servers have it by default, and they do not inherit it from their virtual server.
@@ -72,13 +72,13 @@ func (c *converter) mail(routers, services *statement) {
 			servers.on++
 		}
 		for _, r := range blocks(v, "real_server") {
-			if on := alert(r, "smtp_alert", ofServer); slices.ContainsFunc(r.body, isCheck) {
+			if on := alert(r, "smtp_alert", ofServer); slices.ContainsFunc(r.Body, isCheck) {
 				servers.add(on)
 			}
 		}
 	}
 
-	recipients, server := recipientsOf(global), global.last("smtp_server")
+	recipients, server := recipientsOf(global), global.Last("smtp_server")
 	var silent string
 	switch {
 	case len(recipients) == 0:
@@ -86,28 +86,28 @@ func (c *converter) mail(routers, services *statement) {
 	case server == nil:
 		silent = "there is no smtp_server"
 	case configs.CheckMailServer(mailServer(server)) != nil:
-		silent = fmt.Sprintf("smtp_server %q is not a host with an optional port", server.peek())
+		silent = fmt.Sprintf("smtp_server %q is not a host with an optional port", server.Peek())
 	case roles.on+servers.on == 0:
 		silent = "no vrrp_instance, virtual_server or checked real_server has smtp_alert"
 	default:
 		c.mailEntry(global, recipients, roles, servers)
 		return
 	}
-	all := append(global.all(mailSettings...), switches...)
-	slices.SortFunc(all, func(a, b *statement) int { return a.order - b.order })
+	all := append(global.All(mailSettings...), switches...)
+	slices.SortFunc(all, func(a, b *statement) int { return a.Order - b.Order })
 	for _, s := range slices.Compact(all) {
-		s.markAll()
-		c.notes.add(Ignored, s.line, "mail", "keepalived sends no mail, because %s. The agents send none either; to get mail, see docs/mail.md", silent)
+		s.MarkAll()
+		c.notes.add(Ignored, s.Line, "mail", "keepalived sends no mail, because %s. The agents send none either; to get mail, see docs/mail.md", silent)
 	}
 }
 
 // blocks returns the statements in s with that name. It leaves them to their own converter.
 func blocks(s *statement, name string) []*statement {
-	return slices.DeleteFunc(slices.Clone(s.body), func(inner *statement) bool { return inner.keyword() != name })
+	return slices.DeleteFunc(slices.Clone(s.Body), func(inner *statement) bool { return inner.Keyword() != name })
 }
 
 func isCheck(s *statement) bool {
-	return strings.HasSuffix(s.keyword(), "_CHECK") || strings.HasSuffix(s.keyword(), "_GET")
+	return strings.HasSuffix(s.Keyword(), "_CHECK") || strings.HasSuffix(s.Keyword(), "_GET")
 }
 
 type recipient struct {
@@ -117,11 +117,11 @@ type recipient struct {
 
 // recipientsOf returns each word of each notification_email.
 func recipientsOf(global *statement) (list []recipient) {
-	for _, block := range global.all("notification_email") {
-		for _, s := range block.body {
-			s.done = true
-			for _, word := range s.fields() {
-				list = append(list, recipient{word, s.line})
+	for _, block := range global.All("notification_email") {
+		for _, s := range block.Body {
+			s.Done = true
+			for _, word := range s.Fields() {
+				list = append(list, recipient{word, s.Line})
 			}
 		}
 	}
@@ -130,12 +130,12 @@ func recipientsOf(global *statement) (list []recipient) {
 
 // mailServer reads "smtp_server HOST [PORT]".
 func mailServer(s *statement) string {
-	if host, port := s.arg(1), s.arg(2); port != "" {
+	if host, port := s.Arg(1), s.Arg(2); port != "" {
 		return net.JoinHostPort(host, port)
 	} else if strings.Contains(host, ":") {
 		return net.JoinHostPort(host, "25")
 	}
-	return s.arg(1)
+	return s.Arg(1)
 }
 
 // mailbox returns an address of keepalived as the agent takes it, or "".
@@ -169,35 +169,35 @@ func (c *converter) mailEntry(global *statement, recipients []recipient, roles, 
 	}
 	// last returns the statement that counts, and drops those that it overrides.
 	last := func(keyword string) *statement {
-		all := global.all(keyword)
+		all := global.All(keyword)
 		for _, s := range all[:max(len(all)-1, 0)] {
-			s.markAll()
-			c.notes.add(Ignored, s.line, keyword, "keepalived uses only the last %s", keyword)
+			s.MarkAll()
+			c.notes.add(Ignored, s.Line, keyword, "keepalived uses only the last %s", keyword)
 		}
-		return global.last(keyword)
+		return global.Last(keyword)
 	}
 	server := last("smtp_server")
 	entry := fmt.Sprintf("to: %s, server: %s, tls: none", yamlList(to), yamlText(mailServer(server)))
-	if s := last("notification_email_from"); s == nil || s.count() == 0 {
-		c.notes.add(Differs, server.line, "notification_email_from", "the file has none, so keepalived sends as root at its host. The agents send as ipvs-ha; to change that, set mail.from")
-	} else if from := c.mailbox(recipient{s.arg(1), s.line}, s.keyword()); from != "" {
+	if s := last("notification_email_from"); s == nil || s.Count() == 0 {
+		c.notes.add(Differs, server.Line, "notification_email_from", "the file has none, so keepalived sends as root at its host. The agents send as ipvs-ha; to change that, set mail.from")
+	} else if from := c.mailbox(recipient{s.Arg(1), s.Line}, s.Keyword()); from != "" {
 		entry += ", from: " + yamlText(from)
 	}
 	if s := last("smtp_helo_name"); s != nil {
-		if err := configs.CheckHelo(s.arg(1)); err != nil {
-			c.notes.add(Differs, s.line, s.keyword(), "%v, so the agents greet with the name of their host", err)
+		if err := configs.CheckHelo(s.Arg(1)); err != nil {
+			c.notes.add(Differs, s.Line, s.Keyword(), "%v, so the agents greet with the name of their host", err)
 		} else {
-			entry += ", helo: " + yamlText(s.arg(1))
+			entry += ", helo: " + yamlText(s.Arg(1))
 		}
 	}
 	if s := last("smtp_connect_timeout"); s != nil {
 		if n, ok := c.number(s, 0, 4294, false); ok && n != 30 {
 			entry += fmt.Sprintf(", timeout: %ds", min(max(n, 1), maxMailTimeout))
-			c.notes.add(Differs, s.line, s.keyword(), "keepalived waits %d s for each reply; mail.timeout is for a whole mail, and at most 10m", max(n, 1))
+			c.notes.add(Differs, s.Line, s.Keyword(), "keepalived waits %d s for each reply; mail.timeout is for a whole mail, and at most 10m", max(n, 1))
 		}
 	}
-	for _, s := range global.all("no_checker_emails") { // the agents always mail about servers, not about single checks
-		s.markAll()
+	for _, s := range global.All("no_checker_emails") { // the agents always mail about servers, not about single checks
+		s.MarkAll()
 		c.drop(s)
 	}
 	if roles.on > 0 {
@@ -206,18 +206,18 @@ func (c *converter) mailEntry(global *statement, recipients []recipient, roles, 
 	if servers.on > 0 {
 		topics = append(topics, configs.MailServers)
 	}
-	if quiet := global.has("no_email_faults"); roles.on > 0 && !quiet {
+	if quiet := global.Has("no_email_faults"); roles.on > 0 && !quiet {
 		topics = append(topics, configs.MailFaults)
 	}
 	if len(to) == 0 {
 		return // each has its note
 	}
 	c.mailYAML = fmt.Sprintf("mail: {%s, events: %s}\n", entry, yamlList(topics))
-	c.notes.add(Differs, server.line, "mail", "events that come together are one mail, with another subject and text than keepalived's. Only the active director mails about real servers. See docs/mail.md")
+	c.notes.add(Differs, server.Line, "mail", "events that come together are one mail, with another subject and text than keepalived's. Only the active director mails about real servers. See docs/mail.md")
 	if roles.on > 0 && roles.off > 0 {
-		c.notes.add(Differs, server.line, "smtp_alert", "keepalived sends no mail about %d of the instances; the agents mail about all VIPs", roles.off)
+		c.notes.add(Differs, server.Line, "smtp_alert", "keepalived sends no mail about %d of the instances; the agents mail about all VIPs", roles.off)
 	}
 	if servers.on > 0 && servers.off > 0 {
-		c.notes.add(Differs, server.line, "smtp_alert", "keepalived sends no mail about %d of the checked real servers; the agents mail about all", servers.off)
+		c.notes.add(Differs, server.Line, "smtp_alert", "keepalived sends no mail about %d of the checked real servers; the agents mail about all", servers.off)
 	}
 }

@@ -24,7 +24,7 @@ func (c *converter) nodes() []Node {
 	r := &c.router
 	at := c.start
 	if len(r.instances) > 0 {
-		at = r.instances[0].line
+		at = r.instances[0].Line
 	}
 	if len(r.tracked) > maxTracked {
 		c.notes.add(Lost, at, "track_interface", "an agent tracks at most %d objects; the others are left out", maxTracked)

@@ -64,7 +64,7 @@ func (n *notes) full(kind Kind) bool { return n.count[kind] > maxNotes }
 // Omit adds a note about a part of the file without which the result must not be used as it is.
 func (n *notes) Omit(l line, keyword, format string, args ...any) {
 	if n.omitted == nil {
-		n.omitted = errors.New(source.Escape(fmt.Sprintf("%s line %d: %s", l.file, l.number, fmt.Sprintf(format, args...))))
+		n.omitted = errors.New(source.Escape(fmt.Sprintf("%s line %d: %s", l.File, l.Number, fmt.Sprintf(format, args...))))
 	}
 	n.add(Lost, l, keyword, format, args...)
 }
@@ -102,17 +102,17 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 	text := fmt.Sprintf(format, args...)
 	key := strings.Join([]string{string(kind), keyword, text, yaml}, "\x00")
 	if note := n.known[key]; note != nil {
-		note.addPlace(Place{source.Escape(l.file), l.number})
+		note.addPlace(Place{source.Escape(l.File), l.Number})
 		return
 	}
 	note := &Note{
 		Error: source.Error{
-			File: source.Escape(l.file), Line: l.number, Column: 1,
-			Path: source.Escape(keyword), Reason: source.Escape(text), Text: source.EscapeLines(withoutPassword(l.written)),
+			File: source.Escape(l.File), Line: l.Number, Column: 1,
+			Path: source.Escape(keyword), Reason: source.Escape(text), Text: source.EscapeLines(withoutPassword(l.Written)),
 		},
 		Kind:  kind,
 		YAML:  source.EscapeLines(yaml),
-		order: l.order,
+		order: l.Order,
 	}
 	if n.known == nil {
 		n.known, n.count = map[string]*Note{}, map[Kind]int{}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
 
 // A builtin is an entry of "track" that tests the same as a command. The zero value is none.
@@ -159,7 +160,7 @@ func recognizeShell(shell, script string) builtin {
 		return b
 	}
 	script, not := strings.CutPrefix(strings.TrimSpace(script), "! ")
-	args := shellWords(script, false)
+	args := syntax.ShellWords(script, false)
 	if len(args) == 0 || !simpleCommand.MatchString(script) {
 		return builtin{}
 	}

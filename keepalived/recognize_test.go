@@ -1,6 +1,10 @@
 package keepalived
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
+)
 
 func TestRecognize(t *testing.T) {
 	for command, want := range map[string]string{
@@ -20,7 +24,7 @@ func TestRecognize(t *testing.T) {
 		"curl -sfo /dev/null --max-time=1 127.0.0.1:81": `{http: "http://127.0.0.1:81", status: 200-399}`,
 		"ping -c1 -w2 10.9.0.1":                         "{gateway: 10.9.0.1}",
 	} {
-		if b := recognize(shellWords(command, true)); trackEntry(b.keys, b.invert) != want {
+		if b := recognize(syntax.ShellWords(command, true)); trackEntry(b.keys, b.invert) != want {
 			t.Errorf("%s: %+v, want %s", command, b, want)
 		}
 	}
@@ -35,7 +39,7 @@ func TestRecognize(t *testing.T) {
 		"test -s /run/a", "test -e a", "[ -e /run/a", "sh -c 'test -e /run/a*'", "sh -c 'pidof $A'", "sh -c '! nc -z ::1 80'",
 		"sh -c '</dev/tcp/127.0.0.1/80'", "bash -c '</dev/tcp/127.0.0.1/80 || true'",
 	} {
-		if b := recognize(shellWords(command, true)); b.keys != "" {
+		if b := recognize(syntax.ShellWords(command, true)); b.keys != "" {
 			t.Errorf("%s: %+v, want that it stays a command", command, b)
 		}
 	}

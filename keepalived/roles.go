@@ -26,7 +26,7 @@ func (c *converter) roles(root *statement) {
 		apart = c.noteApart(first, u) || apart
 	}
 	if len(units) > 1 && !apart {
-		c.notes.add(Differs, units[1].first.line, "vrrp_instance", "%s can move alone in keepalived. Here all VIPs move together, as in a vrrp_sync_group", instanceNames(r.instances))
+		c.notes.add(Differs, units[1].first.Line, "vrrp_instance", "%s can move alone in keepalived. Here all VIPs move together, as in a vrrp_sync_group", instanceNames(r.instances))
 	}
 	best := first.first
 	for _, i := range r.instances {
@@ -41,16 +41,16 @@ func (c *converter) roles(root *statement) {
 func (c *converter) units(root *statement) (units []*unit) {
 	of := map[string]*unit{} // by instance
 	for _, i := range c.router.instances {
-		of[i.arg(1)] = nil
+		of[i.Arg(1)] = nil
 	}
-	for _, g := range root.all("vrrp_sync_group") {
-		u := &unit{name: g.arg(1), tracked: trackedBy(g)}
-		for _, list := range g.all("group") {
-			for _, entry := range list.body {
-				entry.done = true
-				for _, name := range entry.fields() {
+	for _, g := range root.All("vrrp_sync_group") {
+		u := &unit{name: g.Arg(1), tracked: trackedBy(g)}
+		for _, list := range g.All("group") {
+			for _, entry := range list.Body {
+				entry.Done = true
+				for _, name := range entry.Fields() {
 					if other, known := of[name]; !known || other != nil {
-						c.notes.add(Ignored, entry.line, "group", "keepalived ignores %s, because there is no such vrrp_instance, or it is in a group already", name)
+						c.notes.add(Ignored, entry.Line, "group", "keepalived ignores %s, because there is no such vrrp_instance, or it is in a group already", name)
 						continue
 					}
 					of[name] = u
@@ -59,7 +59,7 @@ func (c *converter) units(root *statement) (units []*unit) {
 		}
 	}
 	for _, i := range c.router.instances {
-		u := cmp.Or(of[i.arg(1)], &unit{name: i.arg(1)})
+		u := cmp.Or(of[i.Arg(1)], &unit{name: i.Arg(1)})
 		if u.first == nil {
 			u.first = i
 			units = append(units, u)
@@ -76,10 +76,10 @@ func (c *converter) units(root *statement) (units []*unit) {
 // trackedBy returns the conditions of an instance or a group. Interfaces do not count, because each
 // instance has its own, and a host that lacks one is no use here for any VIP.
 func trackedBy(s *statement) (list []string) {
-	for _, inner := range s.body {
-		if slices.Contains([]string{"track_script", "track_process", "track_file", "track_bfd"}, inner.keyword()) {
-			for _, entry := range inner.body {
-				list = append(list, strings.TrimSpace(entry.keyword()+" "+entry.peek()))
+	for _, inner := range s.Body {
+		if slices.Contains([]string{"track_script", "track_process", "track_file", "track_bfd"}, inner.Keyword()) {
+			for _, entry := range inner.Body {
+				list = append(list, strings.TrimSpace(entry.Keyword()+" "+entry.Peek()))
 			}
 		}
 	}
@@ -92,18 +92,18 @@ func (c *converter) noteApart(a, b *unit) bool {
 	x, y := a.first, b.first
 	differ := !slices.Equal(a.tracked, b.tracked)
 	if differ {
-		c.notes.add(Lost, y.line, "vrrp_instance", "%s tracks %s, and %s tracks %s, so they move apart. The agents' configuration merges these: a director must pass all of them at once. %s", a.name, some(a.tracked), b.name, some(b.tracked), remedy)
+		c.notes.add(Lost, y.Line, "vrrp_instance", "%s tracks %s, and %s tracks %s, so they move apart. The agents' configuration merges these: a director must pass all of them at once. %s", a.name, some(a.tracked), b.name, some(b.tracked), remedy)
 	}
 	// Two families need two instances even if they belong together, so there only the state is a sign.
 	opposite := x.master != y.master || x.priority != y.priority && x.family == y.family
 	if opposite {
-		c.notes.add(Lost, y.line, "vrrp_instance", "%s and %s can prefer different hosts. %s", x.rank(), y.rank(), remedy)
+		c.notes.add(Lost, y.Line, "vrrp_instance", "%s and %s can prefer different hosts. %s", x.rank(), y.rank(), remedy)
 	}
 	return differ || opposite
 }
 
 func (i *instance) rank() string {
-	return fmt.Sprintf("%s (%s, priority %d)", i.arg(1), map[bool]string{true: "MASTER", false: "BACKUP"}[i.master], i.priority)
+	return fmt.Sprintf("%s (%s, priority %d)", i.Arg(1), map[bool]string{true: "MASTER", false: "BACKUP"}[i.master], i.priority)
 }
 
 // some returns the first few of names as text.
@@ -117,7 +117,7 @@ func some(names []string) string {
 func instanceNames(list []*instance) string {
 	var names []string
 	for _, i := range list {
-		names = append(names, i.arg(1))
+		names = append(names, i.Arg(1))
 	}
 	return some(names)
 }

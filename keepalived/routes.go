@@ -34,9 +34,9 @@ func (c *converter) addRouting(vips []ipvs.VIP) bool {
 		g.index[v.Prefix.Addr()] = n
 	}
 	for _, i := range c.router.instances {
-		for _, list := range i.all("virtual_routes", "virtual_rules") {
-			for _, entry := range list.body {
-				g.convert(i, list.keyword(), entry)
+		for _, list := range i.All("virtual_routes", "virtual_rules") {
+			for _, entry := range list.Body {
+				g.convert(i, list.Keyword(), entry)
 			}
 		}
 	}
@@ -47,29 +47,29 @@ func (c *converter) addRouting(vips []ipvs.VIP) bool {
 }
 
 func (g *routing) convert(i *instance, keyword string, entry *statement) {
-	entry.markAll()
+	entry.MarkAll()
 	if g.lines++; g.lines > ipvs.MaxRoutes {
-		g.notes.add(Lost, entry.line, keyword, "the table can have %d routes and rules; the others are left out", ipvs.MaxRoutes)
+		g.notes.add(Lost, entry.Line, keyword, "the table can have %d routes and rules; the others are left out", ipvs.MaxRoutes)
 		return
 	}
-	w := &routeWords{rest: entry.fields()}
+	w := &routeWords{rest: entry.Fields()}
 	if keyword == "virtual_routes" {
-		g.addRoute(i, entry.line, w)
+		g.addRoute(i, entry.Line, w)
 	} else {
 		g.addRule(i, w)
 	}
 	if w.skipped != "" {
-		g.notes.add(Ignored, entry.line, keyword, "keepalived skips the word after inet or inet6, here %q", w.skipped)
+		g.notes.add(Ignored, entry.Line, keyword, "keepalived skips the word after inet or inet6, here %q", w.skipped)
 	}
-	switch text := strings.Join(entry.fields(), " "); {
+	switch text := strings.Join(entry.Fields(), " "); {
 	case w.kind == Ignored:
-		g.notes.add(Ignored, entry.line, keyword, "%q has no effect in keepalived, because %s", text, w.problem)
+		g.notes.add(Ignored, entry.Line, keyword, "%q has no effect in keepalived, because %s", text, w.problem)
 	case w.kind == Lost:
-		g.notes.add(Lost, entry.line, keyword, "%q is left out: %s", text, w.problem)
+		g.notes.add(Lost, entry.Line, keyword, "%q is left out: %s", text, w.problem)
 	case w.untracked:
-		g.notes.add(Differs, entry.line, "no_track", "the active director restores a route or a rule that another program deletes")
+		g.notes.add(Differs, entry.Line, "no_track", "the active director restores a route or a rule that another program deletes")
 	case w.protocol != "":
-		g.notes.add(Ignored, entry.line, keyword, "keepalived ignores protocol %s without no_track; the agent uses protocol 164", w.protocol)
+		g.notes.add(Ignored, entry.Line, keyword, "keepalived ignores protocol %s without no_track; the agent uses protocol 164", w.protocol)
 	}
 }
 

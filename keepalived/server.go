@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
 
 // server is a real_server or sorry_server being parsed.
@@ -45,37 +46,37 @@ func (s *server) inhibits(v *virtual) bool {
 
 // realServer reads a real_server of v.
 func (c *converter) realServer(v *virtual, s *statement) {
-	addr, ok := hostPort(s.arg(1), s.arg(2))
+	addr, ok := hostPort(s.Arg(1), s.Arg(2))
 	if !ok {
-		c.notes.add(Ignored, s.line, "real_server", "keepalived ignores this real server, because %q is not an address and a port", s.rest())
-		s.markAll()
+		c.notes.add(Ignored, s.Line, "real_server", "keepalived ignores this real server, because %q is not an address and a port", s.Rest())
+		s.MarkAll()
 		return
 	}
 	if len(v.servers) == ipvs.MaxServiceDestinations {
-		c.notes.Omit(s.line, "real_server", "this and the following real servers are left out, because a service has at most %d", ipvs.MaxServiceDestinations)
-		s.markAll()
+		c.notes.Omit(s.Line, "real_server", "this and the following real servers are left out, because a service has at most %d", ipvs.MaxServiceDestinations)
+		s.MarkAll()
 		return
 	}
 	r := &server{statement: s, addr: addr, forward: v.forward}
-	for _, inner := range s.body {
-		inner.done = true
+	for _, inner := range s.Body {
+		inner.Done = true
 		if !r.timings.read(c, inner) && !c.serverSetting(r, inner) {
-			inner.done = false
+			inner.Done = false
 		}
 	}
 	if family := ipvs.FamilyOf(addr.Addr()); r.method(v).method != ipvs.Tunnel {
-		if v.family == 0 && v.arg(1) != "group" {
+		if v.family == 0 && v.Arg(1) != "group" {
 			v.family = family
 		}
 		if v.family != 0 && v.family != family {
-			c.notes.add(Ignored, s.line, "real_server", "keepalived leaves %s out, because the virtual server is %s; only TUN can mix IPv4 and IPv6", addr.Addr(), v.family)
-			s.markAll()
+			c.notes.add(Ignored, s.Line, "real_server", "keepalived leaves %s out, because the virtual server is %s; only TUN can mix IPv4 and IPv6", addr.Addr(), v.family)
+			s.MarkAll()
 			return
 		}
 	}
 	if v.written[addr] {
-		c.notes.add(Ignored, s.line, "real_server", "%s is in this virtual server twice; the first one counts", s.rest())
-		s.markAll()
+		c.notes.add(Ignored, s.Line, "real_server", "%s is in this virtual server twice; the first one counts", s.Rest())
+		s.MarkAll()
 		return
 	}
 	v.servers, v.written[addr] = append(v.servers, r), true
@@ -83,7 +84,7 @@ func (c *converter) realServer(v *virtual, s *statement) {
 
 // serverSetting reads a statement of a real_server. It returns false if nothing here depends on it.
 func (c *converter) serverSetting(r *server, s *statement) bool {
-	switch s.keyword() {
+	switch s.Keyword() {
 	case "weight":
 		if n, ok := c.number(s, 0, 1<<31-1, false); ok {
 			r.weight = &n
@@ -110,13 +111,13 @@ func (c *converter) serverSetting(r *server, s *statement) bool {
 
 // sorryServer reads a sorry_server of v.
 func (c *converter) sorryServer(v *virtual, s *statement) *server {
-	addr, ok := hostPort(s.arg(1), s.arg(2))
+	addr, ok := hostPort(s.Arg(1), s.Arg(2))
 	if !ok {
-		c.notes.add(Ignored, s.line, "sorry_server", "keepalived ignores this line, because %q is not an address and a port", s.rest())
+		c.notes.add(Ignored, s.Line, "sorry_server", "keepalived ignores this line, because %q is not an address and a port", s.Rest())
 		return v.sorry
 	}
 	if v.sorry != nil {
-		c.notes.add(Ignored, s.line, "sorry_server", "the last sorry_server counts, not %s", v.sorry.rest())
+		c.notes.add(Ignored, s.Line, "sorry_server", "the last sorry_server counts, not %s", v.sorry.Rest())
 	}
 	one := int64(1)
 	return &server{statement: s, addr: addr, forward: v.forward, weight: &one}
@@ -132,7 +133,7 @@ func (c *converter) addDestinations(v *virtual, s *ipvs.Service) {
 			continue
 		}
 		if added[d.Addr] {
-			c.notes.add(Ignored, r.line, "real_server", "%s is in this virtual server twice, because %s keeps the port; the first one counts", d.Addr, d.Forward)
+			c.notes.add(Ignored, r.Line, "real_server", "%s is in this virtual server twice, because %s keeps the port; the first one counts", d.Addr, d.Forward)
 			continue
 		}
 		added[d.Addr] = true
@@ -146,7 +147,7 @@ func (c *converter) addDestinations(v *virtual, s *ipvs.Service) {
 	if drains > 0 {
 		s.Health.WhenDown = ipvs.WhenDownDrain
 		if drains < len(s.Destinations) {
-			c.notes.add(Differs, v.line, "inhibit_on_failure", "only some real servers have it; here it applies to all of them (when_down: drain)")
+			c.notes.add(Differs, v.Line, "inhibit_on_failure", "only some real servers have it; here it applies to all of them (when_down: drain)")
 		}
 	}
 	shareChecks(s)
@@ -163,7 +164,7 @@ func (c *converter) addBackup(v *virtual, s *ipvs.Service) {
 		return
 	}
 	if slices.ContainsFunc(s.Destinations, func(o ipvs.Destination) bool { return o.Addr == d.Addr }) {
-		c.notes.add(Differs, v.sorry.line, "sorry_server", "%s is also a real server, and cannot be a backup too; when no server is healthy, the checks are ignored, so all servers get connections", d.Addr)
+		c.notes.add(Differs, v.sorry.Line, "sorry_server", "%s is also a real server, and cannot be a backup too; when no server is healthy, the checks are ignored, so all servers get connections", d.Addr)
 		return
 	}
 	d.Backup = true
@@ -177,28 +178,28 @@ func (c *converter) addBackup(v *virtual, s *ipvs.Service) {
 func (c *converter) destination(v *virtual, r *server, k ipvs.ServiceKey) (ipvs.Destination, bool) {
 	f := r.method(v)
 	if ipvs.FamilyOf(r.addr.Addr()) != k.Family && f.method != ipvs.Tunnel {
-		c.notes.add(Ignored, r.line, r.keyword(), "%s cannot serve %s, which is %s; only TUN can mix IPv4 and IPv6", r.addr.Addr(), k, k.Family)
+		c.notes.add(Ignored, r.Line, r.Keyword(), "%s cannot serve %s, which is %s; only TUN can mix IPv4 and IPv6", r.addr.Addr(), k, k.Family)
 		return ipvs.Destination{}, false
 	}
 	port := r.addr.Port()
 	switch {
 	case f.method != ipvs.Masq:
 		if port != 0 && port != k.Port {
-			c.notes.add(Ignored, r.line, r.keyword(), "the port %d has no effect, because %s keeps the port of the virtual server", port, f.method)
+			c.notes.add(Ignored, r.Line, r.Keyword(), "the port %d has no effect, because %s keeps the port of the virtual server", port, f.method)
 		}
 		port = k.Port
-	case port == 0 && k.FWMark == 0 && v.arg(1) != "group":
+	case port == 0 && k.FWMark == 0 && v.Arg(1) != "group":
 		port = k.Port
 	}
 	d := ipvs.Destination{
 		Addr: netip.AddrPortFrom(r.addr.Addr(), port), Forward: f.method, Tunnel: f.tunnel,
-		Weight: int32(r.weightIn(v)), Upper: int32(r.upper), Lower: int32(r.lower), Comment: commentOf(r.line),
+		Weight: int32(r.weightIn(v)), Upper: int32(r.upper), Lower: int32(r.lower), Comment: syntax.CommentOf(r.Line),
 	}
 	if text := d.Addr.Addr().String(); f.method != ipvs.Masq && (text == c.router.source || slices.Contains(c.router.peers, text)) {
-		c.notes.add(Todo, r.line, r.keyword(), "this real server is a director too. The agents add the virtual address to lo there; when you switch, remove the address that you have added yourself")
+		c.notes.add(Todo, r.Line, r.Keyword(), "this real server is a director too. The agents add the virtual address to lo there; when you switch, remove the address that you have added yourself")
 	}
 	if d.Lower > d.Upper {
-		c.notes.add(Ignored, r.line, "lthreshold", "%d is above uthreshold, %d, and has no effect", d.Lower, d.Upper)
+		c.notes.add(Ignored, r.Line, "lthreshold", "%d is above uthreshold, %d, and has no effect", d.Lower, d.Upper)
 		d.Lower = 0
 	}
 	return d, true

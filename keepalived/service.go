@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
 
 // defaultPersistence is the time of persistence_timeout without a number, in seconds.
@@ -31,33 +32,33 @@ type virtual struct {
 
 // virtualServer converts a virtual_server.
 func (c *converter) virtualServer(s *statement) {
-	s.done = true
+	s.Done = true
 	v := &virtual{statement: s, weight: 1, written: map[netip.AddrPort]bool{}}
 	if !c.addresses(v) {
-		s.markAll()
+		s.MarkAll()
 		return
 	}
-	for _, inner := range s.body {
-		inner.done = true
+	for _, inner := range s.Body {
+		inner.Done = true
 		if !v.timings.read(c, inner) && !c.setting(v, inner) {
-			inner.done = false
+			inner.Done = false
 		}
 	}
 	if len(v.servers) == 0 {
-		c.notes.add(Ignored, s.line, "virtual_server", "%s has no real server, so keepalived leaves it out", s.rest())
-		s.markAll()
+		c.notes.add(Ignored, s.Line, "virtual_server", "%s has no real server, so keepalived leaves it out", s.Rest())
+		s.MarkAll()
 		return
 	}
 	c.complete(v)
 	for _, k := range v.keys {
 		if c.added += len(v.servers); c.added > ipvs.MaxDestinations {
-			c.notes.Omit(s.line, "virtual_server", "this and the following virtual servers are left out, because a table has at most %d destinations", ipvs.MaxDestinations)
+			c.notes.Omit(s.Line, "virtual_server", "this and the following virtual servers are left out, because a table has at most %d destinations", ipvs.MaxDestinations)
 			return
 		}
 		c.addService(v, k)
 	}
-	if slices.Contains(sampleServices, s.peek()) {
-		c.notes.add(Differs, s.line, "virtual_server", "this is an example in the default keepalived.conf; delete it if you do not use it")
+	if slices.Contains(sampleServices, s.Peek()) {
+		c.notes.add(Differs, s.Line, "virtual_server", "this is an example in the default keepalived.conf; delete it if you do not use it")
 	}
 }
 
@@ -70,33 +71,33 @@ var sampleServices = []string{"192.168.200.100 443", "10.10.10.2 1358", "10.10.1
 // addresses reads the address, mark or group of v. It returns false if keepalived ignores v.
 func (c *converter) addresses(v *virtual) bool {
 	ignored := func(format string, args ...any) bool {
-		c.notes.add(Ignored, v.line, "virtual_server", "keepalived ignores this virtual server, because "+format, args...)
+		c.notes.add(Ignored, v.Line, "virtual_server", "keepalived ignores this virtual server, because "+format, args...)
 		return false
 	}
-	switch v.arg(1) {
+	switch v.Arg(1) {
 	case "group":
-		group := c.groups[v.arg(2)]
+		group := c.groups[v.Arg(2)]
 		if group == nil {
-			return ignored("there is no virtual_server_group %s", v.arg(2))
+			return ignored("there is no virtual_server_group %s", v.Arg(2))
 		}
-		group.done = true
+		group.Done = true
 		if _, read := c.groupEntries[group]; !read {
 			c.groupEntries[group] = c.groupKeys(group)
 		}
 		v.keys = c.groupEntries[group]
-		return len(v.keys) > 0 || ignored("the group %s has no valid address", v.arg(2))
+		return len(v.keys) > 0 || ignored("the group %s has no valid address", v.Arg(2))
 	case "fwmark":
-		mark, err := strconv.ParseUint(v.arg(2), 10, 32)
+		mark, err := strconv.ParseUint(v.Arg(2), 10, 32)
 		if err != nil || mark == 0 {
-			return ignored("%q is not a firewall mark", v.arg(2))
+			return ignored("%q is not a firewall mark", v.Arg(2))
 		}
 		v.keys = []ipvs.ServiceKey{{FWMark: uint32(mark)}}
-		c.notes.add(Todo, v.line, "virtual_server", "each director needs the firewall rule that sets the mark")
+		c.notes.add(Todo, v.Line, "virtual_server", "each director needs the firewall rule that sets the mark")
 		return true
 	}
-	addr, ok := hostPort(v.arg(1), v.arg(2))
+	addr, ok := hostPort(v.Arg(1), v.Arg(2))
 	if !ok {
-		return ignored("%q is not an address and a port", v.rest())
+		return ignored("%q is not an address and a port", v.Rest())
 	}
 	v.family = ipvs.FamilyOf(addr.Addr())
 	v.keys = []ipvs.ServiceKey{ipvs.ServiceAt(0, addr)}
@@ -106,21 +107,21 @@ func (c *converter) addresses(v *virtual) bool {
 // setting reads a statement of a virtual_server, in the order of the file. It returns false if
 // nothing here depends on it.
 func (c *converter) setting(v *virtual, s *statement) bool {
-	switch s.keyword() {
+	switch s.Keyword() {
 	case "lb_algo", "lvs_sched":
-		if !slices.Contains(schedulers, s.arg(1)) {
-			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because there is no scheduler %q; the scheduler is %s",
-				s.arg(1), cmp.Or(v.service.Scheduler, ipvs.DefaultScheduler))
+		if !slices.Contains(schedulers, s.Arg(1)) {
+			c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this line, because there is no scheduler %q; the scheduler is %s",
+				s.Arg(1), cmp.Or(v.service.Scheduler, ipvs.DefaultScheduler))
 			break
 		}
-		if old := v.service.Scheduler; old != "" && old != s.arg(1) {
-			c.notes.add(Ignored, s.line, s.keyword(), "the last scheduler counts: %s, not %s", s.arg(1), old)
+		if old := v.service.Scheduler; old != "" && old != s.Arg(1) {
+			c.notes.add(Ignored, s.Line, s.Keyword(), "the last scheduler counts: %s, not %s", s.Arg(1), old)
 		}
-		v.service.Scheduler = s.arg(1)
+		v.service.Scheduler = s.Arg(1)
 	case "lb_kind", "lvs_method":
 		v.forward = c.forwarding(s, v.forward)
 	case "protocol":
-		switch strings.ToUpper(s.arg(1)) {
+		switch strings.ToUpper(s.Arg(1)) {
 		case "TCP":
 			v.protocol = ipvs.TCP
 		case "UDP":
@@ -128,16 +129,16 @@ func (c *converter) setting(v *virtual, s *statement) bool {
 		case "SCTP":
 			v.protocol = ipvs.SCTP
 		default:
-			c.notes.add(Ignored, s.line, "protocol", "keepalived ignores this line, because %q is not TCP, UDP or SCTP", s.arg(1))
+			c.notes.add(Ignored, s.Line, "protocol", "keepalived ignores this line, because %q is not TCP, UDP or SCTP", s.Arg(1))
 		}
 	case "ops", "flag-1", "flag-2", "flag-3", "sh-port", "sh-fallback", "mh-port", "mh-fallback":
 		c.flag(v, s)
 	case "persistence_timeout", "persistence_granularity", "persistence_engine":
 		c.persistence(v, s)
 	case "ip_family":
-		family := map[string]ipvs.Family{"inet": ipvs.IPv4, "inet6": ipvs.IPv6}[s.arg(1)]
+		family := map[string]ipvs.Family{"inet": ipvs.IPv4, "inet6": ipvs.IPv6}[s.Arg(1)]
 		if family == 0 || v.family != 0 && v.family != family {
-			c.notes.add(Ignored, s.line, "ip_family", "keepalived ignores this line, because %q does not fit the address", s.arg(1))
+			c.notes.add(Ignored, s.Line, "ip_family", "keepalived ignores this line, because %q does not fit the address", s.Arg(1))
 			break
 		}
 		v.family = family
@@ -158,11 +159,11 @@ func (c *converter) setting(v *virtual, s *statement) bool {
 	case "inhibit_on_failure":
 		v.inhibit = true
 	case "snmp_name":
-		if err := ipvs.CheckText(s.arg(1), ipvs.MaxName); err != nil {
-			c.notes.add(Differs, s.line, "snmp_name", "the service gets no name: %v", err)
+		if err := ipvs.CheckText(s.Arg(1), ipvs.MaxName); err != nil {
+			c.notes.add(Differs, s.Line, "snmp_name", "the service gets no name: %v", err)
 			break
 		}
-		v.service.Name = s.arg(1)
+		v.service.Name = s.Arg(1)
 	case "real_server":
 		c.realServer(v, s)
 	case "sorry_server":
@@ -180,12 +181,12 @@ func (c *converter) setting(v *virtual, s *statement) bool {
 }
 
 func (c *converter) flag(v *virtual, s *statement) {
-	name := s.keyword()
+	name := s.Keyword()
 	if name == "ops" {
 		name = "one-packet"
 	}
 	if owner, _, _ := strings.Cut(name, "-"); (owner == "sh" || owner == "mh") && owner != v.service.Scheduler {
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because lb_algo %s does not come before it; to set the flag, write flags: [%s]", owner, name)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this line, because lb_algo %s does not come before it; to set the flag, write flags: [%s]", owner, name)
 		return
 	}
 	flag, err := ipvs.ParseFlag(name)
@@ -196,16 +197,16 @@ func (c *converter) flag(v *virtual, s *statement) {
 
 func (c *converter) persistence(v *virtual, s *statement) {
 	p := &v.service.Persistence
-	switch s.keyword() {
+	switch s.Keyword() {
 	case "persistence_engine":
-		p.Engine = s.arg(1)
+		p.Engine = s.Arg(1)
 	case "persistence_timeout":
-		if s.count() == 0 {
+		if s.Count() == 0 {
 			p.Timeout = defaultPersistence
 			break
 		}
-		if s.arg(1) == "0" {
-			c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores 0, and the persistence timeout stays %s", orNone(p.Timeout))
+		if s.Arg(1) == "0" {
+			c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores 0, and the persistence timeout stays %s", orNone(p.Timeout))
 			break
 		}
 		if n, ok := c.number(s, 1, int64(ipvs.MaxTimeout), true); ok {
@@ -213,16 +214,16 @@ func (c *converter) persistence(v *virtual, s *statement) {
 		}
 	case "persistence_granularity":
 		family := v.family
-		if family == 0 && strings.Contains(s.arg(1), ".") {
+		if family == 0 && strings.Contains(s.Arg(1), ".") {
 			family = ipvs.IPv4
 		}
 		if family == ipvs.IPv4 {
-			mask, err := netip.ParseAddr(s.arg(1))
+			mask, err := netip.ParseAddr(s.Arg(1))
 			if err == nil {
 				err = ipvs.CheckNetmask(mask)
 			}
 			if err != nil {
-				c.notes.add(Lost, s.line, s.keyword(), "the netmask is not valid, so each client address counts as one client: %v", err)
+				c.notes.add(Lost, s.Line, s.Keyword(), "the netmask is not valid, so each client address counts as one client: %v", err)
 				return
 			}
 			p.Netmask = mask
@@ -234,7 +235,7 @@ func (c *converter) persistence(v *virtual, s *statement) {
 			p.Prefix = uint8(n)
 		}
 		p.Timeout = cmp.Or(p.Timeout, defaultPersistence)
-		if v.arg(1) == "fwmark" {
+		if v.Arg(1) == "fwmark" {
 			v.family = cmp.Or(family, ipvs.IPv6)
 		}
 	}
@@ -256,11 +257,11 @@ func (c *converter) complete(v *virtual) {
 	marked := !slices.ContainsFunc(v.keys, func(k ipvs.ServiceKey) bool { return k.FWMark == 0 })
 	if !marked {
 		if v.protocol == 0 {
-			c.notes.add(Differs, v.line, "virtual_server", "the protocol is missing, so keepalived and the table use UDP; to use TCP, set protocol TCP")
+			c.notes.add(Differs, v.Line, "virtual_server", "the protocol is missing, so keepalived and the table use UDP; to use TCP, set protocol TCP")
 			v.protocol = ipvs.UDP
 		}
 		if s.Flags&ipvs.OnePacket != 0 && v.protocol != ipvs.UDP {
-			c.notes.add(Ignored, v.line, "ops", "keepalived ignores it, because the protocol is not UDP")
+			c.notes.add(Ignored, v.Line, "ops", "keepalived ignores it, because the protocol is not UDP")
 			s.Flags &^= ipvs.OnePacket
 		}
 		if s.Persistence.Timeout == 0 && slices.ContainsFunc(v.keys, func(k ipvs.ServiceKey) bool { return k.FWMark == 0 && k.Port == 0 }) {
@@ -268,11 +269,11 @@ func (c *converter) complete(v *virtual) {
 		}
 	}
 	if marked && v.protocol != 0 {
-		c.notes.add(Ignored, v.line, "protocol", "keepalived ignores %s, because a firewall mark stands for all protocols", v.protocol)
+		c.notes.add(Ignored, v.Line, "protocol", "keepalived ignores %s, because a firewall mark stands for all protocols", v.protocol)
 	}
 	if s.Persistence.Timeout == 0 {
 		if engine := s.Persistence.Engine; engine != "" {
-			c.notes.add(Ignored, v.line, "persistence_engine", "%s has no effect without persistence_timeout", engine)
+			c.notes.add(Ignored, v.Line, "persistence_engine", "%s has no effect without persistence_timeout", engine)
 		}
 		s.Persistence = ipvs.Persistence{}
 	}
@@ -309,11 +310,11 @@ func (c *converter) completeQuorum(v *virtual) {
 		sum += s.weightIn(v)
 	}
 	if int64(h.Quorum) > sum {
-		c.notes.add(Ignored, v.line, "quorum", "%d is above the sum of the weights, so keepalived takes %d", h.Quorum, sum)
+		c.notes.add(Ignored, v.Line, "quorum", "%d is above the sum of the weights, so keepalived takes %d", h.Quorum, sum)
 		h.Quorum = int32(sum)
 	}
 	if h.Hysteresis >= max(h.Quorum, 1) {
-		c.notes.add(Ignored, v.line, "hysteresis", "%d is not below the quorum, so keepalived takes %d", h.Hysteresis, max(h.Quorum, 1)-1)
+		c.notes.add(Ignored, v.Line, "hysteresis", "%d is not below the quorum, so keepalived takes %d", h.Hysteresis, max(h.Quorum, 1)-1)
 		h.Hysteresis = max(h.Quorum, 1) - 1
 	}
 	if h.Quorum == 1 {
@@ -330,7 +331,7 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 		k.Family = cmp.Or(v.family, ipvs.IPv4)
 	}
 	s := v.service
-	s.Key, s.Comment = k, commentOf(v.line)
+	s.Key, s.Comment = k, syntax.CommentOf(v.Line)
 	if k.Family == ipvs.IPv4 {
 		s.Persistence.Prefix = 0
 	} else {
@@ -341,11 +342,11 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 	if !exists {
 		c.index[k] = len(c.doc.Services)
 		c.doc.Services = append(c.doc.Services, s)
-		c.places[k] = v.line
+		c.places[k] = v.Line
 		return
 	}
 	first := &c.doc.Services[at]
-	c.notes.add(Ignored, v.line, "virtual_server", "%s is already defined in line %d; keepalived adds these real servers to that definition, and ignores the settings here", k, c.places[k].number)
+	c.notes.add(Ignored, v.Line, "virtual_server", "%s is already defined in line %d; keepalived adds these real servers to that definition, and ignores the settings here", k, c.places[k].Number)
 	known := c.merged[k]
 	if known == nil {
 		known = map[netip.AddrPort]bool{}
@@ -358,7 +359,7 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 		switch {
 		case known[d.Addr]:
 		case len(first.Destinations) == ipvs.MaxServiceDestinations:
-			c.notes.Omit(v.line, "real_server", "real servers of %s are left out, because a service has at most %d", k, ipvs.MaxServiceDestinations)
+			c.notes.Omit(v.Line, "real_server", "real servers of %s are left out, because a service has at most %d", k, ipvs.MaxServiceDestinations)
 			return
 		default:
 			known[d.Addr] = true

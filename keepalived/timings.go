@@ -42,7 +42,7 @@ func (t timings) over(outer timings) timings {
 // read takes a timing from s. It returns false for other statements.
 func (t *timings) read(c *converter, s *statement) bool {
 	var to **time.Duration
-	switch s.keyword() {
+	switch s.Keyword() {
 	case "delay_loop":
 		to = &t.interval
 	case "connect_timeout":
@@ -50,7 +50,7 @@ func (t *timings) read(c *converter, s *statement) bool {
 	case "delay_before_retry":
 		to = &t.retryAfter
 	case "retry", "nb_get_retry":
-		low, outer := int64(0), s.in == "virtual_server" || s.in == "real_server"
+		low, outer := int64(0), s.In == "virtual_server" || s.In == "real_server"
 		if outer {
 			low = 1
 		}
@@ -59,10 +59,10 @@ func (t *timings) read(c *converter, s *statement) bool {
 		}
 		return true
 	case "virtualhost":
-		if s.arg(1) == "" {
+		if s.Arg(1) == "" {
 			c.ignore(s, "the name is missing")
 		}
-		t.host = cmp.Or(s.arg(1), t.host)
+		t.host = cmp.Or(s.Arg(1), t.host)
 		return true
 	default:
 		return false

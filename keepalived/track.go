@@ -44,19 +44,19 @@ func (c *converter) tracks(root *statement) {
 		converted: map[*statement]*trackable{}, groupOf: map[string]*statement{}, weighted: map[*statement]bool{},
 		added: map[string]bool{},
 	}
-	for _, g := range root.all("global_defs") {
-		for _, s := range g.body { // all would consume it, even if no script runs
-			if s.keyword() == "script_user" {
+	for _, g := range root.All("global_defs") {
+		for _, s := range g.Body { // all would consume it, even if no script runs
+			if s.Keyword() == "script_user" {
 				t.scriptUser = s
 			}
 		}
 	}
-	groups := root.all("vrrp_sync_group")
+	groups := root.All("vrrp_sync_group")
 	for _, g := range groups {
-		t.weighted[g] = g.last("sync_group_tracking_weight", "global_tracking") != nil
-		for _, list := range g.all("group") {
-			for _, entry := range list.body {
-				for _, name := range entry.fields() {
+		t.weighted[g] = g.Last("sync_group_tracking_weight", "global_tracking") != nil
+		for _, list := range g.All("group") {
+			for _, entry := range list.Body {
+				for _, name := range entry.Fields() {
 					t.groupOf[name] = g
 				}
 			}
@@ -75,9 +75,9 @@ func (c *converter) tracks(root *statement) {
 // named returns the first definition of each name.
 func named(root *statement, keywords ...string) map[string]*statement {
 	m := map[string]*statement{}
-	for _, s := range root.all(keywords...) {
-		if _, twice := m[s.arg(1)]; !twice {
-			m[s.arg(1)] = s
+	for _, s := range root.All(keywords...) {
+		if _, twice := m[s.Arg(1)]; !twice {
+			m[s.Arg(1)] = s
 		}
 	}
 	return m
@@ -86,18 +86,18 @@ func named(root *statement, keywords ...string) map[string]*statement {
 // lists converts the lists of a sync group, or of the instance i.
 func (t *tracking) lists(owner *statement, i *instance) {
 	seen := map[string]bool{}
-	for _, list := range owner.all("track_interface", "track_script", "track_process", "track_file", "track_bfd") {
-		for _, s := range list.body {
-			s.done = true
-			kind, name := list.keyword(), s.arg(0)
+	for _, list := range owner.All("track_interface", "track_script", "track_process", "track_file", "track_bfd") {
+		for _, s := range list.Body {
+			s.Done = true
+			kind, name := list.Keyword(), s.Arg(0)
 			if seen[kind+" "+name] {
-				t.notes.add(Ignored, s.line, kind, "keepalived ignores this line, because %s is already in the list", name)
-				s.markAll()
+				t.notes.add(Ignored, s.Line, kind, "keepalived ignores this line, because %s is already in the list", name)
+				s.MarkAll()
 				continue
 			}
 			object := t.find(kind, s)
 			if object == nil {
-				s.markAll()
+				s.MarkAll()
 				continue
 			}
 			w, ok := t.entryWeight(kind, s, object.weight)
@@ -117,25 +117,25 @@ func (t *tracking) lists(owner *statement, i *instance) {
 
 // find returns the object that an entry of a list names. If there is none, a note says why.
 func (t *tracking) find(kind string, entry *statement) *trackable {
-	name := entry.arg(0)
+	name := entry.Arg(0)
 	s := t.definitions[kind][name]
 	switch {
 	case kind == "track_interface" && strings.ContainsAny(name, "{}/:"):
-		t.notes.add(Ignored, entry.line, kind, "keepalived cannot track %q, because it is not the name of an interface", name)
+		t.notes.add(Ignored, entry.Line, kind, "keepalived cannot track %q, because it is not the name of an interface", name)
 		return nil
 	case kind == "track_interface":
 		return &trackable{entry: func(w weight) string { return trackEntry("interface: "+yamlText(name), w.reverse) }}
 	case kind == "track_bfd":
-		t.notes.add(Lost, entry.line, kind, "there is no BFD; track: [{gateway: ADDRESS}] pings the other side")
+		t.notes.add(Lost, entry.Line, kind, "there is no BFD; track: [{gateway: ADDRESS}] pings the other side")
 		return nil
 	case s == nil:
-		t.notes.add(Ignored, entry.line, kind, "keepalived ignores %s, because it is not defined", name)
+		t.notes.add(Ignored, entry.Line, kind, "keepalived ignores %s, because it is not defined", name)
 		return nil
 	}
 	if _, done := t.converted[s]; !done {
 		convert := map[string]func(*statement) *trackable{"track_script": t.script, "track_process": t.process, "track_file": t.file}[kind]
 		if t.converted[s] = convert(s); t.converted[s] == nil {
-			s.markAll()
+			s.MarkAll()
 		}
 	}
 	return t.converted[s]
@@ -164,7 +164,7 @@ func (t *tracking) ownInterfaces() {
 		watched[v.interfaceName] = true
 	}
 	for _, i := range t.router.instances {
-		if !watched[i.interfaceName] && len(i.all("virtual_ipaddress")) > 0 && !i.has("dont_track_primary") {
+		if !watched[i.interfaceName] && len(i.All("virtual_ipaddress")) > 0 && !i.Has("dont_track_primary") {
 			t.add(trackEntry("interface: "+yamlText(i.interfaceName), false))
 		}
 	}
@@ -175,18 +175,18 @@ const maxWeight = 254
 
 // readWeight reads "N [reverse]" from the argument with index i on. What is missing stays as in w.
 func (t *tracking) readWeight(s *statement, i int, w weight) weight {
-	if n, err := strconv.Atoi(s.arg(i)); err == nil && n >= -maxWeight && n <= maxWeight {
-		w.value, w.at = n, s.line
+	if n, err := strconv.Atoi(s.Arg(i)); err == nil && n >= -maxWeight && n <= maxWeight {
+		w.value, w.at = n, s.Line
 	} else {
-		t.notes.add(Ignored, s.line, "weight", "keepalived ignores %q, because it is not a number from -%d to %[2]d", s.arg(i), maxWeight)
+		t.notes.add(Ignored, s.Line, "weight", "keepalived ignores %q, because it is not a number from -%d to %[2]d", s.Arg(i), maxWeight)
 	}
-	switch option := s.arg(i + 1); {
+	switch option := s.Arg(i + 1); {
 	case option == "reverse":
 		w.reverse = true
 	case option == "noreverse" && i > 1:
 		w.reverse = false
 	case option != "":
-		t.notes.add(Ignored, s.line, "weight", "keepalived ignores %q after the weight; it knows reverse", option)
+		t.notes.add(Ignored, s.Line, "weight", "keepalived ignores %q after the weight; it knows reverse", option)
 	}
 	return w
 }
@@ -202,10 +202,10 @@ func (t *tracking) definedWeight(s *statement, w weight) weight {
 // entryWeight returns the weight of an entry "NAME [weight N [reverse]]". ok is false if keepalived ignores it.
 func (t *tracking) entryWeight(kind string, s *statement, defined weight) (w weight, ok bool) {
 	switch {
-	case s.count() == 0:
+	case s.Count() == 0:
 		return defined, true
-	case s.arg(1) != "weight" || s.count() == 1:
-		t.notes.add(Ignored, s.line, kind, "keepalived does not track %s, because %q is not a weight like \"weight -20\"; each name needs its own line", s.arg(0), s.rest())
+	case s.Arg(1) != "weight" || s.Count() == 1:
+		t.notes.add(Ignored, s.Line, kind, "keepalived does not track %s, because %q is not a weight like \"weight -20\"; each name needs its own line", s.Arg(0), s.Rest())
 		return w, false
 	}
 	return t.readWeight(s, 2, defined), true
@@ -217,7 +217,7 @@ const ownerPriority = 255
 // instanceWeight returns what remains of a weight in an instance whose priority must not change. ok is
 // false if keepalived does not track the object there.
 func (t *tracking) instanceWeight(kind, name string, w weight, i *instance) (_ weight, ok bool) {
-	g := t.groupOf[i.arg(1)]
+	g := t.groupOf[i.Arg(1)]
 	grouped := g != nil && !t.weighted[g] && kind != "track_process"
 	switch {
 	case w.value == 0 || !grouped && i.priority != ownerPriority:
@@ -237,7 +237,7 @@ func (t *tracking) instanceWeight(kind, name string, w weight, i *instance) (_ w
 func (t *tracking) noteWeight(kind, name string, w weight, i *instance) {
 	switch {
 	case w.value == 0:
-	case i != nil && !i.master && i.has("nopreempt"):
+	case i != nil && !i.master && i.Has("nopreempt"):
 		t.notes.add(Differs, w.at, "weight", "with nopreempt, a weight of %d for %s takes the VIPs from no running host. Here they move to a director on which fewer tracked objects fail; if they should stay, delete the entry from track", w.value, name)
 	case kind != "track_file":
 		t.notes.add(Differs, w.at, "weight", "in keepalived, %s moves the VIPs only if its weight of %d outweighs the difference of the priorities. Here all tracked objects weigh the same, and the VIPs move to a director on which fewer fail", name, w.value)
@@ -246,13 +246,13 @@ func (t *tracking) noteWeight(kind, name string, w weight, i *instance) {
 
 // noteUnused notes the definitions that nothing tracks. Health checks may use files.
 func (t *tracking) noteUnused() {
-	for _, s := range t.root.all("vrrp_script", "vrrp_track_process", "vrrp_track_file", "track_file") {
+	for _, s := range t.root.All("vrrp_script", "vrrp_track_process", "vrrp_track_file", "track_file") {
 		if _, used := t.converted[s]; used {
 			continue
 		}
-		s.markAll()
-		if s.keyword() != "track_file" {
-			t.notes.add(Ignored, s.line, s.keyword(), "nothing tracks this definition of %s, so it has no effect", s.arg(1))
+		s.MarkAll()
+		if s.Keyword() != "track_file" {
+			t.notes.add(Ignored, s.Line, s.Keyword(), "nothing tracks this definition of %s, so it has no effect", s.Arg(1))
 		}
 	}
 }

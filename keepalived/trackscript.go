@@ -28,20 +28,20 @@ type schedule struct {
 // script converts a vrrp_script.
 func (t *tracking) script(s *statement) *trackable {
 	var args, rest []string
-	script := s.last("script")
+	script := s.Last("script")
 	if script != nil {
-		args, rest = script.command()
+		args, rest = script.Command()
 	}
 	if len(args) == 0 {
-		t.notes.add(Ignored, s.line, "vrrp_script", "keepalived ignores %s, because it has no command", s.arg(1))
+		t.notes.add(Ignored, s.Line, "vrrp_script", "keepalived ignores %s, because it has no command", s.Arg(1))
 		return nil
 	}
 	if len(rest) > 0 {
-		t.notes.add(Ignored, script.line, "script", "keepalived runs %s without %q, because the line has no quotes around the whole command. It does so here too; add the quotes and import again", strings.Join(args, " "), strings.Join(rest, " "))
+		t.notes.add(Ignored, script.Line, "script", "keepalived runs %s without %q, because the line has no quotes around the whole command. It does so here too; add the quotes and import again", strings.Join(args, " "), strings.Join(rest, " "))
 	}
 	if needsShell(args) {
-		t.notes.addYAML(Ignored, script.line, "script", "track: [{exec: "+yamlList([]string{"/bin/bash", "-c", strings.Join(args, " ")})+"}]",
-			"keepalived uses no shell and finds no program %s, so it disables %s. It is left out here too; to run it in a shell, check its quotes and add", args[0], s.arg(1))
+		t.notes.addYAML(Ignored, script.Line, "script", "track: [{exec: "+yamlList([]string{"/bin/bash", "-c", strings.Join(args, " ")})+"}]",
+			"keepalived uses no shell and finds no program %s, so it disables %s. It is left out here too; to run it in a shell, check its quotes and add", args[0], s.Arg(1))
 		return nil
 	}
 	b := recognize(args)
@@ -49,7 +49,7 @@ func (t *tracking) script(s *statement) *trackable {
 	if runs {
 		command, ok := commandOf(args)
 		if !ok {
-			t.notes.add(Lost, s.line, "vrrp_script", "the command of %s is too long for the agent's configuration; write a script that runs it, and add the script to track: [{exec: [/path]}]", s.arg(1))
+			t.notes.add(Lost, s.Line, "vrrp_script", "the command of %s is too long for the agent's configuration; write a script that runs it, and add the script to track: [{exec: [/path]}]", s.Arg(1))
 			return nil
 		}
 		b = builtin{keys: "exec: " + command, probed: true}
@@ -57,23 +57,23 @@ func (t *tracking) script(s *statement) *trackable {
 	if t.followsService(s, b.file) {
 		return nil
 	}
-	when, user, initFail := t.schedule(s), s.last("user"), s.last("init_fail")
+	when, user, initFail := t.schedule(s), s.Last("user"), s.Last("init_fail")
 	if user != nil {
-		user.args()
+		user.Args()
 	}
-	return &trackable{t.definedWeight(s.last("weight"), weight{}), func(w weight) string {
+	return &trackable{t.definedWeight(s.Last("weight"), weight{}), func(w weight) string {
 		if runs {
-			t.noteScript(script.line, args, user)
+			t.noteScript(script.Line, args, user)
 		} else if user != nil {
-			t.notes.add(Differs, user.line, "user", "the agent tests this itself, so no command runs as %s", user.peek())
+			t.notes.add(Differs, user.Line, "user", "the agent tests this itself, so no command runs as %s", user.Peek())
 		}
 		if initFail != nil {
-			t.notes.add(Differs, initFail.line, "init_fail", "until its first result, a tracked object counts as unknown, and the director ranks below those on which it passes")
+			t.notes.add(Differs, initFail.Line, "init_fail", "until its first result, a tracked object counts as unknown, and the director ranks below those on which it passes")
 		}
 		if opensFile(args) && !runs {
-			t.notes.add(Differs, script.line, "script", "keepalived gives this to /bin/sh, and it works only if that is bash. Here the agent connects to the port on any system")
+			t.notes.add(Differs, script.Line, "script", "keepalived gives this to /bin/sh, and it works only if that is bash. Here the agent connects to the port on any system")
 		}
-		t.noteHidden(script.line, "script", b.file)
+		t.noteHidden(script.Line, "script", b.file)
 		timing := t.timing(s, b, when, w.reverse)
 		if invert := b.invert != w.reverse; b.file == "" || !invert {
 			return trackEntry(b.keys, invert, timing...)
@@ -92,21 +92,21 @@ func (t *tracking) noteScript(at line, args []string, user *statement) {
 		t.notes.add(Todo, at, "script", "if the script stops keepalived to give up the VIP, let it exit with status 1 instead")
 	}
 	if user == nil && t.scriptUser != nil {
-		user, t.scriptUser.done = t.scriptUser, true
+		user, t.scriptUser.Done = t.scriptUser, true
 	}
 	switch {
 	case user == nil: // root, or keepalived_script if it exists; see noteChecker
-	case user.arg(1) == "root":
-		t.notes.add(Todo, user.line, user.keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, see \"Privileged commands\" in docs/hooks.md", strings.Join(user.args(), ":"))
+	case user.Arg(1) == "root":
+		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, see \"Privileged commands\" in docs/hooks.md", strings.Join(user.Args(), ":"))
 	default:
-		t.notes.add(Todo, user.line, user.keyword(), "keepalived runs scripts as %s. The checker has one user for all commands; to choose it, set DynamicUser=no and User=%s with systemctl edit ipvs-ha-checker", strings.Join(user.args(), ":"), user.arg(1))
+		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s. The checker has one user for all commands; to choose it, set DynamicUser=no and User=%s with systemctl edit ipvs-ha-checker", strings.Join(user.Args(), ":"), user.Arg(1))
 	}
 }
 
 // schedule reads the times and counts of a script. keepalived reads a time of 0 as one second.
 func (t *tracking) schedule(s *statement) schedule {
 	seconds := func(name string, standard time.Duration) time.Duration {
-		if setting := s.last(name); setting != nil {
+		if setting := s.Last(name); setting != nil {
 			if d, ok := t.seconds(setting); ok {
 				return cmp.Or(d, time.Second)
 			}
@@ -114,7 +114,7 @@ func (t *tracking) schedule(s *statement) schedule {
 		return standard
 	}
 	count := func(name string) int64 {
-		if setting := s.last(name); setting != nil {
+		if setting := s.Last(name); setting != nil {
 			if n, ok := t.number(setting, 1, math.MaxInt32, true); ok {
 				return n
 			}
@@ -161,7 +161,7 @@ func (t *tracking) timing(s *statement, b builtin, when schedule, reverse bool) 
 func within[T ~int64](t *tracking, s *statement, name string, v, low, high T) T {
 	nearest := min(max(v, low), high)
 	if nearest != v {
-		t.notes.add(Differs, s.line, s.keyword(), "the %s of %s is %v instead of %v, because that is the agent's limit", name, s.arg(1), nearest, v)
+		t.notes.add(Differs, s.Line, s.Keyword(), "the %s of %s is %v instead of %v, because that is the agent's limit", name, s.Arg(1), nearest, v)
 	}
 	return nearest
 }
@@ -171,7 +171,7 @@ func (t *tracking) followsService(s *statement, file string) bool {
 	if file == "" || !strings.Contains(t.serviceCommands, file) {
 		return false
 	}
-	t.notes.add(Lost, s.line, s.keyword(), "%s looks at a file that the commands of a service write, such as quorum_up, so that the VIP follows the service. Here the active director has all VIPs, regardless of the state of the services", s.arg(1))
+	t.notes.add(Lost, s.Line, s.Keyword(), "%s looks at a file that the commands of a service write, such as quorum_up, so that the VIP follows the service. Here the active director has all VIPs, regardless of the state of the services", s.Arg(1))
 	return true
 }
 
@@ -180,9 +180,9 @@ func commandsOf(services *statement) string {
 	var b strings.Builder
 	var add func(s *statement)
 	add = func(s *statement) {
-		for _, inner := range s.body {
-			if isCommand(inner.keyword()) {
-				b.WriteString(inner.peek() + "\n")
+		for _, inner := range s.Body {
+			if isCommand(inner.Keyword()) {
+				b.WriteString(inner.Peek() + "\n")
 			}
 			add(inner)
 		}

@@ -17,25 +17,25 @@ const (
 func (c *converter) udpCheck(check *statement, p probe) probe {
 	p.name, p.UDP = "udp", &ipvs.UDPCheck{Send: defaultPayload}
 	c.connections(&p, check)
-	for _, s := range check.all("payload") {
+	for _, s := range check.All("payload") {
 		if digits := c.octets(s, hexDigits); digits != "" {
 			p.UDP.Send = ipvs.Payload("hex:" + digits)
 		}
 	}
 	reply := ""
-	for _, s := range check.all("require_reply") {
-		if p.UDP.Expect = "^"; s.count() > 0 {
+	for _, s := range check.All("require_reply") {
+		if p.UDP.Expect = "^"; s.Count() > 0 {
 			reply = c.octets(s, hexDigits+"x")
 		}
 	}
 	if p.UDP.Expect == "" {
-		c.notes.add(Differs, check.line, "UDP_CHECK", "keepalived takes silence as a success. Here the silent host must also answer pings, or be on a network of the director")
+		c.notes.add(Differs, check.Line, "UDP_CHECK", "keepalived takes silence as a success. Here the silent host must also answer pings, or be on a network of the director")
 	}
 	if reply != "" {
 		p.UDP.Expect = "^" + bytePattern(reply) + c.replyLength(check, len(reply)/2)
 		return p
 	}
-	for _, s := range check.all("min_reply_length", "max_reply_length") {
+	for _, s := range check.All("min_reply_length", "max_reply_length") {
 		c.ignore(s, "require_reply has no bytes")
 	}
 	return p
@@ -45,14 +45,14 @@ func (c *converter) udpCheck(check *statement, p probe) probe {
 // It returns "" if there are other characters than those in digits.
 func (c *converter) octets(s *statement, digits string) string {
 	var b strings.Builder
-	for _, word := range strings.Fields(strings.ToLower(s.rest())) {
+	for _, word := range strings.Fields(strings.ToLower(s.Rest())) {
 		if n := len(word) - 1; n%2 == 0 {
 			word = word[:n] + "0" + word[n:]
 		}
 		b.WriteString(word)
 	}
 	if b.Len() == 0 || strings.Trim(b.String(), digits) != "" {
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %q, because it is not hexadecimal", s.rest())
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores %q, because it is not hexadecimal", s.Rest())
 		return ""
 	}
 	return b.String()
@@ -83,18 +83,18 @@ func bytePattern(digits string) string {
 // replyLength returns a regular expression for the rest of an answer, after that many bytes.
 func (c *converter) replyLength(check *statement, compared int) string {
 	low, high := 0, 255
-	for _, s := range check.all("min_reply_length", "max_reply_length") {
-		if n, ok := c.number(s, 0, 65535, true); ok && s.keyword() == "min_reply_length" {
+	for _, s := range check.All("min_reply_length", "max_reply_length") {
+		if n, ok := c.number(s, 0, 65535, true); ok && s.Keyword() == "min_reply_length" {
 			low = int(n)
 		} else if ok {
 			high = int(n)
 		}
 	}
 	if low < compared {
-		c.notes.add(Differs, check.line, "require_reply", "keepalived also accepts an answer that ends within these %d bytes; here it fails", compared)
+		c.notes.add(Differs, check.Line, "require_reply", "keepalived also accepts an answer that ends within these %d bytes; here it fails", compared)
 	}
 	if high < max(low, compared) || high-compared > maxRepeat {
-		c.notes.add(Lost, check.line, "max_reply_length", "the length of the answer, from %d to %d bytes, is not checked", low, high)
+		c.notes.add(Lost, check.Line, "max_reply_length", "the length of the answer, from %d to %d bytes, is not checked", low, high)
 		return ""
 	}
 	return fmt.Sprintf("(?s:.{%d,%d})$", max(low-compared, 0), high-compared)

@@ -91,12 +91,12 @@ func (c *converter) incomplete() error {
 	}
 	// An instance without addresses still has a purpose if it runs commands.
 	useful := func(i *instance) bool {
-		return slices.ContainsFunc(i.body, func(s *statement) bool {
-			return strings.HasPrefix(s.keyword(), "notify") || s.keyword() == "no_virtual_ipaddress"
+		return slices.ContainsFunc(i.Body, func(s *statement) bool {
+			return strings.HasPrefix(s.Keyword(), "notify") || s.Keyword() == "no_virtual_ipaddress"
 		})
 	}
 	if len(c.doc.Services)+len(c.doc.Groups)+len(c.router.vips) == 0 && !slices.ContainsFunc(c.router.instances, useful) {
-		return fmt.Errorf("%s: the import found no service and no VIP that it can use; the notes say why", source.Escape(c.start.file))
+		return fmt.Errorf("%s: the import found no service and no VIP that it can use; the notes say why", source.Escape(c.start.File))
 	}
 	return nil
 }

@@ -18,24 +18,24 @@ func (c *converter) number(s *statement, low, high int64, strict bool) (int64, b
 
 // numberAt is like number, for the argument with index i.
 func (c *converter) numberAt(s *statement, i int, low, high int64, strict bool) (int64, bool) {
-	text := strings.TrimPrefix(strings.TrimSpace(s.arg(i)), "+")
+	text := strings.TrimPrefix(strings.TrimSpace(s.Arg(i)), "+")
 	digits := text[:len(text)-len(strings.TrimLeft(text, "0123456789"))]
 	n, err := strconv.ParseInt(digits, 10, 64)
 	if text == "" || strings.HasPrefix(text, "-") || err != nil && digits != "" || n < low || n > high || strict && digits != text {
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores %q, because it is not a number from %d to %d", text, low, high)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores %q, because it is not a number from %d to %d", text, low, high)
 		return 0, false
 	}
 	if digits != text {
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived reads %q as %d", text, n)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived reads %q as %d", text, n)
 	}
 	return n, true
 }
 
 // seconds reads the first argument of s as a time in seconds, which may have decimals.
 func (c *converter) seconds(s *statement) (time.Duration, bool) {
-	f, err := strconv.ParseFloat(s.arg(1), 64)
+	f, err := strconv.ParseFloat(s.Arg(1), 64)
 	if err != nil || math.IsNaN(f) || f < 0 || f > 1e9 {
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived needs a number of seconds, not %q", s.arg(1))
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived needs a number of seconds, not %q", s.Arg(1))
 		return 0, false
 	}
 	return time.Duration(f * float64(time.Second)).Truncate(time.Millisecond), true
@@ -43,13 +43,13 @@ func (c *converter) seconds(s *statement) (time.Duration, bool) {
 
 // boolean reads an optional true or false. Without it, the value is true.
 func (c *converter) boolean(s *statement) (value, ok bool) {
-	switch s.arg(1) {
+	switch s.Arg(1) {
 	case "", "true", "on", "yes":
 		return true, true
 	case "false", "off", "no":
 		return false, true
 	}
-	c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because %q is not true or false", s.arg(1))
+	c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this line, because %q is not true or false", s.Arg(1))
 	return false, false
 }
 
@@ -85,11 +85,11 @@ func (c *converter) forwarding(s *statement, old *forwarding) *forwarding {
 		if old != nil {
 			now = old.method.String()
 		}
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores this line, because %s; the method is %s", reason, now)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores this line, because %s; the method is %s", reason, now)
 		return old
 	}
 	f := forwarding{}
-	switch s.arg(1) {
+	switch s.Arg(1) {
 	case "NAT":
 		f.method = ipvs.Masq
 	case "DR":
@@ -97,30 +97,30 @@ func (c *converter) forwarding(s *statement, old *forwarding) *forwarding {
 	case "TUN":
 		f.method = ipvs.Tunnel
 	default:
-		return ignored(strconv.Quote(s.arg(1)) + " is not NAT, DR or TUN")
+		return ignored(strconv.Quote(s.Arg(1)) + " is not NAT, DR or TUN")
 	}
 	invalid := func(reason string) *forwarding { // keepalived has already taken the method
-		c.notes.add(Ignored, s.line, s.keyword(), "keepalived ignores the options in %q, because %s", s.rest(), reason)
+		c.notes.add(Ignored, s.Line, s.Keyword(), "keepalived ignores the options in %q, because %s", s.Rest(), reason)
 		if f.tunnel = (ipvs.TunnelOptions{}); old != nil && f.method == ipvs.Tunnel {
 			f.tunnel = old.tunnel
 		}
 		return &f
 	}
-	for i := 2; i <= s.count(); i++ {
+	for i := 2; i <= s.Count(); i++ {
 		var err error
-		switch word := s.arg(i); word {
+		switch word := s.Arg(i); word {
 		case "type":
 			i++
-			err = f.tunnel.Type.UnmarshalText([]byte(s.arg(i)))
+			err = f.tunnel.Type.UnmarshalText([]byte(s.Arg(i)))
 		case "port":
 			i++
 			var n uint64
-			n, err = strconv.ParseUint(s.arg(i), 10, 16)
+			n, err = strconv.ParseUint(s.Arg(i), 10, 16)
 			f.tunnel.Port = uint16(n)
 		default:
 			err = f.tunnel.Checksum.UnmarshalText([]byte(word))
 		}
-		if err != nil || s.arg(i) != strings.ToLower(s.arg(i)) {
+		if err != nil || s.Arg(i) != strings.ToLower(s.Arg(i)) {
 			return invalid("they are not valid")
 		}
 	}
@@ -130,8 +130,8 @@ func (c *converter) forwarding(s *statement, old *forwarding) *forwarding {
 	if t := f.tunnel; t.Type != ipvs.GUE && (t.Checksum == ipvs.RemCsum || t.Type != ipvs.GRE && t.Checksum == ipvs.Csum) {
 		return invalid("this type of tunnel has no such checksum")
 	}
-	if f.method != ipvs.Tunnel && s.count() > 1 {
-		c.notes.add(Ignored, s.line, s.keyword(), "the options of a tunnel have no effect with %s", s.arg(1))
+	if f.method != ipvs.Tunnel && s.Count() > 1 {
+		c.notes.add(Ignored, s.Line, s.Keyword(), "the options of a tunnel have no effect with %s", s.Arg(1))
 		f.tunnel = ipvs.TunnelOptions{}
 	}
 	return &f

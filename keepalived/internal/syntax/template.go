@@ -1,4 +1,4 @@
-package keepalived
+package syntax
 
 import (
 	"fmt"
@@ -20,16 +20,16 @@ func (r *reader) noteTemplate(l input) {
 	}
 	text := quotedText.ReplaceAllString(l.text, "")
 	if tag := templateTag.FindString(text); tag != "" {
-		r.err = fmt.Errorf("%s has %.40s, so this is a template; import the file that is made from it, as it is on a keepalived host", r.placeOf(l.line), tag)
+		r.err = fmt.Errorf("%s has %.40s, so this is a template; import the file that is made from it, as it is on a keepalived host", r.placeOf(l.Line), tag)
 	} else if name := strings.TrimSpace(undefinedParam.FindString(text)); name != "" && !strings.ContainsAny(text, `'~`) {
-		r.notes.Omit(l.line, name, "no line defines this parameter. If the file is a template, import the file that is made from it")
+		r.notes.Omit(l.Line, name, "no line defines this parameter. If the file is a template, import the file that is made from it")
 	}
 }
 
 // placeOf returns "line 3", with the name of the file if it is an included one.
-func (r *reader) placeOf(l line) string {
-	if len(r.sources) > 0 && r.sources[0].file != l.file {
-		return fmt.Sprintf("line %d of %s", l.number, l.file)
+func (r *reader) placeOf(l Line) string {
+	if len(r.sources) > 0 && r.sources[0].file != l.File {
+		return fmt.Sprintf("line %d of %s", l.Number, l.File)
 	}
-	return fmt.Sprintf("line %d", l.number)
+	return fmt.Sprintf("line %d", l.Number)
 }

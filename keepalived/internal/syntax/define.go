@@ -1,4 +1,4 @@
-package keepalived
+package syntax
 
 import (
 	"path"
@@ -79,7 +79,7 @@ func (r *reader) substitute(l *input) {
 			break
 		}
 		at += next
-		length, value := r.find(l.line, l.text[at+1:])
+		length, value := r.find(l.Line, l.text[at+1:])
 		if value == nil {
 			at++
 			continue
@@ -90,7 +90,7 @@ func (r *reader) substitute(l *input) {
 		}
 		r.steps++
 		if count++; count > maxReplacements || len(l.text)+len(text) > maxLine {
-			r.notes.Omit(l.line, "$", "the line is left out, because it is too long after its parameters are replaced; does one refer to itself?")
+			r.notes.Omit(l.Line, "$", "the line is left out, because it is too long after its parameters are replaced; does one refer to itself?")
 			l.text = ""
 			return
 		}
@@ -111,7 +111,7 @@ func (r *reader) substitute(l *input) {
 
 // find returns the value of the parameter at the start of text, and the length of its name with
 // braces. It returns nil if text has no parameter that is defined.
-func (r *reader) find(l line, text string) (int, []string) {
+func (r *reader) find(l Line, text string) (int, []string) {
 	inner, braces := strings.CutPrefix(text, "{")
 	n := nameLength(inner)
 	if n == 0 {
@@ -143,7 +143,7 @@ func (r *reader) find(l line, text string) (int, []string) {
 }
 
 // special returns the value of a parameter that depends on the host.
-func (r *reader) special(l line, name, argument string) []string {
+func (r *reader) special(l Line, name, argument string) []string {
 	switch name {
 	case "_ENV":
 		r.notes.Omit(l, "${_ENV "+argument+"}", "the environment of keepalived is not known here; write the value into the file, and import the file again")
@@ -156,7 +156,7 @@ func (r *reader) special(l line, name, argument string) []string {
 		}
 		return []string{first}
 	case "_PWD":
-		return []string{path.Dir(l.file)}
+		return []string{path.Dir(l.File)}
 	}
 	return nil
 }

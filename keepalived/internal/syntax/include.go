@@ -1,4 +1,4 @@
-package keepalived
+package syntax
 
 import (
 	"errors"
@@ -20,7 +20,7 @@ func includedPattern(text string) (string, bool) {
 
 // include lets the files that match pattern be read next. The pattern is relative to the directory of
 // the file in l.
-func (r *reader) include(l line, pattern string) {
+func (r *reader) include(l Line, pattern string) {
 	patterns := expandBraces(pattern)
 	if len(patterns) == 0 {
 		r.notes.Omit(l, "include", "the braces stand for more than %d patterns, so no file is read", maxIncludes)
@@ -28,7 +28,7 @@ func (r *reader) include(l line, pattern string) {
 	var names []string
 	for _, one := range patterns {
 		if !path.IsAbs(one) {
-			one = path.Join(path.Dir(l.file), one)
+			one = path.Join(path.Dir(l.File), one)
 		}
 		found, err := r.files.Glob(one)
 		switch {
@@ -43,11 +43,11 @@ func (r *reader) include(l line, pattern string) {
 			return
 		}
 	}
-	r.sources = append(r.sources, &lines{at: input{line: l}, names: names})
+	r.sources = append(r.sources, &lines{at: input{Line: l}, names: names})
 }
 
 // noteUnmatched tells an empty directory, which is normal, from files that have not been copied here.
-func (r *reader) noteUnmatched(l line, pattern string) {
+func (r *reader) noteUnmatched(l Line, pattern string) {
 	if dirs, _ := r.files.Glob(path.Dir(pattern)); len(dirs) > 0 && strings.ContainsAny(path.Base(pattern), "*?[") {
 		r.notes.Ignored(l, "include", "no file matches %s; if keepalived finds some, run the import where they are", pattern)
 		return
@@ -57,7 +57,7 @@ func (r *reader) noteUnmatched(l line, pattern string) {
 
 // openNext opens the next file of an include line.
 func (r *reader) openNext(list *lines) {
-	name, l := list.names[0], list.at.line
+	name, l := list.names[0], list.at.Line
 	list.names = list.names[1:]
 	depth := 0
 	for _, open := range r.sources {
@@ -74,7 +74,7 @@ func (r *reader) openNext(list *lines) {
 		return
 	}
 	switch data, err := r.files.Read(name); {
-	case errors.Is(err, errSkipped):
+	case errors.Is(err, ErrSkipped):
 		r.notes.Ignored(l, "include", "%s is not read: %v", name, err)
 	case err != nil:
 		r.notes.Omit(l, "include", "%s is not read: %v", name, err)

@@ -1,4 +1,4 @@
-package keepalived
+package syntax
 
 import (
 	"strconv"
@@ -48,7 +48,7 @@ func (r *reader) startRepetition(l input) bool {
 		p = valueList(rest)
 	}
 	if p == nil {
-		r.notes.Ignored(l.line, l.text[:4], "keepalived ignores this line, because its arguments are not valid")
+		r.notes.Ignored(l.Line, l.text[:4], "keepalived ignores this line, because its arguments are not valid")
 		return true
 	}
 	r.sources = append(r.sources, &lines{at: l, repeat: p})

@@ -1,4 +1,4 @@
-package keepalived
+package syntax
 
 import (
 	"strconv"
@@ -31,10 +31,10 @@ func words(text string) []string {
 	}
 }
 
-// shellWords splits text into words that may have parts in single or double quotes. With escapes, a
+// ShellWords splits text into words that may have parts in single or double quotes. With escapes, a
 // backslash begins an escape sequence, otherwise it only protects the next character. It returns nil
 // if a quote is not closed.
-func shellWords(text string, escapes bool) []string {
+func ShellWords(text string, escapes bool) []string {
 	var list []string
 	var word strings.Builder
 	quote, started := byte(0), false
@@ -110,9 +110,9 @@ func escape(text string) (byte, int) {
 // arguments, and the words after it. keepalived takes only the first word after the keyword, or the
 // quoted part, as the command.
 func scriptOf(text string) (args, rest []string) {
-	list := shellWords(text, false)
+	list := ShellWords(text, false)
 	if len(list) < 2 {
 		return nil, nil
 	}
-	return shellWords(list[1], true), list[2:]
+	return ShellWords(list[1], true), list[2:]
 }

@@ -1,4 +1,4 @@
-package keepalived
+package syntax
 
 import (
 	"strings"
@@ -7,9 +7,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// commentOf returns the comment of a virtual server or a real server in l for the table. It leaves out
+// CommentOf returns the comment of a virtual server or a real server in l for the table. It leaves out
 // comments that are disabled settings, decoration or too long.
-func commentOf(l line) string {
+func CommentOf(l Line) string {
 	var parts []string
 	for text := range strings.SplitSeq(l.comment, "\n") {
 		text = strings.Trim(text, "#!=*-~+ \t")

@@ -1,4 +1,4 @@
-package keepalived
+package syntax
 
 import "strings"
 
@@ -24,22 +24,22 @@ func (p *parser) read() (input, bool) {
 }
 
 // parse returns the statements at the top level.
-func (p *parser) parse(root block) *statement {
-	top := &statement{words: []string{""}, consumed: []bool{true}}
+func (p *parser) parse(root block) *Statement {
+	top := &Statement{words: []string{""}, consumed: []bool{true}}
 	p.meant = map[[2]string]string{}
 	p.block(top, root, 0)
 	return top
 }
 
 // block reads the content of s until its closing brace.
-func (p *parser) block(s *statement, known block, depth int) {
+func (p *parser) block(s *Statement, known block, depth int) {
 	opened := depth == 0
 	plain := "" // the keyword before a brace, if it takes no block
 	for {
 		l, ok := p.read()
 		if !ok {
 			if depth > 0 {
-				p.notes.Ignored(s.line, s.keyword(), "the closing brace is missing")
+				p.notes.Ignored(s.Line, s.Keyword(), "the closing brace is missing")
 			}
 			return
 		}
@@ -53,7 +53,7 @@ func (p *parser) block(s *statement, known block, depth int) {
 			if name == "{" {
 				continue
 			}
-			p.notes.Ignored(s.line, s.keyword(), "the opening brace is missing; keepalived reads on as if it were there")
+			p.notes.Ignored(s.Line, s.Keyword(), "the opening brace is missing; keepalived reads on as if it were there")
 		}
 		inner, found := known[name]
 		_, other := p.skip[name]
@@ -63,47 +63,47 @@ func (p *parser) block(s *statement, known block, depth int) {
 		case name == "}" && depth > 0:
 			return
 		case name == "}":
-			p.report(l.line, "}", "the brace closes nothing")
+			p.report(l.Line, "}", "the brace closes nothing")
 		case name == "{":
 			if before != "" && depth > 0 {
-				p.notes.Ignored(l.line, before, "it takes no block, so the closing brace ends %s", s.keyword())
+				p.notes.Ignored(l.Line, before, "it takes no block, so the closing brace ends %s", s.Keyword())
 			}
 		case found && inner == nil:
-			s.body = append(s.body, newStatement(l, list, s))
+			s.Body = append(s.Body, newStatement(l, list, s))
 			plain = name
 		case found:
 			child := newStatement(l, list, s)
-			s.body = append(s.body, child)
+			s.Body = append(s.Body, child)
 			if len(inner) == 0 {
 				p.values(child, known)
 			} else {
 				p.block(child, inner, depth+1)
 			}
 		case depth == 0 && other:
-			p.skipBlock(l.line, known)
+			p.skipBlock(l.Line, known)
 		default:
-			p.unknown(l.line, name, s, known, depth)
+			p.unknown(l.Line, name, s, known, depth)
 		}
 	}
 }
 
 // report adds a note, unless the parser for the other process adds it.
-func (p *parser) report(l line, keyword, format string, args ...any) {
+func (p *parser) report(l Line, keyword, format string, args ...any) {
 	if !p.quiet {
 		p.notes.Ignored(l, keyword, format, args...)
 	}
 }
 
 // values reads a list in braces, in a block with the keywords outer. It ends at the first closing brace.
-func (p *parser) values(s *statement, outer block) {
+func (p *parser) values(s *Statement, outer block) {
 	opened := p.next < len(p.lines) && p.lines[p.next].text == "{"
 	if !opened {
-		p.notes.Ignored(s.line, s.keyword(), "the opening brace is missing, so keepalived takes the next lines as values, up to a closing brace")
+		p.notes.Ignored(s.Line, s.Keyword(), "the opening brace is missing, so keepalived takes the next lines as values, up to a closing brace")
 	}
 	for first := true; ; first = false {
 		l, ok := p.read()
 		if !ok {
-			p.notes.Ignored(s.line, s.keyword(), "the closing brace is missing")
+			p.notes.Ignored(s.Line, s.Keyword(), "the closing brace is missing")
 			return
 		}
 		list := words(l.text)
@@ -112,17 +112,17 @@ func (p *parser) values(s *statement, outer block) {
 		case l.text == "}":
 			return
 		case list[0] == "{" || strings.HasPrefix(list[0], "auth_") && len(list) == 2 || !opened && outer.has(list[0]):
-			p.notes.Ignored(l.line, list[0], "a brace is missing above, so keepalived reads this line as a value of %s, and it has no effect", s.keyword())
+			p.notes.Ignored(l.Line, list[0], "a brace is missing above, so keepalived reads this line as a value of %s, and it has no effect", s.Keyword())
 		default:
 			value := newStatement(l, list, s)
-			value.listed = true
-			s.body = append(s.body, value)
+			value.Listed = true
+			s.Body = append(s.Body, value)
 		}
 	}
 }
 
 // skipBlock skips a block of the other process by counting braces.
-func (p *parser) skipBlock(start line, root block) {
+func (p *parser) skipBlock(start Line, root block) {
 	l, ok := p.read()
 	if !ok || l.text != "{" {
 		if ok {
@@ -143,24 +143,24 @@ func (p *parser) skipBlock(start line, root block) {
 		}
 		name, _, _ := strings.Cut(l.text, " ")
 		if _, swallowed := root[name]; swallowed && strings.HasPrefix(name, "v") {
-			p.notes.Ignored(l.line, name, "a closing brace is missing between line %d and this line, so keepalived ignores this block", start.number)
+			p.notes.Ignored(l.Line, name, "a closing brace is missing between line %d and this line, so keepalived ignores this block", start.Number)
 		}
 	}
 }
 
 // unknown notes a keyword that keepalived does not know in the block s.
-func (p *parser) unknown(l line, name string, s *statement, known block, depth int) {
+func (p *parser) unknown(l Line, name string, s *Statement, known block, depth int) {
 	if depth == 0 && p.quiet || p.notes.Full() {
 		return
 	}
 	where := "here"
 	if depth > 0 {
-		where = "in " + s.keyword()
+		where = "in " + s.Keyword()
 	}
 	text := "keepalived does not know this word " + where + ", and ignores it"
 	begins := p.next < len(p.lines) && p.lines[p.next].text == "{"
 	if begins && depth > 0 {
-		text = "keepalived does not know this word " + where + ": it ignores the word, reads the block as a part of " + s.keyword() + ", and ends " + s.keyword() + " at the closing brace"
+		text = "keepalived does not know this word " + where + ": it ignores the word, reads the block as a part of " + s.Keyword() + ", and ends " + s.Keyword() + " at the closing brace"
 	}
 	meant := ""
 	if reason := formerKeywords[name]; reason != "" {
@@ -200,8 +200,8 @@ func homeOf(name string) string {
 }
 
 // nearest remembers its results, because a file may repeat a mistake in every block.
-func (p *parser) nearest(name string, s *statement, known block) string {
-	key := [2]string{s.keyword(), name}
+func (p *parser) nearest(name string, s *Statement, known block) string {
+	key := [2]string{s.Keyword(), name}
 	if _, ok := p.meant[key]; !ok {
 		p.meant[key] = nearest(strings.ToLower(name), known)
 	}

@@ -1,4 +1,6 @@
-package keepalived
+// Package syntax reads a configuration as keepalived does: includes, definitions and repetitions, then words and blocks.
+// It knows where each keyword belongs, but not what it means.
+package syntax
 
 import (
 	"errors"
@@ -10,11 +12,11 @@ import (
 
 // Notes receives what the author of a configuration should know about a keyword in a line.
 type Notes interface {
-	Ignored(l line, keyword, format string, args ...any) // keepalived ignores it too
-	Differs(l line, keyword, format string, args ...any) // keepalived reads it differently
-	Omit(l line, keyword, format string, args ...any)    // it is left out, so the result is incomplete
+	Ignored(l Line, keyword, format string, args ...any) // keepalived ignores it too
+	Differs(l Line, keyword, format string, args ...any) // keepalived reads it differently
+	Omit(l Line, keyword, format string, args ...any)    // it is left out, so the result is incomplete
 	// Unknown is like Ignored, for a word that is no keyword. meant is the keyword that text suggests, or "".
-	Unknown(l line, word, meant, text string)
+	Unknown(l Line, word, meant, text string)
 	Full() bool // there is no room for more of Ignored and Unknown
 }
 
@@ -30,7 +32,7 @@ func (noFiles) Glob(string) ([]string, error) { return nil, nil }
 func (noFiles) Read(string) ([]byte, error)   { return nil, nil }
 
 // ErrSkipped is the error for an included file that keepalived does not read either.
-var errSkipped = errors.New("keepalived skips it, because it is executable or not a regular file")
+var ErrSkipped = errors.New("keepalived skips it, because it is executable or not a regular file")
 
 // Config holds the lines of a configuration, with those of its included files.
 type Config struct {
@@ -41,8 +43,8 @@ type Config struct {
 	notes Notes
 }
 
-// load reads data, whose file has that name, for the host with that id. files may be nil.
-func load(data []byte, name, id string, files includes, notes Notes) (*Config, error) {
+// Read reads data, whose file has that name, for the host with that id. files may be nil.
+func Read(data []byte, name, id string, files includes, notes Notes) (*Config, error) {
 	if files == nil {
 		files = noFiles{}
 	}
@@ -56,12 +58,12 @@ func load(data []byte, name, id string, files includes, notes Notes) (*Config, e
 }
 
 // Routers returns the statements that keepalived's VRRP process sees.
-func (c *Config) Routers() *statement {
+func (c *Config) Routers() *Statement {
 	return (&parser{lines: c.lines, notes: c.notes, skip: checkerRoot}).parse(routerRoot)
 }
 
 // Services returns the statements that keepalived's process for real servers sees.
-func (c *Config) Services() *statement {
+func (c *Config) Services() *Statement {
 	return (&parser{lines: c.lines, notes: c.notes, skip: routerRoot, quiet: true}).parse(checkerRoot)
 }
 

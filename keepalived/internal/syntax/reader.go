@@ -1,4 +1,4 @@
-package keepalived
+package syntax
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 
 // Limits of a configuration.
 const (
-	maxBytes    = 32 << 20  // of all files, and of what definitions expand to
+	MaxBytes    = 32 << 20  // of all files, and of what definitions expand to
 	maxSteps    = 1_000_000 // lines and replaced parameters, after definitions are expanded
 	maxWords    = 3_000_000
 	maxLine     = 1023   // keepalived ignores longer lines
@@ -24,19 +24,19 @@ const (
 // noBreakSpace gets into configurations that are copied from web pages.
 const noBreakSpace = "\u00a0"
 
-// A line is a place in the configuration.
-type line struct {
-	file    string
-	number  int    // from 1
-	written string // as in the file
+// A Line is a place in the configuration.
+type Line struct {
+	File    string
+	Number  int    // from 1
+	Written string // as in the file
 	comment string // before the line and at its end
-	order   int    // of reading, across files
+	Order   int    // of reading, across files
 }
 
 // input is a line with its text, after comments are removed and definitions are replaced. A brace that
 // is not in quotes is always a line of its own.
 type input struct {
-	line
+	Line
 	text string
 }
 
@@ -71,7 +71,7 @@ type lines struct {
 
 func (r *reader) open(name string, data []byte) {
 	r.bytes += len(data)
-	if r.bytes <= maxBytes {
+	if r.bytes <= MaxBytes {
 		r.sources = append(r.sources, &lines{file: name, text: r.decode(name, data)})
 	}
 }
@@ -90,7 +90,7 @@ func (r *reader) all() ([]input, error) {
 			return nil, r.err
 		case len(r.sources) > maxSources:
 			return nil, fmt.Errorf("definitions and repetitions are nested more than %d deep; does a parameter refer to itself?", maxSources)
-		case r.bytes > maxBytes:
+		case r.bytes > MaxBytes:
 			return nil, errors.New("the configuration is larger than the limit of 32 MiB, with its included files and expanded definitions")
 		case count > maxWords:
 			return nil, fmt.Errorf("the configuration has more than %d words", maxWords)
@@ -143,7 +143,7 @@ func (r *reader) next() (input, bool) {
 		r.noteTemplate(l)
 	}
 	if pattern, ok := includedPattern(l.text); ok {
-		r.include(l.line, pattern)
+		r.include(l.Line, pattern)
 		return input{}, true
 	}
 	return r.splitBrace(l), true
@@ -184,18 +184,18 @@ func (r *reader) raw() (input, bool) {
 	top.text = rest
 	top.number++
 	text = strings.TrimRight(text, "\r")
-	l := input{line: line{file: top.file, number: top.number, written: strings.TrimSpace(text), order: r.steps}}
+	l := input{Line: Line{File: top.file, Number: top.number, Written: strings.TrimSpace(text), Order: r.steps}}
 	if strings.Contains(text, noBreakSpace) {
-		r.notes.Ignored(l.line, "", "keepalived reads a no-break space as a letter, and ignores the line; the import reads it as a space")
+		r.notes.Ignored(l.Line, "", "keepalived reads a no-break space as a letter, and ignores the line; the import reads it as a space")
 		text = strings.ReplaceAll(text, noBreakSpace, " ")
 	}
 	switch {
 	case text == "":
 		r.defining, r.comment = nil, nil // an empty line ends a definition
 	case len(text) > maxLine:
-		r.notes.Ignored(l.line, "", "keepalived ignores this line, because it has more than %d bytes", maxLine)
+		r.notes.Ignored(l.Line, "", "keepalived ignores this line, because it has more than %d bytes", maxLine)
 	case strings.Contains(text, "\x00"):
-		r.notes.Ignored(l.line, "", "keepalived ignores this line, because it has a NUL byte")
+		r.notes.Ignored(l.Line, "", "keepalived ignores this line, because it has a NUL byte")
 	default:
 		var comment string
 		l.text, comment = splitComment(text)
@@ -305,7 +305,7 @@ func splitComment(text string) (plain, comment string) {
 func (r *reader) decode(name string, data []byte) string {
 	text := source.Decode(data)
 	if !bytes.Equal(text, data) {
-		r.notes.Differs(line{file: name, number: 1}, "", "keepalived misreads this file, because it has a byte order mark, UTF-16, or lines that end with CR alone; the import reads it as it was meant")
+		r.notes.Differs(Line{File: name, Number: 1}, "", "keepalived misreads this file, because it has a byte order mark, UTF-16, or lines that end with CR alone; the import reads it as it was meant")
 	}
 	return string(text)
 }
