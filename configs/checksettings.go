@@ -9,13 +9,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
-)
-
-// Limits on a health check command.
-const (
-	maxArguments = 64
-	maxArgument  = 1024 // bytes
 )
 
 func (c *Config) command(name string) reader {
@@ -79,8 +74,8 @@ func addNamed[T any](f *file, path string, n *yaml.Node, to *map[string]T, name 
 		*to = map[string]T{}
 	}
 	(*to)[name] = value
-	if len(*to) == maxItems+1 {
-		f.failAt(n, path, fmt.Sprintf("more than %d entries", maxItems))
+	if len(*to) == limits.Items+1 {
+		f.failAt(n, path, fmt.Sprintf("more than %d entries", limits.Items))
 	}
 }
 
@@ -88,8 +83,8 @@ func checkCommand(command []string) error {
 	switch {
 	case len(command) == 0:
 		return errors.New("is empty; want a program and its arguments, such as [/usr/local/bin/check-disk, -w, 90]")
-	case len(command) > maxArguments:
-		return fmt.Errorf("has %d elements, the limit is %d", len(command), maxArguments)
+	case len(command) > limits.Arguments:
+		return fmt.Errorf("has %d elements, the limit is %d", len(command), limits.Arguments)
 	}
 	for _, argument := range command {
 		if err := checkArgument(argument); err != nil {
@@ -100,8 +95,8 @@ func checkCommand(command []string) error {
 }
 
 func checkArgument(argument string) error {
-	if len(argument) > maxArgument || strings.Contains(argument, "\x00") {
-		return fmt.Errorf("an argument has more than %d bytes, or a zero byte", maxArgument)
+	if len(argument) > limits.ArgumentBytes || strings.Contains(argument, "\x00") {
+		return fmt.Errorf("an argument has more than %d bytes, or a zero byte", limits.ArgumentBytes)
 	}
 	return nil
 }

@@ -5,12 +5,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v4"
-)
 
-// The range of cluster.failback.
-const (
-	minFailback = time.Second
-	maxFailback = 24 * time.Hour
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 )
 
 // failback reads off, or a duration.
@@ -22,7 +18,7 @@ func failback(to *time.Duration) reader {
 		case "on", "yes", "true", "0", "0s":
 			f.failAt(n, path, "write off, or how long this director must be eligible before it takes the VIPs back, such as 30s")
 		default:
-			duration(to, minFailback, maxFailback)(f, path, n)
+			duration(to, limits.MinFailback, limits.MaxFailback)(f, path, n)
 		}
 	})
 }

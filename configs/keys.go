@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -25,7 +26,7 @@ func (c *Config) keys() []key {
 		{"cluster.port", number(&c.Cluster.Port, 1, 65535), "7400", "TCP and UDP port for consensus, lease messages and forwarded requests."},
 		{"cluster.gossip_port", number(&c.Cluster.GossipPort, 1, 65535), "7401", "TCP and UDP port on which nodes discover each other."},
 		{"cluster.join", list(c.joinItem), "[]", "Addresses or host names of other nodes, or HOST:PORT with the node's `cluster.port`. The list may contain all nodes, including this one."},
-		{"cluster.expect", number(&c.Cluster.Expect, 0, 7), "0", "The number of nodes, including witnesses, that create a new cluster together. 1: this director alone. 0: this node only joins an existing cluster."},
+		{"cluster.expect", number(&c.Cluster.Expect, 0, limits.Expect), "0", "The number of nodes, including witnesses, that create a new cluster together. 1: this director alone. 0: this node only joins an existing cluster."},
 		{"cluster.pair", boolean(&c.Cluster.Pair), "false", "`true` on both directors of a cluster of two: they fail over without a witness, as [a pair](pairs.md). If they lose all contact, both may serve. Implies `cluster.expect: 2` and `cluster.allow_two_voters`. Needs `vip.interface`, and cannot be combined with `hold`."},
 		{"cluster.profile", word(&c.Cluster.Profile, Rack, Fast, LAN, WAN), "lan", "Election timings: `rack` or `fast` for one rack, `lan`, or `wan`. The same on all nodes. `ipvs-ha timing check` shows which ones the hosts and the network can sustain."},
 		{"cluster.on_quorum_loss", word(&c.Cluster.OnQuorumLoss, Release, Hold), "release", "What the active director does with the virtual addresses when it loses the majority. `release`: it releases them. `hold`: it keeps them in a cluster of exactly two voters, both directors, where that is safe. If the active director itself is lost, no director takes them over."},
@@ -70,7 +71,7 @@ func (c *Config) keys() []key {
 		{"hooks.timeout", duration(&c.Hooks.Timeout, time.Second, 10*time.Minute), "30s", "A command that runs longer is killed. 1s to 10m."},
 		{"hooks.keepalived_arguments", keepalivedArguments(&c.Hooks.KeepalivedArguments), "none", "For keepalived notify scripts: the type and the name of an instance, such as `[INSTANCE, VI_1]`. The commands then get four more arguments: the type, the name, the state (`MASTER`, `BACKUP`, `FAULT` or `STOP`) and the priority."},
 		{"notify", list(c.notified), "[]", "URLs to which this node posts [each of its events](webhooks.md), such as `[https://alerts.example.org/ipvs-ha]`. An entry may also be a mapping with `url` or `url_file`, and `format`: `json`, `slack` or `alertmanager`. At most 4."},
-		{"mail.to", oneOrMore(&c.Mail.To, maxRecipients, CheckMailbox), "none", "The recipients of [mail about this node's events](mail.md): an address such as `ops@example.org`, or a list of at most 32. Needs `mail.server`."},
+		{"mail.to", oneOrMore(&c.Mail.To, limits.Recipients, CheckMailbox), "none", "The recipients of [mail about this node's events](mail.md): an address such as `ops@example.org`, or a list of at most 32. Needs `mail.server`."},
 		{"mail.server", text(&c.Mail.Server, CheckMailServer), "none", "The SMTP server, as HOST or HOST:PORT. The default port is 465 with `mail.tls: implicit`, otherwise 587 with `mail.user`, otherwise 25."},
 		{"mail.from", text(&c.Mail.From, CheckMailbox), "none", "The sender's address. Without it, the sender is `mail.user` if that is an address, otherwise `ipvs-ha@` and the host name."},
 		{"mail.events", oneOrMore(&c.Mail.Events, len(mailTopics), checkMailTopic, mailTopics...), "none", "[What is mailed](mail.md#what-is-mailed): one or more of `roles`, `servers` and `faults`. Without it, all three."},
@@ -79,7 +80,7 @@ func (c *Config) keys() []key {
 		{"mail.user", text(&c.Mail.User, checkMailUser), "none", "The user name at the server. Needs `mail.password_file`, and TLS unless the server is on the loopback interface."},
 		{"mail.password_file", text(&c.Mail.PasswordFile, checkPath), "none", "A file with the password in one line. Only the file's owner and group may have access to it."},
 		{"mail.helo", text(&c.Mail.Helo, CheckHelo), "the host name", "The name with which this node greets the server."},
-		{"mail.timeout", duration(&c.Mail.Timeout, time.Second, 10*time.Minute), "30s", "How long one attempt to send a mail may take. 1s to 10m."},
+		{"mail.timeout", duration(&c.Mail.Timeout, time.Second, limits.MaxMailTimeout), "30s", "How long one attempt to send a mail may take. 1s to 10m."},
 		{"api.socket", text(&c.API.Socket, checkSocket), "/run/ipvs-ha/api.sock", "The unix socket of the API. Its group is `ipvs-ha` if the host has that group; its mode is 0660. In the same directory, `read.sock` gives every user of the host read-only access."},
 		{"api.listen", addressPort(&c.API.Listen), "none", "The ADDRESS:PORT at which other machines reach the API over TLS 1.3 and with [a token](security.md#access-from-other-machines), such as `10.9.0.11:7402`. Needs `cluster.secret_file` or a certificate."},
 		{"api.certificate", text(&c.API.Certificate, checkPath), "none", "The PEM file with the certificate for `api.listen`, for clients that trust your company's CA. The agent notices a new file. Without it, the certificate is derived from the cluster's secret."},
@@ -90,9 +91,6 @@ func (c *Config) keys() []key {
 
 // maxTiming is the largest value of the timings other than the lease.
 const maxTiming = time.Minute
-
-// maxItems is the largest number of networks, of prefixes, and of addresses to join.
-const maxItems = 64
 
 // stretch reads cluster.timing.stretch, for which 0 is not the default.
 func (c *Config) stretch() reader {
@@ -114,16 +112,16 @@ func (c *Config) network(name string) reader {
 			c.VIP.Networks = map[string]string{}
 		}
 		c.VIP.Networks[name] = to
-		if len(c.VIP.Networks) == maxItems+1 {
-			f.failAt(n, path, fmt.Sprintf("more than %d networks", maxItems))
+		if len(c.VIP.Networks) == limits.Items+1 {
+			f.failAt(n, path, fmt.Sprintf("more than %d networks", limits.Items))
 		}
 	}
 }
 
 func (c *Config) allowed(i int) reader {
 	return func(f *file, path string, n *yaml.Node) {
-		if i >= maxItems {
-			f.failAt(n, path, fmt.Sprintf("more than %d prefixes", maxItems))
+		if i >= limits.Items {
+			f.failAt(n, path, fmt.Sprintf("more than %d prefixes", limits.Items))
 			return
 		}
 		var p netip.Prefix
@@ -134,8 +132,8 @@ func (c *Config) allowed(i int) reader {
 
 func (c *Config) joinItem(i int) reader {
 	return func(f *file, path string, n *yaml.Node) {
-		if i >= maxItems {
-			f.failAt(n, path, fmt.Sprintf("more than %d addresses", maxItems))
+		if i >= limits.Items {
+			f.failAt(n, path, fmt.Sprintf("more than %d addresses", limits.Items))
 			return
 		}
 		scalar(func(s string) error {

@@ -19,8 +19,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
-const maxRecipients = 32
-
 // MailTLS says how the connection to a mail server is encrypted.
 type MailTLS string
 

@@ -16,11 +16,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// maxTracked is the largest number of tracked objects.
-const maxTracked = 32
 
 // trackMeaning documents the key "track".
 const trackMeaning = "What this director needs to be eligible, such as `[{interface: eth1}, {gateway: 10.9.0.1}, {process: haproxy}]`; at most 32. [All forms](tracking.md#what-a-director-needs)."
@@ -30,8 +28,8 @@ var trackForms = []string{"interface", "gateway", "process", "unit", "tcp", "htt
 
 func (c *Config) tracked(i int) reader {
 	return func(f *file, path string, n *yaml.Node) {
-		if i >= maxTracked {
-			f.failAt(n, path, fmt.Sprintf("more than %d objects", maxTracked))
+		if i >= limits.Tracked {
+			f.failAt(n, path, fmt.Sprintf("more than %d objects", limits.Tracked))
 			return
 		}
 		t := Tracked{Min: math.MinInt32, Max: math.MaxInt32}
@@ -56,8 +54,8 @@ func (c *Config) tracked(i int) reader {
 			{name: "interval", read: unmarshal(&t.Check.Interval)},
 			{name: "timeout", read: unmarshal(&t.Check.Timeout)},
 			{name: "retry_interval", read: unmarshal(&t.Check.Retry)},
-			{name: "rise", read: number(&t.Check.Rise, 1, 100)},
-			{name: "fall", read: number(&t.Check.Fall, 1, 100)},
+			{name: "rise", read: number(&t.Check.Rise, 1, limits.Count)},
+			{name: "fall", read: number(&t.Check.Fall, 1, limits.Count)},
 		})
 		if t.Check.HTTP != nil {
 			t.Check.HTTP.Status = status
@@ -248,9 +246,6 @@ func statusRanges(to *[]ipvs.StatusRange) reader {
 	}
 }
 
-// maxUnixName is the maximum length of process and unit names, in bytes.
-const maxUnixName = 255
-
 var processMatches = []string{"name", "pattern", "command_line"}
 
 func checkMatch(s string) error {
@@ -262,13 +257,13 @@ func checkMatch(s string) error {
 
 func checkProcess(s, match string) error {
 	if match == "pattern" || match == "command_line" {
-		if s == "" || len(s) > maxUnixName {
-			return fmt.Errorf("want a regular expression of 1 to %d bytes", maxUnixName)
+		if s == "" || len(s) > limits.UnixName {
+			return fmt.Errorf("want a regular expression of 1 to %d bytes", limits.UnixName)
 		}
 		_, err := regexp.Compile(s)
 		return err
 	}
-	if s == "" || len(s) > maxUnixName || strings.Contains(s, "/") {
+	if s == "" || len(s) > limits.UnixName || strings.Contains(s, "/") {
 		return fmt.Errorf("%q is not the name of a process; want one like haproxy, without its directory", s)
 	}
 	return nil
@@ -276,7 +271,7 @@ func checkProcess(s, match string) error {
 
 func checkUnit(s string) error {
 	kinds := []string{".service", ".socket", ".target", ".mount", ".timer", ".path", ".scope", ".slice", ".swap", ".automount", ".device"}
-	if len(s) > maxUnixName || strings.ContainsAny(s, "/ ") || !slices.ContainsFunc(kinds, func(kind string) bool { return len(s) > len(kind) && strings.HasSuffix(s, kind) }) {
+	if len(s) > limits.UnixName || strings.ContainsAny(s, "/ ") || !slices.ContainsFunc(kinds, func(kind string) bool { return len(s) > len(kind) && strings.HasSuffix(s, kind) }) {
 		return fmt.Errorf("%q is not the name of a systemd unit like haproxy.service", s)
 	}
 	return nil

@@ -8,11 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// maxAllowed is the limit of vip.allow.
-const maxAllowed = 64
 
 // vipYAML returns the key vip of a director's configuration, or "".
 func (c *converter) vipYAML(at line) string {
@@ -67,10 +65,10 @@ func (c *converter) allowed(at line) []netip.Prefix {
 		}
 	}
 	list = merged(list)
-	if len(list) > maxAllowed {
-		c.notes.add(Differs, at, "", "vip.allow has room for %d prefixes, so it covers more addresses than the file has", maxAllowed)
+	if len(list) > limits.Items {
+		c.notes.add(Differs, at, "", "vip.allow has room for %d prefixes, so it covers more addresses than the file has", limits.Items)
 	}
-	for spare := 1; len(list) > maxAllowed; spare++ { // the number of bits that every prefix leaves open
+	for spare := 1; len(list) > limits.Items; spare++ { // the number of bits that every prefix leaves open
 		for i, p := range list {
 			list[i] = netip.PrefixFrom(p.Addr(), max(min(p.Bits(), p.Addr().BitLen()-spare), 1)).Masked()
 		}

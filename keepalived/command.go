@@ -5,12 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-)
 
-// Limits of a command in the agent's configuration.
-const (
-	maxArguments   = 64
-	maxArgumentLen = 1024 // bytes
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 )
 
 // commandOf returns a command as a list in the agent's configuration. ok is false if the command exceeds
@@ -21,8 +17,8 @@ func commandOf(args []string) (yaml string, ok bool) {
 	} else if !path.IsAbs(args[0]) { // keepalived searches for the program
 		args = append([]string{"/usr/bin/env"}, args...)
 	}
-	tooLong := func(arg string) bool { return len(arg) > maxArgumentLen }
-	return yamlList(args), len(args) <= maxArguments && !slices.ContainsFunc(args, tooLong)
+	tooLong := func(arg string) bool { return len(arg) > limits.ArgumentBytes }
+	return yamlList(args), len(args) <= limits.Arguments && !slices.ContainsFunc(args, tooLong)
 }
 
 // opensFile reports whether a command is like </path. That is the only one that keepalived gives to a shell.
@@ -78,7 +74,7 @@ func (c *converter) noteCommand(at line, keyword string, args []string) {
 
 // noteHidden notes the paths in text that the agent and the checker cannot see.
 func (c *converter) noteHidden(at line, keyword, text string) {
-	for _, found := range hiddenPath.FindAllStringSubmatch(text, maxArguments) {
+	for _, found := range hiddenPath.FindAllStringSubmatch(text, limits.Arguments) {
 		c.notes.add(Todo, at, keyword, "the systemd units of ipvs-ha hide %s; move it, such as to /run or /usr/local/bin, and change the path in the configuration", found[1])
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -45,7 +46,7 @@ func (c *converter) miscCheck(check *statement, p probe) []probe {
 
 // ownCommands is the number of commands with their arguments in the agents' configurations. Further ones
 // share a command for each program, and have their arguments in the table, where more people can read them.
-const ownCommands = maxNamed * 3 / 4
+const ownCommands = limits.Items * 3 / 4
 
 // exec returns the check that runs the command of p for d, and defines the command. It returns nil if
 // there can be none.
@@ -57,8 +58,8 @@ func (c *converter) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 		check.Args = p.command[1:]
 	}
 	if l.commands[yaml] == "" {
-		if !ok || len(l.commands) == maxNamed {
-			c.notes.Omit(p.at, "MISC_CHECK", "the check is left out, and its server counts as up, because the command is too long, or because an agent has at most %d commands", maxNamed)
+		if !ok || len(l.commands) == limits.Items {
+			c.notes.Omit(p.at, "MISC_CHECK", "the check is left out, and its server counts as up, because the command is too long, or because an agent has at most %d commands", limits.Items)
 			return nil
 		}
 		if l.commands == nil {

@@ -4,12 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
-)
 
-// The range of cluster.failback.
-const (
-	minFailback = time.Second
-	maxFailback = 24 * time.Hour
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 )
 
 // preempt converts the priority of best, and the preemption of all instances. keepalived preempts by default,
@@ -40,7 +36,7 @@ func (c *converter) preempt(root *statement, best *instance) {
 	}
 	switch {
 	case asked != nil:
-		c.router.failback = min(max(longest, minFailback), maxFailback)
+		c.router.failback = min(max(longest, limits.MinFailback), limits.MaxFailback)
 		c.notes.add(Differs, asked.Line, asked.Keyword(), "the directors get cluster.failback: %v. The time starts when the preferred director is eligible and knows the connections, and it also applies after ipvs-ha transfer", c.router.failback)
 		for _, s := range refused {
 			c.notes.add(Lost, s.Line, "nopreempt", "another instance preempts, and all VIPs move together, so these move back too; to prevent that, delete cluster.failback")

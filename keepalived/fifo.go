@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 )
 
 // fifoDirectory is where the agent's systemd unit lets it create a FIFO.
@@ -61,7 +64,7 @@ func (c *converter) fifos(globals *statement, speakers []speaker) {
 		switch {
 		case len(lines) == 0:
 			c.notes.add(Ignored, f.Line, f.Keyword(), "the file has nothing about which this FIFO gets lines, so it is left out")
-		case len(f.path) > maxArgumentLen-len(fifoDirectory)-3 || strings.Contains(f.path, "\x00"):
+		case len(f.path) > limits.ArgumentBytes-len(fifoDirectory)-3 || strings.Contains(f.path, "\x00"):
 			c.notes.add(Lost, f.Line, f.Keyword(), "the path is not valid in the agent's configuration")
 		default:
 			entry := []string{"path: " + yamlText(c.fifoPath(f, taken))}
@@ -102,8 +105,8 @@ func (c *converter) instanceLines(f *fifo, globals *statement, speakers []speake
 	for _, one := range speakers {
 		changes = append(changes, one.All("notify_priority_changes")...)
 		switch name := one.Arg(1); {
-		case len(entries) == maxFIFOInstances || name == "" || len(name) > 255 || strings.ContainsFunc(name, unicode.IsControl):
-			c.notes.add(Lost, one.Line, one.Keyword(), "the FIFO gets no lines about it: it takes %d names, each of 1 to 255 bytes without control characters", maxFIFOInstances)
+		case len(entries) == configs.MaxFIFOInstances || name == "" || len(name) > 255 || strings.ContainsFunc(name, unicode.IsControl):
+			c.notes.add(Lost, one.Line, one.Keyword(), "the FIFO gets no lines about it: it takes %d names, each of 1 to 255 bytes without control characters", configs.MaxFIFOInstances)
 		case one.kind == "GROUP":
 			entries = append(entries, "{group: "+yamlText(name)+"}")
 		default:

@@ -4,13 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-)
 
-// Limits of the hooks in an agent's configuration.
-const (
-	maxHookCommands  = 64
-	maxHealthHooks   = 10_000
-	maxFIFOInstances = 1024
+	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 // hooks are the parts of "hooks" in the agent's configuration. Commands and entries are in YAML.
@@ -77,8 +72,8 @@ func (c *converter) speakers(root *statement) (list []speaker) {
 // roleScripts adds the scripts of an instance or group to the hooks. keepalived starts that for the state first.
 func (c *converter) roleScripts(owner speaker) {
 	add := func(hook string, s *statement, args []string) {
-		if len(c.hooks.roles[hook]) == maxHookCommands {
-			c.notes.add(Lost, s.Line, s.Keyword(), "a hook has at most %d commands; write a script that runs the others", maxHookCommands)
+		if len(c.hooks.roles[hook]) == configs.MaxHookCommands {
+			c.notes.add(Lost, s.Line, s.Keyword(), "a hook has at most %d commands; write a script that runs the others", configs.MaxHookCommands)
 		} else if command := c.hookCommand(s, args); command != "" {
 			c.hooks.roles[hook] = append(c.hooks.roles[hook], command)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -134,8 +135,8 @@ func (c *converter) peers(i *instance) {
 				c.notes.add(Ignored, entry.Line, "unicast_peer", "%s is this host", peer)
 			case strings.Contains(peer, ":") != strings.Contains(cmp.Or(source, cmp.Or(peers...), peer), ":"):
 				c.notes.add(Ignored, entry.Line, "unicast_peer", "keepalived ignores %s, because the instance has the other address family", peer)
-			case len(peers) == maxVoters:
-				c.notes.add(Todo, entry.Line, "unicast_peer", "--config prints %d directors; give the other hosts the same configuration, with their own address", maxVoters)
+			case len(peers) == limits.Expect:
+				c.notes.add(Todo, entry.Line, "unicast_peer", "--config prints %d directors; give the other hosts the same configuration, with their own address", limits.Expect)
 			default:
 				peers = append(peers, peer)
 			}

@@ -7,11 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// maxNamed is the limit of each kind of entry in "checks" of an agent's configuration.
-const maxNamed = 64
 
 // localChecks are the parts of checks that the table only names, and the agents' configurations define.
 type localChecks struct {
@@ -30,8 +28,8 @@ func (c *converter) source(p probe) string {
 		return ""
 	}
 	if l.sources[p.bindto] == "" {
-		if a := p.bindto; len(l.sources) == maxNamed || !a.IsGlobalUnicast() || ipvs.CheckUnicast(a) != nil {
-			c.notes.add(Lost, p.at, "bindto", "the host's routes decide the source address instead of %s, because an agent has at most %d sources, and only global unicast addresses", a, maxNamed)
+		if a := p.bindto; len(l.sources) == limits.Items || !a.IsGlobalUnicast() || ipvs.CheckUnicast(a) != nil {
+			c.notes.add(Lost, p.at, "bindto", "the host's routes decide the source address instead of %s, because an agent has at most %d sources, and only global unicast addresses", a, limits.Items)
 			return ""
 		}
 		if l.sources == nil {

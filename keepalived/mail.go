@@ -5,13 +5,10 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
-)
-
-const (
-	maxRecipients  = 32  // of an agent
-	maxMailTimeout = 600 // seconds
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 )
 
 // mailSettings are the keywords of global_defs that have no effect unless keepalived sends mail.
@@ -161,8 +158,8 @@ func (c *converter) mailEntry(global *statement, recipients []recipient, roles, 
 	for _, r := range recipients {
 		switch address := c.mailbox(r, "notification_email"); {
 		case address == "" || slices.Contains(to, address):
-		case len(to) == maxRecipients:
-			c.notes.add(Lost, r.at, "notification_email", "an agent mails at most %d recipients; the others are left out", maxRecipients)
+		case len(to) == limits.Recipients:
+			c.notes.add(Lost, r.at, "notification_email", "an agent mails at most %d recipients; the others are left out", limits.Recipients)
 		default:
 			to = append(to, address)
 		}
@@ -192,7 +189,7 @@ func (c *converter) mailEntry(global *statement, recipients []recipient, roles, 
 	}
 	if s := last("smtp_connect_timeout"); s != nil {
 		if n, ok := c.number(s, 0, 4294, false); ok && n != 30 {
-			entry += fmt.Sprintf(", timeout: %ds", min(max(n, 1), maxMailTimeout))
+			entry += fmt.Sprintf(", timeout: %ds", min(max(n, 1), int64(limits.MaxMailTimeout/time.Second)))
 			c.notes.add(Differs, s.Line, s.Keyword(), "keepalived waits %d s for each reply; mail.timeout is for a whole mail, and at most 10m", max(n, 1))
 		}
 	}

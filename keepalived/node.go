@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 )
 
 // Node is the configuration of one agent.
@@ -13,12 +15,6 @@ type Node struct {
 	YAML  string // with a placeholder in capitals for each address that the configuration lacks
 }
 
-// Limits of an agent's configuration.
-const (
-	maxVoters  = 7
-	maxTracked = 32
-)
-
 // nodes returns the configurations of all agents.
 func (c *converter) nodes() []Node {
 	r := &c.router
@@ -26,8 +22,8 @@ func (c *converter) nodes() []Node {
 	if len(r.instances) > 0 {
 		at = r.instances[0].Line
 	}
-	if len(r.tracked) > maxTracked {
-		c.notes.add(Lost, at, "track_interface", "an agent tracks at most %d objects; the others are left out", maxTracked)
+	if len(r.tracked) > limits.Tracked {
+		c.notes.add(Lost, at, "track_interface", "an agent tracks at most %d objects; the others are left out", limits.Tracked)
 	}
 	addresses := c.directors()
 	size, witness := fmt.Sprintf("expect: %d", len(addresses)), false
@@ -62,15 +58,15 @@ func (c *converter) nodes() []Node {
 func (c *converter) directors() []string {
 	r := &c.router
 	if r.source == "" && len(c.ids) > 1 && len(r.peers) > 1 {
-		return r.peers[:min(len(r.peers), maxVoters)] // lines with @ID would leave one out
+		return r.peers[:min(len(r.peers), limits.Expect)] // lines with @ID would leave one out
 	}
 	own := cmp.Or(r.source, "ADDRESS-OF-THIS-HOST")
 	if len(r.peers) > 0 {
-		return append([]string{own}, r.peers[:min(len(r.peers), maxVoters-1)]...)
+		return append([]string{own}, r.peers[:min(len(r.peers), limits.Expect-1)]...)
 	}
 	if len(c.ids) > 1 {
 		var list []string
-		for _, id := range c.ids[:min(len(c.ids), maxVoters)] {
+		for _, id := range c.ids[:min(len(c.ids), limits.Expect)] {
 			list = append(list, "ADDRESS-OF-"+placeholderName(id))
 		}
 		return list
@@ -116,7 +112,7 @@ func (c *converter) director(at line) string {
 		fmt.Fprintf(&b, "sync: {interface: %s} # to receive keepalived's connections\n", yamlText(sync))
 	}
 	b.WriteString(c.vipYAML(at))
-	for i, entry := range r.tracked[:min(len(r.tracked), maxTracked)] {
+	for i, entry := range r.tracked[:min(len(r.tracked), limits.Tracked)] {
 		if i == 0 {
 			b.WriteString("track:\n")
 		}

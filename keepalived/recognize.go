@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
@@ -180,14 +181,11 @@ func recognizeDevTCP(script string) builtin {
 	return builtin{}
 }
 
-// Limits of process names.
-const (
-	maxComm    = 15 // the kernel keeps no more
-	maxPattern = 255
-)
+// maxComm is the length of a process name that the kernel keeps.
+const maxComm = 15
 
 func processNamed(name string) builtin {
-	if name == "" || len(name) > maxPattern || strings.Contains(name, "/") { // a path names a program file
+	if name == "" || len(name) > limits.UnixName || strings.Contains(name, "/") { // a path names a program file
 		return builtin{}
 	}
 	return builtin{keys: "process: " + yamlText(name)}
@@ -195,7 +193,7 @@ func processNamed(name string) builtin {
 
 // processLike returns the entry for a regular expression. match is "pattern" or "command_line".
 func processLike(pattern, match string) builtin {
-	if _, err := regexp.Compile(pattern); err != nil || pattern == "" || len(pattern) > maxPattern {
+	if _, err := regexp.Compile(pattern); err != nil || pattern == "" || len(pattern) > limits.UnixName {
 		return builtin{}
 	}
 	return builtin{keys: "process: " + yamlText(pattern) + ", match: " + match}
@@ -260,7 +258,7 @@ func recognizePing(args []string) builtin {
 		count, err = strconv.Atoi(o.values["-w"])
 		o.values["-W"] = "1"
 	}
-	if !ok || err != nil || count < 1 || count > maxCount || len(o.operands) != 1 {
+	if !ok || err != nil || count < 1 || count > limits.Count || len(o.operands) != 1 {
 		return builtin{}
 	}
 	a, ok := target(o.operands[0])
@@ -284,7 +282,7 @@ func recognizeCurl(args []string) builtin {
 		text = "http://" + text
 	}
 	u, err := url.Parse(text)
-	if err != nil || !plainURL.MatchString(text) || strings.Contains(u.Path, "/.") || len(text) > maxPattern ||
+	if err != nil || !plainURL.MatchString(text) || strings.Contains(u.Path, "/.") || len(text) > limits.UnixName ||
 		u.Scheme == "https" && !o.has("-k", "--insecure") || port(u.Hostname(), cmp.Or(u.Port(), "80")).keys == "" {
 		return builtin{}
 	}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 )
 
 // first returns the first statement with a name, for the settings of which keepalived ignores a second.
@@ -110,9 +112,9 @@ func (t *tracking) delays(s *statement) schedule {
 		}
 	}
 	steps := func(d, step time.Duration) int64 { return int64((d + step - 1) / step) }
-	interval := time.Second * time.Duration(max(1, steps(max(start, end), (maxCount-1)*time.Second)))
+	interval := time.Second * time.Duration(max(1, steps(max(start, end), (limits.Count-1)*time.Second)))
 	if start%time.Second != 0 || end%time.Second != 0 {
-		interval = max(minInterval, max(start, end)/(maxCount-2)).Truncate(time.Millisecond)
+		interval = max(minInterval, max(start, end)/(limits.Count-2)).Truncate(time.Millisecond)
 	}
 	return schedule{interval: interval, rise: 1 + steps(start, interval), fall: 1 + steps(end, interval)}
 }

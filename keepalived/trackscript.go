@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -16,7 +17,6 @@ const (
 	maxInterval = time.Hour
 	minTimeout  = 10 * time.Millisecond
 	maxTimeout  = time.Minute
-	maxCount    = 100 // of rise and fall
 )
 
 // A schedule says when a script runs, and how many results in a row change its state.
@@ -149,10 +149,10 @@ func (t *tracking) timing(s *statement, b builtin, when schedule, reverse bool) 
 		keys = append(keys, fmt.Sprint("retry_interval: ", interval))
 	}
 	if b.probed || when.rise > 1 {
-		keys = append(keys, fmt.Sprint("rise: ", within(t, s, "rise", when.rise, 1, maxCount)))
+		keys = append(keys, fmt.Sprint("rise: ", within(t, s, "rise", when.rise, 1, limits.Count)))
 	}
 	if b.probed || when.fall > 1 {
-		keys = append(keys, fmt.Sprint("fall: ", within(t, s, "fall", when.fall, 1, maxCount)))
+		keys = append(keys, fmt.Sprint("fall: ", within(t, s, "fall", when.fall, 1, limits.Count)))
 	}
 	return keys
 }

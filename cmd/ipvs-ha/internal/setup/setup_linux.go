@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/hostnet"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -165,16 +166,13 @@ func (s *Setup) node(ctx context.Context) (nodefiles.Node, error) {
 	return s.first(&q, hosts)
 }
 
-// maxExpect is the highest cluster.expect.
-const maxExpect = 7
-
 // expected returns cluster.expect for the node at index in a list of that many nodes; -1: it is not in the list. Of a
 // long list only the first nodes create the cluster: if all could, they might create two.
 func expected(nodes, index int) int {
 	switch {
 	case index < 0:
 		return 0
-	case nodes <= maxExpect:
+	case nodes <= limits.Expect:
 		return nodes
 	case index < cluster.WantedVoters:
 		return cluster.WantedVoters
