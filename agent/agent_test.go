@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -61,6 +62,7 @@ func start(t testing.TB, kernels ...*memkernel.Kernel) []*node {
 // startConfigured is start with a change to each node's configuration.
 func startConfigured(t testing.TB, change func(*configs.Config), kernels ...*memkernel.Kernel) []*node {
 	t.Helper()
+	testenv.Need(t, testenv.Slow)
 	var nodes []*node
 	for i, cfg := range configure(t, len(kernels)) {
 		change(&cfg)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestSSH runs a program in place of ssh, which checks its arguments and relays to the socket of a fake agent.
@@ -47,10 +49,7 @@ RELAY_TO='` + socket + `' exec '` + self + `' -test.run='^TestRelayProcess$'
 
 // TestRelayProcess is the other end of TestSSH.
 func TestRelayProcess(t *testing.T) {
-	socket := os.Getenv("RELAY_TO")
-	if socket == "" {
-		t.Skip("only for TestSSH")
-	}
+	socket := testenv.Given(t, "RELAY_TO", "TestSSH")
 	if err := Relay(t.Context(), socket, os.Stdin, os.Stdout); err != nil {
 		os.Exit(1)
 	}

@@ -22,6 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -127,6 +128,7 @@ type bed struct {
 var nextPort atomic.Int32
 
 func newBed(t *testing.T, hosts int) *bed {
+	testenv.Need(t, testenv.Slow)
 	t.Helper()
 	b := &bed{t: t}
 	for b.port == 0 {

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,31 +21,27 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
 // enter gives the test a network namespace of its own, with the services and a backup daemon. The calling
-// goroutine stays in it. Tests that need a real kernel are skipped if there is none.
+// goroutine stays in it.
 func enter(t testing.TB, services ...ipvs.Service) ipvs.Daemon {
 	t.Helper()
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
+	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	runtime.LockOSThread() // never unlocked, so that the thread ends with the test
-	_, err := netns.New()
-	must(err)
+	testenv.Isolate(t)
 	eth0 := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "peer"}
 	must(netlink.LinkAdd(eth0))
 	must(netlink.AddrAdd(eth0, &netlink.Addr{IPNet: netlink.NewIPNet(net.IPv4(10, 9, 0, 11))}))

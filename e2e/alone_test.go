@@ -4,11 +4,14 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestAloneServesThroughAStall checks that a single director keeps its VIP while its agent is
 // stalled for a short time, because no other director could take it.
 func TestAloneServesThroughAStall(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l := newLab(t, "d1")
 	only := l.nodes[0]

@@ -8,15 +8,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestAnsible runs the example with ansible-playbook, over ssh, on fresh Debian containers that know each other by
 // name. Run it with: make ansible-test
 func TestAnsible(t *testing.T) {
-	files := os.Getenv("IPVS_HA_ANSIBLE")
-	if files == "" {
-		t.Skip("needs a package and a Debian root: make ansible-test")
-	}
+	files := testenv.Given(t, "IPVS_HA_ANSIBLE", "make ansible-test")
 	t.Run("pair", func(t *testing.T) {
 		a := newAnsibleLab(t, files, "lb1", "lb2")
 		a.playTwice()

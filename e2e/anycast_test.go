@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestAnycast takes directors away in every way, while a client holds connections that only sync can save: the
 // scheduler is wlc, and the servers have changed.
 func TestAnycast(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	a := newAnycastLab(t, 3, 3)
 	a.start(echoes("", byLoad, 1, 1))
 	sessions := a.openMany(200)
@@ -62,6 +64,7 @@ func TestAnycast(t *testing.T) {
 
 // TestAnycastWithoutServices puts a program on the directors behind the addresses, and tries the keys of a group.
 func TestAnycastWithoutServices(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	a := newAnycastLab(t, 3, 0)
 	stop := map[*node]func(){}
@@ -136,6 +139,7 @@ func (a *anycastLab) checkAnswers(directors ...*node) {
 
 // TestAnycastBesideOneOwner follows "One owner, announced by route" in docs/anycast.md, in a table that has a group too.
 func TestAnycastBesideOneOwner(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	a := newAnycastLab(t, 3, 0)
 	a.allowOneOwner()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // silenceLimit is what a host loss may cost a flow with BFD at 3 x 100 ms.
@@ -15,6 +16,7 @@ const silenceLimit = 400 * time.Millisecond
 
 // TestAnycastMoves tries what the clients notice when the routes change.
 func TestAnycastMoves(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	runAnycastParts(t, []anycastPart{
 		{"rolling restart", (*anycastLab).checkRollingRestart},
 		{"host loss", (*anycastLab).checkHostLoss},

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // An anycastPart is a test that applies its own table, and leaves all directors running.
@@ -22,9 +22,6 @@ type anycastPart struct {
 
 // runAnycastParts runs the parts in one lab.
 func runAnycastParts(t *testing.T, parts []anycastPart) {
-	if os.Getenv("IPVS_HA_ANYCAST") == "" {
-		t.Skip("only in make anycast-test")
-	}
 	a := newAnycastLab(t, 3, 3)
 	a.allowOneOwner()
 	a.start(echoes("", byLoad, 1, 1))
@@ -41,6 +38,7 @@ func runAnycastParts(t *testing.T, parts []anycastPart) {
 
 // TestAnycastRules tries what must hold because a flow's packets may pass any director.
 func TestAnycastRules(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	runAnycastParts(t, []anycastPart{
 		{"comparisons only add", (*anycastLab).checkOnlyAdds},
 		{"masq", (*anycastLab).checkMasq},

@@ -3,20 +3,19 @@ package e2e_test
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // TestAnycastFigures checks that each connection counts once, whichever director carries it, and however many know it.
 func TestAnycastFigures(t *testing.T) {
-	if os.Getenv("IPVS_HA_ANYCAST") == "" {
-		t.Skip("only in make anycast-test")
-	}
+	testenv.Need(t, testenv.IPVS)
+	testenv.Given(t, "IPVS_HA_ANYCAST", "make anycast-test")
 	const count, server = 60, "10.8.0.21" // half of the connections use IPv4
 	services := edge("") + tunnelled("tcp", echoPort, byLoad, 1) + tunnelled("udp", echoPort, byLoad, 1)
 	tcp := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(anycastVIPs[0], echoPort)).String()

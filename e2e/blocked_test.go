@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // shut drops what arrives for the node's cluster and gossip ports. The node can still connect to others.
@@ -16,6 +18,7 @@ func (n *node) shut() (open func()) {
 // TestStatusOfABlockedPort blocks a node before its first start. It may or may not become a member, depending on its
 // random id, and both sides name its port in either case.
 func TestStatusOfABlockedPort(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.slow()

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const (
@@ -189,6 +191,7 @@ func (c *cloud) checkSlowTransfer(from, to *node) {
 
 // TestCloudMoves uses the default timeout: a slow transfer, a late request, and the loss of the owner.
 func TestCloudMoves(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	c := newCloud(t, "", "d1", "d2", "d3")
 	former, standbys := c.start()
@@ -212,6 +215,7 @@ func TestCloudMoves(t *testing.T) {
 
 // TestCloudRefuses has a director whose requests fail, and then an API that answers nobody.
 func TestCloudRefuses(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	const timeout = 4 * time.Second
 	c := newCloud(t, ", timeout: "+timeout.String(), "d1", "d2", "d3")
@@ -245,6 +249,7 @@ func TestCloudRefuses(t *testing.T) {
 
 // TestCloudFailsEverywhere lets each director try once. The last one stays, and succeeds after the repair.
 func TestCloudFailsEverywhere(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	c := newCloud(t, ", timeout: 2s", "d1", "d2", "d3")
 	c.start()
@@ -274,6 +279,7 @@ func TestCloudFailsEverywhere(t *testing.T) {
 
 // TestCloudPair moves the VIP by hand, through a split, and then to a half that serves alone.
 func TestCloudPair(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	c := newCloud(t, "", "d1", "d2")
 	a, standbys := c.start()

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const smallTable = `
@@ -25,6 +27,7 @@ const smallTableSaved = `-A -t 10.9.0.100:80 -s wrr
 // TestDemo runs the demonstration, which checks its own output, with three directors and, in a
 // campaign, with two directors and a witness.
 func TestDemo(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	variants := []string{""}
 	if _, campaign := runs(t); campaign {
 		variants = append(variants, "witness")
@@ -41,6 +44,7 @@ func TestDemo(t *testing.T) {
 }
 
 func TestTwoDirectorsAndAWitness(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "w1")
 	l.slow()
@@ -76,6 +80,7 @@ func TestTwoDirectorsAndAWitness(t *testing.T) {
 }
 
 func TestWitnessNeedsNoRoot(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "w1")
 	w := l.node("w1")
@@ -91,6 +96,7 @@ func TestWitnessNeedsNoRoot(t *testing.T) {
 }
 
 func TestAllStartAtOnce(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	rounds := 2
 	if _, campaign := runs(t); campaign {
 		rounds = 50
@@ -113,6 +119,7 @@ func TestAllStartAtOnce(t *testing.T) {
 
 // TestFourStartAtOnce starts one more node than the cluster expects.
 func TestFourStartAtOnce(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t) // package cluster tests the same in one process
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3", "d4")
@@ -141,6 +148,7 @@ func TestFourStartAtOnce(t *testing.T) {
 }
 
 func TestTransfer(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.slow()
@@ -163,6 +171,7 @@ func TestTransfer(t *testing.T) {
 // TestRestartDoesNotRollBack stops a node, changes the table, and starts the node without a
 // connection to the others. Its kernel must keep its table.
 func TestRestartDoesNotRollBack(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()

@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func TestWipedNodeComesBack(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t) // package cluster tests the same in one process
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
@@ -48,6 +50,7 @@ func TestWipedNodeComesBack(t *testing.T) {
 // TestWipedMajorityFoundsNoSecondCluster wipes two of three nodes. As long as the third one is
 // reachable, they must not bootstrap a new cluster.
 func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t) // package cluster tests the same in one process
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
@@ -89,6 +92,7 @@ func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
 }
 
 func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t) // package cluster tests the same in one process
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
@@ -111,6 +115,7 @@ func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
 }
 
 func TestAddressChangesWithoutCeremony(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t) // package cluster tests the same in one process
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
@@ -137,6 +142,7 @@ func TestAddressChangesWithoutCeremony(t *testing.T) {
 // node's log, so that the node needs a snapshot. It runs in the campaign, because an emulated kernel
 // takes minutes; package cluster tests the same with a shorter log.
 func TestFarBehind(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t)
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
@@ -229,6 +235,7 @@ func weightWrite(writer, turn int) api.Write {
 // TestAcknowledgedWritesSurviveKills sends 500 writes through varying nodes while agents are
 // killed, leaders first. Every kernel must have every acknowledged write.
 func TestAcknowledgedWritesSurviveKills(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t)
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const doctorSecret = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
@@ -130,6 +131,7 @@ func (n *node) block(rule string) (mend func()) {
 
 // TestDoctorBeforeTheFirstStart runs no agent.
 func TestDoctorBeforeTheFirstStart(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	l := newLab(t, "d1", "d2")
 	l.vipOnly = true
@@ -199,6 +201,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 
 // TestDoctorAndRealServers names its table, and so needs neither an agent nor ip_vs.
 func TestDoctorAndRealServers(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	l := newLab(t, "d1")
 	d1 := l.nodes[0]
@@ -250,6 +253,7 @@ func TestDoctorAndRealServers(t *testing.T) {
 
 // TestDoctorAndUnprivilegedAgent runs an agent and a checker as nobody, and takes a bug report from them.
 func TestDoctorAndUnprivilegedAgent(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	l := newLab(t, "d1")
 	l.vipOnly = true
@@ -272,6 +276,7 @@ func TestDoctorAndUnprivilegedAgent(t *testing.T) {
 }
 
 func TestDoctorInACluster(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	c := newVIPCluster(t, "wan", "10.9.0.100")
 	secret := c.shareSecret("secret", doctorSecret)
@@ -293,6 +298,7 @@ func TestDoctorInACluster(t *testing.T) {
 }
 
 func TestDoctorInAPair(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	p := newPairLab(t)
 	for _, n := range p.nodes {
@@ -306,6 +312,7 @@ func TestDoctorInAPair(t *testing.T) {
 
 // TestDoctorWithAnycast has services and real servers behind tunnels if the kernel has ip_vs.
 func TestDoctorWithAnycast(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	servers, table := 0, edge("")+"  []\n"
 	if !native {
@@ -325,9 +332,8 @@ func TestDoctorWithAnycast(t *testing.T) {
 
 // TestDoctorWithServices runs in make doctor-test.
 func TestDoctorWithServices(t *testing.T) {
-	if os.Getenv("IPVS_HA_DOCTOR") == "" {
-		t.Skip("run it with: make doctor-test")
-	}
+	testenv.Need(t, testenv.IPVS)
+	testenv.Given(t, "IPVS_HA_DOCTOR", "make doctor-test")
 	c := newCluster(t, `services:
   - {service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]}
 `, "wan")

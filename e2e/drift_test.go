@@ -6,11 +6,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestDriftIsRepaired changes the kernel of one director by hand, and checks that the agent repairs
 // and counts each change.
 func TestDriftIsRepaired(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.slow()
@@ -81,6 +84,7 @@ func within(t *testing.T, what string, start time.Time) {
 }
 
 func TestForeignServiceIsReported(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	n := l.nodes[0]
@@ -113,6 +117,7 @@ func TestForeignServiceIsReported(t *testing.T) {
 }
 
 func TestExclusiveOwnershipRemovesForeignServices(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	n := l.nodes[0]
@@ -125,6 +130,7 @@ func TestExclusiveOwnershipRemovesForeignServices(t *testing.T) {
 
 // TestRefusals checks that invalid input does not reach the log.
 func TestRefusals(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
 	leader := l.awaitLeader()
@@ -197,7 +203,7 @@ func (l *lab) repaired(n *node) int {
 // not to a network namespace, so the test must not run in parallel.
 func (l *lab) withoutModule(name string) {
 	l.t.Helper()
-	onlyInGuest(l.t)
+	testenv.Need(l.t, testenv.Guest)
 	file := strings.TrimSpace(l.run("modinfo", "--filename", name))
 	l.await("unloading of "+name, func() error { // the kernel frees earlier labs in the background
 		return exec.Command("sh", "-c", `[ ! -e "/sys/module/$0" ] || rmmod "$0"`, name).Run()
@@ -208,6 +214,7 @@ func (l *lab) withoutModule(name string) {
 
 // TestMissingScheduler runs on a kernel without the mh scheduler.
 func TestMissingScheduler(t *testing.T) {
+	testenv.Need(t, testenv.Guest)
 	l := newLab(t, "d1", "d2", "d3")
 	l.withoutModule("ip_vs_mh")
 	l.startAll()

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // events returns the events that the node reports.
@@ -81,6 +82,7 @@ func (l *lab) slow() {
 }
 
 func TestEventsTellWhyTheRoleMoved(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l, p := vipLab(t, "", slowly) // this test checks causes, not speed
 	former := p.awaitOwner(l, "nobody")

@@ -6,11 +6,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestFailback moves the VIPs of a pair back after a change of preference and a crash. Only the
 // preferred director has the setting.
 func TestFailback(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const after = 3 * time.Second
 	p := newPairLab(t)
@@ -63,6 +66,7 @@ func TestFailback(t *testing.T) {
 // TestFailbackKeepsConnections: a director that joins takes the VIPs only with the idle connections, which no
 // sync daemon sends it.
 func TestFailbackKeepsConnections(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	w := newWarmLab(t, func(n *node) {
 		if n.name == "d2" {
 			n.cluster += ", failback: 1s"

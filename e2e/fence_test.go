@@ -16,6 +16,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // fences are the values of vip.fence that must keep a second owner out.
@@ -177,6 +179,7 @@ func (p *probe) firstOfAnother(director string) time.Time {
 
 // TestFenceIsRebuilt removes the owner's fence and its address, and checks that both are restored.
 func TestFenceIsRebuilt(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	for _, tc := range []struct{ config, remove, list, status string }{
 		{"", "tc qdisc del dev eth0 clsact", "tc filter show dev eth0 ingress", "bpf (vip.fence is auto"},
@@ -206,6 +209,7 @@ func TestFenceIsRebuilt(t *testing.T) {
 
 // TestFenceLapses blocks the renewals of the nftables fence, which is an event.
 func TestFenceLapses(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	l, _ := vipLab(t, ", fence: nft", unstretched) // a filler that outlasts a stretched lease takes minutes on a busy machine
 	l.await("event of a lapse", func() error {     // if a busy machine ends the lease too, the fence has not lapsed
@@ -220,6 +224,7 @@ func TestFenceLapses(t *testing.T) {
 // TestFenceIsIdle checks that a cluster makes no nftables transactions, which auditd would record and which make other programs
 // read the ruleset again.
 func TestFenceIsIdle(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	l, _ := vipLab(t, "", slowly)
 	l.settle()

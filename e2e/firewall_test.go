@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const firewalledTable = `
@@ -23,6 +24,7 @@ services:
 // TestOtherSoftware breaks services with a firewall and a stand-in for kube-proxy. What status and why say must be
 // what the kernel does, and their remedies must repair it.
 func TestOtherSoftware(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1")
 	d := l.nodes[0]
@@ -124,6 +126,7 @@ func TestOtherSoftware(t *testing.T) {
 
 // TestFirewallOfAStandby: status names a firewall that would break a service after a failover.
 func TestFirewallOfAStandby(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2")
 	for _, n := range l.nodes {

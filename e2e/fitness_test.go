@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // fitnessLab starts a cluster of three directors whose VIP is on a separate interface, so that this
@@ -88,6 +89,7 @@ func (p *probe) never(since time.Time, nodes ...*node) {
 // TestLinkOfVIPsDown checks that the active director hands over when the link of its VIPs goes
 // down, and does not take the role back. A standby whose link is down does not take over.
 func TestLinkOfVIPsDown(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l, p := fitnessLab(t, "", "")
 	first := l.node(p.awaitOwner(l, "nobody"))
@@ -121,6 +123,7 @@ func TestLinkOfVIPsDown(t *testing.T) {
 // TestDrainedDirectorsAreNotActive checks that a drained director is not active while another one
 // can be.
 func TestDrainedDirectorsAreNotActive(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l, p := fitnessLab(t, "", "")
 	first := l.node(p.awaitOwner(l, "nobody"))
@@ -168,6 +171,7 @@ func TestDrainedDirectorsAreNotActive(t *testing.T) {
 // TestReturningAndColdDirectors checks that a director that has just started is passed over in a
 // failover, and does not take the role back.
 func TestReturningAndColdDirectors(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l, p := fitnessLab(t, "", "")
 	first := l.node(p.awaitOwner(l, "nobody"))
@@ -199,6 +203,7 @@ func TestReturningAndColdDirectors(t *testing.T) {
 // TestTrackedGateway checks that a director hands over if only it loses the gateway. If all lose
 // the gateway, the role does not move, and neither does it when the gateway returns.
 func TestTrackedGateway(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l, p := fitnessLab(t, "track: [{gateway: 10.9.0.60}, {interface: eth0}]\n", "gateway 10.9.0.60 does not answer")
 	since := time.Now()

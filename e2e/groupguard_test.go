@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestMistakenGroups tries groups that cannot work on the hosts of the directors.
 func TestMistakenGroups(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.slow()

@@ -5,10 +5,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestMistakenVIPs makes the usual mistakes with VIPs on a real network.
 func TestMistakenVIPs(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l := newLab(t, "d1")
 	l.slow()

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // Services with each forwarding method and address family. The real servers behind NAT have a
@@ -113,6 +115,7 @@ func (l *lab) sysctl(ns string, settings ...string) {
 // The leases are long, because the traffic keeps an emulated kernel busy, and this test does not
 // measure time.
 func TestHeldConnections(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	moves := []event{sigterm, hostLoss}
 	if _, campaign := runs(t); campaign {
 		moves = append(moves, transfer, kill9, sigstop, rollingRestart)

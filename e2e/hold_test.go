@@ -5,11 +5,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestPairHoldsItsVIPs cuts two directors off from each other. The owner keeps the VIPs, and
 // becomes the leader again when the other one is back.
 func TestPairHoldsItsVIPs(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2")
 	for _, n := range l.nodes {

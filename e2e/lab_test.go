@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // patience is how long a test waits for an expected state. An emulated kernel may be many times
@@ -28,23 +29,17 @@ import (
 const patience = time.Minute
 
 func TestMain(m *testing.M) {
-	switch os.Getenv("IPVS_HA_REAL_KERNEL") {
-	case "":
-		fmt.Println("these tests make network namespaces on a real kernel; run them with: make e2e")
-		os.Exit(0)
-	default:
-		if os.Getenv("IPVS_HA_BIN") == "" {
-			fmt.Println("IPVS_HA_BIN does not name the ipvs-ha binary")
-			os.Exit(1)
-		}
-		// Go asks once whether there is IPv6, in the namespace of the first listener. A lab's may not have it yet.
-		if first, err := net.Listen("tcp", ":0"); err == nil {
-			first.Close()
-		}
-		code := m.Run()
-		results.print(os.Stdout)
-		os.Exit(code)
+	if testenv.Offered(testenv.Netns) && os.Getenv("IPVS_HA_BIN") == "" {
+		fmt.Println("IPVS_HA_BIN does not name the ipvs-ha binary")
+		os.Exit(1)
 	}
+	// Go asks once whether there is IPv6, in the namespace of the first listener. A lab's may not have it yet.
+	if first, err := net.Listen("tcp", ":0"); err == nil {
+		first.Close()
+	}
+	code := m.Run()
+	results.print(os.Stdout)
+	os.Exit(code)
 }
 
 // lab is a bridge with hosts. Its names are short and unique, so that several labs can run at the
@@ -66,6 +61,7 @@ var labs atomic.Int32
 // newLab creates a lab of directors. Names that start with w are witnesses.
 func newLab(t testing.TB, names ...string) *lab {
 	t.Helper()
+	testenv.Need(t, testenv.Netns)
 	number := labs.Add(1)
 	l := &lab{t: t, dir: t.TempDir(), bridge: fmt.Sprintf("br%d", number), prefix: fmt.Sprintf("l%d", number), vipOnly: native}
 	for dir := l.dir; dir != os.TempDir(); dir = filepath.Dir(dir) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
@@ -32,6 +33,7 @@ const manyConfig = "vip: {interface: eth0, allow: [10.9.0.0/16, \"2001:db8::/32\
 // TestManyVIPs checks that 300 addresses move together, in every way. make bench-vips compares them
 // with one address.
 func TestManyVIPs(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t)
 	l := newLab(t, "d1", "d2", "d3")
 	l.addIPv6()
@@ -99,6 +101,7 @@ func (p *probe) gaps() []time.Duration {
 
 // TestRollingRestart restarts all directors, one after the other.
 func TestRollingRestart(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t)
 	l, p := vipLab(t, "")
 	for _, n := range l.nodes {
@@ -115,6 +118,7 @@ func TestRollingRestart(t *testing.T) {
 // TestOrderOfARole polls the kernels while the role moves. With the sysctl backup_only, a kernel
 // with a backup daemon forwards no packets.
 func TestOrderOfARole(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l, p := vipLab(t, "")
 	ctx, cancel := context.WithCancel(t.Context())
 	var watching sync.WaitGroup

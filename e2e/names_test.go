@@ -6,10 +6,13 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestHostNames sets up a pair by name. At first, neither host can resolve the other.
 func TestHostNames(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l := newLab(t, "d1", "d2")
 	l.addIPv6()

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // native means that the lab runs on this machine's own kernel, without emulation. Its directors
@@ -24,14 +26,14 @@ func tableOfVIPs(vips ...string) string {
 }
 
 // newVIPCluster returns three directors that own the VIPs but have no services, so that they need no
-// ip_vs. It skips the test if the agent refuses the profile.
+// ip_vs.
 func newVIPCluster(t testing.TB, profile string, vips ...string) cluster {
 	t.Helper()
 	c := newCluster(t, tableOfVIPs(vips...), profile)
 	c.vipOnly = true
 	c.addIPv6()
 	if err := c.nodes[0].accepts(); err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	return c
 }
@@ -56,6 +58,7 @@ func newWatchedVIPs(t *testing.T, profile, fence string) *lab {
 // have VIPs but no services. On a shared machine, it leaves out the faults that affect
 // the whole machine.
 func TestOneOwnerInEachProfile(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	onlyInCampaign(t)
 	for _, profile := range profiles {
 		t.Run(profile, func(t *testing.T) {
@@ -72,6 +75,7 @@ func TestOneOwnerInEachProfile(t *testing.T) {
 // TestNoNeedlessMoveWithVIPs watches directors without services on a busy machine, for ten minutes
 // in a campaign of 50 runs. It logs which profiles fit that machine.
 func TestNoNeedlessMoveWithVIPs(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	onlyInCampaign(t)
 	n, _ := runs(t)
 	t.Run("lan", func(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // A notifyOracle compares which scripts ran on both sides, and which lines the FIFOs got.
@@ -61,6 +63,7 @@ func (o notifyOracle) agree(what string, i, scripts, lines int) {
 }
 
 func TestOracleNotify(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	const (
 		globals = "global_defs {\nvrrp_notify_fifo /run/fifo\nnotify_fifo /run/both\nnotify_fifo_script \"/run/follow /run/followed\"\n}\nvrrp_script s {\nscript /run/check\n}\n"
 		tracks  = "\nnopreempt\ntrack_script {\ns\n}\n"
@@ -133,6 +136,7 @@ func TestOracleNotify(t *testing.T) {
 
 // TestOracleServerScripts has a server that fails and returns, on port 81, and one that never answers.
 func TestOracleServerScripts(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	conf := "global_defs {\nlvs_notify_fifo /run/fifo\n}\n" + oracleInstance("")
 	service := func(port int, settings string, servers ...int) (text string) {
 		for _, p := range servers {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // routingNoise is an entry's owner, and what a director always sets: onlink with a next hop, else scope link.
@@ -27,6 +29,7 @@ for f in -4 -6; do ip $f route show table all | grep -v 'table local\|proto kern
 
 // TestOracleRoutes compares the kernels of both programs before and after a failover.
 func TestOracleRoutes(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	o := newOracle(t, oracleInstance(`
 	virtual_ipaddress_excluded {
@@ -85,6 +88,7 @@ func TestOracleRoutes(t *testing.T) {
 
 // TestOraclePreemption restarts the host with the higher priority, after the commands in the notes have run.
 func TestOraclePreemption(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const delay = 3 * time.Second
 	for line, returns := range map[string]bool{fmt.Sprint("preempt_delay ", delay.Seconds()): true, "nopreempt": false} {

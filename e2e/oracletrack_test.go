@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // trackedScripts returns a configuration with a vrrp_script for each body. entry follows each name in
@@ -47,6 +49,7 @@ func (h *oracleHost) serveLocally() {
 // TestOracleTrack breaks a tracked object on the owner. The agents must find no fault before, and both
 // programs must move the VIP after. keepalived's vrrp_track_process is missing: it gets no events in a namespace.
 func TestOracleTrack(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const (
 		server = "cp /bin/sleep /run/cache-server; /run/cache-server 900 & echo $! >/run/server.pid"
@@ -90,8 +93,8 @@ func TestOracleTrack(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if !c.always && os.Getenv("IPVS_HA_ORACLE") != "all" {
-				t.Skip("only in make oracle-test")
+			if !c.always {
+				testenv.Given(t, "IPVS_HA_ORACLE", "make oracle-test")
 			}
 			alongside(t)
 			o := newOracle(t, c.conf)

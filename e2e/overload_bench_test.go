@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // overload is a row of the benchmark, or several.
@@ -63,9 +65,7 @@ func entrants() []entrant {
 // not for any other figure. It is a test because benchmarks cannot run in parallel: outside the guest, all entrants
 // suffer a load at the same time, so that other load on the machine hits them alike.
 func TestBenchOverload(t *testing.T) {
-	if os.Getenv("IPVS_HA_BENCH_COMMAND") == "" {
-		t.Skip("only in make bench-overload")
-	}
+	testenv.Given(t, "IPVS_HA_BENCH_COMMAND", "make bench-overload")
 	all := entrants()
 	var rows strings.Builder
 	for _, c := range overloads {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // runs returns how many times each fault is injected, and whether this is a campaign, which IPVS_HA_RUNS
@@ -29,17 +30,7 @@ func runs(t *testing.T) (n int, campaign bool) {
 // onlyInCampaign skips a test that is slow on an emulated kernel and finds little that others do not.
 func onlyInCampaign(t *testing.T) {
 	t.Helper()
-	if _, campaign := runs(t); !campaign {
-		t.Skip("only in make campaign")
-	}
-}
-
-// onlyInGuest skips a test that would disturb other programs on its machine.
-func onlyInGuest(t testing.TB) {
-	t.Helper()
-	if os.Getenv("IPVS_HA_GUEST") == "" {
-		t.Skip("affects the whole machine, and so runs only in the guest")
-	}
+	testenv.Given(t, "IPVS_HA_RUNS", "make campaign or campaign-native")
 }
 
 // alongside runs a test in parallel, unless it needs all of an emulator's speed.
@@ -52,6 +43,7 @@ func alongside(t *testing.T) {
 // TestOneOwner injects the faults of one host on the owner, and checks that no two directors ever accept
 // packets at the same time. Each fault stretches the lease for the next one, so the short lease has labs of its own.
 func TestOneOwner(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)
 	run := func(name, fence string, cluster ...func(*lab) string) {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +59,7 @@ func TestOneOwner(t *testing.T) {
 
 // TestOneOwnerInMachineFaults does the same with the faults that affect the whole machine.
 func TestOneOwnerInMachineFaults(t *testing.T) {
-	onlyInGuest(t)
+	testenv.Need(t, testenv.Guest, testenv.Campaign)
 	for _, fence := range fences {
 		t.Run(fence, func(t *testing.T) {
 			oneOwner(t, fence+": ", faultsOf(fence, func(f fault) bool { return f.shared }), func(t *testing.T) *lab { return ownerLab(t, fence) })
@@ -128,6 +120,7 @@ func ownerLab(t *testing.T, fence string, cluster ...func(*lab) string) *lab {
 // TestProbeSeesTwoOwners checks that the probe detects two owners: without the fence, an owner
 // keeps its address when its agent is dead or stopped.
 func TestProbeSeesTwoOwners(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)
 	n := 1
 	_, campaign := runs(t)

@@ -13,15 +13,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestPackage installs, upgrades and removes the deb on three directors that run Debian with systemd, while
 // a client makes new connections. Run it with: make install-test
 func TestPackage(t *testing.T) {
-	files := os.Getenv("IPVS_HA_PACKAGES")
-	if files == "" {
-		t.Skip("needs packages and a Debian root: make install-test")
-	}
+	files := testenv.Given(t, "IPVS_HA_PACKAGES", "make install-test")
 	l := newLab(t, "d1", "d2", "d3")
 	l.mountCgroups()
 	l.onEach(func(n *node) { n.boot(files) })

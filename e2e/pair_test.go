@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -18,6 +19,7 @@ const (
 
 // TestPairFaults injects each fault on a pair with default settings.
 func TestPairFaults(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	for _, f := range pairFaults {
 		t.Run(f.name, func(t *testing.T) {
@@ -30,6 +32,7 @@ func TestPairFaults(t *testing.T) {
 
 // TestPairInEachProfile does the same with each profile.
 func TestPairInEachProfile(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	onlyInCampaign(t)
 	n, _ := runs(t)
 	for _, profile := range []string{"rack", "fast", "lan", "wan"} {
@@ -46,7 +49,7 @@ func TestPairInEachProfile(t *testing.T) {
 						n.cluster += ", profile: " + profile
 					}
 					if err := p.nodes[0].accepts(); err != nil {
-						t.Skip(err)
+						t.Fatal(err)
 					}
 					p.startWatched()
 					for range n {
@@ -127,6 +130,7 @@ func (p *pairLab) awaitTwoOwners(since time.Time) {
 
 // TestPairWithIPv6Only needs the gateway twice: as the only path, and as the witness that a director is not cut off.
 func TestPairWithIPv6Only(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	p := newPairLab(t)
 	p.vips = []string{pairVIP6}
@@ -142,6 +146,7 @@ func TestPairWithIPv6Only(t *testing.T) {
 
 // TestPairWithASecret uses the link and the gateway as the only path in turn.
 func TestPairWithASecret(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	p := newPairLab(t)
 	secret := p.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
@@ -156,6 +161,7 @@ func TestPairWithASecret(t *testing.T) {
 
 // TestPairWithTwoInterfaces checks that the second one carries beacons too, and that its VIP moves with the others.
 func TestPairWithTwoInterfaces(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const vip = "10.1.0.100"
 	p := newPairLab(t)
@@ -182,6 +188,7 @@ func TestPairWithTwoInterfaces(t *testing.T) {
 
 // TestPairPlannedMoves checks that leadership does not follow the former owner back.
 func TestPairPlannedMoves(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	p, a, b := startPair(t)
 	for _, what := range []event{transfer, transfer, drain, upgrade} {

@@ -7,10 +7,13 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // A node that boots alone cannot know which entries of its log are committed.
 func TestPairBootsAloneWithTheLastChange(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	p := newPairLab(t)
 	p.vips = []string{pairVIP}
 	p.start()

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // replies fails the test unless the command has this exit status, and prints these words.
@@ -66,6 +68,7 @@ func (p *pairLab) awaitPeerOf(survivor *node) {
 }
 
 func TestPairRecoversWhileServing(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p, a, b := startPair(t)
 	b.replies("recover --yes --dead "+a.name, 1, "needs no recovery")
@@ -102,6 +105,7 @@ func TestPairRecoversWhileServing(t *testing.T) {
 
 // The peer is frozen, so it wakes up with its connections, as the leader.
 func TestPairRecoversFromAFrozenPeer(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p, a, b := startPair(t)
 	if err := a.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -120,6 +124,7 @@ func TestPairRecoversFromAFrozenPeer(t *testing.T) {
 }
 
 func TestPairRecoversWhileStopped(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p, a, b := startPair(t)
 	p.loseForGood(a, b)
@@ -135,6 +140,7 @@ func TestPairRecoversWhileStopped(t *testing.T) {
 }
 
 func TestPairRecoveredOnBothSides(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p, a, b := startPair(t)
 	mend := p.drop(p.bothWays(bySwitch, byGateway)...)
@@ -193,6 +199,7 @@ func (p *pairLab) restartWith(n *node, key bool, voters ...string) {
 }
 
 func TestPairGrowsAndShrinks(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p, a, b := startPair(t)
 	from := time.Now()
@@ -229,6 +236,7 @@ func TestPairGrowsAndShrinks(t *testing.T) {
 }
 
 func TestPairKeyOnOneNode(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p := newPairLab(t)
 	with, without := p.nodes[0], p.nodes[1]

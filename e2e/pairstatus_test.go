@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // awaitNoFault waits until status on n lists nothing, not even a note.
@@ -46,6 +48,7 @@ func (n *node) says(code int, words string, args ...string) {
 // TestPairStatusOfALoneDirector kills the owner. The survivor answers all questions, and runs one hook for the
 // takeover and none for the peer's return.
 func TestPairStatusOfALoneDirector(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p := newPairLab(t)
 	for _, n := range p.nodes {
@@ -88,6 +91,7 @@ func TestPairStatusOfALoneDirector(t *testing.T) {
 
 // TestPairStatusBehindAFirewall breaks one path, and then the cluster port. Both halves tell the same.
 func TestPairStatusBehindAFirewall(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p, a, b := startPair(t)
 	mend := p.drop(p.oneWay(a, b, byLink)...)
@@ -105,6 +109,7 @@ func TestPairStatusBehindAFirewall(t *testing.T) {
 
 // TestPairStatusWithOneKey starts with the key on one director, and without a gateway.
 func TestPairStatusWithOneKey(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p := newPairLab(t)
 	d1, d2 := p.nodes[0], p.nodes[1]
@@ -127,6 +132,7 @@ func TestPairStatusWithOneKey(t *testing.T) {
 
 // TestPairStatusOfADeadVIPLink has a separate cluster network, so that the lease outlives the link of the VIPs.
 func TestPairStatusOfADeadVIPLink(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p := newPairLab(t)
 	p.addBridge(p.bridge + "c")
@@ -163,6 +169,7 @@ func TestPairStatusOfADeadVIPLink(t *testing.T) {
 
 // TestPairStatusAllowsTurns upgrades both halves at once.
 func TestPairStatusAllowsTurns(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p := newPairLab(t)
 	for _, n := range p.nodes {

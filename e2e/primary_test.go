@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // mark creates or removes a file that the node tracks.
@@ -38,6 +40,7 @@ func (n *node) awaitAnswer(status int, words string, args ...string) {
 
 // TestTrackedPrimary checks that only the primary has the VIP, and that replicas are no fault.
 func TestTrackedPrimary(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	began := time.Now()
 	c := newCluster(t, vipsOnly, "lan")
@@ -101,6 +104,7 @@ func TestTrackedPrimary(t *testing.T) {
 // TestTrackedPrimaryBindsAll checks that a director whose configuration lacks the entry never serves, even when
 // it starts while the only director with the entry is down.
 func TestTrackedPrimaryBindsAll(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	began := time.Now()
 	c := newCluster(t, vipsOnly, "lan")
@@ -131,6 +135,7 @@ func TestTrackedPrimaryBindsAll(t *testing.T) {
 
 // TestTrackedLinkLocal checks that a link-local gateway is found through each name of its interface.
 func TestTrackedLinkLocal(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const long = "a-long-alternative-name"
 	c := newCluster(t, vipsOnly, "lan")
@@ -150,6 +155,7 @@ func TestTrackedLinkLocal(t *testing.T) {
 // TestTrackedBesideASharedFault checks that the VIP goes where the application works, although another
 // object fails everywhere, and not to the preferred director, whose check has no result.
 func TestTrackedBesideASharedFault(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	c := newCluster(t, vipsOnly, "lan")
 	for _, n := range c.nodes {

@@ -7,15 +7,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestReadme gives two fresh Debian hosts the commands of the README's first screen, and nothing else. They must
 // then serve the VIP, and fail over. Run it with: make install-test RUN=TestReadme
 func TestReadme(t *testing.T) {
-	files := os.Getenv("IPVS_HA_PACKAGES")
-	if files == "" {
-		t.Skip("needs packages and a Debian root: make install-test")
-	}
+	files := testenv.Given(t, "IPVS_HA_PACKAGES", "make install-test")
 	text, err := os.ReadFile("../README.md")
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // ownServersTable has services whose only real servers are the directors d1 and d2.
@@ -52,6 +54,7 @@ const masqueraded = `table ip masqueraded {
 // TestDirectorsAreRealServers kills the agent of the active director while clients connect to
 // services whose only real servers are the two directors.
 func TestDirectorsAreRealServers(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l := newLab(t, "d1", "d2", "w1")
 	l.slow()
 	directors := l.nodes[:2]

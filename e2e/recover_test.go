@@ -7,11 +7,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestRecoverFromALostMajority stops two of three directors for good, starts a new cluster from the
 // third, and has one of the others join it.
 func TestRecoverFromALostMajority(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()

@@ -7,11 +7,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestReload adds, changes and removes track and hooks on every director under traffic. One director accepts all
 // requests throughout, and no hook runs until the VIP is moved at the end.
 func TestReload(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	t.Run("three", func(t *testing.T) {
 		t.Parallel()

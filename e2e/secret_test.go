@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // shareSecret writes a secret to a file, and returns the configuration key that refers to it.
@@ -23,6 +25,7 @@ func (l *lab) shareSecret(name, secret string) string {
 // TestSecret checks that nodes with the same secret form a cluster that fails over. A node with a
 // different secret or without one cannot join, and both sides report the reason.
 func TestSecret(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	l, p := vipLab(t, "", slowly, func(l *lab) string {
 		return l.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")

@@ -4,14 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestServiceFromHome runs setup from where a plain go install puts the program. Run it with: make ansible-test
 func TestServiceFromHome(t *testing.T) {
-	files := os.Getenv("IPVS_HA_ANSIBLE")
-	if files == "" {
-		t.Skip("needs a Debian root: make ansible-test")
-	}
+	files := testenv.Given(t, "IPVS_HA_ANSIBLE", "make ansible-test")
 	l := newLab(t)
 	n := l.addContainer(filepath.Join(files, "debian.tar"), "d1", "10.9.0.11")
 	const program = "/root/go/bin/ipvs-ha"

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // awaitStatus waits until status succeeds on n, and its output contains the given words. An agent
@@ -23,6 +25,7 @@ func (n *node) awaitStatus(words string) {
 // TestStatusSaysWhoServes checks that status names the active director, and the reason if no
 // director is serving: first VIPs that no director may take, then a lost majority.
 func TestStatusSaysWhoServes(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.slow()

@@ -16,11 +16,13 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestReturningStandbyMovesNothing repeatedly cuts a standby off for a while. The role must not
 // move, because the other nodes always form a majority.
 func TestReturningStandbyMovesNothing(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)
 	times, timing, election := 5, unhurried, 2100*time.Millisecond
 	if _, campaign := runs(t); campaign {
@@ -56,6 +58,7 @@ func TestReturningStandbyMovesNothing(t *testing.T) {
 }
 
 func TestNoNeedlessMoveWhenBusy(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	timing := unhurried
 	if _, campaign := runs(t); campaign {
 		timing = ""
@@ -64,6 +67,7 @@ func TestNoNeedlessMoveWhenBusy(t *testing.T) {
 }
 
 func TestNoNeedlessMoveWithLoss(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t)
 	noNeedlessMove(t, ", profile: wan", lossy)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // inEachFormation runs a test with three nodes and with a pair, which have these additional keys of "cluster".
@@ -84,6 +85,7 @@ func (o *overloadLab) checkHarmless(name string, load func(*overloadLab)) {
 
 // TestStretchOutlastsStalls has the default timings. Each stall is longer than the short lease and raft's timeouts.
 func TestStretchOutlastsStalls(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	inEachFormation(t, "", func(_ *testing.T, o *overloadLab) {
 		for name, who := range map[string]victims{"the active node": theActive, "the standbys": theStandbys, "all nodes": allNodes} {
 			o.stretchLease(1500 * time.Millisecond)
@@ -98,6 +100,7 @@ func TestStretchOutlastsStalls(t *testing.T) {
 // TestStretchDelaysNoHandover checks that the successor serves before the former lease would have ended. That lease is
 // far longer than a busy machine needs for a move.
 func TestStretchDelaysNoHandover(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	inEachFormation(t, ", timing: {stretch: 10s}", func(t *testing.T, o *overloadLab) {
 		for _, what := range []event{transfer, sigterm, kill9} {
 			o.stretchLease(6 * time.Second)
@@ -125,6 +128,7 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 // TestFullLink checks that the messages of the lease overtake the traffic. The queue delays that for up to 3.4 s,
 // far longer than the lease. A lease of one's own does not stretch, and so hides nothing.
 func TestFullLink(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	inEachFormation(t, unhurried, func(_ *testing.T, o *overloadLab) {
 		for _, n := range o.nodes {
 			o.runIn(n.ns, "ip", "link", "set", "eth0", "txqueuelen", "3000")

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // syncTable has a short timeout, so that a forgotten connection is noticed within a minute.
@@ -27,6 +29,7 @@ services:
 // TestConnectionSync checks the sync behaviour that depends on the net.ipv4.vs sysctls that the
 // agent sets. It also checks that the agent detects another cluster with the same sync id.
 func TestConnectionSync(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
 	c := newCluster(t, syncTable, "wan")
 	for _, last := range []string{"21", "22"} {

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // A takeover replaces a running keepalived pair, whose client holds 200 connections, following the steps in
@@ -116,6 +118,7 @@ func (k takeover) switchOver(director *node) time.Duration {
 
 // TestTakeoverByNewHosts compares the takeover with a failover of keepalived itself.
 func TestTakeoverByNewHosts(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t)
 	l := newLab(t, "d1", "d2", "d3", "k1", "k2")
 	c, k1, k2 := cluster{l.part(l.nodes[:3]...)}, l.node("k1"), l.node("k2")
@@ -144,6 +147,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 
 // TestTakeoverOnTheSameHosts also checks that the last keepalived host becomes a director.
 func TestTakeoverOnTheSameHosts(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	onlyInCampaign(t)
 	t.Parallel()
 	l := newLab(t, "k1", "k2", "w3")

@@ -15,12 +15,15 @@ import (
 
 	"github.com/mdlayher/packet"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestTraceOfAMove checks the order of a role change from the packets on the bridge. It relies only
 // on orderings that do not depend on queueing delays: a request is accepted after it was sent and
 // before it was answered.
 func TestTraceOfAMove(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l := ownerLab(t, "auto", slowly) // a long lease, so that the role moves only on request
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")
 	client := l.prefix + "c3"

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const vipsOnly = "vips: [{address: 10.9.0.100}]\nservices: []\n"
@@ -79,6 +81,7 @@ func (p *probe) first(director string) (sent time.Time) {
 // a director whose process has died, and stays where it is when the process has died everywhere. Both
 // directors run their hooks once for the move.
 func TestTrackedProcess(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	c := newCluster(t, vipsOnly, "lan")
 	kill := map[string]func(){}

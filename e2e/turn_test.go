@@ -10,11 +10,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestTurns upgrades two of three directors at the same time. "ipvs-ha turn" restarts the second when the
 // first can take over again.
 func TestTurns(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.slow()

@@ -9,12 +9,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestUnnoticedMoves moves a VIP while clients connect continuously: at least 2,000 a second in a
 // native campaign. It needs no ip_vs. In its place, an nftables rule in the same hook forwards packets to one
 // real server.
 func TestUnnoticedMoves(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
 	profile, every := "wan", 10*time.Millisecond // a move must end within one lease
 	if _, campaign := runs(t); !campaign {
 		alongside(t)
@@ -35,6 +38,7 @@ func TestUnnoticedMoves(t *testing.T) {
 // TestUnnoticedMovesOfServices does the same with IPVS and services of each forwarding method.
 // Only a guest with PACE=0 is fast enough for the profile lan and 2,000 connections a second.
 func TestUnnoticedMovesOfServices(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	profile, every := "wan", 50*time.Millisecond
 	if os.Getenv("IPVS_HA_PACE") == "0" {
 		profile, every = "lan", 450*time.Microsecond

@@ -13,16 +13,15 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // TestUpgrade replaces the binary of a release with this checkout's, one director at a time, while a client holds
 // connections and writes go through all nodes. Each version is active beside standbys of the other.
 func TestUpgrade(t *testing.T) {
-	old, current := os.Getenv("IPVS_HA_OLD_BIN"), os.Getenv("IPVS_HA_BIN")
-	if old == "" {
-		t.Skip("needs the binary of a release: make upgrade-test")
-	}
+	testenv.Need(t, testenv.IPVS)
+	old, current := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test"), os.Getenv("IPVS_HA_BIN")
 	t.Setenv("IPVS_HA_BIN", old)
 	c := heldLab(t, "wan")
 	c.start()
@@ -104,10 +103,7 @@ func TestUpgrade(t *testing.T) {
 // TestUpgradeUnderOverload replaces the release one director at a time while the active one's link is full. In each
 // mixture, a director of each version is active during stalls, and is then cut off while its lease may be stretched.
 func TestUpgradeUnderOverload(t *testing.T) {
-	old := os.Getenv("IPVS_HA_OLD_BIN")
-	if old == "" {
-		t.Skip("needs the binary of a release: make upgrade-test")
-	}
+	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const vipTable = `
@@ -57,6 +59,7 @@ func (p *probe) check(what string) {
 }
 
 func TestVIPFollowsTheLeader(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	l, p := vipLab(t, "")
 	for _, n := range l.nodes {
@@ -90,6 +93,7 @@ func TestVIPFollowsTheLeader(t *testing.T) {
 // TestReleaseWithoutAnAgent checks that the release command removes the VIPs and the master daemon
 // that are left after kill -9.
 func TestReleaseWithoutAnAgent(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	l, p := vipLab(t, "")
 	n := l.node(p.awaitOwner(l, "nobody"))
 	n.awaitDaemons("master") // wait until the new owner has stopped its backup daemon, which release does not touch

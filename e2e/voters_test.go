@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // awaitSeats waits until asked reports all nodes of the lab, the running ones as eligible, and five of these as the
@@ -69,6 +70,7 @@ func (l *lab) leaseMessages(nodes []*node) (rate float64) {
 
 // TestSixteenDirectors grows a cluster from 5 to 16 directors, replaces a voter, and makes a non-voter active.
 func TestSixteenDirectors(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	var names []string
 	for i := range 16 {
 		names = append(names, fmt.Sprintf("d%d", i+1))

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // warmTable adds a persistent service and one for UDP to heldTable.
@@ -121,6 +123,7 @@ func dead(sessions []session) (dead []session, why error) {
 // TestWarmStandby: a standby knows all connections of the active director soon after it has joined,
 // and after it has come back with a table of its own. Planned moves then lose no connection.
 func TestWarmStandby(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	w := newWarmLab(t)
 	w.openIdle(5)
 	flows := w.sendUDP()
@@ -202,7 +205,7 @@ func differences(own, active map[string]string) error {
 
 // TestWarmPlannedMoves moves 1,000 idle connections at least 20 times, and opens 1,000 more meanwhile.
 func TestWarmPlannedMoves(t *testing.T) {
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
 	n, _ := runs(t)
 	w := newWarmLab(t)
@@ -328,7 +331,7 @@ func (o *opener) stop(count int) []session {
 // TestWarmWithoutMulticast: the standbys get no messages from the active director's kernel, and still
 // know slow connections. These survive a transfer and a failover.
 func TestWarmWithoutMulticast(t *testing.T) {
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
 	c := newCluster(t, syncTable+"sync: {transport: multicast}\n", "wan")
 	for _, last := range []string{"21", "22"} {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // brokenTable has a service for each situation of TestWhy. It has no checks, so the kernel keeps the
@@ -34,6 +35,7 @@ services:
 // TestWhy asks why a client is not served, in six situations. It asks a witness, which passes the
 // question on to the active director. The host of the witness is a real server and a client too.
 func TestWhy(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, "d1", "w1")
 	for _, n := range l.nodes {

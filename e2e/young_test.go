@@ -17,10 +17,13 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestSyncWithoutSettings: directors that have no sync settings, and strict firewalls, keep young connections.
 func TestSyncWithoutSettings(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	s := newSyncLab(t, "", false)
 	s.withoutSyncInterface()
 	s.closeFirewalls()
@@ -35,6 +38,7 @@ func TestSyncWithoutSettings(t *testing.T) {
 
 // TestSyncTransports changes the network and the table under directors that have sync.interface and a secret.
 func TestSyncTransports(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
 	s := newSyncLab(t, "", false)
 	secret := s.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
 	for _, n := range s.nodes {
@@ -66,14 +70,12 @@ func TestSyncTransports(t *testing.T) {
 }
 
 // paced reports whether the clock counts instructions.
-func paced() bool { return os.Getenv("IPVS_HA_PACE") != "" }
+func paced() bool { return testenv.Offered(testenv.Paced) }
 
 // timed skips the rest of a test unless the clock counts instructions. On a real clock, a busy machine misses any deadline.
 func timed(t testing.TB) {
 	t.Helper()
-	if !paced() {
-		t.Skip("the rest needs a guest with a constant speed: PACE=1")
-	}
+	testenv.Need(t, testenv.Paced)
 }
 
 func (s *syncLab) checkLoss(rate int) {

@@ -58,7 +58,7 @@ func timeWait(t *testing.T, server netip.AddrPort) int {
 	t.Helper()
 	text, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {
-		t.Skip("cannot list connections: ", err)
+		t.Fatal("cannot list connections: ", err)
 	}
 	ip := server.Addr().As4()
 	slices.Reverse(ip[:])

@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -164,10 +165,6 @@ func TestOddServers(t *testing.T) {
 
 // TestHAProxyAgrees checks the ratings that TestOddServers expects against a real haproxy.
 func TestHAProxyAgrees(t *testing.T) {
-	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
-	if _, err := exec.LookPath("haproxy"); err != nil && os.Getenv("IPVS_HA_HAPROXY") != "required" {
-		t.Skip("needs haproxy: ", err)
-	}
 	config := "global\nlog stdout format raw local0\nmax-spread-checks 100ms\n" +
 		"defaults\nlog global\noption log-health-checks\ntimeout connect 30s\ntimeout client 30s\ntimeout server 30s\n" +
 		fmt.Sprintf("frontend unused\nbind abns@ipvs-ha-test-%s\n", rand.Text())
@@ -223,7 +220,7 @@ func startHAProxy(t *testing.T, config string) *bufio.Scanner {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	var complaints bytes.Buffer
-	cmd := exec.CommandContext(ctx, "haproxy", "-db", "-f", path)
+	cmd := exec.CommandContext(ctx, testenv.Program(t, "haproxy"), "-db", "-f", path)
 	cmd.Stderr = &complaints
 	log, err := cmd.StdoutPipe()
 	if err == nil {

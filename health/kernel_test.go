@@ -13,20 +13,13 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-func needNamespace(t *testing.T) {
-	t.Helper()
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
-	needPrivilege(t)
-}
-
 // TestKernelHostUnreachable checks that a UDP server fails when a router reports that its host is gone.
 func TestKernelHostUnreachable(t *testing.T) {
-	needNamespace(t)
+	testenv.Need(t, testenv.Netns)
 	server := servePackets(t, func(string) string { return "" })
 	rules := fmt.Sprintf(`table ip router { chain input { type filter hook input priority 0
 		udp dport %d reject with icmp type host-unreachable
@@ -43,7 +36,7 @@ func TestKernelHostUnreachable(t *testing.T) {
 // TestKernelRoutes probes an address that only marked packets reach, on a real kernel. All probes work in
 // the network namespace of the process, so the test needs one of its own.
 func TestKernelRoutes(t *testing.T) {
-	needNamespace(t)
+	testenv.Need(t, testenv.Netns)
 	const mark = 7
 	hideUnmarked(t, "10.99.0.1/24", mark)
 	port := serveAt(t, "0.0.0.0", reply("HTTP/1.1 200 OK\r\n\r\n")).Port()

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -19,7 +20,7 @@ import (
 // if behind a router. It is silent on UDP port 514. The result runs shell commands there.
 func addNeighbour(t *testing.T) (there func(string)) {
 	t.Helper()
-	needNamespace(t)
+	testenv.Need(t, testenv.Netns)
 	shell := func(script string, prefix ...string) {
 		t.Helper()
 		words := append(prefix, "sh", "-ec", script)
@@ -67,6 +68,7 @@ func TestKernelSilentUDP(t *testing.T) {
 
 // TestKernelClosedUDPPorts probes more closed ports than their host sends ICMP errors for.
 func TestKernelClosedUDPPorts(t *testing.T) {
+	testenv.Need(t, testenv.Guest) // the limit on ICMP errors depends on the clock
 	addNeighbour(t)
 	check := ipvs.Check{Name: "udp", UDP: &ipvs.UDPCheck{}, Rise: 1, Fall: 1}
 	work := Work{Checks: ipvs.Checks{check}}
@@ -93,6 +95,7 @@ func TestKernelClosedUDPPorts(t *testing.T) {
 
 // TestKernelDeadNeighbours checks that requests which wait for ARP leave room for others.
 func TestKernelDeadNeighbours(t *testing.T) {
+	testenv.Need(t, testenv.Guest) // all namespaces share the table of neighbours
 	addNeighbour(t)
 	var sockets pings
 	defer sockets.close()

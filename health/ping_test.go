@@ -6,26 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// needPrivilege skips a test for which the process must be able to open raw sockets and set marks.
-func needPrivilege(t *testing.T) {
-	t.Helper()
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_ICMP)
-	if err != nil {
-		t.Skip("needs CAP_NET_RAW and CAP_NET_ADMIN: open a raw socket: ", err)
-	}
-	defer unix.Close(fd)
-	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, 1); err != nil {
-		t.Skip("needs CAP_NET_RAW and CAP_NET_ADMIN: set a mark: ", err)
-	}
-}
-
 func TestPing(t *testing.T) {
-	needPrivilege(t)
+	testenv.Need(t, testenv.Root)
 	ping := ipvs.Check{Name: "ping", Ping: &ipvs.PingCheck{}, Timeout: ipvs.Duration(10 * time.Second)}
 	marked := ping
 	marked.Name, marked.Mark, marked.Network = "marked", 7, "lan"
@@ -46,7 +32,7 @@ func TestPing(t *testing.T) {
 
 // TestUnreachablePing pings over an interface that does not exist.
 func TestUnreachablePing(t *testing.T) {
-	needPrivilege(t)
+	testenv.Need(t, testenv.Root)
 	check := ipvs.Check{Name: "ping", Ping: &ipvs.PingCheck{}, Timeout: short, Network: "gone"}
 	target := TargetOf(check, ipvs.ServiceKey{}, netip.MustParseAddrPort("127.0.0.1:0"))
 	p := New(Config{Networks: map[string]string{"gone": "gone0"}})

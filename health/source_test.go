@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -86,7 +87,7 @@ func TestMissingSource(t *testing.T) {
 
 // TestKernelSource probes servers that answer only the source, which then disappears.
 func TestKernelSource(t *testing.T) {
-	needNamespace(t)
+	testenv.Need(t, testenv.Netns)
 	sh := func(script string) {
 		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v: %s", script, err, out)

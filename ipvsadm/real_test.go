@@ -10,15 +10,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -27,38 +26,22 @@ import (
 // These tests compare this package with the real ipvsadm on a real kernel. Both work in the network
 // namespace of the test's locked thread.
 
-// realKernel is an environment variable. If it is "required", tests that need a real kernel fail instead
-// of being skipped.
-const realKernel = "IPVS_HA_REAL_KERNEL"
-
-func skip(t *testing.T, err error) {
-	t.Helper()
-	if os.Getenv(realKernel) == "required" {
-		t.Fatalf("%s: no test on the real kernel: %v", realKernel, err)
-	}
-	t.Skipf("no test on the real kernel: %v", err)
-}
-
 // dial gives the test a network namespace with the loopback addresses 127.0.0.0/8 and ::1.
 func dial(t *testing.T) *kernel.Client {
 	t.Helper()
-	if _, err := exec.LookPath("ipvsadm"); err != nil {
-		skip(t, err)
-	}
-	runtime.LockOSThread() // never unlocked, so that the thread ends with the test
-	if _, err := netns.New(); err != nil {
-		skip(t, err)
-	}
+	testenv.Need(t, testenv.IPVS)
+	testenv.Program(t, "ipvsadm")
+	testenv.Isolate(t)
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {
 		err = netlink.LinkSetUp(lo)
 	}
 	if err != nil {
-		skip(t, err)
+		t.Fatal(err)
 	}
 	c, err := kernel.Dial()
 	if err != nil {
-		skip(t, err)
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
 	return c
@@ -134,9 +117,7 @@ func load(t *testing.T, c *kernel.Client, table ipvs.Table) {
 // nameHosts gives names to some of the generated addresses. Other lookups fail at once.
 func nameHosts(t *testing.T) {
 	t.Helper()
-	if os.Getenv(realKernel) != "required" {
-		t.Skipf("replaces files in /etc, which needs the mount namespace of the make target")
-	}
+	testenv.Need(t, testenv.IPVS) // and so a mount namespace
 	for file, text := range map[string]string{
 		"/etc/hosts": "127.0.0.1 localhost\n10.9.0.1 www.example.com www\n172.16.0.2 " + strings.Repeat("long.", 15) + "example.com\n" +
 			"2001:db8::1 six\n2001:db8::2 " + strings.Repeat("long.", 15) + "example.com\n",

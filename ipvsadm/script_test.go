@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
 )
@@ -33,10 +34,7 @@ func scripts(t testing.TB) (names, texts []string) {
 
 // runInBash runs a script with fake programs, and returns the commands that ipvsadm got.
 func runInBash(t *testing.T, text string) string {
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		t.Skip(err)
-	}
+	bash := testenv.Program(t, "bash")
 	bin, err := os.MkdirTemp("", "bin") // the name of t.TempDir may have characters that need quotes
 	if err != nil {
 		t.Fatal(err)
@@ -54,10 +52,7 @@ func runInBash(t *testing.T, text string) string {
 		fakes[name] = ""
 	}
 	for _, name := range []string{"cat", "seq"} {
-		path, err := exec.LookPath(name)
-		if err != nil {
-			t.Skip(err)
-		}
+		path := testenv.Program(t, name)
 		fakes[name] = path + ` "$@"`
 	}
 	for name, body := range fakes {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/kernel/kerneltest"
@@ -28,9 +29,8 @@ func ipvsadm(t *testing.T, args ...string) string {
 
 func dialBesideIPVSAdm(t *testing.T) *kernel.Client {
 	t.Helper()
-	if _, err := exec.LookPath("ipvsadm"); err != nil {
-		skip(t, err)
-	}
+	testenv.Need(t, testenv.IPVS)
+	testenv.Program(t, "ipvsadm")
 	return dial(t)
 }
 

@@ -5,58 +5,41 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/kernel/kerneltest"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
-// realKernel is an environment variable. If it is "required", tests that need a real kernel fail instead
-// of being skipped.
-const realKernel = "IPVS_HA_REAL_KERNEL"
-
-// enter gives the test its own network namespace with the interfaces that kerneltest needs. It skips the
-// test if the host has no IPVS.
+// enter gives the test its own network namespace with the interfaces that kerneltest needs.
 func enter(t *testing.T) {
 	t.Helper()
-	runtime.LockOSThread() // never unlocked, so that the thread ends with the test
-	if _, err := netns.New(); err != nil {
-		skip(t, err)
-	}
+	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
+	testenv.Isolate(t)
 	for _, link := range []struct {
 		name string
 		up   bool
 	}{{kerneltest.InterfaceUp, true}, {kerneltest.InterfaceDown, false}} {
 		dummy := &netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: link.name}}
 		if err := netlink.LinkAdd(dummy); err != nil {
-			skip(t, err)
+			t.Fatal(err)
 		}
 		if !link.up {
 			continue
 		}
 		addr, err := netlink.ParseAddr("10.99.0.1/24")
 		if err = errors.Join(err, netlink.AddrAdd(dummy, addr), netlink.LinkSetUp(dummy)); err != nil {
-			skip(t, err)
+			t.Fatal(err)
 		}
 	}
-}
-
-// skip skips the test because the machine lacks a requirement.
-func skip(t *testing.T, err error) {
-	t.Helper()
-	if os.Getenv(realKernel) == "required" {
-		t.Fatalf("%s: no test on the real kernel: %v", realKernel, err)
-	}
-	t.Skipf("no test on the real kernel: %v", err)
 }
 
 // dial opens the IPVS of the test's own namespace.
@@ -65,7 +48,7 @@ func dial(t *testing.T) *kernel.Client {
 	enter(t)
 	c, err := kernel.Dial()
 	if err != nil {
-		skip(t, err)
+		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		if err := c.Close(); err != nil {
@@ -73,7 +56,7 @@ func dial(t *testing.T) *kernel.Client {
 		}
 	})
 	if _, err := c.Info(t.Context()); err != nil {
-		skip(t, err)
+		t.Fatal(err)
 	}
 	return c
 }

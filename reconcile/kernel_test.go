@@ -2,12 +2,12 @@ package reconcile
 
 import (
 	"context"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -16,9 +16,7 @@ import (
 // TestRealKernel reverts changes of the loop with ipvsadm on a real kernel. It rewrites the host's
 // IPVS table: run it with e2e/guest/run, as `make kernel` does.
 func TestRealKernel(t *testing.T) {
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
+	testenv.Need(t, testenv.IPVS)
 	const iface = "eth9"
 	create := "ip link add " + iface + " type dummy && ip addr add 10.77.0.1/24 dev " + iface + " && ip link set " + iface + " up"
 	shell(t, create)

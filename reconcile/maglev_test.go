@@ -13,6 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -189,9 +190,7 @@ func (lab *mhLab) differences(history ...farm) (n int) {
 // TestKernelSameChoices compares a director that has seen all changes with one that has rebooted after them. With
 // IPVS_HA_MEASURE it also prints what the order of the servers still changes.
 func TestKernelSameChoices(t *testing.T) {
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
+	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
 	shell(t, "ip link add mh0 type dummy && ip addr add 10.8.0.250/24 dev mh0 && ip link set mh0 up && ip route add 192.0.2.0/24 dev mh0")
 	defer shell(t, "ipvsadm -C; ip link del mh0")
 	k, err := kernel.Dial()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -90,9 +91,7 @@ func TestSysctlsOfGroups(t *testing.T) {
 
 // TestKernelSysctlsOfGroups sends an ACK of an unknown connection, which only mh may pass on to a server.
 func TestKernelSysctlsOfGroups(t *testing.T) {
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
+	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
 	shell(t, "ip link add any0 type dummy && ip addr add 10.8.0.250/24 dev any0 && ip link set any0 up && ip route add 198.51.100.0/24 dev any0")
 	defer shell(t, "ipvsadm -C; ip link del any0; echo 0 >"+sysctlDir+"/schedule_icmp")
 	k, err := kernel.Dial()

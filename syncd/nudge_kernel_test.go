@@ -6,12 +6,10 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"runtime"
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netns"
-
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -47,11 +45,8 @@ type director struct {
 // enter moves the calling goroutine into a new director, after a shell script has prepared its network.
 func enter(t *testing.T, iface string, sync ipvs.Sync, script string) director {
 	t.Helper()
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
-	runtime.LockOSThread() // never unlocked, so that the thread ends with the test
-	must(netns.New())(t)
+	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
+	testenv.Isolate(t)
 	sh(t, `ip link set lo up; echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad
 		ip link add eth0 up type dummy; ip addr add 10.9.0.11/24 dev eth0; `+script)
 	table := must(ipvs.Document{Sync: &sync, VIPs: &ipvs.VIPs{Listed: true}, Services: []ipvs.Service{{

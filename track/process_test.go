@@ -9,16 +9,14 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // program returns the path of a copy of sleep with that name.
 func program(t *testing.T, name string) string {
 	t.Helper()
-	path, err := exec.LookPath("sleep")
-	if err != nil {
-		t.Skip(err)
-	}
+	path := testenv.Program(t, "sleep")
 	from, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)

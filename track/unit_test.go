@@ -13,15 +13,13 @@ import (
 	"github.com/godbus/dbus/v5"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // bus starts a message bus that takes the place of the host's, and returns a connection to it.
 func bus(t *testing.T) *dbus.Conn {
 	t.Helper()
-	program, err := exec.LookPath("dbus-daemon")
-	if err != nil {
-		t.Skip(err)
-	}
+	program := testenv.Program(t, "dbus-daemon")
 	dir := t.TempDir()
 	config := filepath.Join(dir, "bus.conf")
 	if err := os.WriteFile(config, fmt.Appendf(nil, `<busconfig><type>system</type><listen>unix:path=%s/bus</listen>

@@ -14,6 +14,7 @@ import (
 	"github.com/mdlayher/packet"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -57,6 +58,7 @@ func TestKernelAddresses(t *testing.T) {
 
 // TestKernelDelivers asks a router, which has a route for every address.
 func TestKernelDelivers(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b := newBench(t)
 	b.in(b.director, "sysctl -qw net.ipv6.conf.all.forwarding=1; ip route add default via 2001:db8::200")
@@ -316,6 +318,7 @@ func TestKernelManyChanges(t *testing.T) {
 
 // TestKernelReceive checks that no frame is received while reception is off.
 func TestKernelReceive(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	heard, witnessed := make(chan netip.Addr, 10), make(chan netip.Addr, 10)
 	witness := newARPSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { witnessed <- a })
@@ -362,6 +365,7 @@ func TestKernelReceive(t *testing.T) {
 // TestKernelNeighbours checks that the client's kernel learns from the announcements, for IPv4 from
 // either form.
 func TestKernelNeighbours(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	all := addresses(vip4, "10.9.0.101/32@eth0", vip6)
 	b.in(b.client, `nft 'add table arp deaf; add chain arp deaf input { type filter hook input priority 0; }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -46,6 +47,7 @@ var discard = slog.New(slog.DiscardHandler)
 
 // TestKernelSavedRuleset saves all the agent's tables beside a firewall, and loads them again.
 func TestKernelSavedRuleset(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b, all := newBench(t), addresses(both...)
 	addrs, macs := []netip.Addr{all[0].Addr(), all[1].Addr()}, []fence.MAC{{2, 0, 0, 0, 0, 1}}
@@ -99,6 +101,7 @@ func TestKernelSavedRuleset(t *testing.T) {
 
 // TestKernelLargeBatches exceeds the default buffers of a netlink socket.
 func TestKernelLargeBatches(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b := newBench(t)
 	var addrs []netip.Addr
@@ -162,6 +165,7 @@ func TestKernelBPFLeavesNFTablesAlone(t *testing.T) {
 }
 
 func TestKernelDeletedFilters(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	for _, command := range []string{"tc qdisc del dev eth0 clsact", "tc filter del dev eth0 ingress", "tc filter del dev eth0 egress priority 1"} {
 		t.Run(command, func(t *testing.T) {
@@ -190,6 +194,7 @@ func TestKernelDeletedFilters(t *testing.T) {
 
 // TestKernelOtherFilters checks which fence is chosen beside other users of tc, and that their filters stay.
 func TestKernelOtherFilters(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	for _, tc := range []struct {
 		name, qdisc string
@@ -232,6 +237,7 @@ func TestKernelOtherFilters(t *testing.T) {
 
 // TestKernelEarlierProgram attaches a program that accepts all packets before the owner's filter sees them.
 func TestKernelEarlierProgram(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b, v := newBench(t), address(vip4)
 	b.keep(Config{Fence: true, Kind: Auto})
@@ -268,6 +274,7 @@ func TestKernelEarlierProgram(t *testing.T) {
 
 // TestKernelCapabilities builds the fence with the capabilities that it needs, and without one of them.
 func TestKernelCapabilities(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	for want, capabilities := range map[FenceKind]uint64{BPF: 1<<unix.CAP_NET_ADMIN | 1<<unix.CAP_BPF, NFT: 1 << unix.CAP_NET_ADMIN} {
 		b := newBench(t)

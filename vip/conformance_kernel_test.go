@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // eachFence runs a test that every kind of fence must pass.
@@ -117,6 +117,7 @@ func (b *bench) awaitScan(v Address) {
 
 // TestKernelEveryWayIn sends packets for the VIPs through interfaces that are newer than the fence.
 func TestKernelEveryWayIn(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	ways := []struct {
 		name     string
@@ -142,7 +143,7 @@ func TestKernelEveryWayIn(t *testing.T) {
 				return fmt.Sprintf("n=%d me=%s other=%s; %s; ip link set way$n up; ip addr add 10.7.$n.$me/24 dev way$n; ip addr add 2001:db8:7:$n::$me/64 dev way$n nodad", n, me, other, way.make)
 			}
 			if out, err := exec.Command("ip", "netns", "exec", b.director, "sh", "-ec", script("11", "200")).CombinedOutput(); err != nil {
-				if !way.optional || os.Getenv("IPVS_HA_GUEST") != "" {
+				if !way.optional || testenv.Offered(testenv.Guest) {
 					t.Fatalf("%s: %v\n%s", way.name, err, out)
 				}
 				t.Logf("this kernel lacks %s", way.name)
@@ -284,6 +285,7 @@ func TestKernelTranslated(t *testing.T) {
 
 // TestKernelStandbyTranslates does the same with a running keeper, which routes other packets to the owner.
 func TestKernelStandbyTranslates(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	eachFence(t, func(t *testing.T, fenced Config) {
 		t.Parallel()
@@ -307,6 +309,7 @@ func TestKernelStandbyTranslates(t *testing.T) {
 
 // TestKernelProxyAdvertisement makes a standby advertise a VIP from another address of its own.
 func TestKernelProxyAdvertisement(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	eachFence(t, func(t *testing.T, fenced Config) {
 		t.Parallel()
@@ -331,6 +334,7 @@ func TestKernelProxyAdvertisement(t *testing.T) {
 // TestKernelStandbyRoutes checks that a standby, its container and a host that uses it as a gateway reach the
 // owner. The client's namespace plays the owner.
 func TestKernelStandbyRoutes(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	eachFence(t, func(t *testing.T, fenced Config) {
 		t.Parallel()
@@ -359,6 +363,7 @@ func TestKernelStandbyRoutes(t *testing.T) {
 // TestKernelDeliveredByMark gives a standby a policy rule that delivers marked packets to the host itself. The BPF
 // fence runs before the mark is set, and so must give way to the other one.
 func TestKernelDeliveredByMark(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b, all := newBench(t), addresses(both...)
 	b.in(b.director, `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
@@ -385,6 +390,7 @@ func TestKernelDeliveredByMark(t *testing.T) {
 
 // TestKernelReleaseEndsTranslation checks that a container does not go on serving when the fence is removed after a crash.
 func TestKernelReleaseEndsTranslation(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b, v := newBench(t), address(vip4)
 	container := b.listen(b.addContainer(), 8080)

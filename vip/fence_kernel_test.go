@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
@@ -19,6 +20,7 @@ import (
 var both = []string{vip4, vip6}
 
 func TestKernelOwnerOnly(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	eachFenceAndFamily(t, func(t *testing.T, fenced Config, v Address) {
 		b := newBench(t)
@@ -58,6 +60,7 @@ func (b *bench) own11(v Address) netip.Addr {
 // TestKernelEndsOnTime finds the last packet that is accepted after a keeper gets no more renewals.
 // TestKernelLastPermit does the same for a keeper that is stopped or killed.
 func TestKernelEndsOnTime(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	eachFenceAndFamily(t, func(t *testing.T, fenced Config, v Address) {
 		b := newBench(t)
 		b.keep(fenced)
@@ -104,6 +107,7 @@ func (b *bench) passesUntil(v Address, until, late time.Duration, done <-chan st
 // TestKernelAdvertisementFromAnotherAddress sends advertisements as a proxy does. The kernel itself
 // sends them from the VIP.
 func TestKernelAdvertisementFromAnotherAddress(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	eachFence(t, func(t *testing.T, fenced Config) {
 		b := newBench(t)
 		v := address(vip6)
@@ -147,6 +151,7 @@ func TestKernelAdvertisementFromAnotherAddress(t *testing.T) {
 
 // TestKernelRenewalLosesNothing renews the permit under traffic.
 func TestKernelRenewalLosesNothing(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	eachFence(t, func(t *testing.T, fenced Config) {
 		b := newBench(t)
 		v := address(vip4)
@@ -168,7 +173,7 @@ func TestKernelRenewalLosesNothing(t *testing.T) {
 
 // TestKernelBeforeIPVS counts the packets that reach IPVS.
 func TestKernelBeforeIPVS(t *testing.T) {
-	onlyInGuest(t)
+	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
 	eachFence(t, func(t *testing.T, fenced Config) {
 		b := newBench(t)
 		v := address(vip4)
@@ -248,6 +253,7 @@ func TestKernelFlushedRuleset(t *testing.T) {
 // TestKernelFlushAfterAShut checks that another program's change is noticed after Shut was called
 // twice. The second call changes nothing, and the kernel does not count it as a generation.
 func TestKernelFlushAfterAShut(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	b.inside(b.director, func() error {
 		var f fence.NFT
@@ -321,9 +327,9 @@ func shutBench(t *testing.T) *bench {
 }
 
 // TestKernelTimeout finds the last packet that the timeout of a permit lets pass. The timeout counts
-// if the wall clock is set back.
+// if the wall clock is set back. It depends on the kernel's ticks, which a virtual machine on a busy host misses.
 func TestKernelTimeout(t *testing.T) {
-	onlyInGuest(t)
+	testenv.Need(t, testenv.Guest, testenv.EachKernel)
 	b := newBench(t)
 	v := address(vip4)
 	b.in(b.director, "ip addr add 10.9.0.100/32 dev eth0")

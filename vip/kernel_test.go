@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -24,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // patience is how long a test waits for an expected event. The kernel may run in an emulator that
@@ -54,20 +54,8 @@ var benches atomic.Int32
 // nextBench returns a number for the names of a test's namespaces.
 func nextBench(t *testing.T) int32 {
 	t.Helper()
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
+	testenv.Need(t, testenv.Netns)
 	return benches.Add(1)
-}
-
-// onlyInGuest skips a test that needs ip_vs, sets the clock, or depends on the kernel's ticks. A virtual
-// machine on a busy host misses ticks, which extends a permit if the clock is set back as well. A guest
-// with a constant speed misses none.
-func onlyInGuest(t *testing.T) {
-	t.Helper()
-	if os.Getenv("IPVS_HA_GUEST") == "" {
-		t.Skip("needs the guest: make kernel")
-	}
 }
 
 // newBench creates the director with addresses 10.9.0.11 and 2001:db8::11, and the client with

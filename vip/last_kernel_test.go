@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -41,7 +42,7 @@ func (f *fatalFence) Permit(end time.Time, d time.Duration) error {
 // TestKernelLastPermit kills a keeper that has just renewed its permit. No packet may pass after
 // the lease, whatever delays the renewal and whatever the clocks do.
 func TestKernelLastPermit(t *testing.T) {
-	onlyInGuest(t)
+	testenv.Need(t, testenv.Guest, testenv.EachKernel)
 	const lease, every = 600 * time.Millisecond, 50 * time.Millisecond
 	atOnce := func(_ *bench, permit func() error) error { return permit() }
 	setBack := func(b *bench, permit func() error) error {
@@ -120,7 +121,7 @@ func TestKernelLastPermit(t *testing.T) {
 
 // TestKernelSlewedClocks checks that NTP corrections do not affect the time since boot.
 func TestKernelSlewedClocks(t *testing.T) {
-	onlyInGuest(t)
+	testenv.Need(t, testenv.Guest, testenv.EachKernel)
 	b := newBench(t)
 	for _, tick := range []int64{9_000, 11_000} {
 		b.setTick(tick)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -105,6 +106,7 @@ func ask(conn net.Conn) string {
 // TestKernelRelay moves a VIP while a client keeps sending to the former owner. The former owner keeps
 // its connections until it leaves. The next one gets all new connections, before it has the lease.
 func TestKernelRelay(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	eachFenceAndFamily(t, func(t *testing.T, fenced Config, v Address) {
 		p := newPair(t)
 		for _, b := range []*bench{p.bench, p.next} {
@@ -183,6 +185,7 @@ func TestKernelRelay(t *testing.T) {
 // TestKernelRelayOfAnswers moves a VIP and the gateway of a real server behind NAT. The real server
 // sends its replies to the former owner, which relays those of new connections.
 func TestKernelRelayOfAnswers(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	eachFence(t, func(t *testing.T, fenced Config) {
 		p := newPair(t)
 		server := p.client + "s"

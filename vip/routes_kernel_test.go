@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestKernelNextHops(t *testing.T) {
@@ -80,6 +81,7 @@ func TestKernelRouteThroughAVIP(t *testing.T) {
 
 // TestKernelNoticesNextHops checks that the routes that come with an address do not cause a read.
 func TestKernelNoticesNextHops(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	heard := b.hints(func() (subscription, error) {
 		e, err := subscribeRoutes(func(m netlink.Message) bool {

@@ -12,11 +12,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // TestKernelSyncGuard checks whose messages to a sync group reach the director.
 func TestKernelSyncGuard(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	const port = 8848
 	for _, tc := range []struct{ group, own, member, stranger string }{
 		{"224.0.0.81", "10.9.0.11", "10.9.0.200", "10.9.0.201"},

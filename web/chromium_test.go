@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // patience is the longest wait for anything in the browser.
@@ -35,23 +37,11 @@ type answer struct {
 	Error  *struct{ Message string }
 }
 
-// startChromium returns a browser that ends with the test. Without one, the test is skipped, or fails if
-// IPVS_HA_BROWSER is "required".
+// startChromium returns a browser that ends with the test.
 func startChromium(t *testing.T) *chromium {
 	t.Helper()
-	var path string
-	for _, name := range []string{"chromium-headless-shell", "chromium", "google-chrome"} {
-		if found, err := exec.LookPath(name); err == nil {
-			path = found
-			break
-		}
-	}
-	if path == "" {
-		if os.Getenv("IPVS_HA_BROWSER") == "required" {
-			t.Fatal("no chromium on this machine; run e2e/guest/install")
-		}
-		t.Skip("no chromium on this machine")
-	}
+	testenv.Need(t, testenv.Slow)
+	path := testenv.Program(t, "chromium-headless-shell", "chromium", "google-chrome")
 	commandsOut, commands, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

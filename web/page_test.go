@@ -2,7 +2,6 @@ package web_test
 
 import (
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -218,10 +218,7 @@ func testManyServices(t *testing.T, browser *chromium) {
 
 // TestScreenshots writes screenshots of the page to the directory IPVS_HA_SCREENSHOTS, for manual review.
 func TestScreenshots(t *testing.T) {
-	dir := os.Getenv("IPVS_HA_SCREENSHOTS")
-	if dir == "" {
-		t.Skip("IPVS_HA_SCREENSHOTS is not set")
-	}
+	dir := testenv.Given(t, "IPVS_HA_SCREENSHOTS", "IPVS_HA_SCREENSHOTS=DIRECTORY go test ./web")
 	browser := startChromium(t)
 	c := newCluster(7)
 	c.history = []api.Revision{

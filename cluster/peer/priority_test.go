@@ -37,7 +37,7 @@ func TestOnlyControlMessagesHavePriority(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := datagrams.listen(); err != nil {
-				t.Skip(err) // a host without IPv6
+				t.Skip("needs IPv6: ", err)
 			}
 			defer datagrams.close()
 			served := make(chan [2]int)

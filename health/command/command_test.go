@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -267,9 +269,7 @@ func TestOnlyRootAndTheSameUserAreAllowed(t *testing.T) {
 
 // TestOtherUserIsRefused connects from a thread that belongs to a different user.
 func TestOtherUserIsRefused(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("only root can become another user")
-	}
+	testenv.Need(t, testenv.Root)
 	dir, err := os.MkdirTemp("", "checker") // unlike t.TempDir, not under a directory that only root can enter
 	if err != nil {
 		t.Fatal(err)

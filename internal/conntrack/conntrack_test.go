@@ -8,6 +8,8 @@ import (
 	vlink "github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 type filter func(*vlink.ConntrackFlow) bool
@@ -22,13 +24,11 @@ func liveBytes() int {
 }
 
 func TestDeleteKeepsNoDump(t *testing.T) {
-	runtime.LockOSThread() // the thread ends with the test
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Skipf("needs a network namespace: %v", err)
-	}
+	testenv.Need(t, testenv.Root)
+	testenv.Isolate(t)
 	handle, err := vlink.NewHandle(unix.NETLINK_NETFILTER)
 	if err != nil {
-		t.Skipf("needs conntrack: %v", err)
+		t.Fatalf("needs conntrack: %v", err)
 	}
 	defer handle.Close()
 	const entries = 4000
@@ -40,7 +40,7 @@ func TestDeleteKeepsNoDump(t *testing.T) {
 			Reverse: vlink.IPTuple{Protocol: unix.IPPROTO_TCP, SrcIP: server, SrcPort: 8080, DstIP: client, DstPort: port},
 		})
 		if err != nil {
-			t.Skipf("needs conntrack: %v", err)
+			t.Fatalf("needs conntrack: %v", err)
 		}
 	}
 	before, seen, grown := liveBytes(), 0, 0

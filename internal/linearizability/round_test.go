@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const (
@@ -28,9 +30,7 @@ func TestUnderFaults(t *testing.T) { runRounds(t, false) }
 func TestUnderFaultsOfAPair(t *testing.T) { runRounds(t, true) }
 
 func runRounds(t *testing.T, pair bool) {
-	if os.Getenv("IPVS_HA_NATIVE") == "" || os.Getenv("IPVS_HA_BIN") == "" {
-		t.Skip("needs namespaces on a real kernel: make linearizability")
-	}
+	testenv.Need(t, testenv.Netns)
 	if !filepath.IsAbs(os.Getenv("IPVS_HA_BIN")) {
 		t.Fatal("IPVS_HA_BIN must be the absolute path of ipvs-ha")
 	}

@@ -5,8 +5,7 @@
 // The directory has a file "stages", with the name, the exit status and the seconds of one stage in each
 // line. STAGE.json is the output of go test -json, if the stage has any.
 //
-// A test that is skipped for lack of a real kernel must run in another stage. The stages select tests by
-// name, and would otherwise leave out a misnamed one unnoticed.
+// A test or subtest that one stage skips must pass in another, unless it has an excuse from package testenv.
 package main
 
 import (
@@ -23,6 +22,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func main() {
@@ -39,18 +40,15 @@ func main() {
 	}
 }
 
-var (
-	logLine     = regexp.MustCompile(`\.go:\d+: (.*)`)
-	needsKernel = regexp.MustCompile(`real kernel|the guest`)
-)
+var logLine = regexp.MustCompile(`\.go:\d+: `)
 
-// outcome is what all stages together did with one test.
+// outcome is what all stages together did with one test or subtest.
 type outcome struct {
-	passed bool
-	failed []string // stages
-	logged string   // the last message
-	told   []string // the last messages of each part that has failed
-	excuse string   // a reason for skipping that no stage can remove
+	subtest bool
+	passed  bool
+	failed  []string // stages
+	told    []string // the last messages of each part that has failed
+	excuse  string   // a reason for skipping that no stage can remove
 }
 
 // The messages shown for a failed test, and for each of its parts. A CI service may keep only the end of the output.
@@ -87,7 +85,7 @@ func summarize(w io.Writer, results fs.FS, took time.Duration) error {
 	return nil
 }
 
-// read adds the results of a stage. Subtests count as part of their test.
+// read adds the results of a stage. A subtest that fails is told as part of its test.
 func (all outcomes) read(results fs.FS, stage string) error {
 	data, err := fs.ReadFile(results, stage+".json")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -97,7 +95,7 @@ func (all outcomes) read(results fs.FS, stage string) error {
 	}
 	recent := map[string][]string{} // by test or subtest, so that those that pass push no failure out
 	for decoder := json.NewDecoder(bytes.NewReader(data)); decoder.More(); {
-		var e struct{ Action, Package, Test, Output string }
+		var e struct{ Action, Package, Test, Output, Key, Value string }
 		if err := decoder.Decode(&e); err != nil {
 			return err
 		}
@@ -117,21 +115,17 @@ func (all outcomes) read(results fs.FS, stage string) error {
 			o.told = append(o.told, recent[part]...)
 		}
 		if all[name] = o; subtest != "" {
-			continue
+			name += "/" + subtest
+			o = all[name]
+			o.subtest = true
 		}
-		switch e.Action {
-		case "pass":
+		switch {
+		case e.Action == "pass", e.Action == "fail" && subtest != "":
 			o.passed = true
-		case "fail":
+		case e.Action == "fail":
 			o.failed = append(o.failed, stage)
-		case "output":
-			if m := logLine.FindStringSubmatch(e.Output); m != nil {
-				o.logged = m[1]
-			}
-		case "skip":
-			if !needsKernel.MatchString(o.logged) {
-				o.excuse = o.logged
-			}
+		case e.Action == "attr" && e.Key == testenv.Excuse:
+			o.excuse = e.Value
 		}
 		all[name] = o
 	}
@@ -140,7 +134,7 @@ func (all outcomes) read(results fs.FS, stage string) error {
 
 // print names the tests that failed or did not run, counts the others, and returns the number of failures.
 func (all outcomes) print(w io.Writer) (failed int) {
-	passed, left := 0, map[string]int{}
+	passed, skipped, left := 0, 0, map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		switch o := all[name]; {
 		case len(o.failed) > 0:
@@ -150,8 +144,11 @@ func (all outcomes) print(w io.Writer) (failed int) {
 				fmt.Fprintf(w, "    %.300s\n", line)
 			}
 		case o.passed:
-			passed++
+			if !o.subtest {
+				passed++
+			}
 		case o.excuse != "":
+			skipped++
 			left[o.excuse]++
 		default:
 			failed++
@@ -161,6 +158,6 @@ func (all outcomes) print(w io.Writer) (failed int) {
 	for _, excuse := range slices.Sorted(maps.Keys(left)) {
 		fmt.Fprintf(w, "skipped %d: %s\n", left[excuse], excuse)
 	}
-	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", passed, failed, len(all)-passed-failed)
+	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", passed, failed, skipped)
 	return failed
 }

@@ -13,7 +13,7 @@ func TestSummary(t *testing.T) {
 		pass     = test + `"pass"}`
 		fail     = test + `"fail"}`
 		skip     = test + `"output", "Output": "a_test.go:1: needs a real kernel\n"}` + test + `"skip"}`
-		campaign = test + `"output", "Output": "a_test.go:1: only in make campaign\n"}` + test + `"skip"}`
+		campaign = test + `"attr", "Key": "excuse", "Value": "only in make campaign"}` + test + `"skip"}`
 		nft      = `{"Package": "vip", "Test": "TestFence/nft", "Action": `
 		bpf      = `{"Package": "vip", "Test": "TestFence/bpf", "Action": `
 		green    = "unit 0 1\nkernel 0 61\n"
@@ -26,6 +26,9 @@ func TestSummary(t *testing.T) {
 		{"a later stage runs it", green, skip, pass, true, "1 passed, 0 failed, 0 skipped"},
 		{"another target runs it", green, skip, campaign, true, "skipped 1: only in make campaign\n0 passed, 0 failed, 1 skipped"},
 		{"no stage runs it", green, skip, skip, false, "in every stage: vip.TestFence"},
+		{"words excuse nothing", green, skip, test + `"output", "Output": "a_test.go:1: only in make campaign\n"}` + skip, false, "in every stage: vip.TestFence"},
+		{"no stage runs a subtest", green, skip, nft + `"skip"}` + bpf + `"pass"}` + pass, false, "in every stage: vip.TestFence/nft\n1 passed, 1 failed"},
+		{"another stage runs the subtest", green, nft + `"pass"}` + pass, nft + `"skip"}` + pass, true, "1 passed, 0 failed, 0 skipped"},
 		{"it passes in another stage", green, fail, pass, false, "FAILED in unit: vip.TestFence"},
 		{"the failure is explained", green, test + `"output", "Output": "  a_test.go:2: two owners\n"}` + fail, skip, false, "vip.TestFence\n    a_test.go:2: two owners\n0 passed"},
 		{

@@ -4,24 +4,17 @@ import (
 	"log/slog"
 	"math"
 	"net/netip"
-	"os"
 	"os/exec"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestKernelInterfaces(t *testing.T) {
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
-	runtime.LockOSThread() // the thread ends with the test
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
+	testenv.Isolate(t)
 	ip := func(arguments string) string {
 		t.Helper()
 		out, err := exec.Command("ip", strings.Fields(arguments)...).CombinedOutput()

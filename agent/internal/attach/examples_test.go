@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // fakeTool stands for aws and hcloud. It records its arguments, and fails with 1 as hcloud does.
@@ -23,10 +25,7 @@ func TestExamples(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"cat", "jq"} {
-		path, err := exec.LookPath(name)
-		if err != nil {
-			t.Skip(err)
-		}
+		path := testenv.Program(t, name)
 		if err := os.Symlink(path, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}

@@ -4,9 +4,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -15,13 +13,12 @@ import (
 	vlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func TestKernelSweep(t *testing.T) {
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Run("IPv4", func(t *testing.T) { testSweep(t, "ip", "10.9.0.100", "10.9.0.11", "/32") })
 	t.Run("IPv6", func(t *testing.T) { testSweep(t, "ip6", "fd00::100", "fd00::11", "/128 nodad") })
 }
@@ -40,8 +37,7 @@ func testSweep(t *testing.T, family, vip, own, suffix string) {
 			t.Fatalf("%s: %v: %s", script, err, out)
 		}
 	}
-	runtime.LockOSThread() // the thread ends with the test
-	check(unix.Unshare(unix.CLONE_NEWNET))
+	testenv.Isolate(t)
 	shell(`ip link set lo up; ip addr add OWN/LEN dev lo; ip addr add VIP/LEN dev lo
 		nft 'add table FAMILY t; add chain FAMILY t c { type nat hook output priority -100; }; add rule FAMILY t c tcp dport 81-82 dnat to OWN'
 		for a in OWN VIP; do until ip route get $a | grep -q ^local; do sleep 0.1; done; done`)

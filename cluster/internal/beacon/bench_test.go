@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"os"
 	"os/exec"
 	"runtime"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const (
@@ -44,9 +44,7 @@ type director struct {
 var benches atomic.Int32
 
 func newBench(t *testing.T) *bench {
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	b := &bench{t: t, prefix: fmt.Sprintf("beacon%d", benches.Add(1)), now: time.Hour}
 	for _, ns := range []string{"sw", "a", "b", "r"} {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestKernelRouterDeliversBetweenIsolatedPorts(t *testing.T) {
@@ -201,9 +203,10 @@ func TestKernelForgedAndRepeatedBeacons(t *testing.T) {
 }
 
 func TestKernelBeaconsHavePriority(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	s := openSender()
 	if s.err != nil {
-		t.Skip(s.err)
+		t.Fatal(s.err)
 	}
 	defer s.close()
 	if priority, err := unix.GetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_PRIORITY); priority != 6 {

@@ -2,13 +2,10 @@ package resetguard
 
 import (
 	"encoding/binary"
-	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const (
@@ -97,9 +95,7 @@ func (h *host) isReset(from, to uint16, flags byte) (reset bool) {
 }
 
 func TestKernelStrays(t *testing.T) {
-	if os.Getenv("IPVS_HA_REAL_KERNEL") == "" {
-		t.Skip("needs a real kernel: IPVS_HA_REAL_KERNEL is not set")
-	}
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Run("IPv4", func(t *testing.T) { testStrays(t, "ip4", "192.0.2.6", "192.0.2.6", "10.9.0.11", "10.8.0.21", "/32") })
 	t.Run("IPv6", func(t *testing.T) {
 		testStrays(t, "ip6", "fd00::6", "[fd00::6]", "fd00::11", "[fd08::21]", "/128 nodad")
@@ -112,7 +108,7 @@ func testStrays(t *testing.T, network, vip, bracketed, client, server, suffix st
 		words:  strings.NewReplacer("VIP", vip, "HOST", bracketed, "CLIENT", client, "SERVER", server, "/LEN", suffix, "SAVED", t.TempDir()+"/saved"),
 		keeper: New(Config{Logger: slog.New(slog.DiscardHandler)}),
 	}
-	runtime.LockOSThread()    // the thread ends with the test
+	testenv.Isolate(t)
 	var cpus, one unix.CPUSet // packets of one CPU stay in order
 	h.must(unix.SchedGetaffinity(0, &cpus))
 	for cpu := 0; one.Count() == 0; cpu++ {
@@ -120,7 +116,7 @@ func testStrays(t *testing.T, network, vip, bracketed, client, server, suffix st
 			one.Set(cpu)
 		}
 	}
-	h.must(errors.Join(unix.SchedSetaffinity(0, &one), unix.Unshare(unix.CLONE_NEWNET)))
+	h.must(unix.SchedSetaffinity(0, &one))
 	defer h.keeper.guard.Close()
 	h.shell(`ip link set lo up; ip addr add CLIENT/LEN dev lo; ip addr add VIP/LEN dev lo
 		for a in CLIENT VIP; do until ip route get $a | grep -q ^local; do sleep 0.1; done; done`)
@@ -194,7 +190,7 @@ func testStrays(t *testing.T, network, vip, bracketed, client, server, suffix st
 	}
 
 	h.apply(table)
-	if os.Getenv("IPVS_HA_NATIVE") == "" {
+	if testenv.Offered(testenv.IPVS) {
 		// IPVS comes first: it forwards what it knows, and leaves the rest to the guard.
 		h.shell(`ip link add out type dummy; ip link set out up; ip route add 10.8.0.0/24 dev out; ip route add fd08::/64 dev out
 			ip addr add fd08::1/128 dev out nodad; ipvsadm -A -t HOST:80; ipvsadm -a -t HOST:80 -r SERVER:80`)

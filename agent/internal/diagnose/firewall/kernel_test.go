@@ -4,15 +4,13 @@ import (
 	"log/slog"
 	"net/netip"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -56,6 +54,7 @@ END`
 
 // TestKernelRemedies: status finds what is certain, and the commands that it prints clear it.
 func TestKernelRemedies(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
 	chain := func(hook, rules string) string {
 		return "nft 'table inet filter { chain " + hook + " { type filter hook " + hook + " priority 0; " + rules + "; }; }'\n"
 	}
@@ -83,13 +82,8 @@ func TestKernelRemedies(t *testing.T) {
 		{"Docker, droute", dockerRules, "tcp://10.9.0.100:80", ipvs.DRoute, nil, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if _, err := exec.LookPath(strings.Fields(tt.script)[0]); err != nil {
-				t.Skip(err)
-			}
-			runtime.LockOSThread() // the thread ends with the test
-			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-				t.Skip("needs a network namespace: ", err)
-			}
+			testenv.Program(t, strings.Fields(tt.script)[0])
+			testenv.Isolate(t)
 			shell := func(script string) {
 				t.Helper()
 				if out, err := exec.Command("sh", "-ec", strings.ReplaceAll(script, "iptables -", "iptables-nft -")).CombinedOutput(); err != nil {

@@ -5,25 +5,22 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
-	"runtime"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // isolate moves the test to a network namespace of its own, and returns a function that runs a script there.
 func isolate(t *testing.T, programs ...string) (shell func(script string)) {
 	t.Helper()
+	testenv.Need(t, testenv.Netns)
 	for _, name := range programs {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skip(err)
-		}
+		testenv.Program(t, name)
 	}
-	runtime.LockOSThread() // the thread ends with the test
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Skip("needs a network namespace: ", err)
-	}
+	testenv.Isolate(t)
 	return func(script string) {
 		t.Helper()
 		cmd := exec.Command("sh", "-e")

@@ -1,0 +1,148 @@
+# The benchmarks and campaigns. The Makefile includes this file.
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-idle-vips bench-vips bench-order bench-join bench-sync bench-anycast bench-agent bench-health campaign campaign-native
+
+BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
+
+# Describes the machine, to accompany the figures.
+host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/^ *//; s/ / x /')$(if $(PACE), (PACE=$(PACE)))
+
+# Only machine-independent figures are compared. To compare times too, on the machine that produced the stored figures:
+# go tool -modfile=tools/benchstat/go.mod benchstat -table pkg -ignore .config,/gomaxprocs bench/stored.txt bench/new.txt
+# Run in rounds, so that a burst of other load affects only one run of each benchmark.
+COUNT ?= 6
+bench: guest ## package kernel against a bare netlink loop, other libraries and ipvsadm, and all that against stored figures
+	@printf 'date: %s\ncommit: %s\nhost: %s\n' "$$(LC_ALL=C date -u '+%-d %B %Y')" '$(VERSION)' "$(host)" >bench/new.txt
+	go test -run '^$$' -bench . -benchtime 0.2s -count $(COUNT) ./kernel ./reconcile | tee -a bench/new.txt
+	for i in $$(seq $(COUNT)); do \
+		go -C bench test -count 1 -run '^$$' -bench . -benchtime 1x -timeout 10m -exec '$(GUEST) --timeout 600 --' . || exit; \
+	done | tee -a bench/new.txt
+	@$(BENCHSTAT) -table pkg -ignore .config,/gomaxprocs -filter '.unit:(x-raw OR B/op OR allocs/op)' stored=bench/stored.txt new=bench/new.txt
+
+# The machine should be otherwise idle. Runs of each event: make bench-failover RUNS=3
+# One event, with _ for a space: make bench-failover EVENT=lan/rolling_restart
+RUNS  ?= 10
+EVENT ?=
+bench-failover: build ## ipvs-ha compared with keepalived, in half an hour at most; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-failover RUNS=$(RUNS)$(if $(EVENT), EVENT=$(EVENT))' IPVS_HA_BENCH_HOST="$(host)" \
+	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
+		-exec "$(GUEST) --timeout 1800 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+
+# A release that bench-native, bench-overload and bench-packets measure in the same run: OLD=be7b6915
+OLD ?=
+with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(old)/ipvs-ha)
+# $(call given,NAME...) is NAME=VALUE for each of these variables that has a value, each after a space.
+given = $(if $(strip $(foreach v,$(1),$($(v)))), $(strip $(foreach v,$(1),$(if $($(v)),$(v)=$($(v))))))
+
+# PROFILE: rack, fast or lan, each also with _secret, or keepalived_1, keepalived_0.1 or keepalived_0.01.
+# EVENT: idle, host_loss, SIGTERM, transfer or drain. An example:
+# make bench-native PROFILE=lan EVENT=host_loss RUNS=50
+# This checkout with another fence than the default: FENCE=nft
+# CPU profiles of idle directors: IPVS_HA_PERF=DIRECTORY make bench-native PROFILE=lan EVENT=idle
+PROFILE ?=
+bench-native: build ## failovers and idle directors in namespaces of this host, compared with keepalived; needs no ip_vs; prints a table
+	$(if $(OLD),$(call build-release,$(OLD)))
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-native$(call given,RUNS PROFILE EVENT FENCE OLD)' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_FENCE=$(FENCE) $(with-old) $(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
+		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
+
+bench-pair: build ## a pair beside a keepalived pair, RUNS times each fault, in namespaces of this host; needs no ip_vs; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-pair RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_RUNS=$(RUNS) $(on-lab) -run '^$$' -bench 'BenchmarkPair$$' -benchtime 1x -timeout 2h \
+		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
+
+# EVENT is a pattern for the rows, with _ for a space: make bench-overload EVENT=full_link
+# The loads that affect a whole machine or need ip_vs run in the guest. Only one of the two parts: PART=native or PART=guest
+overload = IPVS_HA_BENCH_COMMAND='make bench-overload$(call given,EVENT PART OLD)' IPVS_HA_BENCH_HOST="$(host)" $(with-old) \
+	$(on-lab) -vet=off -v -parallel 5 -timeout 3h -run '^TestBenchOverload$$/$(EVENT)'
+bench-overload: build guest ## time without service under overload, for three nodes and a pair beside keepalived; prints two tables
+	$(if $(filter-out native guest,$(PART)),$(error PART=$(PART): bench-overload has the parts native and guest))
+	$(if $(OLD),$(call build-release,$(OLD)))
+	$(with-keepalived) && failed=0 && \
+	$(if $(filter guest,$(PART)),,{ $(overload) -exec "$(GUEST) --native --tmpfs --timeout 3600 --" ./e2e || failed=1; } &&) \
+	$(if $(filter native,$(PART)),,{ IPVS_HA_PACE=0 $(overload) -exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 \
+		--file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --file $$IPVS_HA_KEEPALIVED --" ./e2e || failed=1; } &&) \
+	exit $$failed
+
+# FENCE: default or nft. VIPS: 1 or 1000. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
+# make bench-packets FENCE=default VIPS=1 PART=droute_packet
+bench-packets: override PACE = 0
+bench-packets: build guest ## instructions for each forwarded packet and each new connection, compared with IPVS alone; prints a table
+	$(if $(filter-out default nft,$(FENCE)),$(error FENCE=$(FENCE): bench-packets measures default and nft))
+	$(if $(OLD),$(call build-release,$(OLD)))
+	IPVS_HA_BENCH_COMMAND='make bench-packets$(call given,FENCE VIPS PART OLD KERNEL)' $(with-old) $(on-lab) -vet=off -run '^$$' -benchtime 1x -timeout 30m \
+		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE),.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 180 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --' ./e2e
+
+bench-idle-vips: build ## idle directors with one VIP and with 1,000; prints a table
+	$(on-lab) -run '^$$' -bench BenchmarkIdleVIPs -benchtime 1x -exec "$(GUEST) --native --tmpfs --timeout 600 --" ./e2e
+
+bench-vips: RUNS = 5
+bench-vips: build ## moving 300 addresses, with ipvs-ha and with keepalived; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-vips RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
+	$(on-lab) -run '^$$' -bench BenchmarkManyVIPs -benchtime $(RUNS)x -timeout 20m \
+		-exec "$(GUEST) --timeout 1200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+
+bench-order: guest ## what a planned move loses, by the order of the sync daemons
+	$(on-lab) -run '^$$' -bench BenchmarkOrderOfDaemons -benchtime 4x -timeout 15m -exec '$(GUEST) --timeout 900 $(lab-files) --' ./e2e
+
+# A million of them: make bench-join CONNECTIONS=1000000
+# The kernel's table has 2^BITS hash buckets. The Debian 12 default: make bench-join BITS=12
+bench-join: CONNECTIONS = 100000
+bench-join: BITS = 20
+bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and what that costs the active director; prints a table
+	IPVS_HA_BENCH_COMMAND='make bench-join CONNECTIONS=$(CONNECTIONS) BITS=$(BITS)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_CONNECTIONS=$(CONNECTIONS) \
+	$(on-lab) -run '^$$' -bench BenchmarkJoin -benchtime 1x -timeout 20m \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=$(BITS) --mem 4096 --timeout 1200 $(lab-files) --' ./e2e
+
+# PART: loss, delay, cpu or burst. One case: make bench-sync PART=loss/keepalived
+bench-sync: override PACE = 0
+bench-sync: RUNS = 3
+bench-sync: build guest ## which young connections survive, compared with keepalived; the delay and cost of sync; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-sync$(call given,RUNS PART)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkSync/$(PART)' -benchtime 1x -timeout 1h \
+		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+
+# One number of directors: make bench-anycast PART=4
+bench-anycast: override PACE = 0
+bench-anycast: build guest ## 2, 4 and 8 active directors: their shares, the cost of sync, and what a host loss breaks; prints a table
+	IPVS_HA_BENCH_COMMAND='make bench-anycast$(call given,PART ROUTING)' IPVS_HA_BENCH_HOST="$(host)" \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkAnycast/$(PART)' -benchtime 1x -timeout 1h \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=16 --timeout 720 $(lab-files) $(routing-files) --' ./e2e
+
+# One of its parts, changes, large or writes: make bench-agent PART=writes
+PART ?=
+MINUTES ?= 1
+bench-agent: build guest ## whole agents: changes, a large table, memory, steady writes for MINUTES; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-agent$(if $(PART), PART=$(PART)) MINUTES=$(MINUTES)' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_MINUTES=$(MINUTES) $(on-lab) -v -run '^$$' -bench 'BenchmarkAgent$(if $(PART),/$(PART))' -benchtime 1x -timeout 20m \
+		-exec "$(GUEST) --mem 3072 --timeout 1200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+
+# Parts: exit, blocked, cut_off, return, schedulers, failover. The rest runs on this host, which should be
+# otherwise idle: 10,000 checks a second for MINUTES, in four parts. Rows of the table come last.
+bench-health: build guest ## health checks compared with keepalived, and 10,000 a second on this host; prints a table
+	$(with-keepalived) && { \
+	IPVS_HA_BENCH_COMMAND='make bench-health$(if $(PART), PART=$(PART)) MINUTES=$(MINUTES)' IPVS_HA_BENCH_HOST="$(host)" \
+	$(on-lab) -run '^$$' -bench 'BenchmarkHealth$(if $(PART),/$(PART))' -benchtime 1x -timeout 20m \
+		-exec "$(GUEST) --timeout 1200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e && \
+	$(if $(PART),true,go test -p 1 $(isolated) -run '^$$' -bench 'BenchmarkPace|BenchmarkChecks' -benchtime $(MINUTES)m -timeout 1h ./health ./agent | grep -v level=); \
+	} | awk '/^[|]/ { rows = rows $$0 "\n"; next } { print; fflush() } END { printf "\n%s", rows }'
+
+campaign: RUNS = 50
+campaign: build ## every fault RUNS times, in about an hour; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make campaign RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_RUNS=$(RUNS) $(call only,campaign) $(on-lab) -v -parallel 4 -timeout 2h \
+		-exec "$(GUEST) --guest --timeout 7200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+
+# One profile, 50 times: make campaign-native PROFILE=fast RUNS=50
+# One test: make campaign-native RUN=TestUnnoticedMoves RUNS=100
+campaign-native: build ## faults that do not affect the whole host, RUNS times in each profile, in namespaces of this host; prints a table
+	IPVS_HA_BENCH_COMMAND='make campaign-native RUNS=$(RUNS)$(if $(PROFILE), PROFILE=$(PROFILE))' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_RUNS=$(RUNS) $(call only,native-campaign) $(on-lab) -v -parallel 4 -timeout 5h -run '^($(or $(RUN),.*))$$/^($(or $(PROFILE),.*))$$' \
+		-exec "$(GUEST) --native --timeout 18000 --" ./e2e

@@ -1,0 +1,131 @@
+// Package testenv lets a test say what it needs, and so decides which make target runs it.
+//
+// A test whose needs are not met is skipped. make test fails unless another of its stages has run that test.
+package testenv
+
+import (
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// A Requirement is something that a test needs from the place where it runs, or a label that selects it there.
+type Requirement string
+
+const (
+	// Root is the right to create namespaces and raw sockets, and to become another user.
+	Root Requirement = "root"
+	// Netns is root in throwaway network and mount namespaces, on any kernel.
+	Netns Requirement = "netns"
+	// IPVS is Netns on a kernel with ip_vs.
+	IPVS Requirement = "ipvs"
+	// Guest is IPVS on a machine of the test's own, which may set the clock or unload a module.
+	Guest Requirement = "guest"
+	// Paced is a Guest whose clock counts instructions, so that a busy machine causes no missed deadline.
+	Paced Requirement = "paced"
+	// Slow is more than a second or two. go test -short does not offer that.
+	Slow Requirement = "slow"
+
+	// EachKernel labels a test of something that depends on the version of Linux.
+	EachKernel Requirement = "each-kernel"
+	// Campaign labels a test of make campaign.
+	Campaign Requirement = "campaign"
+	// NativeCampaign labels a test of make campaign-native.
+	NativeCampaign Requirement = "native-campaign"
+)
+
+// Excuse is the key of an attribute of a skipped test. Its value says why no stage of make test runs the test.
+const Excuse = "excuse"
+
+func set(variable string) bool { return os.Getenv(variable) != "" }
+
+// Offered reports whether this process has what r stands for. e2e/guest/run sets most of the variables.
+func Offered(r Requirement) bool {
+	switch r {
+	case Root:
+		return exec.Command("unshare", "--net", "true").Run() == nil
+	case Netns:
+		return set("IPVS_HA_REAL_KERNEL")
+	case IPVS:
+		return Offered(Netns) && !set("IPVS_HA_NATIVE")
+	case Guest:
+		return Offered(IPVS) && set("IPVS_HA_GUEST")
+	case Paced:
+		return Offered(Guest) && set("IPVS_HA_PACE")
+	case Slow:
+		return !testing.Short()
+	}
+	return true
+}
+
+var selected sync.Map // the names of the running tests that IPVS_HA_ONLY has selected
+
+// Need skips the test unless all needs are met.
+//
+// An expensive stage lists in IPVS_HA_ONLY what only it offers, and skips the tests that a cheaper one can run. The first
+// call of a test decides that, also for its helpers and subtests.
+func Need(t testing.TB, needs ...Requirement) {
+	t.Helper()
+	for _, r := range needs {
+		if Offered(r) {
+			continue
+		}
+		if r == Root {
+			t.Attr(Excuse, "needs root")
+		}
+		t.Skipf("needs %s; see CONTRIBUTING.md", r)
+	}
+	only := strings.Fields(os.Getenv("IPVS_HA_ONLY"))
+	for name := t.Name(); len(only) > 0 && name != ""; name = name[:max(0, strings.LastIndexByte(name, '/'))] {
+		if _, ok := selected.Load(name); ok {
+			return
+		}
+	}
+	if len(only) > 0 && !slices.ContainsFunc(needs, func(r Requirement) bool { return slices.Contains(only, string(r)) }) {
+		t.Skipf("this stage runs only tests with one of %v", only)
+	}
+	selected.Store(t.Name(), true)
+}
+
+// Program returns the path of the first of these programs that is installed. Without any, the test fails under make, and
+// is skipped otherwise.
+func Program(t testing.TB, names ...string) string {
+	t.Helper()
+	for _, name := range names {
+		for _, file := range []string{name, "/usr/sbin/" + name} {
+			if path, err := exec.LookPath(file); err == nil {
+				return path
+			}
+		}
+	}
+	if set("IPVS_HA_PROGRAMS") {
+		t.Fatalf("needs the program %s: install it, and add it to tools/test", names[0])
+	}
+	t.Skipf("needs the program %s", names[0])
+	return ""
+}
+
+// Given returns a variable that only another command than make test sets, and skips the test without it.
+func Given(t testing.TB, variable, command string) string {
+	t.Helper()
+	if !set(variable) {
+		t.Attr(Excuse, "only in "+command)
+		t.Skipf("only in %s", command)
+	}
+	return os.Getenv(variable)
+}
+
+// Isolate moves the calling goroutine, and the programs that it starts, into a new network namespace until it ends.
+func Isolate(t testing.TB) {
+	t.Helper()
+	runtime.LockOSThread() // never unlocked, so that the thread ends with the goroutine
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		t.Fatalf("create a network namespace: %v", err)
+	}
+}
