@@ -2,12 +2,16 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // Agents of the first release send neither serving, faults nor changed. This file derives these fields,
@@ -98,6 +102,22 @@ func faultOf(code fault.Code, message string) Fault {
 	rule := code.Rule()
 	return Fault{Code: string(code), Severity: Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy}
 }
+
+// UnmarshalJSON derives the service or group of a fault from a release that names them only in Object.
+func (f *Fault) UnmarshalJSON(data []byte) error {
+	type plain Fault
+	if err := json.Unmarshal(data, (*plain)(f)); err != nil || f.Group != "" || f.Service != (ipvs.ServiceKey{}) {
+		return err
+	}
+	if parts := olderObject.FindStringSubmatch(f.Object); parts != nil {
+		f.Service, _ = ipvs.ParseServiceKey(parts[2]) // otherwise it has none
+		f.Group = parts[1]
+		f.More, _ = strconv.Atoi(parts[3])
+	}
+	return nil
+}
+
+var olderObject = regexp.MustCompile(`^(?:group (\S+)|([\w-]+://\S+)(?: destination \S+)?(?: \(and (\d+) more\))?)$`)
 
 // writeAnswer is a WriteResult from any release.
 type writeAnswer struct {

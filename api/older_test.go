@@ -2,10 +2,12 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -93,5 +95,35 @@ func TestFirstReleaseSeenThroughTheSecond(t *testing.T) {
 		if err != nil || (s.Serving != nil) != serves || (len(s.NeedsAttention()) == 0) != serves {
 			t.Errorf("%s: %+v, %v", node, s, err)
 		}
+	}
+}
+
+func TestSubjectOfAnOlderFault(t *testing.T) {
+	web := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("[2001:db8::1]:80"))
+	for text, want := range map[string]Fault{
+		`"object":"tcp://[2001:db8::1]:80"`:                                {Service: web},
+		`"object":"tcp://[2001:db8::1]:80 (and 12 more)"`:                  {Service: web, More: 12},
+		`"object":"tcp://[2001:db8::1]:80 destination [::2]:80"`:           {Service: web},
+		`"object":"fwmark6://7"`:                                           {Service: ipvs.ServiceMarked(ipvs.IPv6, 7)},
+		`"object":"group edge"`:                                            {Group: "edge"},
+		`"object":"groups"`:                                                {},
+		`"object":"http://10.9.0.2/primary"`:                               {},
+		`"object":"group of two","group":"edge"`:                           {Group: "edge"},
+		`"object":"group web","service":"tcp://[2001:db8::1]:80","more":3`: {Service: web, More: 3},
+	} {
+		var n NodeStatus
+		if err := json.Unmarshal([]byte(`{"faults":[{`+text+`}]}`), &n); err != nil {
+			t.Fatal(err)
+		}
+		if f := n.Faults[0]; f.Service != want.Service || f.Group != want.Group || f.More != want.More || f.Object == "" {
+			t.Errorf("%s: %#v", text, f)
+		}
+	}
+}
+
+func TestOutageOfAGroupInOtherWords(t *testing.T) {
+	s := Status{Cluster: "lb", Groups: []GroupSummary{{Name: "core"}, {Name: "edge"}}}
+	if got, want := s.OutageLine(Fault{Code: "group-withdrawn", Group: "edge", Object: "the edge", Message: "m"}), "lb: NOBODY SERVES the edge: m"; got != want {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

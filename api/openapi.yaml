@@ -1199,9 +1199,14 @@ components:
         severity: {type: string, enum: [outage, attention, note], description: "outage: no director serves; attention: an operator must act; note: planned, temporary, or for information."}
         blocks: {type: boolean, description: "A director with this fault cannot serve."}
         nodes: {type: array, items: {type: string}, description: "The nodes that have this fault. Empty: the cluster as a whole, or the node whose status lists the fault."}
-        object: {type: string}
+        object: {type: string, description: "For people, like message and remedy: the wording may change."}
         message: {type: string}
         remedy: {type: string, description: "What an operator can do."}
+        address: {type: string, description: "The virtual address that it concerns. Like the next four fields, it is missing if it does not apply, and for older releases."}
+        interface: {type: string, description: "The network interface that it concerns, or that of the address."}
+        service: {type: string, description: "The service that it concerns, such as tcp://10.9.0.100:80."}
+        group: {type: string, description: "The group that it concerns."}
+        more: {type: integer, description: "The number of further addresses or services with the same fault."}
     Tracked:
       type: object
       required: [kind, name]

@@ -2,11 +2,13 @@ package api
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // Severity is the severity of a Fault.
@@ -32,6 +34,13 @@ type Fault struct {
 	Object   string   `json:"object,omitempty"`
 	Message  string   `json:"message"`
 	Remedy   string   `json:"remedy,omitempty"` // what an operator can do
+
+	// The subject, for programs: the texts may change. Fields that do not apply are zero.
+	Address   netip.Addr      `json:"address,omitzero"` // a virtual address
+	Interface string          `json:"interface,omitempty"`
+	Service   ipvs.ServiceKey `json:"service,omitzero"`
+	Group     string          `json:"group,omitempty"`
+	More      int             `json:"more,omitempty"` // further subjects with the same fault
 }
 
 // Cause returns nodes, object and message as one line.
@@ -83,7 +92,7 @@ func (s Status) Headline() string {
 // OutageLine returns one line that says what nobody serves, with the cause and the remedy.
 func (s Status) OutageLine(f Fault) string {
 	what, certain := "", f.Code != FaultCutOff
-	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return f.Object == "group "+g.Name }); i >= 0 && f.Code == string(fault.GroupWithdrawn) {
+	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return f.Group == g.Name }); i >= 0 && f.Code == string(fault.GroupWithdrawn) {
 		what, certain, f.Object = " "+f.Object, len(s.Groups[i].Unknown) == 0, ""
 	} else if len(s.Groups) > 0 {
 		what = " the VIPs outside groups"

@@ -26,6 +26,7 @@ type Fault struct {
 	Subject
 	Code    Code
 	Object  string    // human-readable, named by the package that reports the fault
+	More    int       // further objects with the same fault
 	Message string    // human-readable
 	Remedy  string    // human-readable; empty: the code's default remedy
 	Since   time.Time // start of the fault; zero: long ago

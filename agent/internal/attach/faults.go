@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
@@ -18,17 +17,12 @@ const offerTime = 30 * time.Second
 func (r *rules) faults(now time.Time) (list []fault.Fault) {
 	owner, some := slices.ContainsFunc(r.list, func(a *address) bool { return a.owned }), r.someHere()
 	serves := slices.ContainsFunc(r.list, func(a *address) bool { return a.attached })
-	type group struct {
-		fault.Fault // the first
-		count       int
-	}
-	var groups []*group
 	add := func(a *address, code fault.Code, since time.Time, message func() string) {
-		i := slices.IndexFunc(groups, func(g *group) bool { return g.Code == code })
-		if i < 0 {
-			i, groups = len(groups), append(groups, &group{Fault: fault.Fault{Code: code, Object: "vip " + a.vip.String(), Message: message(), Since: since}})
+		if i := slices.IndexFunc(list, func(f fault.Fault) bool { return f.Code == code }); i >= 0 {
+			list[i].More++
+		} else {
+			list = append(list, fault.Fault{Code: code, Subject: fault.Subject{Address: a.vip}, Object: "vip " + a.vip.String(), Message: message(), Since: since})
 		}
-		groups[i].count++
 	}
 	for _, a := range r.list {
 		late := func() string { return fmt.Sprintf("not attached within %v: %s", r.timeout, a.obstacle()) }
@@ -51,10 +45,6 @@ func (r *rules) faults(now time.Time) (list []fault.Fault) {
 		case a.unknowns > 0 && !a.attaching():
 			add(a, fault.Attach, a.unknownAt, unsure)
 		}
-	}
-	for _, g := range groups {
-		g.Object = reply.AndMore(g.Object, g.count)
-		list = append(list, g.Fault)
 	}
 	return list
 }

@@ -46,7 +46,7 @@ func (c condition) faults() []api.Fault {
 		if f.Code == fault.NotPrimary {
 			continue // a replica is no fault
 		}
-		if reply.HasFault(list, fault.VIPLink) && slices.Contains(c.vips.Down, f.Object) {
+		if reply.HasFault(list, fault.VIPLink) && slices.Contains(c.vips.Down, f.Interface) {
 			continue // already listed, with what it means for the VIPs
 		}
 		f.Object = "" // the message names it
@@ -64,7 +64,7 @@ func (c condition) faults() []api.Fault {
 		add(*c.unproven, false)
 	}
 	if foreign := c.kernel.Foreign; len(foreign) > 0 && (c.services > 0 || c.wanted == 0) { // otherwise the cluster does not use IPVS
-		add(fault.Fault{Code: fault.Foreign, Object: reply.AndMore(foreign[0].String(), c.kernel.ForeignCount), Message: "in the kernel, but not in the table"}, false)
+		add(fault.Fault{Code: fault.Foreign, Subject: fault.Subject{Service: foreign[0]}, Object: foreign[0].String(), More: c.kernel.ForeignCount - 1, Message: "in the kernel, but not in the table"}, false)
 	}
 	if c.master != nil {
 		add(*c.master, false)
@@ -87,29 +87,21 @@ func only(list []fault.Fault, code fault.Code) []fault.Fault {
 	return slices.DeleteFunc(slices.Clone(list), func(f fault.Fault) bool { return f.Code != code })
 }
 
-// A group is a number of similar faults, which status lists as one.
-type group struct {
-	fault.Fault // the first
-	count       int
-}
-
-// grouped groups faults that status lists under the same code and that cause describes alike.
-// The groups are in the order of their first faults.
-func grouped(list []fault.Fault, cause func(fault.Fault) string) []group {
+// grouped returns the first of the faults that status lists under the same code and that cause describes alike, and
+// counts the others in More.
+func grouped(list []fault.Fault, cause func(fault.Fault) string) (groups []fault.Fault) {
 	type key struct {
 		code  fault.Code
 		cause string
 	}
-	var groups []group
 	index := map[key]int{}
 	for _, f := range list {
 		k := key{f.Code.Rule().Group, cause(f)}
-		i, there := index[k]
-		if !there {
-			i, index[k] = len(groups), len(groups)
-			groups = append(groups, group{Fault: f})
+		if i, there := index[k]; there {
+			groups[i].More++
+		} else {
+			index[k], groups = len(groups), append(groups, f)
 		}
-		groups[i].count++
 	}
 	return groups
 }
@@ -135,16 +127,16 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 		}
 		return f.Message
 	})
-	slices.SortStableFunc(groups, func(a, b group) int { return cmp.Compare(b.Code.Rule().Class, a.Code.Rule().Class) })
+	slices.SortStableFunc(groups, func(a, b fault.Fault) int { return cmp.Compare(b.Code.Rule().Class, a.Code.Rule().Class) })
 	unread := only(all, fault.NotProgrammed)
 	absent := c.services > 0 && c.kernel.Absent >= c.services // the kernel has none of the table's services
-	for _, g := range groups {
-		f, blocks := g.Fault, false
+	for _, f := range groups {
+		blocks := absent
 		switch f.Code {
 		case fault.NoScheduler:
-			f.Object, f.Message, blocks = reply.AndMore(f.Object, g.count), "the kernel lacks the scheduler or persistence engine", absent
+			f.Message = "the kernel lacks the scheduler or persistence engine"
 		case fault.Refused:
-			f.Object, f.Message, blocks = reply.AndMore(f.Object, g.count), "refused by the kernel: "+f.Message, absent
+			f.Message = "refused by the kernel: " + f.Message
 		default:
 			f.Object, f.Message, blocks = "", sentence(f), f.Code == fault.Kernel && len(unread) > 0
 		}
@@ -174,9 +166,8 @@ func (c condition) vipFaults(all []fault.Fault) (list []api.Fault) {
 	}
 	faults = slices.DeleteFunc(faults, func(f fault.Fault) bool { return f.Code == fault.VIPWithoutLink })
 	for _, g := range grouped(faults, func(f fault.Fault) string { return f.Message }) {
-		g.Object = reply.AndMore(g.Object, g.count)
 		blocks := !slices.Contains([]fault.Code{fault.VIPAnnouncements, fault.VIPAnswers, fault.VIPServer, fault.VIPRouting}, g.Code) // the host may have the VIPs anyway
-		list = append(list, c.listed(g.Fault, blocks && (idle || !c.active && lost >= wanted)))
+		list = append(list, c.listed(g, blocks && (idle || !c.active && lost >= wanted)))
 	}
 	if idle && len(list) == 0 {
 		list = append(list, c.listed(fault.Fault{Code: fault.Takeover, Message: "this director is taking over the virtual addresses"}, true))

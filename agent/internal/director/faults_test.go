@@ -1,7 +1,9 @@
 package director
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +16,29 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
+
+func scrambled(text string) string { return strings.Map(func(r rune) rune { return r + 0x400 }, text) }
+
+// reworded returns c with other texts in all faults of other packages.
+func reworded(c condition) condition {
+	for _, list := range []*[]fault.Fault{&c.tracked, &c.kernel.Errors, &c.kernel.Warnings, &c.vips.Errors, &c.unmapped, &c.attach, &c.servers} {
+		*list = slices.Clone(*list)
+		for i, f := range *list {
+			(*list)[i].Object, (*list)[i].Message, (*list)[i].Remedy = scrambled(f.Object), scrambled(f.Message), scrambled(f.Remedy)
+		}
+	}
+	return c
+}
+
+// decisions returns all that follows from c, except texts.
+func decisions(c condition) (list []string) {
+	for _, f := range c.faults() {
+		f.Object, f.Message, f.Remedy = "", "", ""
+		list = append(list, fmt.Sprintf("%#v", f))
+	}
+	f := c.fitness()
+	return append(list, fmt.Sprint(f.Class, f.Weights, f.Barred, f.Settle, len(f.Reasons), c.groupObstacle() == ""))
+}
 
 func TestFaults(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
@@ -67,7 +92,7 @@ no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or per
 			for i := range c.vips.Errors {
 				c.vips.Errors[i].Code = fault.VIPWithoutLink
 			}
-			c.tracked = []fault.Fault{{Code: fault.TrackedInterface, Object: "eth0", Message: "there is no interface eth0", Since: long}}
+			c.tracked = []fault.Fault{{Code: fault.TrackedInterface, Subject: fault.Subject{Interface: "eth0"}, Object: "eth0", Message: "there is no interface eth0", Since: long}}
 		}}, "!vip-link attention: there is no interface eth0; repair it, or correct vip.interface, sync.interface or track in the configuration"},
 		{"one of two links down", []func(*condition){disallow, func(c *condition) {
 			c.vips.Down, c.vips.Errors[0].Code = []string{"eth1"}, fault.VIPWithoutLink
@@ -119,6 +144,9 @@ no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or per
 			}
 			for _, spoil := range tt.spoil {
 				spoil(&c)
+			}
+			if diff := cmp.Diff(decisions(c), decisions(reworded(c))); diff != "" {
+				t.Errorf("other texts change the decisions (-want +got)\n%s", diff)
 			}
 			var lines []string
 			for _, f := range c.faults() {

@@ -122,7 +122,7 @@ func (h eligibility) faults() []fault.Fault {
 		list = append(list, fault.Fault{Code: fault.NotProgrammed, Message: "the kernel is being programmed"})
 	}
 	for _, name := range h.vips.Down {
-		f := fault.Fault{Code: fault.VIPLink, Message: "the VIP interface is down: " + name, Remedy: "ip link set " + name + " up, or repair its link"}
+		f := fault.Fault{Code: fault.VIPLink, Subject: fault.Subject{Interface: name}, Message: "the VIP interface is down: " + name, Remedy: "ip link set " + name + " up, or repair its link"}
 		if slices.Contains(h.vips.Missing, name) {
 			f.Message, f.Remedy = "there is no interface "+name, ""
 		}
@@ -202,7 +202,7 @@ const wholeWeight = 4 * max(vip.MaxListed, reconcile.MaxListed)
 // weight returns how much f adds to the faults of its class, after those in before.
 func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
 	fails := func(o fault.Fault) bool {
-		return o.Object == f.Object && o.Code != f.Code && o.Class(h.now, h.active) != 0
+		return o.Subject == f.Subject && o.Code != f.Code && o.Class(h.now, h.active) != 0
 	}
 	counts := func(codes ...fault.Code) bool {
 		return slices.ContainsFunc(before, func(o fault.Fault) bool { return slices.Contains(codes, o.Code) && o.Class(h.now, h.active) != 0 })
@@ -247,5 +247,5 @@ func sentence(f fault.Fault) string {
 	if f.Object == "" || f.Code.Rule().Group == fault.Tracked { // then the message names the object
 		return f.Message
 	}
-	return f.Object + ": " + f.Message
+	return reply.AndMore(f.Object, f.More+1) + ": " + f.Message
 }

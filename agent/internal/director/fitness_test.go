@@ -123,8 +123,8 @@ func TestSharedFaultHidesNoOther(t *testing.T) {
 	}
 	for _, shared := range append(codes, fault.NoIPVS) {
 		for _, own := range append(codes, fault.CatchingUp) {
-			both := fault.Fault{Code: shared, Object: "a"}
-			if !having(both).fitness().Fitter(having(both, fault.Fault{Code: own, Object: "b"}).fitness()) {
+			both := fault.Fault{Code: shared, Subject: fault.Subject{Tracked: "a"}}
+			if !having(both).fitness().Fitter(having(both, fault.Fault{Code: own, Subject: fault.Subject{Tracked: "b"}}).fitness()) {
 				t.Errorf("%s everywhere hides %s", shared, own)
 			}
 		}
@@ -162,7 +162,7 @@ func TestMoveIsExplainedByTheNewestFault(t *testing.T) {
 }
 
 func TestNoResultRanksAsAFailure(t *testing.T) {
-	unknown := fault.Fault{Code: fault.TrackedUnknown, Object: "a", Since: having().now}
+	unknown := fault.Fault{Code: fault.TrackedUnknown, Subject: fault.Subject{Tracked: "a"}, Since: having().now}
 	h := having(unknown)
 	if !having().fitness().Fitter(h.fitness()) {
 		t.Error("a standby without a result is as fit as one that passes")
@@ -173,7 +173,7 @@ func TestNoResultRanksAsAFailure(t *testing.T) {
 	if h.now = h.now.Add(time.Second); eligible(h.fitness()) {
 		t.Error("the active director stays eligible without a result")
 	}
-	failed := fault.Fault{Code: fault.TrackedCheck, Object: "a"}
+	failed := fault.Fault{Code: fault.TrackedCheck, Subject: fault.Subject{Tracked: "a"}}
 	if having(failed).fitness().Compare(having(failed, unknown).fitness()) != 0 {
 		t.Error("one object counts twice")
 	}

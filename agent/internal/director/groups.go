@@ -72,7 +72,7 @@ func (o offer) status(g ipvs.Group, host anycast.Status) api.GroupStatus {
 			continue
 		}
 		_, s.Reason = o.wish(g, a)
-		if i := slices.IndexFunc(host.Faults, func(f fault.Fault) bool { return f.Object == "vip "+a.String() }); i >= 0 {
+		if i := slices.IndexFunc(host.Faults, func(f fault.Fault) bool { return f.Address == a }); i >= 0 {
 			s.Reason = sentence(host.Faults[i])
 		}
 		s.Reason = cmp.Or(s.Reason, "about to serve")
@@ -234,16 +234,12 @@ func (f *follower) publishGroups(list []api.GroupStatus) {
 }
 
 // reportGroups adds the groups to status, and returns their faults, one for each cause.
-func (d *Director) reportGroups(status *api.NodeStatus) (faults []fault.Fault) {
+func (d *Director) reportGroups(status *api.NodeStatus) []fault.Fault {
 	status.Groups = d.Groups()
 	if d.announcer == nil {
 		return nil
 	}
-	for _, g := range grouped(d.announcer.Status().Faults, func(f fault.Fault) string { return f.Message }) {
-		g.Object = reply.AndMore(g.Object, g.count)
-		faults = append(faults, g.Fault)
-	}
-	return faults
+	return grouped(d.announcer.Status().Faults, func(f fault.Fault) string { return f.Message })
 }
 
 // LeaveGroups makes this director stop serving groups for good. If it has served any, LeaveGroups returns when the

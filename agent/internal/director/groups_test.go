@@ -42,7 +42,11 @@ func TestGroupWishes(t *testing.T) {
 func TestGroupStatus(t *testing.T) {
 	g := ipvs.Group{Name: "edge", VIPs: []netip.Addr{anycastVIP}}
 	on := func(name string) anycast.Status { return anycast.Status{On: map[netip.Addr]string{anycastVIP: name}} }
-	refused := anycast.Status{Faults: []fault.Fault{{Code: fault.Anycast, Object: "vip 192.0.2.6", Message: "refused"}}}
+	refused := anycast.Status{Faults: []fault.Fault{{Code: fault.Anycast, Subject: fault.Subject{Address: anycastVIP}, Object: "vip 192.0.2.6", Message: "refused"}}}
+	worded := anycast.Status{Faults: []fault.Fault{
+		{Code: fault.Anycast, Subject: fault.Subject{Address: anycastVIP.Next()}, Object: "vip 192.0.2.6", Message: "another"},
+		{Code: fault.Anycast, Subject: fault.Subject{Address: anycastVIP}, Object: "it", Message: "no"},
+	}}
 	for _, c := range []struct {
 		obstacle      string
 		host          anycast.Status
@@ -53,6 +57,7 @@ func TestGroupStatus(t *testing.T) {
 		{"drained", on(anycast.Reserve), api.GroupReserve, "drained"},
 		{"drained", on(anycast.Hidden), api.GroupWithdrawn, "drained"},
 		{"", refused, api.GroupWithdrawn, "vip 192.0.2.6: refused"},
+		{"", worded, api.GroupWithdrawn, "it: no"},
 	} {
 		if s := (offer{obstacle: c.obstacle}).status(g, c.host); s.State != c.state || s.Reason != c.reason {
 			t.Errorf("%+v: %+v, want %s, %q", c.host, s, c.state, c.reason)

@@ -23,7 +23,7 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 	d.applyPrimary(&then, &next)
 	var fresh []string
 	for _, f := range then.tracked {
-		if !slices.ContainsFunc(now.tracked, func(o fault.Fault) bool { return o.Code == f.Code && o.Object == f.Object }) {
+		if !slices.ContainsFunc(now.tracked, func(o fault.Fault) bool { return o.Code == f.Code && o.Subject == f.Subject }) {
 			fresh = append(fresh, sentence(f))
 		}
 	}

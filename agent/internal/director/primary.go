@@ -1,7 +1,6 @@
 package director
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -53,7 +52,7 @@ func (h *eligibility) followPrimary(cfg configs.Config, checks, by string) {
 		}
 		if !found {
 			h.tracked = append(h.tracked, fault.Fault{
-				Code: fault.PrimaryUnknown, Object: name, Since: h.now.Add(-h.running),
+				Code: fault.PrimaryUnknown, Subject: fault.Subject{Tracked: name}, Object: name, Since: h.now.Add(-h.running),
 				Message: "never serves, because it does not track " + name + " with primary: true, as " + by + " does",
 				Remedy:  fault.TrackDiffers.Rule().Remedy,
 			})
@@ -65,7 +64,7 @@ func (h *eligibility) followPrimary(cfg configs.Config, checks, by string) {
 func (h *eligibility) promote(o track.Object) {
 	for i, f := range h.tracked {
 		switch {
-		case f.Object != cmp.Or(o.Interface, o.String()) || f.Code.Rule().Bars:
+		case f.Tracked != o.String() || f.Code.Rule().Bars:
 		case f.Code == fault.TrackedUnknown:
 			h.tracked[i].Code = fault.PrimaryUnknown
 		default:

@@ -26,9 +26,9 @@ func TestPrimaryOfAnotherDirectorBinds(t *testing.T) {
 		{"", nil, api.PrimaryUnknown},
 		{"{http: 'http://10.9.0.2:8008/health'}", nil, api.PrimaryUnknown},
 		{same, nil, api.PrimaryYes},
-		{same, []fault.Fault{{Code: fault.TrackedProcess, Object: "process a"}}, api.PrimaryYes},
-		{same, []fault.Fault{{Code: fault.TrackedCheck, Object: object}}, api.PrimaryNo},
-		{same, []fault.Fault{{Code: fault.TrackedUnknown, Object: object}}, api.PrimaryUnknown},
+		{same, []fault.Fault{{Code: fault.TrackedProcess, Subject: fault.Subject{Tracked: "process a"}}}, api.PrimaryYes},
+		{same, []fault.Fault{{Code: fault.TrackedCheck, Subject: fault.Subject{Tracked: object}}}, api.PrimaryNo},
+		{same, []fault.Fault{{Code: fault.TrackedUnknown, Subject: fault.Subject{Tracked: object}}}, api.PrimaryUnknown},
 	} {
 		h := having(c.faults...)
 		h.primary = true

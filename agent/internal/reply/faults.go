@@ -24,7 +24,10 @@ func HasFault(list []api.Fault, code fault.Code) bool {
 // active.
 func Lasting(f fault.Fault, now time.Time, active bool) api.Fault {
 	one := Fault(f.Code, f.Message)
-	one.Severity, one.Object = api.Severity(f.Severity(now, active)), f.Object
-	one.Remedy = cmp.Or(f.Remedy, one.Remedy)
+	one.Severity, one.Remedy = api.Severity(f.Severity(now, active)), cmp.Or(f.Remedy, one.Remedy)
+	one.Address, one.Interface, one.Service = f.Address, f.Interface, f.Service
+	if f.Object != "" {
+		one.Object, one.More = AndMore(f.Object, f.More+1), f.More
+	}
 	return one
 }

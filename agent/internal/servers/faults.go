@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/health/judge"
@@ -61,7 +60,7 @@ func (w weakServices) faults() []fault.Fault {
 	var list []fault.Fault
 	for _, kind := range kinds {
 		g := w[kind]
-		f := fault.Fault{Code: kind.code, Object: reply.AndMore(g.first.String(), g.count)}
+		f := fault.Fault{Code: kind.code, Subject: fault.Subject{Service: g.first}, Object: g.first.String(), More: g.count - 1}
 		none := kind.code == fault.NoHealthyServer
 		switch {
 		case g.count > 1 && none:

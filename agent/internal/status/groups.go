@@ -74,7 +74,7 @@ func (v view) groupFaults() (list []api.Fault) {
 			f = reply.Fault(fault.GroupWithdrawn, "no director announces it ("+v.reasons(s)+")")
 			f.Severity = api.Outage
 		}
-		f.Object = "group " + s.Name
+		f.Group, f.Object = s.Name, "group "+s.Name
 		list = append(list, f)
 	}
 	return list

@@ -15,17 +15,16 @@ import (
 type load struct {
 	effective ipvs.Effective // as this director follows it
 	counts    map[ipvs.ServiceKey]api.ServerCounts
-	traffic   ipvs.Traffic           // in this kernel
-	others    others                 // the groups' traffic on the other directors
-	refused   map[string]fault.Fault // why the kernel refuses a service or one of its destinations, by the service's key
+	traffic   ipvs.Traffic                    // in this kernel
+	others    others                          // the groups' traffic on the other directors
+	refused   map[ipvs.ServiceKey]fault.Fault // why the kernel refuses a service or one of its destinations
 }
 
 // refuse records the faults of the converge loop.
 func (l *load) refuse(faults []fault.Fault) {
-	l.refused = make(map[string]fault.Fault, len(faults))
+	l.refused = make(map[ipvs.ServiceKey]fault.Fault, len(faults))
 	for _, f := range faults {
-		service, _, _ := strings.Cut(f.Object, " ")
-		l.refused[service] = f
+		l.refused[f.Service] = f
 	}
 }
 
@@ -91,14 +90,10 @@ func (l load) state(s *ipvs.Service) api.ServiceState {
 	if one.Up == 0 || !verdict.Healthy() || one.States.Ignored > 0 {
 		one.Fault = servers.Trouble(s, s.Standing(verdict, l.effective.Drains()), one.Up, one.States)
 	}
-	if len(l.refused) > 0 {
-		key := s.Key.String()
-		if f, refused := l.refused[key]; refused {
-			one.Fault = "the kernel refuses it: " + f.Message
-			if f.Object == key {
-				c := one.States
-				one.Up, one.States = 0, api.ServerCounts{New: c.New, Idle: c.Idle + c.Up + c.Unchecked, Drained: c.Drained, Down: c.Down + c.Ignored}
-			}
+	if f, refused := l.refused[s.Key]; refused {
+		one.Fault = "the kernel refuses it: " + f.Message
+		if c := one.States; !f.Server.IsValid() {
+			one.Up, one.States = 0, api.ServerCounts{New: c.New, Idle: c.Idle + c.Up + c.Unchecked, Drained: c.Drained, Down: c.Down + c.Ignored}
 		}
 	}
 	return one

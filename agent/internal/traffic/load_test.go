@@ -38,27 +38,28 @@ func down(s ipvs.Service, servers ...int) ipvs.ServiceVerdict {
 func TestTrouble(t *testing.T) {
 	backup := checked(1, "", 1, 1)
 	backup.Destinations[1].Backup = true
+	var none fault.Subject
 	for _, tt := range []struct {
 		name    string
 		service ipvs.Service
 		down    []int
 		drained []int
-		refused string // the object
+		refused fault.Subject
 		up      int
 		fault   string
 	}{
-		{"healthy", checked(1, "", 1, 1), nil, nil, "", 2, ""},
-		{"drained", checked(1, "", 1, 1), nil, []int{2}, "", 1, ""},
-		{"one is down", checked(1, "", 1, 1, 1), []int{2}, nil, "", 2, "1 server is down"},
-		{"two are down", checked(1, "", 1, 1, 1), []int{1, 3}, nil, "", 1, "2 servers are down"},
-		{"all are down", checked(1, "", 1, 1), []int{1, 2}, nil, "", 0, "all 2 servers fail their checks; the checks are ignored"},
-		{"down and drained", checked(1, "", 1, 1), []int{2}, []int{2}, "", 1, ""},
-		{"the backup serves", backup, []int{1}, nil, "", 1, "the only server fails its checks; the backups serve"},
-		{"no servers", checked(1, ""), nil, nil, "", 0, "the service has no servers"},
-		{"weight 0", checked(1, "", 0), nil, nil, "", 0, "no server gets new connections: each is drained or has weight 0"},
-		{"refused", checked(1, "", 1), nil, nil, "tcp://10.9.0.1:80", 0, "the kernel refuses it: no scheduler"},
-		{"a refused destination", checked(1, "", 1, 1), nil, nil, "tcp://10.9.0.1:80 destination 10.8.0.1:80", 2, "the kernel refuses it: no scheduler"},
-		{"another service is refused", checked(1, "", 1), nil, nil, "tcp://10.9.0.2:80", 1, ""},
+		{"healthy", checked(1, "", 1, 1), nil, nil, none, 2, ""},
+		{"drained", checked(1, "", 1, 1), nil, []int{2}, none, 1, ""},
+		{"one is down", checked(1, "", 1, 1, 1), []int{2}, nil, none, 2, "1 server is down"},
+		{"two are down", checked(1, "", 1, 1, 1), []int{1, 3}, nil, none, 1, "2 servers are down"},
+		{"all are down", checked(1, "", 1, 1), []int{1, 2}, nil, none, 0, "all 2 servers fail their checks; the checks are ignored"},
+		{"down and drained", checked(1, "", 1, 1), []int{2}, []int{2}, none, 1, ""},
+		{"the backup serves", backup, []int{1}, nil, none, 1, "the only server fails its checks; the backups serve"},
+		{"no servers", checked(1, ""), nil, nil, none, 0, "the service has no servers"},
+		{"weight 0", checked(1, "", 0), nil, nil, none, 0, "no server gets new connections: each is drained or has weight 0"},
+		{"refused", checked(1, "", 1), nil, nil, fault.Subject{Service: checked(1, "").Key}, 0, "the kernel refuses it: no scheduler"},
+		{"a refused destination", checked(1, "", 1, 1), nil, nil, fault.Subject{Service: checked(1, "").Key, Server: server(1)}, 2, "the kernel refuses it: no scheduler"},
+		{"another service is refused", checked(1, "", 1), nil, nil, fault.Subject{Service: checked(2, "").Key}, 1, ""},
 	} {
 		var list []ipvs.Drain
 		for _, i := range tt.drained {
@@ -70,8 +71,8 @@ func TestTrouble(t *testing.T) {
 		}
 		l := load{effective: ipvs.Effective{}.WithTable(ipvs.TableOf(tt.service)).WithDrains(drains).WithVerdicts(down(tt.service, tt.down...))}
 		l.counts = map[ipvs.ServiceKey]api.ServerCounts{tt.service.Key: {Down: len(tt.down)}}
-		if tt.refused != "" {
-			l.refuse([]fault.Fault{{Object: tt.refused, Message: "no scheduler"}})
+		if tt.refused != none {
+			l.refuse([]fault.Fault{{Subject: tt.refused, Message: "no scheduler"}})
 		}
 		if got := l.state(&tt.service); got.Up != tt.up || got.Fault != tt.fault {
 			t.Errorf("%s: %d up, fault %q; want %d, %q", tt.name, got.Up, got.Fault, tt.up, tt.fault)

@@ -148,7 +148,7 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 		return
 	}
 	for _, f := range role.VIPs.Refused {
-		if strings.HasPrefix(f.Object, "vip "+a.String()+"/") {
+		if f.Address == a {
 			to.address = address{managed: true, fault: f.Message}
 			return
 		}
@@ -160,7 +160,7 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 	status := e.cfg.Path.Status()
 	to.address = address{managed: true, serves: status.MayServe(), fence: status.Fence}
 	for _, f := range status.Errors {
-		if strings.HasPrefix(f.Object, a.String()+"/") && f.Code != fault.VIPRouting { // that fault leaves the address
+		if f.Address == a && f.Code != fault.VIPRouting { // that fault leaves the address
 			to.address.fault = f.Message
 		}
 	}

@@ -1,0 +1,49 @@
+package why
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// faultyPath is a host that takes VIPs, and has these faults.
+type faultyPath struct {
+	ingress.Path
+	faults []fault.Fault
+}
+
+func (faultyPath) TakesVIPs() bool      { return true }
+func (p faultyPath) Status() vip.Status { return vip.Status{Errors: p.faults} }
+
+func TestFaultOfAnAddressIsFoundByItsSubject(t *testing.T) {
+	own, other := netip.MustParseAddr("10.9.0.100"), netip.MustParseAddr("10.9.0.10")
+	for _, object := range []string{"", "vip 10.9.0.100/32", "10.9.0.100/32@eth0", "something"} {
+		of := func(code fault.Code, a netip.Addr) []fault.Fault {
+			return []fault.Fault{{Code: code, Subject: fault.Subject{Address: a}, Object: object, Message: "no"}}
+		}
+		for name, c := range map[string]struct {
+			refused, errors []fault.Fault
+			want            string
+		}{
+			"without an interface":         {refused: of(fault.VIP, own), want: "no"},
+			"another without an interface": {refused: of(fault.VIP, other)},
+			"not held":                     {errors: of(fault.VIP, own), want: "no"},
+			"another is not held":          {errors: of(fault.VIP, other)},
+			"only its route is missing":    {errors: of(fault.VIPRouting, own)},
+			"of no address":                {errors: of(fault.VIPAnnouncements, netip.Addr{})},
+		} {
+			var current role.Current
+			current.Set(role.Role{VIPs: &ingress.Placement{Addresses: []vip.Address{{Prefix: netip.PrefixFrom(own, 32)}}, Refused: c.refused}})
+			d := diagnosis{key: ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(own, 443))}
+			New(Config{Role: &current, Path: faultyPath{faults: c.errors}}).examineAddress(t.Context(), &d)
+			if !d.address.managed || d.address.fault != c.want {
+				t.Errorf("%s, worded %q: %+v, want the fault %q", name, object, d.address, c.want)
+			}
+		}
+	}
+}
