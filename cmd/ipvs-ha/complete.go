@@ -139,8 +139,7 @@ func completeDestinations(ctx context.Context, client *api.Client, cmd *cobra.Co
 	case "undrain":
 		drains, err := client.Drains(ctx)
 		for _, d := range drains {
-			server, _, _ := strings.Cut(d.Drain.Target().String(), " ")
-			words = append(words, server+"\t"+d.Drain.Reason)
+			words = append(words, serverOf(d.Drain.Target())+"\t"+d.Drain.Reason)
 		}
 		return words, err
 	}

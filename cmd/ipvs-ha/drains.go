@@ -188,7 +188,10 @@ func (o *options) awaitNoConnections(cmd *cobra.Command, t ipvs.Target) error {
 		select {
 		case <-time.After(countInterval):
 		case <-ctx.Done():
-			undo := "ipvs-ha destination undrain " + strings.Replace(t.String(), " in ", " --service ", 1)
+			undo := "ipvs-ha destination undrain " + serverOf(t)
+			if t.Service != (ipvs.ServiceKey{}) {
+				undo += " --service " + t.Service.String()
+			}
 			reason := "interrupted"
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				reason = "timed out"
@@ -228,3 +231,6 @@ func drainsComment(ctx context.Context, client *api.Client) string {
 	}
 	return fmt.Sprintf("# drained: %s; see: ipvs-ha destination drained\n", strings.Join(names, ", "))
 }
+
+// serverOf returns t without its service, as an argument.
+func serverOf(t ipvs.Target) string { return ipvs.Target{Address: t.Address, Port: t.Port}.String() }
