@@ -62,5 +62,8 @@ func testGroups(t *testing.T, browser *chromium) {
 		api.Fault{Code: "no-ipvs", Severity: api.Outage, Message: "a second outage"})
 	p.shows("#serving.outage", "Nobody serves group edge")
 	p.shows("#faults .outage", "a second outage")
+	c.spread([3]string{withdrawn, withdrawn, withdrawn}, api.Fault{Code: "group-withdrawn", Severity: api.Outage, Group: "edge", Object: "other words"})
+	p.shows("#reason", "other words")
+	p.shows("#serving.outage", "Nobody serves group edge")
 	finish(t, p, link)
 }

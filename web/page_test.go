@@ -102,6 +102,20 @@ func testCluster(t *testing.T, browser *chromium) {
 	c.status.Faults = []api.Fault{{Code: "no-healthy-server", Severity: api.Attention, Object: "tcp://10.9.0.5:443", Remedy: "see: ipvs-ha health"}}
 	c.mu.Unlock()
 	p.shows("#faults", "see tcp://10.9.0.5:443")
+	for _, step := range []struct {
+		fault api.Fault
+		want  string
+	}{
+		{api.Fault{Object: "tcp://10.9.0.6:443 (and 2 more)"}, "see tcp://10.9.0.6:443, all services with faults"}, // of an older agent
+		{api.Fault{Object: "several", Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.7:443")), More: 2}, "see tcp://10.9.0.7:443, all services with faults"},
+		{api.Fault{Object: "one service", Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.5:443"))}, "see tcp://10.9.0.5:443"},
+	} {
+		step.fault.Code, step.fault.Severity = "no-healthy-server", api.Attention
+		c.mu.Lock()
+		c.status.Faults = []api.Fault{step.fault}
+		c.mu.Unlock()
+		p.await("document.querySelector('#faults p .soft').innerText.replace(' – ', '')", step.want)
+	}
 	p.eval("document.querySelector('#faults .soft a').click()")
 	p.shows("#services", "10.1.4.21:443")
 
@@ -183,6 +197,11 @@ func testVIPs(t *testing.T, browser *chromium) {
 	p.shows("#vips", "2001:db8::/32\tnobody")
 	p.shows("#tracked", "process <b>haproxy")
 	p.shows("#tracked", "d1 passes\nd2 it does not run\nd3 unknown")
+	c.mu.Lock()
+	c.status.Nodes = slices.Clone(c.status.Nodes)
+	c.status.Nodes[1].Track = []api.Tracked{{Kind: "process", Name: "<b>haproxy", State: api.TrackedFailing, Cause: "no process <b>haproxy runs"}}
+	c.mu.Unlock()
+	p.shows("#tracked", "d2 no process <b>haproxy runs")
 	p.await("document.querySelector('#all-services').hidden", "true")
 	finish(t, p, link)
 }

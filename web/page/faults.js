@@ -23,10 +23,10 @@ function remedy(f) {
   const link = (/** @type {string} */ href, /** @type {string} */ text) => el("a", { href }, text);
   if (f.code === "unconfirmed") return [link("#changes", "confirm or undo it")];
   if (!ofServers.has(f.code)) return prose(f.remedy);
-  const faulty = view.worst?.services.filter((s) => s.fault) ?? [], first = f.object?.split(" ")[0];
+  const faulty = view.worst?.services.filter((s) => s.fault) ?? [], first = f.service;
   const named = first ? [faulty.find((s) => s.service === first) ?? { service: first, name: "" }] : faulty.slice(0, linked);
   const links = named.map((s) => link(serviceURL(s.service), s.name || s.service));
-  if (links.length === 0 || (first ? first !== f.object : faulty.length > linked)) links.push(link("#faulty", "all services with faults"));
+  if (links.length === 0 || (first ? f.more : faulty.length > linked)) links.push(link("#faulty", "all services with faults"));
   return ["see ", ...links.flatMap((a, i) => [i > 0 && ", ", a])];
 }
 

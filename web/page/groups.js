@@ -30,11 +30,11 @@ export function groupsHeadline({ groups = [] }) {
 /**
  * Says what nobody serves in an outage.
  * @param {Status} status
- * @param {{code: string, object?: string}} outage
+ * @param {{code: string, group?: string}} outage
  * @returns {string}
  */
-export function outageHeadline({ groups = [] }, { code, object }) {
-  const group = groups.find((g) => code === "group-withdrawn" && object === `group ${g.name}`);
+export function outageHeadline({ groups = [] }, { code, group: name }) {
+  const group = groups.find((g) => code === "group-withdrawn" && g.name === name);
   const what = group ? ` group ${group.name}` : groups.length > 0 ? " the VIPs outside groups" : "";
   return `Nobody serves${what}${code === "cut-off" || group?.unknown.length ? ", as far as this node can see" : ""}`;
 }

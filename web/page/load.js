@@ -2,7 +2,7 @@
 import { follow, Refusal, request } from "./agent.js";
 import { trendMemory, view } from "./view.js";
 
-/** @import {ClusterEvent, Report, Status} from "./types.js" */
+/** @import {ClusterEvent, Fault, Report, Status} from "./types.js" */
 
 export const shownServices = 200; // the agent filters and sorts, so a large table costs the browser nothing
 const keptEvents = 200;
@@ -97,10 +97,20 @@ function recordTrends(report) {
 }
 
 /**
+ * Derives the service or group of a fault from an older agent, which names them only in the text.
+ * @param {Fault} f
+ */
+function complete(f) {
+  const parts = f.object?.match(/^(?:group (\S+)|([\w-]+:\/\/\S+)(?: destination \S+)?(?: \(and (\d+) more\))?)$/);
+  if (parts && !f.group && !f.service) [f.group, f.service, f.more] = [parts[1], parts[2], Number(parts[3] ?? 0)];
+}
+
+/**
  * @param {Status} status
  * @param {Status | null} before null on a new stream
  */
 function takeStatus(status, before) {
+  status.faults.forEach(complete);
   const differs = (/** @type {(s: Status) => unknown} */ part) => !before || JSON.stringify(part(before)) !== JSON.stringify(part(status));
   [view.status, view.begun, view.lost] = [status, Date.now() - 1000 * (status.serving?.seconds ?? 0), ""];
   if (!before) loadCaller();

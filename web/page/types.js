@@ -1,7 +1,10 @@
 // What the page uses of the API's answers; see api/openapi.yaml. Optional fields may also be missing because the agent is older.
 
 /**
- * @typedef {{code: string, severity: string, nodes?: string[], object?: string, message: string, remedy?: string}} Fault
+ * @typedef {{
+ *   code: string, severity: string, nodes?: string[], object?: string, message: string, remedy?: string,
+ *   service?: string, group?: string, more?: number
+ * }} Fault
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
  * @typedef {{kind: string, name: string, primary?: boolean, state?: string, cause?: string}} Tracked
