@@ -3,11 +3,9 @@ package health
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // CheckAnswers returns an error if this host would drop the replies from server to probes through a
@@ -18,31 +16,26 @@ import (
 //
 // CheckAnswers takes a few system calls. It works in the network namespace of the current thread.
 func CheckAnswers(service, server netip.Addr) error {
-	if !service.Is4() {
+	if !service.Is4() || !host.IsLocal(service) {
 		return nil
 	}
-	local, err := netlink.RouteGet(service.AsSlice())
-	if err != nil || len(local) == 0 || local[0].Type != unix.RTN_LOCAL {
+	way, err := host.RouteOf(host.Packet{To: server})
+	if err != nil {
 		return nil // a probe reports a missing route itself
 	}
-	way, err := netlink.RouteGet(server.AsSlice())
-	if err != nil || len(way) == 0 {
-		return nil
-	}
-	link, err := netlink.LinkByIndex(way[0].LinkIndex)
+	link, err := host.LinkAt(way.Index)
 	if err != nil {
 		return fmt.Errorf("find the interface to %s: %w", server, err)
 	}
-	name := link.Attrs().Name
-	for _, scope := range []string{"all", name} { // either is enough
-		value, err := os.ReadFile("/proc/sys/net/ipv4/conf/" + scope + "/accept_local")
+	for _, scope := range []string{"all", link.Name} { // either is enough
+		value, err := host.Sysctl("net/ipv4/conf/" + scope + "/accept_local")
 		if err != nil {
 			return fmt.Errorf("check whether answers to probes through a service arrive: %w", err)
 		}
-		if strings.TrimSpace(string(value)) != "0" {
+		if value != "0" {
 			return nil
 		}
 	}
-	escaped := strings.ReplaceAll(name, ".", "/") // as sysctl expects
+	escaped := strings.ReplaceAll(link.Name, ".", "/") // as sysctl expects
 	return fmt.Errorf("the kernel drops the answers: run sysctl -w net.ipv4.conf.%s.accept_local=1", escaped)
 }

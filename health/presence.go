@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -80,14 +81,14 @@ type neighbour struct {
 
 // neighbourOf returns the zero value for a host behind a router, and for this director's own addresses.
 func neighbourOf(r route) (n neighbour, isOwn bool) {
-	ways, err := netlink.RouteGetWithOptions(r.to.Addr().AsSlice(), &netlink.RouteGetOptions{Oif: r.device, Mark: r.mark, SrcAddr: r.from.AsSlice()})
-	if err != nil || len(ways) == 0 || ways[0].Gw != nil || ways[0].Via != nil {
+	way, err := host.RouteOf(host.Packet{To: r.to.Addr(), From: r.from, Mark: r.mark, Device: r.device})
+	if err != nil || way.Gateway.IsValid() {
 		return n, false
 	}
-	if ways[0].Type == unix.RTN_LOCAL {
+	if way.Local {
 		return n, true
 	}
-	return neighbour{ways[0].LinkIndex, r.to.Addr()}, false
+	return neighbour{way.Index, r.to.Addr()}, false
 }
 
 // entry returns the kernel's entry, or nil unless the kernel itself has learned it from the host.

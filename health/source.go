@@ -6,9 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
-
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -38,8 +36,8 @@ func (p *Prober) sourceOf(c *ipvs.Check, server netip.Addr) (netip.Addr, error) 
 
 // hasAddress reports whether a is an address of this host, in the routing table of device if that is not empty.
 func hasAddress(a netip.Addr, device string) bool {
-	ways, err := netlink.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{Oif: device})
-	return err == nil && len(ways) > 0 && ways[0].Type == unix.RTN_LOCAL
+	way, _ := host.RouteOf(host.Packet{To: a, Device: device})
+	return way.Local
 }
 
 // outcome returns err, the outcome of a probe, unless the probe has failed and its source address is gone.

@@ -78,8 +78,8 @@ func runScript(t *testing.T, dir, path, want string) {
 	}
 }
 
-// host is a kernel and the loop that writes to it.
-type host struct {
+// fakeHost is a kernel and the loop that writes to it.
+type fakeHost struct {
 	t         *testing.T
 	dir       string
 	kernel    *memkernel.Kernel
@@ -95,7 +95,7 @@ type host struct {
 }
 
 // Index implements syncd.Interfaces.
-func (h *host) Index(name string) (int, error) {
+func (h *fakeHost) Index(name string) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.indexes.Index(name)
@@ -110,11 +110,11 @@ func (i interfaces) Index(name string) (int, error) {
 	return i[name], nil
 }
 
-func (h *host) BackupOnly() bool      { return false }
+func (h *fakeHost) BackupOnly() bool      { return false }
 func (i interfaces) BackupOnly() bool { return false }
 
-func newHost(t *testing.T, dir string) *host {
-	h := &host{t: t, dir: dir, kernel: memkernel.New(), indexes: interfaces{"eth0": 2}, refusals: map[string]syscall.Errno{}}
+func newHost(t *testing.T, dir string) *fakeHost {
+	h := &fakeHost{t: t, dir: dir, kernel: memkernel.New(), indexes: interfaces{"eth0": 2}, refusals: map[string]syscall.Errno{}}
 	h.kernel.Refuse(func(op, object string) error {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -136,7 +136,7 @@ func newHost(t *testing.T, dir string) *host {
 	return h
 }
 
-func (h *host) start() {
+func (h *fakeHost) start() {
 	loop, err := New(Config{Kernel: h.kernel, Interfaces: h, DataDir: h.dir, Exclusive: h.exclusive})
 	if err != nil {
 		h.t.Fatal(err)
@@ -162,7 +162,7 @@ func (h *host) start() {
 //	refuse ERRNO OPERATION [OBJECT...] | refuse nothing
 //	interface NAME INDEX          0 = gone
 //	table                         prints the kernel's
-func (h *host) run(words []string) []string {
+func (h *fakeHost) run(words []string) []string {
 	var out []string
 	switch words[0] {
 	case "desire":
@@ -204,7 +204,7 @@ func (h *host) run(words []string) []string {
 }
 
 // rig changes the errors of the kernel, or an interface.
-func (h *host) rig(words []string) {
+func (h *fakeHost) rig(words []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if words[0] == "interface" {
@@ -222,7 +222,7 @@ func (h *host) rig(words []string) {
 	}
 }
 
-func (h *host) status() string {
+func (h *fakeHost) status() string {
 	s := h.loop.Status()
 	state := "not converged"
 	if s.Converged {
@@ -244,7 +244,7 @@ func (h *host) status() string {
 	return strings.Join(lines, "\n")
 }
 
-func (h *host) desired(words []string) Desired {
+func (h *fakeHost) desired(words []string) Desired {
 	revision, err := strconv.ParseUint(words[0], 10, 64)
 	if err != nil {
 		h.t.Fatal(err)
@@ -314,7 +314,7 @@ func parseService(t *testing.T, text string) ipvs.Service {
 }
 
 // hand changes the kernel as an operator would.
-func (h *host) hand(what string, words []string) {
+func (h *fakeHost) hand(what string, words []string) {
 	ctx, k := h.t.Context(), h.kernel.ByHand()
 	check := func(err error) {
 		if err != nil {
@@ -360,7 +360,7 @@ func daemonState(name string) ipvs.DaemonState {
 	return ipvs.Backup
 }
 
-func (h *host) table() []string {
+func (h *fakeHost) table() []string {
 	table, err := h.kernel.ByHand().Table(h.t.Context())
 	if err != nil {
 		h.t.Fatal(err)

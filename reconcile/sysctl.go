@@ -2,14 +2,13 @@ package reconcile
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -76,18 +75,13 @@ type Sysctls interface {
 // HostSysctls accesses the settings of the network namespace of this process.
 type HostSysctls struct{}
 
-const sysctlDir = "/proc/sys/net/ipv4/vs"
+const sysctlDir = "net/ipv4/vs/"
 
 // Sysctl implements Sysctls.
-func (HostSysctls) Sysctl(name string) (string, error) {
-	value, err := os.ReadFile(filepath.Join(sysctlDir, name))
-	return strings.Join(strings.Fields(string(value)), " "), err
-}
+func (HostSysctls) Sysctl(name string) (string, error) { return host.Sysctl(sysctlDir + name) }
 
 // SetSysctl implements Sysctls.
-func (HostSysctls) SetSysctl(name, value string) error {
-	return os.WriteFile(filepath.Join(sysctlDir, name), []byte(value), 0)
-}
+func (HostSysctls) SetSysctl(name, value string) error { return host.SetSysctl(sysctlDir+name, value) }
 
 // reconcileSysctls sets the sysctls that differ from what table needs. Of those that are no longer
 // needed, it reverts only sloppy_tcp. An error is only a warning, because the table works without the sysctls.

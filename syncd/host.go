@@ -3,10 +3,8 @@ package syncd
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -45,14 +43,14 @@ func (h Host) Addresses(name string) ([]netip.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := (&net.Interface{Index: index}).Addrs()
+	list, err := host.Addresses()
 	if err != nil {
 		return nil, fmt.Errorf("addresses of interface %s: %w", name, err)
 	}
 	addrs := []netip.Addr{}
 	for _, a := range list {
-		if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-			addrs = append(addrs, prefix.Addr())
+		if a.Index == index {
+			addrs = append(addrs, a.Prefix.Addr())
 		}
 	}
 	return addrs, nil
@@ -60,10 +58,4 @@ func (h Host) Addresses(name string) ([]netip.Addr, error) {
 
 // BackupOnly implements Interfaces. It returns true if the sysctl cannot be read, and false if the
 // kernel does not have it.
-func (Host) BackupOnly() bool {
-	value, err := os.ReadFile("/proc/sys/net/ipv4/vs/backup_only")
-	if errors.Is(err, os.ErrNotExist) {
-		return false
-	}
-	return err != nil || strings.TrimSpace(string(value)) != "0"
-}
+func (Host) BackupOnly() bool { return host.BackupOnly() }

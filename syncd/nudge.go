@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/net/ipv4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -160,7 +161,7 @@ func writePacket(p []byte, t Token, flags byte) {
 
 // syncPorts returns the number of the master daemon's buffers. Each is sent to a port of its own.
 func syncPorts() int {
-	value, _ := os.ReadFile("/proc/sys/net/ipv4/vs/sync_ports")
-	ports, _ := strconv.Atoi(string(bytes.TrimSpace(value)))
+	value, _ := host.Sysctl("net/ipv4/vs/sync_ports")
+	ports, _ := strconv.Atoi(value)
 	return min(max(ports, 1), 64)
 }

@@ -2,15 +2,10 @@ package track
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"sync"
 	"time"
-
-	"github.com/mdlayher/netlink"
-	rtnetlink "github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -27,13 +22,11 @@ const (
 // interfaceFlags returns whether an interface is up and running. The kernel looks the name up, so that
 // alternative names work.
 func interfaceFlags(name string) (flags net.Flags, exists bool, err error) {
-	link, err := rtnetlink.LinkByName(name)
-	if errors.As(err, new(rtnetlink.LinkNotFoundError)) {
+	link, err := host.LinkNamed(name)
+	if host.IsMissing(err) {
 		return 0, false, nil
-	} else if err != nil {
-		return 0, false, err
 	}
-	return link.Attrs().Flags, true, nil
+	return link.Flags, err == nil, err
 }
 
 // watchInterfaces lists the interfaces when one has changed, and every listEvery.
@@ -73,19 +66,10 @@ func (t *Tracker) watchInterfaces(ctx context.Context, entries []*entry) {
 // subscribeInterfaces sends a ping for each change of an interface of this host, until ctx ends. If it
 // cannot subscribe to the changes, it returns an error at once.
 func subscribeInterfaces(ctx context.Context, changed notify.Ping) error {
-	conn, err := netlink.Dial(unix.NETLINK_ROUTE, &netlink.Config{Groups: 1 << (unix.RTNLGRP_LINK - 1)})
+	changes, err := host.Subscribe(host.Interest{Groups: host.LinkChanges, Pause: listPause})
 	if err != nil {
 		return fmt.Errorf("subscribe to changes of interfaces: %w", err)
 	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	for {
-		_, err := conn.Receive()
-		if ctx.Err() != nil {
-			return nil
-		}
-		changed.Send()
-		if err != nil { // notifications were lost
-			time.Sleep(listPause)
-		}
-	}
+	changes.Run(ctx, changed.Send)
+	return nil
 }

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"errors"
 	"os"
 	"strings"
 )
@@ -15,3 +16,10 @@ func Sysctl(name string) (string, error) {
 
 // SetSysctl changes a setting of the kernel.
 func SetSysctl(name, value string) error { return os.WriteFile("/proc/sys/"+name, []byte(value), 0) }
+
+// BackupOnly reports whether IPVS forwards nothing while a backup daemon runs. It returns true if the sysctl cannot be
+// read, and false if the kernel does not have it.
+func BackupOnly() bool {
+	value, err := Sysctl("net/ipv4/vs/backup_only")
+	return value != "0" && !errors.Is(err, os.ErrNotExist)
+}

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
-	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
 // Examine adds to answer what speaks against addresses of groups, and against their real servers, on this host. It
@@ -19,7 +19,7 @@ func (k *Keeper) Examine(q impact.AnycastQuestion, answer impact.Answer) error {
 	if err != nil {
 		return err
 	}
-	backupOnly := syncd.Host{}.BackupOnly()
+	backupOnly := host.BackupOnly()
 	for _, a := range vips {
 		f := impact.Finding{Present: h.others[a]}
 		if reason, remedy := refuse(h, a, k.allow); reason != "" {
@@ -43,6 +43,6 @@ func (k *Keeper) Examine(q impact.AnycastQuestion, answer impact.Answer) error {
 }
 
 // has reports whether packets to a stay on h.
-func (h host) has(a netip.Addr) bool {
+func (h hostState) has(a netip.Addr) bool {
 	return a.IsLoopback() || h.others[a] || slices.ContainsFunc(interfaces, func(on string) bool { return h.places[place{on, a}] })
 }

@@ -123,7 +123,7 @@ func (k *Keeper) round() (busy bool) {
 }
 
 // apply carries out p on h.
-func (k *Keeper) apply(h host, p plan) Status {
+func (k *Keeper) apply(h hostState, p plan) Status {
 	s := Status{On: map[netip.Addr]string{}, Faults: p.refused}
 	change := func(at place, err error, present bool) {
 		if err == nil {

@@ -24,8 +24,8 @@ var (
 )
 
 // having returns a host that has addr on these interfaces.
-func having(on ...string) host {
-	h := host{places: map[place]bool{}}
+func having(on ...string) hostState {
+	h := hostState{places: map[place]bool{}}
 	for _, name := range on {
 		h.places[place{name, addr}] = true
 	}
@@ -37,7 +37,7 @@ func TestPlan(t *testing.T) {
 	connected.subnets = []subnet{{netip.MustParsePrefix("192.0.2.0/25"), "eth0"}}
 	for _, c := range []struct {
 		name    string
-		host    host
+		host    hostState
 		wish    Wish
 		expired bool
 		want    string
@@ -78,16 +78,16 @@ func TestPlan(t *testing.T) {
 // fakeNetwork is a host whose addresses never expire.
 type fakeNetwork struct {
 	sync.Mutex
-	host
+	hostState
 	reads   int
 	refuses error
 }
 
-func (n *fakeNetwork) read() (host, error) {
+func (n *fakeNetwork) read() (hostState, error) {
 	n.Lock()
 	defer n.Unlock()
 	n.reads++
-	return host{places: maps.Clone(n.places)}, nil
+	return hostState{places: maps.Clone(n.places)}, nil
 }
 
 func (n *fakeNetwork) add(p place) error {
@@ -108,7 +108,7 @@ func (n *fakeNetwork) remove(p place) error {
 
 func TestKeeper(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &fakeNetwork{host: having(Reserve, Serve)}
+		n := &fakeNetwork{hostState: having(Reserve, Serve)}
 		k := &Keeper{network: n, allow: allowed, log: slog.New(slog.DiscardHandler), wake: notify.NewPing()}
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()

@@ -3,14 +3,14 @@ package anycast
 import (
 	"errors"
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 
 // A network reads and changes the interfaces of a host.
 type network interface {
-	read() (host, error)
+	read() (hostState, error)
 	add(place) error // creates the interfaces if necessary
 	remove(place) error
 }
@@ -33,59 +33,47 @@ type kernel struct {
 	readOnly bool           // read sets no interface up
 }
 
-// read tries again if a change has interrupted a list.
-func (k *kernel) read() (h host, err error) {
-	for range 5 {
-		if h, err = k.readOnce(); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
+func (k *kernel) read() (hostState, error) {
+	var c host.Conn
+	defer c.Close()
+	h := hostState{places: map[place]bool{}, others: map[netip.Addr]bool{}}
+	links, err := host.Complete("interfaces", c.Links)
+	if err != nil {
+		return h, err
+	}
+	names := map[int]string{}
+	k.indexes = map[string]int{}
+	for _, l := range links {
+		if slices.Contains(interfaces, l.Name) && !k.readOnly {
+			if err := setUp(l); err != nil {
+				return h, err
+			}
+			k.indexes[l.Name] = l.Index
+		}
+		names[l.Index] = l.Name
+	}
+	addresses, err := host.Complete("addresses", c.Addresses)
+	for _, a := range addresses {
+		on := names[a.Index]
+		if !slices.Contains(interfaces, on) {
+			h.others[a.Prefix.Addr()] = true
+		}
+		switch {
+		case !a.Prefix.IsSingleIP():
+			h.subnets = append(h.subnets, subnet{a.Prefix.Masked(), on})
+		case slices.Contains(interfaces, on):
+			h.places[place{on, a.Prefix.Addr()}] = true
 		}
 	}
 	return h, err
 }
 
-func (k *kernel) readOnce() (host, error) {
-	h := host{places: map[place]bool{}, others: map[netip.Addr]bool{}}
-	links, err := netlink.LinkList()
-	if err != nil {
-		return h, fmt.Errorf("list the interfaces: %w", err)
-	}
-	names := map[int]string{}
-	k.indexes = map[string]int{}
-	for _, l := range links {
-		if a := l.Attrs(); slices.Contains(interfaces, a.Name) && !k.readOnly {
-			if err := setUp(l); err != nil {
-				return h, err
-			}
-			k.indexes[a.Name] = a.Index
-		}
-		names[l.Attrs().Index] = l.Attrs().Name
-	}
-	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-	if err != nil {
-		return h, fmt.Errorf("list the addresses: %w", err)
-	}
-	for _, a := range addresses {
-		addr, _ := netip.AddrFromSlice(a.IP)
-		bits, _ := a.Mask.Size()
-		if !slices.Contains(interfaces, names[a.LinkIndex]) {
-			h.others[addr.Unmap()] = true
-		}
-		switch prefix, on := netip.PrefixFrom(addr.Unmap(), bits), names[a.LinkIndex]; {
-		case !prefix.IsSingleIP():
-			h.subnets = append(h.subnets, subnet{prefix.Masked(), on})
-		case slices.Contains(interfaces, on):
-			h.places[place{on, prefix.Addr()}] = true
-		}
-	}
-	return h, nil
-}
-
-func setUp(l netlink.Link) error {
-	if l.Attrs().RawFlags&unix.IFF_UP != 0 {
+func setUp(l host.Link) error {
+	if l.Up {
 		return nil
 	}
-	if err := netlink.LinkSetUp(l); err != nil {
-		return fmt.Errorf("set %s up: %w", l.Attrs().Name, err)
+	if err := netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: l.Index}}); err != nil {
+		return fmt.Errorf("set %s up: %w", l.Name, err)
 	}
 	return nil
 }
@@ -102,7 +90,7 @@ func create(name string) (index int, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("create the dummy interface %s: %w", name, err)
 	}
-	return link.Attrs().Index, setUp(link)
+	return link.Attrs().Index, setUp(host.Link{Name: name, Index: link.Attrs().Index})
 }
 
 func (k *kernel) add(p place) (err error) {
@@ -114,37 +102,29 @@ func (k *kernel) add(p place) (err error) {
 			return err
 		}
 	}
-	life, metric := nl.IfaCacheInfo{}, uint32(lastResort)
-	if life.Valid = math.MaxUint32; p.on == Serve {
-		life.Valid, metric = uint32(lifetime/time.Second), 0
-	}
-	if p.addr.Is4() { // an IPv6 address stays deprecated, so that the host's own connections never use it
-		life.Prefered = life.Valid
-	}
-	request := k.request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, p) // the library's AddrAdd has no metric
-	request.AddData(nl.NewRtAttr(unix.IFA_CACHEINFO, life.Serialize()))
-	request.AddData(nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(metric)))
-	if _, err := request.Execute(unix.NETLINK_ROUTE, 0); err != nil {
-		return fmt.Errorf("add it to %s: %w", p.on, err)
+	var c host.Conn
+	defer c.Close()
+	if errs := c.Apply(host.LockTimeout, k.address(p).Renew()); errs != nil {
+		return fmt.Errorf("add it to %s: %w", p.on, errs[0])
 	}
 	return nil
 }
 
 func (k *kernel) remove(p place) error {
-	_, err := k.request(unix.RTM_DELADDR, 0, p).Execute(unix.NETLINK_ROUTE, 0)
-	if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // it has just expired
-		return fmt.Errorf("remove it from %s: %w", p.on, err)
+	var c host.Conn
+	defer c.Close()
+	if errs := c.Apply(host.LockTimeout, k.address(p).Remove()); errs != nil && !errors.Is(errs[0], unix.EADDRNOTAVAIL) { // it has just expired
+		return fmt.Errorf("remove it from %s: %w", p.on, errs[0])
 	}
 	return nil
 }
 
-func (k *kernel) request(kind, flags int, p place) *nl.NetlinkRequest {
-	message := nl.NewIfAddrmsg(nl.GetIPFamily(p.addr.AsSlice()))
-	message.Index, message.Prefixlen, message.Flags = uint32(k.indexes[p.on]), uint8(p.addr.BitLen()), unix.IFA_F_NODAD
-	request := nl.NewNetlinkRequest(kind, flags|unix.NLM_F_ACK)
-	request.AddData(message)
-	request.AddData(nl.NewRtAttr(unix.IFA_LOCAL, p.addr.AsSlice()))
-	return request
+func (k *kernel) address(p place) host.Address {
+	a := host.Address{Prefix: netip.PrefixFrom(p.addr, p.addr.BitLen()), Index: k.indexes[p.on], Lifetime: host.Forever, Metric: lastResort}
+	if p.on == Serve {
+		a.Lifetime, a.Metric = lifetime, 0
+	}
+	return a
 }
 
 // Release removes the served addresses of an agent that is not running. With all, it removes the interfaces, so that
@@ -154,7 +134,7 @@ func Release(all bool) error {
 	for _, name := range slices.Backward(interfaces) {
 		link, err := netlink.LinkByName(name)
 		switch {
-		case errors.As(err, &netlink.LinkNotFoundError{}):
+		case host.IsMissing(err):
 			continue
 		case err == nil && all:
 			err = netlink.LinkDel(link)

@@ -38,8 +38,8 @@ type place struct {
 	addr netip.Addr
 }
 
-// A host is what a Keeper has read from the kernel.
-type host struct {
+// A hostState is what a Keeper has read from the kernel.
+type hostState struct {
 	places  map[place]bool
 	subnets []subnet            // of other interfaces
 	others  map[netip.Addr]bool // their addresses
@@ -58,7 +58,7 @@ type plan struct {
 }
 
 // makePlan returns the changes that h needs. Without serves, no address is served.
-func makePlan(h host, wishes []Wish, allow []netip.Prefix, serves bool) (p plan) {
+func makePlan(h hostState, wishes []Wish, allow []netip.Prefix, serves bool) (p plan) {
 	wanted := map[place]bool{}
 	for _, w := range wishes {
 		if reason, remedy := refuse(h, w.Addr, allow); reason != "" {
@@ -99,7 +99,7 @@ func allows(allow []netip.Prefix, a netip.Addr) bool {
 }
 
 // refuse returns why this host must not have an address, or "".
-func refuse(h host, a netip.Addr, allow []netip.Prefix) (reason, remedy string) {
+func refuse(h hostState, a netip.Addr, allow []netip.Prefix) (reason, remedy string) {
 	if !allows(allow, a) {
 		return "it is outside vip.allow", "add its network to vip.allow in the configuration, and restart the agent"
 	}

@@ -2,14 +2,13 @@ package connsync
 
 import (
 	"context"
-	"net/netip"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
-	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // A standby counts as deaf if it has heard no sync message for deafAfter, although it has missed at least
@@ -90,10 +89,7 @@ func (s *Sync) listen(ctx context.Context, backup ipvs.Daemon) (heard bool, err 
 	if heard := s.receiver.Heard(mastersEvery); heard || backup.Interface == syncd.Loopback {
 		return heard, nil
 	}
-	from, err := syncd.ListenForMaster(ctx, backup, listenForMasters, func(a netip.Addr) bool {
-		local, err := vip.IsLocal(a)
-		return err == nil && local
-	})
+	from, err := syncd.ListenForMaster(ctx, backup, listenForMasters, host.IsLocal)
 	return from.IsValid(), err
 }
 

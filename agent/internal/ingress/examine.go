@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -77,7 +78,7 @@ func (n None) Examine(_ context.Context, q impact.Question) (impact.Answer, erro
 		return answer, nil
 	}
 	for _, v := range q.VIPs() {
-		local, _ := vip.IsLocal(v.Prefix.Addr()) // fails without a route
+		local := host.IsLocal(v.Prefix.Addr())
 		answer[v.Prefix.Addr()] = impact.Finding{Obstacle: "the configuration has no vip.interface", Abstains: true, Present: local}
 	}
 	return answer, nil

@@ -1,20 +1,17 @@
 package beacon
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
 
-	subscription "github.com/mdlayher/netlink"
-	"github.com/vishvananda/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -43,33 +40,25 @@ type device struct {
 	noGateway string     // why the gateway cannot be asked
 }
 
-// A host reads interfaces and routes, which may wait for the kernel's RTNL lock.
-type host struct {
+// A scanner reads interfaces and routes, which may wait for the kernel's RTNL lock.
+type scanner struct {
 	names   []string
 	own     netip.Addr // of the cluster port
-	kernel  *netlink.Handle
-	changes *subscription.Conn
+	kernel  host.Reader
+	changes host.Subscription
 }
 
-func openHost(names []string, own netip.Addr) (*host, error) {
-	const groups = unix.RTMGRP_LINK | unix.RTMGRP_IPV4_IFADDR | unix.RTMGRP_IPV6_IFADDR | unix.RTMGRP_IPV4_ROUTE | unix.RTMGRP_IPV6_ROUTE
-	changes, err := subscription.Dial(unix.NETLINK_ROUTE, &subscription.Config{Groups: groups})
+func openScanner(names []string, own netip.Addr) (*scanner, error) {
+	changes, err := host.Subscribe(host.Interest{Groups: host.LinkChanges | host.AddressChanges | host.RouteChanges, Filter: relevantChanges})
 	if err != nil {
 		return nil, err
 	}
-	h := &host{names: names, own: own, changes: changes}
-	filter, err := bpf.Assemble(relevantChanges)
-	if err == nil {
-		err = changes.SetBPF(filter)
-	}
-	if err == nil {
-		h.kernel, err = netlink.NewHandle(unix.NETLINK_ROUTE)
-	}
+	kernel, err := host.OpenReader()
 	if err != nil {
-		_ = changes.Close()
+		changes.Close()
 		return nil, err
 	}
-	return h, nil
+	return &scanner{names, own, kernel, changes}, nil
 }
 
 // relevantChanges drops the notifications about VIPs, and about routes other than default routes.
@@ -85,61 +74,41 @@ var relevantChanges = []bpf.Instruction{
 	bpf.RetConstant{},
 }
 
-func (h *host) close() {
-	_ = h.changes.Close()
+func (h *scanner) close() {
+	h.changes.Close()
 	h.kernel.Close()
 }
 
-// await returns after a change, after limit, or when ctx ends. It discards all notifications.
-func (h *host) await(ctx context.Context, limit time.Duration) {
-	raw, err := h.changes.SyscallConn()
-	if err != nil || h.changes.SetReadDeadline(time.Now().Add(limit)) != nil {
-		return
-	}
-	defer context.AfterFunc(ctx, func() { _ = h.changes.SetReadDeadline(time.Unix(1, 0)) })()
-	_ = raw.Read(func(fd uintptr) (changed bool) {
-		var buffer [1]byte // truncates each message
-		for range maxDrained {
-			if _, err := unix.Read(int(fd), buffer[:]); err == unix.EAGAIN {
-				break
-			}
-			changed = true
-		}
-		return changed
-	})
-}
-
 // scan returns a device for each name.
-func (h *host) scan() ([]device, error) {
+func (h *scanner) scan() ([]device, error) {
 	// While VIPs move, the list may be incomplete. The carrier must not wait for that.
-	addresses, incomplete := h.kernel.AddrList(nil, netlink.FAMILY_ALL)
-	if incomplete != nil && !errors.Is(incomplete, netlink.ErrDumpInterrupted) {
+	addresses, incomplete := h.kernel.Addresses()
+	if incomplete != nil && !errors.Is(incomplete, host.ErrInterrupted) {
 		return nil, fmt.Errorf("list the addresses: %w", incomplete)
 	}
 	devices := make([]device, len(h.names))
 	for i, name := range h.names {
 		d := &devices[i]
-		l, err := h.kernel.LinkByName(name)
-		if _, missing := errors.AsType[netlink.LinkNotFoundError](err); missing {
+		l, err := h.kernel.LinkNamed(name)
+		if host.IsMissing(err) {
 			d.problem = "the interface does not exist"
 			continue
 		} else if err != nil {
 			return nil, fmt.Errorf("read interface %s: %w", name, err)
 		}
-		a := l.Attrs()
-		d.index, d.carrier = a.Index, a.RawFlags&unix.IFF_UP != 0 && a.RawFlags&unix.IFF_LOWER_UP != 0
+		d.index, d.carrier = l.Index, l.Up && l.LowerUp
 		d.alias = slices.ContainsFunc(devices[:i], func(o device) bool { return o.index == d.index })
 		switch {
-		case a.RawFlags&unix.IFF_UP == 0:
+		case !l.Up:
 			d.problem = "the interface is down"
 		case !d.carrier:
 			d.problem = "the interface has no carrier"
-		case a.EncapType != "ether" || len(a.HardwareAddr) != len(d.mac):
+		case !l.Ethernet:
 			d.problem = "the interface is not Ethernet"
 		case i >= maxSlots:
 			d.problem = fmt.Sprintf("beacons use only the first %d VIP interfaces", maxSlots)
 		default:
-			d.mac = mac(a.HardwareAddr)
+			d.mac = mac(l.MAC)
 			h.findGateway(d, addresses)
 		}
 	}
@@ -147,7 +116,7 @@ func (h *host) scan() ([]device, error) {
 }
 
 // findGateway prefers a gateway in the family of the cluster port, whose datagrams it must route.
-func (h *host) findGateway(d *device, addresses []netlink.Addr) {
+func (h *scanner) findGateway(d *device, addresses []host.Address) {
 	for _, ipv6 := range [...]bool{h.own.Is6(), !h.own.Is6()} {
 		hop := h.nextHop(d.index, ipv6)
 		if !hop.IsValid() {
@@ -155,8 +124,8 @@ func (h *host) findGateway(d *device, addresses []netlink.Addr) {
 		}
 		d.gateway, d.source, d.noGateway = hop, h.source(d.index, hop, addresses), ""
 		switch {
-		case slices.ContainsFunc(addresses, func(a netlink.Addr) bool {
-			return addrOf(a.IP) == hop && (a.LinkIndex == d.index || !hop.IsLinkLocalUnicast())
+		case slices.ContainsFunc(addresses, func(a host.Address) bool {
+			return a.Prefix.Addr() == hop && (a.Index == d.index || !hop.IsLinkLocalUnicast())
 		}):
 			d.noGateway = "it is an address of this node, not a router"
 		case !d.source.IsValid():
@@ -167,19 +136,14 @@ func (h *host) findGateway(d *device, addresses []netlink.Addr) {
 	}
 }
 
-func (h *host) nextHop(index int, ipv6 bool) netip.Addr {
+func (h *scanner) nextHop(index int, ipv6 bool) netip.Addr {
 	for _, to := range faraway {
 		if to.Is6() != ipv6 {
 			continue
 		}
-		routes, _ := h.kernel.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{OifIndex: index}) // fails without a route
-		for _, r := range routes {
-			if via, ok := r.Via.(*netlink.Via); ok {
-				r.Gw = via.Addr
-			}
-			if r.LinkIndex == index && r.Gw != nil {
-				return addrOf(r.Gw)
-			}
+		r, _ := h.kernel.RouteOf(host.Packet{To: to, Out: index}) // fails without a route
+		if r.Index == index && r.Gateway.IsValid() {
+			return r.Gateway
 		}
 	}
 	return netip.Addr{}
@@ -187,29 +151,22 @@ func (h *host) nextHop(index int, ipv6 bool) netip.Addr {
 
 // source returns the address from which to ask for hop. It is never a VIP, since the question would attract
 // the VIP's traffic. VIPs have the longest prefix, or are secondary if keepalived has added them.
-func (h *host) source(index int, hop netip.Addr, addresses []netlink.Addr) (source netip.Addr) {
+func (h *scanner) source(index int, hop netip.Addr, addresses []host.Address) (source netip.Addr) {
 	if hop.Is4() {
 		source = netip.IPv4Unspecified() // in IPv6, that would dispute the address of a router that is starting
 	}
 	for _, a := range addresses {
-		own := addrOf(a.IP)
-		if a.LinkIndex != index || own.Is4() != hop.Is4() || a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0 {
+		own := a.Prefix.Addr()
+		if a.Index != index || own.Is4() != hop.Is4() || a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0 {
 			continue
 		}
-		bits, _ := a.Mask.Size()
-		prefix := netip.PrefixFrom(own, bits)
 		switch {
-		case own != h.own && (prefix.IsSingleIP() || a.Flags&unix.IFA_F_SECONDARY != 0):
-		case own.Is6() && own.IsLinkLocalUnicast(), own.Is4() && prefix.Contains(hop):
+		case own != h.own && (a.Prefix.IsSingleIP() || a.Flags&unix.IFA_F_SECONDARY != 0):
+		case own.Is6() && own.IsLinkLocalUnicast(), own.Is4() && a.Prefix.Contains(hop):
 			return own
 		case own.Is6() || own == h.own:
 			source = own
 		}
 	}
 	return source
-}
-
-func addrOf(ip net.IP) netip.Addr {
-	a, _ := netip.AddrFromSlice(ip)
-	return a.Unmap()
 }

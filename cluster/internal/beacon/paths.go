@@ -50,7 +50,7 @@ type Paths struct {
 	address string // cfg.Address
 	first   uint64
 	file    *numberFile
-	host    *host
+	host    *scanner
 	closing sync.Once
 
 	mu                          sync.Mutex // never held while something waits
@@ -74,7 +74,7 @@ func Open(cfg Config) (*Paths, error) {
 		return nil, errors.New("open the paths for beacons: a node id, a port and a data directory are required")
 	}
 	cfg.Logger, cfg.Address = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), plain(cfg.Address)
-	h, err := openHost(slices.Clone(cfg.Interfaces), cfg.Address.Addr().WithZone(""))
+	h, err := openScanner(slices.Clone(cfg.Interfaces), cfg.Address.Addr().WithZone(""))
 	if err != nil {
 		return nil, fmt.Errorf("follow the interfaces for beacons: %w", err)
 	}
@@ -128,7 +128,7 @@ func (p *Paths) Run(ctx context.Context) error {
 			}
 		}
 		if sleep(ctx, minScanInterval) {
-			p.host.await(ctx, limit)
+			p.host.changes.Await(ctx, limit)
 		}
 	}
 	return nil
