@@ -7,6 +7,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 )
 
 // The parts of rules. nft must be able to read each rule as it prints it: otherwise a ruleset that
@@ -19,13 +21,9 @@ const (
 	l2 = expr.PayloadBaseLLHeader
 	l3 = expr.PayloadBaseNetworkHeader
 	l4 = expr.PayloadBaseTransportHeader
-
-	register = unix.NFT_REG_1
 )
 
 var (
-	accept  = []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept}}
-	dropped = []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
 	// pass accepts without counting, for the rules that every packet meets.
 	pass = []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
 
@@ -42,35 +40,29 @@ func rule(parts ...[]expr.Any) []expr.Any { return slices.Concat(parts...) }
 
 // drop returns a rule that counts and drops matching packets of a family.
 func drop(of byte, match ...[]expr.Any) []expr.Any {
-	return rule(family(of), rule(match...), dropped)
+	return rule(family(of), rule(match...), nft.Drop)
 }
 
 func meta(key expr.MetaKey) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: register}}
+	return []expr.Any{&expr.Meta{Key: key, Register: nft.Register}}
 }
 
 func setMeta(key expr.MetaKey, value uint32) []expr.Any {
 	return []expr.Any{
-		&expr.Immediate{Register: register, Data: native32(value)},
-		&expr.Meta{Key: key, SourceRegister: true, Register: register},
+		&expr.Immediate{Register: nft.Register, Data: native32(value)},
+		&expr.Meta{Key: key, SourceRegister: true, Register: nft.Register},
 	}
 }
 
-func family(number byte) []expr.Any {
-	return rule(meta(expr.MetaKeyNFPROTO), equal([]byte{number}))
-}
+func family(number byte) []expr.Any { return nft.MetaIs(expr.MetaKeyNFPROTO, number) }
 
-func marked(number uint32) []expr.Any {
-	return rule(meta(expr.MetaKeyMARK), equal(native32(number)))
-}
+func marked(number uint32) []expr.Any { return nft.MetaIs(expr.MetaKeyMARK, native32(number)...) }
 
 // tag leaves a note for a later chain in the packet's priority. Unlike the mark, the host's rules
 // rarely use that on the way in.
 func tag(note uint32) []expr.Any { return setMeta(expr.MetaKeyPRIORITY, note) }
 
-func tagged(note uint32) []expr.Any {
-	return rule(meta(expr.MetaKeyPRIORITY), equal(native32(note)))
-}
+func tagged(note uint32) []expr.Any { return nft.MetaIs(expr.MetaKeyPRIORITY, native32(note)...) }
 
 func native16(n uint16) []byte { return binary.NativeEndian.AppendUint16(nil, n) }
 func native32(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
@@ -79,24 +71,16 @@ func jump(to *nftables.Chain) []expr.Any {
 	return []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: to.Name}}
 }
 
-func goTo(to *nftables.Chain) []expr.Any {
-	return []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: to.Name}}
-}
-
 func load(base expr.PayloadBase, offset, length uint32) []expr.Any {
-	return []expr.Any{&expr.Payload{DestRegister: register, Base: base, Offset: offset, Len: length}}
-}
-
-func inSet(s *nftables.Set) []expr.Any {
-	return []expr.Any{&expr.Lookup{SourceRegister: register, SetName: s.Name}}
+	return []expr.Any{&expr.Payload{DestRegister: nft.Register, Base: base, Offset: offset, Len: length}}
 }
 
 func notInSet(s *nftables.Set) []expr.Any {
-	return []expr.Any{&expr.Lookup{SourceRegister: register, SetName: s.Name, Invert: true}}
+	return []expr.Any{&expr.Lookup{SourceRegister: nft.Register, SetName: s.Name, Invert: true}}
 }
 
 func compare(op expr.CmpOp, value []byte) []expr.Any {
-	return []expr.Any{&expr.Cmp{Op: op, Register: register, Data: value}}
+	return []expr.Any{&expr.Cmp{Op: op, Register: nft.Register, Data: value}}
 }
 
 func equal(value []byte) []expr.Any { return compare(expr.CmpOpEq, value) }

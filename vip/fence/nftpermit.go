@@ -35,8 +35,8 @@ var (
 func permitChains(end time.Time) []nft.Chain {
 	return []nft.Chain{
 		{Chain: prerouting, Rules: [][]expr.Any{
-			rule(forIP.key, notInSet(permit), goTo(unpermitted)),
-			rule(clock(expr.CmpOpGte, end), goTo(unpermitted)),
+			rule(forIP.key, notInSet(permit), nft.GoTo(unpermitted)),
+			rule(clock(expr.CmpOpGte, end), nft.GoTo(unpermitted)),
 		}},
 		{Chain: lease, Rules: [][]expr.Any{forIP.acceptUntil(end)}},
 		{Chain: arpLease, Rules: [][]expr.Any{forARP.acceptUntil(end)}},
@@ -50,14 +50,14 @@ const metaTimeNS = 30
 // acceptUntil returns a rule that accepts packets until the wall clock reaches end, if the set has
 // their protocol.
 func (p permitPart) acceptUntil(end time.Time) []expr.Any {
-	return rule(p.key, inSet(p.set), clock(expr.CmpOpLt, end), pass)
+	return rule(p.key, nft.InSet(p.set), clock(expr.CmpOpLt, end), pass)
 }
 
 // clock compares the wall clock with t.
 func clock(op expr.CmpOp, t time.Time) []expr.Any {
 	const size = 8
 	return rule(meta(metaTimeNS), []expr.Any{
-		&expr.Byteorder{SourceRegister: register, DestRegister: register, Op: expr.ByteorderHton, Len: size, Size: size},
+		&expr.Byteorder{SourceRegister: nft.Register, DestRegister: nft.Register, Op: expr.ByteorderHton, Len: size, Size: size},
 	}, compare(op, binary.BigEndian.AppendUint64(nil, uint64(t.UnixNano()))))
 }
 

@@ -58,20 +58,20 @@ var fenceChains = []nft.Chain{
 	{Chain: toVIP, Rules: [][]expr.Any{
 		relayed,
 		// Packets for the real server on this host: see RealServer.
-		rule(marked(ForwardedMark), accept),
-		admit(ipv4, destination4, inSet(served4), etherSource, inSet(directors)),
-		admit(ipv6, destination6, inSet(served6), etherSource, inSet(directors)),
-		admit(ipv4, destination4, inSet(served4), meta(expr.MetaKeyIIFTYPE), inSet(tunnels)),
-		admit(ipv6, destination6, inSet(served6), meta(expr.MetaKeyIIFTYPE), inSet(tunnels)),
+		rule(marked(ForwardedMark), nft.Accept),
+		admit(ipv4, destination4, nft.InSet(served4), etherSource, nft.InSet(directors)),
+		admit(ipv6, destination6, nft.InSet(served6), etherSource, nft.InSet(directors)),
+		admit(ipv4, destination4, nft.InSet(served4), meta(expr.MetaKeyIIFTYPE), nft.InSet(tunnels)),
+		admit(ipv6, destination6, nft.InSet(served6), meta(expr.MetaKeyIIFTYPE), nft.InSet(tunnels)),
 		// With br_netfilter, frames that only cross a bridge come here too.
-		rule(meta(expr.MetaKeyPKTTYPE), equal([]byte{unix.PACKET_OTHERHOST}), accept),
+		rule(meta(expr.MetaKeyPKTTYPE), equal([]byte{unix.PACKET_OTHERHOST}), nft.Accept),
 		// Neighbour solicitations to a multicast group pass, but not the replies.
-		rule(isLocal(expr.CmpOpEq), dropped),
+		rule(isLocal(expr.CmpOpEq), nft.Drop),
 		jump(foreign),
 	}},
 	{Chain: unpermitted, Rules: [][]expr.Any{
-		rule(family(ipv4), destination4, inSet(vips4), jump(toVIP)),
-		rule(family(ipv6), destination6, inSet(vips6), jump(toVIP)),
+		rule(family(ipv4), destination4, nft.InSet(vips4), jump(toVIP)),
+		rule(family(ipv6), destination6, nft.InSet(vips6), jump(toVIP)),
 	}},
 	// A packet whose destination is no longer the VIP was translated, as for a container's port.
 	{Chain: routed, Rules: [][]expr.Any{
@@ -86,25 +86,25 @@ var fenceChains = []nft.Chain{
 		answered,
 		solicited,
 		// Replies from the real server.
-		rule(family(ipv4), source4, inSet(served4), accept),
-		rule(family(ipv6), source6, inSet(served6), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), accept),
+		rule(family(ipv4), source4, nft.InSet(served4), nft.Accept),
+		rule(family(ipv6), source6, nft.InSet(served6), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), nft.Accept),
 		// Packets from a VIP. These include neighbour solicitations, from which neighbours
 		// would learn the sender.
-		drop(ipv4, source4, inSet(vips4)),
-		drop(ipv6, source6, inSet(vips6)),
+		drop(ipv4, source4, nft.InSet(vips4)),
+		drop(ipv6, source6, nft.InSet(vips6)),
 		rule(icmpv6(neighbourAdvertisement), jump(advertisements)),
 	}},
 	{Chain: nft.BaseChain(arpTable, "output", nftables.ChainHookRef(1), beforeAll), Rules: [][]expr.Any{ // NF_ARP_OUT
 		jump(arpLease),
 		asked,
 		// ARP requests and replies with a VIP as the sender.
-		rule(arpSender, inSet(arpVIPs), dropped),
+		rule(arpSender, nft.InSet(arpVIPs), nft.Drop),
 	}},
 }
 
 // isLocal asks whether the destination is an address of this host. It ignores the packet's mark.
 func isLocal(op expr.CmpOp) []expr.Any {
-	return rule([]expr.Any{&expr.Fib{Register: register, FlagDADDR: true, ResultADDRTYPE: true}}, compare(op, native32(unix.RTN_LOCAL)))
+	return rule([]expr.Any{&expr.Fib{Register: nft.Register, FlagDADDR: true, ResultADDRTYPE: true}}, compare(op, native32(unix.RTN_LOCAL)))
 }
 
 // diversions stop the packets that a standby was to route to the owner, and that go elsewhere.
@@ -114,8 +114,8 @@ var diversions = []nft.Chain{
 	}},
 	// A policy rule for a mark can deliver packets without the address, as for TPROXY or a firewall-mark service.
 	{Chain: nft.BaseChain(inetTable, "delivered", nftables.ChainHookInput, beforeAll), Rules: [][]expr.Any{
-		drop(ipv4, destination4, inSet(vips4), isLocal(expr.CmpOpNeq)),
-		drop(ipv6, destination6, inSet(vips6), isLocal(expr.CmpOpNeq)),
+		drop(ipv4, destination4, nft.InSet(vips4), isLocal(expr.CmpOpNeq)),
+		drop(ipv6, destination6, nft.InSet(vips6), isLocal(expr.CmpOpNeq)),
 	}},
 }
 
@@ -123,7 +123,7 @@ var diversions = []nft.Chain{
 // they are diverted. An owner saves the hooks for that, and so drops them all if its permit runs out.
 func routing(owner bool) []nft.Chain {
 	if owner {
-		return []nft.Chain{{Chain: foreign, Rules: [][]expr.Any{dropped}}}
+		return []nft.Chain{{Chain: foreign, Rules: [][]expr.Any{nft.Drop}}}
 	}
 	return append([]nft.Chain{{Chain: foreign, Rules: [][]expr.Any{tag(routedTag)}}}, diversions...)
 }
@@ -187,7 +187,7 @@ func addAdvertisements(c *nftables.Conn, addrs []netip.Addr) error {
 		if err := c.AddSet(s, nft.Elements(chunk, 0)); err != nil {
 			return err
 		}
-		nft.AddRule(c, advertisements, rule(load(l4, 8, 16), []expr.Any{&expr.Lookup{SourceRegister: register, SetName: s.Name, SetID: s.ID}}, dropped))
+		nft.AddRule(c, advertisements, rule(load(l4, 8, 16), []expr.Any{&expr.Lookup{SourceRegister: nft.Register, SetName: s.Name, SetID: s.ID}}, nft.Drop))
 	}
 	return nil
 }

@@ -69,17 +69,17 @@ var serverChains = []nft.Chain{
 	}},
 	{Chain: nft.BaseChain(inetTable, "server-output", nftables.ChainHookOutput, beforeAll-1), Rules: [][]expr.Any{
 		// A program on this host that connects to a VIP of its real server reaches this real server.
-		rule(family(ipv4), toLoopback(expr.CmpOpEq), marked(0), destination4, inSet(served4), setMark),
-		rule(family(ipv6), toLoopback(expr.CmpOpEq), marked(0), destination6, inSet(served6), setMark),
+		rule(family(ipv4), toLoopback(expr.CmpOpEq), marked(0), destination4, nft.InSet(served4), setMark),
+		rule(family(ipv6), toLoopback(expr.CmpOpEq), marked(0), destination6, nft.InSet(served6), setMark),
 		// IPVS may know an old connection from the same client port to a different destination. A packet
 		// that it sent there could come back.
-		rule(marked(ForwardedMark), toLoopback(expr.CmpOpNeq), dropped),
+		rule(marked(ForwardedMark), toLoopback(expr.CmpOpNeq), nft.Drop),
 	}},
 }
 
 // admit returns a rule that admits matching packets of a family for the real server.
 func admit(of byte, match ...[]expr.Any) []expr.Any {
-	return rule(family(of), rule(match...), tag(AdmittedTag), accept)
+	return rule(family(of), rule(match...), tag(AdmittedTag), nft.Accept)
 }
 
 // toLoopback compares the hardware type of the interface that a packet leaves by with that of lo.

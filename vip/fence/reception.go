@@ -22,21 +22,21 @@ var (
 	receiving    = &nftables.Set{ID: 11, Table: inetTable, Name: "receiving", KeyType: nftables.TypeNFProto, HasTimeout: true}
 	arpReceiving = &nftables.Set{ID: 12, Table: arpTable, Name: "receiving", KeyType: nftables.TypeEtherType, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
 
-	relayed = rule(etherSource, inSet(relays), accept)
+	relayed = rule(etherSource, nft.InSet(relays), nft.Accept)
 	// answered accepts the replies to relayed packets.
-	answered = rule(meta(expr.MetaKeyNFPROTO), inSet(receiving), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), accept)
+	answered = rule(meta(expr.MetaKeyNFPROTO), nft.InSet(receiving), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), nft.Accept)
 	// asked makes the host ask for the hardware address of a client without naming the VIP: the
 	// sender of the ARP request is 0.0.0.0, as in a probe (RFC 5227). If the fence dropped the
 	// request, the kernel would retransmit it only after a second.
-	asked = rule(arpProtocol, inSet(arpReceiving),
-		load(l3, 6, 2), equal([]byte{0, 1}), arpSender, inSet(arpVIPs), []expr.Any{
-			&expr.Immediate{Register: register, Data: make([]byte, 4)},
-			&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: register, Base: l3, Offset: 14, Len: 4},
-		}, accept)
+	asked = rule(arpProtocol, nft.InSet(arpReceiving),
+		load(l3, 6, 2), equal([]byte{0, 1}), arpSender, nft.InSet(arpVIPs), []expr.Any{
+			&expr.Immediate{Register: nft.Register, Data: make([]byte, 4)},
+			&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: nft.Register, Base: l3, Offset: 14, Len: 4},
+		}, nft.Accept)
 
 	// solicited does the same for IPv6. It sends neighbour solicitations from a VIP to a chain that
 	// replaces their source; see solicitFrom.
-	solicited = rule(icmpv6(neighbourSolicitation), meta(expr.MetaKeyNFPROTO), inSet(receiving), source6, inSet(vips6), jump(solicit))
+	solicited = rule(icmpv6(neighbourSolicitation), meta(expr.MetaKeyNFPROTO), nft.InSet(receiving), source6, nft.InSet(vips6), jump(solicit))
 	solicit   = &nftables.Chain{Table: inetTable, Name: "solicit"}
 )
 
@@ -45,14 +45,14 @@ const neighbourSolicitation = 135 // ICMPv6 type
 // solicitFrom returns a rule that sets the source of solicitations on the interface with that index, and accepts them.
 func solicitFrom(index int, source netip.Addr) []expr.Any {
 	return rule(meta(expr.MetaKeyOIF), equal(native32(uint32(index))), []expr.Any{
-		&expr.Immediate{Register: register, Data: source.AsSlice()},
+		&expr.Immediate{Register: nft.Register, Data: source.AsSlice()},
 		&expr.Payload{
-			OperationType: expr.PayloadWrite, SourceRegister: register, Base: l3, Offset: 8, Len: 16,
+			OperationType: expr.PayloadWrite, SourceRegister: nft.Register, Base: l3, Offset: 8, Len: 16,
 			// The flag updates the ICMPv6 checksum. The library sends it only with a header checksum, which
 			// IPv6 lacks. Newer kernels skip that one; older ones put it where the new address overwrites it.
 			CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR, CsumType: expr.CsumTypeInet, CsumOffset: 10,
 		},
-	}, accept)
+	}, nft.Accept)
 }
 
 // Receive makes the fence admit packets that the former director relays, for the duration d. It replaces

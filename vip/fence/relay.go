@@ -76,35 +76,35 @@ func movedSet(id uint32, name string, address nftables.SetDatatype) *nftables.Se
 
 // rules returns the rules of one family for packets that arrive at p.
 func (r *relayFamily) rules(p Port) [][]expr.Any {
-	family := rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: register}}, equal([]byte{byte(r.etherType >> 8), byte(r.etherType)}))
+	family := rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: nft.Register}}, equal([]byte{byte(r.etherType >> 8), byte(r.etherType)}))
 	// client loads the address and the port of a client. It is the source of a packet to a VIP, and
 	// the destination of a reply from a real server behind NAT.
 	client := func(address []expr.Any, port uint32) []expr.Any {
 		return rule(address, []expr.Any{&expr.Payload{DestRegister: r.port, Base: l4, Offset: port, Len: 2}})
 	}
-	move := []expr.Any{&expr.Dynset{SrcRegKey: register, SetID: r.moved.ID, SetName: r.moved.Name, Operation: unix.NFT_DYNSET_OP_UPDATE}}
+	move := []expr.Any{&expr.Dynset{SrcRegKey: nft.Register, SetID: r.moved.ID, SetName: r.moved.Name, Operation: unix.NFT_DYNSET_OP_UPDATE}}
 	return [][]expr.Any{
-		rule(family, r.destination, inSet(r.vips), newConnection, client(r.source, 0), move),
-		rule(family, r.destination, inSet(r.all), protocol(expr.CmpOpEq, unix.IPPROTO_UDP), client(r.source, 0), move),
-		rule(family, r.destination, inSet(r.all), p.send()),
-		rule(family, r.destination, inSet(r.vips), protocol(expr.CmpOpEq, unix.IPPROTO_TCP), client(r.source, 0), inSet(r.moved), p.send()),
-		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_TCP), client(r.destination, 2), inSet(r.moved), p.send()),
-		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_UDP), client(r.destination, 2), inSet(r.moved), p.send()),
+		rule(family, r.destination, nft.InSet(r.vips), newConnection, client(r.source, 0), move),
+		rule(family, r.destination, nft.InSet(r.all), protocol(expr.CmpOpEq, unix.IPPROTO_UDP), client(r.source, 0), move),
+		rule(family, r.destination, nft.InSet(r.all), p.send()),
+		rule(family, r.destination, nft.InSet(r.vips), protocol(expr.CmpOpEq, unix.IPPROTO_TCP), client(r.source, 0), nft.InSet(r.moved), p.send()),
+		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_TCP), client(r.destination, 2), nft.InSet(r.moved), p.send()),
+		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_UDP), client(r.destination, 2), nft.InSet(r.moved), p.send()),
 	}
 }
 
 // newConnection matches TCP packets with SYN set and ACK clear.
 var newConnection = rule(protocol(expr.CmpOpEq, unix.IPPROTO_TCP), load(l4, 13, 1), []expr.Any{
-	&expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 1, Mask: []byte{0x12}, Xor: []byte{0}},
+	&expr.Bitwise{SourceRegister: nft.Register, DestRegister: nft.Register, Len: 1, Mask: []byte{0x12}, Xor: []byte{0}},
 }, equal([]byte{0x02}))
 
 // send sends a packet to the next director. A copy leaves the host, and the packet itself is dropped.
 func (p Port) send() []expr.Any {
 	return []expr.Any{
-		&expr.Immediate{Register: register, Data: slices.Concat(p.Next[:], p.MAC[:])},
-		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: register, Base: l2, Offset: 0, Len: 12},
-		&expr.Immediate{Register: register, Data: native32(uint32(p.Index))},
-		&expr.Dup{RegDev: register, IsRegDevSet: true},
+		&expr.Immediate{Register: nft.Register, Data: slices.Concat(p.Next[:], p.MAC[:])},
+		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: nft.Register, Base: l2, Offset: 0, Len: 12},
+		&expr.Immediate{Register: nft.Register, Data: native32(uint32(p.Index))},
+		&expr.Dup{RegDev: nft.Register, IsRegDevSet: true},
 		&expr.Counter{},
 		&expr.Verdict{Kind: expr.VerdictDrop},
 	}

@@ -1,7 +1,6 @@
 package fence
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -28,10 +27,7 @@ var (
 //
 // The guard has a table of its own, in the network namespace of the calling thread. The zero value is
 // ready to use, by one goroutine at a time. Each call ends within a few seconds.
-type SyncGuard struct {
-	nft  nft.Client
-	want *nft.Layout // of the last Build; nil = no guard
-}
+type SyncGuard struct{ nft nft.Guard }
 
 // Build replaces the guard in one transaction. The group and the first port are those of the daemon.
 // Senders are the members' addresses.
@@ -54,16 +50,7 @@ func (g *SyncGuard) Build(group netip.AddrPort, senders []netip.Addr) error {
 		source, notInSet(members),
 		fromAnotherHost,
 	)}}
-	g.want = &nft.Layout{Tables: []*nftables.Table{syncTable}, Chains: []nft.Chain{input}, Contents: keys}
-	err := g.nft.Commit(func(c *nftables.Conn) error {
-		nft.RemoveTable(c, syncTable)
-		c.AddTable(syncTable)
-		if err := c.AddSet(members, nil); err != nil {
-			return err
-		}
-		input.Add(c)
-		return keys.Add(c, 0)
-	})
+	err := g.nft.Build(syncTable, []*nftables.Set{members}, []nft.Chain{input}, keys)
 	switch {
 	case isGone(err):
 		return fmt.Errorf("build the guard of the sync daemon: requires the kernel module nft_fib_inet: %w", err)
@@ -78,13 +65,10 @@ func (g *SyncGuard) Exists() (bool, error) { return g.nft.Exists(syncTable) }
 
 // Check returns nil if the kernel has what the last call of Build or Remove asked for, and nothing from a
 // saved ruleset.
-func (g *SyncGuard) Check() error {
-	return g.nft.Verify(func() nft.Layout { return *cmp.Or(g.want, &nft.Layout{Absent: []*nftables.Table{syncTable}}) })
-}
+func (g *SyncGuard) Check() error { return g.nft.Check(syncTable) }
 
 // Remove removes the guard. It returns nil if there is none.
 func (g *SyncGuard) Remove() error {
-	g.want = nil
 	if err := g.nft.Remove(syncTable); err != nil {
 		return fmt.Errorf("remove the guard of the sync daemon: %w", err)
 	}
@@ -96,15 +80,15 @@ func (g *SyncGuard) Close() { g.nft.Close() }
 
 // fromAnotherHost matches packets whose source is not an address of this host.
 var fromAnotherHost = []expr.Any{
-	&expr.Fib{Register: register, FlagSADDR: true, ResultADDRTYPE: true},
-	&expr.Cmp{Op: expr.CmpOpNeq, Register: register, Data: native32(unix.RTN_LOCAL)},
+	&expr.Fib{Register: nft.Register, FlagSADDR: true, ResultADDRTYPE: true},
+	&expr.Cmp{Op: expr.CmpOpNeq, Register: nft.Register, Data: native32(unix.RTN_LOCAL)},
 }
 
 // between matches n ports starting at first.
 func between(first uint16, n int) []expr.Any {
 	last := uint16(min(int(first)+n-1, 65535))
 	return []expr.Any{&expr.Range{
-		Op: expr.CmpOpEq, Register: register,
+		Op: expr.CmpOpEq, Register: nft.Register,
 		FromData: binary.BigEndian.AppendUint16(nil, first), ToData: binary.BigEndian.AppendUint16(nil, last),
 	}}
 }

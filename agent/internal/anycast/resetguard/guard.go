@@ -1,7 +1,6 @@
 package resetguard
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -26,8 +25,7 @@ const (
 
 	tcpSYN, tcpRST = 0x02, 0x04
 
-	l3, l4   = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
-	register = unix.NFT_REG_1
+	l3, l4 = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 )
 
 var (
@@ -42,10 +40,7 @@ var (
 //
 // The guard has a table of its own, in the network namespace of the calling thread. The zero value is
 // ready to use, by one goroutine at a time. Each call ends within a few seconds.
-type guard struct {
-	nft  nft.Client
-	want *nft.Layout // of the last Build; nil = no guard
-}
+type guard struct{ nft.Guard }
 
 // A strayFamily holds the guard's objects for one address family.
 type strayFamily struct {
@@ -75,31 +70,28 @@ func strayFamilyOf(of byte, suffix string, address nftables.SetDatatype, offset 
 	}
 	source, destination := expr.Payload{Base: l3, Offset: offset, Len: address.Bytes}, expr.Payload{Base: l3, Offset: offset + address.Bytes, Len: address.Bytes}
 	sourcePort, destinationPort := expr.Payload{Base: l4, Len: 2}, expr.Payload{Base: l4, Offset: 2, Len: 2}
-	tcp := slices.Concat(metaIs(expr.MetaKeyNFPROTO, of), metaIs(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP))
-	dropped := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
-	accept := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept}}
+	tcp := slices.Concat(nft.MetaIs(expr.MetaKeyNFPROTO, of), nft.MetaIs(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP))
 	flow := slices.Concat(tcp, concatenate(source, sourcePort, destination, destinationPort))
 	f.flows = nft.Chain{Chain: &nftables.Chain{Table: strayTable, Name: "flows" + suffix}, Rules: [][]expr.Any{
-		slices.Concat(flow, inSet(f.waiting), dropped),
-		slices.Concat(flow, inSet(f.seen), accept),
-		slices.Concat(flow, addTo(f.seen), flow[len(tcp):], addTo(f.waiting), dropped), // a full set ends the rule
+		slices.Concat(flow, nft.InSet(f.waiting), nft.Drop),
+		slices.Concat(flow, nft.InSet(f.seen), nft.Accept),
+		slices.Concat(flow, addTo(f.seen), flow[len(tcp):], addTo(f.waiting), nft.Drop), // a full set ends the rule
 	}}
 	stray := slices.Concat(tcp, []expr.Any{
-		&expr.Payload{DestRegister: register, Base: l4, Offset: 13, Len: 1},
-		&expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}},
-		&expr.Cmp{Register: register, Data: []byte{0}},
+		&expr.Payload{DestRegister: nft.Register, Base: l4, Offset: 13, Len: 1},
+		&expr.Bitwise{SourceRegister: nft.Register, DestRegister: nft.Register, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}},
+		&expr.Cmp{Register: nft.Register, Data: []byte{0}},
 	})
-	toFlows := []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: f.flows.Name}}
 	f.input = [][]expr.Any{
-		slices.Concat(stray, concatenate(destination, destinationPort), inSet(f.services), toFlows),
-		slices.Concat(stray, concatenate(destination), inSet(f.hosts), toFlows),
+		slices.Concat(stray, concatenate(destination, destinationPort), nft.InSet(f.services), nft.GoTo(f.flows.Chain)),
+		slices.Concat(stray, concatenate(destination), nft.InSet(f.hosts), nft.GoTo(f.flows.Chain)),
 	}
 	return f
 }
 
 // concatenate loads fields into adjacent registers, as the key of a set.
 func concatenate(fields ...expr.Payload) (loads []expr.Any) {
-	next := uint32(unix.NFT_REG32_00) // the beginning of register
+	next := uint32(unix.NFT_REG32_00) // the beginning of nft.Register
 	for _, field := range fields {
 		field.DestRegister = next
 		next += (field.Len + 3) / 4
@@ -108,16 +100,8 @@ func concatenate(fields ...expr.Payload) (loads []expr.Any) {
 	return loads
 }
 
-func metaIs(key expr.MetaKey, value byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: register}, &expr.Cmp{Register: register, Data: []byte{value}}}
-}
-
-func inSet(s *nftables.Set) []expr.Any {
-	return []expr.Any{&expr.Lookup{SourceRegister: register, SetName: s.Name}}
-}
-
 func addTo(s *nftables.Set) []expr.Any {
-	return []expr.Any{&expr.Dynset{SrcRegKey: register, SetName: s.Name, Operation: unix.NFT_DYNSET_OP_ADD}}
+	return []expr.Any{&expr.Dynset{SrcRegKey: nft.Register, SetName: s.Name, Operation: unix.NFT_DYNSET_OP_ADD}}
 }
 
 // Build makes the guard cover these TCP services, in one transaction. Port 0 means all ports. A guard that is
@@ -136,49 +120,17 @@ func (g *guard) Build(services []netip.AddrPort) error {
 		}
 	}
 	input := nft.Chain{Chain: nft.BaseChain(strayTable, "input", nftables.ChainHookInput, afterIPVS), Rules: slices.Concat(strays4.input, strays6.input)}
-	intact := g.want != nil && g.Check() == nil
-	g.want = &nft.Layout{Tables: []*nftables.Table{strayTable}, Chains: []nft.Chain{strays4.flows, strays6.flows, input}, Contents: keys}
-	err := g.nft.Commit(func(c *nftables.Conn) error {
-		if intact {
-			for s := range keys {
-				c.FlushSet(s)
-			}
-			return keys.Add(c, 0)
-		}
-		nft.RemoveTable(c, strayTable)
-		c.AddTable(strayTable)
-		for _, f := range []strayFamily{strays4, strays6} {
-			for _, s := range []*nftables.Set{f.services, f.hosts, f.waiting, f.seen} {
-				if err := c.AddSet(s, nil); err != nil {
-					return err
-				}
-			}
-		}
-		for _, ch := range g.want.Chains {
-			ch.Add(c)
-		}
-		return keys.Add(c, 0)
-	})
-	if err != nil {
+	sets := []*nftables.Set{strays4.services, strays4.hosts, strays4.waiting, strays4.seen, strays6.services, strays6.hosts, strays6.waiting, strays6.seen}
+	if err := g.Update(strayTable, sets, []nft.Chain{strays4.flows, strays6.flows, input}, keys); err != nil {
 		return fmt.Errorf("build the nftables table %s: %w", strayTable.Name, err)
 	}
 	return nil
 }
 
-// Check returns nil if the kernel has what the last call of Build or Remove asked for, and nothing from a
-// saved ruleset.
-func (g *guard) Check() error {
-	return g.nft.Verify(func() nft.Layout { return *cmp.Or(g.want, &nft.Layout{Absent: []*nftables.Table{strayTable}}) })
-}
-
 // Remove removes the guard. It returns nil if there is none.
 func (g *guard) Remove() error {
-	g.want = nil
-	if err := g.nft.Remove(strayTable); err != nil {
+	if err := g.Guard.Remove(strayTable); err != nil {
 		return fmt.Errorf("remove the nftables table %s: %w", strayTable.Name, err)
 	}
 	return nil
 }
-
-// Close closes the sockets. The next call opens new ones.
-func (g *guard) Close() { g.nft.Close() }
