@@ -14,6 +14,7 @@ import (
 	"github.com/mdlayher/packet"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
@@ -257,7 +258,7 @@ func TestKernelAnnouncements(t *testing.T) {
 			announced := func(d time.Duration) bool {
 				return b.hear(d, func(f []byte) bool {
 					last = f
-					addr, mac, ok := parseAnnouncement(f)
+					addr, mac, ok := rawip.ParseAnnouncement(f)
 					return ok && addr == v.Addr() && mac.String() == b.mac.String() && f[0]&1 == 1
 				})
 			}
@@ -269,7 +270,7 @@ func TestKernelAnnouncements(t *testing.T) {
 				if v.Addr().Is6() {
 					continue
 				}
-				const operation = etherSize + 7 // ARP operation: a request, then a reply
+				const operation = rawip.EtherSize + 7 // ARP operation: a request, then a reply
 				if request := last[operation]; request != 1 || !announced(patience) || last[operation] != 2 {
 					t.Fatalf("announcement %d: operations %d and %d", i+1, request, last[operation])
 				}
@@ -278,7 +279,7 @@ func TestKernelAnnouncements(t *testing.T) {
 				t.Error("a sixth at once")
 			}
 			// Another host announces the VIP.
-			frame, to := announcement(v.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 99}, false, false)
+			frame, to := rawip.Announcement(v.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 99}, false, false)
 			if _, err := b.probe.WriteTo(frame, &packet.Addr{HardwareAddr: to}); err != nil {
 				t.Fatal(err)
 			}
@@ -338,7 +339,7 @@ func TestKernelReceive(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, a := range addresses(vip4, vip6) {
-			frame, to := announcement(a.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 99}, false, false)
+			frame, to := rawip.Announcement(a.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 99}, false, false)
 			b.put(frame, to)
 			for _, by := range []chan netip.Addr{witnessed, heard} {
 				if by == heard && !on {

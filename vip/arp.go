@@ -37,7 +37,7 @@ type announcer interface {
 	// this process.
 	Receive(on bool) error
 	// Announce sends one frame that tells neighbours that a is at l, one of the links of Listen.
-	// With second set, an IPv4 announcement has its other form: see announcement.
+	// With second set, an IPv4 announcement has its other form: see rawip.Announcement.
 	Announce(l link, a netip.Addr, second bool) error
 	// Close closes all sockets and waits for their readers.
 	Close()
@@ -153,10 +153,10 @@ func onlyFrom(index int) []bpf.Instruction {
 
 // onlyAdvertisements accepts neighbour advertisements: IPv6 packets whose first header is ICMPv6.
 var onlyAdvertisements = []bpf.Instruction{
-	bpf.LoadAbsolute{Off: etherSize + 6, Size: 1},
+	bpf.LoadAbsolute{Off: rawip.EtherSize + 6, Size: 1},
 	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_ICMPV6, SkipTrue: 3},
-	bpf.LoadAbsolute{Off: etherSize + ip6Size, Size: 1},
-	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: neighbourAdvertisement, SkipTrue: 1},
+	bpf.LoadAbsolute{Off: rawip.EtherSize + rawip.IPv6Size, Size: 1},
+	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: rawip.NeighbourAdvertisement, SkipTrue: 1},
 	bpf.RetConstant{Val: maxFrame},
 	bpf.RetConstant{Val: 0},
 }
@@ -221,7 +221,7 @@ func bind(conn *packet.Conn, protocol uint16, index int) error {
 		return err
 	}
 	failed := raw.Control(func(fd uintptr) {
-		err = unix.Bind(int(fd), &unix.SockaddrLinklayer{Protocol: uint16(bpfValue(protocol)), Ifindex: index})
+		err = unix.Bind(int(fd), &unix.SockaddrLinklayer{Protocol: rawip.BigEndian(protocol), Ifindex: index})
 	})
 	return errors.Join(failed, err)
 }
@@ -241,7 +241,7 @@ func (w *arpSockets) read(conn net.PacketConn, index int) error {
 		} else if err != nil {
 			return err
 		}
-		if a, mac, ok := parseAnnouncement(buffer[:n]); ok {
+		if a, mac, ok := rawip.ParseAnnouncement(buffer[:n]); ok {
 			w.onAnnouncement(index, a, mac)
 		}
 	}
@@ -253,7 +253,7 @@ func (w *arpSockets) Announce(l link, a netip.Addr, second bool) error {
 	if t == nil {
 		return nil // a link without ARP, or Listen has reported the error
 	}
-	frame, to := announcement(a, l.MAC, second, t.router)
+	frame, to := rawip.Announcement(a, l.MAC, second, t.router)
 	if err := t.send(frame, to); err != unix.EAGAIN {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 // fakeConn is a packet socket whose frames and errors come from the test.
@@ -68,7 +70,7 @@ func TestListensAgain(t *testing.T) {
 		if !hears {
 			t.Error("the new sockets are not set to receive")
 		}
-		frame, _ := announcement(netip.MustParseAddr("10.9.0.100"), net.HardwareAddr{2, 0, 0, 0, 0, 99}, false, false)
+		frame, _ := rawip.Announcement(netip.MustParseAddr("10.9.0.100"), net.HardwareAddr{2, 0, 0, 0, 0, 99}, false, false)
 		opened[2].frames <- frame
 		synctest.Wait()
 		if len(from) != 1 {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
@@ -125,18 +126,18 @@ func TestKernelAdvertisementFromAnotherAddress(t *testing.T) {
 					return err
 				}
 				if ctl := raw.Control(func(fd uintptr) {
-					err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, hopLimit)
+					err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, rawip.NeighbourHops)
 				}); ctl != nil {
 					return ctl
 				}
 				if err == nil {
-					message := append([]byte{neighbourAdvertisement, 0, 0, 0, 0x20, 0, 0, 0}, target.AsSlice()...)
-					_, _ = conn.WriteTo(message, &net.IPAddr{IP: allNodes.AsSlice(), Zone: "eth0"}) // EPERM if the fence drops it
+					message := append([]byte{rawip.NeighbourAdvertisement, 0, 0, 0, 0x20, 0, 0, 0}, target.AsSlice()...)
+					_, _ = conn.WriteTo(message, &net.IPAddr{IP: netip.IPv6LinkLocalAllNodes().AsSlice(), Zone: "eth0"}) // EPERM if the fence drops it
 				}
 				return err
 			})
 			return b.hear(500*time.Millisecond, func(f []byte) bool {
-				addr, _, ok := parseAnnouncement(f)
+				addr, _, ok := rawip.ParseAnnouncement(f)
 				return ok && addr == target
 			})
 		}

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -326,7 +327,7 @@ func (b *bench) send(to netip.Addr, number uint16) {
 	udp := []byte{0x30, 0x39, port >> 8, port & 0xff, 0, 10, 0, 0, byte(number >> 8), byte(number)}
 	var f []byte
 	if to.Is4() { // without a UDP checksum
-		f = etherHeader(b.mac, here, unix.ETH_P_IP)
+		f = rawip.Frame(b.mac, here, unix.ETH_P_IP, nil)
 		header := []byte{0x45, 0, 0, byte(20 + len(udp)), 0, 0, 0, 0, 64, unix.IPPROTO_UDP, 0, 0}
 		header = append(append(header, from.AsSlice()...), to.AsSlice()...)
 		binary.BigEndian.PutUint16(header[10:], checksum(header))
@@ -334,7 +335,7 @@ func (b *bench) send(to netip.Addr, number uint16) {
 	} else {
 		pseudo := append(append(from.AsSlice(), to.AsSlice()...), 0, 0, 0, byte(len(udp)), 0, 0, 0, unix.IPPROTO_UDP)
 		binary.BigEndian.PutUint16(udp[6:], checksum(append(pseudo, udp...)))
-		f = etherHeader(b.mac, here, unix.ETH_P_IPV6)
+		f = rawip.Frame(b.mac, here, unix.ETH_P_IPV6, nil)
 		f = append(f, 6<<4, 0, 0, 0, 0, byte(len(udp)), unix.IPPROTO_UDP, 64)
 		f = append(append(f, from.AsSlice()...), to.AsSlice()...)
 	}
@@ -377,7 +378,7 @@ func (b *bench) hear(d time.Duration, match func(frame []byte) bool) bool {
 		if err != nil {
 			return false
 		}
-		if f := buffer[:n]; n >= etherSize && bytes.Equal(f[6:12], b.mac) && match(f) {
+		if f := buffer[:n]; n >= rawip.EtherSize && bytes.Equal(f[6:12], b.mac) && match(f) {
 			return true
 		}
 	}
@@ -436,21 +437,21 @@ func (b *bench) resolves(a netip.Addr) bool {
 	b.t.Helper()
 	here, from := b.macOfProbe(), b.from(a)
 	if a.Is4() {
-		f := etherHeader(broadcast, here, unix.ETH_P_ARP)
+		f := rawip.Frame(rawip.Broadcast[:], here, unix.ETH_P_ARP, nil)
 		f = append(append(append(f, 0, 1, 8, 0, 6, 4, 0, 1), here...), from.AsSlice()...)
-		b.put(append(append(f, make([]byte, 6)...), a.AsSlice()...), broadcast)
+		b.put(append(append(f, make([]byte, 6)...), a.AsSlice()...), rawip.Broadcast[:])
 	} else {
 		raw := a.As16()
 		group := netip.AddrFrom16([16]byte{0: 0xff, 1: 2, 11: 1, 12: 0xff, 13: raw[13], 14: raw[14], 15: raw[15]})
 		to := net.HardwareAddr{0x33, 0x33, 0xff, raw[13], raw[14], raw[15]}
 		icmp := append(append([]byte{135, 0, 0, 0, 0, 0, 0, 0}, a.AsSlice()...), append([]byte{1, 1}, here...)...)
 		binary.BigEndian.PutUint16(icmp[2:], checksum(slices.Concat(from.AsSlice(), group.AsSlice(), []byte{0, byte(len(icmp)), 0, unix.IPPROTO_ICMPV6}, icmp)))
-		f := etherHeader(to, here, unix.ETH_P_IPV6)
-		f = append(f, 6<<4, 0, 0, 0, 0, byte(len(icmp)), unix.IPPROTO_ICMPV6, hopLimit)
+		f := rawip.Frame(to, here, unix.ETH_P_IPV6, nil)
+		f = append(f, 6<<4, 0, 0, 0, 0, byte(len(icmp)), unix.IPPROTO_ICMPV6, rawip.NeighbourHops)
 		b.put(append(append(append(f, from.AsSlice()...), group.AsSlice()...), icmp...), to)
 	}
 	return b.hear(500*time.Millisecond, func(f []byte) bool {
-		addr, _, ok := parseAnnouncement(f)
+		addr, _, ok := rawip.ParseAnnouncement(f)
 		toUs := bytes.Equal(f[:6], here) // announcements are broadcast
 		return ok && addr == a && toUs
 	})

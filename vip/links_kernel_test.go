@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -23,7 +24,7 @@ func (b *bench) awaitAnnounced(when string) {
 	b.t.Helper()
 	all, heard := addresses(vip4, vip6), map[netip.Addr]int{}
 	if !b.hear(patience, func(f []byte) bool {
-		if a, mac, ok := parseAnnouncement(f); ok && bytes.Equal(mac, b.mac) {
+		if a, mac, ok := rawip.ParseAnnouncement(f); ok && bytes.Equal(mac, b.mac) {
 			heard[a]++
 		}
 		return heard[all[0].Addr()] >= 2 && heard[all[1].Addr()] >= 1
@@ -116,7 +117,7 @@ func TestKernelAnnouncementsHavePriority(t *testing.T) {
 	b.keep(Config{Fence: true})
 	b.own(time.Minute, addresses(both...)...)
 	for _, v := range addresses(both...) {
-		if !b.hear(patience, func(f []byte) bool { a, _, ok := parseAnnouncement(f); return ok && a == v.Addr() }) {
+		if !b.hear(patience, func(f []byte) bool { a, _, ok := rawip.ParseAnnouncement(f); return ok && a == v.Addr() }) {
 			t.Errorf("no announcement of %s has priority", v)
 		}
 	}

@@ -81,15 +81,6 @@ func AnsweredBy(ctx context.Context, device string, neighbour net.HardwareAddr, 
 	return slices.SortedFunc(maps.Keys(found), netip.Addr.Compare), err
 }
 
-// arpProbe returns a who-has request for a. It carries no sender address.
-func arpProbe(a netip.Addr, mac net.HardwareAddr) []byte {
-	f := etherHeader(broadcast, mac, unix.ETH_P_ARP)
-	f = append(f, 0, 1, 8, 0, 6, 4, 0, 1) // Ethernet, IPv4, length of each address, request
-	f = append(f, mac...)
-	f = append(f, make([]byte, 4+6)...)
-	return append(f, a.AsSlice()...)
-}
-
 // addressesOf returns the IPv4 addresses of a neighbour that this host knows.
 func addressesOf(index int, mac net.HardwareAddr) []netip.Addr {
 	neighbours, err := vlink.NeighList(index, unix.AF_INET)

@@ -47,7 +47,7 @@ func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr, only ne
 		for err == nil {
 			var n int
 			n, _, err = conn.ReadFrom(buffer)
-			if a, mac, ok := parseAnnouncement(buffer[:max(n, 0)]); ok && !own[string(mac)] && (only == nil || slices.Equal(mac, only)) && slices.Contains(addresses, a) {
+			if a, mac, ok := rawip.ParseAnnouncement(buffer[:max(n, 0)]); ok && !own[string(mac)] && (only == nil || slices.Equal(mac, only)) && slices.Contains(addresses, a) {
 				found[a] = slices.Clone(mac)
 			}
 		}
@@ -56,17 +56,17 @@ func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr, only ne
 		}
 		return err
 	}
-	source := h.source6(l)
+	source := netip.IPv4Unspecified()
+	if addresses[0].Is6() {
+		source = h.source6(l)
+	}
 	for range whoHasRounds {
 		for i, a := range addresses {
-			frame := arpProbe(a, l.MAC)
-			if a.Is6() {
-				group, question := rawip.Solicitation(source, a, l.MAC)
-				frame = append(etherHeader(group[:], l.MAC, unix.ETH_P_IPV6), question...)
-			}
+			to, protocol, question := rawip.Question(source, a, l.MAC)
+			frame := rawip.Frame(to[:], l.MAC, protocol, question)
 			copy(frame, only)
 			if err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil {
-				_, err = conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:len(broadcast)]})
+				_, err = conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:len(to)]})
 			}
 			if err == nil && (i+1)%whoHasBurst == 0 {
 				err = collect(whoHasWait / 10)
@@ -87,8 +87,8 @@ func listenForAnswers(l link, ipv4 bool) (*packet.Conn, error) {
 	protocol, program := unix.ETH_P_IPV6, onlyAdvertisements
 	if ipv4 {
 		protocol, program = unix.ETH_P_ARP, []bpf.Instruction{
-			bpf.LoadAbsolute{Off: etherSize + 6, Size: 2}, // the operation
-			bpf.JumpIf{Cond: bpf.JumpEqual, Val: 2, SkipFalse: 1},
+			bpf.LoadAbsolute{Off: rawip.EtherSize + 6, Size: 2}, // the operation
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.ARPReply, SkipFalse: 1},
 			bpf.RetConstant{Val: maxFrame},
 			bpf.RetConstant{},
 		}

@@ -1,5 +1,5 @@
-// Package rawip builds IP packets for packet sockets, and lets such a socket receive. These sockets
-// work without an address, a route or the consent of a firewall. The package also sets the class of any socket's packets.
+// Package rawip builds IP packets, ARP and neighbour discovery for packet sockets, and lets such a socket receive. These
+// sockets work without an address, a route or the consent of a firewall. The package also sets the class of any socket's packets.
 package rawip
 
 import (

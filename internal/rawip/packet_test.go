@@ -57,7 +57,7 @@ func TestUDPAlwaysHasAChecksum(t *testing.T) {
 func TestSolicitation(t *testing.T) {
 	target, mac := netip.MustParseAddr("2001:db8::12:3456"), []byte{2, 0, 0, 0, 0, 9}
 	for from, option := range map[string][]byte{"fe80::1": append([]byte{1, 1}, mac...), "::": nil} {
-		to, packet := Solicitation(netip.MustParseAddr(from), target, mac)
+		to, _, packet := Question(netip.MustParseAddr(from), target, mac)
 		group := netip.AddrFrom16([16]byte(packet[24:]))
 		if to != [6]byte{0x33, 0x33, 0xff, 0x12, 0x34, 0x56} || group.String() != "ff02::1:ff12:3456" ||
 			packet[7] != 255 || packet[40] != 135 || !bytes.Equal(packet[48:], append(target.AsSlice(), option...)) {

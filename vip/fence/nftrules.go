@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 var (
@@ -47,8 +48,6 @@ const (
 
 	// routedTag is on packets to a VIP that a host without a permit is about to route to the owner.
 	routedTag = AdmittedTag + 1
-
-	neighbourAdvertisement = 136 // ICMPv6 type
 )
 
 // fenceChains are the chains whose rules never change. On the owner, a forwarded packet meets only the
@@ -92,7 +91,7 @@ var fenceChains = []nft.Chain{
 		// would learn the sender.
 		drop(ipv4, source4, nft.InSet(vips4)),
 		drop(ipv6, source6, nft.InSet(vips6)),
-		rule(icmpv6(neighbourAdvertisement), jump(advertisements)),
+		rule(icmpv6(rawip.NeighbourAdvertisement), jump(advertisements)),
 	}},
 	{Chain: nft.BaseChain(arpTable, "output", nftables.ChainHookRef(1), beforeAll), Rules: [][]expr.Any{ // NF_ARP_OUT
 		jump(arpLease),

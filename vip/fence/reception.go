@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 // A director that is about to take over the VIPs gets packets from the Relay of the former one before
@@ -36,11 +37,9 @@ var (
 
 	// solicited does the same for IPv6. It sends neighbour solicitations from a VIP to a chain that
 	// replaces their source; see solicitFrom.
-	solicited = rule(icmpv6(neighbourSolicitation), meta(expr.MetaKeyNFPROTO), nft.InSet(receiving), source6, nft.InSet(vips6), jump(solicit))
+	solicited = rule(icmpv6(rawip.NeighbourSolicitation), meta(expr.MetaKeyNFPROTO), nft.InSet(receiving), source6, nft.InSet(vips6), jump(solicit))
 	solicit   = &nftables.Chain{Table: inetTable, Name: "solicit"}
 )
-
-const neighbourSolicitation = 135 // ICMPv6 type
 
 // solicitFrom returns a rule that sets the source of solicitations on the interface with that index, and accepts them.
 func solicitFrom(index int, source netip.Addr) []expr.Any {

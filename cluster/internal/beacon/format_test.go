@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 func keys(b ...byte) (all [][]byte) {
@@ -70,11 +71,12 @@ func FuzzDecode(f *testing.F) {
 	f.Add(good[:fixedSize])
 	f.Add(c.encode(nil, &packet{Message: Message{From: string(make([]byte, maxText))}}))
 	f.Add(c.encode(nil, &packet{Message: Message{From: "a"}, path: path{kinds, maxSlots}}))
-	f.Add(question(mac{2}, netip.IPv4Unspecified(), netip.MustParseAddr("10.9.0.1")).body)
-	f.Add([]byte{neighbourAdvertisement, 4: 0x40, 24: targetLinkLayer, 1, 31: 1})
+	_, _, question := rawip.Question(netip.IPv4Unspecified(), netip.MustParseAddr("10.9.0.1"), []byte{2, 5: 0})
+	f.Add(question)
+	f.Add([]byte{rawip.NeighbourAdvertisement, 4: 0x40, 24: 2, 1, 31: 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		parseARPReply(b, mac{})
-		parseAdvertisement(b)
+		rawip.ParseARPReply(b, mac{})
+		rawip.ParseSolicited(b)
 		_, _ = c.decode(b)
 		if len(b) < fixedSize {
 			return

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -156,7 +157,7 @@ func TestKernelForgedAndRepeatedBeacons(t *testing.T) {
 		p := packet{Message: Message{From: from}, path: path{kind: kind}}
 		p.Number = number
 		body := append(c.encode(nil, &p), make([]byte, 20)...) // padded
-		err := out.send(index, frame{broadcast, etherType, body})
+		err := out.send(index, frame{rawip.Broadcast, etherType, body})
 		if _, failed := udp.Write(bytes.Clone(body)); err != nil || failed != nil {
 			t.Fatal(err, failed)
 		}
@@ -213,7 +214,7 @@ func TestKernelBeaconsHavePriority(t *testing.T) {
 		t.Errorf("priority %d, %v", priority, err)
 	}
 	a := netip.MustParseAddrPort("10.9.0.11:7400")
-	if f := routed(broadcast, a, a, nil); f.body[1] != 0xc0 {
+	if f := routed(rawip.Broadcast, a, a, nil); f.body[1] != 0xc0 {
 		t.Errorf("a routed beacon lacks CS6: %x", f.body)
 	}
 }

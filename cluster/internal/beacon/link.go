@@ -3,6 +3,8 @@ package beacon
 import (
 	"net/netip"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 const (
@@ -63,7 +65,8 @@ func (l *link) ask(now time.Duration) {
 		r.firstMiss = now
 	}
 	r.asked, r.misses = now, min(r.misses+1, maxMisses)
-	r.err = l.out.send(l.index, question(l.mac, l.source, l.gateway))
+	to, protocol, body := rawip.Question(l.source, l.gateway, l.mac[:])
+	r.err = l.out.send(l.index, frame{to, protocol, body})
 }
 
 // keepAsking keeps the gateway's hardware address and its silence known.
@@ -83,7 +86,7 @@ func (l *link) keepAsking(now time.Duration, hearsFrames bool) {
 // answer records that who is at that address, and reports whether the caller has waited for that.
 func (l *link) answer(who netip.Addr, at mac) (wanted bool) {
 	r := &l.router
-	if !l.hasGateway() || who != l.gateway || at == (mac{}) || at == broadcast {
+	if !l.hasGateway() || who != l.gateway || at == (mac{}) || at == rawip.Broadcast {
 		return false
 	}
 	if r.isPeer = at == l.peerMAC; r.isPeer {

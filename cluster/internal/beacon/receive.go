@@ -3,6 +3,8 @@ package beacon
 import (
 	"slices"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 // Drain returns the authentic, new messages that have arrived before the call, oldest first. They may be from
@@ -23,13 +25,13 @@ func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
 	})
 	p.arp.drainFrames(p.buffer, func(index int, _ mac, body []byte) {
 		if slot := p.slotOf(index); slot != noSlot {
-			who, at, ok := parseARPReply(body, p.links[slot].mac)
+			who, at, ok := rawip.ParseARPReply(body, p.links[slot].mac)
 			gateway = ok && p.links[slot].answer(who, at) || gateway
 		}
 	})
 	p.advertisements.drainICMP(p.buffer, func(index int, message []byte) {
 		if slot := p.slotOf(index); slot != noSlot {
-			who, at, ok := parseAdvertisement(message)
+			who, at, ok := rawip.ParseSolicited(message)
 			gateway = ok && p.links[slot].answer(who, at) || gateway
 		}
 	})

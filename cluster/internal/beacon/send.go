@@ -1,6 +1,10 @@
 package beacon
 
-import "time"
+import (
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+)
 
 // Send sends m to the cluster port and on each VIP interface. With viaGateway it also sends m through each
 // gateway, and otherwise only now and then. It raises a number that the peer would take for a replay.
@@ -28,7 +32,7 @@ func (p *Paths) Send(now time.Duration, m Message, viaGateway bool) {
 		if l.since == never {
 			l.since = now
 		}
-		l.frameErr = l.out.send(l.index, frame{broadcast, etherType, encode(byLink, l.slot)})
+		l.frameErr = l.out.send(l.index, frame{rawip.Broadcast, etherType, encode(byLink, l.slot)})
 		if !l.hasGateway() {
 			continue
 		}

@@ -67,7 +67,7 @@ func openFrames(prefix []byte) socket {
 func openARP() socket {
 	return openReceiver(unix.ETH_P_ARP, []bpf.Instruction{
 		bpf.LoadAbsolute{Off: 6, Size: 2}, // the operation
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: 2, SkipTrue: 5},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: rawip.ARPReply, SkipTrue: 5},
 		bpf.LoadAbsolute{Off: 14, Size: 4}, // the sender
 		bpf.TAX{},
 		bpf.LoadAbsolute{Off: 24, Size: 4}, // the target
@@ -85,7 +85,7 @@ func openAdvertisements() socket {
 		for i := range blocked.Data {
 			blocked.Data[i] = ^uint32(0)
 		}
-		blocked.Data[neighbourAdvertisement/32] &^= 1 << (neighbourAdvertisement % 32)
+		blocked.Data[rawip.NeighbourAdvertisement/32] &^= 1 << (rawip.NeighbourAdvertisement % 32)
 		return errors.Join(
 			unix.SetsockoptICMPv6Filter(fd, unix.IPPROTO_ICMPV6, unix.ICMPV6_FILTER, &blocked),
 			unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1),
@@ -135,7 +135,7 @@ func (s socket) drainICMP(buffer []byte, visit func(index int, message []byte)) 
 				hops = binary.NativeEndian.Uint32(m.Data)
 			}
 		}
-		if hops == neighbourHops {
+		if hops == rawip.NeighbourHops {
 			visit(int(index), buffer[:n])
 		}
 	}
