@@ -6,6 +6,7 @@ import (
 	vlink "github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -30,7 +31,7 @@ func (f *flowFilter) setTable(t ipvs.Table) {
 }
 
 func tupleOf(t vlink.IPTuple) tuple {
-	return tuple{t.Protocol, netip.AddrPortFrom(addrOf(t.SrcIP), t.SrcPort), netip.AddrPortFrom(addrOf(t.DstIP), t.DstPort)}
+	return tuple{t.Protocol, netip.AddrPortFrom(host.Addr(t.SrcIP), t.SrcPort), netip.AddrPortFrom(host.Addr(t.DstIP), t.DstPort)}
 }
 
 // MatchConntrackFlow implements vlink.CustomConntrackFilter.

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -22,11 +22,6 @@ type tuple struct {
 
 func (t tuple) reversed() tuple { return tuple{t.protocol, t.to, t.from} }
 
-func addrOf(ip net.IP) netip.Addr {
-	a, _ := netip.AddrFromSlice(ip)
-	return a.Unmap()
-}
-
 func (linux) clean(vips addresses) bool {
 	if conntrack.InUse() {
 		return false
@@ -36,16 +31,14 @@ func (linux) clean(vips addresses) bool {
 }
 
 func (linux) sweep(vips addresses, t ipvs.Table, away func() bool) (sockets, flows int, err error) {
-	configured, err := net.InterfaceAddrs()
+	configured, err := host.Addresses()
 	if err != nil {
 		return 0, 0, fmt.Errorf("read this host's addresses: %w", err)
 	}
 	f := flowFilter{vips: maps.Clone(vips), own: addresses{}, ended: map[tuple]bool{}, away: away}
 	for _, a := range configured {
-		if prefix, ok := a.(*net.IPNet); ok {
-			f.own[addrOf(prefix.IP)] = true
-			delete(f.vips, addrOf(prefix.IP)) // another program keeps it here
-		}
+		f.own[a.Prefix.Addr()] = true
+		delete(f.vips, a.Prefix.Addr()) // another program keeps it here
 	}
 	f.setTable(t)
 	list, unread := findSockets(f.vips)

@@ -13,6 +13,7 @@ import (
 	vlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -65,8 +66,8 @@ func testSweep(t *testing.T, family, vip, own, suffix string) {
 	check(err)
 	defer datagrams.Close()
 
-	vips := addresses{addrOf(at.IP): true}
-	table := ipvs.TableOf(ipvs.Service{Key: ipvs.ServiceAt(unix.IPPROTO_TCP, netip.AddrPortFrom(addrOf(at.IP), 82))})
+	vips := addresses{host.Addr(at.IP): true}
+	table := ipvs.TableOf(ipvs.Service{Key: ipvs.ServiceAt(unix.IPPROTO_TCP, netip.AddrPortFrom(host.Addr(at.IP), 82))})
 	sweep := func(away bool) int {
 		t.Helper()
 		sockets, flows, err := linux{}.sweep(vips, table, func() bool { return away })

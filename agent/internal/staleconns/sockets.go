@@ -10,6 +10,8 @@ import (
 	"github.com/mdlayher/netlink"
 	vlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // This file speaks sock_diag(7) itself, because vlink.SocketDestroy handles only TCP over IPv4, and ignores the cookie
@@ -40,8 +42,8 @@ func (s *socket) read(data []byte) {
 	if s.family == unix.AF_INET {
 		size = 4
 	}
-	s.from = netip.AddrPortFrom(addrOf(s.id[4:4+size]), binary.BigEndian.Uint16(s.id[0:]))
-	s.to = netip.AddrPortFrom(addrOf(s.id[20:20+size]), binary.BigEndian.Uint16(s.id[2:]))
+	s.from = netip.AddrPortFrom(host.Addr(s.id[4:4+size]), binary.BigEndian.Uint16(s.id[0:]))
+	s.to = netip.AddrPortFrom(host.Addr(s.id[20:20+size]), binary.BigEndian.Uint16(s.id[2:]))
 }
 
 // findSockets returns the connected sockets whose own address is a VIP, and their TCP clients on this host. Any other

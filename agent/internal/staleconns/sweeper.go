@@ -46,15 +46,15 @@ type Config struct {
 // A Sweeper decides when the connections of the VIPs end.
 type Sweeper struct {
 	cfg   Config
-	host  host
+	host  system
 	fault atomic.Pointer[fault.Fault]
 
 	served []netip.Addr // the VIPs for which this host is a real server
 	asked  int          // counts the searches, which take the VIPs in turn
 }
 
-// host is the kernel's side of a Sweeper.
-type host interface {
+// system is the kernel's side of a Sweeper.
+type system interface {
 	// clean reports whether there is certainly nothing to end.
 	clean(vips addresses) bool
 	// sweep ends connections for as long as away returns true.
