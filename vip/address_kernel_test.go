@@ -14,6 +14,7 @@ import (
 	"github.com/mdlayher/packet"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
@@ -64,12 +65,12 @@ func TestKernelDelivers(t *testing.T) {
 	b := newBench(t)
 	b.in(b.director, "sysctl -qw net.ipv6.conf.all.forwarding=1; ip route add default via 2001:db8::200")
 	for _, a := range addresses(vip6, "fe80::100/128@eth0") {
-		b.network(func(n *rtnetlink, h host) error {
-			index := h.links[a.Interface].Index
+		b.network(func(n rtnetlink, h host.Snapshot) error {
+			index := h.Links[a.Interface].Index
 			if n.Delivers(a.Addr(), index) {
 				t.Errorf("the host takes packets to %s, which it does not have", a)
 			}
-			return errors.Join(n.Apply([]change{{kind: addAddress, prefix: a.Prefix, index: index, lifetime: forever}})...)
+			return errors.Join(n.Apply([]change{{kind: addAddress, prefix: a.Prefix, index: index, lifetime: host.Forever}})...)
 		})
 		b.awaitDelivered(a)
 		if !a.Addr().IsLinkLocalUnicast() && !b.accepts(a.Addr()) {
@@ -103,14 +104,14 @@ func TestKernelLastSecond(t *testing.T) {
 	t.Parallel()
 	for _, format := range []string{"10.9.1.%d/32", "2001:db8::1:%d/128"} {
 		b := newBench(t)
-		b.network(func(n *rtnetlink, h host) error {
+		b.network(func(n rtnetlink, h host.Snapshot) error {
 			ours := map[netip.Prefix]bool{}
 			shortest := addressLifetime
 			for begun := boottime.Now(); boottime.Now()-begun < 5*time.Second; time.Sleep(20 * time.Millisecond) {
 				if i := len(ours); i < 40 {
 					prefix := netip.MustParsePrefix(fmt.Sprintf(format, i+1))
 					ours[prefix] = true
-					if errs := n.Apply([]change{{kind: addAddress, prefix: prefix, index: h.links["eth0"].Index, lifetime: time.Second}}); errs != nil {
+					if errs := n.Apply([]change{{kind: addAddress, prefix: prefix, index: h.Links["eth0"].Index, lifetime: time.Second}}); errs != nil {
 						return errs[0]
 					}
 				}
@@ -118,7 +119,7 @@ func TestKernelLastSecond(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				for _, a := range now.addresses {
+				for _, a := range now.Addresses {
 					switch {
 					case !ours[a.Prefix]:
 					case a.Lifetime > time.Second:
@@ -141,10 +142,10 @@ func TestKernelLastSecond(t *testing.T) {
 func TestKernelFailures(t *testing.T) {
 	for _, format := range []string{"10.9.1.%d/32", "2001:db8::1:%x/128"} {
 		b := newBench(t)
-		b.network(func(n *rtnetlink, h host) error {
+		b.network(func(n rtnetlink, h host.Snapshot) error {
 			var all, there []change
 			for i := range 2 * maxBatch { // of the last changes in the two calls, one fails
-				all = append(all, change{kind: addAddress, prefix: netip.MustParsePrefix(fmt.Sprintf(format, i+1)), index: h.links["eth0"].Index, lifetime: time.Minute})
+				all = append(all, change{kind: addAddress, prefix: netip.MustParsePrefix(fmt.Sprintf(format, i+1)), index: h.Links["eth0"].Index, lifetime: time.Minute})
 				if i%3 == 0 {
 					there = append(there, all[i])
 				}
@@ -158,7 +159,7 @@ func TestKernelFailures(t *testing.T) {
 				}
 			}
 			now, err := n.Read()
-			if added := len(now.addresses) - len(h.addresses); err != nil || added != len(all) {
+			if added := len(now.Addresses) - len(h.Addresses); err != nil || added != len(all) {
 				t.Errorf("%d addresses were added, of %d: %v", added, len(all), err)
 			}
 			return nil
@@ -213,13 +214,13 @@ func TestKernelRelease(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		defer n.close()
+		defer n.Close()
 		h, err := n.Read()
 		if err != nil {
 			return err
 		}
 		for _, a := range all {
-			if errs := n.Apply([]change{{kind: addAddress, prefix: a.Prefix, index: h.links["eth0"].Index, lifetime: addressLifetime}}); errs != nil {
+			if errs := n.Apply([]change{{kind: addAddress, prefix: a.Prefix, index: h.Links["eth0"].Index, lifetime: addressLifetime}}); errs != nil {
 				return errs[0]
 			}
 		}
@@ -300,7 +301,7 @@ func TestKernelAnnouncements(t *testing.T) {
 // TestKernelManyChanges checks that hundreds of changes cause a few scans, and none afterwards.
 func TestKernelManyChanges(t *testing.T) {
 	b := newBench(t)
-	heard := b.hints(subscribeLinks)
+	heard := b.hints(linkChanges)
 	began := time.Now()
 	b.in(b.director, "for i in $(seq 1 250); do echo addr add 10.8.0.$i/32 dev eth0; done | ip -batch -")
 	hints := 0
@@ -330,7 +331,7 @@ func TestKernelReceive(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		links := []link{{Name: eth0.Name, Index: eth0.Index, MAC: eth0.HardwareAddr, HasIPv6VIP: true}}
+		links := []listenLink{{Link: host.Link{Name: eth0.Name, Index: eth0.Index, MAC: eth0.HardwareAddr}, IPv6: true}}
 		// The kernel delivers to the most recently opened socket first.
 		return errors.Join(witness.Receive(true), witness.Listen(links), w.Listen(links))
 	})
@@ -391,11 +392,11 @@ func TestKernelNeighbours(t *testing.T) {
 // TestKernelAnnouncementsUnprivileged checks that the error without CAP_NET_RAW names the remedy.
 func TestKernelAnnouncementsUnprivileged(t *testing.T) {
 	b := newBench(t)
-	b.network(func(_ *rtnetlink, h host) error {
+	b.network(func(_ rtnetlink, h host.Snapshot) error {
 		b.unprivileged(func() error {
 			w := newARPSockets(nil)
 			defer w.Close()
-			if err := w.Listen([]link{h.links["eth0"]}); !errors.Is(err, os.ErrPermission) || !strings.Contains(err.Error(), "CAP_NET_RAW") {
+			if err := w.Listen([]listenLink{{Link: h.Links["eth0"]}}); !errors.Is(err, os.ErrPermission) || !strings.Contains(err.Error(), "CAP_NET_RAW") {
 				t.Errorf("listen: %v", err)
 			}
 			return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // trackForeign selects the addresses whose announcements by other hosts count: the VIPs of an
@@ -14,11 +15,11 @@ func (k *Keeper) trackForeign() {
 	if err := k.announcer.Receive(k.owner); err != nil {
 		k.failures.set(fault.VIPAnnouncements, err)
 	}
-	var announced map[netip.Addr]link
+	var announced map[netip.Addr]host.Link
 	if k.owner {
-		announced = make(map[netip.Addr]link, len(k.held))
+		announced = make(map[netip.Addr]host.Link, len(k.held))
 		for a, on := range k.held {
-			announced[a] = k.host.links[on.Interface]
+			announced[a] = k.host.Links[on.Interface]
 		}
 		for a := range k.schedule.frames {
 			if _, ok := k.held[a]; !ok {
@@ -35,7 +36,7 @@ func (k *Keeper) trackForeign() {
 }
 
 // announceRewired announces the VIPs again whose interface is wired differently than before.
-func (k *Keeper) announceRewired(before host) {
+func (k *Keeper) announceRewired(before host.Snapshot) {
 	if !k.owner {
 		return
 	}
@@ -43,8 +44,8 @@ func (k *Keeper) announceRewired(before host) {
 	for a, on := range k.held {
 		name := on.Interface
 		if _, known := rewired[name]; !known {
-			l := k.host.links[name]
-			rewired[name] = l.Carrier && !slices.Equal(k.host.wiring(l), before.wiring(before.links[name]))
+			l := k.host.Links[name]
+			rewired[name] = l.Carrier && !slices.Equal(k.host.Wiring(l), before.Wiring(before.Links[name]))
 			if rewired[name] {
 				k.log.Info("the link of a VIP interface has changed; announcing its VIPs", "interface", name, "mac", l.MAC.String())
 				k.trackForeign() // an echo from the new address is not foreign
@@ -107,7 +108,7 @@ func (k *Keeper) announce(done <-chan struct{}) {
 		default:
 		}
 		k.nextBurst = max(k.nextBurst, now) + burstPause/maxBurst
-		if l := k.host.links[k.held[t.a].Interface]; l.Carrier {
+		if l := k.host.Links[k.held[t.a].Interface]; l.Carrier {
 			// In a full queue each frame waits, and the renewal of the permit must not.
 			if at := k.now(); at >= k.guard.permitEnd || at >= now+burstPause {
 				return

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // addressesToRecord returns the addresses for the ownership record: the VIPs that the fence covers
@@ -28,12 +29,11 @@ func (g *guard) addressesToRecord(all []Address, p plan) map[Address]bool {
 	return record
 }
 
-func linksFor(h host, all []Address) []link {
-	found := map[string]link{}
+func linksFor(h host.Snapshot, all []Address) []listenLink {
+	found := map[string]listenLink{}
 	for _, a := range all {
-		if l, ok := h.links[a.Interface]; ok {
-			l.HasIPv6VIP = found[l.Name].HasIPv6VIP || a.Addr().Is6()
-			found[l.Name] = l
+		if l, ok := h.Links[a.Interface]; ok {
+			found[l.Name] = listenLink{Link: l, IPv6: found[l.Name].IPv6 || a.Addr().Is6()}
 		}
 	}
 	return slices.Collect(maps.Values(found))
@@ -43,7 +43,7 @@ func linksFor(h host, all []Address) []link {
 func (s *ownerState) observe(p plan) (lost map[netip.Addr]bool) {
 	lost, held := map[netip.Addr]bool{}, map[netip.Addr]Address{}
 	if len(p.ours) == 0 {
-		s.expires = forever
+		s.expires = host.Forever
 	}
 	for _, a := range p.ours {
 		if held[a.Addr()] = a; s.held[a.Addr()] != a {
@@ -99,7 +99,7 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 		k.expires = min(k.expires, k.now()+lifetime)
 	}
 	for i, a := range batch {
-		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.links[a.Interface].Index, lifetime: lifetime, label: k.plan.labels[a.Addr()]}
+		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.Links[a.Interface].Index, lifetime: lifetime, label: k.plan.labels[a.Addr()]}
 	}
 	var results []error
 	k.hostCurrent = k.hostCurrent && (kind == renewAddress || kind == addSubnetRoute)

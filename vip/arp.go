@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
@@ -28,17 +28,23 @@ const sendTimeout = 10 * time.Millisecond
 // block.
 type onAnnouncement func(index int, a netip.Addr, mac net.HardwareAddr)
 
+// A listenLink is an interface with VIPs.
+type listenLink struct {
+	host.Link
+	IPv6 bool // one of them is
+}
+
 // announcer sends and receives announcements.
 type announcer interface {
 	// Listen opens sockets on exactly these links. If a socket has failed since the last call,
 	// Listen returns the error, and the next call opens the socket again.
-	Listen(links []link) error
+	Listen(links []listenLink) error
 	// Receive turns the reception of announcements on or off. While it is off, frames do not wake
 	// this process.
 	Receive(on bool) error
 	// Announce sends one frame that tells neighbours that a is at l, one of the links of Listen.
 	// With second set, an IPv4 announcement has its other form: see rawip.Announcement.
-	Announce(l link, a netip.Addr, second bool) error
+	Announce(l host.Link, a netip.Addr, second bool) error
 	// Close closes all sockets and waits for their readers.
 	Close()
 }
@@ -47,14 +53,14 @@ type announcer interface {
 // advertisements. Packet sockets bypass nftables.
 type arpSockets struct {
 	onAnnouncement onAnnouncement
-	open           func(link) (*linkSockets, error)
+	open           func(listenLink) (*linkSockets, error)
 	readers        sync.WaitGroup
 	links          map[int]*linkSockets // by interface index
 	receiving      bool
 }
 
 type linkSockets struct {
-	link      link
+	link      listenLink
 	arp       net.PacketConn
 	ip6       net.PacketConn
 	sender    syscall.RawConn // of arp
@@ -71,7 +77,7 @@ func newARPSockets(h onAnnouncement) *arpSockets {
 }
 
 // Listen implements announcer.
-func (w *arpSockets) Listen(links []link) error {
+func (w *arpSockets) Listen(links []listenLink) error {
 	wanted := map[int]bool{}
 	var errs []error
 	for _, l := range links {
@@ -111,7 +117,7 @@ func (w *arpSockets) Listen(links []link) error {
 		if !wanted[index] {
 			t.close()
 			delete(w.links, index)
-		} else if t.link.HasIPv6VIP && t.bind6 != nil {
+		} else if t.link.IPv6 && t.bind6 != nil {
 			if err := t.bind6(); err != nil {
 				errs = append(errs, fmt.Errorf("listen on %s: %w", t.link.Name, err))
 			} else {
@@ -166,7 +172,7 @@ const maxFrame = 256
 
 // openLinkSockets opens the sockets so that they cost IPv4 packets nothing. The kernel compares each packet with all
 // sockets of its interface. So the one for ARP is bound to none, and the one for IPv6 only when it is needed.
-func openLinkSockets(l link) (*linkSockets, error) {
+func openLinkSockets(l listenLink) (*linkSockets, error) {
 	var filters [3][]bpf.RawInstruction
 	for i, program := range [...][]bpf.Instruction{noFrame, onlyFrom(l.Index), onlyAdvertisements} {
 		var err error
@@ -187,9 +193,9 @@ func openLinkSockets(l link) (*linkSockets, error) {
 		_ = arp.Close()
 		return nil, err
 	}
-	forwarding, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + l.Name + "/forwarding")
+	forwarding, err := host.Sysctl("net/ipv6/conf/" + l.Name + "/forwarding")
 	t := &linkSockets{
-		link: l, arp: arp, ip6: ip6, router: err == nil && strings.TrimSpace(string(forwarding)) != "0",
+		link: l, arp: arp, ip6: ip6, router: err == nil && forwarding != "0",
 		bind6: func() error { return bind(ip6, unix.ETH_P_IPV6, l.Index) },
 		receive: func(on bool) error {
 			if !on {
@@ -248,7 +254,7 @@ func (w *arpSockets) read(conn net.PacketConn, index int) error {
 }
 
 // Announce implements announcer.
-func (w *arpSockets) Announce(l link, a netip.Addr, second bool) error {
+func (w *arpSockets) Announce(l host.Link, a netip.Addr, second bool) error {
 	t := w.links[l.Index]
 	if t == nil {
 		return nil // a link without ARP, or Listen has reported the error

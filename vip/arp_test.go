@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -44,11 +45,11 @@ func TestListensAgain(t *testing.T) {
 		var from []netip.Addr
 		hears := false
 		w := newARPSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { from = append(from, a) })
-		w.open = func(l link) (*linkSockets, error) {
+		w.open = func(l listenLink) (*linkSockets, error) {
 			return &linkSockets{link: l, arp: conn(), ip6: conn(), receive: func(on bool) error { hears = on; return nil }}, nil
 		}
 		defer w.Close()
-		links := []link{{Name: "eth0", Index: 2, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 2}}}
+		links := []listenLink{{Link: host.Link{Name: "eth0", Index: 2, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 2}}}}
 		listen := func(want error, sockets int) {
 			t.Helper()
 			if err := w.Listen(links); !errors.Is(err, want) || len(opened) != sockets {

@@ -3,10 +3,12 @@ package vip
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
@@ -54,27 +56,24 @@ func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h onAnnounce
 	if err != nil {
 		return b, err
 	}
-	opened = append(opened, keeperNet.close)
+	opened = append(opened, keeperNet.Close)
 	routesNet, err := openNetwork()
 	if err != nil {
 		return b, err
 	}
-	opened = append(opened, routesNet.close)
-	linkChanges, err := subscribeLinks()
-	if err != nil {
-		return b, err
+	opened = append(opened, routesNet.Close)
+	var changes [2]host.Subscription
+	for i, interest := range []host.Interest{linkChanges, routeChanges} {
+		if changes[i], err = host.Subscribe(interest); err != nil {
+			return b, fmt.Errorf("subscribe to interface and route changes: %w", err)
+		}
+		opened = append(opened, changes[i].Close)
 	}
-	opened = append(opened, linkChanges.close)
-	routeChanges, err := subscribeRoutes(hasNextHop)
-	if err != nil {
-		return b, err
-	}
-	opened = append(opened, routeChanges.close)
 	f, err := openFences(kind, log, scanSoon)
 	if err != nil {
 		return b, err
 	}
-	var writer, reader fib.Conn
+	writer, reader := fib.New(), fib.New()
 	opened = append(opened, f.Close, writer.Close, reader.Close)
 	if err := cmp.Or(writer.Open(), reader.Open()); err != nil {
 		return b, err
@@ -86,8 +85,8 @@ func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h onAnnounce
 	opened = append(opened, timer.Stop)
 	b = backend{
 		alarm: alarm{timer.C, timer.Reset}, untilBeat: quiet.UntilBeat, glance: f.ruleset.glance,
-		fence: f, choice: f, network: keeperNet, routes: routesNet, routeWriter: &writer, foreignRoutes: reader.Foreign,
-		announcer: newARPSockets(h), watchLinks: linkChanges.run, watchRoutes: routeChanges.run, endTranslated: endTranslated, close: closeAll,
+		fence: f, choice: f, network: keeperNet, routes: routesNet, routeWriter: writer, foreignRoutes: reader.Foreign,
+		announcer: newARPSockets(h), watchLinks: changes[0].Run, watchRoutes: changes[1].Run, endTranslated: endTranslated, close: closeAll,
 	}
 	if kind != noFence {
 		b.relays = relaying{&f.nft, f}

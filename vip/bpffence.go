@@ -13,6 +13,7 @@ import (
 	vlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/clsact"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/gate"
@@ -22,7 +23,7 @@ import (
 // time as the other methods.
 type bpfFence struct {
 	filters *clsact.Filters
-	routes  *vlink.Handle
+	routes  host.Reader
 	gate    *gate.Gate // nil before the first Build
 	covered map[netip.Addr]bool
 	built   bool // Build has succeeded once
@@ -78,7 +79,7 @@ func (f *bpfFence) tend(uplinks []int) error {
 		return nil
 	}
 	// Only br_netfilter translates packets before they reach the bridge's own interface.
-	if _, err := os.Stat("/proc/sys/net/bridge"); err != nil {
+	if _, err := host.Sysctl("net/bridge/bridge-nf-call-iptables"); errors.Is(err, os.ErrNotExist) {
 		uplinks = nil
 	}
 	f.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
@@ -67,7 +68,7 @@ func (d *deadline) setLimit(limit time.Duration) {
 
 // await returns when no permit outlasts until. If the kernel refuses to shorten one, that takes until it has ended.
 func (d *deadline) await(until time.Duration) {
-	for giveUp := forever; ; {
+	for giveUp := host.Forever; ; {
 		d.mu.Lock()
 		limit := d.limit
 		if limit <= until {

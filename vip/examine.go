@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
@@ -38,12 +39,7 @@ type Inquiry struct {
 // Examine returns the prospect of each address, and changes nothing. It asks the neighbours only about addresses that
 // this host could take, which takes about 100 ms.
 func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prospect, error) {
-	n, err := openNetwork()
-	if err != nil {
-		return nil, err
-	}
-	defer n.close()
-	h, err := n.Read()
+	h, err := takeSnapshot()
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +47,7 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prosp
 	if hops == nil {
 		return nil, cmp.Or(err, errors.New("the routes of this host have not been read yet"))
 	}
-	all = h.withPrimaryNames(all)
+	all = withPrimaryNames(h, all)
 	recorded, _ := k.recorder.current()
 	list := prospects(h, all, policy{allow: k.allow, recorded: recorded, admitted: k.Status().Served, hops: hops})
 	refused, diverting, err := examineRouting(ctx, h, all, k.allow, q)
@@ -59,21 +55,21 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prosp
 		return nil, err
 	}
 	for i, a := range all {
-		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[a.subject()], diverting[a.subject()], h.oddSubnet(a)
+		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[a.subject()], diverting[a.subject()], oddSubnet(h, a)
 	}
 	askNeighbours(ctx, h, all, q.Probe, list)
 	return list, nil
 }
 
 // askNeighbours adds to list what the neighbours answer for the addresses in probe.
-func askNeighbours(ctx context.Context, h host, all []Address, probe map[netip.Addr]bool, list []Prospect) {
+func askNeighbours(ctx context.Context, h host.Snapshot, all []Address, probe map[netip.Addr]bool, list []Prospect) {
 	type segment struct {
 		name string
 		ipv4 bool
 	}
 	asked := map[segment]map[netip.Addr][]int{} // indexes of the VIPs that an answer concerns
 	for i, a := range all {
-		if list[i].Obstacle != "" || h.links[a.Interface].NoARP {
+		if list[i].Obstacle != "" || h.Links[a.Interface].NoARP {
 			continue
 		}
 		targets := []netip.Addr{a.Addr()}
@@ -96,7 +92,7 @@ func askNeighbours(ctx context.Context, h host, all []Address, probe map[netip.A
 	for s, concerned := range asked { // each VIP is in one segment
 		wg.Go(func() {
 			targets := slices.SortedFunc(maps.Keys(concerned), netip.Addr.Compare)
-			found, err := whoHas(ctx, h, h.links[s.name], targets, nil)
+			found, err := whoHas(ctx, h, h.Links[s.name], targets, nil)
 			for _, target := range targets {
 				for _, i := range concerned[target] {
 					if list[i].Unasked = err; target == all[i].Addr() {
@@ -112,7 +108,7 @@ func askNeighbours(ctx context.Context, h host, all []Address, probe map[netip.A
 }
 
 // prospects makes the plan that the Keeper would make once it has recorded the addresses.
-func prospects(h host, all []Address, r policy) []Prospect {
+func prospects(h host.Snapshot, all []Address, r policy) []Prospect {
 	r.recorded = maps.Collect(maps.All(r.recorded))
 	for _, a := range all {
 		r.recorded[a.withoutSubnet()] = true
@@ -122,16 +118,16 @@ func prospects(h host, all []Address, r policy) []Prospect {
 	list := make([]Prospect, len(all))
 	for i, a := range all {
 		present := p.foreign[a.Addr()]
-		list[i] = Prospect{Obstacle: obstacles[a.subject()], Present: present, Own: present && h.aloneInSubnet(a.Addr())}
+		list[i] = Prospect{Obstacle: obstacles[a.subject()], Present: present, Own: present && aloneInSubnet(h, a.Addr())}
 	}
 	return list
 }
 
 // examineRouting returns, by VIP, why this host would not install a route or a rule, and which would divert the
 // cluster's packets.
-func examineRouting(ctx context.Context, h host, all []Address, allow []netip.Prefix, q Inquiry) (refused, diverting map[fault.Subject]string, err error) {
+func examineRouting(ctx context.Context, h host.Snapshot, all []Address, allow []netip.Prefix, q Inquiry) (refused, diverting map[fault.Subject]string, err error) {
 	accepted, disallowed := planRouting(h, all, allow)
-	var reader fib.Conn
+	reader := fib.New()
 	defer reader.Close()
 	paths := peerPaths{}
 	c := conflicts{wake: notify.NewPing(), changed: func() {}}
@@ -155,9 +151,9 @@ func bySubject(faults []fault.Fault) map[fault.Subject]string {
 }
 
 // aloneInSubnet tells a host's own address from one that a program such as keepalived has added beside it.
-func (h host) aloneInSubnet(a netip.Addr) bool {
-	return slices.ContainsFunc(h.addresses, func(own hostAddress) bool {
-		return own.Prefix.Addr() == a && !own.Prefix.IsSingleIP() && !slices.ContainsFunc(h.addresses, func(o hostAddress) bool {
+func aloneInSubnet(h host.Snapshot, a netip.Addr) bool {
+	return slices.ContainsFunc(h.Addresses, func(own host.Address) bool {
+		return own.Prefix.Addr() == a && !own.Prefix.IsSingleIP() && !slices.ContainsFunc(h.Addresses, func(o host.Address) bool {
 			return o.Prefix.Addr() != a && !o.Prefix.IsSingleIP() && o.Prefix.Contains(a)
 		})
 	})

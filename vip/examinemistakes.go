@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
@@ -16,10 +17,10 @@ import (
 const mainPriority = 32766
 
 // oddSubnet returns why v does not fit the subnets of this host, or "".
-func (h host) oddSubnet(v Address) string {
+func oddSubnet(h host.Snapshot, v Address) string {
 	const effect = "the active director will look for all its addresses on the link, not behind a router"
-	l, subnet := h.links[v.Interface], v.Prefix.Masked()
-	own := h.subnet(l, v.Addr())
+	l, subnet := h.Links[v.Interface], v.Prefix.Masked()
+	own := subnetOf(h, l, v.Addr())
 	if own.IsValid() && !l.NoARP {
 		as := ipvs.VIPs{Listed: true, List: []ipvs.VIP{{Prefix: netip.PrefixFrom(v.Addr(), own.Bits())}}}
 		if as.Validate() != nil {

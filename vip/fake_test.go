@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -31,7 +32,7 @@ type fakeHost struct {
 	born time.Time
 
 	mu        sync.Mutex
-	links     map[string]link
+	links     map[string]host.Link
 	addresses map[Address]time.Time // end of the lifetime; zero = forever
 	hops      map[netip.Addr]bool
 	readings  int  // reads of the routes
@@ -60,13 +61,13 @@ type fakeHost struct {
 
 func newHost() *fakeHost {
 	h := &fakeHost{
-		born: time.Now().Add(-time.Hour), links: map[string]link{}, addresses: map[Address]time.Time{},
+		born: time.Now().Add(-time.Hour), links: map[string]host.Link{}, addresses: map[Address]time.Time{},
 		hops: map[netip.Addr]bool{}, refuse: map[string]error{}, delay: map[string]time.Duration{}, hidden: map[string]bool{},
 	}
 	for i, name := range []string{"eth0", "eth1"} {
-		h.links[name] = link{Name: name, Index: i + 2, MAC: net.HardwareAddr{2, 0, 0, 0, 0, byte(i + 2)}, Up: true, Carrier: true}
+		h.links[name] = host.Link{Name: name, Index: i + 2, MAC: net.HardwareAddr{2, 0, 0, 0, 0, byte(i + 2)}, Up: true, Carrier: true}
 	}
-	h.links[loopback] = link{Name: loopback, Index: 1, Up: true, Carrier: true, NoARP: true}
+	h.links[loopback] = host.Link{Name: loopback, Index: 1, Up: true, Carrier: true, NoARP: true}
 	h.byHand("10.9.0.11/24@eth0")
 	h.byHand("2001:db8::11/64@eth0")
 	return h
@@ -110,7 +111,7 @@ func (h *fakeHost) do(format string, args ...any) error {
 	return h.refuse[word]
 }
 
-func (h *fakeHost) Read() (host, error) {
+func (h *fakeHost) Read() (host.Snapshot, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if d := h.delay["scan"]; d > 0 {
@@ -119,24 +120,24 @@ func (h *fakeHost) Read() (host, error) {
 		h.mu.Lock()
 	}
 	if err := h.refuse["scan"]; err != nil {
-		return host{}, err
+		return host.Snapshot{}, err
 	}
 	h.scans++
-	seen := host{links: map[string]link{}}
+	seen := host.Snapshot{Links: map[string]host.Link{}}
 	for name, l := range h.links {
-		seen.links[name] = l
+		seen.Links[name] = l
 	}
 	for a, end := range h.addresses {
-		valid := forever
+		valid := host.Forever
 		if !end.IsZero() {
 			if valid = time.Until(end).Truncate(time.Second); valid <= 0 {
 				delete(h.addresses, a)
 				continue
 			}
 		}
-		seen.addresses = append(seen.addresses, hostAddress{Prefix: a.Prefix, Index: h.links[a.Interface].Index, Lifetime: valid})
+		seen.Addresses = append(seen.Addresses, host.Address{Prefix: a.Prefix, Index: h.links[a.Interface].Index, Lifetime: valid})
 	}
-	slices.SortFunc(seen.addresses, func(a, b hostAddress) int { return a.Prefix.Compare(b.Prefix) })
+	slices.SortFunc(seen.Addresses, func(a, b host.Address) int { return a.Prefix.Compare(b.Prefix) })
 	return seen, nil
 }
 
@@ -167,7 +168,7 @@ func (h *fakeHost) Apply(changes []change) []error {
 			errs[i] = os.ErrNotExist
 		case c.kind == removeAddress:
 			delete(h.addresses, a)
-		case c.lifetime == forever:
+		case c.lifetime == host.Forever:
 			h.addresses[a] = time.Time{}
 		default:
 			h.addresses[a] = time.Now().Add(c.lifetime)
@@ -346,7 +347,7 @@ func (h *fakeHost) Check() error {
 
 func (h *fakeHost) Close() {}
 
-func (h *fakeHost) Listen([]link) error {
+func (h *fakeHost) Listen([]listenLink) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.refuse["listen"]
@@ -359,7 +360,7 @@ func (h *fakeHost) Receive(on bool) error {
 	return h.refuse["hear"]
 }
 
-func (h *fakeHost) Announce(_ link, a netip.Addr, _ bool) error {
+func (h *fakeHost) Announce(_ host.Link, a netip.Addr, _ bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.do("announce %s at %s", a, time.Until(h.born).Abs()-time.Hour)

@@ -292,7 +292,7 @@ func (g *guard) admit(r fence.RealServer) bool {
 }
 
 // keepUp extends the fence to new interfaces, and updates what it needs in nftables. run makes the calls that may block.
-func (g *guard) keepUp(choice fenceChoice, uplinks []link, run func(func())) {
+func (g *guard) keepUp(choice fenceChoice, uplinks []listenLink, run func(func())) {
 	if choice == nil || !g.built {
 		return
 	}

@@ -10,9 +10,7 @@ import (
 	"slices"
 	"time"
 
-	vlink "github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
-
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/clsact"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/gate"
@@ -76,10 +74,10 @@ func openFences(want FenceKind, log *slog.Logger, changed func()) (*fences, erro
 	if err != nil {
 		return nil, err
 	}
-	routes, err := vlink.NewHandle(unix.NETLINK_ROUTE)
+	routes, err := host.OpenReader()
 	if err != nil {
 		filters.Close()
-		return nil, fmt.Errorf("open a netlink socket: %w", err)
+		return nil, err
 	}
 	f := &fences{want: want, log: log, ruleset: rulesetWatch{changed: changed}, bpf: bpfFence{filters: filters, routes: routes}}
 	if want == Auto {
@@ -157,13 +155,8 @@ func (f *fences) Covered() ([]netip.Addr, error) {
 
 // expiringAddresses returns the addresses of this host that look like VIPs.
 func expiringAddresses() (addrs []netip.Addr, err error) {
-	n, err := openNetwork()
-	if err != nil {
-		return nil, err
-	}
-	defer n.close()
-	h, err := n.Read()
-	for _, a := range h.addresses {
+	h, err := takeSnapshot()
+	for _, a := range h.Addresses {
 		if a.Prefix.IsSingleIP() && a.Lifetime <= maxAddressLifetime {
 			addrs = append(addrs, a.Prefix.Addr())
 		}

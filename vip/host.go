@@ -2,53 +2,19 @@ package vip
 
 import (
 	"context"
-	"math"
-	"net"
 	"net/netip"
+	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
-// forever is the lifetime of an address that never expires.
-const forever = time.Duration(math.MaxInt64)
-
-// link is a network interface.
-type link struct {
-	Name             string
-	Index            int
-	MAC              net.HardwareAddr // empty on interfaces without one, such as loopback
-	Up               bool             // administratively up (IFF_UP)
-	Carrier          bool             // operational (IFF_RUNNING)
-	NoARP            bool             // neighbours do not resolve addresses here: loopback, point-to-point or IFF_NOARP
-	AnswersForOthers bool             // has an IPv4 subnet, and answers ARP for addresses of other interfaces
-	HasIPv6VIP       bool             // only set by linksFor
-	AltNames         []string
-	CarrierChanges   uint32 // reveals a loss of the carrier between two scans
-	ActivePort       int    // index of a bond's active port
-	Parent           int    // index of the interface below a VLAN or the like
-	Master           int    // index of its bond or bridge; 0 for the bridge ports of guests, which come and go
-}
-
-// hostAddress is an address configured on the host.
-type hostAddress struct {
-	Prefix   netip.Prefix
-	Index    int           // of its link
-	Lifetime time.Duration // remaining valid lifetime in whole seconds, or forever
-	Label    string        // empty if it is the name of the link
-}
-
-// host is a snapshot of the interfaces and addresses of this host.
-type host struct {
-	links     map[string]link
-	addresses []hostAddress
-}
-
-// subnet returns the widest subnet configured on l that contains a, or the zero Prefix. VIPs do not
+// subnetOf returns the widest subnet configured on l that contains a, or the zero Prefix. VIPs do not
 // count, because they are added without a subnet: see Address.withoutSubnet.
-func (h host) subnet(l link, a netip.Addr) netip.Prefix {
+func subnetOf(h host.Snapshot, l host.Link, a netip.Addr) netip.Prefix {
 	var widest netip.Prefix
-	for _, own := range h.addresses {
+	for _, own := range h.Addresses {
 		if own.Index == l.Index && !own.Prefix.IsSingleIP() && own.Prefix.Masked().Contains(a) && (!widest.IsValid() || own.Prefix.Bits() < widest.Bits()) {
 			widest = own.Prefix.Masked()
 		}
@@ -56,24 +22,35 @@ func (h host) subnet(l link, a netip.Addr) netip.Prefix {
 	return widest
 }
 
+// withPrimaryNames returns all without alternative interface names, which sysctls and nftables do not know.
+func withPrimaryNames(h host.Snapshot, all []Address) []Address {
+	all = slices.Clone(all)
+	for i, a := range all {
+		if l := h.Named(a.Interface); l.Name != "" {
+			all[i].Interface = l.Name
+		}
+	}
+	return all
+}
+
 // uplink returns the interface of a VIP on this host. It returns false if there is none with a MAC
 // address.
-func (h host) uplink(vip Address) (link, bool) {
-	l := h.links[vip.Interface]
+func uplink(h host.Snapshot, vip Address) (host.Link, bool) {
+	l := h.Links[vip.Interface]
 	return l, len(l.MAC) == len(fence.MAC{})
 }
 
 // linkLocal returns a link-local IPv6 address that is not a VIP for each interface with an IPv6 VIP, by
 // interface index.
-func (h host) linkLocal(vips []Address) map[int]netip.Addr {
+func linkLocal(h host.Snapshot, vips []Address) map[int]netip.Addr {
 	wanted, isVIP := map[int]bool{}, map[netip.Addr]bool{}
 	for _, v := range vips {
 		if v.Addr().Is6() {
-			wanted[h.named(v.Interface).Index], isVIP[v.Addr()] = true, true
+			wanted[h.Named(v.Interface).Index], isVIP[v.Addr()] = true, true
 		}
 	}
 	found := map[int]netip.Addr{}
-	for _, own := range h.addresses {
+	for _, own := range h.Addresses {
 		if a := own.Prefix.Addr(); wanted[own.Index] && a.Is6() && a.IsLinkLocalUnicast() && !isVIP[a] {
 			found[own.Index] = a
 		}
@@ -104,7 +81,7 @@ type change struct {
 // network reads and changes the addresses of the host. Each call ends within a few seconds.
 type network interface {
 	// Read returns all interfaces and addresses.
-	Read() (host, error)
+	Read() (host.Snapshot, error)
 	// Apply carries out changes in order and continues after a failure. It returns one error for
 	// each change, or nil if all succeeded.
 	Apply(changes []change) []error

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -53,7 +54,7 @@ type Keeper struct {
 	routing        routing
 	releasedLease  time.Duration // end of the last lease that was released early; 0 = none
 	plan           plan          // result of the last scan
-	host           host          // as of the last scan
+	host           host.Snapshot // as of the last scan
 	hostCurrent    bool          // the Keeper has not added or removed an address since that scan
 	failures       failures      // faults of the host, not of single addresses
 	logged         loggedFaults
@@ -70,10 +71,10 @@ type Keeper struct {
 	request     request
 	hostChanged bool // interfaces or addresses may have changed since the last scan
 	foreign     map[netip.Addr]net.HardwareAddr
-	foreignSeen uint64              // foreign announcements since the last round
-	announced   map[netip.Addr]link // VIPs that this host announces; replaced, never modified
-	quietUntil  time.Duration       // until then a renewal of the lease does not wake Run; 0 = it does
-	quietLease  time.Duration       // unless the lease ends later than this
+	foreignSeen uint64                   // foreign announcements since the last round
+	announced   map[netip.Addr]host.Link // VIPs that this host announces; replaced, never modified
+	quietUntil  time.Duration            // until then a renewal of the lease does not wake Run; 0 = it does
+	quietLease  time.Duration            // unless the lease ends later than this
 	rest        rest
 	status      Status
 	changed     notify.Change // of status

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
@@ -166,8 +167,8 @@ func (b *bench) own(d time.Duration, all ...Address) {
 func (b *bench) awaitDelivered(a Address) {
 	b.t.Helper()
 	b.await(a.String(), func() (err error) {
-		b.network(func(n *rtnetlink, h host) error {
-			if !n.Delivers(a.Addr(), h.named(a.Interface).Index) {
+		b.network(func(n rtnetlink, h host.Snapshot) error {
+			if !n.Delivers(a.Addr(), h.Named(a.Interface).Index) {
 				err = errNotDelivered
 			}
 			return nil
@@ -265,14 +266,14 @@ func (c choiceIn) upkeep(uplinks []int) func() error {
 }
 
 // network calls do with access to the director's interfaces and a scan of them.
-func (b *bench) network(do func(n *rtnetlink, h host) error) {
+func (b *bench) network(do func(n rtnetlink, h host.Snapshot) error) {
 	b.t.Helper()
 	b.inside(b.director, func() error {
 		n, err := openNetwork()
 		if err != nil {
 			return err
 		}
-		defer n.close()
+		defer n.Close()
 		h, err := n.Read()
 		if err != nil {
 			return err
@@ -282,17 +283,17 @@ func (b *bench) network(do func(n *rtnetlink, h host) error) {
 }
 
 // hints returns a channel that receives the notifications of a subscription on the director.
-func (b *bench) hints(open func() (subscription, error)) <-chan struct{} {
+func (b *bench) hints(i host.Interest) <-chan struct{} {
 	b.t.Helper()
-	var e subscription
+	var e host.Subscription
 	b.inside(b.director, func() (err error) {
-		e, err = open()
+		e, err = host.Subscribe(i)
 		return err
 	})
 	heard := make(chan struct{}, 1000)
 	done := make(chan struct{})
-	go func() { defer close(done); e.run(b.t.Context(), func() { heard <- struct{}{} }) }()
-	b.t.Cleanup(func() { e.close(); <-done })
+	go func() { defer close(done); e.Run(b.t.Context(), func() { heard <- struct{}{} }) }()
+	b.t.Cleanup(func() { e.Close(); <-done })
 	return heard
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -38,7 +39,7 @@ func (k *Keeper) renewAddresses(scanned bool) {
 		return
 	}
 	wanted := slices.DeleteFunc(slices.Concat(k.plan.held, k.plan.add), func(a Address) bool { return k.held[a.Addr()] != a })
-	k.expires = forever // each batch lowers it
+	k.expires = host.Forever // each batch lowers it
 	errs := slices.Concat(k.applyAll(renewAddress, wanted, nil), k.applyAll(addSubnetRoute, k.plan.subnetRoutes, nil))
 	if len(errs) > 0 {
 		k.failures.set(fault.VIPAddresses, oneLine(errs))

@@ -10,8 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
@@ -49,7 +48,7 @@ func TestKernelWiring(t *testing.T) {
 	changes := func(b *bench, name, ns, command string) {
 		b.t.Helper()
 		wiring := func() (s string) {
-			b.network(func(_ *rtnetlink, h host) error { s = strings.Join(h.wiring(h.links[name]), ","); return nil })
+			b.network(func(_ rtnetlink, h host.Snapshot) error { s = strings.Join(h.Wiring(h.Links[name]), ","); return nil })
 			return s
 		}
 		before := wiring()
@@ -68,9 +67,9 @@ func TestKernelWiring(t *testing.T) {
 		b.in(b.director, `ip link add b0 up type bond mode active-backup
 			for n in 1 2; do ip link add far$n up type veth peer name port$n; ip link set port$n master b0; done
 			ip link add top link b0 up type macvlan`)
-		b.network(func(n *rtnetlink, _ host) error {
+		b.network(func(n rtnetlink, _ host.Snapshot) error {
 			for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-				if h, err := n.Read(); err != nil || h.links["top"].Carrier && h.links["b0"].Carrier && h.links["port1"].Carrier && h.links["port2"].Carrier {
+				if h, err := n.Read(); err != nil || h.Links["top"].Carrier && h.Links["b0"].Carrier && h.Links["port1"].Carrier && h.Links["port2"].Carrier {
 					return err
 				}
 			}
@@ -128,12 +127,12 @@ func TestKernelNoticesAllButVIPs(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b := newBench(t)
-	var e subscription
+	var e host.Subscription
 	b.inside(b.director, func() (err error) {
-		e, err = subscribe(1<<(unix.RTNLGRP_IPV4_IFADDR-1)|1<<(unix.RTNLGRP_IPV6_IFADDR-1), nil, 0, skipVIPs)
+		e, err = host.Subscribe(host.Interest{Groups: host.AddressChanges, Filter: skipVIPs})
 		return err
 	})
-	defer e.close()
+	defer e.Close()
 	b.in(b.director, "ip addr flush dev eth0") // no link-local address finishes its duplicate detection later
 	for _, a := range addresses(both...) {
 		for _, c := range []struct {
@@ -144,22 +143,22 @@ func TestKernelNoticesAllButVIPs(t *testing.T) {
 			{addAddress, addressLifetime, false},
 			{renewAddress, maxAddressLifetime + time.Second, true},
 			{renewAddress, 256*time.Second + addressLifetime, true},
-			{renewAddress, forever, true},
+			{renewAddress, host.Forever, true},
 			{renewAddress, maxAddressLifetime, false},
 			{removeAddress, 0, true},
 		} {
-			e.drain()
-			b.network(func(n *rtnetlink, h host) error {
-				return errors.Join(n.Apply([]change{{kind: c.kind, prefix: a.Prefix, index: h.links["eth0"].Index, lifetime: c.lifetime}})...)
+			e.Drain()
+			b.network(func(n rtnetlink, h host.Snapshot) error {
+				return errors.Join(n.Apply([]change{{kind: c.kind, prefix: a.Prefix, index: h.Links["eth0"].Index, lifetime: c.lifetime}})...)
 			})
 			if c.noticed {
 				b.await(fmt.Sprint(a, c), func() error {
-					if !e.drain() {
+					if !e.Drain() {
 						return errors.New("not noticed")
 					}
 					return nil
 				})
-			} else if e.drain() {
+			} else if e.Drain() {
 				t.Errorf("%s: noticed %v", a, c)
 			}
 			if c.kind == addAddress && a.Addr().Is6() {

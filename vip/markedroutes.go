@@ -5,8 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	vlink "github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // maxMarkLookups bounds the VIPs and the marks that deliveredByMark tries, each.
@@ -14,18 +13,17 @@ const maxMarkLookups = 16
 
 // deliveredByMark returns an error if a policy rule makes this host take marked packets for a VIP that it does not
 // have, as for TPROXY. The BPF fence runs before the mark is set, and would take them for packets that the host routes.
-func deliveredByMark(h *vlink.Handle, vips []netip.Addr) error {
-	rules, _ := h.RuleList(vlink.FAMILY_ALL) // fails without policy routing
-	rules = slices.DeleteFunc(rules, func(r vlink.Rule) bool { return r.Mark == 0 })
+func deliveredByMark(r host.Reader, vips []netip.Addr) error {
 	isLocal := func(a netip.Addr, mark uint32) bool {
-		routes, err := h.RouteGetWithOptions(a.AsSlice(), &vlink.RouteGetOptions{Mark: mark})
-		return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
+		route, _ := r.RouteOf(host.Packet{To: a, Mark: mark})
+		return route.Local
 	}
-	for _, r := range rules[:min(len(rules), maxMarkLookups)] {
+	marks := r.Marks()
+	for _, mark := range marks[:min(len(marks), maxMarkLookups)] {
 		for _, a := range vips {
 			// The owner may add or remove the address between two lookups.
-			if !isLocal(a, 0) && isLocal(a, r.Mark) && !isLocal(a, 0) {
-				return fmt.Errorf("a policy rule delivers packets for %s with the mark %#x to this host", a, r.Mark)
+			if !isLocal(a, 0) && isLocal(a, mark) && !isLocal(a, 0) {
+				return fmt.Errorf("a policy rule delivers packets for %s with the mark %#x to this host", a, mark)
 			}
 		}
 	}

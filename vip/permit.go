@@ -3,6 +3,7 @@ package vip
 import (
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -74,7 +75,7 @@ func (g *guard) nextCheck(r request) time.Duration {
 func (g *guard) nextRefresh() time.Duration {
 	gap := g.granted - g.permitEnd
 	if g.permitEnd == 0 || g.renewAt == 0 || gap <= lastPermit*3/4 {
-		return forever
+		return host.Forever
 	}
 	return g.permitEnd - gap/3
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -21,8 +22,8 @@ type policy struct {
 
 // plan lists the changes that bring a host's addresses to the desired state.
 type plan struct {
-	all          []Address // the VIPs, with primary interface names; set by reconcile, like uplinks
-	uplinks      []link    // their interfaces
+	all          []Address    // the VIPs, with primary interface names; set by reconcile, like uplinks
+	uplinks      []listenLink // their interfaces
 	add          []Address
 	remove       []Address
 	relabel      []Address
@@ -44,17 +45,17 @@ func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.relabel)+l
 
 // makePlan compares the addresses of the host with the VIPs. Only an owner wants them on the host.
 // A standby gets the same list of problems, so that an operator can fix them before a failover.
-func makePlan(h host, all []Address, owner bool, r policy) plan {
+func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	p := plan{foreign: map[netip.Addr]bool{}, served: map[netip.Addr]bool{}, labels: map[netip.Addr]string{}}
 	names := map[int]string{}
-	for _, l := range h.links {
+	for _, l := range h.Links {
 		names[l.Index] = l.Name
 	}
-	present := make(map[Address]hostAddress, len(h.addresses)) // the addresses in p.ours
+	present := make(map[Address]host.Address, len(h.Addresses)) // the addresses in p.ours
 	others := map[netip.Addr]Address{}
-	for _, ha := range h.addresses {
+	for _, ha := range h.Addresses {
 		a := Address{Prefix: ha.Prefix, Interface: names[ha.Index]}
-		if a == onLoopback(a.Addr()) && ha.Lifetime == forever && r.servesLocally(a) { // an owner's VIP on lo has a lifetime
+		if a == onLoopback(a.Addr()) && ha.Lifetime == host.Forever && r.servesLocally(a) { // an owner's VIP on lo has a lifetime
 			p.served[a.Addr()] = true
 			continue
 		}
@@ -77,7 +78,7 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 			continue
 		}
 		seen[a.Addr()] = true
-		if l := h.links[a.Interface]; !l.Up || !l.Carrier {
+		if l := h.Links[a.Interface]; !l.Up || !l.Carrier {
 			p.down = append(p.down, a.Interface)
 			if l.Name == "" {
 				p.missing = append(p.missing, a.Interface)
@@ -89,7 +90,7 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 			p.problem(a, reason)
 			// A VIP that the host already has stays in spite of the problem, unless the host would
 			// lose a gateway: packets for a next hop must not end at this host.
-			if !held || h.links[a.Interface].Name == "" || r.hops[a.Addr()] {
+			if !held || h.Links[a.Interface].Name == "" || r.hops[a.Addr()] {
 				continue
 			}
 		}
@@ -110,7 +111,7 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 			p.held = append(p.held, a)
 		}
 		if reason == "" && !v.Prefix.IsSingleIP() {
-			if own := h.subnet(h.links[a.Interface], a.Addr()); !own.IsValid() || own.Bits() > v.Prefix.Bits() {
+			if own := subnetOf(h, h.Links[a.Interface], a.Addr()); !own.IsValid() || own.Bits() > v.Prefix.Bits() {
 				p.subnetRoutes = append(p.subnetRoutes, v)
 			}
 		}
@@ -134,18 +135,18 @@ func makePlan(h host, all []Address, owner bool, r policy) plan {
 // checkARPReplies reports interfaces that answer ARP for a VIP of another interface in the same
 // subnet. Some neighbours would then send packets for the VIP to the wrong interface. A VIP on an
 // interface without ARP, such as dummy0, needs those answers.
-func (p *plan) checkARPReplies(h host, all []Address) {
-	for _, l := range h.links {
+func (p *plan) checkARPReplies(h host.Snapshot, all []Address) {
+	for _, l := range h.Links {
 		if !l.AnswersForOthers || !l.Carrier {
 			continue
 		}
-		for _, own := range h.addresses {
+		for _, own := range h.Addresses {
 			if own.Index != l.Index || own.Prefix.IsSingleIP() {
 				continue
 			}
 			subnet := own.Prefix.Masked()
 			i := slices.IndexFunc(all, func(v Address) bool {
-				home := h.links[v.Interface]
+				home := h.Links[v.Interface]
 				return home.Index != l.Index && home.Carrier && !home.NoARP && subnet.Contains(v.Addr()) && v.Addr().Is4()
 			})
 			if i < 0 {
@@ -176,8 +177,8 @@ func (a Address) fault(code fault.Code, message string) fault.Fault {
 }
 
 // obstacle returns why this host must not or cannot take a, or "".
-func obstacle(h host, a Address, others map[netip.Addr]Address, p policy) string {
-	l, ok := h.links[a.Interface]
+func obstacle(h host.Snapshot, a Address, others map[netip.Addr]Address, p policy) string {
+	l, ok := h.Links[a.Interface]
 	if !ok {
 		return "there is no interface " + a.Interface
 	}
@@ -207,9 +208,9 @@ func obstacle(h host, a Address, others map[netip.Addr]Address, p policy) string
 }
 
 // allows reports whether a is in a network that this node may take VIPs from.
-func (p policy) allows(h host, l link, a Address) bool {
+func (p policy) allows(h host.Snapshot, l host.Link, a Address) bool {
 	if len(p.allow) > 0 {
 		return slices.ContainsFunc(p.allow, func(p netip.Prefix) bool { return p.Contains(a.Addr()) })
 	}
-	return h.subnet(l, a.Addr()).IsValid()
+	return subnetOf(h, l, a.Addr()).IsValid()
 }

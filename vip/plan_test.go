@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 func TestObstacles(t *testing.T) {
@@ -20,13 +21,13 @@ func TestObstacles(t *testing.T) {
 		down    bool
 	}{
 		{"no interface", "10.9.0.100/32@eth7", nil, "there is no interface eth7", true},
-		{"switched off", vip4, func(h *fakeHost) { h.links["eth0"] = link{Name: "eth0", Index: 2} }, "switched off", true},
-		{"no carrier", vip4, func(h *fakeHost) { h.links["eth0"] = link{Name: "eth0", Index: 2, Up: true} }, "no carrier", true},
+		{"switched off", vip4, func(h *fakeHost) { h.links["eth0"] = host.Link{Name: "eth0", Index: 2} }, "switched off", true},
+		{"no carrier", vip4, func(h *fakeHost) { h.links["eth0"] = host.Link{Name: "eth0", Index: 2, Up: true} }, "no carrier", true},
 		{"not in a network of the interface", "10.8.0.100/32@eth0", nil, "not in a subnet of interface eth0", false},
 		{"on another interface", "10.9.0.100/32@eth1", nil, "not in a subnet of interface eth1", false},
 		{"the host's own", "10.9.0.11/32@eth0", nil, "already configured on interface eth0", false},
 		{"on loopback", vip4, func(h *fakeHost) {
-			h.links["lo"] = link{Name: "lo", Index: 1, Up: true, Carrier: true}
+			h.links["lo"] = host.Link{Name: "lo", Index: 1, Up: true, Carrier: true}
 			h.byHand("10.9.0.100/32@lo")
 		}, "already configured on interface lo", false},
 		{"the gateway's", "10.9.0.1/32@eth0", func(h *fakeHost) { h.route("10.9.0.1") }, "a route of this host uses the address as its next hop", false},

@@ -2,14 +2,11 @@ package vip
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -50,7 +47,7 @@ func (k *Keeper) serveLocally(r request) {
 	slices.SortFunc(vips, netip.Addr.Compare)
 	var errs []error
 	for name := range home {
-		if l := k.host.links[name]; l.Name != "" && !l.NoARP {
+		if l := k.host.Links[name]; l.Name != "" && !l.NoARP {
 			errs = append(errs, k.network.HideLoopback(name))
 		}
 	}
@@ -62,7 +59,7 @@ func (k *Keeper) serveLocally(r request) {
 	var changes []change
 	for _, a := range k.guard.admitted.VIPs {
 		if hidden && !k.plan.served[a] && recorded[onLoopback(a)] {
-			changes = append(changes, change{kind: addAddress, prefix: onLoopback(a).Prefix, lifetime: forever})
+			changes = append(changes, change{kind: addAddress, prefix: onLoopback(a).Prefix, lifetime: host.Forever})
 		}
 	}
 	for a := range k.plan.served {
@@ -72,7 +69,7 @@ func (k *Keeper) serveLocally(r request) {
 	}
 	if len(changes) > 0 {
 		for i := range changes {
-			changes[i].index = k.host.links[loopback].Index
+			changes[i].index = k.host.Links[loopback].Index
 		}
 		var results []error
 		k.runBlocking(func() { results = k.network.Apply(changes) })
@@ -90,15 +87,15 @@ func (k *Keeper) serveLocally(r request) {
 
 // identity returns the addresses of this host, and the hardware addresses of their interfaces. Other
 // directors recognize this host by them.
-func identity(h host, own map[netip.Addr]bool) (addrs []netip.Addr, macs []fence.MAC) {
+func identity(h host.Snapshot, own map[netip.Addr]bool) (addrs []netip.Addr, macs []fence.MAC) {
 	index := map[int]bool{}
-	for _, a := range h.addresses {
+	for _, a := range h.Addresses {
 		if addr := a.Prefix.Addr(); own[addr] && !addr.IsLoopback() && !addr.IsLinkLocalUnicast() {
 			addrs = append(addrs, addr)
 			index[a.Index] = true
 		}
 	}
-	for _, l := range h.links {
+	for _, l := range h.Links {
 		if index[l.Index] && len(l.MAC) == len(fence.MAC{}) {
 			macs = append(macs, fence.MAC(l.MAC))
 		}
@@ -107,28 +104,3 @@ func identity(h host, own map[netip.Addr]bool) (addrs []netip.Addr, macs []fence
 	slices.SortFunc(macs, fence.MAC.Compare)
 	return slices.Compact(addrs), slices.Compact(macs)
 }
-
-// HideLoopback implements network. The kernel uses the larger value of the interface and of "all".
-func (n *rtnetlink) HideLoopback(name string) error {
-	for _, s := range []struct {
-		name string
-		want int
-	}{{"arp_ignore", 1}, {"arp_announce", 2}} {
-		var err error
-		highest := 0
-		for _, of := range []string{"all", name} {
-			value, failed := os.ReadFile(arpSysctl(of, s.name))
-			number, _ := strconv.Atoi(strings.TrimSpace(string(value)))
-			highest, err = max(highest, number), errors.Join(err, failed)
-		}
-		if highest < s.want {
-			err = os.WriteFile(arpSysctl(name, s.name), []byte(strconv.Itoa(s.want)), 0)
-		}
-		if err != nil {
-			return fmt.Errorf("%w: set sysctl net.ipv4.conf.%s.%s=%d", err, strings.ReplaceAll(name, ".", "/"), s.name, s.want)
-		}
-	}
-	return nil
-}
-
-func arpSysctl(iface, name string) string { return "/proc/sys/net/ipv4/conf/" + iface + "/" + name }

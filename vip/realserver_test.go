@@ -12,8 +12,8 @@ import (
 // TestRealServer checks the order of the steps on a standby that becomes a real server: ARP, fence,
 // address. The address survives role changes and the keeper's shutdown.
 func TestRealServer(t *testing.T) {
-	var host *fakeHost
-	bubble(t, func(h *fakeHost, _ string) { host = h }, func(h *fakeHost, k *Keeper) {
+	var fake *fakeHost
+	bubble(t, func(h *fakeHost, _ string) { fake = h }, func(h *fakeHost, k *Keeper) {
 		all := addresses(vip4, vip6)
 		k.Set(all, 0)
 		synctest.Wait()
@@ -31,8 +31,8 @@ func TestRealServer(t *testing.T) {
 			t.Errorf("standby again: %v; %s", h.addresses, messages(k))
 		}
 	})
-	if !host.has("10.9.0.100/32@lo") {
-		t.Errorf("the real server lost its address with the keeper: %v", host.addresses)
+	if !fake.has("10.9.0.100/32@lo") {
+		t.Errorf("the real server lost its address with the keeper: %v", fake.addresses)
 	}
 }
 

@@ -182,7 +182,7 @@ func (k *Keeper) relayNew(to []Uplink) error {
 	}
 	ports := map[string]fence.Port{}
 	for _, u := range to {
-		if l, ok := k.host.uplink(k.held[u.VIP]); ok {
+		if l, ok := uplink(k.host, k.held[u.VIP]); ok {
 			ports[l.Name] = fence.Port{Interface: l.Name, Index: l.Index, MAC: fence.MAC(l.MAC), Next: u.MAC}
 		}
 	}
@@ -219,7 +219,7 @@ func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 	case !k.prepared(r) || k.guard.state != FenceShut || !k.guard.reliable():
 		return nil, errors.New("this host is not prepared to own the VIPs")
 	}
-	if a, held := k.held[k.newestIPv6]; held && !k.network.Delivers(a.Addr(), k.host.links[a.Interface].Index) {
+	if a, held := k.held[k.newestIPv6]; held && !k.network.Delivers(a.Addr(), k.host.Links[a.Interface].Index) {
 		return nil, errNotDelivered
 	}
 	if err := k.relay.end(); err != nil { // two hosts never relay packets to each other
@@ -228,7 +228,7 @@ func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 	var own []Uplink
 	var macs []fence.MAC
 	for _, u := range from {
-		if l, ok := k.host.uplink(k.held[u.VIP]); ok {
+		if l, ok := uplink(k.host, k.held[u.VIP]); ok {
 			own, macs = append(own, Uplink{VIP: u.VIP, MAC: fence.MAC(l.MAC)}), append(macs, u.MAC)
 		}
 	}
@@ -239,7 +239,7 @@ func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 	case left < fence.MinPermit: // the kernel might admit the packets forever
 		return nil, errors.New("this host is prepared to own the VIPs for too short a time")
 	}
-	if err := k.relay.kernel.Receive(macs, k.host.linkLocal(r.all), left); err != nil {
+	if err := k.relay.kernel.Receive(macs, linkLocal(k.host, r.all), left); err != nil {
 		return nil, err
 	}
 	k.relay.receives = true

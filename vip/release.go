@@ -75,7 +75,7 @@ func removeOurs(known policy, n network) (serves bool, err error) {
 	ours := p.remove
 	changes := make([]change, len(ours))
 	for i, a := range ours {
-		changes[i] = change{kind: removeAddress, prefix: a.Prefix, index: h.links[a.Interface].Index}
+		changes[i] = change{kind: removeAddress, prefix: a.Prefix, index: h.Links[a.Interface].Index}
 	}
 	var errs []error
 	for i, err := range n.Apply(changes) {

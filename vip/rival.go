@@ -8,8 +8,9 @@ import (
 	"net/netip"
 	"slices"
 
-	vlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // FindRival asks several times, because a frame can get lost.
@@ -33,16 +34,11 @@ func FindRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 }
 
 func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error) {
-	n, err := openNetwork()
+	h, err := takeSnapshot()
 	if err != nil {
 		return nil, err
 	}
-	defer n.close()
-	h, err := n.Read()
-	if err != nil {
-		return nil, err
-	}
-	l := h.named(device)
+	l := h.Named(device)
 	if l.Index == 0 {
 		return nil, unix.ENODEV
 	}
@@ -64,16 +60,11 @@ func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 // AnsweredBy returns those of the addresses, all of one family, for which one neighbour answers ARP or neighbour
 // discovery. No other host gets the questions. It takes about 100 ms, and needs CAP_NET_RAW.
 func AnsweredBy(ctx context.Context, device string, neighbour net.HardwareAddr, addresses []netip.Addr) ([]netip.Addr, error) {
-	n, err := openNetwork()
-	if err != nil {
-		return nil, err
-	}
-	defer n.close()
-	h, err := n.Read()
+	h, err := takeSnapshot()
 	if err != nil || len(addresses) == 0 {
 		return nil, err
 	}
-	l := h.named(device)
+	l := h.Named(device)
 	if l.Index == 0 {
 		return nil, unix.ENODEV
 	}
@@ -83,14 +74,10 @@ func AnsweredBy(ctx context.Context, device string, neighbour net.HardwareAddr, 
 
 // addressesOf returns the IPv4 addresses of a neighbour that this host knows.
 func addressesOf(index int, mac net.HardwareAddr) []netip.Addr {
-	neighbours, err := vlink.NeighList(index, unix.AF_INET)
-	if err != nil {
-		return nil // the hardware address is enough
-	}
 	var list []netip.Addr
-	for _, n := range neighbours {
-		if a, ok := netip.AddrFromSlice(n.IP); ok && slices.Equal(n.HardwareAddr, mac) {
-			list = append(list, a.Unmap())
+	for a, at := range host.Neighbours(index) {
+		if a.Is4() && slices.Equal(at, mac) {
+			list = append(list, a)
 		}
 	}
 	slices.SortFunc(list, netip.Addr.Compare)

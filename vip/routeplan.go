@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
 
@@ -21,10 +22,10 @@ func (a attachment) fault(reason string) fault.Fault {
 
 // planRouting returns the routes and rules that this host accepts, and why it refuses the others. Routes come
 // before the rules that lead to them.
-func planRouting(h host, all []Address, allow []netip.Prefix) (accepted []attachment, refused []fault.Fault) {
+func planRouting(h host.Snapshot, all []Address, allow []netip.Prefix) (accepted []attachment, refused []fault.Fault) {
 	var rules []attachment
 	for _, v := range all {
-		l := h.links[v.Interface]
+		l := h.Links[v.Interface]
 		if !l.Up { // the kernel keeps no routes there, and the interface has a fault
 			continue
 		}
@@ -47,26 +48,26 @@ func planRouting(h host, all []Address, allow []netip.Prefix) (accepted []attach
 }
 
 // routeObstacle returns why this host must not have a route of v, or "".
-func routeObstacle(h host, v Address, route fib.Entry, allow []netip.Prefix) string {
+func routeObstacle(h host.Snapshot, v Address, route fib.Entry, allow []netip.Prefix) string {
 	hops, what := route.To, "without via, the destination"
 	if route.Via.IsValid() {
 		hops, what = netip.PrefixFrom(route.Via, route.Via.BitLen()), "the next hop"
 	}
 	covers := func(p netip.Prefix) bool { return p.Bits() <= hops.Bits() && p.Contains(hops.Addr()) }
-	l, linkLocal := h.links[v.Interface], hops.Addr().IsLinkLocalUnicast()
+	l, linkLocal := h.Links[v.Interface], hops.Addr().IsLinkLocalUnicast()
 	switch {
-	case slices.ContainsFunc(h.addresses, func(own hostAddress) bool {
+	case slices.ContainsFunc(h.Addresses, func(own host.Address) bool {
 		return own.Prefix.Addr() == route.Via && (!linkLocal || own.Index == l.Index)
 	}):
 		return "the next hop is an address of this host: name a router"
-	case covers(v.Prefix), covers(h.subnet(l, v.Addr())):
+	case covers(v.Prefix), covers(subnetOf(h, l, v.Addr())):
 		return ""
 	case !slices.ContainsFunc(allow, covers):
 		return what + " must be in the subnet of the VIP, or in vip.allow in the configuration of this node"
-	case linkLocal, covers(h.subnet(l, hops.Addr())):
+	case linkLocal, covers(subnetOf(h, l, hops.Addr())):
 		return ""
 	}
-	for _, own := range h.addresses {
+	for _, own := range h.Addresses {
 		if covers(own.Prefix) {
 			return fmt.Sprintf("%s is in %s, a subnet of another interface: give the route to a VIP on that interface", what, own.Prefix.Masked())
 		}

@@ -41,7 +41,7 @@ func TestKernelNextHops(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		defer n.close()
+		defer n.Close()
 		hops, err := n.NextHops(t.Context())
 		got := strings.Trim(fmt.Sprint(slices.SortedFunc(maps.Keys(hops), netip.Addr.Compare)), "[]")
 		if err == nil && got != want {
@@ -83,16 +83,15 @@ func TestKernelRouteThroughAVIP(t *testing.T) {
 func TestKernelNoticesNextHops(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
-	heard := b.hints(func() (subscription, error) {
-		e, err := subscribeRoutes(func(m netlink.Message) bool {
-			if m.Header.Type <= unix.RTM_DELROUTE && m.Data[7] == unix.RTN_LOCAL { // rtm_type
-				t.Errorf("a route of an address wakes the process: %v", m)
-			}
-			return hasNextHop(m)
-		})
-		e.pause = 0 // counts unnecessary notifications too
-		return e, err
-	})
+	interest := routeChanges
+	interest.Pause = 0 // counts unnecessary notifications too
+	interest.Relevant = func(m netlink.Message) bool {
+		if m.Header.Type <= unix.RTM_DELROUTE && m.Data[7] == unix.RTN_LOCAL { // rtm_type
+			t.Errorf("a route of an address wakes the process: %v", m)
+		}
+		return routeChanges.Relevant(m)
+	}
+	heard := b.hints(interest)
 	b.in(b.director, "ip addr add 10.9.0.100/32 dev eth0; ip addr add 2001:db8::100/128 dev eth0 nodad; ip addr add 10.8.0.1/24 dev eth0")
 	for _, route := range []string{"10.50.0.0/24 via 10.9.0.1", "10.51.0.0/24 nexthop via 10.9.0.3 nexthop via 10.9.0.4", "10.52.0.0/24 via inet6 2001:db8::5 dev eth0"} {
 		for _, verb := range []string{"add", "del"} {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
@@ -44,9 +45,9 @@ func TestRefusedRouteStopsNoOther(t *testing.T) {
 
 func TestAllowedNextHops(t *testing.T) {
 	p := netip.MustParsePrefix
-	h := host{
-		links:     map[string]link{"eth0": {Name: "eth0", Index: 2, Up: true}},
-		addresses: []hostAddress{{Prefix: p("10.9.0.11/24"), Index: 2}, {Prefix: p("10.8.0.11/24"), Index: 3}, {Prefix: p("fe80::1/64"), Index: 3}},
+	h := host.Snapshot{
+		Links:     map[string]host.Link{"eth0": {Name: "eth0", Index: 2, Up: true}},
+		Addresses: []host.Address{{Prefix: p("10.9.0.11/24"), Index: 2}, {Prefix: p("10.8.0.11/24"), Index: 3}, {Prefix: p("fe80::1/64"), Index: 3}},
 	}
 	for _, tc := range []struct{ vip, to, via, allow, refusal string }{
 		{"10.9.0.100/32", "default", "10.9.0.1", "", ""},
@@ -76,17 +77,17 @@ func TestLinkChangesAreAnnounced(t *testing.T) {
 		own(h, k, time.Hour, addresses(vip4, vip6)...)
 		for _, step := range []struct {
 			what, link string
-			change     func(*link)
+			change     func(*host.Link)
 			frames     int
 		}{
-			{"a new hardware address", "eth0", func(l *link) { l.MAC = net.HardwareAddr{2, 0, 0, 0, 0, 77} }, 3},
-			{"a short loss of the carrier", "eth0", func(l *link) { l.CarrierChanges += 2 }, 3},
-			{"no carrier", "eth0", func(l *link) { l.Carrier = false }, 0},
-			{"the carrier's return", "eth0", func(l *link) { l.Carrier = true }, 3},
-			{"another interface", "bond0", func(l *link) { l.Name, l.Index = "bond0", 50 }, 0},
-			{"a bond below", "eth0", func(l *link) { l.Parent = 50 }, 3},
-			{"its failover", "bond0", func(l *link) { l.ActivePort = 51 }, 3},
-			{"a new port of it", "eth9", func(l *link) { l.Name, l.Index, l.Master = "eth9", 52, 50 }, 3},
+			{"a new hardware address", "eth0", func(l *host.Link) { l.MAC = net.HardwareAddr{2, 0, 0, 0, 0, 77} }, 3},
+			{"a short loss of the carrier", "eth0", func(l *host.Link) { l.CarrierChanges += 2 }, 3},
+			{"no carrier", "eth0", func(l *host.Link) { l.Carrier = false }, 0},
+			{"the carrier's return", "eth0", func(l *host.Link) { l.Carrier = true }, 3},
+			{"another interface", "bond0", func(l *host.Link) { l.Name, l.Index = "bond0", 50 }, 0},
+			{"a bond below", "eth0", func(l *host.Link) { l.Parent = 50 }, 3},
+			{"its failover", "bond0", func(l *host.Link) { l.ActivePort = 51 }, 3},
+			{"a new port of it", "eth9", func(l *host.Link) { l.Name, l.Index, l.Master = "eth9", 52, 50 }, 3},
 		} {
 			time.Sleep(2 * time.Second) // into the pause after the first series
 			h.take()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // maxPlanAge is how long a plan stands while the kernel reports no change. With a thousand VIPs, a new one takes
@@ -39,7 +40,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 	hops, hopsErr := k.gateways.current()
 	var refused []fault.Fault
 	if !stands {
-		all := k.host.withPrimaryNames(r.all)
+		all := withPrimaryNames(k.host, r.all)
 		k.plan = makePlan(k.host, all, active, policy{allow: k.allow, recorded: recorded, admitted: k.guard.admitted.VIPs, hops: hops})
 		k.plan.all, k.plan.uplinks, k.planned = all, linksFor(k.host, all), k.lastScan
 		k.routing.accepted, refused = planRouting(k.host, all, k.allow)
@@ -73,7 +74,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 
 // readHost reads the interfaces and addresses of the host and reports whether that succeeded.
 func (k *Keeper) readHost() bool {
-	var h host
+	var h host.Snapshot
 	var err error
 	k.runBlocking(func() { h, err = k.network.Read() })
 	k.failures.set(fault.VIPAddresses, err)

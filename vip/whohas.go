@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -26,7 +27,7 @@ const (
 
 // whoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer. If only is
 // not nil, it asks no other host than that.
-func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr, only net.HardwareAddr) (_ map[netip.Addr]net.HardwareAddr, err error) {
+func whoHas(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr, only net.HardwareAddr) (_ map[netip.Addr]net.HardwareAddr, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("ask the neighbours on %s: %w", l.Name, err)
@@ -38,7 +39,7 @@ func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr, only ne
 	}
 	defer conn.Close()
 	own := map[string]bool{} // another interface of this host may answer too
-	for _, l := range h.links {
+	for _, l := range h.Links {
 		own[string(l.MAC)] = true
 	}
 	found, buffer := map[netip.Addr]net.HardwareAddr{}, make([]byte, maxFrame)
@@ -58,7 +59,7 @@ func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr, only ne
 	}
 	source := netip.IPv4Unspecified()
 	if addresses[0].Is6() {
-		source = h.source6(l)
+		source = source6(h, l)
 	}
 	for range whoHasRounds {
 		for i, a := range addresses {
@@ -83,7 +84,7 @@ func whoHas(ctx context.Context, h host, l link, addresses []netip.Addr, only ne
 }
 
 // listenForAnswers opens a socket that receives only ARP replies, or only neighbour advertisements.
-func listenForAnswers(l link, ipv4 bool) (*packet.Conn, error) {
+func listenForAnswers(l host.Link, ipv4 bool) (*packet.Conn, error) {
 	protocol, program := unix.ETH_P_IPV6, onlyAdvertisements
 	if ipv4 {
 		protocol, program = unix.ETH_P_ARP, []bpf.Instruction{
@@ -101,9 +102,9 @@ func listenForAnswers(l link, ipv4 bool) (*packet.Conn, error) {
 }
 
 // source6 returns an IPv6 address of l that is no VIP, preferably a link-local one, or else the unspecified address.
-func (h host) source6(l link) netip.Addr {
+func source6(h host.Snapshot, l host.Link) netip.Addr {
 	source := netip.IPv6Unspecified()
-	for _, own := range h.addresses {
+	for _, own := range h.Addresses {
 		if a := own.Prefix.Addr(); own.Index == l.Index && a.Is6() && !own.Prefix.IsSingleIP() && !source.IsLinkLocalUnicast() {
 			source = a
 		}

@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 const (
@@ -16,32 +17,11 @@ const (
 	listTimeout   = time.Minute // a million routes take seconds
 )
 
-// Conn is a connection to the kernel, for one goroutine at a time. The zero value connects on first use.
-type Conn struct{ conn *netlink.Conn }
+// Conn is a connection to the kernel, for one goroutine at a time.
+type Conn struct{ host.Conn }
 
-// Open connects in the network namespace of the calling thread, unless c is connected.
-func (c *Conn) Open() error {
-	if c.conn != nil {
-		return nil
-	}
-	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
-	if err != nil {
-		return fmt.Errorf("open a netlink socket: %w", err)
-	}
-	// Without these options, errors are less clear and Own is slower.
-	_ = conn.SetOption(netlink.ExtendedAcknowledge, true)
-	_ = conn.SetOption(netlink.GetStrictCheck, true)
-	c.conn = conn
-	return nil
-}
-
-// Close disconnects.
-func (c *Conn) Close() {
-	if c.conn != nil {
-		_ = c.conn.Close()
-		c.conn = nil
-	}
-}
+// New returns a Conn that connects on first use.
+func New() *Conn { return &Conn{host.Conn{Strict: true}} }
 
 // Own returns the entries that any process has added with Add.
 func (c *Conn) Own() ([]Entry, error) {
@@ -75,7 +55,6 @@ func (c *Conn) list(ctx context.Context, protocol byte, visit func(Entry, bool))
 			err := c.dump(ctx, kind, head, visit)
 			// A kernel may lack IPv6 or policy routing.
 			if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) && !errors.Is(err, unix.EOPNOTSUPP) {
-				c.Close()
 				return fmt.Errorf("list the routes and rules: %w", err)
 			}
 		}
@@ -84,18 +63,20 @@ func (c *Conn) list(ctx context.Context, protocol byte, visit func(Entry, bool))
 }
 
 func (c *Conn) dump(ctx context.Context, kind netlink.HeaderType, head []byte, visit func(Entry, bool)) error {
-	if err := c.send(kind, netlink.Dump, head, listTimeout); err != nil {
-		return err
-	}
-	for m, err := range c.conn.ReceiveIter() {
-		if err == nil && len(m.Data) >= len(head) && m.Data[atFamily] == head[atFamily] {
-			err = decode(m, visit)
-		}
-		if err := errors.Join(err, ctx.Err()); err != nil {
+	return c.Do(listTimeout, func(conn *netlink.Conn) error {
+		if _, err := conn.Send(netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | netlink.Dump}, Data: head}); err != nil {
 			return err
 		}
-	}
-	return nil
+		for m, err := range conn.ReceiveIter() {
+			if err == nil && len(m.Data) >= len(head) && m.Data[atFamily] == head[atFamily] {
+				err = decode(m, visit)
+			}
+			if err := errors.Join(err, ctx.Err()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // Add adds e, and replaces nothing. The error matches os.ErrExist if a route has the same slot.
@@ -121,30 +102,12 @@ func (c *Conn) Remove(e Entry) error {
 }
 
 func (c *Conn) change(kind netlink.HeaderType, flags netlink.HeaderFlags, e Entry) error {
-	body, err := e.encode()
-	if err != nil {
+	err := c.Do(changeTimeout, func(conn *netlink.Conn) error {
+		_, err := conn.Execute(e.request(kind, flags|netlink.Acknowledge))
 		return err
-	}
-	if err := c.send(kind, flags|netlink.Acknowledge, body, changeTimeout); err != nil {
-		return err
-	}
-	_, err = c.conn.Receive()
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.Close() // a late reply must not pass for the next one
-	}
+	})
 	if refusal, ok := errors.AsType[*netlink.OpError](err); ok && refusal.Message != "" {
 		return fmt.Errorf("%w (%s)", refusal.Err, refusal.Message)
 	}
-	return err
-}
-
-func (c *Conn) send(kind netlink.HeaderType, flags netlink.HeaderFlags, body []byte, timeout time.Duration) error {
-	if err := c.Open(); err != nil {
-		return err
-	}
-	if err := c.conn.SetDeadline(time.Now().Add(timeout)); err != nil {
-		return err
-	}
-	_, err := c.conn.Send(netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | flags}, Data: body})
 	return err
 }

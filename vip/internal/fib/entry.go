@@ -12,6 +12,8 @@ import (
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // Protocol marks the routes and rules of ipvs-ha. linux/rtnetlink.h does not assign it. It must never
@@ -76,8 +78,8 @@ const (
 	atFlags
 )
 
-// encode returns the body of a request to add or remove e.
-func (e Entry) encode() ([]byte, error) {
+// request returns a request to add or remove e.
+func (e Entry) request(kind netlink.HeaderType, flags netlink.HeaderFlags) netlink.Message {
 	head := make([]byte, unix.SizeofRtMsg)
 	head[atFamily], head[atToBits] = unix.AF_INET6, byte(e.To.Bits())
 	if e.To.Addr().Is4() {
@@ -107,8 +109,7 @@ func (e Entry) encode() ([]byte, error) {
 			a.Bytes(unix.RTA_PREFSRC, e.Source.AsSlice())
 		}
 	}
-	attributes, err := a.Encode()
-	return append(head, attributes...), err
+	return host.Request(kind, flags, head, a)
 }
 
 // decode calls visit for the route or rule in m, unless it selects packets in a way that an Entry cannot.
