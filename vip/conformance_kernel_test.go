@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -79,8 +80,11 @@ func (b *bench) reaches(ns string, to netip.Addr, at *net.UDPConn) bool {
 	b.probes++
 	message := fmt.Sprint("probe ", b.probes)
 	b.inside(ns, func() error {
-		// The port stays the same, so that conntrack sees one connection.
-		conn, err := net.DialUDP("udp", &net.UDPAddr{Port: 12345}, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, at.LocalAddr().(*net.UDPAddr).AddrPort().Port())))
+		// The port stays the same, so that conntrack sees one connection. A child of a parallel test may hold the last socket until its exec.
+		dialer := net.Dialer{LocalAddr: &net.UDPAddr{Port: 12345}, Control: func(_, _ string, c syscall.RawConn) error {
+			return c.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
+		}}
+		conn, err := dialer.Dial("udp", netip.AddrPortFrom(to, at.LocalAddr().(*net.UDPAddr).AddrPort().Port()).String())
 		if err != nil {
 			return err
 		}
