@@ -42,7 +42,7 @@ func (l *leaseRunner) releaseLast(ctx context.Context, d *disk) (err error) {
 	if l.raft.store, err = openStore(d, false); err != nil {
 		return err
 	}
-	term, err := l.raft.store.GetUint64([]byte("CurrentTerm")) // see raft.md: bootstrap-term
+	term, err := l.raft.store.term()
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func (k *promiseKeeper) recall() error {
 	rec, length := k.identity.get(), max(k.cfg.Profile.Lease, k.cfg.Profile.Stretch)
 	var binding lease.Binding
 	if rec.Binding.Leader != "" {
-		term, err := k.raft.store.GetUint64([]byte("CurrentTerm")) // see raft.md: bootstrap-term
+		term, err := k.raft.store.term()
 		if err != nil {
 			return fmt.Errorf("raft log: %w", err)
 		}

@@ -137,6 +137,18 @@ func (s *store) GetUint64(key []byte) (value uint64, err error) {
 	return value, err
 }
 
+// termKey is the key under which raft stores its term. See raft.md: bootstrap-term.
+var termKey = []byte("CurrentTerm")
+
+// term returns raft's stored term, before raft runs. It is an error if there is none.
+func (s *store) term() (term uint64, err error) {
+	err = safely(func() (err error) { term, err = s.BoltStore.GetUint64(termKey); return err })
+	return term, err
+}
+
+// resetTerm lets raft bootstrap again.
+func (s *store) resetTerm() error { return s.BoltStore.SetUint64(termKey, 0) }
+
 // GetLog implements raft.LogStore.
 func (s *store) GetLog(index uint64, log *raft.Log) error {
 	err := s.read(index, log)
@@ -264,7 +276,7 @@ func (s *store) check(snapshot *raft.SnapshotMeta, reached position) (lastIndex 
 		if last, err = s.BoltStore.LastIndex(); err != nil {
 			return err
 		}
-		if term, err = s.BoltStore.GetUint64([]byte("CurrentTerm")); errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		if term, err = s.term(); errors.Is(err, raftboltdb.ErrKeyNotFound) {
 			return nil
 		}
 		return err
