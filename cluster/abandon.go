@@ -50,6 +50,3 @@ func (l *leaseRunner) releaseLast(ctx context.Context, d *disk) (err error) {
 	l.requests.CloseIdle()
 	return nil
 }
-
-// led reports whether the node was the leader when it last ran, as far as it has recorded.
-func (r record) led() bool { return r.ID != "" && r.Binding.Leader == r.ID && !r.Superseded }

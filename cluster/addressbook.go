@@ -12,26 +12,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
-
-const bookName = "members.json"
-
-// An entry identifies a node.
-type entry struct {
-	ID       string `json:"id"`
-	Name     string `json:"name,omitempty"`
-	Address  string `json:"address"` // ip:port
-	Witness  bool   `json:"witness,omitempty"`
-	Level    int    `json:"level,omitempty"`    // see Config.Level
-	MACs     string `json:"macs,omitempty"`     // see Config.MACs
-	Version  string `json:"version,omitempty"`  // see Config.Version
-	Requires string `json:"requires,omitempty"` // see Config.Requires
-
-	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch; older releases send none
-}
 
 // An addressBook holds the newest known name, role, address and level of each member, so that
 // an unreachable member has a name and a member that moved can be found. It survives restarts.

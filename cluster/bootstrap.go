@@ -99,7 +99,7 @@ func (b *bootstrap) awaitCoordinator(v bootstrapVote, peers []hello) string {
 		return fmt.Sprintf("waiting to bootstrap: this node has voted for node %s at %s, which does not answer; "+
 			"if that node is lost for good and no cluster exists, delete this node's data directory", v.Coordinator, v.Address)
 	}
-	if !v.withdrawn(peers[i]) {
+	if !withdrawn(v, peers[i]) {
 		return waitingFor(peers[i])
 	}
 	if err := b.withdrawVote(v); err != nil {

@@ -30,7 +30,7 @@ func TestVoteFor(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			err := tt.has.voteFor(tt.to)
+			err := voteFor(&tt.has, tt.to)
 			if (err != nil) != tt.refuse || err != nil && !errors.Is(err, ErrRefused) {
 				t.Errorf("got error %v, want refusal %v", err, tt.refuse)
 			}
@@ -61,7 +61,7 @@ func TestWithdrawn(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := p.withdrawn(tt.says); got != tt.want {
+			if got := withdrawn(p, tt.says); got != tt.want {
 				t.Errorf("got %v, want %v", got, tt.want)
 			}
 		})
@@ -83,7 +83,7 @@ func TestOldHelloIsNoWithdrawal(t *testing.T) {
 	idle := []hello{{entry: entry{ID: given.Coordinator, Name: "d2"}, Expect: 2}}
 
 	before := n.identity.get().BootstrapVote
-	if _, err := n.identity.update(func(r *record) error { return r.voteFor(given) }); err != nil {
+	if _, err := n.identity.update(func(r *record) error { return voteFor(r, given) }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.bootstrap.step(t.Context(), before, idle); err != nil {

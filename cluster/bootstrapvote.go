@@ -20,11 +20,6 @@ import (
 // coordinator itself must say so, from disk, in answer to a question asked after the vote was
 // cast: it has no cluster and no longer proposes this one. Cluster ids are random and never
 // reused, so a withdrawn proposal stays withdrawn.
-type bootstrapVote struct {
-	Coordinator string `json:"founder"` // id
-	Address     string `json:"address"` // of the coordinator
-	ClusterID   string `json:"cluster_id"`
-}
 
 // A bootstrapVoteRequest asks a node for its vote.
 type bootstrapVoteRequest struct {
@@ -33,7 +28,7 @@ type bootstrapVoteRequest struct {
 }
 
 // voteFor sets the vote in r, or returns why r cannot vote for v.
-func (r *record) voteFor(v bootstrapVote) error {
+func voteFor(r *record, v bootstrapVote) error {
 	switch {
 	case r.ClusterID != "":
 		return fmt.Errorf("%w: this node has a cluster", ErrRefused)
@@ -50,7 +45,7 @@ func (r *record) voteFor(v bootstrapVote) error {
 
 // withdrawn reports whether the hello h, sent by v's coordinator, says that the proposed
 // cluster will never exist.
-func (v bootstrapVote) withdrawn(h hello) bool {
+func withdrawn(v bootstrapVote, h hello) bool {
 	return h.ID == v.Coordinator && h.ClusterID != v.ClusterID && (h.Vote == nil || h.Vote.ClusterID != v.ClusterID)
 }
 
@@ -71,7 +66,7 @@ func (b *bootstrap) answerVote(body []byte) error {
 	if b.seen.Load() != seenNone {
 		return fmt.Errorf("%w: a peer may already have a cluster", ErrRefused)
 	}
-	_, err := b.identity.update(func(r *record) error { return r.voteFor(request.bootstrapVote) })
+	_, err := b.identity.update(func(r *record) error { return voteFor(r, request.bootstrapVote) })
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -40,7 +41,7 @@ type disk struct {
 	dir   string
 	limit time.Duration
 	wrote func(took time.Duration) // called after each write
-	// dispensable reports whether the node may stop for a write that has lasted so long; see base.dispensable.
+	// dispensable reports whether the node may stop for a write that has lasted so long.
 	dispensable func(ctx context.Context, lasted time.Duration) bool
 
 	failed chan struct{} // closed at the first failure
@@ -53,7 +54,7 @@ type disk struct {
 
 	mu     sync.Mutex
 	writes map[*write]bool // in progress
-	begun  chan struct{}   // size 1: wakes run when a write begins
+	begun  notify.Ping     // wakes run when a write begins
 }
 
 // A write is one write in progress. Its time is counted in ticks: if the whole process was
@@ -67,13 +68,13 @@ type write struct {
 func newDisk(dir string, limit time.Duration) *disk {
 	return &disk{
 		dir: dir, limit: limit, wrote: func(time.Duration) {}, dispensable: func(context.Context, time.Duration) bool { return true },
-		failed: make(chan struct{}), writes: map[*write]bool{}, begun: make(chan struct{}, 1),
+		failed: make(chan struct{}), writes: map[*write]bool{}, begun: notify.NewPing(),
 	}
 }
 
 // fail records the first failure, as an error that matches ErrDiskStalled.
 func (d *disk) fail(what string, err error) {
-	d.stop(fmt.Errorf("data directory %s: %w: %s: %w", d.dir, ErrDiskStalled, what, err))
+	d.stop(fmt.Errorf("data directory %s: %w: %s: %w", d.dir, dirErrDiskStalled, what, err))
 }
 
 // stop records the first failure, which ends the node.
@@ -100,7 +101,7 @@ func (d *disk) watch(what string, size int, do func() error) error {
 	d.mu.Lock()
 	d.writes[w] = true
 	d.mu.Unlock()
-	wake(d.begun)
+	d.begun.Send()
 	defer func() {
 		d.mu.Lock()
 		delete(d.writes, w)
@@ -177,7 +178,7 @@ func (d *disk) stalledSince() time.Time {
 // works returns nil when a test write has succeeded. Callers share one, so a disk that hangs blocks only one thread.
 func (d *disk) works(ctx context.Context) error {
 	if !d.stalledSince().IsZero() {
-		return ErrDiskStalled
+		return dirErrDiskStalled
 	}
 	select {
 	case result := <-d.probing.DoChan("", func() (any, error) {

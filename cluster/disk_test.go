@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
@@ -163,26 +162,4 @@ func TestNodeWithoutADiskStops(t *testing.T) {
 	r := b.run(cfg)
 	eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, cfg.DataDir) }, r)
 	r.stop()
-}
-
-// TestAgeOfWrites: the duration of a write is counted in ticks, so that time in which the process is
-// suspended does not count.
-func TestAgeOfWrites(t *testing.T) {
-	d := newDisk("/somewhere", time.Second)
-	age := func(ticks int) {
-		for range ticks {
-			d.age(t.Context())
-		}
-	}
-	for size, ticks := range map[int]int{0: writeTicks, peer.MinRate: 2 * writeTicks} {
-		_ = d.watch("write", size, func() error { age(ticks - 1); return nil })
-		age(2)
-		if err := d.failure(); err != nil {
-			t.Errorf("%d bytes in time: %v", size, err)
-		}
-	}
-	_ = d.watch("write", 0, func() error { age(writeTicks + 1); return nil })
-	if err := d.failure(); !errors.Is(err, ErrDiskStalled) || !strings.Contains(err.Error(), "/somewhere") {
-		t.Errorf("a late write: %v, want ErrDiskStalled and the directory", err)
-	}
 }

@@ -1,14 +1,10 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
@@ -64,50 +60,4 @@ func TestWhoMayStopForItsDisk(t *testing.T) {
 		formed(t, r)
 		r.isDispensable(false, "alone")
 	})
-}
-
-func TestSharedStallFailsNoDisk(t *testing.T) {
-	d, others := newDisk("/somewhere", time.Nanosecond), false
-	d.dispensable = func(context.Context, time.Duration) bool { return others }
-	age := func(write bool, ticks int) {
-		for others = write; ticks > 0; ticks-- {
-			d.age(t.Context())
-		}
-	}
-	_ = d.watch("write", 0, func() error {
-		for range 3 {
-			age(false, 3*writeTicks)
-			age(true, askTicks) // the others have returned first
-		}
-		if err := d.failure(); err != nil {
-			t.Errorf("while all disks stall: %v", err)
-		}
-		if since, err := d.stalledSince(), d.works(t.Context()); since.IsZero() || !errors.Is(err, ErrDiskStalled) {
-			t.Errorf("the disk stalls since %v, and tells the others: %v", since, err)
-		}
-		if age(true, 1); !errors.Is(d.failure(), ErrDiskStalled) {
-			t.Errorf("when only this disk stalls: %v, want ErrDiskStalled", d.failure())
-		}
-		return nil
-	})
-	if since := d.stalledSince(); !since.IsZero() {
-		t.Errorf("after the write, the disk stalls since %v", since)
-	}
-}
-
-func TestStoreKnowsItsLastConfiguration(t *testing.T) {
-	var s store
-	for _, step := range []struct {
-		entry raft.Log
-		want  uint64
-	}{
-		{raft.Log{Index: 1, Type: raft.LogConfiguration}, 1},
-		{raft.Log{Index: 2, Type: raft.LogCommand}, 1},
-		{raft.Log{Index: 3, Type: raft.LogConfiguration}, 3},
-		{raft.Log{Index: 3, Type: raft.LogNoop}, 2}, // a new leader replaces it
-	} {
-		if s.noteStored(&step.entry); s.lastConfiguration.Load() != step.want {
-			t.Errorf("after %v at %d: %d, want %d", step.entry.Type, step.entry.Index, s.lastConfiguration.Load(), step.want)
-		}
-	}
 }

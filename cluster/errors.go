@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
@@ -19,21 +18,21 @@ var (
 	// ErrTooLarge means that a command or a request exceeds its size limit.
 	ErrTooLarge = peer.ErrTooLarge
 	// ErrRemoved means that this node was removed from its cluster.
-	ErrRemoved = peer.NewError("removed", "this node was removed from the cluster")
+	ErrRemoved = dirErrRemoved
 	// ErrCopied means that two nodes are running with copies of one data directory. The node that gets
 	// this error must stop permanently.
-	ErrCopied = peer.NewError("copied", "a data directory was copied")
+	ErrCopied = dirErrCopied
 	// ErrSuperseded means that the other half of this node's pair has recovered the cluster alone. Call New
 	// again, with an empty state machine: it moves raft's files aside, and the node joins with a new id.
 	ErrSuperseded = errors.New("this node is superseded")
 	// ErrDamaged means that a file in the data directory is missing, damaged, or older than the
 	// others. Votes or acknowledged changes may be lost, so no node may run with the directory.
-	ErrDamaged = errors.New("damaged data directory")
+	ErrDamaged = dirErrDamaged
 	// ErrTooOld means that the data directory or the cluster needs a later release. The directory is intact.
-	ErrTooOld = errors.New("this release is too old")
+	ErrTooOld = dirErrTooOld
 	// ErrDiskStalled means that a write to the data directory failed or did not finish in time.
 	// Writes may still hang, so the process must exit.
-	ErrDiskStalled = errors.New("the disk is stalled or failing")
+	ErrDiskStalled = dirErrDiskStalled
 	// ErrNotFound means that no member has that name or id.
 	ErrNotFound = peer.NewError("not-found", "no member has the name or id")
 	// ErrRefused means that a node refused the request. The message gives the reason.
@@ -55,16 +54,4 @@ func checkLevel(what string, needs, supported int) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s has level %d, this node supports levels up to %d: upgrade this node", ErrTooOld, what, needs, supported)
-}
-
-// inUse returns the error for a data directory that another process has locked.
-func inUse(dir string) error {
-	return fmt.Errorf("an agent is using the data directory %s; stop it first (systemctl stop ipvs-ha)", dir)
-}
-
-// damaged returns an error that matches ErrDamaged and contains the remedy. problem is a phrase
-// about file, which is in the data directory dir.
-func damaged(dir, file, problem string) error {
-	return fmt.Errorf("%w: %s %s; to rejoin the cluster as a new node, delete %s and start the agent again",
-		ErrDamaged, filepath.Join(dir, file), problem, dir)
 }

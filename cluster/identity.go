@@ -12,71 +12,13 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"golang.org/x/sys/unix"
 )
 
-const identityName = "node.json"
-
 // stampKey is the key of the stamp in raft.db.
 var stampKey = []byte(identityName)
-
-// A record is the content of node.json: the identity and the promises of a node. A change is
-// on disk before the node acts on it or tells another node.
-type record struct {
-	ID        string `json:"id"`                   // this node, 16 hex digits
-	Cluster   string `json:"cluster"`              // the cluster's name when the directory was created
-	ClusterID string `json:"cluster_id,omitempty"` // "" until this node belongs to a cluster
-	// Former lists the ids that the cluster had before it was recovered from this node.
-	Former []string `json:"former,omitempty"`
-	// Member is true once this node is a voter, or the leader has confirmed that it is in the
-	// committed configuration. From then on, a committed configuration without this node means
-	// that it was removed.
-	Member  bool `json:"member,omitempty"`
-	Removed bool `json:"removed,omitempty"`
-	Copied  bool `json:"copied,omitempty"` // another node is running with a copy of this directory
-	// Promised is the longest lease that this run of the node may grant as a voter.
-	Promised time.Duration `json:"promised,omitempty"`
-	// FormerPromised is the longest lease that an earlier run may have granted. It is 0 once
-	// that lease has ended, and when it is not longer than Promised.
-	FormerPromised time.Duration `json:"former_promised,omitempty"`
-	// Binding says to whom the long promises may have gone.
-	Binding lease.Binding `json:"binding,omitzero"`
-	// BootstrapVote is this node's only vote for the bootstrap of a cluster.
-	BootstrapVote *bootstrapVote `json:"pledge,omitempty"`
-	// Servers is the cluster's first configuration. Only the bootstrap coordinator has it. The
-	// write that sets it together with ClusterID creates the cluster.
-	Servers []entry `json:"servers,omitempty"`
-	// Revision counts the writes to this record since raft.db was created. See stamp.
-	Revision uint64 `json:"revision,omitempty"`
-	// Reached is an earlier position of raft's log. A log that ends before it has lost votes or
-	// acknowledged entries.
-	Reached position `json:"reached,omitzero"`
-	// Level is the lowest Config.Level that can read the directory. It has no snapshot of a lower level.
-	Level int `json:"level,omitempty"`
-	// Peer is the other half of a pair, while its rules apply. See pairing.
-	Peer entry `json:"peer,omitzero"`
-	// PairLeases are what the next run must know before it hears the peer.
-	PairLeases pairLeases `json:"pair_leases,omitzero"`
-	// Recovering means that this node has left its peer behind, but raft has not removed it yet. See Node.Recover.
-	Recovering bool `json:"recovering,omitempty"`
-	// Superseded means that the peer has left this node behind. See setAside.
-	Superseded bool `json:"superseded,omitempty"`
-	// Survivor is the address of that peer, in the record of the new node.
-	Survivor string `json:"survivor,omitempty"`
-	// PairLease is the longer lease of the two. The next run must wait as long for the peer's beacons.
-	PairLease time.Duration `json:"pair_lease,omitempty"`
-}
-
-// A position is raft's term and the index of the newest committed entry.
-type position struct {
-	Term  uint64 `json:"term"`
-	Index uint64 `json:"index"`
-}
 
 // A stamp identifies a version of node.json. raft.db holds a copy, which shows when either
 // file was replaced by an older one or by another node's. An update writes node.json
@@ -148,10 +90,10 @@ func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 		}
 	}
 	if i.rec.Copied {
-		return nil, fmt.Errorf("data directory %s: %w, and another node is running with the copy; to join as a new node, delete this directory", dir, ErrCopied)
+		return nil, fmt.Errorf("data directory %s: %w, and another node is running with the copy; to join as a new node, delete this directory", dir, dirErrCopied)
 	}
 	if i.rec.Removed {
-		return nil, fmt.Errorf("data directory %s: %w; to join as a new node, run ipvsadm -C and delete the directory", dir, ErrRemoved)
+		return nil, fmt.Errorf("data directory %s: %w; to join as a new node, run ipvsadm -C and delete the directory", dir, dirErrRemoved)
 	}
 	return i, nil
 }

@@ -20,9 +20,16 @@ func TestCheckPace(t *testing.T) {
 		{"fast", time.Second, false, false},
 	} {
 		profile, _ := timing.ByName(tt.profile)
+		disk := newDisk(t.TempDir(), patience)
+		disk.commit = tt.commit
+		identity, err := openIdentity(disk, "lb")
+		succeed(t, err)
+		defer identity.close()
+		_, err = identity.update(func(r *record) error { r.Member = tt.member; return nil })
+		succeed(t, err)
 		n := &Node{
-			base: &base{cfg: Config{Profile: profile}, log: slog.New(slog.DiscardHandler), identity: &identity{rec: record{Member: tt.member}}},
-			disk: &disk{commit: tt.commit},
+			base: &base{cfg: Config{Profile: profile}, log: slog.New(slog.DiscardHandler), identity: identity},
+			disk: disk,
 		}
 		if err := n.checkPace(); (err != nil) != tt.refused {
 			t.Errorf("%+v: %v", tt, err)

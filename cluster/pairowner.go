@@ -173,12 +173,6 @@ func (p *pairOwner) hasMajority() bool {
 	return p.calm(p.now())
 }
 
-// pairLeases differ from this node's lease during a change of profile. See pair.Machine.Recall and RecallPeer.
-type pairLeases struct {
-	Longest time.Duration `json:"longest"`
-	Peer    time.Duration `json:"peer"`
-}
-
 // leases returns the recorded ones, updated with what the machine knows.
 func (p *pairOwner) leases(recorded pairLeases) pairLeases {
 	p.mu.Lock()
@@ -186,7 +180,7 @@ func (p *pairOwner) leases(recorded pairLeases) pairLeases {
 	if p.machine == nil {
 		return recorded
 	}
-	return pairLeases{p.machine.Longest(), cmp.Or(p.machine.Peer().Lease, recorded.Peer)}
+	return pairLeases{Longest: p.machine.Longest(), Peer: cmp.Or(p.machine.Peer().Lease, recorded.Peer)}
 }
 
 func (p *pairOwner) alone(now time.Duration) bool { return now >= p.majority && now < p.ownPermit() }

@@ -10,7 +10,10 @@ import (
 func TestReadAheadIsCurrent(t *testing.T) {
 	var applied uint64
 	var asked []uint64
-	log := &store{}
+	log, err := openStore(newDisk(t.TempDir(), patience), true)
+	succeed(t, err)
+	defer log.Close()
+	store := func(entries ...*raft.Log) { succeed(t, log.StoreLogs(entries)) }
 	a := &readAhead{wanted: make(chan struct{}, 1), base: &base{raft: &raftState{store: log}, cfg: Config{
 		Applied: func() uint64 { return applied },
 		Pair: PairConfig{ReadAhead: func(last uint64, _ func(uint64, *raft.Log) error) error {
@@ -36,12 +39,12 @@ func TestReadAheadIsCurrent(t *testing.T) {
 	}
 	check("empty log", true)
 	work() // a node without a table must count as caught up, too
-	log.noteStored(&raft.Log{Index: 1, Type: raft.LogConfiguration}, &raft.Log{Index: 2}, &raft.Log{Index: 3, Type: raft.LogNoop})
+	store(&raft.Log{Index: 1, Type: raft.LogConfiguration}, &raft.Log{Index: 2}, &raft.Log{Index: 3, Type: raft.LogNoop})
 	check("a command that the state machine lacks", false)
 	applied = 2
 	check("only raft's own entries are left", true)
-	log.noteStored(&raft.Log{Index: 4}, &raft.Log{Index: 5})
-	log.noteStored(&raft.Log{Index: 5, Type: raft.LogNoop}) // from a new leader, before the two were a pair
+	store(&raft.Log{Index: 4}, &raft.Log{Index: 5})
+	store(&raft.Log{Index: 5, Type: raft.LogNoop}) // from a new leader, before the two were a pair
 	check("uncommitted commands", false)
 	work()
 	check("after reading", true)

@@ -13,15 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-const maxFormer = 16 // ids in record.Former
-
-// renew gives the cluster a new id, which the other members do not have.
-func (r *record) renew() {
-	r.Former = append(slices.Clone(r.Former), r.ClusterID)
-	r.Former = r.Former[max(0, len(r.Former)-maxFormer):]
-	r.ClusterID, r.Member, r.BootstrapVote, r.Servers = randomID(), true, nil, nil
-}
-
 // A Recovery makes a stopped node the only member of a new cluster, after the old cluster has
 // permanently lost a majority of its voters. It keeps the node's data directory locked until Close.
 //

@@ -63,3 +63,14 @@ func allocate(path string, size int64) error {
 	}
 	return errors.Join(err, f.Close())
 }
+
+// prepare returns nil if the data directory is this node's, and has room.
+func (i *identity) prepare() error {
+	if err := i.create(); err != nil {
+		return err
+	}
+	if err := deleteUnfinished(i.dir, ""); err != nil {
+		return err
+	}
+	return checkRoom(i.dir)
+}

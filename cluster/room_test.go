@@ -149,15 +149,3 @@ func TestFailedSnapshotFreesItsRoom(t *testing.T) {
 	}
 	formed(t, b.run(cfg))
 }
-
-func TestWaitingNodeKeepsAnotherIdentity(t *testing.T) {
-	dir := t.TempDir()
-	first, err := openIdentity(newDisk(dir, writeLimit), "lb")
-	succeed(t, err)
-	succeed(t, first.close())
-	waiting := &identity{dir: dir, disk: newDisk(dir, writeLimit), unsaved: true}
-	defer waiting.close()
-	if err := waiting.create(); !errors.Is(err, ErrDiskStalled) {
-		t.Errorf("create over another node.json: %v", err)
-	}
-}

@@ -19,11 +19,6 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-const (
-	logName       = "raft.db"   // raft's log, term and vote, and the stamp of node.json
-	snapshotsName = "snapshots" // directory, created by raft.FileSnapshotStore
-)
-
 // A store implements raft.LogStore and raft.StableStore on a monitored disk. Each entry has a
 // checksum.
 //
@@ -34,8 +29,8 @@ const (
 // See raft.md: store-errors.
 type store struct {
 	*raftboltdb.BoltStore
-	disk    *disk
-	replica Replica // nil: all commands are readable
+	disk        *disk
+	understands func(command []byte) error // see cluster.Replica.Readable; nil: all commands are readable
 
 	restored    uint64        // index of the snapshot from which the node has started; 0: none
 	lastCommand atomic.Uint64 // no later entry is a command
@@ -84,11 +79,11 @@ func (s *store) read(index uint64, log *raft.Log) error {
 
 // readable returns an error that matches ErrTooOld if the state machine would skip the entry.
 func (s *store) readable(log *raft.Log) error {
-	if s.replica == nil || log.Type != raft.LogCommand {
+	if s.understands == nil || log.Type != raft.LogCommand {
 		return nil
 	}
-	if err := s.replica.Readable(log.Data); err != nil {
-		return fmt.Errorf("%w: log entry %d: %w", ErrTooOld, log.Index, err)
+	if err := s.understands(log.Data); err != nil {
+		return fmt.Errorf("%w: log entry %d: %w", dirErrTooOld, log.Index, err)
 	}
 	return nil
 }

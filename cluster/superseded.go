@@ -3,21 +3,15 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
-	"github.com/ipvs-ha/ipvs-ha/internal/durable"
 )
 
 const (
-	// supersededName is the directory with the files that this node had when it was last superseded.
-	supersededName = "superseded"
 	// recoveredFrom begins the refusal of a node that has a former cluster id. Other releases compare it,
 	// so it must never change.
 	recoveredFrom = "the cluster was recovered from node"
@@ -78,15 +72,6 @@ func (p *pairOwner) meetRival(now time.Duration) (met bool) {
 	return met
 }
 
-// formerID returns the former cluster id for the beacon with that number. They take turns, because
-// the peer may have missed several recoveries.
-func (r record) formerID(number uint64) string {
-	if len(r.Former) == 0 {
-		return ""
-	}
-	return r.Former[number%uint64(len(r.Former))]
-}
-
 // otherClusters returns those of others that belong in State.OtherClusters. A superseded peer leaves its old cluster at once, so it does not count.
 func (b *base) otherClusters(others []string) []string {
 	rec := b.identity.get()
@@ -105,44 +90,6 @@ func (b *base) markSuperseded(err error) error {
 		return fmt.Errorf("%v, but cannot record that: %w", err, failed)
 	}
 	return err
-}
-
-// setAside moves raft's files into a directory of their own, and makes this a new node. The files of other packages
-// stay. After a crash it can be repeated, because it replaces node.json last. old is the content of that file.
-func (i *identity) setAside(old []byte) error {
-	parent := filepath.Join(i.dir, supersededName)
-	aside := filepath.Join(parent, filepath.Base(i.rec.ID))
-	if err := os.MkdirAll(aside, 0o700); err != nil {
-		return err
-	}
-	earlier, err := os.ReadDir(parent)
-	if err != nil {
-		return err
-	}
-	for _, e := range earlier {
-		if path := filepath.Join(parent, e.Name()); path != aside {
-			if err := os.RemoveAll(path); err != nil {
-				return err
-			}
-		}
-	}
-	for _, name := range []string{logName, snapshotsName, bookName} {
-		if err := os.Rename(filepath.Join(i.dir, name), filepath.Join(aside, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	if err := errors.Join(durable.Replace(filepath.Join(aside, identityName), old), syncDir(parent), syncDir(i.dir)); err != nil {
-		return err
-	}
-	return i.save(record{ID: randomID(), Cluster: i.rec.Cluster, Survivor: i.rec.Peer.Address})
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // rejoining returns c for a node that was superseded by the node at that address, and has not joined since. Whatever

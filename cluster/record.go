@@ -1,0 +1,109 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+)
+
+// A record is the content of node.json: the identity and the promises of a node. A change is
+// on disk before the node acts on it or tells another node.
+type record struct {
+	ID        string `json:"id"`                   // this node, 16 hex digits
+	Cluster   string `json:"cluster"`              // the cluster's name when the directory was created
+	ClusterID string `json:"cluster_id,omitempty"` // "" until this node belongs to a cluster
+	// Former lists the ids that the cluster had before it was recovered from this node.
+	Former []string `json:"former,omitempty"`
+	// Member is true once this node is a voter, or the leader has confirmed that it is in the
+	// committed configuration. From then on, a committed configuration without this node means
+	// that it was removed.
+	Member  bool `json:"member,omitempty"`
+	Removed bool `json:"removed,omitempty"`
+	Copied  bool `json:"copied,omitempty"` // another node is running with a copy of this directory
+	// Promised is the longest lease that this run of the node may grant as a voter.
+	Promised time.Duration `json:"promised,omitempty"`
+	// FormerPromised is the longest lease that an earlier run may have granted. It is 0 once
+	// that lease has ended, and when it is not longer than Promised.
+	FormerPromised time.Duration `json:"former_promised,omitempty"`
+	// Binding says to whom the long promises may have gone.
+	Binding lease.Binding `json:"binding,omitzero"`
+	// BootstrapVote is this node's only vote for the bootstrap of a cluster.
+	BootstrapVote *bootstrapVote `json:"pledge,omitempty"`
+	// Servers is the cluster's first configuration. Only the bootstrap coordinator has it. The
+	// write that sets it together with ClusterID creates the cluster.
+	Servers []entry `json:"servers,omitempty"`
+	// Revision counts the writes to this record since raft.db was created. See stamp.
+	Revision uint64 `json:"revision,omitempty"`
+	// Reached is an earlier position of raft's log. A log that ends before it has lost votes or
+	// acknowledged entries.
+	Reached position `json:"reached,omitzero"`
+	// Level is the lowest Config.Level that can read the directory. It has no snapshot of a lower level.
+	Level int `json:"level,omitempty"`
+	// Peer is the other half of a pair, while its rules apply. See pairing.
+	Peer entry `json:"peer,omitzero"`
+	// PairLeases are what the next run must know before it hears the peer.
+	PairLeases pairLeases `json:"pair_leases,omitzero"`
+	// Recovering means that this node has left its peer behind, but raft has not removed it yet. See Node.Recover.
+	Recovering bool `json:"recovering,omitempty"`
+	// Superseded means that the peer has left this node behind. See setAside.
+	Superseded bool `json:"superseded,omitempty"`
+	// Survivor is the address of that peer, in the record of the new node.
+	Survivor string `json:"survivor,omitempty"`
+	// PairLease is the longer lease of the two. The next run must wait as long for the peer's beacons.
+	PairLease time.Duration `json:"pair_lease,omitempty"`
+}
+
+// A position is raft's term and the index of the newest committed entry.
+type position struct {
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+}
+
+// An entry identifies a node.
+type entry struct {
+	ID       string `json:"id"`
+	Name     string `json:"name,omitempty"`
+	Address  string `json:"address"` // ip:port
+	Witness  bool   `json:"witness,omitempty"`
+	Level    int    `json:"level,omitempty"`    // see Config.Level
+	MACs     string `json:"macs,omitempty"`     // see Config.MACs
+	Version  string `json:"version,omitempty"`  // see Config.Version
+	Requires string `json:"requires,omitempty"` // see Config.Requires
+
+	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch; older releases send none
+}
+
+// A bootstrapVote is a node's vote for the cluster that a coordinator proposes.
+type bootstrapVote struct {
+	Coordinator string `json:"founder"` // id
+	Address     string `json:"address"` // of the coordinator
+	ClusterID   string `json:"cluster_id"`
+}
+
+// pairLeases differ from this node's lease during a change of profile. See pair.Machine.Recall and RecallPeer.
+type pairLeases struct {
+	Longest time.Duration `json:"longest"`
+	Peer    time.Duration `json:"peer"`
+}
+
+// led reports whether the node was the leader when it last ran, as far as it has recorded.
+func (r record) led() bool { return r.ID != "" && r.Binding.Leader == r.ID && !r.Superseded }
+
+// formerID returns the former cluster id for the beacon with that number. They take turns, because
+// the peer may have missed several recoveries.
+func (r record) formerID(number uint64) string {
+	if len(r.Former) == 0 {
+		return ""
+	}
+	return r.Former[number%uint64(len(r.Former))]
+}
+
+const maxFormer = 16 // ids in record.Former
+
+// renew gives the cluster a new id, which the other members do not have.
+func (r *record) renew() {
+	r.Former = append(slices.Clone(r.Former), r.ClusterID)
+	r.Former = r.Former[max(0, len(r.Former)-maxFormer):]
+	r.ClusterID, r.Member, r.BootstrapVote, r.Servers = randomID(), true, nil, nil
+}

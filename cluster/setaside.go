@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+)
+
+// supersededName is the directory with the files that this node had when it was last superseded.
+const supersededName = "superseded"
+
+// setAside moves raft's files into a directory of their own, and makes this a new node. The files of other packages
+// stay. After a crash it can be repeated, because it replaces node.json last. old is the content of that file.
+func (i *identity) setAside(old []byte) error {
+	parent := filepath.Join(i.dir, supersededName)
+	aside := filepath.Join(parent, filepath.Base(i.rec.ID))
+	if err := os.MkdirAll(aside, 0o700); err != nil {
+		return err
+	}
+	earlier, err := os.ReadDir(parent)
+	if err != nil {
+		return err
+	}
+	for _, e := range earlier {
+		if path := filepath.Join(parent, e.Name()); path != aside {
+			if err := os.RemoveAll(path); err != nil {
+				return err
+			}
+		}
+	}
+	for _, name := range []string{logName, snapshotsName, bookName} {
+		if err := os.Rename(filepath.Join(i.dir, name), filepath.Join(aside, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := errors.Join(durable.Replace(filepath.Join(aside, identityName), old), syncDir(parent), syncDir(i.dir)); err != nil {
+		return err
+	}
+	return i.save(record{ID: randomID(), Cluster: i.rec.Cluster, Survivor: i.rec.Peer.Address})
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}

@@ -1,0 +1,24 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestStoreKnowsItsLastConfiguration(t *testing.T) {
+	var s store
+	for _, step := range []struct {
+		entry raft.Log
+		want  uint64
+	}{
+		{raft.Log{Index: 1, Type: raft.LogConfiguration}, 1},
+		{raft.Log{Index: 2, Type: raft.LogCommand}, 1},
+		{raft.Log{Index: 3, Type: raft.LogConfiguration}, 3},
+		{raft.Log{Index: 3, Type: raft.LogNoop}, 2}, // a new leader replaces it
+	} {
+		if s.noteStored(&step.entry); s.lastConfiguration.Load() != step.want {
+			t.Errorf("after %v at %d: %d, want %d", step.entry.Type, step.entry.Index, s.lastConfiguration.Load(), step.want)
+		}
+	}
+}
