@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
@@ -16,14 +17,14 @@ import (
 // lead. Members that miss the message wait until the lease ends.
 func ReleaseLease(ctx context.Context, cfg Config) error {
 	var rec record
-	data, err := os.ReadFile(filepath.Join(cfg.DataDir, identityName))
+	data, err := os.ReadFile(filepath.Join(cfg.DataDir, datadir.IdentityName))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	if err == nil {
 		err = json.Unmarshal(data, &rec)
 	}
-	if err != nil || !rec.led() {
+	if err != nil || !rec.Led() {
 		return err
 	}
 	n, err := New(cfg) // its lock keeps the next run from starting meanwhile
@@ -31,18 +32,18 @@ func ReleaseLease(ctx context.Context, cfg Config) error {
 		return err
 	}
 	// A copy of the data directory on another host must not speak for the original.
-	if n.identity.get().led() && n.book.get(n.id).Address == n.self.Address {
+	if n.identity.Get().Led() && n.book.get(n.id).Address == n.self.Address {
 		err = n.lease.releaseLast(ctx, n.disk)
 	}
 	return errors.Join(err, n.Close())
 }
 
 // releaseLast releases the leases of all terms so far. The record may lack the last election, but raft's term does not.
-func (l *leaseRunner) releaseLast(ctx context.Context, d *disk) (err error) {
-	if l.raft.store, err = openStore(d, false); err != nil {
+func (l *leaseRunner) releaseLast(ctx context.Context, d *datadir.Disk) (err error) {
+	if l.raft.store, err = datadir.OpenStore(d, false); err != nil {
 		return err
 	}
-	term, err := l.raft.store.term()
+	term, err := l.raft.store.Term()
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 // An addressBook holds the newest known name, role, address and level of each member, so that
@@ -21,7 +23,7 @@ import (
 // Membership itself is decided by raft's configuration alone.
 type addressBook struct {
 	path string
-	disk *disk
+	disk *datadir.Disk
 	log  *slog.Logger
 	// configured returns the address of a member in raft's configuration, or "". It is used
 	// for members that have no entry yet.
@@ -36,9 +38,9 @@ type addressBook struct {
 	committed map[string]uint64
 }
 
-func openAddressBook(disk *disk, log *slog.Logger) *addressBook {
+func openAddressBook(disk *datadir.Disk, log *slog.Logger) *addressBook {
 	b := &addressBook{
-		path: filepath.Join(disk.dir, bookName), disk: disk, log: log,
+		path: filepath.Join(disk.Dir, datadir.BookName), disk: disk, log: log,
 		entries: map[string]entry{}, committed: map[string]uint64{},
 	}
 	var list []entry
@@ -139,9 +141,9 @@ func (b *addressBook) retain(members map[string]bool) {
 	}
 	// Write without the lock: raft looks up an address before each message, and a slow disk
 	// must not delay heartbeats.
-	data, err := encode(b.list())
+	data, err := datadir.Encode(b.list())
 	if err == nil {
-		err = b.disk.replace(b.path, data)
+		err = b.disk.Replace(b.path, data)
 	}
 	if err != nil {
 		b.log.Warn("the address book was not saved", "file", b.path, "error", err)

@@ -160,7 +160,7 @@ func (m *membership) move(ctx context.Context, s raft.Server, e entry) (reason s
 func (m *membership) confirm(ctx context.Context, e entry) (reason string) {
 	ctx, cancel := context.WithTimeout(ctx, m.requests.timeout)
 	defer cancel()
-	clusterID := m.identity.get().ClusterID
+	clusterID := m.identity.Get().ClusterID
 	h, err := m.requests.helloTo(ctx, e.ID, e.Address, peer.Request{Method: methodConfirmJoin, Body: []byte(clusterID)})
 	switch {
 	case err != nil:

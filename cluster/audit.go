@@ -145,7 +145,7 @@ func (a *auditor) repair(ctx context.Context, from string) error {
 	state, err := a.stream(ctx, source.ID, streamState)
 	if err == nil {
 		defer state.Close()
-		err = a.cfg.Replica.Adopt(ctx, state, a.raft.store.read)
+		err = a.cfg.Replica.Adopt(ctx, state, a.raft.store.Read)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: copy the state of %s: %v", ErrRefused, source.Name, err)

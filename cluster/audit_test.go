@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 func TestJudge(t *testing.T) {
@@ -218,10 +220,10 @@ func TestCompleteLogReplacesDamagedSnapshot(t *testing.T) {
 		propose(t, r, "x")
 		r.stop()
 		list, err := r.saver.snaps.List()
-		if err != nil || len(list) == 0 || intact(r.saver.snaps, list[0]) != nil {
+		if err != nil || len(list) == 0 || datadir.Intact(r.saver.snaps, list[0]) != nil {
 			t.Fatalf("snapshots %+v, %v; want an intact one", list, err)
 		}
-		if err := os.Truncate(filepath.Join(cfg.DataDir, snapshotsName, list[0].ID, "state.bin"), 1); err != nil {
+		if err := os.Truncate(filepath.Join(cfg.DataDir, datadir.SnapshotsName, list[0].ID, "state.bin"), 1); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -342,7 +342,7 @@ func isFormed(nodes []*running) bool {
 				return false
 			}
 		}
-		if !r.identity.get().Member {
+		if !r.identity.Get().Member {
 			return false
 		}
 	}

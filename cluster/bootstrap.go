@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
@@ -36,7 +37,7 @@ type bootstrap struct {
 // coordinators, the one with the higher id withdraws. Each step starts from the record on disk
 // and fresh hellos, so a crash between two steps only costs time.
 func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hello) (waiting string, err error) {
-	rec := b.identity.get()
+	rec := b.identity.Get()
 	if rec.BootstrapVote != nil && rec.BootstrapVote.Coordinator != b.id {
 		if before == nil || *before != *rec.BootstrapVote {
 			// The coordinator may have sent its hello before this node voted. In that case, a
@@ -46,7 +47,7 @@ func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hel
 		if waiting := b.awaitCoordinator(*rec.BootstrapVote, peers); waiting != "" {
 			return waiting, nil
 		}
-		rec = b.identity.get()
+		rec = b.identity.Get()
 	}
 	if b.cfg.Expect == 0 {
 		if rec.BootstrapVote != nil { // this node was a coordinator under an earlier configuration
@@ -110,7 +111,7 @@ func (b *bootstrap) awaitCoordinator(v bootstrapVote, peers []hello) string {
 
 // withdrawVote deletes the vote v from the record, unless the record already names a cluster.
 func (b *bootstrap) withdrawVote(v bootstrapVote) error {
-	_, err := b.identity.update(func(r *record) error {
+	_, err := b.identity.Update(func(r *record) error {
 		if r.ClusterID == "" && r.BootstrapVote != nil && r.BootstrapVote.ClusterID == v.ClusterID {
 			r.BootstrapVote = nil
 		}
@@ -137,9 +138,9 @@ func (b *bootstrap) bootstrapPeers(peers []hello) (others []hello, conflict stri
 
 // coordinate makes this node a coordinator, unless it has already voted for another node.
 func (b *bootstrap) coordinate() (record, error) {
-	rec, err := b.identity.update(func(r *record) error {
+	rec, err := b.identity.Update(func(r *record) error {
 		if r.BootstrapVote == nil {
-			r.BootstrapVote = &bootstrapVote{Coordinator: b.id, Address: b.cfg.advertised(), ClusterID: randomID()}
+			r.BootstrapVote = &bootstrapVote{Coordinator: b.id, Address: b.cfg.advertised(), ClusterID: datadir.RandomID()}
 		}
 		return nil
 	})
@@ -183,7 +184,7 @@ func (b *bootstrap) collectVotes(ctx context.Context, v bootstrapVote, others []
 		return "cannot bootstrap: " + err.Error(), nil
 	}
 	// This write creates the cluster, unless this node has since withdrawn its proposal.
-	rec, err := b.identity.update(func(r *record) error {
+	rec, err := b.identity.Update(func(r *record) error {
 		if r.ClusterID != "" || r.BootstrapVote == nil || *r.BootstrapVote != v {
 			return errAgain
 		}
@@ -206,7 +207,7 @@ func (b *bootstrap) collectVotes(ctx context.Context, v bootstrapVote, others []
 // initRaft gives raft the first configuration if this node has created the cluster and raft's
 // log is empty.
 func (b *bootstrap) initRaft() error {
-	rec, r := b.identity.get(), b.raft.Load()
+	rec, r := b.identity.Get(), b.raft.Load()
 	if len(rec.Servers) == 0 || r.LastIndex() > 0 {
 		return nil
 	}
@@ -226,7 +227,7 @@ func (b *bootstrap) initRaft() error {
 // accept makes this node a member of the cluster that it voted for. Its coordinator has
 // created that cluster: raft connects from there. It returns the reason for a refusal, or "".
 func (b *bootstrap) accept(clusterID string) string {
-	_, err := b.identity.update(func(r *record) error {
+	_, err := b.identity.Update(func(r *record) error {
 		switch {
 		case r.ClusterID == clusterID && clusterID != "":
 			return nil

@@ -82,20 +82,20 @@ func TestOldHelloIsNoWithdrawal(t *testing.T) {
 	given := bootstrapVote{Coordinator: "0000000000000000", Address: "127.0.0.2:1", ClusterID: "x"}
 	idle := []hello{{entry: entry{ID: given.Coordinator, Name: "d2"}, Expect: 2}}
 
-	before := n.identity.get().BootstrapVote
-	if _, err := n.identity.update(func(r *record) error { return voteFor(r, given) }); err != nil {
+	before := n.identity.Get().BootstrapVote
+	if _, err := n.identity.Update(func(r *record) error { return voteFor(r, given) }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.bootstrap.step(t.Context(), before, idle); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(&given, n.identity.get().BootstrapVote); diff != "" {
+	if diff := cmp.Diff(&given, n.identity.Get().BootstrapVote); diff != "" {
 		t.Fatalf("after an older hello: vote (-want +got):\n%s", diff)
 	}
-	if _, err := n.bootstrap.step(t.Context(), n.identity.get().BootstrapVote, idle); err != nil {
+	if _, err := n.bootstrap.step(t.Context(), n.identity.Get().BootstrapVote, idle); err != nil {
 		t.Fatal(err)
 	}
-	if p := n.identity.get().BootstrapVote; p != nil {
+	if p := n.identity.Get().BootstrapVote; p != nil {
 		t.Errorf("the coordinator has withdrawn, but the vote is kept: %+v", p)
 	}
 }
@@ -133,7 +133,7 @@ func TestChooseVoters(t *testing.T) {
 func clusters(nodes []*running) map[string]bool {
 	ids := map[string]bool{}
 	for _, r := range nodes {
-		if id := r.identity.get().ClusterID; id != "" {
+		if id := r.identity.Get().ClusterID; id != "" {
 			ids[id] = true
 		}
 	}
@@ -334,7 +334,7 @@ func TestWipedMajorityDoesNotBootstrap(t *testing.T) {
 	wiped = append(wiped, b.run(fourth))
 	eventually(t, "the reason for waiting names the leader", func() bool { return strings.Contains(wiped[2].State().Waiting, "knows a leader") }, wiped...)
 	for _, r := range wiped {
-		if rec := r.identity.get(); rec.ClusterID != "" && rec.ClusterID != id {
+		if rec := r.identity.Get(); rec.ClusterID != "" && rec.ClusterID != id {
 			t.Errorf("%s is in cluster %s", r.cfg.Node, rec.ClusterID)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 // A bootstrapVote is a node's promise to join the cluster that one node, the coordinator,
@@ -20,6 +22,7 @@ import (
 // coordinator itself must say so, from disk, in answer to a question asked after the vote was
 // cast: it has no cluster and no longer proposes this one. Cluster ids are random and never
 // reused, so a withdrawn proposal stays withdrawn.
+type bootstrapVote = datadir.BootstrapVote
 
 // A bootstrapVoteRequest asks a node for its vote.
 type bootstrapVoteRequest struct {
@@ -66,7 +69,7 @@ func (b *bootstrap) answerVote(body []byte) error {
 	if b.seen.Load() != seenNone {
 		return fmt.Errorf("%w: a peer may already have a cluster", ErrRefused)
 	}
-	_, err := b.identity.update(func(r *record) error { return voteFor(r, request.bootstrapVote) })
+	_, err := b.identity.Update(func(r *record) error { return voteFor(r, request.bootstrapVote) })
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
@@ -221,7 +222,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.Now = boottime.Now
 	}
 	if c.writeLimit == 0 {
-		c.writeLimit = writeLimit
+		c.writeLimit = datadir.WriteLimit
 	}
 	if c.Handler == nil {
 		c.Handler = func(context.Context, string, string, []byte) ([]byte, error) {

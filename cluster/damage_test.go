@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 // open opens the data directory of a stopped node like Run, and returns the log, the term and
@@ -35,7 +37,7 @@ func open(cfg Config) (content string, err error) {
 	}
 	for i := first; i <= n.lastIndex; i++ {
 		var e raft.Log
-		if err := n.raft.store.read(i, &e); err != nil {
+		if err := n.raft.store.Read(i, &e); err != nil {
 			return "", err
 		}
 		fmt.Fprintln(&b, e.Index, e.Term, e.Type, e.Data)
@@ -89,11 +91,11 @@ func TestDamagedDirectory(t *testing.T) {
 	}
 	// A crash between the writes of node.json and of its stamp does not count as damage.
 	crashed := copied(t, cfg)
-	disk := newDisk(crashed.DataDir, patience)
-	identity, err := openIdentity(disk, cfg.Cluster)
+	disk := datadir.NewDisk(crashed.DataDir, patience)
+	identity, err := datadir.OpenIdentity(disk, cfg.Cluster)
 	if err == nil {
-		_, err = identity.update(func(*record) error { return nil })
-		err = errors.Join(err, identity.close())
+		_, err = identity.Update(func(*record) error { return nil })
+		err = errors.Join(err, identity.Close())
 	}
 	if err == nil {
 		_, err = open(crashed)
@@ -132,9 +134,9 @@ func TestDamagedDirectory(t *testing.T) {
 		}
 		return os.CopyFS(path, os.DirFS(from))
 	}
-	inLog := func(change func(*store) error) func(string) error {
+	inLog := func(change func(*datadir.Store) error) func(string) error {
 		return func(path string) error {
-			s, err := openStore(newDisk(filepath.Dir(path), patience), true)
+			s, err := datadir.OpenStore(datadir.NewDisk(filepath.Dir(path), patience), true)
 			if err != nil {
 				return err
 			}
@@ -158,21 +160,21 @@ func TestDamagedDirectory(t *testing.T) {
 		{"raft.db", "missing", remove, " is missing"},
 		{"raft.db", "empty", empty, " is empty"},
 		{"raft.db", "new", func(path string) error {
-			return errors.Join(remove(path), inLog(func(*store) error { return nil })(path))
+			return errors.Join(remove(path), inLog(func(*datadir.Store) error { return nil })(path))
 		}, " is a new log"},
 		{"raft.db", "truncated", func(path string) error { return os.Truncate(path, 4*4096) }, " is damaged: truncated "},
 		{"raft.db", "one page", func(path string) error { return os.Truncate(path, 4096) }, " is damaged: meta page 1"},
 		{"raft.db", "noise", noise, " is damaged: meta page 0"},
 		{"raft.db", "older", older, " is an older copy"},
-		{"raft.db", "without its term", inLog(func(s *store) error {
+		{"raft.db", "without its term", inLog(func(s *datadir.Store) error {
 			return s.BoltStore.SetUint64([]byte("CurrentTerm"), 1)
 		}), " is an older copy: its term is 1 "},
-		{"raft.db", "shorter", inLog(func(s *store) error {
+		{"raft.db", "shorter", inLog(func(s *datadir.Store) error {
 			last, err := s.LastIndex()
 			return errors.Join(err, s.BoltStore.DeleteRange(last, last))
 		}), " is an older copy: it ends at entry "},
-		{"raft.db", "of another node", inLog(func(s *store) error {
-			return s.BoltStore.Set(stampKey, []byte(`{"id":"0123456789abcdef"}`))
+		{"raft.db", "of another node", inLog(func(s *datadir.Store) error {
+			return s.BoltStore.Set(datadir.StampKey, []byte(`{"id":"0123456789abcdef"}`))
 		}), " is the log of node 0123456789abcdef"},
 		{"snapshots", "missing", remove, " has no readable snapshot "},
 		{"snapshots", "older", older, " has no readable snapshot "},
@@ -225,7 +227,7 @@ func TestDamagedSector(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	good, err := os.ReadFile(filepath.Join(cfg.DataDir, logName))
+	good, err := os.ReadFile(filepath.Join(cfg.DataDir, datadir.LogName))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,7 +239,7 @@ func TestDamagedSector(t *testing.T) {
 		for i := range sector {
 			bad[at+i] ^= 0x5a
 		}
-		if err := os.WriteFile(filepath.Join(c.DataDir, logName), bad, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(c.DataDir, datadir.LogName), bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		switch got, err := open(c); {
@@ -270,7 +272,7 @@ func TestMemberWithoutItsLog(t *testing.T) {
 	}
 	forgets.kill()
 	leader.kill()
-	if err := os.Truncate(filepath.Join(forgets.cfg.DataDir, logName), 0); err != nil {
+	if err := os.Truncate(filepath.Join(forgets.cfg.DataDir, datadir.LogName), 0); err != nil {
 		t.Fatal(err)
 	}
 	back := b.run(away.cfg)
@@ -335,7 +337,7 @@ func TestLogTruncatedWhileOn(t *testing.T) {
 	b := newBed(t, 1)
 	r := b.run(b.config(1, 1))
 	formed(t, r)
-	if err := os.Truncate(filepath.Join(r.cfg.DataDir, logName), 4096); err != nil {
+	if err := os.Truncate(filepath.Join(r.cfg.DataDir, datadir.LogName), 4096); err != nil {
 		t.Fatal(err)
 	}
 	r.write()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
@@ -60,7 +61,7 @@ func (r *running) write() {
 func TestLeaderWhoseDiskHangs(t *testing.T) {
 	t.Parallel()
 	_, w, nodes := leased(t, func(c *Config) {
-		c.writeLimit = writeLimit
+		c.writeLimit = datadir.WriteLimit
 		c.Handler = func(ctx context.Context, _, _ string, _ []byte) ([]byte, error) { <-ctx.Done(); return nil, nil }
 	})
 	leader := nodes[0]
@@ -76,7 +77,7 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 	leader.ended()
 	took := boottime.Now() - began
 	t.Logf("Run returned %v after the write", took)
-	if most := writeLimit + leaveTime + 2*time.Second; took > most {
+	if most := datadir.WriteLimit + datadir.LeaveTime + 2*time.Second; took > most {
 		t.Errorf("Run returned %v after the write, want at most %v", took, most)
 	}
 	w.mu.Lock()
@@ -96,7 +97,7 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 
 func TestFollowerWhoseDiskHangs(t *testing.T) {
 	t.Parallel()
-	_, nodes := three(t, func(c *Config) { c.writeLimit = writeLimit })
+	_, nodes := three(t, func(c *Config) { c.writeLimit = datadir.WriteLimit })
 	leader, followers := leaderOf(nodes...)
 	resume := stall(t, followers[0].Node)
 	defer resume()

@@ -6,12 +6,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
 // spoil makes the test writes of a node fail.
 func (r *running) spoil() {
-	path := filepath.Join(r.cfg.DataDir, probeName)
+	path := filepath.Join(r.cfg.DataDir, datadir.ProbeName)
 	if err := errors.Join(os.Remove(path), os.Mkdir(path, 0o700)); err != nil {
 		r.t.Fatal(err)
 	}

@@ -41,14 +41,10 @@
 //
 // # Data directory
 //
-// The data directory holds the node's random id, the cluster's id, the address book, and raft's
+// The data directory (internal/datadir) holds the node's random id, the cluster's id, the address book, and raft's
 // log and snapshots. It is the node's identity: with an empty directory the node is a new one, and
-// a directory must never be copied.
-//
-// A node must not run when votes or acknowledged entries are missing from its directory. Each log
-// entry has a checksum. raft.db and node.json each record the other's revision. node.json records
-// how far the log has advanced, and so do the other members while they run. A node that finds a file
-// missing, damaged or older than the others stops with [ErrDamaged], and can join as a new node.
+// a directory must never be copied. A node that finds a file missing, damaged or older than the others stops with
+// [ErrDamaged], and can join as a new node.
 //
 // A node stops with [ErrTooOld] when node.json, a log entry or another member shows that the cluster has
 // a level that this release does not support.

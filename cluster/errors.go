@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
@@ -18,21 +19,21 @@ var (
 	// ErrTooLarge means that a command or a request exceeds its size limit.
 	ErrTooLarge = peer.ErrTooLarge
 	// ErrRemoved means that this node was removed from its cluster.
-	ErrRemoved = dirErrRemoved
+	ErrRemoved = datadir.ErrRemoved
 	// ErrCopied means that two nodes are running with copies of one data directory. The node that gets
 	// this error must stop permanently.
-	ErrCopied = dirErrCopied
+	ErrCopied = datadir.ErrCopied
 	// ErrSuperseded means that the other half of this node's pair has recovered the cluster alone. Call New
 	// again, with an empty state machine: it moves raft's files aside, and the node joins with a new id.
 	ErrSuperseded = errors.New("this node is superseded")
 	// ErrDamaged means that a file in the data directory is missing, damaged, or older than the
 	// others. Votes or acknowledged changes may be lost, so no node may run with the directory.
-	ErrDamaged = dirErrDamaged
+	ErrDamaged = datadir.ErrDamaged
 	// ErrTooOld means that the data directory or the cluster needs a later release. The directory is intact.
-	ErrTooOld = dirErrTooOld
+	ErrTooOld = datadir.ErrTooOld
 	// ErrDiskStalled means that a write to the data directory failed or did not finish in time.
 	// Writes may still hang, so the process must exit.
-	ErrDiskStalled = dirErrDiskStalled
+	ErrDiskStalled = datadir.ErrDiskStalled
 	// ErrNotFound means that no member has that name or id.
 	ErrNotFound = peer.NewError("not-found", "no member has the name or id")
 	// ErrRefused means that a node refused the request. The message gives the reason.

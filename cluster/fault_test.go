@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
@@ -176,7 +177,7 @@ func stall(t *testing.T, n *Node) (resume func()) {
 
 func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
 	t.Parallel()
-	_, nodes := three(t, func(c *Config) { c.writeLimit = writeLimit })
+	_, nodes := three(t, func(c *Config) { c.writeLimit = datadir.WriteLimit })
 	leader, followers := leaderOf(nodes...)
 	for _, r := range followers {
 		r.spoil()
@@ -186,10 +187,10 @@ func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
 	leader.write()
 	eventually(t, "a stall beyond the limit", func() bool {
 		since := leader.State().DiskStalled
-		return !since.IsZero() && time.Since(since) > writeLimit*5/4
+		return !since.IsZero() && time.Since(since) > datadir.WriteLimit*5/4
 	}, nodes...)
 	resume()
-	if err := leader.disk.failure(); err != nil {
+	if err := leader.disk.Failure(); err != nil {
 		t.Fatal(err)
 	}
 	insist(t, leader, "goes on")
@@ -244,7 +245,7 @@ func TestRemovedNonVoterStaysAway(t *testing.T) {
 	})
 	eventually(t, "a non-voter that has recorded its membership", func() bool {
 		s, ok := leader.raft.server(fourth.ID())
-		return ok && s.Suffrage == raft.Nonvoter && fourth.identity.get().Member
+		return ok && s.Suffrage == raft.Nonvoter && fourth.identity.Get().Member
 	}, leader)
 	if err := leader.RemoveMember(t.Context(), fourth.ID()); err != nil {
 		t.Fatal(err)
@@ -324,14 +325,14 @@ func TestExpectZeroWithdraws(t *testing.T) {
 	}
 	defer n.Close()
 	own := bootstrapVote{Coordinator: n.id, Address: n.cfg.advertised(), ClusterID: "x"}
-	rec, err := n.identity.update(func(r *record) error { r.BootstrapVote = &own; return nil })
+	rec, err := n.identity.Update(func(r *record) error { r.BootstrapVote = &own; return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.bootstrap.step(t.Context(), rec.BootstrapVote, nil); err != nil {
 		t.Fatal(err)
 	}
-	if p := n.identity.get().BootstrapVote; p != nil {
+	if p := n.identity.Get().BootstrapVote; p != nil {
 		t.Errorf("the node still coordinates: %+v", p)
 	}
 }

@@ -61,7 +61,7 @@ func forAll(f Fitness, answers map[string]hello) Fitness {
 
 // hello returns this node's answer to methodHello.
 func (n *Node) hello() hello {
-	rec := n.identity.get()
+	rec := n.identity.Get()
 	h := hello{
 		entry:     n.self,
 		Expect:    n.cfg.Expect,

@@ -15,7 +15,7 @@ func TestWhichCallersAreRefused(t *testing.T) {
 	node := b.run(b.config(1, 1))
 	formed(t, node)
 	good := peer.Preface{
-		Cluster: "lb", ClusterID: node.identity.get().ClusterID, ID: "0123456789abcdef", Address: "127.0.0.9:1",
+		Cluster: "lb", ClusterID: node.identity.Get().ClusterID, ID: "0123456789abcdef", Address: "127.0.0.9:1",
 		To: node.ID(), Stream: peer.StreamRequest,
 	}
 	tests := []struct {
@@ -52,7 +52,7 @@ func TestOnlyMembersMayAsk(t *testing.T) {
 	b := newBed(t, 1)
 	node := b.run(b.config(1, 1))
 	formed(t, node)
-	for _, clusterID := range []string{"", node.identity.get().ClusterID} {
+	for _, clusterID := range []string{"", node.identity.Get().ClusterID} {
 		from := peer.Preface{ClusterID: clusterID, ID: "0123456789abcdef"}
 		for _, method := range []string{methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace, methodCall} {
 			if _, err := node.answer(t.Context(), from, peer.Request{Method: method}); !errors.Is(err, ErrRefused) {

@@ -56,7 +56,7 @@ func (j *joiner) settled() bool {
 // refuses this node. before is this node's bootstrap vote at the time the peers were
 // asked.
 func (j *joiner) step(ctx context.Context, before *bootstrapVote, peers []hello, refused string) (waiting string, err error) {
-	rec := j.identity.get()
+	rec := j.identity.Get()
 	clusters := map[string]bool{}
 	for _, h := range peers {
 		if h.ClusterID != "" {
@@ -109,16 +109,16 @@ func (j *joiner) join(ctx context.Context, rec record, peers []hello) (waiting s
 	waiting, err = j.ask(ctx, leader)
 	switch {
 	case errors.Is(err, ErrRemoved):
-		_, saveErr := j.identity.update(func(r *record) error { r.Removed = true; return nil })
+		_, saveErr := j.identity.Update(func(r *record) error { r.Removed = true; return nil })
 		return "", cmp.Or(saveErr, fmt.Errorf("cluster %s: %w; to join again as a new node, run ipvsadm -C and delete the data directory %s", j.cfg.Cluster, ErrRemoved, j.cfg.DataDir))
 	case errors.Is(err, ErrCopied):
-		_, saveErr := j.identity.update(func(r *record) error { r.Copied = true; return nil })
+		_, saveErr := j.identity.Update(func(r *record) error { r.Copied = true; return nil })
 		return "", errors.Join(fmt.Errorf("cluster %s: %w", j.cfg.Cluster, err), saveErr)
 	case err != nil:
 		return fmt.Sprintf("cannot join through %s: %v", cmp.Or(leader.Name, leader.Address), err), nil
 	}
 	if waiting == "" && !rec.Member {
-		if _, err := j.identity.update(func(r *record) error { r.Member = true; return nil }); err != nil {
+		if _, err := j.identity.Update(func(r *record) error { r.Member = true; return nil }); err != nil {
 			return "", err
 		}
 	}
@@ -150,7 +150,7 @@ func (j *joiner) confirm(clusterID string) error {
 	if asking := j.asking.Load(); asking == nil || *asking != clusterID {
 		return fmt.Errorf("%w: this node has not asked to join", ErrRefused)
 	}
-	_, err := j.identity.update(func(r *record) error {
+	_, err := j.identity.Update(func(r *record) error {
 		if r.ClusterID != "" && r.ClusterID != clusterID {
 			return fmt.Errorf("%w: this node belongs to another cluster", ErrRefused)
 		}
@@ -170,12 +170,12 @@ func (j *joiner) recheck() {
 // committed: the first configuration is never rolled back, and a later one makes a node a
 // voter only after a committed configuration has named it.
 func (j *joiner) markMember() error {
-	if j.identity.get().Member {
+	if j.identity.Get().Member {
 		return nil
 	}
 	if s, ok := j.raft.server(j.id); !ok || s.Suffrage != raft.Voter {
 		return nil
 	}
-	_, err := j.identity.update(func(r *record) error { r.Member = true; return nil })
+	_, err := j.identity.Update(func(r *record) error { r.Member = true; return nil })
 	return err
 }

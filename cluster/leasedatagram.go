@@ -56,7 +56,7 @@ func (l *leaseRunner) handle(m *lease.Machine, from string, message *leaseMessag
 	switch message.kind {
 	case leaseRequest:
 		r := message.request
-		if r.Length > l.identity.get().Promised { // it is resent over TCP, and answerRequest writes to disk first
+		if r.Length > l.identity.Get().Promised { // it is resent over TCP, and answerRequest writes to disk first
 			return
 		}
 		number := message.number // the answer may have to wait

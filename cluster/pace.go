@@ -21,7 +21,7 @@ func (n *Node) checkPace() error {
 	if profile.Lease == 0 || profile.Lease >= testedLease {
 		return nil
 	}
-	pace := timing.Pace{Write: n.disk.commit}
+	pace := timing.Pace{Write: n.disk.Commit}
 	for range timerTests {
 		began := time.Now()
 		time.Sleep(timerTest)
@@ -31,7 +31,7 @@ func (n *Node) checkPace() error {
 	if err == nil {
 		return nil
 	}
-	if n.identity.get().Member {
+	if n.identity.Get().Member {
 		n.log.Warn("this host may lose the lease without a fault, because it is too slow; use a slower cluster.profile on all nodes", "reason", err)
 		return nil
 	}

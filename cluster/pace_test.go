@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -20,12 +21,12 @@ func TestCheckPace(t *testing.T) {
 		{"fast", time.Second, false, false},
 	} {
 		profile, _ := timing.ByName(tt.profile)
-		disk := newDisk(t.TempDir(), patience)
-		disk.commit = tt.commit
-		identity, err := openIdentity(disk, "lb")
+		disk := datadir.NewDisk(t.TempDir(), patience)
+		disk.Commit = tt.commit
+		identity, err := datadir.OpenIdentity(disk, "lb")
 		succeed(t, err)
-		defer identity.close()
-		_, err = identity.update(func(r *record) error { r.Member = tt.member; return nil })
+		defer identity.Close()
+		_, err = identity.Update(func(r *record) error { r.Member = tt.member; return nil })
 		succeed(t, err)
 		n := &Node{
 			base: &base{cfg: Config{Profile: profile}, log: slog.New(slog.DiscardHandler), identity: identity},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 
 	"github.com/hashicorp/raft"
 )
@@ -109,7 +110,7 @@ func (p pairing) peer() string {
 
 // updatePair records whether the rules apply. Only the peer loop calls it.
 func (h *pairHalf) updatePair(answers map[string]hello) error {
-	rec := h.identity.get()
+	rec := h.identity.Get()
 	if !h.cfg.Pair.Wanted && rec.Peer.ID == "" {
 		return nil
 	}
@@ -131,12 +132,12 @@ func (h *pairHalf) updatePair(answers map[string]hello) error {
 	}
 	leases := h.pair.leases(rec.PairLeases)
 	if next.ID != rec.Peer.ID {
-		leases = pairLeases{}
+		leases = datadir.PairLeases{}
 	}
 	if next == rec.Peer && leases == rec.PairLeases {
 		return nil
 	}
-	if _, err := h.identity.update(func(r *record) error { r.Peer, r.PairLeases = next, leases; return nil }); err != nil {
+	if _, err := h.identity.Update(func(r *record) error { r.Peer, r.PairLeases = next, leases; return nil }); err != nil {
 		return fmt.Errorf("record the other half of the pair: %w", err)
 	}
 	if next.ID == "" && rec.Peer.ID != "" {

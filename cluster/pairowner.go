@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
@@ -174,13 +175,13 @@ func (p *pairOwner) hasMajority() bool {
 }
 
 // leases returns the recorded ones, updated with what the machine knows.
-func (p *pairOwner) leases(recorded pairLeases) pairLeases {
+func (p *pairOwner) leases(recorded datadir.PairLeases) datadir.PairLeases {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.machine == nil {
 		return recorded
 	}
-	return pairLeases{Longest: p.machine.Longest(), Peer: cmp.Or(p.machine.Peer().Lease, recorded.Peer)}
+	return datadir.PairLeases{Longest: p.machine.Longest(), Peer: cmp.Or(p.machine.Peer().Lease, recorded.Peer)}
 }
 
 func (p *pairOwner) alone(now time.Duration) bool { return now >= p.majority && now < p.ownPermit() }

@@ -19,7 +19,7 @@ import (
 
 // CheckRecovery returns the error with which Recover would refuse now. It changes nothing.
 func (n *Node) CheckRecovery(ctx context.Context, dead string) error {
-	if err := n.half.checkLost(ctx, n.identity.get(), dead); err != nil {
+	if err := n.half.checkLost(ctx, n.identity.Get(), dead); err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
 	return nil
@@ -29,15 +29,15 @@ func (n *Node) CheckRecovery(ctx context.Context, dead string) error {
 // or id of the other half. If that returns, its Run ends with ErrSuperseded. Errors match ErrNotFound,
 // ErrRefused or ErrUnknown. For a stopped node of any cluster, see Recovery.
 func (n *Node) Recover(ctx context.Context, dead string) error {
-	rec := n.identity.get()
+	rec := n.identity.Get()
 	err := n.half.checkLost(ctx, rec, dead)
 	if err == nil {
-		_, err = n.identity.update(func(r *record) error {
+		_, err = n.identity.Update(func(r *record) error {
 			if r.Peer.ID != rec.Peer.ID {
 				return fmt.Errorf("%w: the pair has just changed; see ipvs-ha status", ErrRefused)
 			}
 			if r.ClusterID == rec.ClusterID && !r.Recovering {
-				r.renew()
+				r.Renew()
 				r.Recovering = true
 			}
 			return nil
@@ -94,7 +94,7 @@ func (h *pairHalf) checkLost(ctx context.Context, rec record, dead string) error
 }
 
 // recovering reports whether the transport answers for all other members. See raft.md: stand-in.
-func (b *base) recovering() bool { return b.identity.get().Recovering }
+func (b *base) recovering() bool { return b.identity.Get().Recovering }
 
 // finishRecovery removes all other members, if this leader is recovering. Unlike changeVoters, it waits for no
 // lease: each lease of the pair had this node's grant, and its promise still binds it.
@@ -112,7 +112,7 @@ func (m *membership) finishRecovery(ctx context.Context) {
 	}
 	var rec record
 	if err == nil {
-		rec, err = m.identity.update(func(r *record) error { r.Recovering = false; return nil })
+		rec, err = m.identity.Update(func(r *record) error { r.Recovering = false; return nil })
 	}
 	if err != nil {
 		m.log.Warn("the recovery is not complete; trying again", "error", err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 // halves are the two nodes of a pair whose leases are watched.
@@ -123,8 +124,8 @@ func TestRecoverWhileServing(t *testing.T) {
 	back := h.half(c1)
 	awaitPaired(t, back, d2)
 	eventually(t, "both commands", func() bool { return back.fsm.has("before") && back.fsm.has("after") }, back)
-	aside := filepath.Join(c1.DataDir, supersededName, d1.id)
-	for _, path := range []string{kept, filepath.Join(aside, logName), filepath.Join(aside, identityName)} {
+	aside := filepath.Join(c1.DataDir, datadir.SupersededName, d1.id)
+	for _, path := range []string{kept, filepath.Join(aside, datadir.LogName), filepath.Join(aside, datadir.IdentityName)} {
 		if _, err := os.Stat(path); err != nil {
 			t.Error(err)
 		}
@@ -151,14 +152,14 @@ func TestRecoveryGoesOnAfterACrash(t *testing.T) {
 	told := make(chan string, 1)
 	c2.Pair.Recovered = func(dead string) { told <- dead }
 	d2 = h.half(c2, func(n *Node) { // as after the first step
-		if _, err := n.identity.update(func(r *record) error { r.renew(); r.Recovering = true; return nil }); err != nil {
+		if _, err := n.identity.Update(func(r *record) error { r.Renew(); r.Recovering = true; return nil }); err != nil {
 			t.Fatal(err)
 		}
 	})
 	eventually(t, "the end of the recovery", func() bool { return len(told) == 1 }, d2)
 	propose(t, d2, "after")
 	if dead := <-told; dead != "d1" || !d2.fsm.has("before") || d2.recovering() {
-		t.Errorf("dead: %s; commands %v; %+v", dead, d2.fsm.get(), d2.identity.get())
+		t.Errorf("dead: %s; commands %v; %+v", dead, d2.fsm.get(), d2.identity.Get())
 	}
 }
 
@@ -194,11 +195,11 @@ func TestOnlyTheOtherHalfSupersedes(t *testing.T) {
 	_, _, _, d1, d2 := newHalves(t)
 	leader, followers := leaderOf(d1, d2)
 	r, id := pairRunner{pairHalf: leader.half}, leader.State().ClusterID
-	recovered := beacon.Message{From: followers[0].id, ClusterID: randomID(), FormerID: id}
+	recovered := beacon.Message{From: followers[0].id, ClusterID: datadir.RandomID(), FormerID: id}
 	for _, m := range []beacon.Message{
-		{From: randomID(), ClusterID: recovered.ClusterID, FormerID: id},
+		{From: datadir.RandomID(), ClusterID: recovered.ClusterID, FormerID: id},
 		{From: recovered.From, ClusterID: recovered.ClusterID},
-		{From: recovered.From, ClusterID: id, FormerID: randomID()},
+		{From: recovered.From, ClusterID: id, FormerID: datadir.RandomID()},
 	} {
 		if err := r.checkSuperseded(r.cfg.Now(), m); err != nil {
 			t.Errorf("%+v: %v", m, err)
@@ -219,12 +220,12 @@ func TestSetAsideCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	cfg := newBed(t, 1).config(1, 1)
 	cfg.FSM, cfg.Applied = &list{}, func() uint64 { return 0 }
-	aside := filepath.Join(cfg.DataDir, supersededName, "0123456789abcdef")
+	aside := filepath.Join(cfg.DataDir, datadir.SupersededName, "0123456789abcdef")
 	for path, content := range map[string]string{
-		filepath.Join(cfg.DataDir, identityName):                     `{"id": "0123456789abcdef", "cluster": "lb", "cluster_id": "1", "superseded": true, "peer": {"id": "2", "address": "127.0.0.2:1"}}`,
-		filepath.Join(aside, logName):                                "moved before the crash",
-		filepath.Join(cfg.DataDir, snapshotsName, "1"):               "not yet moved",
-		filepath.Join(cfg.DataDir, supersededName, "older", logName): "of an earlier time",
+		filepath.Join(cfg.DataDir, datadir.IdentityName):                             `{"id": "0123456789abcdef", "cluster": "lb", "cluster_id": "1", "superseded": true, "peer": {"id": "2", "address": "127.0.0.2:1"}}`,
+		filepath.Join(aside, datadir.LogName):                                        "moved before the crash",
+		filepath.Join(cfg.DataDir, datadir.SnapshotsName, "1"):                       "not yet moved",
+		filepath.Join(cfg.DataDir, datadir.SupersededName, "older", datadir.LogName): "of an earlier time",
 	} {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o600)); err != nil {
 			t.Fatal(err)
@@ -235,10 +236,10 @@ func TestSetAsideCanBeRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	got, _ := filepath.Glob(filepath.Join(cfg.DataDir, supersededName, "*", "*"))
-	want := []string{filepath.Join(aside, identityName), filepath.Join(aside, logName), filepath.Join(aside, snapshotsName)}
-	if !slices.Equal(got, want) || hasLog(cfg.DataDir) {
-		t.Errorf("set aside: %v, want %v; a log remains: %t", got, want, hasLog(cfg.DataDir))
+	got, _ := filepath.Glob(filepath.Join(cfg.DataDir, datadir.SupersededName, "*", "*"))
+	want := []string{filepath.Join(aside, datadir.IdentityName), filepath.Join(aside, datadir.LogName), filepath.Join(aside, datadir.SnapshotsName)}
+	if !slices.Equal(got, want) || datadir.HasLog(cfg.DataDir) {
+		t.Errorf("set aside: %v, want %v; a log remains: %t", got, want, datadir.HasLog(cfg.DataDir))
 	}
 	if n.id == filepath.Base(aside) || n.cfg.Expect != 0 || !slices.Contains(n.cfg.Join, "127.0.0.2:1") {
 		t.Errorf("node %s expects %d, and joins %v", n.id, n.cfg.Expect, n.cfg.Join)

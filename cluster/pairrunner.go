@@ -20,7 +20,7 @@ const pathPatience = 2 * time.Second
 // runPair exchanges beacons whenever the rules of a pair apply. Otherwise it opens no socket.
 func (h *pairHalf) runPair(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if h.identity.get().Peer.ID != "" {
+		if h.identity.Get().Peer.ID != "" {
 			if err := h.exchangeBeacons(ctx); err != nil {
 				return err
 			}
@@ -55,7 +55,7 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 		defer alarm.Stop()
 		defer context.AfterFunc(ctx, alarm.Stop)()
 		for alarm.Wait() {
-			rec := h.identity.get()
+			rec := h.identity.Get()
 			if rec.Peer.ID == "" {
 				return nil
 			}
@@ -98,7 +98,7 @@ func (r *pairRunner) setPeer(peer entry) {
 		p.machine, p.permit, p.peerAlone, p.rivalUntil = nil, 0, false, 0
 		if peer.ID != "" {
 			p.machine, p.began = pair.New(p.length, r.id < peer.ID, now, r.number), now
-			leases := r.identity.get().PairLeases
+			leases := r.identity.Get().PairLeases
 			p.machine.Recall(leases.Longest)
 			p.machine.RecallPeer(leases.Peer)
 		}
@@ -146,7 +146,7 @@ func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 
 func (r *pairRunner) send(now time.Duration, rec record, out beacon.Message, viaGateway bool) {
 	out.From, out.ClusterID, r.number = r.id, rec.ClusterID, out.Number
-	out.FormerID = rec.formerID(out.Number)
+	out.FormerID = rec.FormerID(out.Number)
 	r.paths.Send(now, out, viaGateway)
 }
 
@@ -158,7 +158,7 @@ func (r *pairRunner) sayGoodbye() {
 	}
 	now := r.pair.now()
 	out, _ := r.pair.decide(now, nil, false, false, false)
-	r.send(now, r.identity.get(), out, true)
+	r.send(now, r.identity.Get(), out, true)
 }
 
 func (r *pairRunner) tell(view pairView) {

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
@@ -31,7 +32,7 @@ const (
 func (n *Node) runPeers(ctx context.Context) error {
 	var last State
 	saved := time.Now()
-	if n.identity.get().ClusterID == "" { // it must not create a cluster before it has asked the named peers
+	if n.identity.Get().ClusterID == "" { // it must not create a cluster before it has asked the named peers
 		<-n.joinList.tried
 	}
 	for ctx.Err() == nil {
@@ -45,7 +46,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			saved = time.Now()
 		}
 		n.peers.keepDatagrams()
-		before := n.identity.get().BootstrapVote
+		before := n.identity.Get().BootstrapVote
 		answers := n.peers.sayHello(ctx, n.peers.targets())
 		if ctx.Err() != nil {
 			return nil
@@ -123,11 +124,11 @@ func warnOfTimings(log *slog.Logger, last, state State) {
 // detects an older copy of raft.db.
 func (n *Node) saveReached() error {
 	r := n.raft.Load()
-	reached := position{Term: r.CurrentTerm(), Index: r.CommitIndex()}
-	if reached.Index <= n.identity.get().Reached.Index {
+	reached := datadir.Position{Term: r.CurrentTerm(), Index: r.CommitIndex()}
+	if reached.Index <= n.identity.Get().Reached.Index {
 		return nil
 	}
-	_, err := n.identity.update(func(r *record) error { r.Reached = reached; return nil })
+	_, err := n.identity.Update(func(r *record) error { r.Reached = reached; return nil })
 	return err
 }
 
@@ -163,7 +164,7 @@ func (p *peerMonitor) targets() []peer.Target {
 		for _, address := range p.gossip.addresses() {
 			set[peer.Target{Address: address}] = true
 		}
-		if v := p.identity.get().BootstrapVote; v != nil {
+		if v := p.identity.Get().BootstrapVote; v != nil {
 			set[peer.Target{Address: v.Address}] = true
 		}
 	}
@@ -186,7 +187,7 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 	)
 	end := p.blocks.begin(time.Now())
 	self, _ := json.Marshal(p.self) // an entry has only strings and numbers
-	clusterID := p.identity.get().ClusterID
+	clusterID := p.identity.Get().ClusterID
 	for _, t := range targets {
 		wg.Go(func() {
 			h, err := p.requests.helloTo(ctx, t.ID, t.Address, peer.Request{Method: methodHello, Body: self})
@@ -257,7 +258,7 @@ func (p *peerMonitor) keepDatagrams() {
 			voters = append(voters, peer.Target{ID: string(s.ID), Address: p.raft.member(s).Address})
 		}
 	}
-	p.datagrams.Keep(p.identity.get().ClusterID, voters)
+	p.datagrams.Keep(p.identity.Get().ClusterID, voters)
 }
 
 // keepConnected keeps connections to all voters that answer. Votes and the first messages of

@@ -21,10 +21,10 @@ type promiseKeeper struct {
 // lease that this run may grant, and keeps a longer one from an earlier run in record.FormerPromised. Raft must not
 // have begun to work.
 func (k *promiseKeeper) recall() error {
-	rec, length := k.identity.get(), max(k.cfg.Profile.Lease, k.cfg.Profile.Stretch)
+	rec, length := k.identity.Get(), max(k.cfg.Profile.Lease, k.cfg.Profile.Stretch)
 	var binding lease.Binding
 	if rec.Binding.Leader != "" {
-		term, err := k.raft.store.term()
+		term, err := k.raft.store.Term()
 		if err != nil {
 			return fmt.Errorf("raft log: %w", err)
 		}
@@ -37,7 +37,7 @@ func (k *promiseKeeper) recall() error {
 	if former <= length {
 		former = 0
 	}
-	_, err := k.identity.update(func(r *record) error {
+	_, err := k.identity.Update(func(r *record) error {
 		r.Promised, r.FormerPromised, r.Binding = length, former, binding
 		return nil
 	})
@@ -48,13 +48,13 @@ func (k *promiseKeeper) recall() error {
 // node grants it. A leader whose timings are longer than this node's gets its lease too:
 // otherwise the VIPs would have no owner until another node leads.
 func (k *promiseKeeper) cover(length time.Duration) error {
-	if length <= k.identity.get().Promised {
+	if length <= k.identity.Get().Promised {
 		return nil
 	}
 	if length > timing.MaxLease {
 		return fmt.Errorf("%w: a lease of %s: must be at most %s", ErrRefused, length, timing.MaxLease)
 	}
-	_, err := k.identity.update(func(r *record) error { r.Promised = max(r.Promised, length); return nil })
+	_, err := k.identity.Update(func(r *record) error { r.Promised = max(r.Promised, length); return nil })
 	return err
 }
 
@@ -62,7 +62,7 @@ func (k *promiseKeeper) cover(length time.Duration) error {
 // the next run.
 func (k *promiseKeeper) run(ctx context.Context) {
 	var formerEnded <-chan time.Time
-	if former := k.identity.get().FormerPromised; former != 0 {
+	if former := k.identity.Get().FormerPromised; former != 0 {
 		formerEnded = time.After(timing.Outlast(former))
 	}
 	for {
@@ -73,7 +73,7 @@ func (k *promiseKeeper) run(ctx context.Context) {
 			k.shortenNextStart(func(r *record) { r.FormerPromised = 0 })
 		case <-k.changed:
 			pause(ctx, k.cfg.Profile.Interval()) // the new leader's first entry comes first
-			if b := k.newestBinding(); b != k.identity.get().Binding && ctx.Err() == nil {
+			if b := k.newestBinding(); b != k.identity.Get().Binding && ctx.Err() == nil {
 				k.shortenNextStart(func(r *record) { r.Binding = b })
 			}
 		}
@@ -95,7 +95,7 @@ func (k *promiseKeeper) newestBinding() lease.Binding {
 }
 
 func (k *promiseKeeper) shortenNextStart(change func(*record)) {
-	if _, err := k.identity.update(func(r *record) error { change(r); return nil }); err != nil {
+	if _, err := k.identity.Update(func(r *record) error { change(r); return nil }); err != nil {
 		k.log.Warn("the next start of this node may be delayed by leases that have already ended", "error", err)
 	}
 }

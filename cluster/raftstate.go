@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
@@ -22,7 +23,7 @@ type raftState struct {
 
 	self  entry
 	book  *addressBook
-	store *store // opened by Run
+	store *datadir.Store // opened by Run
 
 	elected atomic.Uint64 // the newest term in which this node was elected; see Node.observe
 	paired  atomic.Bool   // record.Peer is set
@@ -247,5 +248,5 @@ func (s *raftState) committedPair() bool {
 	if voters != 2 || !self {
 		return false
 	}
-	return s.store.lastConfiguration.Load() <= s.Load().CommitIndex()
+	return s.store.LastConfiguration.Load() <= s.Load().CommitIndex()
 }

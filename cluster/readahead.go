@@ -22,7 +22,7 @@ type readAhead struct {
 // current reports whether the state that readers see includes the whole log. If not, it soon will. It touches
 // neither the disk nor a lock.
 func (a *readAhead) current() bool {
-	last := a.raft.store.lastCommand.Load()
+	last := a.raft.store.LastCommand.Load()
 	if a.next.Load() > last {
 		return true
 	}
@@ -48,15 +48,15 @@ func (a *readAhead) run(ctx context.Context) error {
 func (a *readAhead) read() error {
 	a.reading.Lock()
 	defer a.reading.Unlock()
-	last := a.raft.store.lastCommand.Load()
+	last := a.raft.store.LastCommand.Load()
 	if a.cfg.Pair.ReadAhead == nil || a.next.Load() > last {
 		return nil
 	}
 	err := a.cfg.Pair.ReadAhead(last, func(index uint64, entry *raft.Log) error {
-		if index <= a.raft.store.restored { // what is left of an older log; see raft.md: snapshot-gap
+		if index <= a.raft.store.Restored { // what is left of an older log; see raft.md: snapshot-gap
 			return raft.ErrLogNotFound
 		}
-		return a.raft.store.read(index, entry)
+		return a.raft.store.Read(index, entry)
 	})
 	if err != nil {
 		return fmt.Errorf("apply the log in %s without the other half of the pair: %w", a.cfg.DataDir, err)

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 func TestReadAheadIsCurrent(t *testing.T) {
 	var applied uint64
 	var asked []uint64
-	log, err := openStore(newDisk(t.TempDir(), patience), true)
+	log, err := datadir.OpenStore(datadir.NewDisk(t.TempDir(), patience), true)
 	succeed(t, err)
 	defer log.Close()
 	store := func(entries ...*raft.Log) { succeed(t, log.StoreLogs(entries)) }

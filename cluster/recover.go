@@ -46,7 +46,7 @@ func OpenRecovery(cfg Config, dead []string) (*Recovery, error) {
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
-	r := &Recovery{ClusterID: n.identity.get().ClusterID, node: n}
+	r := &Recovery{ClusterID: n.identity.Get().ClusterID, node: n}
 	if err = n.openStores(); err == nil {
 		err = r.checkDead(dead)
 	}
@@ -172,7 +172,7 @@ func (r *Recovery) Run() (clusterID string, err error) {
 	n := r.node
 	// Write the new id first. After a crash at this point the node has the old configuration and
 	// an id that no other node accepts, so it cannot win an election.
-	rec, err := n.identity.update(func(rec *record) error { rec.renew(); return nil })
+	rec, err := n.identity.Update(func(rec *record) error { rec.Renew(); return nil })
 	if err != nil {
 		return "", fmt.Errorf("recover: %w", err)
 	}

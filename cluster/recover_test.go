@@ -51,7 +51,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	const promised = 6 * time.Second // longer than an election of a single node
-	if _, err := r.node.identity.update(func(rec *record) error { rec.Promised = promised; return nil }); err != nil {
+	if _, err := r.node.identity.Update(func(rec *record) error { rec.Promised = promised; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	id, err := r.Run()

@@ -47,7 +47,7 @@ const unknownRequest = "unknown request"
 
 // preface returns the preface with which this node opens connections.
 func (n *Node) preface() peer.Preface {
-	return peer.Preface{Cluster: n.cfg.Cluster, ClusterID: n.identity.get().ClusterID, ID: n.id, Address: n.cfg.advertised()}
+	return peer.Preface{Cluster: n.cfg.Cluster, ClusterID: n.identity.Get().ClusterID, ID: n.id, Address: n.cfg.advertised()}
 }
 
 // addresses returns the cluster addresses of the join list and of all members.
@@ -71,7 +71,7 @@ func (n *Node) isKnown(ip netip.Addr) bool {
 
 // refuse returns the reason for refusing a connection, or "" to accept it.
 func (n *Node) refuse(from peer.Preface) string {
-	rec := n.identity.get()
+	rec := n.identity.Get()
 	switch {
 	case from.Cluster != n.cfg.Cluster:
 		return fmt.Sprintf("this is cluster %q, not %q", n.cfg.Cluster, from.Cluster)
@@ -160,7 +160,7 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 	case methodSwap:
 		return nil, n.seating.answerSwap(request.Body)
 	case methodProbeDisk:
-		return nil, n.disk.works(ctx)
+		return nil, n.disk.Works(ctx)
 	case methodDigests:
 		return n.auditor.answerDigests()
 	case methodRepair:
@@ -197,7 +197,7 @@ func (n *Node) serveAsLeader(ctx context.Context, method string, body []byte) ([
 // checkMember returns an error that matches ErrRefused unless from is a member, as far as
 // this node knows.
 func (n *Node) checkMember(from peer.Preface) error {
-	rec := n.identity.get()
+	rec := n.identity.Get()
 	if rec.ClusterID == "" || from.ClusterID != rec.ClusterID {
 		return fmt.Errorf("%w: only members may send this request", ErrRefused)
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 const smallDiskSize = 4 << 20
@@ -138,11 +140,11 @@ func TestFailedSnapshotFreesItsRoom(t *testing.T) {
 		t.Fatalf("the disk is not full: %v", err)
 	}
 	_ = sink.Cancel()
-	succeed(t, checkRoom(cfg.DataDir))
+	succeed(t, datadir.CheckRoom(cfg.DataDir))
 
-	crashed := filepath.Join(cfg.DataDir, snapshotsName, "1-2-3.tmp")
+	crashed := filepath.Join(cfg.DataDir, datadir.SnapshotsName, "1-2-3.tmp")
 	succeed(t, os.Mkdir(crashed, 0o700))
-	fill(t, filepath.Join(crashed, snapshotContent), 0)
+	fill(t, filepath.Join(crashed, datadir.SnapshotContent), 0)
 	_, err = create()
 	if left, _ := os.ReadDir(filepath.Dir(crashed)); err == nil || len(left) != 1 {
 		t.Errorf("a snapshot on a full disk: %v, and leaves %v", err, left)

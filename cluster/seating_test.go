@@ -19,7 +19,7 @@ func awaitSeats(t *testing.T, nodes []*running, seats, members int) (voters, oth
 		first := leaseRaft{nodes[0].raft}.Voters()
 		for _, r := range nodes {
 			s := r.State()
-			if s.Leader == "" || len(s.Members) != members || !slices.Equal(leaseRaft{r.raft}.Voters(), first) || !r.identity.get().Member {
+			if s.Leader == "" || len(s.Members) != members || !slices.Equal(leaseRaft{r.raft}.Voters(), first) || !r.identity.Get().Member {
 				return false
 			}
 			if _, votes := r.raft.otherVoters(); votes {

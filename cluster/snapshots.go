@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 const (
@@ -84,7 +86,7 @@ func (s *saver) save(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
-	if _, err = s.identity.update(func(r *record) error { r.Level = level; return nil }); err == nil {
+	if _, err = s.identity.Update(func(r *record) error { r.Level = level; return nil }); err == nil {
 		s.saved, s.level = replaced, level
 	}
 	return err
@@ -125,7 +127,7 @@ func (s *saver) snapshot(ctx context.Context) (*raft.SnapshotMeta, error) {
 	if err := sink.Close(); err != nil {
 		return nil, err
 	}
-	return &meta, intact(s.snaps, &meta) // raft deletes it at once if two others seem to be newer
+	return &meta, datadir.Intact(s.snaps, &meta) // raft deletes it at once if two others seem to be newer
 }
 
 func (s *saver) deleteBefore(kept *raft.SnapshotMeta) error {
@@ -133,7 +135,7 @@ func (s *saver) deleteBefore(kept *raft.SnapshotMeta) error {
 	if err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Join(s.cfg.DataDir, snapshotsName))
+	dir, err := os.Open(filepath.Join(s.cfg.DataDir, datadir.SnapshotsName))
 	if err != nil {
 		return err
 	}

@@ -83,10 +83,10 @@ const datagramPatience = time.Minute
 // State returns this node's current State. It does not wait for the network.
 func (n *Node) State() State {
 	state := State{
-		ClusterID: n.identity.get().ClusterID, Waiting: n.joiner.waiting(),
+		ClusterID: n.identity.Get().ClusterID, Waiting: n.joiner.waiting(),
 		Raft: "stopped", LeaderAge: -1, Rejected: n.port.Rejected(), OtherClusters: n.otherClusters(n.port.OtherClusters()),
 	}
-	state.DiskStalled = n.disk.stalledSince()
+	state.DiskStalled = n.disk.StalledSince()
 	r := n.raft.Load()
 	if r == nil {
 		return state

@@ -40,7 +40,7 @@ func stretched(t *testing.T) (*bed, *watch, []*running) {
 	eventually(t, "a stretched lease that all have recorded", func() bool {
 		leader, followers = leaderOf(nodes...)
 		for _, n := range nodes {
-			if n.identity.get().Binding.Leader != leader.id || n.leaseStatus().PromisedUntil-boottime.Now() < timing.MaxLease*9/10 {
+			if n.identity.Get().Binding.Leader != leader.id || n.leaseStatus().PromisedUntil-boottime.Now() < timing.MaxLease*9/10 {
 				return false
 			}
 		}

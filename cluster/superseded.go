@@ -22,7 +22,7 @@ const (
 // supersededBy returns an error that matches ErrSuperseded if the node with that id, which has recovered this node's
 // cluster, is the other half of its pair. This node has then committed nothing that the other lacks.
 func (b *base) supersededBy(id string) error {
-	rec := b.identity.get()
+	rec := b.identity.Get()
 	if other, two := b.otherHalf(); !two || other.ID != id || rec.Peer.ID != id || rec.Recovering {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (b *base) supersededBy(id string) error {
 // checkRefusal returns an error if err, with which the node with that id has answered, says that this node is
 // superseded. Beacons say so too, but may no longer come to this address once the survivor has another peer.
 func (b *base) checkRefusal(id, clusterID string, err error) error {
-	if errors.Is(err, ErrRefused) && strings.Contains(err.Error(), recoveredFrom) && clusterID == b.identity.get().ClusterID {
+	if errors.Is(err, ErrRefused) && strings.Contains(err.Error(), recoveredFrom) && clusterID == b.identity.Get().ClusterID {
 		return b.supersededBy(id)
 	}
 	return nil
@@ -41,7 +41,7 @@ func (b *base) checkRefusal(id, clusterID string, err error) error {
 // checkSuperseded returns an error if the peer has recovered the cluster without this node. It also notices a rival:
 // a peer that is a cluster of its own, as this node is. Either may have changes that the other lacks.
 func (r *pairRunner) checkSuperseded(now time.Duration, m beacon.Message) error {
-	rec := r.identity.get()
+	rec := r.identity.Get()
 	if m.From != rec.Peer.ID || m.ClusterID == rec.ClusterID {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (p *pairOwner) meetRival(now time.Duration) (met bool) {
 
 // otherClusters returns those of others that belong in State.OtherClusters. A superseded peer leaves its old cluster at once, so it does not count.
 func (b *base) otherClusters(others []string) []string {
-	rec := b.identity.get()
+	rec := b.identity.Get()
 	if peer, err := netip.ParseAddrPort(rec.Peer.Address); err == nil && len(rec.Former) > 0 {
 		return slices.DeleteFunc(others, func(ip string) bool { return ip == peer.Addr().String() })
 	}
@@ -86,7 +86,7 @@ func (b *base) markSuperseded(err error) error {
 	if !errors.Is(err, ErrSuperseded) {
 		return err
 	}
-	if _, failed := b.identity.update(func(r *record) error { r.Superseded = true; return nil }); failed != nil {
+	if _, failed := b.identity.Update(func(r *record) error { r.Superseded = true; return nil }); failed != nil {
 		return fmt.Errorf("%v, but cannot record that: %w", err, failed)
 	}
 	return err

@@ -196,7 +196,7 @@ func TestALeaderWithALongerLease(t *testing.T) {
 		}
 		awaitHolder(t, w, former, nodes)
 	}
-	eventually(t, "a grant of the longer lease", func() bool { return voter.identity.get().Promised == long.Lease }, nodes...)
+	eventually(t, "a grant of the longer lease", func() bool { return voter.identity.Get().Promised == long.Lease }, nodes...)
 }
 
 // TestAFormerPromiseIsForgotten: a node that once had a longer profile does not wait for the
@@ -208,12 +208,12 @@ func TestAFormerPromiseIsForgotten(t *testing.T) {
 	cfg.Profile = leaseProfile
 	began := boottime.Now()
 	r := b.run(cfg, func(n *Node) {
-		if _, err := n.identity.update(func(r *record) error { r.Promised = 2 * time.Second; return nil }); err != nil {
+		if _, err := n.identity.Update(func(r *record) error { r.Promised = 2 * time.Second; return nil }); err != nil {
 			t.Fatal(err)
 		}
 	})
 	eventually(t, "a record of the new length alone", func() bool {
-		rec := r.identity.get()
+		rec := r.identity.Get()
 		return rec.Promised == leaseProfile.Lease && rec.FormerPromised == 0
 	}, r)
 	if took := boottime.Now() - began; took < 2*time.Second {

@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"errors"
@@ -9,13 +9,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/durable"
 )
 
-// supersededName is the directory with the files that this node had when it was last superseded.
-const supersededName = "superseded"
+// SupersededName is the directory with the files that this node had when it was last superseded.
+const SupersededName = "superseded"
 
 // setAside moves raft's files into a directory of their own, and makes this a new node. The files of other packages
 // stay. After a crash it can be repeated, because it replaces node.json last. old is the content of that file.
-func (i *identity) setAside(old []byte) error {
-	parent := filepath.Join(i.dir, supersededName)
+func (i *Identity) setAside(old []byte) error {
+	parent := filepath.Join(i.dir, SupersededName)
 	aside := filepath.Join(parent, filepath.Base(i.rec.ID))
 	if err := os.MkdirAll(aside, 0o700); err != nil {
 		return err
@@ -31,15 +31,15 @@ func (i *identity) setAside(old []byte) error {
 			}
 		}
 	}
-	for _, name := range []string{logName, snapshotsName, bookName} {
+	for _, name := range []string{LogName, SnapshotsName, BookName} {
 		if err := os.Rename(filepath.Join(i.dir, name), filepath.Join(aside, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	if err := errors.Join(durable.Replace(filepath.Join(aside, identityName), old), syncDir(parent), syncDir(i.dir)); err != nil {
+	if err := errors.Join(durable.Replace(filepath.Join(aside, IdentityName), old), syncDir(parent), syncDir(i.dir)); err != nil {
 		return err
 	}
-	return i.save(record{ID: randomID(), Cluster: i.rec.Cluster, Survivor: i.rec.Peer.Address})
+	return i.save(Record{ID: RandomID(), Cluster: i.rec.Cluster, Survivor: i.rec.Peer.Address})
 }
 
 func syncDir(path string) error {

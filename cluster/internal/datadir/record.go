@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"slices"
@@ -7,9 +7,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-// A record is the content of node.json: the identity and the promises of a node. A change is
+// A Record is the content of node.json: the identity and the promises of a node. A change is
 // on disk before the node acts on it or tells another node.
-type record struct {
+type Record struct {
 	ID        string `json:"id"`                   // this node, 16 hex digits
 	Cluster   string `json:"cluster"`              // the cluster's name when the directory was created
 	ClusterID string `json:"cluster_id,omitempty"` // "" until this node belongs to a cluster
@@ -29,22 +29,22 @@ type record struct {
 	// Binding says to whom the long promises may have gone.
 	Binding lease.Binding `json:"binding,omitzero"`
 	// BootstrapVote is this node's only vote for the bootstrap of a cluster.
-	BootstrapVote *bootstrapVote `json:"pledge,omitempty"`
+	BootstrapVote *BootstrapVote `json:"pledge,omitempty"`
 	// Servers is the cluster's first configuration. Only the bootstrap coordinator has it. The
 	// write that sets it together with ClusterID creates the cluster.
-	Servers []entry `json:"servers,omitempty"`
+	Servers []Entry `json:"servers,omitempty"`
 	// Revision counts the writes to this record since raft.db was created. See stamp.
 	Revision uint64 `json:"revision,omitempty"`
 	// Reached is an earlier position of raft's log. A log that ends before it has lost votes or
 	// acknowledged entries.
-	Reached position `json:"reached,omitzero"`
-	// Level is the lowest Config.Level that can read the directory. It has no snapshot of a lower level.
+	Reached Position `json:"reached,omitzero"`
+	// Level is the lowest cluster.Config.Level that can read the directory. It has no snapshot of a lower level.
 	Level int `json:"level,omitempty"`
-	// Peer is the other half of a pair, while its rules apply. See pairing.
-	Peer entry `json:"peer,omitzero"`
+	// Peer is the other half of a pair, while its rules apply. See cluster.pairHalf.
+	Peer Entry `json:"peer,omitzero"`
 	// PairLeases are what the next run must know before it hears the peer.
-	PairLeases pairLeases `json:"pair_leases,omitzero"`
-	// Recovering means that this node has left its peer behind, but raft has not removed it yet. See Node.Recover.
+	PairLeases PairLeases `json:"pair_leases,omitzero"`
+	// Recovering means that this node has left its peer behind, but raft has not removed it yet. See cluster.Node.Recover.
 	Recovering bool `json:"recovering,omitempty"`
 	// Superseded means that the peer has left this node behind. See setAside.
 	Superseded bool `json:"superseded,omitempty"`
@@ -54,56 +54,56 @@ type record struct {
 	PairLease time.Duration `json:"pair_lease,omitempty"`
 }
 
-// A position is raft's term and the index of the newest committed entry.
-type position struct {
+// A Position is raft's term and the index of the newest committed entry.
+type Position struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 }
 
-// An entry identifies a node.
-type entry struct {
+// An Entry identifies a node.
+type Entry struct {
 	ID       string `json:"id"`
 	Name     string `json:"name,omitempty"`
 	Address  string `json:"address"` // ip:port
 	Witness  bool   `json:"witness,omitempty"`
-	Level    int    `json:"level,omitempty"`    // see Config.Level
-	MACs     string `json:"macs,omitempty"`     // see Config.MACs
-	Version  string `json:"version,omitempty"`  // see Config.Version
-	Requires string `json:"requires,omitempty"` // see Config.Requires
+	Level    int    `json:"level,omitempty"`    // see cluster.Config.Level
+	MACs     string `json:"macs,omitempty"`     // see cluster.Config.MACs
+	Version  string `json:"version,omitempty"`  // see cluster.Config.Version
+	Requires string `json:"requires,omitempty"` // see cluster.Config.Requires
 
 	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch; older releases send none
 }
 
-// A bootstrapVote is a node's vote for the cluster that a coordinator proposes.
-type bootstrapVote struct {
+// A BootstrapVote is a node's vote for the cluster that a coordinator proposes.
+type BootstrapVote struct {
 	Coordinator string `json:"founder"` // id
 	Address     string `json:"address"` // of the coordinator
 	ClusterID   string `json:"cluster_id"`
 }
 
-// pairLeases differ from this node's lease during a change of profile. See pair.Machine.Recall and RecallPeer.
-type pairLeases struct {
+// PairLeases differ from this node's lease during a change of profile. See pair.Machine.Recall and RecallPeer.
+type PairLeases struct {
 	Longest time.Duration `json:"longest"`
 	Peer    time.Duration `json:"peer"`
 }
 
-// led reports whether the node was the leader when it last ran, as far as it has recorded.
-func (r record) led() bool { return r.ID != "" && r.Binding.Leader == r.ID && !r.Superseded }
+// Led reports whether the node was the leader when it last ran, as far as it has recorded.
+func (r Record) Led() bool { return r.ID != "" && r.Binding.Leader == r.ID && !r.Superseded }
 
-// formerID returns the former cluster id for the beacon with that number. They take turns, because
+// FormerID returns the former cluster id for the beacon with that number. They take turns, because
 // the peer may have missed several recoveries.
-func (r record) formerID(number uint64) string {
+func (r Record) FormerID(number uint64) string {
 	if len(r.Former) == 0 {
 		return ""
 	}
 	return r.Former[number%uint64(len(r.Former))]
 }
 
-const maxFormer = 16 // ids in record.Former
+const maxFormer = 16 // ids in Record.Former
 
-// renew gives the cluster a new id, which the other members do not have.
-func (r *record) renew() {
+// Renew gives the cluster a new id, which the other members do not have.
+func (r *Record) Renew() {
 	r.Former = append(slices.Clone(r.Former), r.ClusterID)
 	r.Former = r.Former[max(0, len(r.Former)-maxFormer):]
-	r.ClusterID, r.Member, r.BootstrapVote, r.Servers = randomID(), true, nil, nil
+	r.ClusterID, r.Member, r.BootstrapVote, r.Servers = RandomID(), true, nil, nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"errors"
@@ -13,22 +13,22 @@ import (
 // Names in a raft.FileSnapshotStore. See raft.md: unfinished-snapshots.
 const (
 	unfinishedSuffix = ".tmp"
-	snapshotContent  = "state.bin"
+	SnapshotContent  = "state.bin"
 )
 
-// tidySnapshots deletes the snapshots that could not be written. They would keep the disk full.
-type tidySnapshots struct {
+// TidySnapshots deletes the snapshots that could not be written. They would keep the disk full.
+type TidySnapshots struct {
 	raft.SnapshotStore
-	dir string // the data directory
+	Dir string // the data directory
 }
 
 // Create implements raft.SnapshotStore.
-func (s tidySnapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
+func (s TidySnapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(v, index, term, c, at, t)
 	if err != nil {
-		return nil, errors.Join(err, deleteUnfinished(s.dir, fmt.Sprintf("%d-%d-", term, index)))
+		return nil, errors.Join(err, deleteUnfinished(s.Dir, fmt.Sprintf("%d-%d-", term, index)))
 	}
-	return tidySink{sink, s.dir}, nil
+	return tidySink{sink, s.Dir}, nil
 }
 
 type tidySink struct {
@@ -45,17 +45,17 @@ func (s tidySink) Close() error {
 func (s tidySink) Cancel() error {
 	err := s.SnapshotSink.Cancel()
 	if err != nil { // the file is still open, and would keep its blocks
-		_ = os.Truncate(filepath.Join(s.dir, snapshotsName, s.ID()+unfinishedSuffix, snapshotContent), 0)
+		_ = os.Truncate(filepath.Join(s.dir, SnapshotsName, s.ID()+unfinishedSuffix, SnapshotContent), 0)
 	}
 	return errors.Join(err, deleteUnfinished(s.dir, s.ID()))
 }
 
 // deleteUnfinished deletes the unfinished snapshots whose ids begin with prefix.
 func deleteUnfinished(dir, prefix string) (err error) {
-	list, _ := os.ReadDir(filepath.Join(dir, snapshotsName)) // raft reports an unreadable directory
+	list, _ := os.ReadDir(filepath.Join(dir, SnapshotsName)) // raft reports an unreadable directory
 	for _, e := range list {
 		if strings.HasPrefix(e.Name(), prefix) && strings.HasSuffix(e.Name(), unfinishedSuffix) {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, snapshotsName, e.Name())))
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, SnapshotsName, e.Name())))
 		}
 	}
 	return err
@@ -63,9 +63,9 @@ func deleteUnfinished(dir, prefix string) (err error) {
 
 // largestSnapshot returns a size in bytes, or 0 without snapshots.
 func largestSnapshot(dir string) (size int64) {
-	list, _ := os.ReadDir(filepath.Join(dir, snapshotsName))
+	list, _ := os.ReadDir(filepath.Join(dir, SnapshotsName))
 	for _, e := range list {
-		if info, err := os.Stat(filepath.Join(dir, snapshotsName, e.Name(), snapshotContent)); err == nil {
+		if info, err := os.Stat(filepath.Join(dir, SnapshotsName, e.Name(), SnapshotContent)); err == nil {
 			size = max(size, info.Size())
 		}
 	}

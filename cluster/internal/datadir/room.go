@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"errors"
@@ -22,9 +22,9 @@ func unwritable(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) || errors.Is(err, unix.EROFS)
 }
 
-// checkRoom returns an error unless the data directory can grow. It allocates the room and frees it
+// CheckRoom returns an error unless the data directory can grow. It allocates the room and frees it
 // again, because statfs knows nothing of most quotas.
-func checkRoom(dir string) (err error) {
+func CheckRoom(dir string) (err error) {
 	trial := filepath.Join(dir, "probe.room")
 	if err := os.RemoveAll(trial); err != nil {
 		return err
@@ -64,13 +64,13 @@ func allocate(path string, size int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// prepare returns nil if the data directory is this node's, and has room.
-func (i *identity) prepare() error {
+// Prepare returns nil if the data directory is this node's, and has room.
+func (i *Identity) Prepare() error {
 	if err := i.create(); err != nil {
 		return err
 	}
 	if err := deleteUnfinished(i.dir, ""); err != nil {
 		return err
 	}
-	return checkRoom(i.dir)
+	return CheckRoom(i.dir)
 }

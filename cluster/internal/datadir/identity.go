@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"crypto/rand"
@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stampKey is the key of the stamp in raft.db.
-var stampKey = []byte(identityName)
+// StampKey is the key of the stamp in raft.db.
+var StampKey = []byte(IdentityName)
 
 // A stamp identifies a version of node.json. raft.db holds a copy, which shows when either
 // file was replaced by an older one or by another node's. An update writes node.json
@@ -29,30 +29,30 @@ type stamp struct {
 	Sum      uint32 `json:"sum"` // CRC-32 of node.json
 }
 
-// An identity is the record of a data directory and the lock on that directory.
-type identity struct {
+// An Identity is the record of a data directory and the lock on that directory.
+type Identity struct {
 	dir     string
-	disk    *disk
+	disk    *Disk
 	lock    atomic.Pointer[os.File] // nil only while unsaved
 	unsaved bool                    // the record is new, and not on disk yet; see create
-	log     *store                  // raft.db, which holds the stamp; nil until bind
+	log     *Store                  // raft.db, which holds the stamp; nil until Bind
 
-	writing sync.Mutex // guards sum; update holds it while it writes
+	writing sync.Mutex // guards sum; Update holds it while it writes
 	sum     uint32     // of node.json
 	mu      sync.Mutex // guards rec; not held during writes
-	rec     record
+	rec     Record
 }
 
-// openIdentity locks the disk's directory and reads its record. For an empty directory it
+// OpenIdentity locks the disk's directory and reads its record. For an empty directory it
 // creates a record with a new id. It fails when another process is using the directory, when the
 // directory belongs to a different cluster, with ErrDamaged when the record is missing or damaged,
 // and with ErrRemoved or ErrCopied when the node must not run again.
-func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
-	dir := disk.dir
-	i := &identity{dir: dir, disk: disk}
+func OpenIdentity(disk *Disk, cluster string) (_ *Identity, err error) {
+	dir := disk.Dir
+	i := &Identity{dir: dir, disk: disk}
 	defer func() {
 		if err != nil {
-			i.close()
+			i.Close()
 		}
 	}()
 	unlocked := i.takeLock()
@@ -63,21 +63,21 @@ func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		// With a new id for an old log, the cluster could count this node twice.
-		if hasLog(dir) {
-			return nil, damaged(dir, identityName, "is missing")
+		if HasLog(dir) {
+			return nil, Damaged(dir, IdentityName, "is missing")
 		}
-		i.rec, i.unsaved = record{ID: randomID(), Cluster: cluster}, true
-		if err := i.create(); err != nil && !unwritable(err) { // Run waits for the disk
+		i.rec, i.unsaved = Record{ID: RandomID(), Cluster: cluster}, true
+		if err := i.create(); err != nil && !unwritable(err) { // Node.Run waits for the disk
 			return nil, err
 		}
 	case err != nil:
 		return nil, fmt.Errorf("identity: %w", err)
 	default:
 		if err := json.Unmarshal(data, &i.rec); err != nil {
-			return nil, damaged(dir, identityName, "is damaged: "+err.Error())
+			return nil, Damaged(dir, IdentityName, "is damaged: "+err.Error())
 		}
 		if i.rec.ID == "" || i.rec.Cluster == "" {
-			return nil, damaged(dir, identityName, "is damaged: the node's id or the cluster's name is missing")
+			return nil, Damaged(dir, IdentityName, "is damaged: the node's id or the cluster's name is missing")
 		}
 		i.sum = crc32.ChecksumIEEE(data)
 	}
@@ -90,16 +90,16 @@ func openIdentity(disk *disk, cluster string) (_ *identity, err error) {
 		}
 	}
 	if i.rec.Copied {
-		return nil, fmt.Errorf("data directory %s: %w, and another node is running with the copy; to join as a new node, delete this directory", dir, dirErrCopied)
+		return nil, fmt.Errorf("data directory %s: %w, and another node is running with the copy; to join as a new node, delete this directory", dir, ErrCopied)
 	}
 	if i.rec.Removed {
-		return nil, fmt.Errorf("data directory %s: %w; to join as a new node, run ipvsadm -C and delete the directory", dir, dirErrRemoved)
+		return nil, fmt.Errorf("data directory %s: %w; to join as a new node, run ipvsadm -C and delete the directory", dir, ErrRemoved)
 	}
 	return i, nil
 }
 
 // takeLock creates and locks the directory, unless it has done so before.
-func (i *identity) takeLock() error {
+func (i *Identity) takeLock() error {
 	if i.lock.Load() != nil {
 		return nil
 	}
@@ -126,47 +126,47 @@ func (i *identity) takeLock() error {
 }
 
 // create saves the record of a new node, unless it is on disk.
-func (i *identity) create() error {
+func (i *Identity) create() error {
 	if !i.unsaved {
 		return nil
 	}
 	if err := i.takeLock(); err != nil {
 		return err
 	}
-	if _, err := os.Stat(i.path()); err == nil || hasLog(i.dir) { // for example, a disk was mounted here
-		i.disk.fail("create "+identityName, errors.New("a node's files have appeared meanwhile; start the agent again"))
-		return i.disk.failure()
+	if _, err := os.Stat(i.path()); err == nil || HasLog(i.dir) { // for example, a disk was mounted here
+		i.disk.fail("create "+IdentityName, errors.New("a node's files have appeared meanwhile; start the agent again"))
+		return i.disk.Failure()
 	}
-	err := i.save(i.get())
+	err := i.save(i.Get())
 	i.unsaved = err != nil
 	return err
 }
 
-func (i *identity) path() string { return filepath.Join(i.dir, identityName) }
+func (i *Identity) path() string { return filepath.Join(i.dir, IdentityName) }
 
-// get returns the record. The caller must not change the values that it points to.
-func (i *identity) get() record {
+// Get returns the record. The caller must not change the values that it points to.
+func (i *Identity) Get() Record {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.rec
 }
 
-// hasLog reports whether dir contains raft's log or a snapshot.
-func hasLog(dir string) bool {
-	if _, err := os.Stat(filepath.Join(dir, logName)); err == nil {
+// HasLog reports whether dir contains raft's log or a snapshot.
+func HasLog(dir string) bool {
+	if _, err := os.Stat(filepath.Join(dir, LogName)); err == nil {
 		return true
 	}
-	snapshots, _ := os.ReadDir(filepath.Join(dir, snapshotsName))
+	snapshots, _ := os.ReadDir(filepath.Join(dir, SnapshotsName))
 	return len(snapshots) > 0
 }
 
-// update changes the record with f and returns the new record once it is on disk. If f or writing
+// Update changes the record with f and returns the new record once it is on disk. If f or writing
 // node.json fails, the record is unchanged. If only writing the stamp fails,
 // the node stops: the disk has failed.
-func (i *identity) update(f func(*record) error) (record, error) {
+func (i *Identity) Update(f func(*Record) error) (Record, error) {
 	i.writing.Lock()
 	defer i.writing.Unlock()
-	before := i.get()
+	before := i.Get()
 	next := before
 	if err := f(&next); err != nil {
 		return before, err
@@ -177,15 +177,15 @@ func (i *identity) update(f func(*record) error) (record, error) {
 	if err := i.save(next); err != nil {
 		return before, err
 	}
-	return next, i.writeStamp()
+	return next, i.WriteStamp()
 }
 
-// save replaces the record, first on disk and then in memory. Only create and update
+// save replaces the record, first on disk and then in memory. Only create and Update
 // call it.
-func (i *identity) save(r record) error {
-	data, err := encode(r)
+func (i *Identity) save(r Record) error {
+	data, err := Encode(r)
 	if err == nil {
-		err = i.disk.replace(i.path(), data)
+		err = i.disk.Replace(i.path(), data)
 	}
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
@@ -197,14 +197,14 @@ func (i *identity) save(r record) error {
 	return nil
 }
 
-// bind compares the record with the stamp in raft.db. From then on, each update also writes the
+// Bind compares the record with the stamp in raft.db. From then on, each update also writes the
 // stamp. Errors match ErrDamaged when the files belong to different nodes, or when one file is
 // older than the other.
-func (i *identity) bind(log *store) error {
-	rec := i.get()
+func (i *Identity) Bind(log *Store) error {
+	rec := i.Get()
 	var s stamp
 	err := safely(func() error {
-		data, err := log.BoltStore.Get(stampKey)
+		data, err := log.BoltStore.Get(StampKey)
 		if err != nil {
 			return err
 		}
@@ -213,57 +213,57 @@ func (i *identity) bind(log *store) error {
 	switch {
 	case errors.Is(err, raftboltdb.ErrKeyNotFound):
 		if rec.Revision > 0 {
-			return damaged(i.dir, logName, "is a new log")
+			return Damaged(i.dir, LogName, "is a new log")
 		}
 	case err != nil:
-		return damaged(i.dir, logName, "is damaged: "+err.Error())
+		return Damaged(i.dir, LogName, "is damaged: "+err.Error())
 	case s.ID != rec.ID:
-		return damaged(i.dir, logName, fmt.Sprintf("is the log of node %s, not of %s", s.ID, rec.ID))
+		return Damaged(i.dir, LogName, fmt.Sprintf("is the log of node %s, not of %s", s.ID, rec.ID))
 	case s.Revision > rec.Revision:
-		return damaged(i.dir, identityName, "is an older copy")
+		return Damaged(i.dir, IdentityName, "is an older copy")
 	case s.Revision+1 < rec.Revision:
-		return damaged(i.dir, logName, "is an older copy")
+		return Damaged(i.dir, LogName, "is an older copy")
 	case s.Revision == rec.Revision && s.Sum != i.sum:
-		return damaged(i.dir, identityName, "was changed: its checksum is wrong")
+		return Damaged(i.dir, IdentityName, "was changed: its checksum is wrong")
 	}
 	i.log = log
 	return nil
 }
 
-// writeStamp writes the record's stamp to raft.db. Before bind it does nothing.
-func (i *identity) writeStamp() error {
+// WriteStamp writes the record's stamp to raft.db. Before Bind it does nothing.
+func (i *Identity) WriteStamp() error {
 	if i.log == nil {
 		return nil
 	}
-	rec := i.get()
+	rec := i.Get()
 	data, err := json.Marshal(stamp{ID: rec.ID, Revision: rec.Revision, Sum: i.sum})
 	if err == nil {
-		err = i.disk.watch("write "+logName, 0, func() error {
-			return safely(func() error { return i.log.BoltStore.Set(stampKey, data) })
+		err = i.disk.watch("write "+LogName, 0, func() error {
+			return safely(func() error { return i.log.BoltStore.Set(StampKey, data) })
 		})
 	}
 	if err != nil {
-		i.disk.fail("write "+logName, err)
+		i.disk.fail("write "+LogName, err)
 		return fmt.Errorf("identity: %w", err)
 	}
 	return nil
 }
 
-func (i *identity) close() error {
+func (i *Identity) Close() error {
 	if lock := i.lock.Load(); lock != nil {
 		return lock.Close()
 	}
 	return nil
 }
 
-// encode returns v as indented JSON, for a file.
-func encode(v any) ([]byte, error) {
+// Encode returns v as indented JSON, for a file.
+func Encode(v any) ([]byte, error) {
 	data, err := json.MarshalIndent(v, "", "  ")
 	return append(data, '\n'), err
 }
 
-// randomID returns 16 random hex digits.
-func randomID() string {
+// RandomID returns 16 random hex digits.
+func RandomID() string {
 	var b [8]byte
 	rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])

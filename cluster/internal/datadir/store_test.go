@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"testing"
@@ -7,7 +7,7 @@ import (
 )
 
 func TestStoreKnowsItsLastConfiguration(t *testing.T) {
-	var s store
+	var s Store
 	for _, step := range []struct {
 		entry raft.Log
 		want  uint64
@@ -17,8 +17,8 @@ func TestStoreKnowsItsLastConfiguration(t *testing.T) {
 		{raft.Log{Index: 3, Type: raft.LogConfiguration}, 3},
 		{raft.Log{Index: 3, Type: raft.LogNoop}, 2}, // a new leader replaces it
 	} {
-		if s.noteStored(&step.entry); s.lastConfiguration.Load() != step.want {
-			t.Errorf("after %v at %d: %d, want %d", step.entry.Type, step.entry.Index, s.lastConfiguration.Load(), step.want)
+		if s.noteStored(&step.entry); s.LastConfiguration.Load() != step.want {
+			t.Errorf("after %v at %d: %d, want %d", step.entry.Type, step.entry.Index, s.LastConfiguration.Load(), step.want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 // TestAgeOfWrites: the duration of a write is counted in ticks, so that time in which the process is
 // suspended does not count.
 func TestAgeOfWrites(t *testing.T) {
-	d := newDisk("/somewhere", time.Second)
+	d := NewDisk("/somewhere", time.Second)
 	age := func(ticks int) {
 		for range ticks {
 			d.age(t.Context())
@@ -22,19 +22,19 @@ func TestAgeOfWrites(t *testing.T) {
 	for size, ticks := range map[int]int{0: writeTicks, peer.MinRate: 2 * writeTicks} {
 		_ = d.watch("write", size, func() error { age(ticks - 1); return nil })
 		age(2)
-		if err := d.failure(); err != nil {
+		if err := d.Failure(); err != nil {
 			t.Errorf("%d bytes in time: %v", size, err)
 		}
 	}
 	_ = d.watch("write", 0, func() error { age(writeTicks + 1); return nil })
-	if err := d.failure(); !errors.Is(err, dirErrDiskStalled) || !strings.Contains(err.Error(), "/somewhere") {
+	if err := d.Failure(); !errors.Is(err, ErrDiskStalled) || !strings.Contains(err.Error(), "/somewhere") {
 		t.Errorf("a late write: %v, want ErrDiskStalled and the directory", err)
 	}
 }
 
 func TestSharedStallFailsNoDisk(t *testing.T) {
-	d, others := newDisk("/somewhere", time.Nanosecond), false
-	d.dispensable = func(context.Context, time.Duration) bool { return others }
+	d, others := NewDisk("/somewhere", time.Nanosecond), false
+	d.Dispensable = func(context.Context, time.Duration) bool { return others }
 	age := func(write bool, ticks int) {
 		for others = write; ticks > 0; ticks-- {
 			d.age(t.Context())
@@ -45,18 +45,18 @@ func TestSharedStallFailsNoDisk(t *testing.T) {
 			age(false, 3*writeTicks)
 			age(true, askTicks) // the others have returned first
 		}
-		if err := d.failure(); err != nil {
+		if err := d.Failure(); err != nil {
 			t.Errorf("while all disks stall: %v", err)
 		}
-		if since, err := d.stalledSince(), d.works(t.Context()); since.IsZero() || !errors.Is(err, dirErrDiskStalled) {
+		if since, err := d.StalledSince(), d.Works(t.Context()); since.IsZero() || !errors.Is(err, ErrDiskStalled) {
 			t.Errorf("the disk stalls since %v, and tells the others: %v", since, err)
 		}
-		if age(true, 1); !errors.Is(d.failure(), dirErrDiskStalled) {
-			t.Errorf("when only this disk stalls: %v, want ErrDiskStalled", d.failure())
+		if age(true, 1); !errors.Is(d.Failure(), ErrDiskStalled) {
+			t.Errorf("when only this disk stalls: %v, want ErrDiskStalled", d.Failure())
 		}
 		return nil
 	})
-	if since := d.stalledSince(); !since.IsZero() {
+	if since := d.StalledSince(); !since.IsZero() {
 		t.Errorf("after the write, the disk stalls since %v", since)
 	}
 }

@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"context"
@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	writeLimit = 2 * time.Second // for one write to the data directory, unless Config overrides it
-	writeTicks = 10              // ticks per writeLimit
+	WriteLimit = 2 * time.Second // for one write to the data directory, unless cluster.Config overrides it
+	writeTicks = 10              // ticks per WriteLimit
 	askTicks   = writeTicks / 2  // the last ticks of a write, which count only while the other nodes can write
-	leaveTime  = time.Second     // for the other goroutines to end when the disk stalls
+	LeaveTime  = time.Second     // for the other goroutines to end when the disk stalls
 
-	probeName     = "probe" // the file for test writes
+	ProbeName     = "probe" // the file for test writes
 	probes        = 3       // test writes that must succeed in a row before the node starts
 	probeRetry    = 200 * time.Millisecond
 	maxProbeRetry = 10 * time.Second
@@ -33,28 +33,28 @@ const (
 	electionProbes = 6
 )
 
-// A disk monitors the writes to the data directory. Raft's main loop waits for these writes: a
+// A Disk monitors the writes to the data directory. Raft's main loop waits for these writes: a
 // leader whose disk hangs would keep sending heartbeats, but commit nothing and never step down.
 // Therefore the node stops when one of raft's writes fails, or when any write takes too long and the
 // other nodes can go on without it. See raft.md: hanging-disk.
-type disk struct {
-	dir   string
-	limit time.Duration
-	wrote func(took time.Duration) // called after each write
-	// dispensable reports whether the node may stop for a write that has lasted so long.
-	dispensable func(ctx context.Context, lasted time.Duration) bool
+type Disk struct {
+	Dir   string
+	Limit time.Duration
+	Wrote func(took time.Duration) // called after each write
+	// Dispensable reports whether the node may stop for a write that has lasted so long.
+	Dispensable func(ctx context.Context, lasted time.Duration) bool
 
-	failed chan struct{} // closed at the first failure
-	err    error         // the first failure; set before failed is closed
+	Failed chan struct{} // closed at the first failure
+	err    error         // the first failure; set before Failed is closed
 	once   sync.Once
 
-	commit time.Duration // the median time of one commit in the test
+	Commit time.Duration // the median time of one commit in the test
 
-	probing singleflight.Group // see works
+	probing singleflight.Group // see Works
 
 	mu     sync.Mutex
 	writes map[*write]bool // in progress
-	begun  notify.Ping     // wakes run when a write begins
+	begun  notify.Ping     // wakes Run when a write begins
 }
 
 // A write is one write in progress. Its time is counted in ticks: if the whole process was
@@ -65,39 +65,39 @@ type write struct {
 	began time.Time
 }
 
-func newDisk(dir string, limit time.Duration) *disk {
-	return &disk{
-		dir: dir, limit: limit, wrote: func(time.Duration) {}, dispensable: func(context.Context, time.Duration) bool { return true },
-		failed: make(chan struct{}), writes: map[*write]bool{}, begun: notify.NewPing(),
+func NewDisk(dir string, limit time.Duration) *Disk {
+	return &Disk{
+		Dir: dir, Limit: limit, Wrote: func(time.Duration) {}, Dispensable: func(context.Context, time.Duration) bool { return true },
+		Failed: make(chan struct{}), writes: map[*write]bool{}, begun: notify.NewPing(),
 	}
 }
 
 // fail records the first failure, as an error that matches ErrDiskStalled.
-func (d *disk) fail(what string, err error) {
-	d.stop(fmt.Errorf("data directory %s: %w: %s: %w", d.dir, dirErrDiskStalled, what, err))
+func (d *Disk) fail(what string, err error) {
+	d.stop(fmt.Errorf("data directory %s: %w: %s: %w", d.Dir, ErrDiskStalled, what, err))
 }
 
 // stop records the first failure, which ends the node.
-func (d *disk) stop(err error) {
+func (d *Disk) stop(err error) {
 	d.once.Do(func() {
 		d.err = err
-		close(d.failed)
+		close(d.Failed)
 	})
 }
 
-// failure returns the first failure, or nil.
-func (d *disk) failure() error {
+// Failure returns the first failure, or nil.
+func (d *Disk) Failure() error {
 	select {
-	case <-d.failed:
+	case <-d.Failed:
 		return d.err
 	default:
 		return nil
 	}
 }
 
-// watch calls do, which writes about size bytes, while run monitors how long it takes.
-func (d *disk) watch(what string, size int, do func() error) error {
-	w := &write{what: what, began: time.Now(), left: writeTicks + writeTicks*size/int(peer.MinRate*d.limit.Seconds()+1)}
+// watch calls do, which writes about size bytes, while Run monitors how long it takes.
+func (d *Disk) watch(what string, size int, do func() error) error {
+	w := &write{what: what, began: time.Now(), left: writeTicks + writeTicks*size/int(peer.MinRate*d.Limit.Seconds()+1)}
 	d.mu.Lock()
 	d.writes[w] = true
 	d.mu.Unlock()
@@ -106,19 +106,19 @@ func (d *disk) watch(what string, size int, do func() error) error {
 		d.mu.Lock()
 		delete(d.writes, w)
 		d.mu.Unlock()
-		d.wrote(time.Since(w.began))
+		d.Wrote(time.Since(w.began))
 	}()
 	return do()
 }
 
-// replace durably replaces the content of the file at path.
-func (d *disk) replace(path string, data []byte) error {
+// Replace durably replaces the content of the file at path.
+func (d *Disk) Replace(path string, data []byte) error {
 	return d.watch("write "+filepath.Base(path), 0, func() error { return durable.Replace(path, data) })
 }
 
-// run checks the writes in progress until ctx ends. If there are none, it waits for the next one.
-func (d *disk) run(ctx context.Context) {
-	tick := time.NewTicker(d.limit / writeTicks)
+// Run checks the writes in progress until ctx ends. If there are none, it waits for the next one.
+func (d *Disk) Run(ctx context.Context) {
+	tick := time.NewTicker(d.Limit / writeTicks)
 	defer tick.Stop()
 	for {
 		select {
@@ -135,7 +135,7 @@ func (d *disk) run(ctx context.Context) {
 			return
 		case <-d.begun:
 		}
-		tick.Reset(d.limit / writeTicks)
+		tick.Reset(d.Limit / writeTicks)
 	}
 }
 
@@ -143,23 +143,23 @@ func (d *disk) run(ctx context.Context) {
 // false if no write is in progress.
 //
 // The others must be able to write for askTicks in a row: when shared storage returns, one of them is always first.
-func (d *disk) age(ctx context.Context) bool {
+func (d *Disk) age(ctx context.Context) bool {
 	slow := d.oldest(func(w *write) bool { return w.left <= askTicks })
-	counts := !slow.IsZero() && d.dispensable(ctx, time.Since(slow))
+	counts := !slow.IsZero() && d.Dispensable(ctx, time.Since(slow))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for w := range d.writes {
 		if w.left <= askTicks && !counts {
 			w.left = askTicks
 		} else if w.left--; w.left < 0 {
-			d.fail(w.what, fmt.Errorf("not finished within %s", d.limit))
+			d.fail(w.what, fmt.Errorf("not finished within %s", d.Limit))
 		}
 	}
 	return len(d.writes) > 0
 }
 
 // oldest returns the start of the oldest write in progress that is selected, or the zero time.
-func (d *disk) oldest(selected func(*write) bool) (began time.Time) {
+func (d *Disk) oldest(selected func(*write) bool) (began time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for w := range d.writes {
@@ -170,19 +170,19 @@ func (d *disk) oldest(selected func(*write) bool) (began time.Time) {
 	return began
 }
 
-// stalledSince returns the start of the oldest write that should have ended by now, or the zero time.
-func (d *disk) stalledSince() time.Time {
-	return d.oldest(func(w *write) bool { return w.left <= askTicks && time.Since(w.began) > d.limit })
+// StalledSince returns the start of the oldest write that should have ended by now, or the zero time.
+func (d *Disk) StalledSince() time.Time {
+	return d.oldest(func(w *write) bool { return w.left <= askTicks && time.Since(w.began) > d.Limit })
 }
 
-// works returns nil when a test write has succeeded. Callers share one, so a disk that hangs blocks only one thread.
-func (d *disk) works(ctx context.Context) error {
-	if !d.stalledSince().IsZero() {
-		return dirErrDiskStalled
+// Works returns nil when a test write has succeeded. Callers share one, so a disk that hangs blocks only one thread.
+func (d *Disk) Works(ctx context.Context) error {
+	if !d.StalledSince().IsZero() {
+		return ErrDiskStalled
 	}
 	select {
 	case result := <-d.probing.DoChan("", func() (any, error) {
-		return nil, d.watch("write a test file", 0, func() error { return probe(filepath.Join(d.dir, probeName)) })
+		return nil, d.watch("write a test file", 0, func() error { return probe(filepath.Join(d.Dir, ProbeName)) })
 	}):
 		return result.Err
 	case <-ctx.Done():
@@ -190,12 +190,12 @@ func (d *disk) works(ctx context.Context) error {
 	}
 }
 
-// test returns once prepare has succeeded and the disk has then completed a few writes in a row, each within the limit. It
+// Test returns once prepare has succeeded and the disk has then completed a few writes in a row, each within the limit. It
 // estimates how long an election takes on this disk from the median write. After each
 // failure it calls waiting with the reason and tries again. If ctx ends first, it returns ctx's
 // error.
-func (d *disk) test(ctx context.Context, prepare func() error, waiting func(error)) (election time.Duration, err error) {
-	path := filepath.Join(d.dir, probeName)
+func (d *Disk) Test(ctx context.Context, prepare func() error, waiting func(error)) (election time.Duration, err error) {
+	path := filepath.Join(d.Dir, ProbeName)
 	result := make(chan error, 1)
 	retry := probeRetry
 	var took []time.Duration // of prepare and the writes that succeeded since the last failure
@@ -205,7 +205,7 @@ func (d *disk) test(ctx context.Context, prepare func() error, waiting func(erro
 			step = func() error { return probe(path) }
 		}
 		go func() { result <- step() }()
-		late := time.NewTimer(d.limit)
+		late := time.NewTimer(d.Limit)
 		select {
 		case <-ctx.Done():
 			select { // let the write finish, so that no goroutine leaks
@@ -217,7 +217,7 @@ func (d *disk) test(ctx context.Context, prepare func() error, waiting func(erro
 		case err = <-result:
 			late.Stop()
 		case <-late.C:
-			waiting(fmt.Errorf("a write takes longer than %s", d.limit))
+			waiting(fmt.Errorf("a write takes longer than %s", d.Limit))
 			select { // do not start another write before this one ends
 			case <-ctx.Done():
 				return 0, ctx.Err()
@@ -234,7 +234,7 @@ func (d *disk) test(ctx context.Context, prepare func() error, waiting func(erro
 		select {
 		case <-ctx.Done():
 			return 0, ctx.Err()
-		case <-d.failed:
+		case <-d.Failed:
 			return 0, d.err
 		case <-time.After(retry):
 		}
@@ -242,8 +242,8 @@ func (d *disk) test(ctx context.Context, prepare func() error, waiting func(erro
 	}
 	took = took[1:]
 	slices.Sort(took)
-	d.commit = took[probes/2]
-	return electionProbes * d.commit, nil
+	d.Commit = took[probes/2]
+	return electionProbes * d.Commit, nil
 }
 
 // probe makes the same disk writes as one commit to raft's log: two, each followed by a sync.

@@ -1,0 +1,43 @@
+// Package datadir keeps a node's data directory: its record, raft's log and snapshots, and the watch on the disk.
+//
+// A node must not run when votes or acknowledged entries are missing from its directory. Each log
+// entry has a checksum. raft.db and node.json each record the other's revision. node.json records
+// how far the log has advanced, and so do the other members while they run.
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+)
+
+// Files in the data directory.
+const (
+	IdentityName  = "node.json"
+	LogName       = "raft.db"      // raft's log, term and vote, and the stamp of node.json
+	SnapshotsName = "snapshots"    // directory, created by raft.FileSnapshotStore
+	BookName      = "members.json" // the address book
+)
+
+// Package cluster exports and explains these errors.
+var (
+	ErrRemoved     = peer.NewError("removed", "this node was removed from the cluster")
+	ErrCopied      = peer.NewError("copied", "a data directory was copied")
+	ErrDamaged     = errors.New("damaged data directory")
+	ErrTooOld      = errors.New("this release is too old")
+	ErrDiskStalled = errors.New("the disk is stalled or failing")
+)
+
+// inUse returns the error for a data directory that another process has locked.
+func inUse(dir string) error {
+	return fmt.Errorf("an agent is using the data directory %s; stop it first (systemctl stop ipvs-ha)", dir)
+}
+
+// Damaged returns an error that matches ErrDamaged and contains the remedy. problem is a phrase
+// about file, which is in the data directory dir.
+func Damaged(dir, file, problem string) error {
+	return fmt.Errorf("%w: %s %s; to rejoin the cluster as a new node, delete %s and start the agent again",
+		ErrDamaged, filepath.Join(dir, file), problem, dir)
+}
