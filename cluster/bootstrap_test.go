@@ -1,11 +1,14 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -351,4 +354,20 @@ func TestExpectMustAgree(t *testing.T) {
 	if got := clusters([]*running{first, second}); len(got) > 0 {
 		t.Errorf("clusters %v", got)
 	}
+}
+
+// TestSlowNameFoundsNoSecondCluster starts a node that would create a cluster alone, if it did not wait for its lookup.
+func TestSlowNameFoundsNoSecondCluster(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, 1)
+	first := b.run(b.config(1, 1))
+	formed(t, first)
+	cfg := b.config(2, 1)
+	cfg.Join = []string{"d1"}
+	formed(t, first, b.run(cfg, func(n *Node) {
+		n.joinList.lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) {
+			pause(ctx, 500*time.Millisecond)
+			return []netip.Addr{first.cfg.Address}, nil
+		}
+	}))
 }

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"strconv"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,16 +15,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
-const (
-	maxExpect = 7  // voters in a new cluster; more voters only slow down each write
-	maxJoin   = 64 // addresses
-	maxName   = 63 // bytes in a cluster or node name
-)
+const maxName = 63 // bytes in a cluster or node name
 
 // A Profile is a set of timings that fit together.
 type Profile = timing.Profile
@@ -150,11 +146,11 @@ func (c Config) withDefaults() (Config, error) {
 	if c.GossipPort < 0 || c.GossipPort > 65535 || c.GossipPort == c.Port {
 		bad("gossip port %d: must be 0 to 65535 and not the cluster port", c.GossipPort)
 	}
-	if c.Expect < 0 || c.Expect > maxExpect {
-		bad("expect %d: must be 0 to %d", c.Expect, maxExpect)
+	if c.Expect < 0 || c.Expect > limits.Expect {
+		bad("expect %d: must be 0 to %d", c.Expect, limits.Expect)
 	}
-	if len(c.Join) > maxJoin {
-		bad("join: %d addresses, at most %d", len(c.Join), maxJoin)
+	if len(c.Join) > limits.Items {
+		bad("join: %d addresses, at most %d", len(c.Join), limits.Items)
 	}
 	if c.FSM == nil {
 		bad("state machine: missing")
@@ -240,26 +236,4 @@ func (c Config) withDefaults() (Config, error) {
 // advertised returns the address of the cluster port, "ip:port".
 func (c Config) advertised() string {
 	return netip.AddrPortFrom(c.Address, uint16(c.Port)).String()
-}
-
-// peerAddress returns peer, "ip" or "ip:port", in the canonical form "ip:port". port is the
-// default.
-func peerAddress(peer string, port int) (string, error) {
-	if ip, err := netip.ParseAddr(peer); err == nil {
-		return netip.AddrPortFrom(ip, uint16(port)).String(), nil
-	}
-	address, err := netip.ParseAddrPort(peer)
-	if err != nil {
-		return "", fmt.Errorf("peer %q: must be an IP address or a host name, with an optional port", peer)
-	}
-	return address.String(), nil
-}
-
-// gossipAddress returns the gossip address of the peer with that cluster address.
-func gossipAddress(address string, port int) string {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return address
-	}
-	return net.JoinHostPort(host, strconv.Itoa(port))
 }

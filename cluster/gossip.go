@@ -4,21 +4,27 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log"
-	"log/slog"
 	"maps"
+	"net"
+	"net/netip"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
 
 const (
 	gossipJoinInterval = 10 * time.Second // between attempts to contact the peers
 	gossipLoneInterval = time.Second      // the same, while no peer has been found
 	gossipTCPTimeout   = time.Second
-	maxGossip          = 4 * maxJoin // nodes whose metadata is kept
+	maxGossip          = 4 * limits.Items // nodes whose metadata is kept
 	gossipLeaveTimeout = 500 * time.Millisecond
 )
 
@@ -31,10 +37,12 @@ type gossipMeta struct {
 // A gossip discovers the addresses of nodes that are not in the join list. It does not affect
 // membership.
 type gossip struct {
-	cfg   Config
-	id    string
-	log   *slog.Logger
-	peers func() []string // returns the cluster addresses of the nodes to contact
+	ID, name, cluster string
+	address           netip.AddrPort  // of this node's cluster port
+	port              int             // 0: no gossip
+	secret            *secret.Secret  // nil: none
+	log               io.Writer       // for memberlist's lines
+	peers             func() []string // returns the cluster addresses of the nodes to contact
 
 	mu    sync.Mutex
 	metas map[string]string // gossipMeta of each node, by id
@@ -42,20 +50,20 @@ type gossip struct {
 
 // run gossips until ctx ends. Without a gossip port it does nothing.
 func (g *gossip) run(ctx context.Context) error {
-	if g.cfg.GossipPort == 0 {
+	if g.port == 0 {
 		return nil
 	}
-	meta, err := json.Marshal(gossipMeta{Address: g.cfg.advertised(), Name: g.cfg.Node})
+	meta, err := json.Marshal(gossipMeta{Address: g.address.String(), Name: g.name})
 	if err != nil {
 		return err
 	}
 	config := memberlist.DefaultLANConfig()
-	config.Name = g.id
-	config.BindAddr, config.BindPort = g.cfg.Address.String(), g.cfg.GossipPort
+	config.Name = g.ID
+	config.BindAddr, config.BindPort = g.address.Addr().String(), g.port
 	config.AdvertiseAddr, config.AdvertisePort = config.BindAddr, config.BindPort
-	config.Label = g.cfg.Cluster
-	if g.cfg.Secret != nil {
-		keys, err := g.cfg.Secret.GossipKeys()
+	config.Label = g.cluster
+	if g.secret != nil {
+		keys, err := g.secret.GossipKeys()
 		if err == nil {
 			config.Keyring, err = memberlist.NewKeyring(keys, keys[0])
 		}
@@ -67,7 +75,7 @@ func (g *gossip) run(ctx context.Context) error {
 	// Gossip only has to find addresses. It may take seconds to notice that a node has gone.
 	config.GossipInterval, config.ProbeInterval, config.EnableCompression = time.Second, 3*time.Second, false
 	config.Delegate, config.Events = metaDelegate(meta), g
-	config.Logger = log.New(gossipLog{newLimitedLog(g.log)}, "", 0)
+	config.Logger = log.New(g.log, "", 0)
 	list, err := memberlist.Create(config)
 	if err != nil {
 		return fmt.Errorf("gossip port: %w", err)
@@ -78,7 +86,7 @@ func (g *gossip) run(ctx context.Context) error {
 			known[node.Address()] = true
 		}
 		for _, address := range g.peers() {
-			if peer := gossipAddress(address, g.cfg.GossipPort); ctx.Err() == nil && !known[peer] {
+			if peer := gossipAddress(address, g.port); ctx.Err() == nil && !known[peer] {
 				_, _ = list.Join([]string{peer}) // a peer that is down is retried later
 			}
 		}
@@ -108,7 +116,7 @@ func (g *gossip) addresses() []string {
 		if err := json.Unmarshal([]byte(g.metas[id]), &meta); err != nil {
 			continue
 		}
-		if address, err := peerAddress(meta.Address, 0); err == nil && len(addresses) < maxJoin {
+		if address, err := peerAddress(meta.Address, 0); err == nil && len(addresses) < limits.Items {
 			addresses = append(addresses, address)
 		}
 	}
@@ -120,6 +128,9 @@ func (g *gossip) addresses() []string {
 func (g *gossip) NotifyJoin(node *memberlist.Node) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.metas == nil {
+		g.metas = map[string]string{}
+	}
 	if _, known := g.metas[node.Name]; known || len(g.metas) < maxGossip {
 		g.metas[node.Name] = string(node.Meta)
 	}
@@ -143,3 +154,12 @@ func (metaDelegate) NotifyMsg([]byte)                {}
 func (metaDelegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (metaDelegate) LocalState(bool) []byte          { return nil }
 func (metaDelegate) MergeRemoteState([]byte, bool)   {}
+
+// gossipAddress returns the gossip address of the peer with that cluster address.
+func gossipAddress(address string, port int) string {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return address
+	}
+	return net.JoinHostPort(host, strconv.Itoa(port))
+}

@@ -17,7 +17,7 @@ const (
 	settledLookupInterval = time.Minute     // members find each other without the names
 )
 
-// A joinList turns Config.Join into addresses. Each name has a loop of its own, so that a slow name
+// A joinList turns cluster.Config.Join into addresses. Each name has a loop of its own, so that a slow name
 // server delays neither the other names nor the peer loop.
 type joinList struct {
 	own    netip.Addr
@@ -36,11 +36,12 @@ type joinEntry struct {
 	problem   string   // of the last lookup
 }
 
-func newJoinList(cfg Config) *joinList {
-	l := &joinList{own: cfg.Address, log: cfg.Logger, lookup: nodeaddr.Lookup, tried: make(chan struct{})}
-	for _, peer := range cfg.Join {
+// newJoinList returns the list of peers, which are names or "ip:port", for the node at own. Names have its port by default.
+func newJoinList(peers []string, own netip.AddrPort, log *slog.Logger) *joinList {
+	l := &joinList{own: own.Addr(), log: log, lookup: nodeaddr.Lookup, tried: make(chan struct{})}
+	for _, peer := range peers {
 		e := joinEntry{addresses: []string{peer}}
-		if name, port, ok := nodeaddr.SplitName(peer, uint16(cfg.Port)); ok {
+		if name, port, ok := nodeaddr.SplitName(peer, own.Port()); ok {
 			e = joinEntry{name: name, port: port}
 		}
 		l.entries = append(l.entries, e)
@@ -83,8 +84,13 @@ func (l *joinList) run(ctx context.Context, settled func() bool) error {
 		loops.Go(func() {
 			l.resolve(ctx, e)
 			first.Done()
-			for last := time.Now(); ctx.Err() == nil; {
-				if pause(ctx, lookupInterval); !settled() || time.Since(last) >= settledLookupInterval {
+			for last := time.Now(); ; {
+				select {
+				case <-ctx.Done():
+					return
+				case <-time.After(lookupInterval):
+				}
+				if !settled() || time.Since(last) >= settledLookupInterval {
 					l.resolve(ctx, e)
 					last = time.Now()
 				}
@@ -126,4 +132,17 @@ func (l *joinList) resolve(ctx context.Context, e *joinEntry) {
 	default:
 		l.log.Info("a name in cluster.join resolves now", "name", e.name, "addresses", found)
 	}
+}
+
+// peerAddress returns peer, "ip" or "ip:port", in the canonical form "ip:port". port is the
+// default.
+func peerAddress(peer string, port int) (string, error) {
+	if ip, err := netip.ParseAddr(peer); err == nil {
+		return netip.AddrPortFrom(ip, uint16(port)).String(), nil
+	}
+	address, err := netip.ParseAddrPort(peer)
+	if err != nil {
+		return "", fmt.Errorf("peer %q: must be an IP address or a host name, with an optional port", peer)
+	}
+	return address.String(), nil
 }

@@ -13,10 +13,7 @@ import (
 
 func TestJoinListFollowsNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newJoinList(Config{
-			Address: netip.MustParseAddr("10.9.0.11"), Port: 7400, Logger: slog.New(slog.DiscardHandler),
-			Join: []string{"d1", "d2:7500", "10.9.0.13:7400"},
-		})
+		l := newJoinList([]string{"d1", "d2:7500", "10.9.0.13:7400"}, netip.MustParseAddrPort("10.9.0.11:7400"), slog.New(slog.DiscardHandler))
 		answers := make(chan string)
 		l.lookup = func(_ context.Context, name string) (found []netip.Addr, _ error) {
 			text := "127.0.1.1"
@@ -53,20 +50,4 @@ func TestJoinListFollowsNames(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestSlowNameFoundsNoSecondCluster starts a node that would create a cluster alone, if it did not wait for its lookup.
-func TestSlowNameFoundsNoSecondCluster(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	first := b.run(b.config(1, 1))
-	formed(t, first)
-	cfg := b.config(2, 1)
-	cfg.Join = []string{"d1"}
-	formed(t, first, b.run(cfg, func(n *Node) {
-		n.joinList.lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) {
-			pause(ctx, 500*time.Millisecond)
-			return []netip.Addr{first.cfg.Address}, nil
-		}
-	}))
 }

@@ -6,7 +6,7 @@ import "time"
 
 // The largest numbers and sizes.
 const (
-	Expect        = 7    // cluster.expect
+	Expect        = 7    // cluster.expect; more voters only slow down each write
 	Items         = 64   // networks, allowed prefixes, addresses to join, and entries of one kind in checks
 	Arguments     = 64   // of a command
 	ArgumentBytes = 1024 // of one of them
