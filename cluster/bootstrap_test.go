@@ -365,7 +365,7 @@ func TestSlowNameFoundsNoSecondCluster(t *testing.T) {
 	cfg := b.config(2, 1)
 	cfg.Join = []string{"d1"}
 	formed(t, first, b.run(cfg, func(n *Node) {
-		n.joinList.lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) {
+		n.joinList.Lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) {
 			pause(ctx, 500*time.Millisecond)
 			return []netip.Addr{first.cfg.Address}, nil
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/discovery"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
@@ -181,7 +182,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	join := make([]string, 0, len(c.Join))
 	for _, peer := range c.Join {
-		address, err := peerAddress(peer, c.Port)
+		address, err := discovery.PeerAddress(peer, c.Port)
 		if _, _, isName := nodeaddr.SplitName(peer, 0); isName {
 			address = peer
 		} else if err != nil {

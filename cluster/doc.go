@@ -36,8 +36,8 @@
 // Raft and the requests between nodes share one TCP port. Package peer describes the protocol;
 // requests.go lists the requests and decides which connections are refused. Lease messages are UDP
 // datagrams to the same port number (leasedatagram.go). If one gets no reply, it is retransmitted over
-// TCP. Gossip has an optional port of its own (UDP and TCP). It only discovers addresses and does
-// not affect membership.
+// TCP. Gossip has an optional port of its own (UDP and TCP). It only discovers addresses
+// (internal/discovery), and does not affect membership.
 //
 // # Data directory
 //

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/discovery"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
@@ -33,7 +34,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 	var last State
 	saved := time.Now()
 	if n.identity.Get().ClusterID == "" { // it must not create a cluster before it has asked the named peers
-		<-n.joinList.tried
+		<-n.joinList.Tried
 	}
 	for ctx.Err() == nil {
 		if err := n.joiner.markMember(); err != nil {
@@ -74,7 +75,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 		} else if waiting != "" {
 			waiting = n.peers.explainSilence(waiting, answers)
 		}
-		if problems := n.joinList.problems(); waiting != "" && problems != "" {
+		if problems := n.joinList.Problems(); waiting != "" && problems != "" {
 			waiting = strings.TrimSuffix(waiting, startOthers) + "; cluster.join: " + problems
 		}
 		n.joiner.setWaiting(waiting)
@@ -138,7 +139,7 @@ type peerMonitor struct {
 	*base
 	bootstrap *bootstrap
 	joiner    *joiner
-	gossip    *gossip
+	gossip    *discovery.Gossip
 	streams   *peer.Streams
 	datagrams *peer.Datagrams
 	blocks    blockWatch
@@ -158,10 +159,10 @@ func (p *peerMonitor) targets() []peer.Target {
 		}
 	}
 	if !p.joiner.settled() || p.joiner.forced.Load() {
-		for _, address := range p.joinList.addresses() {
+		for _, address := range p.joinList.Addresses() {
 			set[peer.Target{Address: address}] = true
 		}
-		for _, address := range p.gossip.addresses() {
+		for _, address := range p.gossip.Addresses() {
 			set[peer.Target{Address: address}] = true
 		}
 		if v := p.identity.Get().BootstrapVote; v != nil {

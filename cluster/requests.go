@@ -52,7 +52,7 @@ func (n *Node) preface() peer.Preface {
 
 // addresses returns the cluster addresses of the join list and of all members.
 func (n *Node) addresses() []string {
-	addresses := n.joinList.addresses()
+	addresses := n.joinList.Addresses()
 	for _, e := range n.book.list() {
 		addresses = append(addresses, e.Address)
 	}

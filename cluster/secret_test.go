@@ -42,7 +42,7 @@ func TestSecretIsShared(t *testing.T) {
 	}
 	formed(t, nodes...)
 	propose(t, nodes[1], "in secret")
-	if got := nodes[0].gossip.addresses(); len(got) != 3 {
+	if got := nodes[0].gossip.Addresses(); len(got) != 3 {
 		t.Errorf("%d gossip", len(got))
 	}
 	if rejected := nodes[0].State().Rejected; len(rejected) > 0 {
@@ -83,7 +83,7 @@ func TestDifferentSecrets(t *testing.T) {
 				rejected := member.State().Rejected
 				return len(rejected) == 1 && strings.HasPrefix(rejected[0], "127.0.0.2: "+tt.saysUs)
 			}, member)
-			if n := len(member.gossip.addresses()); n != 1 {
+			if n := len(member.gossip.Addresses()); n != 1 {
 				t.Errorf("%d gossip", n)
 			}
 		})

@@ -1,4 +1,4 @@
-package cluster
+package discovery
 
 import (
 	"context"
@@ -13,9 +13,9 @@ import (
 
 func TestJoinListFollowsNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newJoinList([]string{"d1", "d2:7500", "10.9.0.13:7400"}, netip.MustParseAddrPort("10.9.0.11:7400"), slog.New(slog.DiscardHandler))
+		l := NewJoinList([]string{"d1", "d2:7500", "10.9.0.13:7400"}, netip.MustParseAddrPort("10.9.0.11:7400"), slog.New(slog.DiscardHandler))
 		answers := make(chan string)
-		l.lookup = func(_ context.Context, name string) (found []netip.Addr, _ error) {
+		l.Lookup = func(_ context.Context, name string) (found []netip.Addr, _ error) {
 			text := "127.0.1.1"
 			if name == "d2" {
 				text = <-answers
@@ -28,10 +28,10 @@ func TestJoinListFollowsNames(t *testing.T) {
 			}
 			return found, nil
 		}
-		go func() { _ = l.run(t.Context(), func() bool { return false }) }()
+		go func() { _ = l.Run(t.Context(), func() bool { return false }) }()
 		defer close(answers)
 		select {
-		case <-l.tried:
+		case <-l.Tried:
 			t.Error("d2 counts as tried during its first lookup")
 		case <-time.After(time.Second):
 		}
@@ -44,9 +44,9 @@ func TestJoinListFollowsNames(t *testing.T) {
 		} {
 			answers <- step.answer
 			synctest.Wait()
-			<-l.tried
-			if addresses := strings.Join(l.addresses(), " "); addresses != step.addresses || l.problems() != step.problems {
-				t.Errorf("after %q: %s, %q; want %+v", step.answer, addresses, l.problems(), step)
+			<-l.Tried
+			if addresses := strings.Join(l.Addresses(), " "); addresses != step.addresses || l.Problems() != step.problems {
+				t.Errorf("after %q: %s, %q; want %+v", step.answer, addresses, l.Problems(), step)
 			}
 		}
 	})

@@ -1,4 +1,6 @@
-package cluster
+// Package discovery finds the addresses of other nodes, in the join list and by gossip. It decides nothing about
+// membership.
+package discovery
 
 import (
 	"context"
@@ -17,13 +19,13 @@ const (
 	settledLookupInterval = time.Minute     // members find each other without the names
 )
 
-// A joinList turns cluster.Config.Join into addresses. Each name has a loop of its own, so that a slow name
+// A JoinList turns cluster.Config.Join into addresses. Each name has a loop of its own, so that a slow name
 // server delays neither the other names nor the peer loop.
-type joinList struct {
+type JoinList struct {
 	own    netip.Addr
 	log    *slog.Logger
-	lookup func(ctx context.Context, name string) ([]netip.Addr, error)
-	tried  chan struct{} // closed when each name has been looked up once
+	Lookup func(ctx context.Context, name string) ([]netip.Addr, error)
+	Tried  chan struct{} // closed when each name has been looked up once
 
 	mu      sync.Mutex
 	entries []joinEntry
@@ -36,9 +38,9 @@ type joinEntry struct {
 	problem   string   // of the last lookup
 }
 
-// newJoinList returns the list of peers, which are names or "ip:port", for the node at own. Names have its port by default.
-func newJoinList(peers []string, own netip.AddrPort, log *slog.Logger) *joinList {
-	l := &joinList{own: own.Addr(), log: log, lookup: nodeaddr.Lookup, tried: make(chan struct{})}
+// NewJoinList returns the list of peers, which are names or "ip:port", for the node at own. Names have its port by default.
+func NewJoinList(peers []string, own netip.AddrPort, log *slog.Logger) *JoinList {
+	l := &JoinList{own: own.Addr(), log: log, Lookup: nodeaddr.Lookup, Tried: make(chan struct{})}
 	for _, peer := range peers {
 		e := joinEntry{addresses: []string{peer}}
 		if name, port, ok := nodeaddr.SplitName(peer, own.Port()); ok {
@@ -49,8 +51,8 @@ func newJoinList(peers []string, own netip.AddrPort, log *slog.Logger) *joinList
 	return l
 }
 
-// addresses returns the known cluster addresses, "ip:port".
-func (l *joinList) addresses() (all []string) {
+// Addresses returns the known cluster addresses, "ip:port".
+func (l *JoinList) Addresses() (all []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range l.entries {
@@ -59,8 +61,8 @@ func (l *joinList) addresses() (all []string) {
 	return all
 }
 
-// problems says which names have no usable address, or returns "".
-func (l *joinList) problems() string {
+// Problems says which names have no usable address, or returns "".
+func (l *JoinList) Problems() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []string
@@ -72,8 +74,8 @@ func (l *joinList) problems() string {
 	return strings.Join(all, "; ")
 }
 
-// run looks up the names until ctx ends.
-func (l *joinList) run(ctx context.Context, settled func() bool) error {
+// Run looks up the names until ctx ends.
+func (l *JoinList) Run(ctx context.Context, settled func() bool) error {
 	var first, loops sync.WaitGroup
 	for i := range l.entries {
 		e := &l.entries[i]
@@ -98,13 +100,13 @@ func (l *joinList) run(ctx context.Context, settled func() bool) error {
 		})
 	}
 	first.Wait()
-	close(l.tried)
+	close(l.Tried)
 	loops.Wait()
 	return nil
 }
 
-func (l *joinList) resolve(ctx context.Context, e *joinEntry) {
-	found, err := l.lookup(ctx, e.name)
+func (l *JoinList) resolve(ctx context.Context, e *joinEntry) {
+	found, err := l.Lookup(ctx, e.name)
 	if ctx.Err() != nil {
 		return
 	}
@@ -134,9 +136,9 @@ func (l *joinList) resolve(ctx context.Context, e *joinEntry) {
 	}
 }
 
-// peerAddress returns peer, "ip" or "ip:port", in the canonical form "ip:port". port is the
+// PeerAddress returns peer, "ip" or "ip:port", in the canonical form "ip:port". port is the
 // default.
-func peerAddress(peer string, port int) (string, error) {
+func PeerAddress(peer string, port int) (string, error) {
 	if ip, err := netip.ParseAddr(peer); err == nil {
 		return netip.AddrPortFrom(ip, uint16(port)).String(), nil
 	}

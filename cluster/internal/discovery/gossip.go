@@ -1,4 +1,4 @@
-package cluster
+package discovery
 
 import (
 	"context"
@@ -34,36 +34,36 @@ type gossipMeta struct {
 	Name    string `json:"n"`
 }
 
-// A gossip discovers the addresses of nodes that are not in the join list. It does not affect
+// A Gossip discovers the addresses of nodes that are not in the join list. It does not affect
 // membership.
-type gossip struct {
-	ID, name, cluster string
-	address           netip.AddrPort  // of this node's cluster port
-	port              int             // 0: no gossip
-	secret            *secret.Secret  // nil: none
-	log               io.Writer       // for memberlist's lines
-	peers             func() []string // returns the cluster addresses of the nodes to contact
+type Gossip struct {
+	ID, Name, Cluster string
+	Address           netip.AddrPort  // of this node's cluster port
+	Port              int             // 0: no gossip
+	Secret            *secret.Secret  // nil: none
+	Log               io.Writer       // for memberlist's lines
+	Peers             func() []string // returns the cluster addresses of the nodes to contact
 
 	mu    sync.Mutex
 	metas map[string]string // gossipMeta of each node, by id
 }
 
-// run gossips until ctx ends. Without a gossip port it does nothing.
-func (g *gossip) run(ctx context.Context) error {
-	if g.port == 0 {
+// Run gossips until ctx ends. Without a gossip port it does nothing.
+func (g *Gossip) Run(ctx context.Context) error {
+	if g.Port == 0 {
 		return nil
 	}
-	meta, err := json.Marshal(gossipMeta{Address: g.address.String(), Name: g.name})
+	meta, err := json.Marshal(gossipMeta{Address: g.Address.String(), Name: g.Name})
 	if err != nil {
 		return err
 	}
 	config := memberlist.DefaultLANConfig()
 	config.Name = g.ID
-	config.BindAddr, config.BindPort = g.address.Addr().String(), g.port
+	config.BindAddr, config.BindPort = g.Address.Addr().String(), g.Port
 	config.AdvertiseAddr, config.AdvertisePort = config.BindAddr, config.BindPort
-	config.Label = g.cluster
-	if g.secret != nil {
-		keys, err := g.secret.GossipKeys()
+	config.Label = g.Cluster
+	if g.Secret != nil {
+		keys, err := g.Secret.GossipKeys()
 		if err == nil {
 			config.Keyring, err = memberlist.NewKeyring(keys, keys[0])
 		}
@@ -75,7 +75,7 @@ func (g *gossip) run(ctx context.Context) error {
 	// Gossip only has to find addresses. It may take seconds to notice that a node has gone.
 	config.GossipInterval, config.ProbeInterval, config.EnableCompression = time.Second, 3*time.Second, false
 	config.Delegate, config.Events = metaDelegate(meta), g
-	config.Logger = log.New(g.log, "", 0)
+	config.Logger = log.New(g.Log, "", 0)
 	list, err := memberlist.Create(config)
 	if err != nil {
 		return fmt.Errorf("gossip port: %w", err)
@@ -85,8 +85,8 @@ func (g *gossip) run(ctx context.Context) error {
 		for _, node := range list.Members() {
 			known[node.Address()] = true
 		}
-		for _, address := range g.peers() {
-			if peer := gossipAddress(address, g.port); ctx.Err() == nil && !known[peer] {
+		for _, address := range g.Peers() {
+			if peer := gossipAddress(address, g.Port); ctx.Err() == nil && !known[peer] {
 				_, _ = list.Join([]string{peer}) // a peer that is down is retried later
 			}
 		}
@@ -106,8 +106,8 @@ func (g *gossip) run(ctx context.Context) error {
 	}
 }
 
-// addresses returns the cluster addresses of the nodes found by gossip.
-func (g *gossip) addresses() []string {
+// Addresses returns the cluster addresses of the nodes found by gossip.
+func (g *Gossip) Addresses() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var addresses []string
@@ -116,7 +116,7 @@ func (g *gossip) addresses() []string {
 		if err := json.Unmarshal([]byte(g.metas[id]), &meta); err != nil {
 			continue
 		}
-		if address, err := peerAddress(meta.Address, 0); err == nil && len(addresses) < limits.Items {
+		if address, err := PeerAddress(meta.Address, 0); err == nil && len(addresses) < limits.Items {
 			addresses = append(addresses, address)
 		}
 	}
@@ -125,7 +125,7 @@ func (g *gossip) addresses() []string {
 
 // NotifyJoin implements memberlist.EventDelegate. It copies the metadata, because memberlist
 // changes the node later.
-func (g *gossip) NotifyJoin(node *memberlist.Node) {
+func (g *Gossip) NotifyJoin(node *memberlist.Node) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.metas == nil {
@@ -137,10 +137,10 @@ func (g *gossip) NotifyJoin(node *memberlist.Node) {
 }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (g *gossip) NotifyUpdate(node *memberlist.Node) { g.NotifyJoin(node) }
+func (g *Gossip) NotifyUpdate(node *memberlist.Node) { g.NotifyJoin(node) }
 
 // NotifyLeave implements memberlist.EventDelegate.
-func (g *gossip) NotifyLeave(node *memberlist.Node) {
+func (g *Gossip) NotifyLeave(node *memberlist.Node) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.metas, node.Name)
