@@ -212,3 +212,37 @@ func TestPrompter(t *testing.T) {
 		expect("a standby is prompted", 0, k.prompter.Announce)
 	})
 }
+
+// TestReceiveErrorIsReported checks that the status of a standby has the error, and that the keeper
+// retries several times a second.
+func TestReceiveErrorIsReported(t *testing.T) {
+	for _, tc := range []struct {
+		what  string
+		owner bool
+	}{{"listen", true}, {"hear", true}, {"listen", false}} {
+		what := tc.what
+		bubble(t, nil, func(h *fakeHost, k *Keeper) {
+			if tc.owner {
+				own(h, k, time.Hour, addresses(vip4)...)
+			} else {
+				k.Set(addresses(vip4), 0)
+			}
+			h.mu.Lock()
+			h.refuse[what] = errRefused
+			h.mu.Unlock()
+			time.Sleep(maxScanInterval + minScanInterval)
+			synctest.Wait()
+			if got := messages(k); got != "announcements: refused" {
+				t.Errorf("%s: errors: %s", what, got)
+			}
+			h.mu.Lock()
+			delete(h.refuse, what)
+			h.mu.Unlock()
+			time.Sleep(scanRetry + minScanInterval)
+			synctest.Wait()
+			if got := messages(k); got != "" {
+				t.Errorf("%s: errors: %s", what, got)
+			}
+		})
+	}
+}

@@ -66,7 +66,7 @@ func (k *Keeper) apply(p plan, again bool) {
 		lost = k.observe(p)
 		defer k.trackForeign()
 	}
-	k.failures.set(fault.VIPAddresses, oneLine(slices.Concat(
+	k.failures.set(fault.VIPAddresses, fault.OneLine(slices.Concat(
 		k.applyAll(addAddress, p.add, lost), k.applyAll(relabelAddress, p.relabel, nil),
 		k.applyAll(removeAddress, p.remove, nil), k.applyAll(addSubnetRoute, p.subnetRoutes, nil),
 	)))

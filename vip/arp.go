@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
@@ -32,21 +33,6 @@ type onAnnouncement func(index int, a netip.Addr, mac net.HardwareAddr)
 type listenLink struct {
 	host.Link
 	IPv6 bool // one of them is
-}
-
-// announcer sends and receives announcements.
-type announcer interface {
-	// Listen opens sockets on exactly these links. If a socket has failed since the last call,
-	// Listen returns the error, and the next call opens the socket again.
-	Listen(links []listenLink) error
-	// Receive turns the reception of announcements on or off. While it is off, frames do not wake
-	// this process.
-	Receive(on bool) error
-	// Announce sends one frame that tells neighbours that a is at l, one of the links of Listen.
-	// With second set, an IPv4 announcement has its other form: see rawip.Announcement.
-	Announce(l host.Link, a netip.Addr, second bool) error
-	// Close closes all sockets and waits for their readers.
-	Close()
 }
 
 // arpSockets has two packet sockets for each link, one for ARP and one for neighbour
@@ -70,13 +56,12 @@ type linkSockets struct {
 	readError atomic.Pointer[error] // why a reader stopped; nil: both are running
 }
 
-var _ announcer = (*arpSockets)(nil)
-
 func newARPSockets(h onAnnouncement) *arpSockets {
 	return &arpSockets{onAnnouncement: h, open: openLinkSockets, links: map[int]*linkSockets{}}
 }
 
-// Listen implements announcer.
+// Listen opens sockets on exactly these links. If a socket has failed since the last call,
+// Listen returns the error, and the next call opens the socket again.
 func (w *arpSockets) Listen(links []listenLink) error {
 	wanted := map[int]bool{}
 	var errs []error
@@ -125,10 +110,11 @@ func (w *arpSockets) Listen(links []listenLink) error {
 			}
 		}
 	}
-	return oneLine(errs)
+	return fault.OneLine(errs)
 }
 
-// Receive implements announcer.
+// Receive turns the reception of announcements on or off. While it is off, frames do not wake
+// this process.
 func (w *arpSockets) Receive(on bool) error {
 	if on == w.receiving {
 		return nil
@@ -142,7 +128,7 @@ func (w *arpSockets) Receive(on bool) error {
 	if len(errs) == 0 {
 		w.receiving = on
 	}
-	return oneLine(errs)
+	return fault.OneLine(errs)
 }
 
 var noFrame = []bpf.Instruction{bpf.RetConstant{Val: 0}}
@@ -253,7 +239,8 @@ func (w *arpSockets) read(conn net.PacketConn, index int) error {
 	}
 }
 
-// Announce implements announcer.
+// Announce sends one frame that tells neighbours that a is at l, one of the links of Listen.
+// With second set, an IPv4 announcement has its other form: see rawip.Announcement.
 func (w *arpSockets) Announce(l host.Link, a netip.Addr, second bool) error {
 	t := w.links[l.Index]
 	if t == nil {
@@ -270,7 +257,7 @@ func (w *arpSockets) Announce(l host.Link, a netip.Addr, second bool) error {
 	return err
 }
 
-// Close implements announcer.
+// Close closes all sockets and waits for their readers.
 func (w *arpSockets) Close() {
 	for index, t := range w.links {
 		t.close()

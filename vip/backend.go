@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -30,6 +31,14 @@ type backend struct {
 	untilBeat     func(time.Duration) time.Duration // quiet.UntilBeat
 	glance        func()                            // checks what no notification reports and cannot wait for a scan; never waits, and may call scanSoon
 	close         func()
+}
+
+// announcer sends and receives announcements. See neighbor.Sockets for the methods.
+type announcer interface {
+	Listen(links []listenLink) error
+	Receive(on bool) error
+	Announce(l host.Link, a netip.Addr, second bool) error
+	Close()
 }
 
 // fenceChoice is what the Keeper needs of fences beside the packetFence.

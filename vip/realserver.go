@@ -82,7 +82,7 @@ func (k *Keeper) serveLocally(r request) {
 			k.scanSoon()
 		}
 	}
-	k.failures.set(fault.VIPServer, oneLine(slices.DeleteFunc(errs, func(err error) bool { return err == nil })))
+	k.failures.set(fault.VIPServer, fault.OneLine(slices.DeleteFunc(errs, func(err error) bool { return err == nil })))
 }
 
 // identity returns the addresses of this host, and the hardware addresses of their interfaces. Other

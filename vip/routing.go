@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
 )
 
@@ -79,7 +80,7 @@ func convergeRoutes(w routeWriter, want []fib.Entry) (installed map[fib.Entry]bo
 			errs = append(errs, fmt.Errorf("add the %s: %w", e, err))
 		}
 	}
-	return installed, added, oneLine(errs)
+	return installed, added, fault.OneLine(errs)
 }
 
 func setOf(entries []fib.Entry) map[fib.Entry]bool {

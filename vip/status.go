@@ -2,7 +2,6 @@ package vip
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -187,14 +186,6 @@ func (s Status) equal(o Status) bool {
 		slices.Equal(s.Served, o.Served) && slices.Equal(s.Addresses, o.Addresses) && slices.Equal(s.MACs, o.MACs) &&
 		s.FenceKind == o.FenceKind && s.FenceLapses == o.FenceLapses && s.FenceRebuilt == o.FenceRebuilt && s.AddressesRepaired == o.AddressesRepaired &&
 		s.ForeignAnnouncements == o.ForeignAnnouncements && slices.Equal(s.Errors, o.Errors) && s.ErrorCount == o.ErrorCount
-}
-
-// oneLine returns the first of several errors, with a count of the others, or nil if there are none.
-func oneLine(errs []error) error {
-	if len(errs) < 2 {
-		return errors.Join(errs...)
-	}
-	return fmt.Errorf("%w (and %d more)", errs[0], len(errs)-1)
 }
 
 // isGone reports whether err means that a part of the fence, an address or its interface
