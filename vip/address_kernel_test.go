@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 func TestKernelAddresses(t *testing.T) {
@@ -323,15 +324,15 @@ func TestKernelReceive(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	heard, witnessed := make(chan netip.Addr, 10), make(chan netip.Addr, 10)
-	witness := newARPSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { witnessed <- a })
-	w := newARPSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { heard <- a })
+	witness := neighbor.NewSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { witnessed <- a })
+	w := neighbor.NewSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { heard <- a })
 	t.Cleanup(func() { w.Close(); witness.Close() })
 	b.inside(b.director, func() error {
 		eth0, err := net.InterfaceByName("eth0")
 		if err != nil {
 			return err
 		}
-		links := []listenLink{{Link: host.Link{Name: eth0.Name, Index: eth0.Index, MAC: eth0.HardwareAddr}, IPv6: true}}
+		links := []neighbor.Link{{Link: host.Link{Name: eth0.Name, Index: eth0.Index, MAC: eth0.HardwareAddr}, IPv6: true}}
 		// The kernel delivers to the most recently opened socket first.
 		return errors.Join(witness.Receive(true), witness.Listen(links), w.Listen(links))
 	})
@@ -394,9 +395,9 @@ func TestKernelAnnouncementsUnprivileged(t *testing.T) {
 	b := newBench(t)
 	b.network(func(_ rtnetlink, h host.Snapshot) error {
 		b.unprivileged(func() error {
-			w := newARPSockets(nil)
+			w := neighbor.NewSockets(nil)
 			defer w.Close()
-			if err := w.Listen([]listenLink{{Link: h.Links["eth0"]}}); !errors.Is(err, os.ErrPermission) || !strings.Contains(err.Error(), "CAP_NET_RAW") {
+			if err := w.Listen([]neighbor.Link{{Link: h.Links["eth0"]}}); !errors.Is(err, os.ErrPermission) || !strings.Contains(err.Error(), "CAP_NET_RAW") {
 				t.Errorf("listen: %v", err)
 			}
 			return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // addressesToRecord returns the addresses for the ownership record: the VIPs that the fence covers
@@ -29,11 +30,11 @@ func (g *guard) addressesToRecord(all []Address, p plan) map[Address]bool {
 	return record
 }
 
-func linksFor(h host.Snapshot, all []Address) []listenLink {
-	found := map[string]listenLink{}
+func linksFor(h host.Snapshot, all []Address) []neighbor.Link {
+	found := map[string]neighbor.Link{}
 	for _, a := range all {
 		if l, ok := h.Links[a.Interface]; ok {
-			found[l.Name] = listenLink{Link: l, IPv6: found[l.Name].IPv6 || a.Addr().Is6()}
+			found[l.Name] = neighbor.Link{Link: l, IPv6: found[l.Name].IPv6 || a.Addr().Is6()}
 		}
 	}
 	return slices.Collect(maps.Values(found))

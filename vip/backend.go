@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // backend is the Keeper's access to the kernel.
@@ -35,7 +36,7 @@ type backend struct {
 
 // announcer sends and receives announcements. See neighbor.Sockets for the methods.
 type announcer interface {
-	Listen(links []listenLink) error
+	Listen(links []neighbor.Link) error
 	Receive(on bool) error
 	Announce(l host.Link, a netip.Addr, second bool) error
 	Close()
@@ -49,7 +50,7 @@ type fenceChoice interface {
 }
 
 // openBackend opens sockets in the network namespace of the calling thread. The fence calls scanSoon if it needs upkeep.
-func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h onAnnouncement) (b backend, err error) {
+func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h neighbor.OnAnnouncement) (b backend, err error) {
 	var opened []func()
 	closeAll := func() {
 		for _, close := range slices.Backward(opened) {
@@ -95,7 +96,7 @@ func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h onAnnounce
 	b = backend{
 		alarm: alarm{timer.C, timer.Reset}, untilBeat: quiet.UntilBeat, glance: f.ruleset.glance,
 		fence: f, choice: f, network: keeperNet, routes: routesNet, routeWriter: writer, foreignRoutes: reader.Foreign,
-		announcer: newARPSockets(h), watchLinks: changes[0].Run, watchRoutes: changes[1].Run, endTranslated: endTranslated, close: closeAll,
+		announcer: neighbor.NewSockets(h), watchLinks: changes[0].Run, watchRoutes: changes[1].Run, endTranslated: endTranslated, close: closeAll,
 	}
 	if kind != noFence {
 		b.relays = relaying{&f.nft, f}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 const calmLease, stretchedLease = 300 * time.Millisecond, 3 * time.Second
@@ -173,7 +174,7 @@ func TestRenewalOvertakesAnnouncements(t *testing.T) {
 	bubble(t, nil, func(h *fakeHost, k *Keeper) {
 		all := manyAddresses(maxBurst)
 		own(h, k, calmLease, all...)
-		h.slow("announce", sendTimeout)
+		h.slow("announce", neighbor.SendTimeout)
 		for range 30 {
 			k.Set(all, h.now()+calmLease)
 			time.Sleep(calmLease / 3)

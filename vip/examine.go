@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/fib"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // Prospect tells what would happen if this host had to take an address.
@@ -92,7 +93,7 @@ func askNeighbours(ctx context.Context, h host.Snapshot, all []Address, probe ma
 	for s, concerned := range asked { // each VIP is in one segment
 		wg.Go(func() {
 			targets := slices.SortedFunc(maps.Keys(concerned), netip.Addr.Compare)
-			found, err := whoHas(ctx, h, h.Links[s.name], targets, nil)
+			found, err := neighbor.WhoHas(ctx, h, h.Links[s.name], targets, nil)
 			for _, target := range targets {
 				for _, i := range concerned[target] {
 					if list[i].Unasked = err; target == all[i].Addr() {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -52,7 +53,7 @@ type fakeHost struct {
 	delay     map[string]time.Duration // delays by the first word of an operation
 	changed   func()
 	reroute   func()
-	heard     onAnnouncement
+	heard     neighbor.OnAnnouncement
 	receiving bool      // reception is on
 	permitted func()    // called before a permit is granted; may be nil
 	relays    relayer   // nil: the kernel cannot relay
@@ -347,7 +348,7 @@ func (h *fakeHost) Check() error {
 
 func (h *fakeHost) Close() {}
 
-func (h *fakeHost) Listen([]listenLink) error {
+func (h *fakeHost) Listen([]neighbor.Link) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.refuse["listen"]
@@ -435,7 +436,7 @@ func (h *fakeHost) keeper(t *testing.T, dir string) (k *Keeper, stop func()) {
 		time.Sleep(d)
 		return now
 	}
-	k.open = func(hd onAnnouncement) (backend, error) {
+	k.open = func(hd neighbor.OnAnnouncement) (backend, error) {
 		h.heard = hd
 		fired := notify.NewPing()
 		timer := time.AfterFunc(time.Hour, fired.Send)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // distrustTime is how long the Keeper does not rely on the fence after another program removed
@@ -292,7 +293,7 @@ func (g *guard) admit(r fence.RealServer) bool {
 }
 
 // keepUp extends the fence to new interfaces, and updates what it needs in nftables. run makes the calls that may block.
-func (g *guard) keepUp(choice fenceChoice, uplinks []listenLink, run func(func())) {
+func (g *guard) keepUp(choice fenceChoice, uplinks []neighbor.Link, run func(func())) {
 	if choice == nil || !g.built {
 		return
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // Config configures a Keeper.
@@ -44,7 +45,7 @@ type Keeper struct {
 	gateways  *gateways
 	conflicts conflicts
 	warnings  []fault.Fault
-	open      func(onAnnouncement) (backend, error) // called by Run, in its network namespace
+	open      func(neighbor.OnAnnouncement) (backend, error) // called by Run, in its network namespace
 
 	// The fields up to mu belong to Run.
 	backend
@@ -121,7 +122,7 @@ func New(c Config) (*Keeper, error) {
 		failures: failures{},
 		foreign:  map[netip.Addr]net.HardwareAddr{}, status: Status{Fence: FenceUnknown},
 	}
-	k.open = func(h onAnnouncement) (backend, error) { return openBackend(kind, c.Logger, k.scanSoon, h) }
+	k.open = func(h neighbor.OnAnnouncement) (backend, error) { return openBackend(kind, c.Logger, k.scanSoon, h) }
 	k.guard = guard{
 		enabled: c.Fence, now: c.Now, deadline: &deadline{now: c.Now, wall: time.Now}, log: c.Logger, failures: k.failures,
 		onDistrust: func() { k.nextScan = k.now() }, onBuild: k.restorePermit,

@@ -26,6 +26,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // patience is how long a test waits for an expected event. The kernel may run in an emulator that
@@ -122,7 +123,7 @@ func (b *bench) keep(c Config) *Keeper {
 		b.t.Fatal(err)
 	}
 	connect, wrap := k.open, b.wrap
-	k.open = func(h onAnnouncement) (backend, error) {
+	k.open = func(h neighbor.OnAnnouncement) (backend, error) {
 		p, err := connect(h)
 		if p.choice = (choiceIn{p.choice, b.director}); wrap != nil {
 			p.fence = wrap(p.fence)

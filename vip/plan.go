@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // policy decides which VIPs this host may take.
@@ -22,8 +23,8 @@ type policy struct {
 
 // plan lists the changes that bring a host's addresses to the desired state.
 type plan struct {
-	all          []Address    // the VIPs, with primary interface names; set by reconcile, like uplinks
-	uplinks      []listenLink // their interfaces
+	all          []Address       // the VIPs, with primary interface names; set by reconcile, like uplinks
+	uplinks      []neighbor.Link // their interfaces
 	add          []Address
 	remove       []Address
 	relabel      []Address

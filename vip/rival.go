@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // FindRival asks several times, because a frame can get lost.
@@ -46,7 +47,7 @@ func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 		return nil, nil
 	}
 	for range questions {
-		found, err := whoHas(ctx, h, l, []netip.Addr{a}, nil)
+		found, err := neighbor.WhoHas(ctx, h, l, []netip.Addr{a}, nil)
 		if mac := found[a]; mac != nil {
 			return &Rival{MAC: mac.String(), Addresses: addressesOf(l.Index, mac)}, nil
 		}
@@ -68,7 +69,7 @@ func AnsweredBy(ctx context.Context, device string, neighbour net.HardwareAddr, 
 	if l.Index == 0 {
 		return nil, unix.ENODEV
 	}
-	found, err := whoHas(ctx, h, l, addresses, neighbour)
+	found, err := neighbor.WhoHas(ctx, h, l, addresses, neighbour)
 	return slices.SortedFunc(maps.Keys(found), netip.Addr.Compare), err
 }
 

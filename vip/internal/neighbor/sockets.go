@@ -1,4 +1,6 @@
-package vip
+// Package neighbor announces addresses, hears the announcements of other hosts, and asks who has an address, by ARP and
+// neighbour discovery. It needs CAP_NET_RAW.
+package neighbor
 
 import (
 	"cmp"
@@ -22,31 +24,31 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
-// sendTimeout bounds the wait for room in an interface's queue.
-const sendTimeout = 10 * time.Millisecond
+// SendTimeout bounds the wait for room in an interface's queue.
+const SendTimeout = 10 * time.Millisecond
 
-// onAnnouncement is called when another host announces on a link that a is at mac. It must not
+// OnAnnouncement is called when another host announces on a link that a is at mac. It must not
 // block.
-type onAnnouncement func(index int, a netip.Addr, mac net.HardwareAddr)
+type OnAnnouncement func(index int, a netip.Addr, mac net.HardwareAddr)
 
-// A listenLink is an interface with VIPs.
-type listenLink struct {
+// A Link is an interface with VIPs.
+type Link struct {
 	host.Link
 	IPv6 bool // one of them is
 }
 
-// arpSockets has two packet sockets for each link, one for ARP and one for neighbour
+// Sockets has two packet sockets for each link, one for ARP and one for neighbour
 // advertisements. Packet sockets bypass nftables.
-type arpSockets struct {
-	onAnnouncement onAnnouncement
-	open           func(listenLink) (*linkSockets, error)
-	readers        sync.WaitGroup
-	links          map[int]*linkSockets // by interface index
-	receiving      bool
+type Sockets struct {
+	heard     OnAnnouncement
+	open      func(Link) (*linkSockets, error)
+	readers   sync.WaitGroup
+	links     map[int]*linkSockets // by interface index
+	receiving bool
 }
 
 type linkSockets struct {
-	link      listenLink
+	link      Link
 	arp       net.PacketConn
 	ip6       net.PacketConn
 	sender    syscall.RawConn // of arp
@@ -56,13 +58,14 @@ type linkSockets struct {
 	readError atomic.Pointer[error] // why a reader stopped; nil: both are running
 }
 
-func newARPSockets(h onAnnouncement) *arpSockets {
-	return &arpSockets{onAnnouncement: h, open: openLinkSockets, links: map[int]*linkSockets{}}
+// NewSockets opens none yet.
+func NewSockets(h OnAnnouncement) *Sockets {
+	return &Sockets{heard: h, open: openLinkSockets, links: map[int]*linkSockets{}}
 }
 
 // Listen opens sockets on exactly these links. If a socket has failed since the last call,
 // Listen returns the error, and the next call opens the socket again.
-func (w *arpSockets) Listen(links []listenLink) error {
+func (w *Sockets) Listen(links []Link) error {
 	wanted := map[int]bool{}
 	var errs []error
 	for _, l := range links {
@@ -115,7 +118,7 @@ func (w *arpSockets) Listen(links []listenLink) error {
 
 // Receive turns the reception of announcements on or off. While it is off, frames do not wake
 // this process.
-func (w *arpSockets) Receive(on bool) error {
+func (w *Sockets) Receive(on bool) error {
 	if on == w.receiving {
 		return nil
 	}
@@ -158,7 +161,7 @@ const maxFrame = 256
 
 // openLinkSockets opens the sockets so that they cost IPv4 packets nothing. The kernel compares each packet with all
 // sockets of its interface. So the one for ARP is bound to none, and the one for IPv6 only when it is needed.
-func openLinkSockets(l listenLink) (*linkSockets, error) {
+func openLinkSockets(l Link) (*linkSockets, error) {
 	var filters [3][]bpf.RawInstruction
 	for i, program := range [...][]bpf.Instruction{noFrame, onlyFrom(l.Index), onlyAdvertisements} {
 		var err error
@@ -224,7 +227,7 @@ func (t *linkSockets) close() {
 }
 
 // read reports announcements until conn fails or is closed, and returns the error.
-func (w *arpSockets) read(conn net.PacketConn, index int) error {
+func (w *Sockets) read(conn net.PacketConn, index int) error {
 	buffer := make([]byte, maxFrame)
 	for {
 		n, _, err := conn.ReadFrom(buffer)
@@ -234,14 +237,14 @@ func (w *arpSockets) read(conn net.PacketConn, index int) error {
 			return err
 		}
 		if a, mac, ok := rawip.ParseAnnouncement(buffer[:n]); ok {
-			w.onAnnouncement(index, a, mac)
+			w.heard(index, a, mac)
 		}
 	}
 }
 
 // Announce sends one frame that tells neighbours that a is at l, one of the links of Listen.
 // With second set, an IPv4 announcement has its other form: see rawip.Announcement.
-func (w *arpSockets) Announce(l host.Link, a netip.Addr, second bool) error {
+func (w *Sockets) Announce(l host.Link, a netip.Addr, second bool) error {
 	t := w.links[l.Index]
 	if t == nil {
 		return nil // a link without ARP, or Listen has reported the error
@@ -250,7 +253,7 @@ func (w *arpSockets) Announce(l host.Link, a netip.Addr, second bool) error {
 	if err := t.send(frame, to); err != unix.EAGAIN {
 		return err
 	}
-	if err := t.arp.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
+	if err := t.arp.SetWriteDeadline(time.Now().Add(SendTimeout)); err != nil {
 		return err
 	}
 	_, err := t.arp.WriteTo(frame, &packet.Addr{HardwareAddr: to})
@@ -258,7 +261,7 @@ func (w *arpSockets) Announce(l host.Link, a netip.Addr, second bool) error {
 }
 
 // Close closes all sockets and waits for their readers.
-func (w *arpSockets) Close() {
+func (w *Sockets) Close() {
 	for index, t := range w.links {
 		t.close()
 		delete(w.links, index)

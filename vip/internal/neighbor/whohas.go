@@ -1,4 +1,4 @@
-package vip
+package neighbor
 
 import (
 	"context"
@@ -18,16 +18,16 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
-// A write waits for whoHas, so it is less patient than FindRival.
+// A write waits for WhoHas, so it is less patient than vip.FindRival.
 const (
 	whoHasRounds = 2
 	whoHasWait   = 50 * time.Millisecond // after each round
 	whoHasBurst  = 64                    // questions whose answers fit into the socket's buffer
 )
 
-// whoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer. If only is
+// WhoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer. If only is
 // not nil, it asks no other host than that.
-func whoHas(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr, only net.HardwareAddr) (_ map[netip.Addr]net.HardwareAddr, err error) {
+func WhoHas(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr, only net.HardwareAddr) (_ map[netip.Addr]net.HardwareAddr, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("ask the neighbours on %s: %w", l.Name, err)

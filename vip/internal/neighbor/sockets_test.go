@@ -1,4 +1,4 @@
-package vip
+package neighbor
 
 import (
 	"errors"
@@ -10,6 +10,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
+
+var errRefused = errors.New("refused")
 
 // fakeConn is a packet socket whose frames and errors come from the test.
 type fakeConn struct {
@@ -43,12 +45,12 @@ func TestListensAgain(t *testing.T) {
 		}
 		var from []netip.Addr
 		hears := false
-		w := newARPSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { from = append(from, a) })
-		w.open = func(l listenLink) (*linkSockets, error) {
+		w := NewSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { from = append(from, a) })
+		w.open = func(l Link) (*linkSockets, error) {
 			return &linkSockets{link: l, arp: conn(), ip6: conn(), receive: func(on bool) error { hears = on; return nil }}, nil
 		}
 		defer w.Close()
-		links := []listenLink{{Link: host.Link{Name: "eth0", Index: 2, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 2}}}}
+		links := []Link{{Link: host.Link{Name: "eth0", Index: 2, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 2}}}}
 		listen := func(want error, sockets int) {
 			t.Helper()
 			if err := w.Listen(links); !errors.Is(err, want) || len(opened) != sockets {
