@@ -15,11 +15,11 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
-	"github.com/ipvs-ha/ipvs-ha/vip/internal/clsact"
-	"github.com/ipvs-ha/ipvs-ha/vip/internal/gate"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence/clsact"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence/gate"
 )
 
-// bpfFence is the fence in BPF. Only Build and tend wait for the kernel's locks. tend may run at the same
+// bpfFence is the fence in BPF. Only Build and Tend wait for the kernel's locks. Tend may run at the same
 // time as the other methods.
 type bpfFence struct {
 	filters *clsact.Filters
@@ -29,12 +29,12 @@ type bpfFence struct {
 	built   bool // Build has succeeded once
 
 	mu       sync.Mutex
-	server   RealServer
+	server   fence.RealServer
 	sample   []netip.Addr // of the VIPs
 	bridges  []int        // whose ports need the programs
-	bypassed error        // the result of the last tend
+	bypassed error        // the result of the last Tend
 
-	tending sync.Mutex // held by tend
+	tending sync.Mutex // held by Tend
 	marks   fence.NFT  // see fence.NFT.Accompany
 	retired bool       // another fence has taken over
 }
@@ -46,10 +46,35 @@ func (incomplete) Is(target error) bool { return target == os.ErrNotExist }
 
 var errNoPrograms = incomplete{errors.New("the BPF fence has not been built")}
 
+// openBPF opens sockets in the network namespace of the calling thread.
+func openBPF() (*bpfFence, error) {
+	filters, err := clsact.Open()
+	if err != nil {
+		return nil, err
+	}
+	routes, err := host.OpenReader()
+	if err != nil {
+		filters.Close()
+		return nil, err
+	}
+	return &bpfFence{filters: filters, routes: routes}, nil
+}
+
+var labels = gate.Labels{Mark: fence.ForwardedMark, Priority: fence.AdmittedTag}
+
+// tryBPF returns why this process cannot load the programs, or nil.
+func tryBPF() error {
+	g, err := gate.Load(labels)
+	if err == nil {
+		g.Close()
+	}
+	return err
+}
+
 // Build replaces the programs of an earlier process, or its nftables fence. One of the two is shut at all times.
-func (f *bpfFence) Build(addrs []netip.Addr, r RealServer) (err error) {
+func (f *bpfFence) Build(addrs []netip.Addr, r fence.RealServer) (err error) {
 	if f.gate == nil {
-		if f.gate, err = gate.Load(gate.Labels{Mark: fence.ForwardedMark, Priority: fence.AdmittedTag}); err != nil {
+		if f.gate, err = gate.Load(labels); err != nil {
 			return err
 		}
 	}
@@ -61,7 +86,7 @@ func (f *bpfFence) Build(addrs []netip.Addr, r RealServer) (err error) {
 	if err := f.attach(); err != nil {
 		return err
 	}
-	if !f.built { // later this is left to tend, so that an owner does not wait for nftables
+	if !f.built { // later this is left to Tend, so that an owner does not wait for nftables
 		if err := f.marks.Accompany(r); err != nil {
 			return err
 		}
@@ -71,8 +96,8 @@ func (f *bpfFence) Build(addrs []netip.Addr, r RealServer) (err error) {
 	return nil
 }
 
-// tend attaches the programs to new interfaces, and keeps nftables in order. uplinks are the interfaces of the VIPs.
-func (f *bpfFence) tend(uplinks []int) error {
+// Tend attaches the programs to new interfaces, and keeps nftables in order. uplinks are the interfaces of the VIPs.
+func (f *bpfFence) Tend(uplinks []int) error {
 	f.tending.Lock()
 	defer f.tending.Unlock()
 	if f.retired {
@@ -125,13 +150,14 @@ func (f *bpfFence) describe(links []vlink.Link) error {
 	return f.gate.SetLinks(described)
 }
 
-// retire waits for tend, and makes later calls do nothing.
-func (f *bpfFence) retire() {
+// Retire waits for Tend, and makes later calls do nothing.
+func (f *bpfFence) Retire() {
 	f.tending.Lock()
 	defer f.tending.Unlock()
 	f.retired = true
 }
 
+// Change adds addresses to the fence and removes others from it.
 func (f *bpfFence) Change(cover, uncover []netip.Addr) error {
 	for _, a := range uncover {
 		delete(f.covered, a)
@@ -142,7 +168,8 @@ func (f *bpfFence) Change(cover, uncover []netip.Addr) error {
 	return f.Admit(f.server)
 }
 
-func (f *bpfFence) Admit(r RealServer) error {
+// Admit lets the packets that r describes pass without a permit.
+func (f *bpfFence) Admit(r fence.RealServer) error {
 	f.mu.Lock()
 	f.server, f.sample = r, sample(slices.SortedFunc(maps.Keys(f.covered), netip.Addr.Compare))
 	f.mu.Unlock()
@@ -156,6 +183,7 @@ func (f *bpfFence) Admit(r RealServer) error {
 	return nil
 }
 
+// Permit stores a permit until end, and for at most d. After Build, any goroutine may call it. It never fails.
 func (f *bpfFence) Permit(end time.Time, d time.Duration) error {
 	f.gate.Permit(end, d)
 	return nil
@@ -170,6 +198,7 @@ func (f *bpfFence) Shut() error {
 	return f.Check()
 }
 
+// Receive admits the packets that the former director relays, for the duration d.
 func (f *bpfFence) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
 	if err := f.gate.Receive(rawMACs(from), linkLocal, d); err != nil {
 		return fmt.Errorf("admit packets that the former director relays: %w", err)
@@ -177,6 +206,7 @@ func (f *bpfFence) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d tim
 	return nil
 }
 
+// Check returns an error that matches os.ErrNotExist if the fence must be built again.
 func (f *bpfFence) Check() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -189,7 +219,29 @@ func (f *bpfFence) Check() error {
 	return f.filters.Lost()
 }
 
-func (f *bpfFence) close() {
+// Loaded reports whether Build may have attached a filter.
+func (f *bpfFence) Loaded() bool { return f.gate != nil }
+
+// Built reports whether Build has succeeded once.
+func (f *bpfFence) Built() bool { return f.built }
+
+// Covered returns the addresses that this process has covered.
+func (f *bpfFence) Covered() []netip.Addr { return slices.Collect(maps.Keys(f.covered)) }
+
+// Admitted returns the argument of the last Admit or Build.
+func (f *bpfFence) Admitted() fence.RealServer { return f.server }
+
+// Attached reports whether this process or an earlier one has attached a filter.
+func (f *bpfFence) Attached() (bool, error) { return f.filters.Exist() }
+
+// Detach removes those filters.
+func (f *bpfFence) Detach() error { return f.filters.Remove() }
+
+// RemoveRules removes any fence from nftables. Like Tend, it may run at the same time as the other methods.
+func (f *bpfFence) RemoveRules() error { return f.marks.Remove() }
+
+// Close closes the sockets and the programs. The filters stay.
+func (f *bpfFence) Close() {
 	if f.gate != nil {
 		f.gate.Close()
 	}

@@ -5,15 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
-	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
-	"github.com/ipvs-ha/ipvs-ha/vip/internal/clsact"
-	"github.com/ipvs-ha/ipvs-ha/vip/internal/gate"
 )
 
 // A FenceKind says how the kernel enforces the end of a lease.
@@ -31,11 +26,7 @@ const (
 // Try returns why this process could not use a fence of kind BPF or NFT, or nil. It attaches and builds nothing.
 func (k FenceKind) Try() error {
 	if k == BPF {
-		g, err := gate.Load(gate.Labels{Mark: fence.ForwardedMark, Priority: fence.AdmittedTag})
-		if err == nil {
-			g.Close()
-		}
-		return err
+		return tryBPF()
 	}
 	var nft fence.NFT
 	defer nft.Close()
@@ -63,23 +54,18 @@ type fences struct {
 	log        *slog.Logger
 
 	nft     fence.NFT // also for the relay
-	bpf     bpfFence
+	bpf     *bpfFence
 	noBPF   bool // the host has no filters of the BPF fence
 	ruleset rulesetWatch
 }
 
 // openFences opens sockets in the network namespace of the calling thread.
 func openFences(want FenceKind, log *slog.Logger, changed func()) (*fences, error) {
-	filters, err := clsact.Open()
+	bpf, err := openBPF()
 	if err != nil {
 		return nil, err
 	}
-	routes, err := host.OpenReader()
-	if err != nil {
-		filters.Close()
-		return nil, err
-	}
-	f := &fences{want: want, log: log, ruleset: rulesetWatch{changed: changed}, bpf: bpfFence{filters: filters, routes: routes}}
+	f := &fences{want: want, log: log, ruleset: rulesetWatch{changed: changed}, bpf: bpf}
 	if want == Auto {
 		f.use(BPF, "vip.fence is auto, and the host allows it")
 	} else {
@@ -90,7 +76,7 @@ func openFences(want FenceKind, log *slog.Logger, changed func()) (*fences, erro
 
 func (f *fences) use(kind FenceKind, reason string) {
 	f.kind, f.reason = kind, reason
-	f.mechanism = map[FenceKind]mechanism{BPF: &f.bpf, NFT: &f.nft, noFence: fence.None{}}[kind]
+	f.mechanism = map[FenceKind]mechanism{BPF: f.bpf, NFT: &f.nft, noFence: fence.None{}}[kind]
 }
 
 func (f *fences) Build(addrs []netip.Addr, r RealServer) error {
@@ -103,7 +89,7 @@ func (f *fences) Build(addrs []netip.Addr, r RealServer) error {
 			return fmt.Errorf("build the BPF fence (vip.fence: auto falls back to nftables): %w", err)
 		}
 		f.log.Warn("using the nftables fence, because the BPF fence does not work here", "reason", err)
-		f.bpf.retire()
+		f.bpf.Retire()
 		f.use(NFT, "BPF does not work here: "+err.Error())
 	}
 	if err := f.mechanism.Build(addrs, r); err != nil {
@@ -116,7 +102,7 @@ func (f *fences) removeBPF() error {
 	if f.noBPF {
 		return nil
 	}
-	if err := f.bpf.filters.Remove(); err != nil {
+	if err := f.bpf.Detach(); err != nil {
 		return fmt.Errorf("remove the BPF fence, which may still drop packets: %w", err)
 	}
 	f.noBPF = true
@@ -124,20 +110,20 @@ func (f *fences) removeBPF() error {
 }
 
 // usesBPF reports whether this process has built the BPF fence, and still relies on it.
-func (f *fences) usesBPF() bool { return f.kind == BPF && f.bpf.built }
+func (f *fences) usesBPF() bool { return f.kind == BPF && f.bpf.Built() }
 
 func (f *fences) permitStore() permitStore {
 	if !f.usesBPF() {
 		return nil
 	}
-	return f.bpf.gate.Permit
+	return func(end time.Time, d time.Duration) { _ = f.bpf.Permit(end, d) }
 }
 
 // Covered cannot read the maps of an earlier process, which would need CAP_SYS_ADMIN. It returns the addresses
 // that may be VIPs of that process instead, in case the ownership record is lost.
 func (f *fences) Covered() ([]netip.Addr, error) {
 	if f.usesBPF() {
-		return slices.Collect(maps.Keys(f.bpf.covered)), nil
+		return f.bpf.Covered(), nil
 	}
 	if f.kind == noFence {
 		return nil, nil
@@ -146,7 +132,7 @@ func (f *fences) Covered() ([]netip.Addr, error) {
 	if f.noBPF || err != nil && !isGone(err) {
 		return addrs, err
 	}
-	if left, failed := f.bpf.filters.Exist(); failed != nil || !left {
+	if left, failed := f.bpf.Attached(); failed != nil || !left {
 		return addrs, cmp.Or(failed, err)
 	}
 	expiring, err := expiringAddresses()
@@ -167,7 +153,7 @@ func expiringAddresses() (addrs []netip.Addr, err error) {
 func (f *fences) Admitted() (RealServer, error) {
 	switch {
 	case f.usesBPF():
-		return f.bpf.server, nil
+		return f.bpf.Admitted(), nil
 	case f.kind == noFence:
 		return RealServer{}, nil
 	}
@@ -183,16 +169,16 @@ func (f *fences) Check() error {
 
 func (f *fences) Remove() error { return errors.Join(f.nft.Remove(), f.removeBPF()) }
 
-func (f *fences) Close() { f.nft.Close(); f.ruleset.close(); f.bpf.close() }
+func (f *fences) Close() { f.nft.Close(); f.ruleset.close(); f.bpf.Close() }
 
 // upkeep returns the work on the fence that may wait for the kernel's locks, or nil. It may run at the same
 // time as the other methods.
 func (f *fences) upkeep(uplinks []int) func() error {
 	switch {
 	case f.usesBPF():
-		return func() error { return f.bpf.tend(uplinks) }
+		return func() error { return f.bpf.Tend(uplinks) }
 	case f.kind == noFence: // a saved fence may have been loaded
-		return f.bpf.marks.Remove
+		return f.bpf.RemoveRules
 	}
 	return nil
 }
@@ -200,10 +186,10 @@ func (f *fences) upkeep(uplinks []int) func() error {
 // rest turns the BPF fence of a process that ends into one in nftables, which every release can read and
 // remove.
 func (f *fences) rest() error {
-	if f.kind != BPF || f.bpf.gate == nil { // a Build that failed may have attached some filters
+	if f.kind != BPF || !f.bpf.Loaded() { // a Build that failed may have attached some filters
 		return nil
 	}
-	if err := f.nft.Build(slices.Collect(maps.Keys(f.bpf.covered)), f.bpf.server); err != nil {
+	if err := f.nft.Build(f.bpf.Covered(), f.bpf.Admitted()); err != nil {
 		return err
 	}
 	return f.removeBPF()

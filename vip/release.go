@@ -22,6 +22,18 @@ func Release(dataDir string) error {
 	return release(dataDir, b)
 }
 
+// PermitMayRun reports whether the host may still have a BPF fence, as a real server does after Release. The permit
+// of a crashed agent then lets packets pass until its lease ends.
+func PermitMayRun() bool {
+	f, err := openBPF()
+	if err != nil {
+		return true
+	}
+	defer f.Close()
+	exist, err := f.Attached()
+	return exist || err != nil
+}
+
 func release(dataDir string, b backend) error {
 	err := releaseAddresses(dataDir, b)
 	_, _, left := convergeRoutes(b.routeWriter, nil)
