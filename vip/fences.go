@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence"
 )
 
 // A FenceKind says how the kernel enforces the end of a lease.
@@ -26,7 +27,7 @@ const (
 // Try returns why this process could not use a fence of kind BPF or NFT, or nil. It attaches and builds nothing.
 func (k FenceKind) Try() error {
 	if k == BPF {
-		return tryBPF()
+		return bpffence.Try()
 	}
 	var nft fence.NFT
 	defer nft.Close()
@@ -54,14 +55,14 @@ type fences struct {
 	log        *slog.Logger
 
 	nft     fence.NFT // also for the relay
-	bpf     *bpfFence
+	bpf     *bpffence.Fence
 	noBPF   bool // the host has no filters of the BPF fence
 	ruleset rulesetWatch
 }
 
 // openFences opens sockets in the network namespace of the calling thread.
 func openFences(want FenceKind, log *slog.Logger, changed func()) (*fences, error) {
-	bpf, err := openBPF()
+	bpf, err := bpffence.Open()
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence"
 )
 
 // Release removes the VIPs, with their routes and rules, without a Keeper, for use after a crash. It shuts the
@@ -25,7 +26,7 @@ func Release(dataDir string) error {
 // PermitMayRun reports whether the host may still have a BPF fence, as a real server does after Release. The permit
 // of a crashed agent then lets packets pass until its lease ends.
 func PermitMayRun() bool {
-	f, err := openBPF()
+	f, err := bpffence.Open()
 	if err != nil {
 		return true
 	}

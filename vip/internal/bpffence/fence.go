@@ -1,4 +1,5 @@
-package vip
+// Package bpffence is the fence in BPF: the programs of package gate, which package clsact attaches to the interfaces.
+package bpffence
 
 import (
 	"errors"
@@ -19,9 +20,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence/gate"
 )
 
-// bpfFence is the fence in BPF. Only Build and Tend wait for the kernel's locks. Tend may run at the same
+// A Fence is for one goroutine at a time. Only Build and Tend wait for the kernel's locks. Tend may run at the same
 // time as the other methods.
-type bpfFence struct {
+type Fence struct {
 	filters *clsact.Filters
 	routes  host.Reader
 	gate    *gate.Gate // nil before the first Build
@@ -46,8 +47,8 @@ func (incomplete) Is(target error) bool { return target == os.ErrNotExist }
 
 var errNoPrograms = incomplete{errors.New("the BPF fence has not been built")}
 
-// openBPF opens sockets in the network namespace of the calling thread.
-func openBPF() (*bpfFence, error) {
+// Open opens sockets in the network namespace of the calling thread.
+func Open() (*Fence, error) {
 	filters, err := clsact.Open()
 	if err != nil {
 		return nil, err
@@ -57,13 +58,13 @@ func openBPF() (*bpfFence, error) {
 		filters.Close()
 		return nil, err
 	}
-	return &bpfFence{filters: filters, routes: routes}, nil
+	return &Fence{filters: filters, routes: routes}, nil
 }
 
 var labels = gate.Labels{Mark: fence.ForwardedMark, Priority: fence.AdmittedTag}
 
-// tryBPF returns why this process cannot load the programs, or nil.
-func tryBPF() error {
+// Try returns why this process cannot load the programs, or nil.
+func Try() error {
 	g, err := gate.Load(labels)
 	if err == nil {
 		g.Close()
@@ -72,7 +73,7 @@ func tryBPF() error {
 }
 
 // Build replaces the programs of an earlier process, or its nftables fence. One of the two is shut at all times.
-func (f *bpfFence) Build(addrs []netip.Addr, r fence.RealServer) (err error) {
+func (f *Fence) Build(addrs []netip.Addr, r fence.RealServer) (err error) {
 	if f.gate == nil {
 		if f.gate, err = gate.Load(labels); err != nil {
 			return err
@@ -97,7 +98,7 @@ func (f *bpfFence) Build(addrs []netip.Addr, r fence.RealServer) (err error) {
 }
 
 // Tend attaches the programs to new interfaces, and keeps nftables in order. uplinks are the interfaces of the VIPs.
-func (f *bpfFence) Tend(uplinks []int) error {
+func (f *Fence) Tend(uplinks []int) error {
 	f.tending.Lock()
 	defer f.tending.Unlock()
 	if f.retired {
@@ -117,7 +118,7 @@ func (f *bpfFence) Tend(uplinks []int) error {
 	return f.marks.Accompany(r)
 }
 
-func (f *bpfFence) attach() error {
+func (f *Fence) attach() error {
 	f.mu.Lock()
 	bridges, vips := f.bridges, f.sample
 	f.mu.Unlock()
@@ -132,7 +133,7 @@ func (f *bpfFence) attach() error {
 }
 
 // describe tells the programs about the interfaces.
-func (f *bpfFence) describe(links []vlink.Link) error {
+func (f *Fence) describe(links []vlink.Link) error {
 	described := map[uint32]gate.Link{}
 	for _, l := range links {
 		var d gate.Link
@@ -151,14 +152,14 @@ func (f *bpfFence) describe(links []vlink.Link) error {
 }
 
 // Retire waits for Tend, and makes later calls do nothing.
-func (f *bpfFence) Retire() {
+func (f *Fence) Retire() {
 	f.tending.Lock()
 	defer f.tending.Unlock()
 	f.retired = true
 }
 
 // Change adds addresses to the fence and removes others from it.
-func (f *bpfFence) Change(cover, uncover []netip.Addr) error {
+func (f *Fence) Change(cover, uncover []netip.Addr) error {
 	for _, a := range uncover {
 		delete(f.covered, a)
 	}
@@ -169,7 +170,7 @@ func (f *bpfFence) Change(cover, uncover []netip.Addr) error {
 }
 
 // Admit lets the packets that r describes pass without a permit.
-func (f *bpfFence) Admit(r fence.RealServer) error {
+func (f *Fence) Admit(r fence.RealServer) error {
 	f.mu.Lock()
 	f.server, f.sample = r, sample(slices.SortedFunc(maps.Keys(f.covered), netip.Addr.Compare))
 	f.mu.Unlock()
@@ -184,13 +185,13 @@ func (f *bpfFence) Admit(r fence.RealServer) error {
 }
 
 // Permit stores a permit until end, and for at most d. After Build, any goroutine may call it. It never fails.
-func (f *bpfFence) Permit(end time.Time, d time.Duration) error {
+func (f *Fence) Permit(end time.Time, d time.Duration) error {
 	f.gate.Permit(end, d)
 	return nil
 }
 
 // Shut fails if a filter is missing, because packets then pass all the same.
-func (f *bpfFence) Shut() error {
+func (f *Fence) Shut() error {
 	if f.gate == nil {
 		return errNoPrograms
 	}
@@ -199,7 +200,7 @@ func (f *bpfFence) Shut() error {
 }
 
 // Receive admits the packets that the former director relays, for the duration d.
-func (f *bpfFence) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
+func (f *Fence) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
 	if err := f.gate.Receive(rawMACs(from), linkLocal, d); err != nil {
 		return fmt.Errorf("admit packets that the former director relays: %w", err)
 	}
@@ -207,7 +208,7 @@ func (f *bpfFence) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d tim
 }
 
 // Check returns an error that matches os.ErrNotExist if the fence must be built again.
-func (f *bpfFence) Check() error {
+func (f *Fence) Check() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
@@ -220,28 +221,28 @@ func (f *bpfFence) Check() error {
 }
 
 // Loaded reports whether Build may have attached a filter.
-func (f *bpfFence) Loaded() bool { return f.gate != nil }
+func (f *Fence) Loaded() bool { return f.gate != nil }
 
 // Built reports whether Build has succeeded once.
-func (f *bpfFence) Built() bool { return f.built }
+func (f *Fence) Built() bool { return f.built }
 
 // Covered returns the addresses that this process has covered.
-func (f *bpfFence) Covered() []netip.Addr { return slices.Collect(maps.Keys(f.covered)) }
+func (f *Fence) Covered() []netip.Addr { return slices.Collect(maps.Keys(f.covered)) }
 
 // Admitted returns the argument of the last Admit or Build.
-func (f *bpfFence) Admitted() fence.RealServer { return f.server }
+func (f *Fence) Admitted() fence.RealServer { return f.server }
 
 // Attached reports whether this process or an earlier one has attached a filter.
-func (f *bpfFence) Attached() (bool, error) { return f.filters.Exist() }
+func (f *Fence) Attached() (bool, error) { return f.filters.Exist() }
 
 // Detach removes those filters.
-func (f *bpfFence) Detach() error { return f.filters.Remove() }
+func (f *Fence) Detach() error { return f.filters.Remove() }
 
 // RemoveRules removes any fence from nftables. Like Tend, it may run at the same time as the other methods.
-func (f *bpfFence) RemoveRules() error { return f.marks.Remove() }
+func (f *Fence) RemoveRules() error { return f.marks.Remove() }
 
 // Close closes the sockets and the programs. The filters stay.
-func (f *bpfFence) Close() {
+func (f *Fence) Close() {
 	if f.gate != nil {
 		f.gate.Close()
 	}
