@@ -13,7 +13,7 @@ import (
 func (b *bench) stallRun() {
 	var stalled sync.WaitGroup
 	stalled.Add(1)
-	go b.k.orders.call(b.t.Context(), func() error { stalled.Done(); <-b.t.Context().Done(); return nil })
+	go b.k.call(b.t.Context(), func() error { stalled.Done(); <-b.t.Context().Done(); return nil })
 	stalled.Wait()
 }
 
@@ -35,7 +35,7 @@ func TestKernelStallInALongLease(t *testing.T) {
 			until := boottime.Now() + timing.MaxLease
 			b.k.Set(all, until)
 			b.await("the renewals", func() error {
-				return b.k.orders.call(t.Context(), func() error {
+				return b.k.call(t.Context(), func() error {
 					if b.k.guard.granted != until || b.k.expires < until {
 						return errRefused
 					}

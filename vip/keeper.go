@@ -40,7 +40,7 @@ type Keeper struct {
 	timing    Announce
 	prompter  *Prompter
 	wake      notify.Ping
-	orders    orders // calls that Run makes
+	orders    chan order // calls that Run makes
 	recorder  *recorder
 	gateways  *gateways
 	conflicts conflicts
@@ -58,7 +58,7 @@ type Keeper struct {
 	host           host.Snapshot // as of the last scan
 	hostCurrent    bool          // the Keeper has not added or removed an address since that scan
 	failures       failures      // faults of the host, not of single addresses
-	logged         loggedFaults
+	logged         []fault.Fault // the faults in the log whose end has not been logged yet
 	scannedVersion uint64        // request.version at the last scan
 	nextScan       time.Duration // when the next scan is due
 	lastScan       time.Duration // when the last scan began
@@ -118,7 +118,7 @@ func New(c Config) (*Keeper, error) {
 	save := func(recorded map[Address]bool) error { return writeRecord(c.DataDir, recorded) }
 	k := &Keeper{
 		allow: c.Allow, now: c.Now, log: c.Logger, timing: c.Announce.withDefaults(),
-		wake: notify.NewPing(), orders: make(orders), recorder: newRecorder(recorded, save, c.Logger), gateways: newGateways(c.Logger),
+		wake: notify.NewPing(), orders: make(chan order), recorder: newRecorder(recorded, save, c.Logger), gateways: newGateways(c.Logger),
 		failures: failures{},
 		foreign:  map[netip.Addr]net.HardwareAddr{}, status: Status{Fence: FenceUnknown},
 	}

@@ -9,14 +9,11 @@ type order struct {
 	done chan error
 }
 
-// orders passes orders to Keeper.Run.
-type orders chan order
-
 // call makes Run call do, and returns its result. If ctx ends before the call, do is not called.
-func (c orders) call(ctx context.Context, do func() error) error {
+func (k *Keeper) call(ctx context.Context, do func() error) error {
 	o := order{ctx, do, make(chan error, 1)}
 	select {
-	case c <- o:
+	case k.orders <- o:
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -143,7 +143,7 @@ func (k *Keeper) Uplinks() []Uplink {
 // all packets to the next director for relayTime, or until it is the owner again. Relay returns nil
 // as soon as new connections are relayed.
 func (k *Keeper) Relay(ctx context.Context, to []Uplink) error {
-	return k.orders.call(ctx, func() error { return k.relayNew(to) })
+	return k.call(ctx, func() error { return k.relayNew(to) })
 }
 
 // Receive makes the fence of this host, which is prepared, admit packets that the owner relays. The
@@ -157,7 +157,7 @@ func (k *Keeper) Receive(ctx context.Context, from []Uplink) ([]Uplink, error) {
 	k.mu.Unlock()
 	for {
 		var own []Uplink
-		err := k.orders.call(ctx, func() (err error) {
+		err := k.call(ctx, func() (err error) {
 			own, err = k.receive(from)
 			return err
 		})

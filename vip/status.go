@@ -2,7 +2,6 @@ package vip
 
 import (
 	"errors"
-	"log/slog"
 	"maps"
 	"net/netip"
 	"os"
@@ -134,7 +133,7 @@ func (k *Keeper) publish() {
 	before := k.status // only Run writes it
 	now := time.Now()
 	fault.Date(listed, before.Errors, now)
-	k.logged.update(k.log, listed, len(errs), now)
+	k.logFaults(listed, len(errs), now)
 	s := Status{
 		Owner: k.owner, Prepared: prepared, Held: held[:min(len(held), MaxListed)], HeldCount: len(held), Down: k.plan.down, Missing: k.plan.missing, Fence: k.guard.state, Served: k.guard.admitted.VIPs, Addresses: k.plan.own, MACs: k.plan.macs,
 		Opening: k.adding && k.guard.state != FenceShut, FenceRebuilt: k.guard.rebuilt, AddressesRepaired: k.repaired, Repaired: k.lastRepaired,
@@ -162,22 +161,19 @@ func (k *Keeper) publish() {
 	}
 }
 
-// loggedFaults are the faults in the log whose end has not been logged yet.
-type loggedFaults []fault.Fault
-
-// update logs each fault once, after it has lasted for logAfter, and logs when all faults
+// logFaults logs each fault once, after it has lasted for logAfter, and logs when all faults
 // have cleared. The total number of faults is count, which may exceed the length of list.
-func (l *loggedFaults) update(log *slog.Logger, list []fault.Fault, count int, now time.Time) {
+func (k *Keeper) logFaults(list []fault.Fault, count int, now time.Time) {
 	lasting := slices.DeleteFunc(slices.Clone(list), func(f fault.Fault) bool { return now.Sub(f.Since) < logAfter })
-	fresh := fault.Date(lasting, *l, now)
+	fresh := fault.Date(lasting, k.logged, now)
 	switch {
 	case len(fresh) > 0:
-		log.Warn("faults of VIPs or their fence", "faults", count, "new", len(fresh), "error", fault.Join(fresh, loggedObjects, len(fresh)))
-	case count == 0 && len(*l) > 0:
-		log.Info("the faults of VIPs and their fence have ended")
+		k.log.Warn("faults of VIPs or their fence", "faults", count, "new", len(fresh), "error", fault.Join(fresh, loggedObjects, len(fresh)))
+	case count == 0 && len(k.logged) > 0:
+		k.log.Info("the faults of VIPs and their fence have ended")
 	}
 	if count == 0 || len(lasting) > 0 { // a brief fault must not hide the end of the faults before it
-		*l = lasting
+		k.logged = lasting
 	}
 }
 
