@@ -1,8 +1,10 @@
 // Package ingress is how traffic finds this host.
 //
 // The director decides whether this host serves, and until when. A Path makes the network act on that decision. Layer2
-// does it with ARP and neighbour discovery, and None leaves it to other programs. Another way, such as a route or a
-// request to a cloud, is another Path; package agent chooses one.
+// does it with ARP and neighbour discovery, and None leaves it to other programs. Package agent chooses one.
+//
+// Routes and clouds are no Path. The addresses of groups bypass this package and the lease: see package anycast. In a
+// cloud the Path is Layer2, and package attach asks the provider to follow it.
 package ingress
 
 import (
