@@ -27,13 +27,10 @@ func Interfaces(cfg configs.Config) []api.Fault {
 		if name == "" {
 			return
 		}
-		var flags net.Flags
-		i, err := host.LinkNamed(name)
-		if err == nil {
-			flags = i.Flags
-		}
-		if problem := host.Problem(name, flags, err == nil); problem != "" {
-			l.add(code, key, "%s", problem).Remedy = "repair it, or correct " + key + "; this host's interfaces: ip -brief link"
+		link, err := host.LinkNamed(name)
+		if problem := host.Problem(name, link.Flags, err == nil); problem != "" {
+			f := l.add(code, key, "%s", problem)
+			f.Interface, f.Remedy = name, "repair it, or correct "+key+"; this host's interfaces: ip -brief link"
 		}
 	}
 	check(fault.VIPLink, "vip.interface", cfg.VIP.Interface)

@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -104,7 +105,7 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 		{"modules", true, e.modules},
 		{"sysctls", true, e.sysctls},
 		{"fence", true, e.fence},
-		{"firewall", false, e.firewall},
+		{"firewall", false, nil},
 		{"hooks", false, e.hooks},
 		{"ports", false, nil},
 		{"differences", false, nil},
@@ -121,10 +122,10 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 	}
 	wg.Wait()
 	open := !slices.ContainsFunc(ports, func(f api.Fault) bool { return f.Severity != api.Note })
+	visited := map[string]findings{"firewall": e.firewall(open), "ports": ports, "differences": differences}
 	for i, c := range checks {
-		found[i] = slices.DeleteFunc(found[i], func(f api.Fault) bool { return open && f.Remedy == seePorts })
 		if !(c.director && e.witness()) {
-			areas = append(areas, Area{c.name, slices.Concat(found[i], map[string]findings{"ports": ports, "differences": differences}[c.name])})
+			areas = append(areas, Area{c.name, slices.Concat(found[i], visited[c.name])})
 		}
 	}
 	if e.status != nil {
@@ -243,9 +244,19 @@ func (e *exam) lastingFaults(ctx context.Context, client *api.Client, asked time
 	}
 	return slices.DeleteFunc(slices.Clone(faults), func(f api.Fault) bool {
 		return e.cfg != nil && slices.Equal(f.Nodes, []string{e.cfg.Node}) && slices.ContainsFunc(areas, func(a Area) bool {
-			return slices.ContainsFunc(a.Findings, func(o api.Fault) bool { return o.Message == f.Message })
+			return slices.ContainsFunc(a.Findings, func(o api.Fault) bool { return repeats(f, o) })
 		})
 	})
+}
+
+// repeats reports whether a fault of this node says no more than a finding. For a VIP interface that exists, it has the
+// better remedy. An older agent names no interface.
+func repeats(f, finding api.Fault) bool {
+	if f.Interface == "" || f.Code != string(fault.Tracked) && f.Code != string(fault.VIPLink) {
+		return f.Message == finding.Message
+	}
+	_, missing := host.LinkNamed(f.Interface)
+	return f.Interface == finding.Interface && (f.Code == string(fault.Tracked) || missing != nil)
 }
 
 // says reports whether status has a fault with that code.

@@ -1,10 +1,8 @@
 package doctor
 
 import (
-	"context"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -16,11 +14,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// seePorts is the remedy of a doubt that a visit can settle.
-const seePorts = "see whether the ports are open, below"
-
-// firewall names the rules of this host that drop the members' packets, or those of services.
-func (e *exam) firewall(context.Context) (l findings) {
+// firewall names the rules of this host that drop the members' packets, or those of services. If the visits have
+// found the ports open, no doubt about them remains.
+func (e *exam) firewall(open bool) (l findings) {
 	switch {
 	case e.cfg == nil:
 		return withoutConfig()
@@ -38,6 +34,7 @@ func (e *exam) firewall(context.Context) (l findings) {
 		table = *e.table
 	}
 	rules := firewall.New(firewall.Config{
+		Who:   "doctor",
 		Table: func() ipvs.Table { return table },
 		VIPs:  func() []vip.Address { return ingress.NewLayer2(e.cfg.VIP, nil, nil, nil).Place(table, nil).Addresses },
 	})
@@ -46,16 +43,7 @@ func (e *exam) firewall(context.Context) (l findings) {
 		for _, port := range []int{e.cfg.Cluster.Port, e.cfg.Cluster.GossipPort} {
 			for _, protocol := range []ipvs.Protocol{ipvs.TCP, ipvs.UDP} {
 				key := ipvs.ServiceAt(protocol, netip.AddrPortFrom(e.cfg.Cluster.Address, uint16(port)))
-				for _, f := range rules.ExamineProgram(m.address.Addr(), key) {
-					message := strings.Replace(f.Message, "the agent", "doctor", 1)
-					switch {
-					case strings.Contains(message, "-legacy"), slices.ContainsFunc(l, func(o api.Fault) bool { return o.Message == message }):
-					case f.Certain:
-						l.add(fault.Firewall, "", "%s", message).Remedy = f.Remedy
-					default:
-						l.beyond("", message, seePorts)
-					}
-				}
+				l.addRules(rules.ExamineProgram(m.address.Addr(), key), open)
 			}
 		}
 	}
@@ -67,4 +55,17 @@ func (e *exam) firewall(context.Context) (l findings) {
 		l.add(f.Code, f.Object, "%s", f.Message).Remedy = f.Remedy
 	}
 	return l
+}
+
+// addRules adds what the firewall does to a port of this node, each finding once.
+func (l *findings) addRules(found []firewall.Finding, open bool) {
+	for _, f := range found {
+		switch {
+		case f.Cause == firewall.Legacy, slices.ContainsFunc(*l, func(o api.Fault) bool { return o.Message == f.Message }):
+		case f.Cause == firewall.Drops:
+			l.add(fault.Firewall, "", "%s", f.Message).Remedy = f.Remedy
+		case !open:
+			l.beyond("", f.Message, "see whether the ports are open, below")
+		}
+	}
 }

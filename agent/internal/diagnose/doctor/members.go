@@ -129,20 +129,7 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 	}
 	wg.Wait()
 	for _, m := range members {
-		why, remedy := "the host refuses connections: neither an agent nor doctor listens there, or a firewall rejects them", "start its agent, or run ipvs-ha doctor --wait 2m on both hosts"
-		switch {
-		case unread != nil:
-			why, remedy = "that needs the cluster's secret", "let doctor read cluster.secret_file"
-		case m.Mismatch != "":
-			why, remedy = "the nodes do not accept each other", ""
-		case m.Old:
-			why, remedy = "its release cannot answer doctor", "upgrade it"
-		case m.About != nil:
-			why, remedy = "this host's agent does not answer doctor at its cluster port", "open that port on lo, or upgrade and restart the agent"
-		case m.Out[portcheck.ClusterTCP] != portcheck.Refused:
-			why, remedy = "its cluster port does not answer", ""
-		}
-		ports = append(ports, e.judgePorts(m, why, remedy)...)
+		ports = append(ports, e.judgePorts(m, unread == nil)...)
 		if m.About == nil && m.Mismatch == "" {
 			differences.unchecked(m.String(), "doctor has no answer from it", "")
 		}
@@ -153,10 +140,28 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 	return ports, append(differences, e.compare(members)...)
 }
 
-// judgePorts words the result of a visit. why and remedy are for the ports whose state is unknown.
-func (e *exam) judgePorts(m member, why, remedy string) (l findings) {
+// doubt says why the state of some ports is unknown.
+func (m member) doubt(hasSecret bool) (why, remedy string) {
+	switch {
+	case !hasSecret:
+		return "that needs the cluster's secret", "let doctor read cluster.secret_file"
+	case m.Mismatch != "":
+		return "the nodes do not accept each other", ""
+	case m.Old:
+		return "its release cannot answer doctor", "upgrade it"
+	case m.About != nil:
+		return "this host's agent does not answer doctor at its cluster port", "open that port on lo, or upgrade and restart the agent"
+	case m.Out[portcheck.ClusterTCP] != portcheck.Refused:
+		return "its cluster port does not answer", ""
+	}
+	return "the host refuses connections: neither an agent nor doctor listens there, or a firewall rejects them", "start its agent, or run ipvs-ha doctor --wait 2m on both hosts"
+}
+
+// judgePorts words the result of a visit.
+func (e *exam) judgePorts(m member, hasSecret bool) (l findings) {
 	listens := m.About != nil || m.Old
 	var unknown []string
+	wholly := 0 // unknown directions
 	for _, way := range []struct {
 		word  string
 		ports portcheck.Ports
@@ -184,13 +189,16 @@ func (e *exam) judgePorts(m member, why, remedy string) (l findings) {
 		switch list := names[portcheck.Unknown]; len(list) {
 		case 0:
 		case len(way.ports):
-			unknown = append(unknown, "all ports "+way.word+" it")
+			unknown, wholly = append(unknown, "all ports "+way.word+" it"), wholly+1
 		default:
 			unknown = append(unknown, strings.Join(list, ", ")+" "+way.word+" it")
 		}
 	}
-	if len(unknown) > 0 {
-		l.unchecked(m.String(), strings.Replace(strings.Join(unknown, ", and "), "all ports to it, and all ports from it", "the ports in both directions", 1)+": "+why, remedy)
+	if wholly == 2 {
+		unknown = []string{"the ports in both directions"}
+	}
+	if why, remedy := m.doubt(hasSecret); len(unknown) > 0 {
+		l.unchecked(m.String(), strings.Join(unknown, ", and ")+": "+why, remedy)
 	}
 	return l
 }

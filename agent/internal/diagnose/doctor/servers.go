@@ -149,21 +149,15 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 	}
 	own := portcheck.StateOf(err)
 	way, unrouted := wayTo(host)
-	silent := func(format string, args ...any) {
-		f := l.add(fault.ServerSilent, who, format, args...)
-		if u.Weight == 0 || e.drained(u) {
-			f.Severity = api.Note
-		}
-	}
 	switch {
 	case unrouted != nil:
-		silent("%v", unrouted)
+		e.silent(&l, u, "%v", unrouted)
 		return l
 	case u.Forward == ipvs.DRoute && !way.direct:
 		l.add(fault.ServerSetup, who, "droute needs it in a network of this director, but it is behind a router").Remedy = "use forward: tunnel or masq, or connect the directors to its network"
 		return l
 	case way.direct && way.mac == nil && !way.noARP:
-		silent("no host on %s answers for this address", way.device)
+		e.silent(&l, u, "no host on %s answers for this address", way.device)
 		return l
 	}
 
@@ -173,7 +167,7 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 		local, _ := vip.IsLocal(virtual)
 		switch p = (syn{from: virtual, to: u.Addr, hops: 64}); {
 		case tcp && own != portcheck.Open:
-			silent("it does not accept connections: %v", err)
+			e.silent(&l, u, "it does not accept connections: %v", err)
 			return l
 		case !local:
 			l.beyond(who, "only the director that has the VIP sees the route back", "run doctor on the active director")
@@ -187,12 +181,20 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 		p.tunnel = host
 	}
 	got, failed := p.send(ctx, way)
+	if failed != nil {
+		l.unchecked(who, failed.Error(), "")
+		return l
+	}
+	return e.judgeEcho(u, way, p.to, got, own)
+}
+
+// judgeEcho judges a server by its answer to a SYN for to, or nil, and by the state of the port at its own address.
+func (e *exam) judgeEcho(u use, way way, to netip.AddrPort, got *echo, own portcheck.State) (l findings) {
+	who, virtual, tcp := u.Addr.String(), u.service.Addr, u.service.Protocol == ipvs.TCP
 	remedy := impact.WayBack(u.Destination, virtual.String(), "clients")
 	switch {
-	case failed != nil:
-		l.unchecked(who, failed.Error(), "")
 	case got == nil && own != portcheck.Open && own != portcheck.Refused && tcp:
-		silent("it answers neither at its own address nor at %s", p.to)
+		e.silent(&l, u, "it answers neither at its own address nor at %s", to)
 	case got == nil && own != portcheck.Open && own != portcheck.Refused:
 		l.beyond(who, "it drops TCP, with which doctor tries a server", tryClient)
 	case u.Forward == ipvs.Masq && got != nil && got.index == way.index && (!way.direct || way.noARP || slices.Equal(got.mac, way.mac)):
@@ -201,16 +203,19 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 	case u.Forward == ipvs.Masq:
 		l.add(fault.ServerSetup, who, "its replies for %s do not come back through this director", u.service).Remedy = remedy
 	case got == nil:
-		l.add(fault.ServerSetup, who, "it answers at its own address, but not at %s by %s", p.to, u.Forward).Remedy = remedy
+		l.add(fault.ServerSetup, who, "it answers at its own address, but not at %s by %s", to, u.Forward).Remedy = remedy
 	case got.reset && tcp && own == portcheck.Open:
-		l.add(fault.ServerSetup, who, "its program listens only on the server's own address, and refuses %s", p.to).Remedy = "make it listen on all addresses, or also on " + virtual.String()
+		l.add(fault.ServerSetup, who, "its program listens only on the server's own address, and refuses %s", to).Remedy = "make it listen on all addresses, or also on " + virtual.String()
 	case got.reset && tcp:
-		silent("it has %s, but no program listens on port %d", virtual, p.to.Port())
+		e.silent(&l, u, "it has %s, but no program listens on port %d", virtual, to.Port())
 	}
 	return l
 }
 
-// drained reports whether an operator has drained the server.
-func (e *exam) drained(u use) bool {
-	return slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Target().Covers(u.service, u.Addr) })
+// silent adds that a server does not answer. That is only a note if it is to get no new connections.
+func (e *exam) silent(l *findings, u use, format string, args ...any) {
+	f := l.add(fault.ServerSilent, u.Addr.String(), format, args...)
+	if u.Weight == 0 || slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Target().Covers(u.service, u.Addr) }) {
+		f.Severity = api.Note
+	}
 }

@@ -22,17 +22,29 @@ const (
 	Replies             // of a real server behind NAT
 )
 
+// A Cause is the reason for a Finding. All but Drops are doubts.
+type Cause int
+
+// The causes.
+const (
+	MayDrop    Cause = iota // the effect of a rule is not known
+	Drops                   // a rule drops the packets
+	Unreadable              // the rules cannot be read
+	Legacy                  // iptables-legacy may have rules
+)
+
 // A Finding says that the firewall drops packets of a service, or that it may.
 type Finding struct {
 	Kind    Kind
 	Server  netip.AddrPort // of Replies
-	Certain bool
+	Cause   Cause
 	Message string
 	Remedy  string
 }
 
 // A host is what decides about packets on this director. Its methods do no I/O, except through route.
 type host struct {
+	who     string // see Config.Who
 	rules   *ruleset.Ruleset
 	legacy  [2][]string // tables of iptables-legacy and ip6tables-legacy
 	tracked bool        // net.ipv4.vs.conntrack: IPVS keeps the entries of conntrack
@@ -90,7 +102,7 @@ func (h *host) judge(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judgem
 func (h *host) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
 	note := func(kind Kind, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) {
 		if j.Fate != ruleset.Accepted {
-			found = append(found, describe(kind, key, server, p, j))
+			found = append(found, h.describe(kind, key, server, p, j))
 		}
 	}
 	p := ruleset.Packet{
@@ -153,9 +165,9 @@ func (h *host) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, 
 }
 
 // describe words a judgement.
-func describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) Finding {
+func (h *host) describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) Finding {
 	owner := ownerOf(j.Place, kind)
-	f := Finding{Kind: kind, Server: server, Certain: j.Fate == ruleset.Dropped, Remedy: remedy(owner, kind, p, j.Place)}
+	f := Finding{Kind: kind, Server: server, Remedy: remedy(owner, kind, p, j.Place)}
 	packets := map[Kind]string{
 		Opening: "new connections to " + key.String(),
 		Later:   "the packets to " + key.String() + " that follow the SYN",
@@ -164,11 +176,11 @@ func describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.P
 	}[kind]
 	switch j.Fate {
 	case ruleset.Dropped:
-		f.Message = fmt.Sprintf("%s drops %s (%s)", owner, packets, j.Place)
+		f.Cause, f.Message = Drops, fmt.Sprintf("%s drops %s (%s)", owner, packets, j.Place)
 	case ruleset.Unclear:
 		f.Message = fmt.Sprintf("%s may drop %s (%s)", owner, packets, j.Place)
 	default:
-		f.Message = fmt.Sprintf("the agent cannot tell what %s does with %s", j.Place, packets)
+		f.Message = fmt.Sprintf("%s cannot tell what %s does with %s", h.who, j.Place, packets)
 	}
 	return f
 }

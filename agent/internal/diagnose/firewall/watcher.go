@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -30,6 +31,7 @@ type Config struct {
 	Table    func() ipvs.Table    // the operator's
 	VIPs     func() []vip.Address // with their interfaces on this host
 	Restored func() reconcile.Restored
+	Who      string // the program that looks, for messages; empty: the agent
 	Logger   *slog.Logger
 }
 
@@ -50,6 +52,7 @@ type faults [Replies + 1]fault.Fault
 
 // New returns a Watcher.
 func New(c Config) *Watcher {
+	c.Who = cmp.Or(c.Who, "the agent")
 	w := &Watcher{cfg: c}
 	w.faults.Store(&faults{})
 	return w
@@ -78,7 +81,7 @@ func (w *Watcher) read() (*host, error) {
 	if w.err != nil {
 		return nil, w.err
 	}
-	h := &host{rules: w.rules}
+	h := &host{who: w.cfg.Who, rules: w.rules}
 	if !h.rules.Empty() {
 		h.tracked, h.strict = sysctl("ipv4/vs/conntrack") == "1", sysctl("netfilter/nf_conntrack_tcp_loose") == "0"
 	}
@@ -175,9 +178,9 @@ func (w *Watcher) look(last survey) (survey, error) {
 			links = ahead(link, outer) // the remedy is for the first
 		}
 		for _, f := range h.examine(service.Key, service, netip.Addr{}, links) {
-			if f.Certain && s.faults[f.Kind].Code == "" {
+			if f.Cause == Drops && s.faults[f.Kind].Code == "" {
 				s.faults[f.Kind] = fault.Fault{Code: fault.Firewall, Message: f.Message, Remedy: f.Remedy}
-			} else if f.Certain {
+			} else if f.Cause == Drops {
 				more[f.Kind]++
 			}
 		}
@@ -228,7 +231,7 @@ func (w *Watcher) ExamineProgram(client netip.Addr, port ipvs.ServiceKey) []Find
 func (w *Watcher) follow(client netip.Addr, key ipvs.ServiceKey, service *ipvs.Service, own ruleset.Link) []Finding {
 	h, err := w.read()
 	if err != nil {
-		return unknown("the agent cannot " + err.Error())
+		return w.cannot(Unreadable, err.Error())
 	}
 	back, local := h.complete().route(client)
 	if local { // its packets take another way
@@ -240,12 +243,13 @@ func (w *Watcher) follow(client netip.Addr, key ipvs.ServiceKey, service *ipvs.S
 	}
 	found := h.examine(key, service, client, links)
 	if len(h.legacyOf(client.Is6())) > 0 {
-		found = append(found, unknown(fmt.Sprintf("the agent cannot read the rules of %s-legacy, which this host may have", either(client.Is6(), "ip6tables", "iptables")))...)
+		found = append(found, w.cannot(Legacy, fmt.Sprintf("read the rules of %s-legacy, which this host may have", either(client.Is6(), "ip6tables", "iptables")))...)
 	}
 	return found
 }
 
-// unknown returns the findings about rules that cannot be read.
-func unknown(message string) []Finding {
-	return []Finding{{Kind: Opening, Message: message}, {Kind: Replies, Message: message}}
+// cannot returns the findings about rules that cannot be read.
+func (w *Watcher) cannot(cause Cause, what string) []Finding {
+	message := w.cfg.Who + " cannot " + what
+	return []Finding{{Kind: Opening, Cause: cause, Message: message}, {Kind: Replies, Cause: cause, Message: message}}
 }

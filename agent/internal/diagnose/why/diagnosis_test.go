@@ -55,8 +55,8 @@ func TestDiagnosis(t *testing.T) {
 			}
 		}
 	}
-	ruled := func(kind firewall.Kind, certain bool) func(*diagnosis) {
-		f := firewall.Finding{Kind: kind, Certain: certain, Message: "rule 7", Remedy: "accept them"}
+	ruled := func(kind firewall.Kind, cause firewall.Cause) func(*diagnosis) {
+		f := firewall.Finding{Kind: kind, Cause: cause, Message: "rule 7", Remedy: "accept them"}
 		if kind == firewall.Replies {
 			f.Server = netip.MustParseAddrPort("10.1.0.21:443")
 		}
@@ -90,22 +90,22 @@ func TestDiagnosis(t *testing.T) {
 		},
 		{
 			name: "the firewall drops the replies", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 1)},
-			change: ruled(firewall.Replies, true), facts: []string{open, "the client's connections to 10.1.0.21:443 stay half open (1 SYN_RECV)"},
+			change: ruled(firewall.Replies, firewall.Drops), facts: []string{open, "the client's connections to 10.1.0.21:443 stay half open (1 SYN_RECV)"},
 			causes: []api.CauseCode{api.CauseFirewall}, message: "on d2, rule 7", remedy: "accept them",
 		},
 		{
 			name: "the firewall may drop the replies", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 1)},
-			change: ruled(firewall.Replies, false), facts: []string{open, "on d2, rule 7"}, causes: []api.CauseCode{api.CauseNoAnswer},
+			change: ruled(firewall.Replies, firewall.MayDrop), facts: []string{open, "on d2, rule 7"}, causes: []api.CauseCode{api.CauseNoAnswer},
 		},
 		{
 			name: "a doubt, but it works", table: table, flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 1)},
-			change: ruled(firewall.Opening, false), facts: []string{open, "the client has connections to 10.1.0.21:443 (1 ESTABLISHED)"},
+			change: ruled(firewall.Opening, firewall.MayDrop), facts: []string{open, "the client has connections to 10.1.0.21:443 (1 ESTABLISHED)"},
 		},
 		{
-			name: "a closed port", table: table, change: ruled(firewall.Opening, true), facts: []string{open}, causes: []api.CauseCode{api.CauseFirewall},
+			name: "a closed port", table: table, change: ruled(firewall.Opening, firewall.Drops), facts: []string{open}, causes: []api.CauseCode{api.CauseFirewall},
 		},
 		{
-			name: "dropped closing packets do not explain silence", table: table, change: ruled(firewall.Closing, true),
+			name: "dropped closing packets do not explain silence", table: table, change: ruled(firewall.Closing, firewall.Drops),
 			facts: []string{open}, causes: []api.CauseCode{api.CauseNoPacket, api.CauseFirewall},
 		},
 		{

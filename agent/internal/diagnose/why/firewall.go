@@ -12,7 +12,7 @@ import (
 // judgeFirewall lists a cause for each kind of packet that the director's firewall drops for certain.
 func (d diagnosis) judgeFirewall(f *findings, kinds ...firewall.Kind) {
 	for _, kind := range kinds {
-		list := slices.DeleteFunc(slices.Clone(d.firewall), func(one firewall.Finding) bool { return one.Kind != kind || !one.Certain })
+		list := slices.DeleteFunc(slices.Clone(d.firewall), func(one firewall.Finding) bool { return one.Kind != kind || one.Cause != firewall.Drops })
 		if len(list) > 0 {
 			message := reply.AndMore("on "+d.node+", "+list[0].Message, len(list))
 			f.Causes = append(f.Causes, api.Cause{Code: api.CauseFirewall, Message: message, Remedy: "on each director, " + list[0].Remedy})
@@ -23,7 +23,7 @@ func (d diagnosis) judgeFirewall(f *findings, kinds ...firewall.Kind) {
 // doubt names the rules that may drop packets which are missing.
 func (d diagnosis) doubt(f *findings, kind firewall.Kind, server netip.AddrPort) {
 	for _, one := range d.firewall {
-		if one.Kind == kind && !one.Certain && (one.Server == server || !one.Server.IsValid()) {
+		if one.Kind == kind && one.Cause != firewall.Drops && (one.Server == server || !one.Server.IsValid()) {
 			f.fact("on %s, %s", d.node, one.Message)
 		}
 	}
@@ -32,6 +32,6 @@ func (d diagnosis) doubt(f *findings, kind firewall.Kind, server netip.AddrPort)
 // dropped reports whether the firewall keeps connections to a real server from being established.
 func (d diagnosis) dropped(server netip.AddrPort) bool {
 	return slices.ContainsFunc(d.firewall, func(one firewall.Finding) bool {
-		return one.Certain && (one.Kind == firewall.Later || one.Kind == firewall.Replies && one.Server == server)
+		return one.Cause == firewall.Drops && (one.Kind == firewall.Later || one.Kind == firewall.Replies && one.Server == server)
 	})
 }
