@@ -9,9 +9,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
-	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // maxLookups is the number of addresses that one status request looks for on the host.
@@ -126,8 +126,7 @@ func (d *Director) condition(h eligibility, role role.Role, state cluster.State)
 	}
 	if !c.keeps || c.leads && h.vips.HeldCount == 0 {
 		c.elsewhere = slices.ContainsFunc(vips[:min(len(vips), maxLookups)], func(v ipvs.VIP) bool {
-			local, err := vip.IsLocal(v.Prefix.Addr())
-			return err == nil && local && !slices.Contains(h.vips.Served, v.Prefix.Addr())
+			return host.IsLocal(v.Prefix.Addr()) && !slices.Contains(h.vips.Served, v.Prefix.Addr())
 		})
 	}
 	return c

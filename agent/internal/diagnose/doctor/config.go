@@ -48,7 +48,7 @@ func Interfaces(cfg configs.Config) []api.Fault {
 	for name, sources := range cfg.Checks.Sources {
 		addresses["checks.sources."+name] = sources
 	}
-	own, err := net.InterfaceAddrs()
+	own, err := host.Addresses()
 	if err != nil {
 		l.unchecked("addresses", err.Error(), "")
 		return l
@@ -63,11 +63,8 @@ func Interfaces(cfg configs.Config) []api.Fault {
 	return l
 }
 
-func has(own []net.Addr, a netip.Addr) bool {
-	return a.IsLoopback() || slices.ContainsFunc(own, func(o net.Addr) bool {
-		prefix, ok := o.(*net.IPNet)
-		return ok && prefix.IP.Equal(a.AsSlice())
-	})
+func has(own []host.Address, a netip.Addr) bool {
+	return a.IsLoopback() || slices.ContainsFunc(own, func(o host.Address) bool { return o.Prefix.Addr() == a.Unmap().WithZone("") })
 }
 
 func (e *exam) interfaces(context.Context) findings {

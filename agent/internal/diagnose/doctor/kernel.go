@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -92,8 +93,8 @@ func moduleState(name string) module {
 	if _, err := os.Stat("/sys/module/" + name); err == nil {
 		return loaded
 	}
-	release, _ := os.ReadFile("/proc/sys/kernel/osrelease")
-	dir := "/lib/modules/" + strings.TrimSpace(string(release))
+	release, _ := host.Sysctl("kernel/osrelease")
+	dir := "/lib/modules/" + release
 	builtin, _ := os.ReadFile(dir + "/modules.builtin")
 	loadable, err := os.ReadFile(dir + "/modules.dep")
 	switch file := "/" + name + ".ko"; {
@@ -145,11 +146,6 @@ func (e *exam) modules(context.Context) (l findings) {
 	return l
 }
 
-func sysctl(name string) string {
-	value, _ := os.ReadFile("/proc/sys/" + strings.ReplaceAll(name, ".", "/")) // without its module, it has no effect
-	return strings.TrimSpace(string(value))
-}
-
 func (e *exam) sysctls(context.Context) (l findings) {
 	if e.table == nil {
 		l.beyond("", "the table decides which ones are needed", withTable)
@@ -162,13 +158,11 @@ func (e *exam) sysctls(context.Context) (l findings) {
 			if d.Addr.Addr().Is6() {
 				name = "net.ipv6.conf.all.forwarding"
 			}
-			if d.Forward != ipvs.Masq || seen[name] {
+			if d.Forward != ipvs.Masq || seen[name] || host.IsLocal(d.Addr.Addr()) {
 				continue
 			}
-			if local, _ := vip.IsLocal(d.Addr.Addr()); local {
-				continue
-			}
-			if seen[name] = true; sysctl(name) != "1" {
+			seen[name] = true
+			if value, _ := host.Sysctl(strings.ReplaceAll(name, ".", "/")); value != "1" {
 				l.add(fault.Sysctl, name, "it is off, so this director drops the replies of masq servers such as %s", d.Addr).
 					Remedy = "run sysctl -w " + name + "=1 on each director, and add it to a file in /etc/sysctl.d"
 			}

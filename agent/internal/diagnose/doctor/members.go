@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/portcheck"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
@@ -79,18 +79,18 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 		return withoutConfig(), withoutConfig()
 	}
 	c := e.cfg.Cluster
-	host := &portcheck.Host{Cluster: c.Name, Address: netip.AddrPortFrom(c.Address, uint16(c.Port)), About: e.about()}
+	visitor := &portcheck.Host{Cluster: c.Name, Address: netip.AddrPortFrom(c.Address, uint16(c.Port)), About: e.about()}
 	skip := func(why, remedy string) (findings, findings) {
 		ports.unchecked("", why, remedy)
 		differences.unchecked("", why, "")
 		return ports, differences
 	}
-	if own, err := net.InterfaceAddrs(); err != nil || !has(own, c.Address) {
+	if own, err := host.Addresses(); err != nil || !has(own, c.Address) {
 		return skip("that needs cluster.address on this host", "")
 	}
 	var unread error
 	if c.SecretFile != "" {
-		host.Secret, unread = secret.Read(c.SecretFile)
+		visitor.Secret, unread = secret.Read(c.SecretFile)
 	}
 	members := slices.Clone(e.peers)
 	if e.status == nil && unread == nil {
@@ -98,12 +98,12 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 		for _, m := range members {
 			addresses = append(addresses, m.address)
 		}
-		switch stop, err := host.StandIn(ctx, addresses); {
+		switch stop, err := visitor.StandIn(ctx, addresses); {
 		case err == nil:
 			defer stop()
 		case !errors.Is(err, syscall.EADDRINUSE):
 			return skip(err.Error(), asRoot)
-		case !host.Taken(ctx):
+		case !visitor.Taken(ctx):
 			ports.add(fault.PortTaken, "", "%v", err)
 			return skip("that needs this host's ports", "")
 		}
@@ -121,8 +121,8 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 		m := &members[i]
 		wg.Go(func() {
 			if unread != nil { // without the secret, the other node would report an intruder
-				m.Result = host.Knock(ctx, m.address)
-			} else if m.Result = host.Visit(ctx, m.address, deadline); m.About != nil {
+				m.Result = visitor.Knock(ctx, m.address)
+			} else if m.Result = visitor.Visit(ctx, m.address, deadline); m.About != nil {
 				m.name = m.About.Name
 			}
 		})

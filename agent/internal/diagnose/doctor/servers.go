@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/portcheck"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -61,9 +62,9 @@ func (e *exam) servers(ctx context.Context) (l findings) {
 	found, deadline := make([]findings, len(hosts)), time.Now().Add(serverTime)
 	var group errgroup.Group
 	group.SetLimit(maxProbing)
-	for i, host := range hosts {
+	for i, address := range hosts {
 		group.Go(func() error {
-			found[i] = e.server(ctx, host, uses[host], deadline)
+			found[i] = e.server(ctx, address, uses[address], deadline)
 			return nil
 		})
 	}
@@ -97,10 +98,10 @@ func alike(all findings) (l findings) {
 const tryClient = "connect from a client, then run: ipvs-ha why CLIENT"
 
 // server checks one host for all its services.
-func (e *exam) server(ctx context.Context, host netip.Addr, uses []use, deadline time.Time) (l findings) {
-	if local, _ := vip.IsLocal(host); local || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == host }) {
+func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadline time.Time) (l findings) {
+	if host.IsLocal(address) || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == address }) {
 		if e.status == nil { // otherwise status has the fault
-			l.beyond(host.String(), "the agent prepares a director that is a real server", "run doctor again when it runs")
+			l.beyond(address.String(), "the agent prepares a director that is a real server", "run doctor again when it runs")
 		}
 		return l
 	}
@@ -111,21 +112,21 @@ func (e *exam) server(ctx context.Context, host netip.Addr, uses []use, deadline
 			continue
 		}
 		l = append(l, e.destination(ctx, u)...)
-		if a := u.service.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == host.Is4() && a != host && !slices.Contains(hidden, a) {
+		if a := u.service.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == address.Is4() && a != address && !slices.Contains(hidden, a) {
 			hidden = append(hidden, a)
 		}
 	}
-	if way, err := wayTo(host); err == nil && way.direct && way.mac != nil {
+	if way, err := wayTo(address); err == nil && way.direct && way.mac != nil {
 		answered, err := vip.AnsweredBy(ctx, way.device, way.mac, hidden)
 		if err != nil {
-			l.unchecked(host.String(), err.Error(), "")
+			l.unchecked(address.String(), err.Error(), "")
 		}
 		for _, a := range answered {
 			protocol, remedy := "ARP", "on %s, run sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2, and have %s only on lo"
 			if a.Is6() {
 				protocol, remedy = "neighbour discovery", "on %s, have %s only on lo"
 			}
-			l.add(fault.ServerAnswers, host.String(), "it answers %s for %s, so clients may bypass the directors", protocol, a).Remedy = fmt.Sprintf(remedy, host, a)
+			l.add(fault.ServerAnswers, address.String(), "it answers %s for %s, so clients may bypass the directors", protocol, a).Remedy = fmt.Sprintf(remedy, address, a)
 		}
 	}
 	return l
@@ -134,12 +135,12 @@ func (e *exam) server(ctx context.Context, host netip.Addr, uses []use, deadline
 // destination checks a server for one service. It uses TCP for every service: a reset shows as well as a SYN-ACK that
 // the server has an address.
 func (e *exam) destination(ctx context.Context, u use) (l findings) {
-	who, host, virtual, tcp := u.Addr.String(), u.Addr.Addr(), u.service.Addr, u.service.Protocol == ipvs.TCP
+	who, address, virtual, tcp := u.Addr.String(), u.Addr.Addr(), u.service.Addr, u.service.Protocol == ipvs.TCP
 	switch {
 	case u.service.FWMark != 0 || u.Addr.Port() == 0:
 		l.beyond(who, "a service for a firewall mark or for all ports has no address and port to try", tryClient)
 		return l
-	case virtual.Is4() != host.Is4() || u.Tunnel.Type != ipvs.IPIP:
+	case virtual.Is4() != address.Is4() || u.Tunnel.Type != ipvs.IPIP:
 		l.beyond(who, "doctor tries only ipip tunnels within one address family", tryClient)
 		return l
 	}
@@ -148,7 +149,7 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 		conn.Close()
 	}
 	own := portcheck.StateOf(err)
-	way, unrouted := wayTo(host)
+	way, unrouted := wayTo(address)
 	switch {
 	case unrouted != nil:
 		e.silent(&l, u, "%v", unrouted)
@@ -164,12 +165,11 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 	// A masq server gets packets from the client's address. The VIP stands for that, if it is this host's.
 	p := syn{from: way.source, to: netip.AddrPortFrom(virtual, u.service.Port), hops: 1}
 	if u.Forward == ipvs.Masq {
-		local, _ := vip.IsLocal(virtual)
 		switch p = (syn{from: virtual, to: u.Addr, hops: 64}); {
 		case tcp && own != portcheck.Open:
 			e.silent(&l, u, "it does not accept connections: %v", err)
 			return l
-		case !local:
+		case !host.IsLocal(virtual):
 			l.beyond(who, "only the director that has the VIP sees the route back", "run doctor on the active director")
 			return l
 		case way.sameNetwork(virtual):
@@ -178,7 +178,7 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 		}
 	}
 	if u.Forward == ipvs.Tunnel {
-		p.tunnel = host
+		p.tunnel = address
 	}
 	got, failed := p.send(ctx, way)
 	if failed != nil {
@@ -192,13 +192,14 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 func (e *exam) judgeEcho(u use, way way, to netip.AddrPort, got *echo, own portcheck.State) (l findings) {
 	who, virtual, tcp := u.Addr.String(), u.service.Addr, u.service.Protocol == ipvs.TCP
 	remedy := impact.WayBack(u.Destination, virtual.String(), "clients")
+	tracks, _ := host.Sysctl("net/ipv4/vs/conntrack")
 	switch {
 	case got == nil && own != portcheck.Open && own != portcheck.Refused && tcp:
 		e.silent(&l, u, "it answers neither at its own address nor at %s", to)
 	case got == nil && own != portcheck.Open && own != portcheck.Refused:
 		l.beyond(who, "it drops TCP, with which doctor tries a server", tryClient)
 	case u.Forward == ipvs.Masq && got != nil && got.index == way.index && (!way.direct || way.noARP || slices.Equal(got.mac, way.mac)):
-	case u.Forward == ipvs.Masq && sysctl("net.ipv4.vs.conntrack") == "1":
+	case u.Forward == ipvs.Masq && tracks == "1":
 		l.beyond(who, "it has no route back, which it does not need if this director rewrites source addresses", tryClient)
 	case u.Forward == ipvs.Masq:
 		l.add(fault.ServerSetup, who, "its replies for %s do not come back through this director", u.service).Remedy = remedy

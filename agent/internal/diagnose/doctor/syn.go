@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,10 +12,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -37,44 +38,26 @@ type way struct {
 }
 
 // wayTo knows the next hop's hardware address only after a packet has gone there.
-func wayTo(host netip.Addr) (way, error) {
-	routes, err := netlink.RouteGet(host.AsSlice())
-	if err != nil || len(routes) == 0 {
+func wayTo(server netip.Addr) (way, error) {
+	r, err := host.RouteOf(host.Packet{To: server})
+	if err != nil {
 		return way{}, fmt.Errorf("this director has no route to it: %w", err)
 	}
-	r := routes[0]
-	link, err := net.InterfaceByIndex(r.LinkIndex)
+	link, err := host.LinkAt(r.Index)
 	if err != nil {
 		return way{}, err
 	}
-	w := way{index: link.Index, device: link.Name, direct: r.Gw == nil && r.Via == nil, noARP: link.Flags&net.FlagBroadcast == 0}
-	w.source, _ = netip.AddrFromSlice(r.Src)
-	w.source = w.source.Unmap()
-	hop := net.IP(host.AsSlice())
-	if via, ok := r.Via.(*netlink.Via); ok {
-		hop = via.Addr
-	} else if r.Gw != nil {
-		hop = r.Gw
-	}
-	neighbours, _ := netlink.NeighList(link.Index, netlink.FAMILY_ALL) // a part of the list may do
-	for _, n := range neighbours {
-		if n.IP.Equal(hop) && len(n.HardwareAddr) > 0 && n.State&(netlink.NUD_FAILED|netlink.NUD_INCOMPLETE) == 0 {
-			w.mac = n.HardwareAddr
-		}
-	}
-	return w, nil
+	return way{
+		index: link.Index, device: link.Name, source: r.Source, direct: !r.Gateway.IsValid(), noARP: link.Flags&net.FlagBroadcast == 0,
+		mac: host.Neighbours(link.Index)[cmp.Or(r.Gateway, server)],
+	}, nil
 }
 
 // sameNetwork reports whether the server reaches a without a router.
 func (w way) sameNetwork(a netip.Addr) bool {
-	link, err := net.InterfaceByIndex(w.index)
-	if err != nil || !w.direct {
-		return false
-	}
-	own, _ := link.Addrs()
-	return slices.ContainsFunc(own, func(o net.Addr) bool {
-		prefix, ok := o.(*net.IPNet)
-		return ok && prefix.Contains(a.AsSlice()) && prefix.Contains(w.source.AsSlice())
+	own, _ := host.Addresses()
+	return w.direct && slices.ContainsFunc(own, func(o host.Address) bool {
+		return o.Index == w.index && o.Prefix.Contains(a) && o.Prefix.Contains(w.source)
 	})
 }
 

@@ -42,8 +42,8 @@ type Finding struct {
 	Remedy  string
 }
 
-// A host is what decides about packets on this director. Its methods do no I/O, except through route.
-type host struct {
+// A filter is what decides about packets on this director. Its methods do no I/O, except through route.
+type filter struct {
 	who     string // see Config.Who
 	rules   *ruleset.Ruleset
 	legacy  [2][]string // tables of iptables-legacy and ip6tables-legacy
@@ -54,7 +54,7 @@ type host struct {
 	work  int                                              // so far
 }
 
-func (h *host) legacyOf(ipv6 bool) []string {
+func (h *filter) legacyOf(ipv6 bool) []string {
 	if ipv6 {
 		return h.legacy[1]
 	}
@@ -62,7 +62,7 @@ func (h *host) legacyOf(ipv6 bool) []string {
 }
 
 // judge says what becomes of p, if the client is behind one of links. It is dropped only if it is for all of them.
-func (h *host) judge(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judgement) {
+func (h *filter) judge(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judgement) {
 	legacy := h.legacyOf(p.IPv6)
 	if p.Marked = slices.Contains(legacy, "mangle"); slices.Contains(legacy, "raw") {
 		p.State = 0
@@ -99,7 +99,7 @@ func (h *host) judge(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judgem
 // Unless net.ipv4.vs.conntrack is set, IPVS discards conntrack's entry with each packet. Conntrack then takes every
 // packet for the first of a connection: a SYN or an ACK is new, and a FIN or a SYN-ACK is invalid. If it is set,
 // conntrack follows a connection with masq, but otherwise waits for a SYN-ACK that it never sees.
-func (h *host) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
+func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
 	note := func(kind Kind, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) {
 		if j.Fate != ruleset.Accepted {
 			found = append(found, h.describe(kind, key, server, p, j))
@@ -165,7 +165,7 @@ func (h *host) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, 
 }
 
 // describe words a judgement.
-func (h *host) describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) Finding {
+func (h *filter) describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) Finding {
 	owner := ownerOf(j.Place, kind)
 	f := Finding{Kind: kind, Server: server, Remedy: remedy(owner, kind, p, j.Place)}
 	packets := map[Kind]string{

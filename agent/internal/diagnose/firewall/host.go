@@ -7,19 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	vlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // maxLinks is the number of interfaces that are tried one by one. With more, a client's interface is unknown.
 const maxLinks = 16
-
-func sysctl(name string) string {
-	value, _ := os.ReadFile("/proc/sys/net/" + name) // without its module, it has no effect
-	return strings.TrimSpace(string(value))
-}
 
 // legacyTables returns the tables that iptables-legacy may have, for "ip" or "ip6". Their rules are not read: to ask
 // for a table creates it, and only root may see which ones exist.
@@ -39,19 +34,17 @@ func legacyTables(family string) (tables []string) {
 // A network answers questions about this host's interfaces and routes, and remembers the answers.
 type network struct {
 	links  map[int]ruleset.Link
-	routes map[netip.Addr]vlink.Route
+	routes map[netip.Addr]host.Route
 }
 
 func newNetwork() *network {
-	return &network{links: map[int]ruleset.Link{}, routes: map[netip.Addr]vlink.Route{}}
+	return &network{links: map[int]ruleset.Link{}, routes: map[netip.Addr]host.Route{}}
 }
 
 func (n *network) link(index int) ruleset.Link {
 	if _, known := n.links[index]; !known && index != 0 {
-		n.links[index] = ruleset.Link{}
-		if l, err := vlink.LinkByIndex(index); err == nil {
-			n.links[index] = ruleset.Link{Name: l.Attrs().Name, Index: index}
-		}
+		l, _ := host.LinkAt(index)
+		n.links[index] = ruleset.Link{Name: l.Name, Index: l.Index}
 	}
 	return n.links[index]
 }
@@ -60,18 +53,16 @@ func (n *network) link(index int) ruleset.Link {
 func (n *network) route(to netip.Addr) (link ruleset.Link, local bool) {
 	r, known := n.routes[to]
 	if !known {
-		if list, err := vlink.RouteGet(to.AsSlice()); err == nil && len(list) > 0 {
-			r = list[0]
-		}
+		r, _ = host.RouteOf(host.Packet{To: to})
 		n.routes[to] = r
 	}
-	return n.link(r.LinkIndex), r.Type == unix.RTN_LOCAL
+	return n.link(r.Index), r.Local
 }
 
 // outer returns the interfaces through which clients may come: those with an address, except those of containers.
 // It returns nil if they are unknown.
 func (n *network) outer() (links []ruleset.Link) {
-	addresses, err := vlink.AddrList(nil, vlink.FAMILY_ALL)
+	addresses, err := host.Reader{}.Addresses()
 	if err != nil {
 		return nil
 	}
@@ -79,7 +70,7 @@ func (n *network) outer() (links []ruleset.Link) {
 		if a.Scope != unix.RT_SCOPE_UNIVERSE {
 			continue
 		}
-		link := n.link(a.LinkIndex)
+		link := n.link(a.Index)
 		inner := link.Name == "lo" || link.Name == kubeLink || link.Name == "docker0" || link.Name == "docker_gwbridge" ||
 			strings.HasPrefix(link.Name, "br-") && len(link.Name) == len("br-0123456789ab")
 		if !inner && !slices.Contains(links, link) {
@@ -93,11 +84,8 @@ func (n *network) outer() (links []ruleset.Link) {
 
 // named returns the interface with that name, or the zero Link.
 func named(name string) ruleset.Link {
-	l, err := vlink.LinkByName(name)
-	if err != nil {
-		return ruleset.Link{}
-	}
-	return ruleset.Link{Name: l.Attrs().Name, Index: l.Attrs().Index}
+	l, _ := host.LinkNamed(name)
+	return ruleset.Link{Name: l.Name, Index: l.Index}
 }
 
 // HasLegacyRules reports whether iptables-legacy or ip6tables-legacy may have rules on this host.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -71,7 +72,7 @@ func (w *Watcher) Notices() []func() *fault.Fault {
 }
 
 // read returns the state of the host, without its routes.
-func (w *Watcher) read() (*host, error) {
+func (w *Watcher) read() (*filter, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if start := time.Now(); !start.Before(w.rested) {
@@ -81,15 +82,17 @@ func (w *Watcher) read() (*host, error) {
 	if w.err != nil {
 		return nil, w.err
 	}
-	h := &host{who: w.cfg.Who, rules: w.rules}
+	h := &filter{who: w.cfg.Who, rules: w.rules}
 	if !h.rules.Empty() {
-		h.tracked, h.strict = sysctl("ipv4/vs/conntrack") == "1", sysctl("netfilter/nf_conntrack_tcp_loose") == "0"
+		tracked, _ := host.Sysctl("net/ipv4/vs/conntrack") // without its module, a sysctl has no effect
+		loose, _ := host.Sysctl("net/netfilter/nf_conntrack_tcp_loose")
+		h.tracked, h.strict = tracked == "1", loose == "0"
 	}
 	return h, nil
 }
 
 // complete adds to h what is asked for only when packets are judged.
-func (h *host) complete() *network {
+func (h *filter) complete() *network {
 	n := newNetwork()
 	h.legacy, h.route = [2][]string{legacyTables("ip"), legacyTables("ip6")}, n.route
 	return n
@@ -97,7 +100,7 @@ func (h *host) complete() *network {
 
 // A survey is the result of one look at all services.
 type survey struct {
-	host   *host
+	filter *filter
 	table  ipvs.Table
 	at     time.Time
 	faults faults
@@ -164,7 +167,7 @@ func (w *Watcher) look(last survey) (survey, error) {
 	if err != nil || h.rules.Empty() {
 		return s, err
 	}
-	if o := last.host; o != nil && o.rules == h.rules && o.tracked == h.tracked && o.strict == h.strict && s.table.Same(last.table) && s.at.Sub(last.at) < refresh {
+	if o := last.filter; o != nil && o.rules == h.rules && o.tracked == h.tracked && o.strict == h.strict && s.table.Same(last.table) && s.at.Sub(last.at) < refresh {
 		return last, nil
 	}
 	outer, own := h.complete().outer(), w.vipLinks()
@@ -188,7 +191,7 @@ func (w *Watcher) look(last survey) (survey, error) {
 	for kind, n := range more {
 		s.faults[kind].Message += either(n > 0, fmt.Sprintf(", and %d more like it", n), "")
 	}
-	s.host = h
+	s.filter = h
 	return s, nil
 }
 

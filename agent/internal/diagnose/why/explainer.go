@@ -9,9 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -25,9 +23,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
-	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -199,16 +197,12 @@ func (e *Explainer) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr
 
 // readSysctls reads the settings of this host that affect a client's connections.
 func readSysctls(client netip.Addr) sysctls {
-	forwarding := "/proc/sys/net/ipv4/ip_forward"
+	forwarding := "net/ipv4/ip_forward"
 	if client.Is6() {
-		forwarding = "/proc/sys/net/ipv6/conf/all/forwarding"
+		forwarding = "net/ipv6/conf/all/forwarding"
 	}
-	forwards, err := os.ReadFile(forwarding)
-	host := reconcile.HostSysctls{}
-	ends, _ := host.Sysctl("expire_nodest_conn") // a sysctl that this host lacks is off
-	leaves, _ := host.Sysctl("expire_quiescent_template")
-	return sysctls{
-		endsDeleted: ends == "1", leavesZero: leaves == "1",
-		forwards: err != nil || strings.TrimSpace(string(forwards)) != "0",
-	}
+	forwards, _ := host.Sysctl(forwarding)
+	ends, _ := host.Sysctl("net/ipv4/vs/expire_nodest_conn") // a sysctl that this host lacks is off
+	leaves, _ := host.Sysctl("net/ipv4/vs/expire_quiescent_template")
+	return sysctls{endsDeleted: ends == "1", leavesZero: leaves == "1", forwards: forwards != "0"}
 }
