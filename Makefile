@@ -6,7 +6,7 @@ GUEST   := $(CURDIR)/e2e/guest/run
 SHELL       := /bin/bash
 .SHELLFLAGS := -o pipefail -c
 
-# To select tests within a target: make kernel RUN=TestConformance
+# To select tests within a target: make kernel RUN=TestRealConformance
 RUN     ?=
 SELECT  := $(if $(RUN),-run '$(RUN)' -v)
 select-in-test := $(if $(RUN),'-test.run=$(RUN)')
