@@ -70,7 +70,7 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 	case peers.Receive:
 		return b.director.ReceiveRelayed(ctx, body)
 	}
-	return nil, unknownRequest(method)
+	return nil, peers.Unknown(method)
 }
 
 // examine answers a question about VIPs, both inside and outside groups.
@@ -80,10 +80,6 @@ func (b *balancer) examine(ctx context.Context, q impact.Question) (impact.Answe
 		err = b.announcer.Examine(q.Anycast, answer)
 	}
 	return answer, err
-}
-
-func unknownRequest(method string) error {
-	return fmt.Errorf("unknown request %q; is the peer a newer version?", method)
 }
 
 // stream answers another agent's request for a stream.

@@ -40,5 +40,5 @@ func refuseAsWitness(method string) error {
 	case peers.Receive, peers.Examine:
 		return errors.New("a witness takes no VIPs")
 	}
-	return unknownRequest(method)
+	return peers.Unknown(method)
 }

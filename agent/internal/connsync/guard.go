@@ -66,12 +66,8 @@ func (s *Sync) newSyncGuard() *syncGuard {
 		table:   func() ipvs.Table { return s.replica.State().Table() },
 		backup:  s.backup,
 		members: func() []cluster.Member { return s.node.State().Members },
-		ask: func(ctx context.Context, id string) (addrs []netip.Addr, err error) {
-			answer, err := s.node.Call(ctx, id, peers.SyncAddresses, nil)
-			if err == nil {
-				err = json.Unmarshal(answer, &addrs)
-			}
-			return addrs, err
+		ask: func(ctx context.Context, id string) ([]netip.Addr, error) {
+			return peers.Call[[]netip.Addr](ctx, s.node, id, peers.SyncAddresses, nil)
 		},
 	}
 }

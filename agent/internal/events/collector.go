@@ -3,8 +3,6 @@ package events
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -97,19 +95,7 @@ func (c *Collector) memberEvents(ctx context.Context, m cluster.Member, ask Requ
 	if reply.NoContact(c.node.State(), m) {
 		return nil, reply.ErrNoContact
 	}
-	request, err := json.Marshal(ask)
-	if err != nil {
-		return nil, err
-	}
-	body, err := c.node.Call(ctx, m.ID, peers.Events, request)
-	if err != nil {
-		return nil, err
-	}
-	var list []api.Event
-	if err := json.Unmarshal(body, &list); err != nil {
-		return nil, fmt.Errorf("events of %s: %w", m.Name, err)
-	}
-	return list, nil
+	return peers.Call[[]api.Event](ctx, c.node, m.ID, peers.Events, ask)
 }
 
 // Record implements api.Recorder.

@@ -2,8 +2,6 @@ package ingress
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -25,17 +23,9 @@ func (l *Layer2) Relay(ctx context.Context, next string) bool {
 }
 
 func (l *Layer2) relayTo(ctx context.Context, next string) error {
-	uplinks, err := json.Marshal(l.keeper.Uplinks())
+	to, err := peers.Call[[]vip.Uplink](ctx, l.node, next, peers.Receive, l.keeper.Uplinks())
 	if err != nil {
 		return err
-	}
-	answer, err := l.node.Call(ctx, next, peers.Receive, uplinks)
-	if err != nil {
-		return err
-	}
-	var to []vip.Uplink
-	if err := json.Unmarshal(answer, &to); err != nil {
-		return fmt.Errorf("answer to %s: %w", peers.Receive, err)
 	}
 	return l.keeper.Relay(ctx, to)
 }

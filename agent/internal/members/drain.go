@@ -3,7 +3,6 @@ package members
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -69,9 +68,7 @@ func (ms *Manager) introduce(ctx context.Context, m cluster.Member) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, status.Timeout/4)
 	defer cancel()
-	if body, err := json.Marshal(origin.Of(ctx)); err == nil {
-		_, _ = ms.node.Call(ctx, m.ID, peers.Drainer, body) // the drain works without it
-	}
+	_, _ = peers.Call[any](ctx, ms.node, m.ID, peers.Drainer, origin.Of(ctx)) // the drain works without it
 }
 
 // director returns the director with this name or id.

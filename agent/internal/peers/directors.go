@@ -2,7 +2,6 @@ package peers
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"sync"
 
@@ -35,19 +34,11 @@ type Reply[Result any] struct {
 
 // Ask sends a request to one director. It does not wait for one that is known to be unreachable.
 func Ask[Result any](ctx context.Context, node Node, m cluster.Member, method string, request any) Reply[Result] {
-	r := Reply[Result]{Node: m.Name}
-	body, err := json.Marshal(request)
 	if !m.Reachable && !m.Local {
-		err = errors.New("cannot be reached")
+		return Reply[Result]{Node: m.Name, Err: errors.New("cannot be reached")}
 	}
-	if err == nil {
-		body, err = node.Call(ctx, m.ID, method, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &r.Result)
-	}
-	r.Err = err
-	return r
+	result, err := Call[Result](ctx, node, m.ID, method, request)
+	return Reply[Result]{m.Name, result, err}
 }
 
 // AskAll sends a request to directors at once, and returns their replies in the same order.

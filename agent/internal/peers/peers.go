@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -25,6 +26,34 @@ type Node interface {
 	Stream(ctx context.Context, id, method string) (io.ReadCloser, error)
 	DialSync(ctx context.Context, id string) (net.Conn, error)
 }
+
+// Call sends a request to a member, and decodes the answer. A nil request has no body.
+func Call[Result any](ctx context.Context, node Node, id, method string, request any) (result Result, err error) {
+	var body []byte
+	if request != nil {
+		if body, err = json.Marshal(request); err != nil {
+			return result, err
+		}
+	}
+	if body, err = node.Call(ctx, id, method, body); err != nil {
+		return result, err
+	}
+	if err := json.Unmarshal(body, &result); err != nil {
+		return *new(Result), fmt.Errorf("answer to %s: %w", method, err)
+	}
+	return result, nil
+}
+
+// unknown begins the refusal of a request. Errors cross the network as text, so it never changes.
+const unknown = "unknown request"
+
+// Unknown refuses a request that this release does not know.
+func Unknown(method string) error {
+	return fmt.Errorf(unknown+" %q; is the peer a newer version?", method)
+}
+
+// IsUnknown reports whether a member has answered with [Unknown].
+func IsUnknown(err error) bool { return strings.Contains(err.Error(), unknown) }
 
 // largeAnswer is the size in bytes from which decoding takes about a millisecond.
 const largeAnswer = 64 << 10

@@ -2,6 +2,8 @@ package peers_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -30,5 +32,28 @@ func TestAskActive(t *testing.T) {
 	node.Elect("d2", "")
 	if err := peers.AskActive(t.Context(), node, peers.Why, "to", &answer); api.KindOf(err) != api.NoLeader {
 		t.Errorf("nobody serves: %v", err)
+	}
+}
+
+func TestCall(t *testing.T) {
+	node := nodetest.New(func(_, method string, body []byte) ([]byte, error) {
+		if method != peers.Status {
+			return nil, errors.New(peers.Unknown(method).Error()) // as it arrives
+		}
+		return fmt.Appendf(nil, `[%q, "and"]`, body), nil
+	})
+	for request, want := range map[any]string{nil: "", 7: "7"} {
+		if got, err := peers.Call[[]string](t.Context(), node, "d2", peers.Status, request); err != nil || got[0] != want {
+			t.Errorf("%v: %q, %v; want the body %q", request, got, err, want)
+		}
+	}
+	if got, err := peers.Call[[]int](t.Context(), node, "d2", peers.Status, nil); got != nil || err == nil || peers.IsUnknown(err) {
+		t.Errorf("an answer of the wrong type: %v, %v", got, err)
+	}
+	if _, err := peers.Call[any](t.Context(), node, "d2", peers.Status, func() {}); err == nil {
+		t.Error("a request without a JSON form is sent")
+	}
+	if _, err := peers.Call[any](t.Context(), node, "d2", "newer", nil); err == nil || !peers.IsUnknown(err) {
+		t.Errorf("an unknown request: %v", err)
 	}
 }

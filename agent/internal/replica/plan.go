@@ -2,9 +2,7 @@ package replica
 
 import (
 	"context"
-	"encoding/json"
 	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
@@ -88,19 +86,13 @@ func (r *Replica) askDirector(ctx context.Context, m cluster.Member, q impact.Qu
 	if !m.Reachable || !m.Local && r.node.Alone() != nil { // a lost peer counts as reachable for a moment
 		return nil, "cannot be reached"
 	}
-	body, err := json.Marshal(q)
-	if err == nil {
-		body, err = r.node.Call(ctx, m.ID, peers.Examine, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &answer)
-	}
+	answer, err := peers.Call[impact.Answer](ctx, r.node, m.ID, peers.Examine, q)
 	switch {
 	case err == nil:
 		return answer, ""
 	case ctx.Err() != nil:
 		return nil, "no answer in time"
-	case strings.Contains(err.Error(), "unknown request"): // errors cross the network as text
+	case peers.IsUnknown(err):
 		return nil, "runs an older release"
 	}
 	return nil, err.Error()

@@ -2,7 +2,6 @@ package servers
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -102,10 +101,6 @@ func (c *Checker) reachFromAll(ctx context.Context, question []health.Target) (m
 	ctx, cancel := context.WithTimeout(ctx, opinionTimeout)
 	defer cancel()
 	others = map[string][]bool{}
-	body, err := json.Marshal(question)
-	if err != nil {
-		return make([]bool, len(question)), others
-	}
 	var wg sync.WaitGroup
 	wg.Go(func() { mine = c.reach(ctx, question) })
 	var mu sync.Mutex
@@ -114,9 +109,8 @@ func (c *Checker) reachFromAll(ctx context.Context, question []health.Target) (m
 			continue
 		}
 		wg.Go(func() {
-			answer, err := c.node.Call(ctx, m.ID, peers.Reach, body)
-			var theirs []bool
-			if err != nil || json.Unmarshal(answer, &theirs) != nil || len(theirs) != len(question) {
+			theirs, err := peers.Call[[]bool](ctx, c.node, m.ID, peers.Reach, question)
+			if err != nil || len(theirs) != len(question) {
 				return
 			}
 			mu.Lock()

@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"encoding/json"
 	"net/netip"
 	"slices"
 	"sync"
@@ -121,10 +120,7 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	var status api.NodeStatus
 	err := reply.ErrNoContact
 	if m.Local || !reply.NoContact(r.node.State(), m) {
-		var answer []byte
-		if answer, err = r.node.Call(ctx, m.ID, peers.Status, nil); err == nil {
-			err = json.Unmarshal(answer, &status)
-		}
+		status, err = peers.Call[api.NodeStatus](ctx, r.node, m.ID, peers.Status, nil)
 	}
 	if err != nil {
 		status = r.silent(m, "", err.Error())
