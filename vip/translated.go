@@ -6,6 +6,7 @@ import (
 	vlink "github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // translated selects the conntrack entries that send packets for these addresses elsewhere, as to a container.
@@ -13,8 +14,7 @@ type translated map[netip.Addr]bool
 
 // MatchConntrackFlow implements vlink.CustomConntrackFilter.
 func (vips translated) MatchConntrackFlow(flow *vlink.ConntrackFlow) bool {
-	to, _ := netip.AddrFromSlice(flow.Forward.DstIP)
-	return vips[to.Unmap()] && !flow.Forward.DstIP.Equal(flow.Reverse.SrcIP)
+	return vips[host.Addr(flow.Forward.DstIP)] && !flow.Forward.DstIP.Equal(flow.Reverse.SrcIP)
 }
 
 // endTranslated deletes these entries. Without the fence they would go on serving, although the host has lost the addresses.

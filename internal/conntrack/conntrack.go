@@ -5,18 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/mdlayher/netlink"
 	vlink "github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // InUse reports whether there may be entries. Asking over netlink would load the modules.
 func InUse() bool {
-	count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
-	return !errors.Is(err, os.ErrNotExist) && strings.TrimSpace(string(count)) != "0"
+	count, err := host.Sysctl("net/netfilter/nf_conntrack_count")
+	return !errors.Is(err, os.ErrNotExist) && count != "0"
 }
 
 // Delete deletes the entries that match, and returns their number. It judges each as it arrives, because a table may

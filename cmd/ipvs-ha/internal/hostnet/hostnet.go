@@ -24,20 +24,19 @@ type Interfaces []Interface
 // List returns the interfaces that have an address which other hosts may reach. The loopback
 // interface comes last.
 func List() (Interfaces, error) {
-	links, err := net.Interfaces()
+	var c host.Conn
+	defer c.Close()
+	links, err := host.Complete("network interfaces", c.Links)
 	if err != nil {
-		return nil, fmt.Errorf("list the network interfaces: %w", err)
+		return nil, err
 	}
+	addresses, _ := host.Addresses() // without them, no interface will do
 	var list, loopback Interfaces
 	for _, l := range links {
-		addresses, err := l.Addrs()
-		if err != nil || l.Flags&net.FlagUp == 0 {
-			continue
-		}
 		i := Interface{Name: l.Name}
 		for _, a := range addresses {
-			if p, err := netip.ParsePrefix(a.String()); err == nil && !p.Addr().IsLinkLocalUnicast() {
-				i.all = append(i.all, p.Addr().Unmap())
+			if l.Up && a.Index == l.Index && !a.Prefix.Addr().IsLinkLocalUnicast() {
+				i.all = append(i.all, a.Prefix.Addr())
 			}
 		}
 		switch {

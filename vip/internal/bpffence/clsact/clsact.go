@@ -12,12 +12,13 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 const (
@@ -27,8 +28,6 @@ const (
 	priority = 1
 	handle   = 0x1b5a // others use 1, and would replace the filter
 
-	// timeout includes the wait for the kernel's RTNL lock, which other programs can hold for seconds.
-	timeout = time.Minute
 	// attempts bounds the repetitions of requests that met another program's change.
 	attempts = 3
 )
@@ -51,7 +50,7 @@ func Open() (*Filters, error) {
 		return nil, fmt.Errorf("open a netlink socket: %w", err)
 	}
 	f := &Filters{conn: conn}
-	if err = conn.SetSocketTimeout(timeout); err == nil {
+	if err = conn.SetSocketTimeout(host.LockTimeout); err == nil {
 		err = f.watch.open()
 	}
 	if err != nil {
@@ -153,7 +152,7 @@ func (f *Filters) cover(l netlink.Link, qdisc string, p Programs) (wayIn bool, e
 		if err = f.attach(l, qdisc, p); err == nil || try == attempts {
 			return wayIn, err
 		}
-		if l, err = f.conn.LinkByIndex(l.Attrs().Index); errors.As(err, new(netlink.LinkNotFoundError)) {
+		if l, err = f.conn.LinkByIndex(l.Attrs().Index); host.IsMissing(err) {
 			return false, nil
 		} else if err != nil {
 			return false, err
