@@ -1,8 +1,9 @@
-// Package syncd decides which IPVS sync daemons a kernel must run, and starts and stops them.
+// Package syncd runs the kernel's IPVS sync daemons, and exchanges messages with them.
 //
-// The active director runs the master daemon, which sends the state of its connections. A standby
-// runs the backup daemon, which receives it. The package starts no goroutine: the goroutine that
-// writes to the kernel calls the Syncer, which returns when to call it again.
+// The active director runs the master daemon, which sends its connections to the backup daemons of the standbys.
+// [Want] decides which must run, and a [Syncer] starts and stops them. A [Nudger] makes the master send at once, and a
+// [Capture] reads what it sends. An [Injector] gives messages to the backup daemon, and a [Listener] sees nudges arrive.
+// The package starts no goroutine: the one that writes to the kernel calls the Syncer, which says when to call again.
 package syncd
 
 import (
