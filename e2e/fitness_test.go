@@ -179,6 +179,10 @@ func TestReturningAndColdDirectors(t *testing.T) {
 	first.mustHA("prefer", returning.name, "100")
 	returning.kill(syscall.SIGTERM)
 	returning.ipvsadm("--stop-daemon", "backup")
+	// With nothing to learn, it would be cold for less than a second. So it lacks a connection, and its kernel gets no
+	// message with a record. It then stays cold until it relies on the daemon alone, after 13 s at the earliest.
+	first.fill(1)
+	l.runIn(returning.ns, "nft", "table inet cold { chain in { type filter hook input priority 0; udp dport 8848 udp length >= 52 drop; }; }")
 	returning.start()
 	l.awaitEligible(returning, "connection table not yet synchronised")
 	l.await("nothing else against it", func() error {
@@ -193,6 +197,7 @@ func TestReturningAndColdDirectors(t *testing.T) {
 	second := p.awaitOwner(l, first.name)
 	p.never(since, returning)
 	p.check("kill -9 with a cold standby")
+	l.runIn(returning.ns, "nft", "delete table inet cold")
 	first.start()
 	l.awaitEligible(returning, "")
 	l.awaitEligible(first, "")
