@@ -73,9 +73,20 @@ func (k takeover) learn(directors ...*node) {
 		}
 		return nil
 	})
+	for _, n := range directors {
+		k.await("backup daemon on "+n.name, func() error {
+			if daemons := n.ipvsadm("-l", "--daemon"); !strings.Contains(daemons, "backup") {
+				return errors.New(daemons)
+			}
+			return nil
+		})
+	}
+	// A connection from before now may have been sent while no daemon ran, however young it is. It is sent again
+	// after 10 s, which is why the manual waits.
+	listening := time.Now()
 	k.await("directors that know the connections", func() error {
 		for _, n := range directors {
-			if unknown := k.held.unknownTo(n); unknown > 0 {
+			if unknown := k.held.unknownTo(n, listening); unknown > 0 {
 				return fmt.Errorf("%s lacks %d", n.name, unknown)
 			}
 		}
@@ -83,14 +94,14 @@ func (k takeover) learn(directors ...*node) {
 	})
 }
 
-// unknownTo returns the number of mature connections that the node's kernel lacks.
-func (h *held) unknownTo(n *node) (count int) {
+// unknownTo returns the number of connections that the node's kernel lacks, and that are mature or were opened before a time.
+func (h *held) unknownTo(n *node, before time.Time) (count int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now, known := time.Now(), n.connections()
 	for _, c := range h.conns {
 		c.mu.Lock()
-		if _, ok := known[c.from]; !ok && c.err == nil && now.Sub(c.opened) > mature {
+		if _, ok := known[c.from]; !ok && c.err == nil && (now.Sub(c.opened) > mature || c.opened.Before(before)) {
 			count++
 		}
 		c.mu.Unlock()
