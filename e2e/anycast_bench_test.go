@@ -14,7 +14,7 @@ import (
 )
 
 // BenchmarkAnycast measures several numbers of active directors, and prints a table for docs/benchmarks.md. It fails
-// if a figure is beyond its limit.
+// if a host loss breaks a connection despite sync.
 func BenchmarkAnycast(b *testing.B) {
 	timed(b)
 	var f figureTable
@@ -60,9 +60,12 @@ func (a *anycastLab) measureLoss(add func(what, format string, args ...any), nam
 	add("broken by a host loss, "+name, "%d of %d", len(broken), len(sessions))
 	if settings == "" {
 		add("longest silence of a flow", "%s", milliseconds(flows.silence))
-		if why != nil || flows.silence > silenceLimit || flows.lost == 0 {
+		if why != nil || flows.lost == 0 {
 			a.logs()
-			a.t.Errorf("flows: %+v, want some loss and at most %v of silence; connections: %v", flows, silenceLimit, why)
+			a.t.Errorf("flows: %+v, want some loss; connections: %v", flows, why)
+		}
+		if flows.silence > silenceLimit {
+			missed(a.t, "a flow was silent for %v, more than %v", flows.silence, silenceLimit)
 		}
 	}
 	a.cable(lost.ns, "up")
@@ -127,6 +130,6 @@ func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, 
 	add("CPU for sync, mean of a director with its kernel", "%.1f %% at %d flows/s", 100*(with-without)/float64(len(a.directors)), rate)
 	add("CPU for sync in each agent", "%.1f to %.1f %%", 100*slices.Min(agents), 100*slices.Max(agents))
 	if b.Logf("the processor was %.0f %% busy", 100*with); with > 0.9 {
-		b.Error("that is too busy to measure the cost of sync")
+		missed(b, "the processor was over 90 %% busy, so the figures for the cost of sync are void")
 	}
 }

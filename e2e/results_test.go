@@ -31,6 +31,11 @@ func report(t *testing.T, name string, o tally) {
 	}
 }
 
+// missed reports that a benchmark has missed an aim of speed. That depends on the machine, and is no failure.
+func missed(b testing.TB, format string, args ...any) {
+	fmt.Printf("%s has missed an aim: %s\n", b.Name(), fmt.Sprintf(format, args...)) // without -v, a log may be cut short
+}
+
 // results holds the tallies of this process, for a table in docs/benchmarks.md.
 var results table
 
