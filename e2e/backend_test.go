@@ -14,19 +14,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backend is the program of a real server: an echo server on TCP port 80 of a host. It can fail in
+// backend is the program of a real server: an echo server on a TCP port of a host. It can fail in
 // several ways.
 type backend struct {
 	lab      *lab
 	ns       string
+	port     string
 	hangs    atomic.Bool
 	listener net.Listener // nil = the program is not running
 }
 
 // serve runs an echo server on TCP port 80 of a host.
-func (l *lab) serve(ns string) *backend {
+func (l *lab) serve(ns string) *backend { return l.serveOn(ns, "80") }
+
+func (l *lab) serveOn(ns, port string) *backend {
 	l.t.Helper()
-	b := &backend{lab: l, ns: ns}
+	b := &backend{lab: l, ns: ns, port: port}
 	b.start()
 	l.t.Cleanup(b.kill)
 	return b
@@ -36,7 +39,7 @@ func (b *backend) start() {
 	b.lab.t.Helper()
 	err := inNamespace(b.ns, func() (err error) {
 		quiet := net.ListenConfig{KeepAlive: -1} // the director then sees only the packets of the test
-		b.listener, err = quiet.Listen(context.Background(), "tcp", ":80")
+		b.listener, err = quiet.Listen(context.Background(), "tcp", ":"+b.port)
 		return err
 	})
 	if err != nil {

@@ -65,7 +65,7 @@ func (w *warmLab) join(t *testing.T, others int) {
 	for range persistent {
 		w.idle = append(w.idle, session{netip.MustParseAddrPort(persistentService), time.Now(), w.open(w.client, persistentService)})
 	}
-	kept, other := persistentService+" 10.1.0.21:80", persistentService+" 10.1.0.22:80"
+	kept, other := persistentService+" 10.1.0.21:81", persistentService+" 10.1.0.22:81"
 	if w.d1.assigned()[kept] == 0 {
 		kept, other = other, kept
 	}

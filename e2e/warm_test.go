@@ -16,12 +16,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// warmTable adds a persistent service and one for UDP to heldTable.
+// warmTable adds a persistent service and one for UDP to heldTable. Services with NAT share no destination: a client
+// may use one port for both, which the server takes for one connection, and so the second resets the first.
 const warmTable = heldTable + `
   - service: tcp://` + persistentService + `
     scheduler: wrr
     persistence: {timeout: 5m}
-    destinations: [{address: "10.1.0.21:80", forward: masq}, {address: "10.1.0.22:80", forward: masq}]
+    destinations: [{address: "10.1.0.21:81", forward: masq}, {address: "10.1.0.22:81", forward: masq}]
   - service: udp://` + udpService + `
     scheduler: rr
     destinations: [{address: "10.9.0.21:53", forward: droute}, {address: "10.9.0.22:53", forward: droute}]
@@ -60,6 +61,8 @@ func newWarmLab(t testing.TB, options ...func(*node)) *warmLab {
 		}
 	}
 	w.addHeldServers(w.d1, w.d2)
+	w.serveOn(l.prefix+"n21", "81")
+	w.serveOn(l.prefix+"n22", "81")
 	l.part(w.d1, l.node("w1")).startAll()
 	l.await("table", func() error { // a new cluster may change its leader at first
 		if out, code := w.d1.haInput(warmTable, "apply", "-f", "-"); code != 0 {
@@ -142,8 +145,9 @@ func TestWarmStandby(t *testing.T) {
 func (w *warmLab) comeBack(t *testing.T) {
 	t.Helper()
 	const added = "10.9.0.101:82" // unknown to d1's kernel
+	w.serveOn(w.prefix+"n21", "82")
 	w.d2.mustHA("service", "add", "tcp://"+added, "--scheduler", "rr")
-	w.d2.mustHA("destination", "add", "tcp://"+added, "10.1.0.21:80", "--forward", "masq")
+	w.d2.mustHA("destination", "add", "tcp://"+added, "10.1.0.21:82", "--forward", "masq")
 	unassigned := w.open(w.client, added)
 	second := w.prefix + "r21" // another client of the persistent service
 	w.open(second, persistentService)
@@ -163,7 +167,7 @@ func (w *warmLab) comeBack(t *testing.T) {
 		{at(established), at(service), swapped(established, service), toldRoute, 900},
 		{at("10.9.0.21:0"), at(persistentService), swapped("10.9.0.21:0", persistentService), toldTemplate | toldMasq, 300},
 		{at("10.8.255.1:1"), at(service), at("10.9.0.21:80"), toldRoute, 900}, // d2 does not have it
-		{at(localAddress(unassigned)), at(added), at("10.1.0.21:80"), toldMasq, 900},
+		{at(localAddress(unassigned)), at(added), at("10.1.0.21:82"), toldMasq, 900},
 	}
 	w.d1.tell(wrong, func() error {
 		has := w.d1.entries()
@@ -180,7 +184,7 @@ func (w *warmLab) comeBack(t *testing.T) {
 		if own, active := w.d1.entries(), w.d2.entries(); !maps.Equal(own, active) {
 			return differences(own, active)
 		}
-		if w.d1.assigned()[added+" 10.1.0.21:80"] != 1 {
+		if w.d1.assigned()[added+" 10.1.0.21:82"] != 1 {
 			return fmt.Errorf("the connection to %s is not assigned to its destination", added)
 		}
 		return nil
