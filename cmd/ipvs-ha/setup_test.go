@@ -191,6 +191,9 @@ func TestSetupMistakes(t *testing.T) {
 			t.Errorf("setup %s: wrote %v, %v", tt.args, files, err)
 		}
 	}
+	if _, errOut, code := c.run("", "setup", "--config", filepath.Join(t.TempDir(), "config.yaml")); code != exitUsage || !strings.Contains(errOut, "ipvs-ha: setup: ") {
+		t.Errorf("a missing answer is no usage error: exit %d, %s", code, errOut)
+	}
 }
 
 func read(t *testing.T, dir, name string) string {
