@@ -13,6 +13,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
+const sysctlDir = "/proc/sys/net/ipv4/vs"
+
 // TestRealKernel reverts changes of the loop with ipvsadm on a real kernel. It rewrites the host's
 // IPVS table: run it with e2e/guest/run, as `make kernel` does.
 func TestRealKernel(t *testing.T) {
