@@ -16,6 +16,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -116,7 +118,7 @@ func (c *Client) do(ctx context.Context, method, path string, header http.Header
 		}
 		var unreached *notReached
 		sent = sent || !errors.As(err, &unreached)
-		if !sent || !repeatable || try == attempts || !pause(wait, retryPause) {
+		if !sent || !repeatable || try == attempts || !notify.Sleep(wait, retryPause) {
 			return nil, c.noAnswer(err, sent && method != http.MethodGet)
 		}
 	}
@@ -218,16 +220,4 @@ func (c *Client) noAnswer(err error, unknown bool) error {
 		return NewProblem(Timeout, fmt.Sprintf("no response from the agent at %s in time", c.address))
 	}
 	return fmt.Errorf("no response from the agent at %s: %w", c.address, err)
-}
-
-// pause waits for d. It returns false when ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
@@ -68,7 +69,7 @@ type auditor struct {
 func (a *auditor) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		a.round(ctx)
-		pause(ctx, quiet.UntilBeat(auditInterval))
+		notify.Sleep(ctx, quiet.UntilBeat(auditInterval))
 	}
 	return nil
 }

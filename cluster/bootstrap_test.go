@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 func TestVoteFor(t *testing.T) {
@@ -366,7 +368,7 @@ func TestSlowNameFoundsNoSecondCluster(t *testing.T) {
 	cfg.Join = []string{"d1"}
 	formed(t, first, b.run(cfg, func(n *Node) {
 		n.joinList.Lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) {
-			pause(ctx, 500*time.Millisecond)
+			notify.Sleep(ctx, 500*time.Millisecond)
 			return []netip.Addr{first.cfg.Address}, nil
 		}
 	}))

@@ -163,7 +163,7 @@ func (j *joiner) confirm(clusterID string) error {
 // recheck makes this node ask the leader soon whether it is still a member.
 func (j *joiner) recheck() {
 	j.forced.Store(true)
-	wake(j.wakePeers)
+	j.wakePeers.Send()
 }
 
 // markMember sets record.Member once this node is a voter, even if the configuration is not

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
 
@@ -308,10 +309,8 @@ func (l *leadership) awaitLog(ctx context.Context, e entry) {
 		if h, err := l.requests.hello(ctx, e.ID, e.Address); err != nil || h.LastIndex >= last {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, pollInterval) {
 			return
-		case <-time.After(pollInterval):
 		}
 	}
 }

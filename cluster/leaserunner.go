@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
@@ -42,7 +43,7 @@ type leaseRunner struct {
 
 func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to string, message []byte) bool, notBefore time.Duration) *leaseRunner {
 	l := &leaseRunner{base: b, transport: t, pair: pair, datagram: datagram, asked: rand.Uint64()}
-	l.promises = &promiseKeeper{base: b, lease: l, changed: make(chan struct{}, 1)}
+	l.promises = &promiseKeeper{base: b, lease: l, changed: notify.NewPing()}
 	l.machine = lease.New(lease.Config{
 		ID: b.id, Timing: b.cfg.Profile, Witness: b.cfg.Witness, Hold: b.cfg.Hold, NoSuccession: b.cfg.NoSuccession,
 		NotBefore: notBefore, Now: l.now, Raft: leaseRaft{b.raft}, Node: l, Gate: l.gate, Longest: b.raft.longestLease,
@@ -96,7 +97,7 @@ func (l *leaseRunner) apply(f func(*lease.Machine)) (after []func()) {
 	}
 	if b, ok := l.machine.Binding(); ok && b != l.binding {
 		l.binding = b
-		wake(l.promises.changed)
+		l.promises.changed.Send()
 	}
 	after, l.after = l.after, nil
 	return after
@@ -227,7 +228,7 @@ func (l *leaseRunner) Stand() {
 }
 
 // Reconsider implements lease.Node.
-func (l *leaseRunner) Reconsider() { wake(l.wakeLeader) }
+func (l *leaseRunner) Reconsider() { l.wakeLeader.Send() }
 
 // Tenure implements lease.Node.
 func (l *leaseRunner) Tenure(t lease.Tenure) { l.cfg.Owner.Record(t) }
@@ -247,10 +248,8 @@ func (l *leaseRunner) beginChange(ctx context.Context) error {
 		if !l.raft.isLeader() {
 			return errAgain
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("%w: the last voter change is still taking effect; try again in a few seconds", ErrRefused)
-		case <-time.After(pollInterval):
 		}
 	}
 	return nil

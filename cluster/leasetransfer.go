@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // A transfer is one attempt to transfer leadership.
@@ -43,10 +44,8 @@ func (l *leaseRunner) beginTransfer(ctx context.Context, e entry, reason string)
 		if known || !l.raft.isLeader() {
 			return t
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, transferInterval) {
 			return t
-		case <-time.After(transferInterval):
 		}
 	}
 	return t

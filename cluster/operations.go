@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"syscall"
-	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // Transfer transfers leadership to the member with that name or id. If nameOrID is "", it
@@ -22,10 +22,8 @@ func (n *Node) Transfer(ctx context.Context, nameOrID string) error {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	for n.raft.leader().ID != string(target) {
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("transfer leadership: %w: %s does not lead yet", ErrUnknown, n.book.get(string(target)).Name)
-		case <-time.After(pollInterval):
 		}
 	}
 	return nil

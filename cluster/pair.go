@@ -146,7 +146,7 @@ func (h *pairHalf) updatePair(answers map[string]hello) error {
 		h.log.Info("this node is half of a pair, and may serve alone", "peer", next.Name)
 	}
 	h.raft.paired.Store(next.ID != "")
-	wake(h.pair.changed)
+	h.pair.changed.Send()
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // A pairOwner stands between the lease and the Owner. While the rules of a pair apply, the Owner may serve
@@ -20,7 +21,7 @@ type pairOwner struct {
 	Owner
 	now     func() time.Duration
 	length  time.Duration // of a lease
-	changed chan struct{} // wakes runPair: record.Peer has changed
+	changed notify.Ping   // wakes runPair: record.Peer has changed
 
 	mu      sync.Mutex
 	machine *pair.Machine // nil: the rules do not apply

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // The survivor of a pair recovers while it runs, in three steps:
@@ -85,7 +87,7 @@ func (h *pairHalf) checkLost(ctx context.Context, rec record, dead string) error
 		return fmt.Errorf("%w: %s answers, so the pair needs no recovery; to take it out, run ipvs-ha members remove %[2]s", ErrRefused, other.Name)
 	}
 	// One look could fall between two beacons of a peer that is busy.
-	for end := time.Now().Add(2 * h.cfg.Profile.Lease); time.Now().Before(end) && ctx.Err() == nil; pause(ctx, pollInterval) {
+	for end := time.Now().Add(2 * h.cfg.Profile.Lease); time.Now().Before(end) && ctx.Err() == nil; notify.Sleep(ctx, pollInterval) {
 		if s, _ := h.pair.state(); s.HearsPeer {
 			return fmt.Errorf("%w: %s is alive: its beacons arrive; repair the way to its cluster port %s, or stop its agent first", ErrRefused, other.Name, other.Address)
 		}
@@ -120,7 +122,7 @@ func (m *membership) finishRecovery(ctx context.Context) {
 	}
 	m.log.Warn("cluster recovered; this node is its only member", "id", rec.ClusterID, "dead", rec.Peer.Name)
 	m.lease.advanceSoon()
-	wake(m.wakePeers)
+	m.wakePeers.Send()
 	if m.cfg.Pair.Recovered != nil {
 		m.cfg.Pair.Recovered(rec.Peer.Name)
 	}

@@ -174,7 +174,7 @@ func (r *pairRunner) tell(view pairView) {
 	} else if before.alone && !view.alone {
 		r.log.Info("this node no longer serves alone")
 	}
-	wake(r.wakeLeader)
+	r.wakeLeader.Send()
 	r.cfg.OnChange()
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/discovery"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
@@ -94,20 +95,12 @@ func (n *Node) runPeers(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-n.wakePeers:
 			if settled { // usually an election, with which the hellos must not compete
-				pause(ctx, electionPause)
+				notify.Sleep(ctx, electionPause)
 			}
 		case <-time.After(interval):
 		}
 	}
 	return nil
-}
-
-// pause returns after d, or when ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // warnOfTimings logs each member whose timings differ from this node's and did not do so in
@@ -292,7 +285,7 @@ func (p *peerMonitor) awaitAnswer(id string) bool {
 		if cancel(); err == nil {
 			return true
 		}
-		pause(p.work, awaitInterval)
+		notify.Sleep(p.work, awaitInterval)
 	}
 	return false
 }

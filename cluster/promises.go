@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -14,7 +15,7 @@ import (
 type promiseKeeper struct {
 	*base
 	lease   *leaseRunner
-	changed chan struct{} // wakes run: leaseRunner.binding has changed
+	changed notify.Ping // wakes run: leaseRunner.binding has changed
 }
 
 // recall passes the last run's record.Binding to the machine. Then it sets record.Promised to the longest
@@ -72,7 +73,7 @@ func (k *promiseKeeper) run(ctx context.Context) {
 		case <-formerEnded:
 			k.shortenNextStart(func(r *record) { r.FormerPromised = 0 })
 		case <-k.changed:
-			pause(ctx, k.cfg.Profile.Interval()) // the new leader's first entry comes first
+			notify.Sleep(ctx, k.cfg.Profile.Interval()) // the new leader's first entry comes first
 			if b := k.newestBinding(); b != k.identity.Get().Binding && ctx.Err() == nil {
 				k.shortenNextStart(func(r *record) { r.Binding = b })
 			}

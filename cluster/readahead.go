@@ -7,13 +7,15 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // A readAhead lets half of a pair use its whole log, committed or not. Both voters must store a change before it is
 // acknowledged, so that log has them all. Both must also elect a leader, so no entry is ever overwritten.
 type readAhead struct {
 	*base
-	wanted chan struct{} // size 1; wakes run
+	wanted notify.Ping // wakes run
 
 	reading sync.Mutex
 	next    atomic.Uint64 // readers have all commands before this index; 0: the log was never read
@@ -26,7 +28,7 @@ func (a *readAhead) current() bool {
 	if a.next.Load() > last {
 		return true
 	}
-	wake(a.wanted)
+	a.wanted.Send()
 	return a.cfg.Applied() >= last // not raft's applied index, which also counts what is only queued
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 func TestReadAheadIsCurrent(t *testing.T) {
@@ -16,7 +17,7 @@ func TestReadAheadIsCurrent(t *testing.T) {
 	succeed(t, err)
 	defer log.Close()
 	store := func(entries ...*raft.Log) { succeed(t, log.StoreLogs(entries)) }
-	a := &readAhead{wanted: make(chan struct{}, 1), base: &base{raft: &raftState{store: log}, cfg: Config{
+	a := &readAhead{wanted: notify.NewPing(), base: &base{raft: &raftState{store: log}, cfg: Config{
 		Applied: func() uint64 { return applied },
 		Pair: PairConfig{ReadAhead: func(last uint64, _ func(uint64, *raft.Log) error) error {
 			asked = append(asked, last)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -23,7 +24,7 @@ func (a *attempt) findHost(ctx context.Context) error {
 	began := time.Now()
 	deadline, _ := ctx.Deadline()
 	quarter := deadline.Sub(began) / 4
-	if errors.Is(sleep(ctx, quarter), context.Canceled) {
+	if notify.Sleep(ctx, quarter); errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}
 	r := a.route
@@ -63,14 +64,6 @@ func (a *attempt) findHost(ctx context.Context) error {
 		return err
 	}
 	return errNoHost
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }
 
 // neighbour is a host on a network of this director. The zero value never answers.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -80,7 +82,7 @@ func (h *refuser) await(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	_ = sleep(ctx, refusalGap-h.quiet())
+	notify.Sleep(ctx, refusalGap-h.quiet())
 	time.AfterFunc(refusalTrip, func() { <-h.turn })
 }
 

@@ -49,10 +49,8 @@ func (t *Tracker) watchInterfaces(ctx context.Context, entries []*entry) {
 				t.set(e, e.outcome(host.Problem(e.Interface, flags, exists)), 0)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, listPause) {
 			return
-		case <-time.After(listPause):
 		}
 		select {
 		case <-ctx.Done():

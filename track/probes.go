@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -35,7 +36,7 @@ func (t *Tracker) probe(ctx context.Context, e *entry) {
 		if err == nil {
 			return
 		}
-		if t.setUnknown(e, err.Error()); !sleep(ctx, time.Second) {
+		if t.setUnknown(e, err.Error()); !notify.Sleep(ctx, time.Second) {
 			return
 		}
 	}

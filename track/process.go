@@ -193,7 +193,7 @@ func (p *process) poll(pid int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.pid, p.unwatch = pid, cancel
 	go func() {
-		for sleep(ctx, minPause) {
+		for notify.Sleep(ctx, minPause) {
 			if !p.matches(pid) {
 				p.wake.Send()
 				return

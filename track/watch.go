@@ -63,7 +63,7 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 		} else if v.count(problem != "", now) {
 			t.set(e, problem, v.outage(now))
 		}
-		if !sleep(ctx, minPause) {
+		if !notify.Sleep(ctx, minPause) {
 			return
 		}
 		if v.restarting(now) { // nothing signals that a process has started
@@ -98,18 +98,6 @@ func (t *Tracker) lookAt(ctx context.Context, e *entry, l looker) (problem strin
 		<-reported
 	}
 	return e.outcome(problem), err
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
 }
 
 // file is a looker for a file.

@@ -185,7 +185,7 @@ func (h *fakeHost) NextHops(ctx context.Context) (map[netip.Addr]bool, error) {
 	hops, err := maps.Clone(h.hops), h.refuse["hops"]
 	if d := h.delay["hops"]; d > 0 {
 		h.mu.Unlock()
-		sleep(ctx, d, nil)
+		notify.Sleep(ctx, d)
 		h.mu.Lock()
 	}
 	return hops, err

@@ -64,7 +64,7 @@ func (g *gateways) run(ctx context.Context) {
 		if err != nil {
 			next = routeRetry
 		}
-		if !sleep(ctx, gap, nil) || !sleep(ctx, next-gap, g.wake) {
+		if !notify.Sleep(ctx, gap) || !g.wake.Sleep(ctx, next-gap) {
 			return
 		}
 	}
@@ -91,17 +91,4 @@ func (g *gateways) read(ctx context.Context) error {
 		g.changed()
 	}
 	return err
-}
-
-// sleep waits for d or until early is ready. It reports false when ctx is done.
-func sleep(ctx context.Context, d time.Duration, early <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-	case <-early:
-	}
-	return true
 }

@@ -75,7 +75,7 @@ func (c *recorder) run(ctx context.Context) {
 		if c.update() == nil {
 			continue
 		}
-		if !sleep(ctx, recordRetry, nil) {
+		if !notify.Sleep(ctx, recordRetry) {
 			return
 		}
 		c.wake.Send()

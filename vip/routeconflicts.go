@@ -51,13 +51,13 @@ func (c *conflicts) check(list []attachment) ([]fault.Fault, error) {
 
 // run looks for conflicts until ctx is done. It polls, because routes can vanish without a notification.
 func (c *conflicts) run(ctx context.Context, list foreignRoutes) {
-	for next := maxRouteInterval; sleep(ctx, next, c.wake); {
+	for next := maxRouteInterval; c.wake.Sleep(ctx, next); {
 		began := time.Now()
 		next = maxRouteInterval
 		if c.read(ctx, list) {
 			next = maxScanInterval
 		}
-		sleep(ctx, (routesShare-1)*time.Since(began), nil)
+		notify.Sleep(ctx, (routesShare-1)*time.Since(began))
 	}
 }
 

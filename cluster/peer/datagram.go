@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
@@ -185,10 +186,8 @@ func (d *Datagrams) receive(ctx context.Context) {
 			_ = conn.SetReadDeadline(time.Time{})
 			continue
 		case err != nil:
-			select {
-			case <-ctx.Done():
+			if !notify.Sleep(ctx, acceptPause) {
 				return
-			case <-time.After(acceptPause):
 			}
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -106,10 +107,7 @@ func (p *Port) Run(ctx context.Context) error {
 			return nil
 		case err != nil: // no file descriptor is free, or the caller has already hung up
 			p.Logger.Warn("cluster port: accepting a connection failed", "error", err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(acceptPause):
-			}
+			notify.Sleep(ctx, acceptPause)
 			continue
 		}
 		if !p.add(conn) {

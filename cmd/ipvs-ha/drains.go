@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -185,9 +186,7 @@ func (o *options) awaitNoConnections(cmd *cobra.Command, t ipvs.Target) error {
 		if done {
 			return nil
 		}
-		select {
-		case <-time.After(countInterval):
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, countInterval) {
 			undo := "ipvs-ha destination undrain " + serverOf(t)
 			if t.Service != (ipvs.ServiceKey{}) {
 				undo += " --service " + t.Service.String()

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
@@ -55,9 +56,7 @@ func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, asJSON 
 			fmt.Fprintf(cmd.ErrOrStderr(), "ipvs-ha: %v; trying again\n", err)
 			failed = true
 		}
-		select {
-		case <-time.After(reconnectPause):
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, reconnectPause) {
 			return nil
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
@@ -95,9 +96,7 @@ func watch(cmd *cobra.Command, once func(io.Writer) error) error {
 		if _, err := screen.WriteTo(cmd.OutOrStdout()); err != nil {
 			return err
 		}
-		select {
-		case <-time.After(watchInterval):
-		case <-cmd.Context().Done():
+		if !notify.Sleep(cmd.Context(), watchInterval) {
 			return nil
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // The groups of notifications.
@@ -72,10 +74,8 @@ func (s Subscription) Run(ctx context.Context, changed func()) {
 		}
 		for more := err != nil || s.interest.Relevant == nil || slices.ContainsFunc(messages, s.interest.Relevant); more; more = s.Drain() {
 			changed()
-			select {
-			case <-ctx.Done():
+			if !notify.Sleep(ctx, s.interest.Pause) {
 				return
-			case <-time.After(s.interest.Pause):
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -32,7 +33,7 @@ type Result struct {
 // until the deadline, which may have passed. Unless h stands in, an agent must have h's ports.
 func (h *Host) Visit(ctx context.Context, node netip.AddrPort, deadline time.Time) (r Result) {
 	defer func() { h.part(ctx, node, r.About != nil && r.About.StandIn) }()
-	for r = h.greet(ctx, node); r == (Result{}) && time.Now().Before(deadline) && pause(ctx); {
+	for r = h.greet(ctx, node); r == (Result{}) && time.Now().Before(deadline) && notify.Sleep(ctx, pollPause); {
 		r = h.greet(ctx, node)
 	}
 	out, in := rand.Text(), rand.Text()
@@ -105,7 +106,7 @@ func (h *Host) confirm(ctx context.Context, p Ports, node netip.AddrPort, token 
 				p[port] = Open
 			}
 		}
-		if err != nil || p != p.settle(Unknown) && !pause(ctx) {
+		if err != nil || p != p.settle(Unknown) && !notify.Sleep(ctx, pollPause) {
 			break
 		}
 	}
@@ -131,16 +132,7 @@ func (h *Host) part(ctx context.Context, node netip.AddrPort, expected bool) {
 	defer cancel()
 	for expected {
 		a, _ := h.ask(ctx, node, question{})
-		expected = a.Expects && pause(ctx)
-	}
-}
-
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(pollPause):
-		return true
+		expected = a.Expects && notify.Sleep(ctx, pollPause)
 	}
 }
 

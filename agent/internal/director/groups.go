@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
@@ -250,10 +251,7 @@ func (d *Director) LeaveGroups(ctx context.Context) {
 	if d.announcer == nil || !d.announcer.Status().Serves() {
 		return
 	}
-	select {
-	case <-time.After(leaveTime):
-	case <-ctx.Done():
-	}
+	notify.Sleep(ctx, leaveTime)
 }
 
 // maxEventGroups is the number of groups that one event lists.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -253,7 +254,7 @@ func (f *fifo) runReader(ctx, reading context.Context, on host, reader []string)
 		var settled sync.WaitGroup
 		running, exited := context.WithCancel(reading)
 		settled.Go(func() {
-			if pause(running, retry) {
+			if notify.Sleep(running, retry) {
 				f.readerFailure.set(f.log, "")
 			}
 		})
@@ -266,7 +267,7 @@ func (f *fifo) runReader(ctx, reading context.Context, on host, reader []string)
 		if ctx.Err() == nil {
 			f.readerFailure.set(f.log, fmt.Sprintf("hooks.fifos: the reader of %s: %v", f.path, err))
 		}
-		pause(ctx, time.Second)
+		notify.Sleep(ctx, time.Second)
 	}
 }
 

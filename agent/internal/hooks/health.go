@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -76,7 +77,7 @@ func (r *healthRunner) await(ctx context.Context) bool {
 
 // run follows the verdicts until ctx ends. After recording, it runs the commands of down_at_stop.
 func (r *healthRunner) run(ctx, recording, life context.Context) {
-	for running := true; running && r.await(ctx); running = pause(ctx, poll) {
+	for running := true; running && r.await(ctx); running = notify.Sleep(ctx, poll) {
 		if !r.watch.refresh() {
 			continue
 		}

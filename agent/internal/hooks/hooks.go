@@ -145,13 +145,3 @@ func (h host) environment(env ...string) []string {
 func unfinished(err error) bool {
 	return errors.Is(err, health.ErrNoResult) || errors.Is(err, context.Canceled)
 }
-
-// pause waits for d. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
 
@@ -103,10 +104,8 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member) (reason s
 		case !active:
 			return ""
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, drainPoll) {
 			return ms.whyNotReplaced(m)
-		case <-time.After(drainPoll):
 		}
 	}
 }

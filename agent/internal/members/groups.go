@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // outageGrace is how long a drain waits for another director while nobody announces a group. The operator must learn
@@ -53,10 +54,8 @@ func (ms *Manager) awaitGroups(ctx context.Context, m cluster.Member, groups []s
 		if reasons == "" || outage && time.Since(began) >= outageGrace {
 			return reasons
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, drainPoll) {
 			return reasons
-		case <-time.After(drainPoll):
 		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -17,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // Node is the part of *cluster.Node that a Manager uses.
@@ -87,10 +87,8 @@ func (ms *Manager) Transfer(ctx context.Context, node string) error {
 		if !syncing || !errors.Is(err, cluster.ErrRefused) {
 			return reply.Problem(err)
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, drainPoll) {
 			return reply.Problem(err)
-		case <-time.After(drainPoll):
 		}
 	}
 }

@@ -168,9 +168,7 @@ func (s *sender) finish(ctx context.Context) {
 			s.Logger.Warn("the last events were not sent; the next run of the agent sends them")
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(s.delay()):
+		if notify.Sleep(ctx, s.delay()) {
 			s.send(ctx, waiting, positions)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -66,9 +67,7 @@ func commitParts(ctx context.Context, entries [][]byte, done bool, propose func(
 		default:
 			return index, result, err
 		}
-		select {
-		case <-time.After(stageRetry):
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, stageRetry) {
 			if inDoubt {
 				return 0, fsm.Result{}, fmt.Errorf("commit the new table: %w: %v", cluster.ErrUnknown, err)
 			}

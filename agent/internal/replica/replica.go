@@ -105,10 +105,8 @@ func (r *Replica) CatchUp(ctx context.Context) bool {
 // were committed by then. It returns false if ctx ends first.
 func (r *Replica) followLeader(ctx context.Context) bool {
 	for r.tryCatchUp(ctx) != nil {
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, catchUpRetry) {
 			return false
-		case <-time.After(catchUpRetry):
 		}
 	}
 	return true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 func riseCause(t cluster.Tenure) string {
@@ -92,9 +93,7 @@ func fallCause(t cluster.Tenure) string {
 // stopCause returns why the agent is shutting down. It waits for ctx to end, which happens immediately after the
 // cluster node stops.
 func stopCause(ctx context.Context) string {
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Second):
+	if notify.Sleep(ctx, time.Second) {
 		return "the agent is shutting down"
 	}
 	if cause := context.Cause(ctx); errors.Is(cause, cluster.ErrSuperseded) {

@@ -191,18 +191,6 @@ func (c *Checker) publish(active bool, v ipvs.Verdicts) {
 	c.changed.Tell()
 }
 
-// pause waits for d. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
-}
-
 // ask calls query with the judge, in the goroutine that owns it.
 func (c *Checker) ask(ctx context.Context, query func(*judge.Judge)) error {
 	done := make(chan struct{})

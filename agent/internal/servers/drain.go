@@ -8,6 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -67,10 +68,8 @@ func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target) (reason
 		case ctx.Err() == nil || reason == "":
 			reason = err.Error()
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, drainPoll) {
 			return reason
-		case <-time.After(drainPoll):
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -36,13 +37,13 @@ func (c *Checker) report(ctx context.Context) error {
 		changed, verdicts := c.replica.Changed(), c.changed.Next()
 		own, known := c.reported(), c.replica.State().Effective().Verdicts()
 		if own != nil && len(known.Difference(*own)) > 0 {
-			if !pause(ctx, reportDelay) {
+			if !notify.Sleep(ctx, reportDelay) {
 				return nil
 			}
 			if err := c.propose(ctx); err != nil {
 				c.log.Debug("health check verdicts are not in the cluster's log yet", "error", err)
 			}
-			if !pause(ctx, reportInterval) {
+			if !notify.Sleep(ctx, reportInterval) {
 				return nil
 			}
 			continue

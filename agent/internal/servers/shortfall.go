@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // All directors of a group follow one verdict, so one that cannot reach a healthy server loses the connections that it
@@ -72,7 +73,7 @@ func (c *Checker) watchShortfall(ctx context.Context) error {
 			case <-changed:
 			}
 		}
-		if !pause(ctx, shortfallInterval) {
+		if !notify.Sleep(ctx, shortfallInterval) {
 			return nil
 		}
 	}

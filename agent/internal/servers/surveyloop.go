@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/health/judge"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -71,7 +72,7 @@ func (c *Checker) observe(ctx context.Context) error {
 		case <-compared:
 		case <-idle.C:
 		}
-		if !pause(ctx, max(surveyDelay, 20*took)) {
+		if !notify.Sleep(ctx, max(surveyDelay, 20*took)) {
 			return nil
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // Message is a beacon with its sender.
@@ -113,7 +114,7 @@ func (p *Paths) Run(ctx context.Context) error {
 	var saver sync.WaitGroup
 	defer saver.Wait()
 	saver.Go(func() {
-		for sleep(ctx, saveInterval) {
+		for notify.Sleep(ctx, saveInterval) {
 			p.file.save(p.numbers)
 		}
 	})
@@ -127,20 +128,11 @@ func (p *Paths) Run(ctx context.Context) error {
 				p.cfg.Logger.Warn("cannot read the interfaces for beacons", "error", err)
 			}
 		}
-		if sleep(ctx, minScanInterval) {
+		if notify.Sleep(ctx, minScanInterval) {
 			p.host.changes.Await(ctx, limit)
 		}
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 func (p *Paths) scan() error {

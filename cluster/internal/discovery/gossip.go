@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
 
@@ -94,14 +95,12 @@ func (g *Gossip) Run(ctx context.Context) error {
 		if list.NumMembers() == 1 {
 			interval = gossipLoneInterval
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, interval) {
 			_ = list.Leave(gossipLeaveTimeout) // peers also detect the departure on their own
 			if err := list.Shutdown(); err != nil {
 				return fmt.Errorf("gossip: %w", err)
 			}
 			return nil
-		case <-time.After(interval):
 		}
 	}
 }

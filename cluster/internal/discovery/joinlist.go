@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -87,10 +88,8 @@ func (l *JoinList) Run(ctx context.Context, settled func() bool) error {
 			l.resolve(ctx, e)
 			first.Done()
 			for last := time.Now(); ; {
-				select {
-				case <-ctx.Done():
+				if !notify.Sleep(ctx, lookupInterval) {
 					return
-				case <-time.After(lookupInterval):
 				}
 				if !settled() || time.Since(last) >= settledLookupInterval {
 					l.resolve(ctx, e)

@@ -20,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -232,10 +233,7 @@ func (e *exam) askAgent(ctx context.Context, client *api.Client) (l findings) {
 func (e *exam) lastingFaults(ctx context.Context, client *api.Client, asked time.Time, areas []Area) (l findings) {
 	faults := e.status.Faults
 	if len(e.status.NeedsAttention()) > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Until(asked.Add(recheck))):
-		}
+		notify.Sleep(ctx, time.Until(asked.Add(recheck)))
 		ctx, cancel := context.WithTimeout(ctx, agentTime)
 		defer cancel()
 		if again, err := client.Status(ctx); err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -125,10 +126,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 	var last survey
 	failed := false
 	for pause := interval; ; {
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 		start := time.Now()
 		next, err := w.look(last)

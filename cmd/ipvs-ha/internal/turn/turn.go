@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -55,9 +56,7 @@ func (t *Turn) Await(parent context.Context, wait time.Duration, progress io.Wri
 			said = obstacle.Error()
 			fmt.Fprintf(progress, "waiting for the turn of %s: %s\n", t.Node, said)
 		}
-		select {
-		case <-time.After(turnPause + rand.N(turnPause)):
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, turnPause+rand.N(turnPause)) {
 			return fmt.Errorf("%s got no turn in %v: %w", t.Node, wait, obstacle)
 		}
 	}
@@ -156,9 +155,7 @@ func (t *Turn) End(ctx context.Context) error {
 			t.drains = false
 			return nil
 		}
-		select {
-		case <-time.After(turnPause):
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, turnPause) {
 			return fmt.Errorf("%s is still drained; run: ipvs-ha undrain %s: %w", t.Node, t.Node, err)
 		}
 	}
