@@ -3,7 +3,8 @@ package api
 import (
 	"fmt"
 	"net/netip"
-	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // What a director does for a group of anycast addresses.
@@ -82,8 +83,5 @@ func (s Status) groupsHeadline() string {
 		}
 	}
 	parts = append(weak, parts...)
-	if more := len(parts) - headlineGroups; more > 0 {
-		parts = append(parts[:headlineGroups], fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(parts, "; ")
+	return shorten.List(parts[:min(len(parts), headlineGroups)], len(parts), "; ")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // A leadership decides which node should lead, and transfers leadership to that node. Only
@@ -33,13 +34,10 @@ type leadership struct {
 // shortReason returns the most serious reason, and how many others there are. The full list could
 // exceed the length limit for a transfer's reason.
 func shortReason(reasons []string) string {
-	switch len(reasons) {
-	case 0:
+	if len(reasons) == 0 {
 		return "less fit"
-	case 1:
-		return reasons[0]
 	}
-	return fmt.Sprintf("%s (and %d more)", reasons[0], len(reasons)-1)
+	return shorten.AndMore(reasons[0], len(reasons))
 }
 
 // handOver transfers leadership to a director that should have it: a fitter one or, if this node has no

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -220,15 +220,8 @@ func drainsComment(ctx context.Context, client *api.Client) string {
 	if err != nil || len(drains) == 0 {
 		return ""
 	}
-	const most = 8
-	var names []string
-	for _, d := range drains[:min(len(drains), most)] {
-		names = append(names, d.Drain.Target().String())
-	}
-	if more := len(drains) - most; more > 0 {
-		names = append(names, fmt.Sprintf("and %d more", more))
-	}
-	return fmt.Sprintf("# drained: %s; see: ipvs-ha destination drained\n", strings.Join(names, ", "))
+	names := shorten.Names(drains, 8, func(d api.DrainedServer) string { return d.Drain.Target().String() })
+	return fmt.Sprintf("# drained: %s; see: ipvs-ha destination drained\n", shorten.List(names, len(drains), ", "))
 }
 
 // serverOf returns t without its service, as an argument.

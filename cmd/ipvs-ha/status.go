@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -276,15 +277,7 @@ func printFences(w io.Writer, nodes []api.NodeStatus) {
 
 // joinFirst lists the first few of total services or addresses.
 func joinFirst[T fmt.Stringer](list []T, total int) string {
-	const most = 8
-	var names []string
-	for _, k := range list[:min(len(list), most)] {
-		names = append(names, k.String())
-	}
-	if more := total - len(names); more > 0 {
-		names = append(names, fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(names, ", ")
+	return shorten.List(shorten.Names(list, 8, T.String), total, ", ")
 }
 
 func orDash(s string) string {

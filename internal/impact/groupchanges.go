@@ -1,12 +1,12 @@
 package impact
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -60,12 +60,6 @@ func without(these, sorted []netip.Addr) []netip.Addr {
 }
 
 func describeGroups(list []api.GroupChange) string {
-	var parts []string
-	for _, g := range list[:min(len(list), namedGroups)] {
-		parts = append(parts, "group "+g.Name+" "+g.Change)
-	}
-	if more := len(list) - namedGroups; more > 0 {
-		parts = append(parts, fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(parts, ", ")
+	names := shorten.Names(list, namedGroups, func(g api.GroupChange) string { return "group " + g.Name + " " + g.Change })
+	return shorten.List(names, len(list), ", ")
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -72,16 +73,8 @@ func wholeService(s *ipvs.Service, verb string) string {
 		text = s.Name + " (" + text + ")"
 	}
 	text += " " + verb
-	const few = 3
-	var names []string
-	for _, d := range s.Destinations[:min(len(s.Destinations), few)] {
-		names = append(names, serverName(d))
-	}
-	if len(names) > 0 {
-		text += ", with " + strings.Join(names, ", ")
-	}
-	if more := len(s.Destinations) - few; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
+	if len(s.Destinations) > 0 {
+		text += ", with " + shorten.Sentence(s.Destinations, 3, serverName)
 	}
 	return text
 }

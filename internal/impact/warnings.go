@@ -4,9 +4,9 @@ package impact
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // The codes of warnings.
@@ -74,13 +74,5 @@ func named[T any](noun string, objects []T) string {
 	if len(objects) > 1 {
 		noun += "s"
 	}
-	var names []string
-	for _, o := range objects[:min(len(objects), maxNamed)] {
-		names = append(names, fmt.Sprint(o))
-	}
-	text := noun + " " + strings.Join(names, ", ")
-	if more := len(objects) - maxNamed; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return noun + " " + shorten.Sentence(objects, maxNamed, shorten.Of)
 }

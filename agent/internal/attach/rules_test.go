@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 const timeout = 90 * time.Second
@@ -99,7 +99,7 @@ func (w *world) want(codes ...fault.Code) (messages string) {
 	w.Helper()
 	var got []fault.Code
 	for _, f := range w.rules.faults(w.now) {
-		got, messages = append(got, f.Code), messages+reply.AndMore(f.Object, f.More+1)+": "+f.Message+"\n"
+		got, messages = append(got, f.Code), messages+shorten.AndMore(f.Object, f.More+1)+": "+f.Message+"\n"
 	}
 	if !slices.Equal(got, codes) {
 		w.Fatalf("faults %v, want %v:\n%s", got, codes, messages)

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -190,7 +190,7 @@ func (h eligibility) fitness() cluster.Fitness {
 		case class == fault.ClassIsolated:
 			f.Reasons = append(f.Reasons, list...)
 		default:
-			f.Reasons = append(f.Reasons, reply.AndMore(list[0], len(list)))
+			f.Reasons = append(f.Reasons, shorten.AndMore(list[0], len(list)))
 		}
 	}
 	return f
@@ -247,5 +247,5 @@ func sentence(f fault.Fault) string {
 	if f.Object == "" || f.Code.Rule().Group == fault.Tracked { // then the message names the object
 		return f.Message
 	}
-	return reply.AndMore(f.Object, f.More+1) + ": " + f.Message
+	return shorten.AndMore(f.Object, f.More+1) + ": " + f.Message
 }

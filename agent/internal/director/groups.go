@@ -9,12 +9,12 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
@@ -221,7 +221,7 @@ func (f *follower) publishGroups(list []api.GroupStatus) {
 	f.groups.Store(&published)
 	for state, kind := range map[string]string{api.GroupServing: events.Serving, api.GroupReserve: events.Reserve, api.GroupWithdrawn: events.Withdrawn} {
 		if groups := changed[state]; len(groups) > 0 {
-			cause := "group " + reply.AndMore(groups[0].Name, len(groups))
+			cause := "group " + shorten.AndMore(groups[0].Name, len(groups))
 			if groups[0].Reason != "" {
 				cause += ": " + groups[0].Reason
 			}

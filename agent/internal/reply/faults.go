@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // Fault returns a fault as status lists it, with the severity and the remedy of its code.
@@ -27,7 +28,7 @@ func Lasting(f fault.Fault, now time.Time, active bool) api.Fault {
 	one.Severity, one.Remedy = api.Severity(f.Severity(now, active)), cmp.Or(f.Remedy, one.Remedy)
 	one.Address, one.Interface, one.Service = f.Address, f.Interface, f.Service
 	if f.Object != "" {
-		one.Object, one.More = AndMore(f.Object, f.More+1), f.More
+		one.Object, one.More = shorten.AndMore(f.Object, f.More+1), f.More
 	}
 	return one
 }

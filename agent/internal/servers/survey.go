@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/health/judge"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -130,14 +130,5 @@ func (s *survey) named(addr netip.AddrPort) string {
 // firstFew names the first three addresses, and says how many others there are.
 func firstFew(list []netip.AddrPort, name func(netip.AddrPort) string) string {
 	slices.SortFunc(list, netip.AddrPort.Compare)
-	const most = 3
-	var names []string
-	for _, addr := range list[:min(len(list), most)] {
-		names = append(names, name(addr))
-	}
-	text := strings.Join(names, ", ")
-	if more := len(list) - most; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return shorten.Sentence(list, 3, name)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 const (
@@ -133,5 +134,5 @@ func causes(faults []api.Fault, text func(api.Fault) string) string {
 	for _, f := range faults[:min(len(faults), 3)] {
 		texts = append(texts, text(f))
 	}
-	return reply.AndMore(strings.Join(texts, "; "), len(faults)-len(texts)+1)
+	return shorten.AndMore(strings.Join(texts, "; "), len(faults)-len(texts)+1)
 }

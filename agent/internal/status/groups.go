@@ -7,6 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -93,7 +94,7 @@ func (v view) reasons(s api.GroupSummary) string {
 	}
 	var texts []string
 	for _, c := range causes {
-		texts = append(texts, reply.SomeOf(c.Nodes)+": "+c.Message)
+		texts = append(texts, shorten.SomeOf(c.Nodes)+": "+c.Message)
 	}
 	return strings.Join(texts, "; ")
 }

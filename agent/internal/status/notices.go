@@ -8,6 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -27,7 +28,7 @@ func drainedServers(drains ipvs.Drains) []api.Fault {
 		if len(names) > 1 {
 			message = fmt.Sprintf("%d drained real servers", len(names))
 		}
-		message += ": " + reply.SomeOf(names)
+		message += ": " + shorten.SomeOf(names)
 		if reason != "" {
 			message += " (" + reason + ")"
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -54,7 +54,7 @@ func findService(t ipvs.Table, text string) (ipvs.ServiceKey, error) {
 	case 1:
 		return key, nil
 	}
-	return key, api.NewProblem(api.Refused, fmt.Sprintf("%d services are called %q: use one of the keys %s", len(found), text, reply.SomeOf(found)))
+	return key, api.NewProblem(api.Refused, fmt.Sprintf("%d services are called %q: use one of the keys %s", len(found), text, shorten.SomeOf(found)))
 }
 
 // Services serves peers.Services.

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/portcheck"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -88,9 +88,7 @@ func alike(all findings) (l findings) {
 		}
 	}
 	for i, list := range objects {
-		if l[i].Object = strings.Join(list[:min(len(list), named)], ", "); len(list) > named {
-			l[i].Object += fmt.Sprintf(" and %d more", len(list)-named)
-		}
+		l[i].Object = shorten.Sentence(list, named, shorten.Of)
 	}
 	return l
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -55,7 +55,7 @@ func combine(t ipvs.Table, query api.WhyQuery, replies []peers.Reply[Opinion]) (
 		}
 	}
 	if len(missing) > 0 {
-		why.Missing = reply.SomeOf(missing)
+		why.Missing = shorten.SomeOf(missing)
 	}
 	if len(opinions) == 0 {
 		return api.Why{}, api.NewProblem(api.Refused, "no director answers: "+cmp.Or(why.Missing, "there is none"))
@@ -104,10 +104,10 @@ func carriers(t ipvs.Table, key ipvs.ServiceKey, opinions []Opinion) (s api.WhyS
 	}
 	switch asked = in[api.GroupServing]; {
 	case len(asked) > 0:
-		s.Facts = append(s.Facts, fmt.Sprintf("%s is in group %s, which is served by %s", key.Addr, group.Name, reply.SomeOf(names(asked))))
+		s.Facts = append(s.Facts, fmt.Sprintf("%s is in group %s, which is served by %s", key.Addr, group.Name, shorten.SomeOf(names(asked))))
 	case len(in[api.GroupReserve]) > 0:
 		asked = in[api.GroupReserve]
-		s.Facts = append(s.Facts, fmt.Sprintf("%s is in group %s, which nobody serves: routers use the reserves, %s", key.Addr, group.Name, reply.SomeOf(names(asked))))
+		s.Facts = append(s.Facts, fmt.Sprintf("%s is in group %s, which nobody serves: routers use the reserves, %s", key.Addr, group.Name, shorten.SomeOf(names(asked))))
 	default:
 		unserved(fmt.Sprintf("%s is in group %s, and no director that answers announces it", key.Addr, group.Name))
 	}
@@ -155,7 +155,7 @@ func merge(s *api.WhyService, opinions []Opinion, synced, complete bool) (flows 
 		s.Facts = append(s.Facts, "no connection of the client with this service was found")
 	default:
 		if len(opinions) > 1 {
-			silence.Message = fmt.Sprintf("none of %s has a connection of %s with this service: the client's packets do not arrive", reply.SomeOf(s.Nodes), opinions[0].Why.Client)
+			silence.Message = fmt.Sprintf("none of %s has a connection of %s with this service: the client's packets do not arrive", shorten.SomeOf(s.Nodes), opinions[0].Why.Client)
 		}
 		if len(opinions[0].Groups) > 0 && s.Service.FWMark == 0 {
 			silence.Remedy += ", and that the routers have learned " + s.Service.Addr.String() + " from the directors' BGP daemons"

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -109,7 +109,7 @@ func (d diagnosis) judge() api.WhyService {
 		d.judgeFirewall(f, firewall.Closing) // last, because it does not explain silence
 	}
 	for i, c := range f.Causes {
-		f.Causes[i].Message = reply.AndMore(c.Message, max(1, f.alike[c.Code]))
+		f.Causes[i].Message = shorten.AndMore(c.Message, max(1, f.alike[c.Code]))
 	}
 	return f.WhyService
 }
@@ -122,7 +122,7 @@ func (d diagnosis) judgeAbsence(f *findings) {
 	}
 	remedy := "add the service"
 	if near := d.near(); len(near) > 0 {
-		remedy = "add the service, or have the client use another one at this address: " + reply.SomeOf(near)
+		remedy = "add the service, or have the client use another one at this address: " + shorten.SomeOf(near)
 	}
 	f.cause(api.CauseNoService, message, remedy)
 }
@@ -217,7 +217,7 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 		}
 	}
 	if len(working) > 0 {
-		f.fact("the client has connections to %s", reply.SomeOf(working))
+		f.fact("the client has connections to %s", shorten.SomeOf(working))
 	}
 	return assigned
 }
@@ -348,7 +348,7 @@ func (d diagnosis) judgeSilence(f *findings, s *ipvs.Service) {
 		return
 	}
 	if len(d.others) > 0 {
-		f.fact("the client has connections to %s", reply.SomeOf(d.others))
+		f.fact("the client has connections to %s", shorten.SomeOf(d.others))
 	}
 	d.doubt(f, firewall.Opening, netip.AddrPort{})
 	remedy := "run the command again while the client tries to connect; if nothing has changed, check the client's route and the firewalls on the way"

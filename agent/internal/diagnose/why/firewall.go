@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // judgeFirewall lists a cause for each kind of packet that the director's firewall drops for certain.
@@ -14,7 +14,7 @@ func (d diagnosis) judgeFirewall(f *findings, kinds ...firewall.Kind) {
 	for _, kind := range kinds {
 		list := slices.DeleteFunc(slices.Clone(d.firewall), func(one firewall.Finding) bool { return one.Kind != kind || one.Cause != firewall.Drops })
 		if len(list) > 0 {
-			message := reply.AndMore("on "+d.node+", "+list[0].Message, len(list))
+			message := shorten.AndMore("on "+d.node+", "+list[0].Message, len(list))
 			f.Causes = append(f.Causes, api.Cause{Code: api.CauseFirewall, Message: message, Remedy: "on each director, " + list[0].Remedy})
 		}
 	}

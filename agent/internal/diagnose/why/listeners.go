@@ -14,8 +14,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -112,7 +112,7 @@ func (d diagnosis) judgeListener(f *findings) (explained bool) {
 		f.fact("it is not known whether a program on %s listens on port %d: %v", d.node, d.key.Port, err)
 		return false
 	case len(elsewhere) > 0:
-		f.cause(api.CauseNoListener, fmt.Sprintf("a program on %s listens on %s, but not on %s", d.node, reply.SomeOf(elsewhere), d.key.Addr),
+		f.cause(api.CauseNoListener, fmt.Sprintf("a program on %s listens on %s, but not on %s", d.node, shorten.SomeOf(elsewhere), d.key.Addr),
 			"make it listen on all addresses, or on the VIP with net.ipv4.ip_nonlocal_bind=1")
 	case len(d.near()) > 0 || d.deletion() != nil:
 		f.fact("no program on %s listens on port %d", d.node, d.key.Port)
@@ -129,7 +129,7 @@ func overview(node string, held []netip.Addr, l listeners) []string {
 	if len(held) == 0 {
 		return []string{"the table has no services, and " + node + " has no VIP outside groups"}
 	}
-	facts := []string{fmt.Sprintf("the table has no services: %s has %s, and its own programs take the connections", node, reply.SomeOf(held))}
+	facts := []string{fmt.Sprintf("the table has no services: %s has %s, and its own programs take the connections", node, shorten.SomeOf(held))}
 	var ports []uint16
 	for _, at := range l.at {
 		if slices.ContainsFunc(held, func(a netip.Addr) bool { return accepts(at.Addr(), a) }) {
