@@ -55,6 +55,8 @@ type PairState struct {
 type PairPath struct {
 	Name    string
 	Problem string // "": it works in both directions
+
+	Link, Gateway bool // its kind; neither is set for the cluster port
 }
 
 // A pairHalf decides when the rules of a pair apply, and runs them.

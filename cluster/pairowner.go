@@ -221,7 +221,7 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 			s.NoGateway = true
 			continue
 		}
-		s.Paths = append(s.Paths, PairPath{Name: path.Name, Problem: path.Problem})
+		s.Paths = append(s.Paths, PairPath(path))
 	}
 	s.Isolated = status.Isolated
 	return s, now < p.ownPermit()

@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -61,6 +62,16 @@ func (p *Port) Rejected() []string {
 		}
 		return ip + ": " + r.reason
 	})
+}
+
+// Rejection returns the reason that Rejected gives for a peer, or "".
+func (p *Port) Rejection(peer netip.Addr) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r := p.rejected[peer.String()]; time.Since(r.at) <= rejectionAge {
+		return r.reason
+	}
+	return ""
 }
 
 // OtherClusters returns the IP addresses of the nodes that were in another cluster of the same

@@ -79,7 +79,7 @@ func (h *Host) greet(ctx context.Context, node netip.AddrPort) (r Result) {
 	if err != nil {
 		r.Old = errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), "unknown stream")
 		if h.standing != nil { // the other doctor may have called first, and left
-			r.Mismatch = rejection(h.standing, node)
+			r.Mismatch = h.standing.Rejection(node.Addr())
 		}
 		return r
 	}
@@ -141,16 +141,6 @@ type mismatch string
 
 func (m mismatch) Error() string { return string(m) }
 
-// rejection returns why a port and a node did not accept each other, or "".
-func rejection(port *peer.Port, node netip.AddrPort) string {
-	for _, text := range port.Rejected() {
-		if reason, found := strings.CutPrefix(text, node.Addr().String()+": "); found {
-			return reason
-		}
-	}
-	return ""
-}
-
 func (h *Host) ask(ctx context.Context, node netip.AddrPort, q question) (answer, error) {
 	port, err := h.port()
 	if err != nil {
@@ -160,7 +150,7 @@ func (h *Host) ask(ctx context.Context, node netip.AddrPort, q question) (answer
 	defer context.AfterFunc(ctx, port.Close)()
 	conn, err := port.Dial(ctx, Stream, "", node.String())
 	if err != nil {
-		if reason := rejection(port, node); reason != "" {
+		if reason := port.Rejection(node.Addr()); reason != "" {
 			err = mismatch(reason)
 		}
 		return answer{}, err

@@ -3,7 +3,6 @@ package status
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -39,13 +38,13 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 		status.Faults = append(status.Faults, f)
 	}
 	for _, path := range p.Paths {
-		status.Pair.Paths = append(status.Pair.Paths, api.BeaconPath(path))
+		status.Pair.Paths = append(status.Pair.Paths, api.BeaconPath{Name: path.Name, Problem: path.Problem})
 		if path.Problem != "" && !p.Starting && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
 			f := reply.Fault(fault.BeaconPath, path.Problem)
 			f.Object = "beacon path " + path.Name
-			if strings.HasPrefix(path.Name, "gateway") { // many healthy networks lack it, such as a separate cluster network
+			if path.Gateway { // many healthy networks lack it, such as a separate cluster network
 				f.Severity, f.Remedy = api.Note, "if you can, let the gateway route UDP to cluster.port between the two directors"
-			} else if cloud && strings.HasPrefix(path.Name, "link") {
+			} else if cloud && path.Link {
 				f.Severity, f.Remedy = api.Note, "most clouds lack this path, so prefer a witness to a pair"
 			}
 			status.Faults = append(status.Faults, f)

@@ -38,6 +38,8 @@ func TestPair(t *testing.T) {
 note: d1: no VIP interface has a default gateway: a takeover is slower, and the beacons lack a path; add a default route, if the network has a router`},
 		"one path": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, Paths: broken}), healthy + `
 attention: d1: beacon path link eth0: silent; repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5`},
+		"no way through a router": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, Paths: []cluster.PairPath{{Name: "router", Problem: "silent", Gateway: true}}}), healthy + `
+note: d1: beacon path router: silent; if you can, let the gateway route UDP to cluster.port between the two directors`},
 		"just begun": {cast("d1", "d2").paired(cluster.PairState{Starting: true, Paths: broken}), healthy + `
 note: d1: the beacons have just begun, and not all paths have been heard yet`},
 		"one key": {oneKey, healthy + `

@@ -21,6 +21,8 @@ const NoGateway = "gateway"
 type Path struct {
 	Name    string // "cluster port", "link eth0", "gateway 10.9.0.1", or NoGateway
 	Problem string // "": it works in both directions
+
+	Link, Gateway bool // its kind; neither is set for the cluster port
 }
 
 const (
@@ -45,7 +47,7 @@ func (p *Paths) Status(now, within time.Duration) Status {
 	if !p.peerAddress.IsValid() {
 		port = problemNoAddress
 	}
-	status := Status{Paths: []Path{{"cluster port", port}}}
+	status := Status{Paths: []Path{{Name: "cluster port", Problem: port}}}
 	var gateways []Path
 	for slot, l := range p.links {
 		if l.alias {
@@ -58,17 +60,17 @@ func (p *Paths) Status(now, within time.Duration) Status {
 				status.Isolated = append(status.Isolated, l.name)
 			}
 		}
-		status.Paths = append(status.Paths, Path{"link " + l.name, problem})
+		status.Paths = append(status.Paths, Path{Name: "link " + l.name, Problem: problem, Link: true})
 		if l.gateway.IsValid() {
 			name := "gateway " + l.gateway.String()
 			if slices.ContainsFunc(gateways, func(g Path) bool { return g.Name == name }) {
 				name += " on " + l.name
 			}
-			gateways = append(gateways, Path{name, v.gateway(l)})
+			gateways = append(gateways, Path{Name: name, Problem: v.gateway(l), Gateway: true})
 		}
 	}
 	if len(gateways) == 0 {
-		gateways = []Path{{NoGateway, problemNoGateway}}
+		gateways = []Path{{Name: NoGateway, Problem: problemNoGateway, Gateway: true}}
 	}
 	status.Paths = append(status.Paths, gateways...)
 	return status
