@@ -162,6 +162,7 @@ func (a *anycastLab) checkUnknownPackets() {
 
 // checkOneVerdict hides a server from more and more directors, and restarts one with an empty kernel while the server is down.
 func (a *anycastLab) checkOneVerdict() {
+	testenv.Given(a.t, "IPVS_HA_ANYCAST", "make anycast-test")
 	a.apply(edge("") + tunnelled("tcp", namePort, byAddress+", checks: [tcp]", 1, 1, 1))
 	a.awaitChecked(namePort, 3)
 	hidden := func(directors ...*node) (matches []string) {

@@ -207,19 +207,22 @@ func differences(own, active map[string]string) error {
 	return fmt.Errorf("%d differ:\n%s", len(lines), strings.Join(lines[:min(len(lines), 10)], "\n"))
 }
 
-// TestWarmPlannedMoves moves 1,000 idle connections at least 20 times, and opens 1,000 more meanwhile.
+// TestWarmPlannedMoves moves 100 idle connections four times, and opens 100 more meanwhile. A campaign has ten times
+// as many, and at least 20 moves.
 func TestWarmPlannedMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
-	n, _ := runs(t)
+	connections, moves := 100, 4
+	if n, campaign := runs(t); campaign {
+		connections, moves = 1000, max(n, 20)
+	}
 	w := newWarmLab(t)
 	// Connections soon reuse the ports of earlier ones, so a stale entry does harm.
 	w.sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
-	w.openIdle(1 + 1000/len(heldServices))
-	moves := max(n, 20)
-	w.movePlanned(t, moves, max(1000/moves, 4))
+	w.openIdle(1 + connections/len(heldServices))
+	w.movePlanned(t, moves, max(connections/moves, 4))
 }
 
 // movePlanned moves the active role between the directors in a series of transfers and drains, while a
