@@ -38,12 +38,13 @@ func TestColdJoin(t *testing.T) {
 	w := newWarmLab(t, func(n *node) { n.sync = ", reader: proc" })
 	w.openIdle(20)
 	opened := time.Now()
-	w.d1.fill(100_000)
+	w.d1.fill(200_000) // with PACE=0, the kernel may list half as many in time; these take four times as long
 	time.Sleep(mature - time.Since(opened)) // the master daemon reports younger sessions itself
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.await("reason in status sync", func() error {
-		if out, code := w.d2.ha("status", "sync", "--check"); code == 0 || !strings.Contains(out, "sync.reader") {
+		if out, code := w.d2.ha("status", "sync", "--check"); code == 0 || !strings.Contains(out, "sync.reader") ||
+			!strings.Contains(out, "the connections of the active director") {
 			return fmt.Errorf("exit code %d: %s", code, out)
 		}
 		return nil
