@@ -110,7 +110,7 @@ func (i interfaces) Index(name string) (int, error) {
 	return i[name], nil
 }
 
-func (h *fakeHost) BackupOnly() bool      { return false }
+func (h *fakeHost) BackupOnly() bool  { return false }
 func (i interfaces) BackupOnly() bool { return false }
 
 func newHost(t *testing.T, dir string) *fakeHost {

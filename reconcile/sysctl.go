@@ -81,7 +81,9 @@ const sysctlPrefix = "net/ipv4/vs/"
 func (HostSysctls) Sysctl(name string) (string, error) { return host.Sysctl(sysctlPrefix + name) }
 
 // SetSysctl implements Sysctls.
-func (HostSysctls) SetSysctl(name, value string) error { return host.SetSysctl(sysctlPrefix+name, value) }
+func (HostSysctls) SetSysctl(name, value string) error {
+	return host.SetSysctl(sysctlPrefix+name, value)
+}
 
 // reconcileSysctls sets the sysctls that differ from what table needs. Of those that are no longer
 // needed, it reverts only sloppy_tcp. An error is only a warning, because the table works without the sysctls.
