@@ -1,8 +1,6 @@
 package cluster
 
-import (
-	"cmp"
-)
+import "cmp"
 
 // Required returns the Config.Requires of another node that has one, and that node's name. A member counts
 // even while it is down, also after a restart of this node. Required does not block.

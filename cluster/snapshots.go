@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/internal/durable"
 )
 
 const (
@@ -135,16 +136,13 @@ func (s *saver) deleteBefore(kept *raft.SnapshotMeta) error {
 	if err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Join(s.cfg.DataDir, datadir.SnapshotsName))
-	if err != nil {
-		return err
-	}
+	dir := filepath.Join(s.cfg.DataDir, datadir.SnapshotsName)
 	for _, m := range list {
 		if m.ID != kept.ID && m.Index <= kept.Index {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir.Name(), m.ID)))
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, m.ID)))
 		}
 	}
-	return errors.Join(err, dir.Sync(), dir.Close())
+	return errors.Join(err, durable.SyncDir(dir))
 }
 
 // Rewound reports whether the state is still that of an early snapshot from which this node has

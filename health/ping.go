@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 func askPing(ctx context.Context, a *attempt) error {
@@ -89,7 +90,7 @@ type pingSocket struct {
 
 	mu      sync.Mutex
 	seq     uint16
-	waiting map[ping]chan struct{}
+	waiting map[ping]notify.Ping
 }
 
 // ping identifies an echo request that has no reply yet.
@@ -103,7 +104,7 @@ func listenPing(r route) (*pingSocket, error) {
 	rand.Read(random[:]) // never fails
 	s := &pingSocket{
 		protocol: unix.IPPROTO_ICMP, request: ipv4.ICMPTypeEcho, reply: ipv4.ICMPTypeEchoReply,
-		id: int(binary.NativeEndian.Uint16(random[:])), waiting: map[ping]chan struct{}{},
+		id: int(binary.NativeEndian.Uint16(random[:])), waiting: map[ping]notify.Ping{},
 	}
 	network, filter := "ip4:icmp", filterReplies4
 	if r.to.Addr().Is6() {
@@ -157,7 +158,7 @@ func filterReplies6(fd int) error {
 
 // ping sends a request and waits for the reply.
 func (s *pingSocket) ping(ctx context.Context, host netip.Addr) error {
-	replied := make(chan struct{}, 1)
+	replied := notify.NewPing()
 	s.mu.Lock()
 	s.seq++
 	key := ping{host.WithZone(""), int(s.seq)}
@@ -209,13 +210,9 @@ func (s *pingSocket) read() {
 		if !isEcho || !isIP || body.ID != s.id {
 			continue
 		}
-		host, _ := netip.AddrFromSlice(address.IP)
 		s.mu.Lock()
-		if replied := s.waiting[ping{host.Unmap(), body.Seq}]; replied != nil {
-			select {
-			case replied <- struct{}{}:
-			default: // a duplicate reply
-			}
+		if replied := s.waiting[ping{host.Addr(address.IP), body.Seq}]; replied != nil {
+			replied.Send()
 		}
 		s.mu.Unlock()
 	}

@@ -31,8 +31,8 @@ const (
 type gateways struct {
 	routes  routes
 	log     *slog.Logger
-	wake    notify.Ping
-	changed func() // called when hops or err change; must not block
+	wake    notify.Ping // requests a read of the routes
+	changed func()      // called when hops or err change; must not block
 
 	mu   sync.Mutex
 	hops map[netip.Addr]bool // nil: not read yet; replaced, never modified
@@ -48,11 +48,6 @@ func (g *gateways) current() (map[netip.Addr]bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.hops, g.err
-}
-
-// refresh requests a read of the routes.
-func (g *gateways) refresh() {
-	g.wake.Send()
 }
 
 // run reads the routes until ctx is done.

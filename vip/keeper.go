@@ -268,7 +268,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	watchers.Go(func() { b.watchLinks(ctx, k.scanSoon) })
-	watchers.Go(func() { b.watchRoutes(ctx, k.gateways.refresh) })
+	watchers.Go(func() { b.watchRoutes(ctx, k.gateways.wake.Send) })
 	watchers.Go(func() { k.gateways.run(ctx) })
 	watchers.Go(func() { k.conflicts.run(ctx, b.foreignRoutes) })
 	recording := make(chan struct{})

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -258,11 +259,7 @@ func EndRelay(ctx context.Context) error {
 		}
 		return err
 	}
-	ended := time.NewTimer(left)
-	defer ended.Stop()
-	select {
-	case <-ended.C:
-	case <-ctx.Done():
+	if !notify.Sleep(ctx, left) {
 		return fmt.Errorf("the relay of VIPs to another director ends in %s: %w", left, ctx.Err())
 	}
 	return f.EndRelay()

@@ -49,7 +49,12 @@ func finish(file *os.File, path string, data []byte, verify bool) error {
 		_ = os.Remove(file.Name())
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(path))
+	return SyncDir(filepath.Dir(path))
+}
+
+// SyncDir makes the names in a directory survive a crash.
+func SyncDir(path string) error {
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}

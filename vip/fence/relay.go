@@ -76,7 +76,7 @@ func movedSet(id uint32, name string, address nftables.SetDatatype) *nftables.Se
 
 // rules returns the rules of one family for packets that arrive at p.
 func (r *relayFamily) rules(p Port) [][]expr.Any {
-	family := rule([]expr.Any{&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: nft.Register}}, equal([]byte{byte(r.etherType >> 8), byte(r.etherType)}))
+	family := nft.MetaIs(expr.MetaKeyPROTOCOL, byte(r.etherType>>8), byte(r.etherType))
 	// client loads the address and the port of a client. It is the source of a packet to a VIP, and
 	// the destination of a reply from a real server behind NAT.
 	client := func(address []expr.Any, port uint32) []expr.Any {
@@ -100,14 +100,12 @@ var newConnection = rule(protocol(expr.CmpOpEq, unix.IPPROTO_TCP), load(l4, 13, 
 
 // send sends a packet to the next director. A copy leaves the host, and the packet itself is dropped.
 func (p Port) send() []expr.Any {
-	return []expr.Any{
+	return rule([]expr.Any{
 		&expr.Immediate{Register: nft.Register, Data: slices.Concat(p.Next[:], p.MAC[:])},
 		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: nft.Register, Base: l2, Offset: 0, Len: 12},
 		&expr.Immediate{Register: nft.Register, Data: native32(uint32(p.Index))},
 		&expr.Dup{RegDev: nft.Register, IsRegDevSet: true},
-		&expr.Counter{},
-		&expr.Verdict{Kind: expr.VerdictDrop},
-	}
+	}, nft.Drop)
 }
 
 // TryRelay returns nil if the kernel can relay packets. It makes the kernel load the modules for that,

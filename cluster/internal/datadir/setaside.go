@@ -36,16 +36,8 @@ func (i *Identity) setAside(old []byte) error {
 			return err
 		}
 	}
-	if err := errors.Join(durable.Replace(filepath.Join(aside, IdentityName), old), syncDir(parent), syncDir(i.dir)); err != nil {
+	if err := errors.Join(durable.Replace(filepath.Join(aside, IdentityName), old), durable.SyncDir(parent), durable.SyncDir(i.dir)); err != nil {
 		return err
 	}
 	return i.save(Record{ID: RandomID(), Cluster: i.rec.Cluster, Survivor: i.rec.Peer.Address})
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

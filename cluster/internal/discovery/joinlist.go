@@ -87,10 +87,7 @@ func (l *JoinList) Run(ctx context.Context, settled func() bool) error {
 		loops.Go(func() {
 			l.resolve(ctx, e)
 			first.Done()
-			for last := time.Now(); ; {
-				if !notify.Sleep(ctx, lookupInterval) {
-					return
-				}
+			for last := time.Now(); notify.Sleep(ctx, lookupInterval); {
 				if !settled() || time.Since(last) >= settledLookupInterval {
 					l.resolve(ctx, e)
 					last = time.Now()

@@ -1,8 +1,6 @@
 package syntax
 
-import (
-	"strings"
-)
+import "strings"
 
 // block holds the keywords that keepalived 2.4 knows in a block. The value of a keyword is nil for a
 // single line, values for a list in braces, or the block that it begins.

@@ -1,12 +1,13 @@
 package gate
 
 import (
-	"encoding/binary"
 	"slices"
 	"unsafe"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 // The parts of the programs. They use only what the kernel allows without CAP_PERFMON, and so copy from the
@@ -105,9 +106,7 @@ func ifBit(r asm.Register, bit int32, to string) code { return code{asm.JSet.Imm
 func ifKind(op asm.JumpOp, k Kind, to string) code { return code{op.Imm(kind, int32(k), to)} }
 
 // network returns a number of two bytes as the programs load it.
-func network(n uint16) int32 {
-	return int32(binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, n)))
-}
+func network(n uint16) int32 { return int32(rawip.BigEndian(n)) }
 
 func pointTo(r asm.Register, place int32) code {
 	return code{asm.Mov.Reg(r, asm.RFP), asm.Add.Imm(r, place)}
