@@ -1,17 +1,14 @@
 package api
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // Agents of the first release send neither serving, faults nor changed. This file derives these fields,
@@ -103,21 +100,8 @@ func faultOf(code fault.Code, message string) Fault {
 	return Fault{Code: string(code), Severity: Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy}
 }
 
-// UnmarshalJSON derives the service or group of a fault from a release that names them only in Object.
-func (f *Fault) UnmarshalJSON(data []byte) error {
-	type plain Fault
-	if err := json.Unmarshal(data, (*plain)(f)); err != nil || f.Group != "" || f.Service != (ipvs.ServiceKey{}) {
-		return err
-	}
-	if parts := olderObject.FindStringSubmatch(f.Object); parts != nil {
-		f.Service, _ = ipvs.ParseServiceKey(parts[2]) // otherwise it has none
-		f.Group = parts[1]
-		f.More, _ = strconv.Atoi(parts[3])
-	}
-	return nil
-}
-
-var olderObject = regexp.MustCompile(`^(?:group (\S+)|([\w-]+://\S+)(?: destination \S+)?(?: \(and (\d+) more\))?)$`)
+// group returns the group that f concerns. An older agent names it only in Object.
+func (f Fault) group() string { return cmp.Or(f.Group, strings.TrimPrefix(f.Object, "group ")) }
 
 // writeAnswer is a WriteResult from any release.
 type writeAnswer struct {

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"strings"
 	"testing"
 
@@ -98,25 +97,25 @@ func TestFirstReleaseSeenThroughTheSecond(t *testing.T) {
 	}
 }
 
-func TestSubjectOfAnOlderFault(t *testing.T) {
-	web := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("[2001:db8::1]:80"))
-	for text, want := range map[string]Fault{
-		`"object":"tcp://[2001:db8::1]:80"`:                                {Service: web},
-		`"object":"tcp://[2001:db8::1]:80 (and 12 more)"`:                  {Service: web, More: 12},
-		`"object":"tcp://[2001:db8::1]:80 destination [::2]:80"`:           {Service: web},
-		`"object":"fwmark6://7"`:                                           {Service: ipvs.ServiceMarked(ipvs.IPv6, 7)},
-		`"object":"group edge"`:                                            {Group: "edge"},
-		`"object":"groups"`:                                                {},
-		`"object":"http://10.9.0.2/primary"`:                               {},
-		`"object":"group of two","group":"edge"`:                           {Group: "edge"},
-		`"object":"group web","service":"tcp://[2001:db8::1]:80","more":3`: {Service: web, More: 3},
+// A method UnmarshalJSON of Fault would take over the decoding of every type that embeds it.
+func TestEmbeddedFault(t *testing.T) {
+	var alert struct {
+		Fault
+		Ticket string `json:"ticket"`
+	}
+	if err := json.Unmarshal([]byte(`{"code":"kernel","ticket":"7"}`), &alert); err != nil || alert.Code != "kernel" || alert.Ticket != "7" {
+		t.Errorf("%#v, %v", alert, err)
+	}
+}
+
+func TestOutageOfAnOlderGroup(t *testing.T) {
+	s := Status{Cluster: "lb", Groups: []GroupSummary{{Name: "core"}, {Name: "edge", Unknown: []string{"d2"}}}}
+	for _, tt := range []struct{ group, want string }{
+		{"", "lb: NOBODY SERVES group edge as far as this node can see: m"},
+		{"core", "lb: NOBODY SERVES group edge: m"}, // the field decides
 	} {
-		var n NodeStatus
-		if err := json.Unmarshal([]byte(`{"faults":[{`+text+`}]}`), &n); err != nil {
-			t.Fatal(err)
-		}
-		if f := n.Faults[0]; f.Service != want.Service || f.Group != want.Group || f.More != want.More || f.Object == "" {
-			t.Errorf("%s: %#v", text, f)
+		if got := s.OutageLine(Fault{Code: "group-withdrawn", Group: tt.group, Object: "group edge", Message: "m"}); got != tt.want {
+			t.Errorf("%q, want %q", got, tt.want)
 		}
 	}
 }

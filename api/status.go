@@ -92,7 +92,7 @@ func (s Status) Headline() string {
 // OutageLine returns one line that says what nobody serves, with the cause and the remedy.
 func (s Status) OutageLine(f Fault) string {
 	what, certain := "", f.Code != FaultCutOff
-	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return f.Group == g.Name }); i >= 0 && f.Code == string(fault.GroupWithdrawn) {
+	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return f.group() == g.Name }); i >= 0 && f.Code == string(fault.GroupWithdrawn) {
 		what, certain, f.Object = " "+f.Object, len(s.Groups[i].Unknown) == 0, ""
 	} else if len(s.Groups) > 0 {
 		what = " the VIPs outside groups"
