@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -75,13 +76,9 @@ func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *a
 	if err != nil {
 		return err
 	}
-	if len(faultsOf(status)) > 0 {
-		select {
-		case <-time.After(recheckDelay):
-			if status, err = client.Status(ctx); err != nil {
-				return err
-			}
-		case <-ctx.Done(): // --timeout is shorter than the delay
+	if len(faultsOf(status)) > 0 && notify.Sleep(ctx, recheckDelay) { // --timeout may be shorter than the delay
+		if status, err = client.Status(ctx); err != nil {
+			return err
 		}
 	}
 	faults := faultsOf(status)

@@ -130,9 +130,6 @@ func (w *faultWatch) tell(code fault.Code, present []api.Fault) api.Event {
 }
 
 func causes(faults []api.Fault, text func(api.Fault) string) string {
-	var texts []string
-	for _, f := range faults[:min(len(faults), 3)] {
-		texts = append(texts, text(f))
-	}
+	texts := shorten.Names(faults, 3, text)
 	return shorten.AndMore(strings.Join(texts, "; "), len(faults)-len(texts)+1)
 }

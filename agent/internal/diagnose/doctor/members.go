@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/portcheck"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
@@ -109,10 +110,7 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 		}
 	}
 	if len(members) == 0 && c.Expect != 1 && len(e.members) == 0 {
-		select { // the others may know this node
-		case <-ctx.Done():
-		case <-time.After(e.Wait):
-		}
+		notify.Sleep(ctx, e.Wait) // the others may know this node
 		return skip("cluster.join names no other node", "add the other nodes to it, or run doctor there while it runs here with --wait")
 	}
 	deadline := time.Now().Add(e.Wait)
