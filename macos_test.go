@@ -15,6 +15,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 type importer func(path string) (*types.Package, error)
@@ -24,6 +26,7 @@ func (i importer) Import(path string) (*types.Package, error) { return i(path) }
 // TestClientBuildsForMacOS checks the types from source, because a build for another system would first
 // compile the standard library and all modules again.
 func TestClientBuildsForMacOS(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard", "./cmd/ipvs-ha")
 	list.Env, list.Stderr = append(os.Environ(), "GOOS=darwin", "GOARCH=arm64", "CGO_ENABLED=0"), os.Stderr
 	out, err := list.Output()

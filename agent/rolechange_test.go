@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/agent"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -160,6 +161,7 @@ func play(t *testing.T, stages ...*stage) []*node {
 // TestVIPsThenDaemons checks that a director starts its backup daemon only after it has
 // stopped accepting packets for the VIPs.
 func TestVIPsThenDaemons(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	stages := []*stage{newStage(), newStage()}
 	nodes := play(t, stages...)

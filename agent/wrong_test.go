@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
@@ -128,6 +129,7 @@ var wrongs = []wrong{
 // TestWrongRequests makes 10,000 requests with an invalid field. Each must be refused with the field's name, and
 // none may leave a trace in the log.
 func TestWrongRequests(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	cfg := configs.Dev(t.TempDir())
 	log := &logged{}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -245,6 +245,7 @@ func BenchmarkRead(b *testing.B) {
 }
 
 func TestReadLimits(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	const steps, depth = "limit of 1000000 steps", "deeper than the limit of 200"
 	for _, test := range [][2]string{
 		{manyRules("", 1, ipvs.MaxServiceDestinations+1), "limit of 10000 real servers"},

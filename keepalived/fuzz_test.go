@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/keepalived"
 )
 
@@ -64,6 +65,7 @@ var oddWords = []string{
 
 // TestMutatedInputs is a short fuzz run that is the same every time. Unlike FuzzRead, it knows about words and lines.
 func TestMutatedInputs(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	all := seeds(t)
 	lines := strings.Split(strings.Join(all, "\n"), "\n")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/keepalived"
 )
 
@@ -105,6 +106,7 @@ var tooLarge = []struct {
 }
 
 func TestReadRefusesTooMuch(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	for _, test := range tooLarge {
 		t.Run(test.name, func(t *testing.T) {
 			bytes, err := allocated(test.conf(), memory{}.with("part", ""))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -256,6 +257,7 @@ func (w *world) others(h *host) []*host {
 // TestSimulation runs schedules against all scenarios: two nodes never serve at once, and some node
 // serves soon after the last fault. LEASE_SCHEDULES sets the number of schedules, and LEASE_SEED the first seed.
 func TestSimulation(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	schedules, first := 10_000, uint64(1)
 	if n, err := strconv.Atoi(os.Getenv("LEASE_SCHEDULES")); err == nil {
 		schedules = n
@@ -291,6 +293,7 @@ func TestSimulation(t *testing.T) {
 
 // TestSimulationMovesNothingWithoutNeed: as long as only a standby is faulty, the owner keeps serving.
 func TestSimulationMovesNothingWithoutNeed(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	s := scenario{nodes: 3, voters: 3, spare: true}
 	for seed := uint64(1); seed <= 2000; seed++ {
 		w := s.play(seed, "", nil)
@@ -305,6 +308,7 @@ func TestSimulationMovesNothingWithoutNeed(t *testing.T) {
 // TestSimulationFollowsThePrimary: each switchover is as quick as the first, whatever other faults
 // the primary has, and nobody serves without a primary.
 func TestSimulationFollowsThePrimary(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	for seed := uint64(1); seed <= 50; seed++ {
 		w := scenario{nodes: 3, voters: 3, spare: true}.play(seed, "", nil)
 		w.run(w.now + time.Second)
@@ -325,6 +329,7 @@ func TestSimulationFollowsThePrimary(t *testing.T) {
 
 // TestSimulationFindsFaults: a simulation that finds nothing proves nothing.
 func TestSimulationFindsFaults(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	for _, f := range []fault{countFromAnswer, forgetPromises, ignorePromise, lateFence, releaseEarly, receiveLong, extendAlways} {
 		t.Run(string(f), func(t *testing.T) {
 			t.Parallel()

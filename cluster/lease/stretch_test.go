@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -249,6 +250,7 @@ func bear(without rule, seeds uint64) error {
 }
 
 func TestSimulationBearsOverload(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	if err := bear(0, 30); err != nil {
 		t.Fatal(err)
 	}
@@ -256,6 +258,7 @@ func TestSimulationBearsOverload(t *testing.T) {
 
 // TestSimulationNeedsEachRule switches each rule of stretching off.
 func TestSimulationNeedsEachRule(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	for r := voidGrants; r <= recallBinding; r++ {
 		t.Run(fmt.Sprint("rule ", r), func(t *testing.T) {
 			t.Parallel()

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -115,6 +116,7 @@ func (l *lockedBuffer) String() string {
 // TestConnectionLimits opens more silent connections than the port accepts. Known nodes still
 // get in, and silent callers are disconnected after a while.
 func TestConnectionLimits(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	const known, unknown = "127.0.0.2", "127.0.0.3"
 	n := run(t, "127.0.0.1", nil, func(p *Port) {

@@ -13,9 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/compat"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestCompatFactsOfOutput(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	n, server := servingNode(t)
 	conf, err := os.ReadFile("testdata/keepalived.conf")
@@ -69,6 +71,7 @@ func TestCompatFactsOfOutput(t *testing.T) {
 }
 
 func TestCompatFactsOfExitStatuses(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	facts := compat.Facts{}
 	observe := func(n *node, situation string, lines ...string) {

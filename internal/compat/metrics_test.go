@@ -10,9 +10,11 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/compat"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestCompatFactsOfMetrics(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	n, _ := servingNode(t)
 	await(t, "a scan, which counts the traffic", func() error {

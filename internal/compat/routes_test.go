@@ -11,6 +11,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/compat"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // requests run in this order. REVISION is that of the table, and SERVER its healthy real server.
@@ -51,6 +52,7 @@ var requests = []string{
 }
 
 func TestCompatFactsOfRoutes(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	n, server := servingNode(t)
 	facts := compat.Facts{}

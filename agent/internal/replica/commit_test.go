@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -66,6 +67,7 @@ func largeEntries(t interface{ Fatal(...any) }, id string, revision *uint64) [][
 // TestPartsGetLost checks that a large table is committed exactly once, whichever proposal or
 // answer gets lost.
 func TestPartsGetLost(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	entries := largeEntries(t, "a", nil)
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
@@ -128,6 +130,7 @@ func TestPartsOutcome(t *testing.T) {
 // TestPartsPushedOut checks what happens when other large writes displace the parts of a table, a
 // few times or always.
 func TestPartsPushedOut(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	entries := largeEntries(t, "a", nil)
 	var others [][]byte
 	for i := range 4 {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // profiles lists the leases that the hosts of one world choose from at each start.
@@ -121,6 +123,7 @@ func (w *world) calm() error {
 // TestSimulation runs fault schedules. PAIR_SCHEDULES sets their number, and PAIR_SEED the first
 // seed. A single schedule logs its ticks.
 func TestSimulation(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	schedules, first := uint64(2000), uint64(1)
 	if n, err := strconv.ParseUint(os.Getenv("PAIR_SCHEDULES"), 10, 64); err == nil {
 		schedules = n
@@ -154,6 +157,7 @@ func TestTwoPausesInARow(t *testing.T) {
 // TestSimulationFindsSeededFaults covers the faults that soon break the guarantee. TestRules covers
 // every rule.
 func TestSimulationFindsSeededFaults(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	for name, seeded := range map[string]fault{
 		"1 a wait of half a lease":      {without: fullWait},
 		"2 no restart after a stall":    {without: restartOnStall},
