@@ -88,7 +88,8 @@ browser:
 
 # If this user may create namespaces, each package has a network of its own, and so all ports to itself.
 # Its files are in memory, because a write that waits behind those of the compiler costs a leader its role.
-isolated = $(shell unshare --net --mount true 2>/dev/null && echo "-exec '$(GUEST) --native --tmpfs --timeout 3600 --'")
+isolate  = $(shell unshare --net --mount true 2>/dev/null && echo '$(GUEST) --native --tmpfs --timeout 3600 --')
+isolated = $(if $(isolate),-exec '$(isolate)')
 # These packages start no goroutines, and the race detector would distort their tests of memory.
 READERS := ./configs ./ipvsadm ./keepalived
 raced    = $(filter-out $(shell go list $(READERS)),$(shell go list ./...))
@@ -96,8 +97,9 @@ unit: browser ## all tests that need no privilege, with the race detector; not t
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call report,pkgname) \
 		go test -json -count=1 -race -vet=off -p 1 -parallel 3 $(isolated) $(or $(SELECT),-skip '^TestSimulation') $(raced)
 
+# The packages share one network, because go test caches no results with -exec.
 quick: ## the tests that need neither root nor much time, in about a minute; skips those whose programs are missing
-	IPVS_HA_PROGRAMS= $(call report,pkgname) go test -json -short -vet=off $(isolated) $(SELECT) ./...
+	IPVS_HA_PROGRAMS= $(call report,pkgname) $(isolate) go test -json -short -vet=off $(SELECT) ./...
 
 readers: ## the readers of configurations, tables, and the files of ipvsadm and keepalived
 	$(call report,pkgname) go test -json -count=1 -vet=off -p 1 $(isolated) $(SELECT) $(READERS)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const smallDiskSize = 4 << 20
@@ -44,7 +45,8 @@ func withMounts(t *testing.T) bool {
 	}
 	switch out, err := cmd.CombinedOutput(); {
 	case cmd.Process == nil, err == nil && strings.Contains(string(out), "--- SKIP"):
-		t.Skipf("needs user namespaces: %v\n%s", err, out)
+		t.Logf("%v\n%s", err, out)
+		testenv.Skip(t, "needs to mount a tmpfs in a user namespace")
 	case err != nil:
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -66,6 +66,7 @@ func entrants() []entrant {
 // suffer a load at the same time, so that other load on the machine hits them alike.
 func TestBenchOverload(t *testing.T) {
 	testenv.Given(t, "IPVS_HA_BENCH_COMMAND", "make bench-overload")
+	testenv.Need(t, testenv.Netns) // the campaigns set that variable too, and select by label
 	all := entrants()
 	var rows strings.Builder
 	for _, c := range overloads {

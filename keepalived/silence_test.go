@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/keepalived"
 )
 
@@ -122,6 +123,7 @@ var withoutEffect = regexp.MustCompile(strings.Join([]string{
 // TestNothingIsSilent changes every statement of every test input. The table, the configurations or the notes
 // must change too, unless a note has already said what becomes of the statement.
 func TestNothingIsSilent(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	for _, name := range inputs(t) {
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			t.Parallel()

@@ -256,7 +256,7 @@ func TestKernelEarlierProgram(t *testing.T) {
 		return failed
 	})
 	if errors.Is(err, ebpf.ErrNotSupported) {
-		t.Skip("needs Linux 6.6")
+		testenv.Skip(t, "needs Linux 6.6")
 	} else if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // marks returns the traffic class and the priority of a socket.
@@ -37,7 +39,8 @@ func TestOnlyControlMessagesHavePriority(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := datagrams.listen(); err != nil {
-				t.Skip("needs IPv6: ", err)
+				t.Log(err)
+				testenv.Skip(t, "needs IPv6")
 			}
 			defer datagrams.close()
 			served := make(chan [2]int)

@@ -77,7 +77,7 @@ func Need(t testing.TB, needs ...Requirement) {
 			continue
 		}
 		if r == Root {
-			t.Attr(Excuse, "needs root")
+			Skip(t, "needs root")
 		}
 		t.Skipf("needs %s; see CONTRIBUTING.md", r)
 	}
@@ -115,10 +115,16 @@ func Program(t testing.TB, names ...string) string {
 func Given(t testing.TB, variable, command string) string {
 	t.Helper()
 	if !set(variable) {
-		t.Attr(Excuse, "only in "+command)
-		t.Skipf("only in %s", command)
+		Skip(t, "only in "+command)
 	}
 	return os.Getenv(variable)
+}
+
+// Skip skips a test for a reason that no stage of make test can remove, such as a host without IPv6.
+func Skip(t testing.TB, excuse string) {
+	t.Helper()
+	t.Attr(Excuse, excuse)
+	t.Skipf("%s", excuse)
 }
 
 // Isolate moves the calling goroutine, and the programs that it starts, into a new network namespace until it ends.
