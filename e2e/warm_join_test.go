@@ -38,7 +38,7 @@ func TestColdJoin(t *testing.T) {
 	w := newWarmLab(t, func(n *node) { n.sync = ", reader: proc" })
 	w.openIdle(20)
 	opened := time.Now()
-	w.d1.fill(200_000) // with PACE=0, the kernel may list half as many in time; these take four times as long
+	w.d1.fill(200_000)                      // with PACE=0, the kernel may list half as many in time; these take four times as long
 	time.Sleep(mature - time.Since(opened)) // the master daemon reports younger sessions itself
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
