@@ -19,9 +19,9 @@ func TestAnycastMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	runAnycastParts(t, []anycastPart{
 		{"rolling restart", (*anycastLab).checkRollingRestart},
-		{"host loss", (*anycastLab).checkHostLoss},
-		{"ordinary VIPs", (*anycastLab).checkOrdinaryVIPs},
-		{"fallback", (*anycastLab).checkFallback},
+		{"host loss", onlyInAnycastTest((*anycastLab).checkHostLoss)},
+		{"ordinary VIPs", onlyInAnycastTest((*anycastLab).checkOrdinaryVIPs)},
+		{"fallback", onlyInAnycastTest((*anycastLab).checkFallback)},
 		{"serve one", (*anycastLab).checkServeOne},
 	})
 }

@@ -20,6 +20,14 @@ type anycastPart struct {
 	run  func(*anycastLab)
 }
 
+// onlyInAnycastTest leaves out of make test a slow part that checks no promise about connections of its own.
+func onlyInAnycastTest(run func(*anycastLab)) func(*anycastLab) {
+	return func(a *anycastLab) {
+		testenv.Given(a.t, "IPVS_HA_ANYCAST", "make anycast-test")
+		run(a)
+	}
+}
+
 // runAnycastParts runs the parts in one lab.
 func runAnycastParts(t *testing.T, parts []anycastPart) {
 	a := newAnycastLab(t, 3, 3)
@@ -40,13 +48,13 @@ func runAnycastParts(t *testing.T, parts []anycastPart) {
 func TestAnycastRules(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	runAnycastParts(t, []anycastPart{
-		{"comparisons only add", (*anycastLab).checkOnlyAdds},
+		{"comparisons only add", onlyInAnycastTest((*anycastLab).checkOnlyAdds)},
 		{"masq", (*anycastLab).checkMasq},
 		{"persistence", (*anycastLab).checkPersistence},
 		{"too big", (*anycastLab).checkTooBig},
 		{"moved handshake", (*anycastLab).checkMovedHandshake},
 		{"unknown packets", (*anycastLab).checkUnknownPackets},
-		{"one verdict", (*anycastLab).checkOneVerdict},
+		{"one verdict", onlyInAnycastTest((*anycastLab).checkOneVerdict)},
 	})
 }
 
@@ -162,7 +170,6 @@ func (a *anycastLab) checkUnknownPackets() {
 
 // checkOneVerdict hides a server from more and more directors, and restarts one with an empty kernel while the server is down.
 func (a *anycastLab) checkOneVerdict() {
-	testenv.Given(a.t, "IPVS_HA_ANYCAST", "make anycast-test")
 	a.apply(edge("") + tunnelled("tcp", namePort, byAddress+", checks: [tcp]", 1, 1, 1))
 	a.awaitChecked(namePort, 3)
 	hidden := func(directors ...*node) (matches []string) {

@@ -16,7 +16,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
@@ -61,7 +60,6 @@ func TestKernelAddresses(t *testing.T) {
 
 // TestKernelDelivers asks a router, which has a route for every address.
 func TestKernelDelivers(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b := newBench(t)
 	b.in(b.director, "sysctl -qw net.ipv6.conf.all.forwarding=1; ip route add default via 2001:db8::200")
@@ -321,7 +319,6 @@ func TestKernelManyChanges(t *testing.T) {
 
 // TestKernelReceive checks that no frame is received while reception is off.
 func TestKernelReceive(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	heard, witnessed := make(chan netip.Addr, 10), make(chan netip.Addr, 10)
 	witness := neighbor.NewSockets(func(_ int, a netip.Addr, _ net.HardwareAddr) { witnessed <- a })
@@ -368,7 +365,6 @@ func TestKernelReceive(t *testing.T) {
 // TestKernelNeighbours checks that the client's kernel learns from the announcements, for IPv4 from
 // either form.
 func TestKernelNeighbours(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	all := addresses(vip4, "10.9.0.101/32@eth0", vip6)
 	b.in(b.client, `nft 'add table arp deaf; add chain arp deaf input { type filter hook input priority 0; }

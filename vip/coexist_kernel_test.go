@@ -47,7 +47,6 @@ var discard = slog.New(slog.DiscardHandler)
 
 // TestKernelSavedRuleset saves all the agent's tables beside a firewall, and loads them again.
 func TestKernelSavedRuleset(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b, all := newBench(t), addresses(both...)
 	addrs, macs := []netip.Addr{all[0].Addr(), all[1].Addr()}, []fence.MAC{{2, 0, 0, 0, 0, 1}}
@@ -165,7 +164,6 @@ func TestKernelBPFLeavesNFTablesAlone(t *testing.T) {
 }
 
 func TestKernelDeletedFilters(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	for _, command := range []string{"tc qdisc del dev eth0 clsact", "tc filter del dev eth0 ingress", "tc filter del dev eth0 egress priority 1"} {
 		t.Run(command, func(t *testing.T) {
@@ -194,7 +192,6 @@ func TestKernelDeletedFilters(t *testing.T) {
 
 // TestKernelOtherFilters checks which fence is chosen beside other users of tc, and that their filters stay.
 func TestKernelOtherFilters(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	for _, tc := range []struct {
 		name, qdisc string

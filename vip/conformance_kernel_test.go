@@ -313,7 +313,6 @@ func TestKernelStandbyTranslates(t *testing.T) {
 
 // TestKernelProxyAdvertisement makes a standby advertise a VIP from another address of its own.
 func TestKernelProxyAdvertisement(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	eachFence(t, func(t *testing.T, fenced Config) {
 		t.Parallel()
@@ -338,7 +337,6 @@ func TestKernelProxyAdvertisement(t *testing.T) {
 // TestKernelStandbyRoutes checks that a standby, its container and a host that uses it as a gateway reach the
 // owner. The client's namespace plays the owner.
 func TestKernelStandbyRoutes(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	eachFence(t, func(t *testing.T, fenced Config) {
 		t.Parallel()
@@ -394,7 +392,6 @@ func TestKernelDeliveredByMark(t *testing.T) {
 
 // TestKernelReleaseEndsTranslation checks that a container does not go on serving when the fence is removed after a crash.
 func TestKernelReleaseEndsTranslation(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	b, v := newBench(t), address(vip4)
 	container := b.listen(b.addContainer(), 8080)

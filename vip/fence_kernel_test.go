@@ -108,7 +108,6 @@ func (b *bench) passesUntil(v Address, until, late time.Duration, done <-chan st
 // TestKernelAdvertisementFromAnotherAddress sends advertisements as a proxy does. The kernel itself
 // sends them from the VIP.
 func TestKernelAdvertisementFromAnotherAddress(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	eachFence(t, func(t *testing.T, fenced Config) {
 		b := newBench(t)
 		v := address(vip6)
@@ -254,7 +253,6 @@ func TestKernelFlushedRuleset(t *testing.T) {
 // TestKernelFlushAfterAShut checks that another program's change is noticed after Shut was called
 // twice. The second call changes nothing, and the kernel does not count it as a generation.
 func TestKernelFlushAfterAShut(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	b.inside(b.director, func() error {
 		var f fence.NFT

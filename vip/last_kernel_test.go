@@ -42,7 +42,7 @@ func (f *fatalFence) Permit(end time.Time, d time.Duration) error {
 // TestKernelLastPermit kills a keeper that has just renewed its permit. No packet may pass after
 // the lease, whatever delays the renewal and whatever the clocks do.
 func TestKernelLastPermit(t *testing.T) {
-	testenv.Need(t, testenv.Guest, testenv.EachKernel)
+	testenv.Need(t, testenv.Guest)
 	const lease, every = 600 * time.Millisecond, 50 * time.Millisecond
 	atOnce := func(_ *bench, permit func() error) error { return permit() }
 	setBack := func(b *bench, permit func() error) error {
@@ -121,7 +121,7 @@ func TestKernelLastPermit(t *testing.T) {
 
 // TestKernelSlewedClocks checks that NTP corrections do not affect the time since boot.
 func TestKernelSlewedClocks(t *testing.T) {
-	testenv.Need(t, testenv.Guest, testenv.EachKernel)
+	testenv.Need(t, testenv.Guest)
 	b := newBench(t)
 	for _, tick := range []int64{9_000, 11_000} {
 		b.setTick(tick)

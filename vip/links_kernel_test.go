@@ -62,7 +62,7 @@ func TestKernelWiring(t *testing.T) {
 		changes(b, "eth0", b.client, "ip link set eth0 down; ip link set eth0 up")
 	})
 	t.Run("bond", func(t *testing.T) {
-		testenv.Need(t, testenv.Guest, testenv.EachKernel) // this host may lack bonding
+		testenv.Need(t, testenv.Guest) // this host may lack bonding
 		b := newBench(t)
 		b.in(b.director, `ip link add b0 up type bond mode active-backup
 			for n in 1 2; do ip link add far$n up type veth peer name port$n; ip link set port$n master b0; done

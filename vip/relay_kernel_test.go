@@ -185,7 +185,6 @@ func TestKernelRelay(t *testing.T) {
 // TestKernelRelayOfAnswers moves a VIP and the gateway of a real server behind NAT. The real server
 // sends its replies to the former owner, which relays those of new connections.
 func TestKernelRelayOfAnswers(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	eachFence(t, func(t *testing.T, fenced Config) {
 		p := newPair(t)
 		server := p.client + "s"

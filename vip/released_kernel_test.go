@@ -5,13 +5,10 @@ import (
 	"net/netip"
 	"testing"
 	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestKernelPermitOutlastsRelease: a real server keeps its BPF fence, and with it the permit of a crashed agent.
 func TestKernelPermitOutlastsRelease(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	for _, realServer := range []bool{false, true} {
 		b, v := newBench(t), address(vip4)

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestKernelNextHops(t *testing.T) {
@@ -81,7 +80,6 @@ func TestKernelRouteThroughAVIP(t *testing.T) {
 
 // TestKernelNoticesNextHops checks that the routes that come with an address do not cause a read.
 func TestKernelNoticesNextHops(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
 	interest := routeChanges
 	interest.Pause = 0 // counts unnecessary notifications too
