@@ -142,6 +142,7 @@ func (a *arena) turn(i int) system {
 	a.b.Setenv("IPVS_HA_BIN", a.rivals[i].binary)
 	a.running = a.systems[i]
 	a.running.start()
+	time.Sleep(3 * time.Second) // after a crash, a voter helps no other leader for the longest lease of lan
 	return a.running
 }
 
