@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
 // A pairOwner stands between the lease and the Owner. While the rules of a pair apply, the Owner may serve
@@ -32,6 +33,8 @@ type pairOwner struct {
 	majority time.Duration // end of the majority lease; 0: none
 	renewed  time.Duration // when that was last set
 	permit   time.Duration // end of the permit for which a beacon was sent
+	pushed   time.Duration // the latest end of a permit that the Owner has got since resign
+	unshut   time.Duration // until then the fence may still have a permit that resign has ended
 	granted  time.Duration // when this node last granted the peer a lease; 0: never
 	promised time.Duration // the end of this node's promises to others
 	fitness  Fitness
@@ -63,7 +66,10 @@ func (p *pairOwner) Hold(until time.Duration) {
 }
 
 // push passes the later deadline on.
-func (p *pairOwner) push() { p.Owner.Hold(max(p.majority, p.ownPermit())) }
+func (p *pairOwner) push() {
+	p.pushed = max(p.pushed, p.ownPermit())
+	p.Owner.Hold(max(p.majority, p.ownPermit()))
+}
 
 func (p *pairOwner) ownPermit() time.Duration {
 	if p.machine == nil {
@@ -79,21 +85,33 @@ func (p *pairOwner) Release(ctx context.Context, next string) error {
 	if !keeps {
 		p.resign(Tenure{Fall: lease.Given, Heir: p.peer.Name})
 	}
+	unshut := p.unshut
 	p.mu.Unlock()
 	if keeps {
 		return errors.New("this half of a pair serves on alone")
 	}
-	return p.Owner.Release(ctx, next)
+	if err := p.Owner.Release(ctx, next); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.unshut == unshut {
+		p.unshut = 0
+	}
+	return nil
 }
 
-// resign ends the permit at once.
+// resign ends the permit. It may outlast the majority lease, so gate waits for its end or for the Owner's Release.
 func (p *pairOwner) resign(how Tenure) {
 	if p.machine == nil {
 		return
 	}
 	now := p.now()
 	p.machine.Release(now)
-	p.majority, p.permit = 0, 0
+	if p.pushed != 0 {
+		p.unshut = max(p.unshut, p.pushed+timing.FenceLateness)
+	}
+	p.majority, p.permit, p.pushed = 0, 0, 0
 	p.end(now, how)
 	p.push()
 }
@@ -146,7 +164,7 @@ func (p *pairOwner) gate(length time.Duration, grant func() (ok bool, promised t
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
-	if p.machine != nil && !p.machine.MayGrant(now) {
+	if now < p.unshut || p.machine != nil && !p.machine.MayGrant(now) {
 		return false
 	}
 	if ok, promised := grant(); ok {

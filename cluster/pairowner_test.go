@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -49,6 +51,7 @@ type half struct {
 	until   time.Duration
 	tenures []string
 	number  uint64
+	stuck   error // from Release
 }
 
 const halfLease = 300 * time.Millisecond
@@ -61,6 +64,8 @@ func newHalf() *half {
 }
 
 func (h *half) Hold(until time.Duration) { h.until = until }
+
+func (h *half) Release(context.Context, string) error { return h.stuck }
 
 func (h *half) Record(t Tenure) { h.tenures = append(h.tenures, fmt.Sprint(t.Rise, "/", t.Fall)) }
 
@@ -115,10 +120,37 @@ func TestOneTenureWithAndWithoutAMajority(t *testing.T) {
 	tenure = h.leased()
 	tenure.Ended, tenure.Fall = h.now, lease.Given
 	h.p.Record(tenure)
-	if h.until != 0 || !h.grants() {
+	if err := h.p.Release(t.Context(), "b"); err != nil || h.until != 0 || !h.grants() {
 		t.Errorf("after a planned move: serves until %v, grants a lease %t", h.until, h.grants())
 	}
 	h.expect(t, "timers/", "timers/given")
+}
+
+// TestNoGrantWhileTheFenceIsOpen moves the VIPs from a host whose kernel is slow. Its beacons have extended the permit
+// beyond the majority lease meanwhile.
+func TestNoGrantWhileTheFenceIsOpen(t *testing.T) {
+	h := newHalf()
+	h.stuck = errors.New("this host still owns the VIPs")
+	tenure := h.leased()
+	h.run(halfLease, &pair.Beacon{HearsPeer: true, HearsGateway: true})
+	open := h.until
+	if open < h.now+halfLease/2 {
+		t.Fatalf("the permit has only %v left", open-h.now)
+	}
+	tenure.Ended, tenure.Fall = h.now, lease.Given
+	h.p.Record(tenure)
+	if h.grants() {
+		t.Error("it grants a lease before it has released the VIPs")
+	}
+	if err := h.p.Release(t.Context(), "b"); err == nil {
+		t.Error("the failure of the release is lost")
+	}
+	if h.now = open; h.grants() {
+		t.Error("it grants a lease while the fence may be open")
+	}
+	if h.now += halfLease / 6; !h.grants() {
+		t.Error("it grants no lease after the end of the permit")
+	}
 }
 
 func TestEndsOfServingAlone(t *testing.T) {
