@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// planFailback returns the failback that is pending for this leader, whose fitness is own.
+func (l *leadership) planFailback(own Fitness) Failback {
+	term, _ := l.raft.leading()
+	return l.failbacks.next(time.Now(), term, own.Preference, l.claimants())
+}
+
+// failBackIfDue publishes next, and carries it out when its time has come.
+func (l *leadership) failBackIfDue(ctx context.Context, next Failback) {
+	l.pending.Store(&next)
+	now := time.Now()
+	if next.Due.IsZero() || now.Before(next.Due) {
+		return
+	}
+	l.failbacks.attempt(now, next.ID)
+	if err := l.failBack(ctx, next); err != nil {
+		l.log.Warn("the failback failed; the next attempt waits longer", "node", next.Name, "error", err)
+	}
+	l.pending.Store(nil)
+}
+
+// claimants returns the other directors that answer and have Config.Failback.
+func (l *leadership) claimants() (list []claimant) {
+	answers := l.book.lastAnswers()
+	for _, s := range l.raft.servers() {
+		h, ok := answers[string(s.ID)]
+		if !ok || h.Failback == 0 {
+			continue
+		}
+		c := claimant{entry: h.entry, after: h.Failback, preference: h.Fitness.Preference, ready: h.readyForFailback()}
+		if s.Suffrage == raft.Voter { // its reports are more frequent than hellos
+			report, fresh := l.report(h.ID)
+			c.ready = c.ready && fresh && report.Class == 0
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+// failBack carries out f. It asks the director once more, because its last hello may be a second old.
+func (l *leadership) failBack(ctx context.Context, f Failback) error {
+	ctx, cancel := context.WithTimeout(ctx, l.taskTimeout())
+	defer cancel()
+	s, e, err := l.raft.find(f.ID)
+	if err != nil {
+		return err
+	}
+	h, err := l.ask(ctx, e)
+	if err != nil {
+		return err
+	}
+	if h.Failback == 0 || !h.readyForFailback() || h.Fitness.Preference <= l.fitness().Preference {
+		return fmt.Errorf("%w: %s is no longer ready, or no longer preferred", ErrRefused, e.Name)
+	}
+	reason := fmt.Sprintf("failback: %s is preferred, and has been eligible for %v", e.Name, f.After)
+	l.log.Info("transferring leadership to the preferred director", "node", e.Name, "reason", reason)
+	if s.Suffrage != raft.Voter {
+		if err := l.giveVote(ctx, e, reason); err != nil {
+			return err
+		}
+	}
+	return l.transferTo(e, reason)
+}
