@@ -174,6 +174,8 @@ type Status struct {
 	Groups []GroupSummary `json:"groups,omitempty"`
 	// VIPs lists the first MaxStatusVIPs addresses, including those of groups. An older release sends none.
 	VIPs []VIPState `json:"vips,omitempty"`
+	// Judgement is nil for an older release.
+	Judgement *Judgement `json:"judgement,omitempty"`
 }
 
 // NodeStatus is the state of one node.
@@ -213,6 +215,8 @@ type NodeStatus struct {
 	Version         string            `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
 	Track           []Tracked         `json:"track,omitzero"`    // nil: a witness, an unreachable node or an older release
 	Pair            *PairStatus       `json:"pair,omitempty"`    // nil: not half of a pair, or unreachable
+	// SettledRevision is the revision that this node has known for a few seconds, so that all members should have it.
+	SettledRevision uint64 `json:"settled_revision,omitempty"`
 }
 
 // Tracked is an entry of "track" in a director's configuration.

@@ -1112,11 +1112,25 @@ components:
         services: {type: integer, description: "Virtual services in the table."}
         vip_count: {type: integer, description: "Virtual addresses in the table, outside groups."}
         serving: {$ref: "#/components/schemas/Serving"}
-        faults: {type: array, items: {$ref: "#/components/schemas/Fault"}, description: "Each cause once for all nodes that have it, most serious first. The first fault is an outage when no director serves the addresses outside groups, or none announces a group."}
+        faults: {type: array, items: {$ref: "#/components/schemas/Fault"}, description: "Each cause once for all nodes that have it, most serious first. The first fault is an outage when clients get nothing, as when no director serves, or when a VIP has two owners."}
         nodes: {type: array, items: {$ref: "#/components/schemas/NodeStatus"}}
         warnings: {type: array, items: {type: string}, description: "The faults of the cluster as a whole, as text."}
         groups: {type: array, items: {$ref: "#/components/schemas/GroupSummary"}, description: "The groups of anycast addresses. Missing if the table has none."}
         vips: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/VIPState"}, description: "The first addresses, including those of groups. /v1/vips has all."}
+        judgement: {$ref: "#/components/schemas/Judgement"}
+    Judgement:
+      type: object
+      description: How the cluster is doing. The first line of status, its exit status, the metrics and the page show it. Missing for older releases.
+      required: [state, service, one_owner, working, current_table, standby]
+      properties:
+        state: {type: string, enum: [ok, attention, outage], description: "The severity of the first fault; ok if there are only notes."}
+        service: {type: string, description: "What clients get. full; degraded: servers are down, or only reserves or half of a pair serve; partial: some clients get nothing, or may get nothing; none; idle: the table is empty."}
+        title: {type: string, description: "The worst news in a few words. Missing if there is none."}
+        cause: {type: string, description: "Of an outage, as text."}
+        one_owner: {type: string, description: "Each VIP has exactly one owner, and each group a director that announces it. Like the next three fields: yes; no, which includes unknown; or excused: on purpose, or in a period of grace."}
+        working: {type: string, description: "The owner is connected, and what it tracks works there."}
+        current_table: {type: string, description: "Every member has the current table."}
+        standby: {type: string, description: "Another director could take over."}
     VIPState:
       type: object
       description: A virtual address. If holders and unknown are empty, no director has it.
@@ -1196,7 +1210,7 @@ components:
       required: [code, severity, blocks, nodes, message]
       properties:
         code: {type: string, description: "For programs, such as no-ipvs, firewall or kube-proxy. Later versions may add codes."}
-        severity: {type: string, enum: [outage, attention, note], description: "outage: no director serves; attention: an operator must act; note: planned, temporary, or for information."}
+        severity: {type: string, enum: [outage, attention, note], description: "outage: clients get nothing, or a VIP has two owners; attention: an operator must act; note: planned, temporary, or for information."}
         blocks: {type: boolean, description: "A director with this fault cannot serve."}
         nodes: {type: array, items: {type: string}, description: "The nodes that have this fault. Empty: the cluster as a whole, or the node whose status lists the fault."}
         object: {type: string, description: "For people, like message and remedy: the wording may change."}
@@ -1207,6 +1221,8 @@ components:
         service: {type: string, description: "The service that it concerns, such as tcp://10.9.0.100:80."}
         group: {type: string, description: "The group that it concerns."}
         more: {type: integer, description: "The number of further addresses or services with the same fault."}
+        impact: {type: string, description: "What an outage means for clients, as text, such as NOBODY SERVES."}
+        reason: {type: string, description: "The cause of an outage as a sentence, where nodes, object and message do not say enough."}
     Tracked:
       type: object
       required: [kind, name]
@@ -1240,6 +1256,7 @@ components:
       properties:
         name: {type: string}
         address: {type: string, description: "HOST:PORT in the cluster. Missing for older releases."}
+        settled_revision: {type: integer, description: "The revision that the node has known for a few seconds, so that all members should have it."}
         role: {type: string, enum: [director, witness]}
         version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
         state: {type: string, enum: [active, standby, witness, unreachable]}

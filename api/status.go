@@ -41,6 +41,10 @@ type Fault struct {
 	Service   ipvs.ServiceKey `json:"service,omitzero"`
 	Group     string          `json:"group,omitempty"`
 	More      int             `json:"more,omitempty"` // further subjects with the same fault
+
+	// Only an outage has these texts, and none from an older release.
+	Impact string `json:"impact,omitempty"` // what it means for clients, such as NOBODY SERVES
+	Reason string `json:"reason,omitempty"` // Cause as a sentence; empty: use Cause
 }
 
 // Cause returns nodes, object and message as one line.

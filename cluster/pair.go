@@ -40,6 +40,8 @@ type PairState struct {
 	Rival bool
 	// Starting means that this node has only just begun to send beacons, so a path may still be about to work.
 	Starting bool
+	// RejectsBeacons means that the peer is not heard, but beacons with another secret arrive.
+	RejectsBeacons bool
 
 	Alone, PeerAlone bool // serves without a majority lease
 	PeerServes       bool // by its beacons, alone or not

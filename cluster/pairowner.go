@@ -234,6 +234,7 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 	}
 	s.Rival, s.Starting = now < p.rivalUntil, now-p.began < pathPatience
 	status := p.paths.Status(now, pathPatience+p.length)
+	s.RejectsBeacons = status.OtherSecret
 	for _, path := range status.Paths {
 		if path.Name == beacon.NoGateway {
 			s.NoGateway = true

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -75,6 +76,8 @@ type Member struct {
 	// Blocked reports that this node cannot connect to the member, although the member connects to this node.
 	// BlockedHere is the same the other way round.
 	Blocked, BlockedHere bool
+	// Rejection says why this node has rejected the host of an unreachable member in the last minute; "": it has not.
+	Rejection string
 }
 
 // datagramPatience is how long a member may leave datagrams unanswered before State says so.
@@ -140,6 +143,9 @@ func (n *Node) State() State {
 			Reachable: reachable || e.ID == n.id, Level: e.Level, MACs: e.MACs, Version: e.Version,
 		}
 		m.Blocked = !m.Reachable && slices.Contains(blocked, e.Address)
+		if address, err := netip.ParseAddrPort(e.Address); err == nil && !m.Reachable {
+			m.Rejection = n.port.Rejection(address.Addr())
+		}
 		if reachable && !m.Local {
 			m.BlockedHere = slices.Contains(h.Blocked, n.cfg.advertised())
 			m.OtherTimings = n.cfg.Profile.Differs(h.Timing)

@@ -96,6 +96,17 @@ const (
 	PairKey     Code = "pair-key"     // cluster.pair has no effect, or only one half still sets it
 )
 
+// Faults that status finds when it compares the reports of all members with the table.
+const (
+	TwoOwners    Code = "two-owners"    // more than one director accepts packets for the VIPs
+	VIPUnowned   Code = "vip-unowned"   // the serving director lacks a VIP
+	GroupPartial Code = "group-partial" // no director serves all addresses of a group
+	Behind       Code = "behind"        // a member lacks the current table
+	NoStandby    Code = "no-standby"    // no other director can take over, and no fault says why
+	NoSecret     Code = "no-secret"     // the cluster has no secret
+	VIPUnwatched Code = "vip-unwatched" // a VIP has neither a service nor a tracked object
+)
+
 // Faults that only doctor finds.
 const (
 	Unchecked     Code = "unchecked"      // a check could not be made

@@ -190,6 +190,14 @@ var rules = map[Code]Rule{
 	GroupInReserve: {Severity: Attention, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
 	NoPackets:      {Severity: Attention, Remedy: "check the BGP session and the export filter there, and that the routers use several paths"},
 
+	TwoOwners:    {Severity: Attention, Remedy: "stop the agent on all but one of them, then repair what keeps them apart"},
+	VIPUnowned:   {Severity: Attention, Remedy: "see: ipvs-ha doctor"},
+	GroupPartial: {Severity: Attention, Remedy: "repair the faults that ipvs-ha status lists"},
+	Behind:       {Severity: Attention, Remedy: "check again in a moment; then look for errors in the agent's log there"},
+	NoStandby:    {Severity: Attention, Remedy: "run ipvs-ha doctor on the other directors"},
+	NoSecret:     {Severity: Note, Remedy: "set cluster.secret_file on all nodes, and restart their agents"},
+	VIPUnwatched: {Severity: Note, Remedy: "name the program under track in each director's configuration, as in track: [{process: haproxy}], and run there: " + reload},
+
 	ServesAlone: {Severity: Attention, Remedy: startAgents},
 	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
 	NoGateway:   {Severity: Note, Remedy: "add a default route, if the network has a router"},

@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
@@ -57,6 +58,14 @@ func (w *Watcher) Serving() (lasted time.Duration, cause string) {
 		return boottime.Now() - max(t.Leased, time.Duration(w.gotVIPs.Load())), servingCause(*t)
 	}
 	return 0, ""
+}
+
+// Predecessor returns the director that handed over to this serving node, or "".
+func (w *Watcher) Predecessor() string {
+	if t := w.tenure.Load(); t != nil && t.Ended == 0 && t.Rise == lease.Handover {
+		return t.Former
+	}
+	return ""
 }
 
 // Record receives the cluster's report of how this node became the leader, and how its leadership ended. It does

@@ -9,6 +9,8 @@ import (
 // Status describes the paths.
 type Status struct {
 	Paths []Path
+	// OtherSecret means that the peer is not heard, but beacons with another secret arrive.
+	OtherSecret bool
 	// Isolated lists the VIP interfaces with a carrier on which neither the peer's frames nor a gateway are
 	// heard, though another path hears the peer.
 	Isolated []string
@@ -47,7 +49,7 @@ func (p *Paths) Status(now, within time.Duration) Status {
 	if !p.peerAddress.IsValid() {
 		port = problemNoAddress
 	}
-	status := Status{Paths: []Path{{Name: "cluster port", Problem: port}}}
+	status := Status{Paths: []Path{{Name: "cluster port", Problem: port}}, OtherSecret: v.otherSecret()}
 	var gateways []Path
 	for slot, l := range p.links {
 		if l.alias {
@@ -84,6 +86,8 @@ type view struct {
 
 func (v view) hearsPeer() bool { return v.peer != nil && v.at-v.peer.at <= v.within }
 
+func (v view) otherSecret() bool { return !v.hearsPeer() && v.at-v.wrongSecret <= v.within }
+
 // directions returns the problem of this node's path out, and of the peer's paths of that kind that end at slot.
 func (v view) directions(out path, slot int, sendErr error) string {
 	within := v.within
@@ -93,7 +97,7 @@ func (v view) directions(out path, slot int, sendErr error) string {
 	switch arrives := v.at-v.peer.last(out.kind, slot) <= within; {
 	case sendErr != nil:
 		return "this node cannot send: " + sendErr.Error()
-	case !v.hearsPeer() && v.at-v.wrongSecret <= v.within:
+	case v.otherSecret():
 		return problemSecret
 	case !v.hearsPeer():
 		return problemSilence
