@@ -207,11 +207,16 @@ func TestUncommittedRemovalIsNoVerdict(t *testing.T) {
 	}
 	resume := stall(t, followers[0].Node)
 	defer resume()
+	// Raft sends the removal before it counts by the new voters, so a quick answer of the old ones would commit it.
+	answer := stall(t, followers[1].Node)
+	defer answer()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if err := leader.RemoveMember(ctx, followers[1].ID()); !errors.Is(err, ErrUnknown) {
 		t.Errorf("remove with a hanging disk: %v, want ErrUnknown", err)
 	}
+	eventually(t, "the removal in the leader's log", func() bool { _, ok := leader.raft.server(followers[1].ID()); return !ok }, leader)
+	answer()
 	_, err := onLeader(t.Context(), leader.base, func(context.Context) (string, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
