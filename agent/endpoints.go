@@ -29,6 +29,7 @@ type endpoints struct {
 	*events.Collector
 	servers.Inspector
 	api.Reloader
+	api.TurnKeeper
 	node     peers.Node
 	statuses *peers.Shared[api.Status]
 }
@@ -48,6 +49,7 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node 
 		Collector:  a.collector,
 		Inspector:  servers.NewInspector(a.asked, a.replica, checker),
 		Reloader:   a.reloader,
+		TurnKeeper: a.turns,
 		node:       a.asked,
 		statuses:   &peers.Shared[api.Status]{},
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/turns"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -46,6 +47,7 @@ type Agent struct {
 	unsent    *outbox.Faults
 	tenure    *roleevents.Watcher
 	reporter  *status.Reporter
+	turns     *turns.Keeper
 	prompter  vip.Prompter // from the rules of a pair to the keeper
 	balancer  *balancer    // nil on a witness
 }
@@ -77,6 +79,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		owner.Owner = witness{a.tenure}
 	}
 	a.reloader = a.newReloader(opts)
+	a.turns = turns.New(cfg.DataDir, turnDirector{a.replica, a, cfg.Node}, opts.Logger.With("part", "turns"))
 	a.reporter = status.New(status.Config{
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
 		Outbox: a.unsent, File: a.reloader.Faults,
@@ -153,6 +156,7 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	group.Go(func() error { defer recorded(); return a.tenure.Run(ctx, host.Done()) })
 	group.Go(func() error { return a.file.Run(recording) })
 	group.Go(func() error { return a.pace.Run(ctx) })
+	group.Go(func() error { return a.turns.Run(ctx) })
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
 	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })
 	group.Go(func() error {

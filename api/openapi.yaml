@@ -504,6 +504,16 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Reloaded"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/turn:
+    post:
+      operationId: holdTurn
+      summary: Say that a drain of the director that answers belongs to a turn of the caller
+      description: >-
+        The header comes when the agent has recorded the turn, and the response lasts while the caller stays connected. If the
+        caller is gone and does not return within 5 s, the director undrains itself once it is healthy.
+      responses:
+        "200": {description: The turn is recorded.}
+        default: {$ref: "#/components/responses/problem"}
   /v1/whoami:
     get:
       operationId: whoami
@@ -1280,6 +1290,7 @@ components:
         vip_count: {type: integer, description: "Number of virtual addresses on the host."}
         fence: {type: string, description: "shut, open, off or unknown: whether packets to virtual addresses pass. Empty when the node takes no virtual addresses."}
         fence_kind: {type: string, description: "bpf, nft or off: the fence in use. Absent when the node takes no virtual addresses, and for older releases."}
+        absent_seconds: {type: integer, description: "How long an unreachable member has not answered the node that reports, at least."}
         fence_reason: {type: string, description: "Why the node uses that kind of fence."}
         api: {type: string, description: "ADDRESS:PORT where other machines reach the API of the node. Not set: nowhere."}
         foreign: {type: integer, description: "Number of virtual services in the kernel that are not in the table."}

@@ -94,7 +94,7 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 				limit = ipvs.MaxDocument
 			case postRestore, postRestorePlan:
 				limit = MaxBackup
-			case getStream:
+			case getStream, postTurn:
 				begin = untilShutdown
 			}
 			r.Body = http.MaxBytesReader(w, r.Body, limit)

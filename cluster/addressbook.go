@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -36,12 +37,14 @@ type addressBook struct {
 	// committed is the highest commit index that each member has reported, by id. It is not
 	// saved: that would cost one write per second.
 	committed map[string]uint64
+	heard     map[string]time.Time // the last answer of each member, by id
+	opened    time.Time
 }
 
 func openAddressBook(disk *datadir.Disk, log *slog.Logger) *addressBook {
 	b := &addressBook{
 		path: filepath.Join(disk.Dir, datadir.BookName), disk: disk, log: log,
-		entries: map[string]entry{}, committed: map[string]uint64{},
+		entries: map[string]entry{}, committed: map[string]uint64{}, heard: map[string]time.Time{}, opened: time.Now(),
 	}
 	var list []entry
 	data, err := os.ReadFile(b.path)
@@ -83,6 +86,26 @@ func (b *addressBook) lastAnswers() map[string]hello {
 		return *answers
 	}
 	return nil
+}
+
+// setAnswers stores the answers to a round of hellos, by id.
+func (b *addressBook) setAnswers(answers map[string]hello) {
+	b.answers.Store(&answers)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for id := range answers {
+		b.heard[id] = time.Now()
+	}
+}
+
+// lastHeard returns when a member last answered, or else when this node started.
+func (b *addressBook) lastHeard(id string) time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if at, ok := b.heard[id]; ok {
+		return at
+	}
+	return b.opened
 }
 
 // learn stores the entry that a node sent about itself.
@@ -133,6 +156,7 @@ func (b *addressBook) retain(members map[string]bool) {
 		}
 	}
 	maps.DeleteFunc(b.committed, func(id string, _ uint64) bool { return !members[id] })
+	maps.DeleteFunc(b.heard, func(id string, _ time.Time) bool { return !members[id] })
 	changed := b.changed
 	b.changed = false
 	b.mu.Unlock()

@@ -211,7 +211,7 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 		}
 	}
 	p.bootstrap.seen.Store(seen)
-	p.book.answers.Store(&answers)
+	p.book.setAnswers(answers)
 	return answers
 }
 

@@ -78,6 +78,8 @@ type Member struct {
 	Blocked, BlockedHere bool
 	// Rejection says why this node has rejected the host of an unreachable member in the last minute; "": it has not.
 	Rejection string
+	// AbsentSince is when a member that is not Reachable last answered, or else when this node started.
+	AbsentSince time.Time
 }
 
 // datagramPatience is how long a member may leave datagrams unanswered before State says so.
@@ -141,6 +143,9 @@ func (n *Node) State() State {
 			Voter: s.Suffrage == raft.Voter, Witness: e.Witness,
 			Leader: e.ID == leader.ID, Local: e.ID == n.id,
 			Reachable: reachable || e.ID == n.id, Level: e.Level, MACs: e.MACs, Version: e.Version,
+		}
+		if !m.Reachable {
+			m.AbsentSince = n.book.lastHeard(e.ID)
 		}
 		m.Blocked = !m.Reachable && slices.Contains(blocked, e.Address)
 		if address, err := netip.ParseAddrPort(e.Address); err == nil && !m.Reachable {

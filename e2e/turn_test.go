@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -92,5 +93,56 @@ func TestTurns(t *testing.T) {
 	}
 	for _, n := range l.nodes {
 		l.awaitEligible(n, "")
+	}
+}
+
+// TestTurnOfAReboot kills "ipvs-ha turn" together with its agent. The director returns undrained, unless an operator
+// has drained it meanwhile.
+func TestTurnOfAReboot(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	t.Parallel()
+	l := newLab(t, "d1", "d2", "d3")
+	l.slow()
+	l.startAll()
+	l.awaitLeader()
+	for _, n := range l.nodes {
+		l.awaitEligible(n, "")
+	}
+	n, other := l.nodes[0], l.nodes[1]
+	halt := func() {
+		cmd := exec.Command(os.Getenv("IPVS_HA_BIN"), "turn", "--config", n.dir+".yaml", "--", "sh", "-c", "echo mine; read never")
+		cmd.Stderr = t.Output()
+		in, errIn := cmd.StdinPipe()
+		out, errOut := cmd.StdoutPipe()
+		if err := errors.Join(errIn, errOut, cmd.Start()); err != nil {
+			t.Fatal(err)
+		}
+		if !bufio.NewScanner(out).Scan() {
+			t.Fatalf("no turn: %v", cmd.Wait())
+		}
+		n.kill(syscall.SIGTERM)
+		_ = cmd.Process.Kill()
+		_ = in.Close()
+		_ = cmd.Wait()
+	}
+	halt()
+	n.start()
+	l.awaitEligible(n, "")
+
+	halt()
+	l.await("a drain by the operator", func() error {
+		drained := true
+		_, err := other.client().Configure(t.Context(), n.name, api.MemberSettings{Drained: &drained})
+		return err
+	})
+	n.start()
+	l.await("the end of the turn", func() error {
+		if _, err := os.Stat(n.dir + "/turn"); err == nil {
+			return errors.New("it is still recorded")
+		}
+		return nil
+	})
+	if seen, err := n.sees(n); err != nil || !seen.Drained {
+		t.Errorf("the operator's drain has ended: %+v, %v", seen, err)
 	}
 }

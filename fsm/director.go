@@ -59,7 +59,7 @@ func (c Configure) level() int {
 	return 0
 }
 
-func (c Configure) apply(s State, _ Command, _ *Result) (State, error) {
+func (c Configure) apply(s State, _ Command, result *Result) (State, error) {
 	for _, d := range c {
 		if d.IfNotDrained && s.Director(d.Node).Drained {
 			return s, reject(Conflict, fmt.Errorf("%s is drained", d.Node))
@@ -69,9 +69,26 @@ func (c Configure) apply(s State, _ Command, _ *Result) (State, error) {
 	if err != nil {
 		return s, err
 	}
-	s.directors = directors
+	before := s.orders
+	s.directors, s.orders = directors, nil
+	for _, d := range directors {
+		order := before[d.Node]
+		if slices.ContainsFunc(c, func(o DirectorSetting) bool { return o.Node == d.Node && o.Drained != nil }) {
+			order = result.Index
+		}
+		if d.Drained && order != 0 {
+			if s.orders == nil {
+				s.orders = map[string]uint64{}
+			}
+			s.orders[d.Node] = order
+		}
+	}
 	return s, nil
 }
+
+// DrainOrder returns the log index of the newest order to drain a drained director. It is 0 if that came before this
+// replica's snapshot. Replicas therefore differ in it, and no command may depend on it.
+func (s State) DrainOrder(node string) uint64 { return s.orders[node] }
 
 func (d DirectorSetting) check() error {
 	var errs []error

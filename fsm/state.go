@@ -15,12 +15,13 @@ type State struct {
 	effective ipvs.Effective // for the kernels; see withTable
 	revision  uint64
 	index     uint64
-	ahead     uint64     // see Revision
-	level     int        // see MaxLevel
-	term      uint64     // of the newest Report
-	directors []Director // by name; without those at their defaults
-	answers   []answer   // to the last maxAnswers remembered commands, oldest first; see remember
-	stages    []stage    // the most recently used is the last; see makeRoom
+	ahead     uint64            // see Revision
+	level     int               // see MaxLevel
+	term      uint64            // of the newest Report
+	directors []Director        // by name; without those at their defaults
+	orders    map[string]uint64 // see DrainOrder
+	answers   []answer          // to the last maxAnswers remembered commands, oldest first; see remember
+	stages    []stage           // the most recently used is the last; see makeRoom
 	history   []*Revision
 	tokens    []Token // by name
 }

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -18,15 +19,17 @@ import (
 
 func turnCommand() *cobra.Command {
 	var file string
+	var absence time.Duration
 	wait := 5 * time.Minute
 	cmd := &cobra.Command{
-		Use:   "turn [--wait TIME] -- COMMAND [ARGUMENT...]",
+		Use:   "turn [--wait TIME] [--max-absence TIME] -- COMMAND [ARGUMENT...]",
 		Short: "Run a command that interrupts this node while all other nodes are healthy",
 		Long: `Run a command that interrupts this node, such as a restart, while all other nodes are healthy.
 If several nodes run this command at the same time, they take turns. The packages restart
 the agent in this way after an upgrade.
 
 A director is drained first, so that another one has the VIPs, and undrained afterwards.
+If this process dies, as in a reboot, the agent undrains the director when it is healthy again.
 With groups of anycast addresses, a node gets its turn only while all other directors serve.
 VIPs that follow a primary stay with it: nobody has them while its agent is stopped.
 The exit status is 1 if the node gets no turn in time, and then COMMAND does not run.`,
@@ -44,7 +47,14 @@ The exit status is 1 if the node gets no turn in time, and then COMMAND does not
 			if err != nil {
 				return err
 			}
-			t := &turn.Turn{Client: api.NewClient("unix://" + cfg.API.Socket), Node: cfg.Node, By: caller(), Timeout: moveTimeout}
+			if absence < 0 {
+				return fmt.Errorf("--max-absence %v: want a time such as 2m, or 0 to wait for any node", absence)
+			}
+			client := api.NewClient("unix://" + cfg.API.Socket)
+			t := &turn.Turn{
+				Client: client, Node: cfg.Node, By: caller(), Timeout: moveTimeout, MaxAbsence: absence,
+				Hold: func(ctx context.Context, held func()) error { return api.HoldTurn(ctx, client, held) },
+			}
 			if err := t.Await(cmd.Context(), wait, cmd.ErrOrStderr()); err != nil {
 				return fmt.Errorf("%w\nthe command did not run: %s", err, strings.Join(args, " "))
 			}
@@ -59,5 +69,6 @@ The exit status is 1 if the node gets no turn in time, and then COMMAND does not
 	}
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration `file` of the agent")
 	cmd.Flags().DurationVar(&wait, "wait", wait, "how long to wait for the turn")
+	cmd.Flags().DurationVar(&absence, "max-absence", 0, "give up at once when another node has been gone for this long; 0: never")
 	return cmd
 }

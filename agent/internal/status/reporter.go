@@ -141,9 +141,13 @@ func (r *Reporter) silent(m cluster.Member, object, message string) api.NodeStat
 	if m.Witness {
 		set, obstacles = fsm.Director{}, []string{}
 	}
+	var absent int64
+	if !m.AbsentSince.IsZero() {
+		absent = int64(time.Since(m.AbsentSince) / time.Second)
+	}
 	return api.NodeStatus{
 		Name: m.Name, Address: m.Address, Version: m.Version, Role: RoleName(m.Witness), State: api.StateUnreachable,
-		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference,
+		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference, AbsentSeconds: absent,
 		SyncDaemons: []ipvs.Daemon{}, VIPs: []netip.Addr{}, Faults: []api.Fault{}, Errors: []api.ObjectError{{Object: object, Message: message}},
 	}
 }

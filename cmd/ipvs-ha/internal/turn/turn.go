@@ -24,6 +24,7 @@ const (
 // Cluster is the part of api.Client that a Turn uses.
 type Cluster interface {
 	Status(context.Context) (api.Status, error)
+	Events(context.Context, api.EventQuery) (api.Events, error)
 	Configure(ctx context.Context, node string, s api.MemberSettings) (api.MemberConfigured, error)
 }
 
@@ -35,8 +36,13 @@ type Turn struct {
 	Node    string        // this node
 	By      string        // who drains it
 	Timeout time.Duration // of one attempt to take the turn
+	// MaxAbsence ends the wait when another node has been gone for that long. 0: never.
+	MaxAbsence time.Duration
+	// Hold is api.HoldTurn for this node's agent.
+	Hold func(ctx context.Context, held func()) error
 
-	drains bool // this process has drained the node
+	hold   *hold                // not nil: this process has drained the node
+	missed map[string]time.Time // since when other nodes are gone
 }
 
 // Await takes the turn, or returns an error with the obstacle if that takes longer than wait.
@@ -51,6 +57,9 @@ func (t *Turn) Await(parent context.Context, wait time.Duration, progress io.Wri
 		}
 		if err := t.End(parent); err != nil {
 			return err
+		}
+		if errors.As(obstacle, new(absentError)) {
+			return fmt.Errorf("%s gets no turn: %w", t.Node, obstacle)
 		}
 		if ctx.Err() == nil && obstacle.Error() != said {
 			said = obstacle.Error()
@@ -70,7 +79,10 @@ func (t *Turn) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := t.othersAreHealthy(status); err != nil {
+	if status.Serving == nil && !slices.ContainsFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Voter }) {
+		return nil // this node is in no cluster, so it interrupts nothing
+	}
+	if err := cmp.Or(t.checkAbsent(ctx, status), t.othersAreHealthy(status)); err != nil {
 		return err
 	}
 	// A witness cannot be drained. A single director has nobody to take turns with.
@@ -82,7 +94,7 @@ func (t *Turn) take(ctx context.Context) error {
 		!slices.ContainsFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name != t.Node && n.Role == api.RoleDirector }):
 		return nil
 	}
-	t.drains = true // even if the answer is lost
+	t.hold = startHold(ctx, t.Hold) // before the drain, whose answer may be lost
 	drained := true
 	// A drained director leaves its groups at once, so not even for a moment may all be drained.
 	configured, err := t.Client.Configure(ctx, t.Node, api.MemberSettings{Drained: &drained, By: t.By, Exclusive: len(status.Groups) > 0})
@@ -142,20 +154,24 @@ func (t *Turn) othersServe(status api.Status) error {
 
 // End undrains this node, if this process has drained it. It waits for an agent that has just started,
 // and also works after an interrupt.
-func (t *Turn) End(ctx context.Context) error {
-	if !t.drains {
+func (t *Turn) End(parent context.Context) error {
+	if t.hold == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnTime)
+	defer t.hold.stop()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), returnTime)
 	defer cancel()
 	for {
 		drained := false
 		_, err := t.Client.Configure(ctx, t.Node, api.MemberSettings{Drained: &drained, By: t.By})
 		if err == nil {
-			t.drains = false
+			t.hold = nil
 			return nil
 		}
-		if !notify.Sleep(ctx, turnPause) {
+		if t.hold.recorded.Load() && (parent.Err() != nil || ctx.Err() != nil) { // a shutdown must not wait for this process
+			return fmt.Errorf("%s stays drained until its agent is back and healthy: %w", t.Node, err)
+		}
+		if !notify.Sleep(ctx, turnPause) && !t.hold.recorded.Load() {
 			return fmt.Errorf("%s is still drained; run: ipvs-ha undrain %s: %w", t.Node, t.Node, err)
 		}
 	}

@@ -1,0 +1,41 @@
+package agent
+
+import (
+	"context"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+)
+
+// turnDirector implements turns.Director.
+type turnDirector struct {
+	*replica.Replica
+	agent *Agent
+	name  string
+}
+
+func (d turnDirector) Drain() (drained bool, order uint64) {
+	state := d.State()
+	return state.Director(d.name).Drained, state.DrainOrder(d.name)
+}
+
+func (d turnDirector) Healthy() bool {
+	own := d.agent.reporter.Own()
+	planned := 1 // the drain
+	if own.Primary == api.PrimaryNo {
+		planned++
+	}
+	return len(own.Obstacles) <= planned
+}
+
+func (d turnDirector) Undrain(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, api.DefaultTimeout)
+	defer cancel()
+	request := fsm.Configure{{Node: d.name, Drained: new(bool)}}
+	if _, _, err := d.Propose(ctx, fsm.Command{V: fsm.Version, ID: api.NewID(), By: d.name, Request: request}); err != nil {
+		return err
+	}
+	d.agent.events.Add(api.Event{Kind: api.EventUndrained, Cause: d.name + " has undrained itself: the process of its turn is gone"})
+	return nil
+}
