@@ -89,6 +89,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		Settings:     doctor.Settings(cfg),
 		NoSuccession: !cfg.Cluster.Succession,
 		Failback:     cfg.Cluster.Failback,
+		Drained:      func(name string) bool { return machine.State().Director(name).Drained },
 	}
 }
 

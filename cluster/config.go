@@ -60,6 +60,9 @@ type Config struct {
 	Failback time.Duration
 	// Warm reports whether this node could take over without a loss. It must not block. Nil: always.
 	Warm func() bool
+	// Drained reports whether an operator has drained the director with that name, which may therefore stop soon. Its
+	// vote then moves to a non-voter, if there is one. It must not block. Nil: none is drained.
+	Drained func(name string) bool
 
 	// FSM is the state machine. Its Apply must return a []byte, which Propose returns as the
 	// response.

@@ -31,7 +31,6 @@ const (
 	methodTransfer  = "transfer"   // name or id -> the new leader's id; to the leader
 	methodRemove    = "remove"     // name or id; to the leader
 	methodReplace   = "replace"    // name or id; to the leader
-	methodSwap      = "swap"       // swap; from the leader to the voters
 	methodDigests   = "digests"    // -> []Digest
 	methodRepair    = "repair"     // name or id of the member whose state the node adopts
 	methodProbeDisk = "probe-disk" // answered when a test write has succeeded
@@ -157,8 +156,6 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return n.lease.answerPoll(from.ID, request.Body)
 	case methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace:
 		return n.serveAsLeader(origin.With(ctx, origin.Origin{By: request.By, Reason: request.Reason}), request.Method, request.Body)
-	case methodSwap:
-		return nil, n.seating.answerSwap(request.Body)
 	case methodProbeDisk:
 		return nil, n.disk.Works(ctx)
 	case methodDigests:

@@ -3,60 +3,25 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
-const (
-	lostAfter  = 10 * time.Second // of silence, at least; an agent restarts sooner
-	swapDelay  = 3 * time.Second  // for a swap that can wait: directors notice a shared fault at different times
-	swapExpiry = 5 * time.Minute  // after which a node forgets a swap
-)
+// lostAfter is the least silence after which a voter is lost. An agent restarts sooner.
+const lostAfter = 10 * time.Second
 
-// A seating carries out the changes of voters that seats.next chooses. Only the leader loop calls its
-// methods, except for answerSwap.
+// A seating carries out the changes of voters that seats.next chooses. Only the leader loop calls its methods.
 type seating struct {
 	*base
 	members *membership
-	last    atomic.Pointer[notedSwap]
 
 	silent  map[string]time.Time // by id: when this leader first missed a member's answer
-	waiting time.Time            // since when a swap that can wait has been due; zero: none is
-}
-
-type notedSwap struct {
-	swap
-	at time.Time
-}
-
-// lastSwap returns the newest swap that this node knows of, or the zero value.
-func (s *seating) lastSwap() swap {
-	if last := s.last.Load(); last != nil && time.Since(last.at) < swapExpiry {
-		return last.swap
-	}
-	return swap{}
-}
-
-// answerSwap serves methodSwap.
-func (s *seating) answerSwap(body []byte) error {
-	noted := notedSwap{at: time.Now()}
-	if err := json.Unmarshal(body, &noted.swap); err != nil {
-		return err
-	}
-	if noted.Seats < WantedVoters {
-		return fmt.Errorf("%w: a swap among %d voters: must be at least %d", ErrRefused, noted.Seats, WantedVoters)
-	}
-	s.last.Store(&noted)
-	return nil
+	waiting time.Time            // since when a change that can wait has been due; zero: none is
 }
 
 // follow forgets what this node has observed as the leader.
@@ -68,10 +33,11 @@ func (s *seating) observe() seats {
 	answers, silent, now := s.book.lastAnswers(), map[string]time.Time{}, time.Now()
 	for _, server := range s.raft.servers() {
 		m := seat{entry: s.raft.member(server), voter: server.Suffrage == raft.Voter}
+		m.drained = !m.Witness && s.cfg.Drained != nil && s.cfg.Drained(m.Name)
 		if h, ok := answers[m.ID]; m.ID == s.id {
-			m.leads, m.answers, m.fitness = true, true, s.fitness()
+			m.leads, m.answers, m.fitness, m.expect = true, true, s.fitness(), s.cfg.Expect
 		} else if ok {
-			m.answers, m.fitness = true, cmp.Or(h.Told, &h.Fitness).Bounded()
+			m.answers, m.fitness, m.expect = true, cmp.Or(h.Told, &h.Fitness).Bounded(), h.Expect
 		} else {
 			silent[m.ID] = cmp.Or(s.silent[m.ID], now)
 			m.silent = now.Sub(silent[m.ID])
@@ -89,12 +55,12 @@ func (s *seating) adjust(ctx context.Context) {
 	}
 	all := s.observe()
 	for range all { // each round but the last rules out one member
-		next := all.next(s.lastSwap(), s.cfg.lostAfter)
+		next := all.next(s.cfg.lostAfter)
 		var err error
 		switch {
 		case s.waits(next):
 		case next.demote.ID != "":
-			err = s.demote(ctx, next.demote)
+			err = s.demote(ctx, next.demote, next.why)
 		case next.promote.ID == "":
 		case s.ready(ctx, next.promote):
 			err = s.promote(ctx, next.promote, next.why)
@@ -109,14 +75,14 @@ func (s *seating) adjust(ctx context.Context) {
 	}
 }
 
-// waits reports whether next can wait, and has not been due for swapDelay yet.
+// waits reports whether next can wait, and has not been due for that long yet.
 func (s *seating) waits(next reseating) bool {
-	if !next.canWait {
+	if next.wait == 0 {
 		s.waiting = time.Time{}
 		return false
 	}
 	s.waiting = cmp.Or(s.waiting, time.Now())
-	return time.Since(s.waiting) < swapDelay
+	return time.Since(s.waiting) < next.wait
 }
 
 // ready reports whether the non-voter e follows this leader and has caught up. Its vote may be needed to commit its
@@ -137,13 +103,16 @@ func (s *seating) giveVote(ctx context.Context, e entry, why string) error {
 	if !s.ready(ctx, e) {
 		return fmt.Errorf("%w: %s has not caught up yet", ErrRefused, e.Name)
 	}
-	if err := s.finishSwap(ctx); err != nil {
-		return err
+	if next := s.observe().next(s.cfg.lostAfter); next.demote.ID != "" {
+		if err := s.demote(ctx, next.demote, next.why); err != nil {
+			return err
+		}
 	}
 	return s.promote(ctx, e, why)
 }
 
 // promote makes e a voter. If no seat is empty, another voter then gives up its vote, for the reason why.
+// If that fails, or this leader does not get to it, seats.surplus finds the rest of the work.
 func (s *seating) promote(ctx context.Context, e entry, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout+lease.SoleLease)
 	defer cancel()
@@ -151,48 +120,31 @@ func (s *seating) promote(ctx context.Context, e entry, why string) error {
 	if !ok {
 		return NotFound(e.Name)
 	}
-	if voters := s.observe().voters(); len(voters) >= WantedVoters {
-		s.announce(ctx, swap{In: e.ID, Seats: len(voters), Why: why}, append(voters, seat{entry: e, answers: true}))
-	}
+	full := len(s.observe().voters()) >= WantedVoters
 	if err := s.members.changeVoters(ctx, func(r *raft.Raft) raft.IndexFuture {
 		return r.AddVoter(server.ID, server.Address, 0, changeTimeout)
 	}); err != nil {
 		return fmt.Errorf("promote %s: %w", e.Name, err)
 	}
 	s.log.Info("promoted to voter", "node", e.Name, "id", e.ID)
-	return s.finishSwap(ctx)
-}
-
-// announce tells the possible successors of a swap. Otherwise a new leader could not tell half a swap from a
-// cluster that has always had one more voter, and would keep them all.
-func (s *seating) announce(ctx context.Context, next swap, to seats) {
-	s.last.Store(&notedSwap{next, time.Now()})
-	body, err := json.Marshal(next)
-	if err != nil {
-		return
+	if !full {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	var sent sync.WaitGroup
-	for _, m := range to.where(func(m seat) bool { return m.answers && !m.leads }) {
-		sent.Go(func() { _, _ = s.requests.Do(ctx, m.ID, m.Address, peer.Request{Method: methodSwap, Body: body}) })
+	out := s.observe().yields(e.ID)
+	if err := s.demote(ctx, out.entry, why); err != nil {
+		return err
 	}
-	sent.Wait()
-}
-
-// finishSwap demotes a voter if a swap is half done.
-func (s *seating) finishSwap(ctx context.Context) error {
-	if out := s.observe().next(s.lastSwap(), s.cfg.lostAfter).demote; out.ID != "" {
-		return s.demote(ctx, out)
+	if out.ID != e.ID {
+		s.cfg.OnSwap(s.raft.name(e.ID), s.raft.name(out.ID), why)
 	}
 	return nil
 }
 
-// demote makes e a non-voter, which ends a swap.
-func (s *seating) demote(ctx context.Context, e entry) error {
+// demote makes e a non-voter, for the reason why.
+func (s *seating) demote(ctx context.Context, e entry, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	last, name := s.lastSwap(), s.raft.name(e.ID)
+	name := s.raft.name(e.ID)
 	err := s.members.checkQuorum(ctx, raft.ServerID(e.ID))
 	if err == nil {
 		err = s.members.changeVoters(ctx, func(r *raft.Raft) raft.IndexFuture {
@@ -202,10 +154,6 @@ func (s *seating) demote(ctx context.Context, e entry) error {
 	if err != nil {
 		return fmt.Errorf("demote %s: %w", name, err)
 	}
-	s.last.Store(nil)
-	s.log.Info("demoted to non-voter", "node", name, "id", e.ID, "reason", last.Why)
-	if e.ID != last.In {
-		s.cfg.OnSwap(s.raft.name(last.In), name, last.Why)
-	}
+	s.log.Info("demoted to non-voter", "node", name, "id", e.ID, "reason", why)
 	return nil
 }

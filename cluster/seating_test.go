@@ -104,42 +104,63 @@ func TestFiveOfSevenVote(t *testing.T) {
 	awaitSeats(t, nodes, 5, 7)
 }
 
-// TestTheNextLeaderFinishesASwap also checks that the promotions of an older leader stay.
-func TestTheNextLeaderFinishesASwap(t *testing.T) {
+// TestHalfASwapIsFinishedAfterARestart kills all nodes between a promotion and its demotion.
+func TestHalfASwapIsFinishedAfterARestart(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, 3)
-	var nodes []*running
-	for i, expect := range []int{3, 3, 3, 0, 0, 0, 0} {
+	var (
+		nodes   []*running
+		configs []Config
+	)
+	for i, expect := range []int{3, 3, 3, 0, 0, 0} {
 		cfg := b.config(i+1, expect)
 		cfg.Profile, cfg.lostAfter = leaseProfile, time.Hour
 		cfg.Profile.Lease, cfg.Profile.Commit = 0, 500*time.Millisecond // without leases the test may change raft's voters itself
+		nodes, configs = append(nodes, b.run(cfg)), append(configs, cfg)
+	}
+	_, others := awaitSeats(t, nodes, 5, 6)
+	eventually(t, "a promotion", func() bool {
+		leader, _ := leaderOf(nodes...)
+		return leader.raft.Load().AddVoter(raft.ServerID(others[0].ID()), raft.ServerAddress(others[0].cfg.advertised()), 0, 0).Error() == nil
+	}, nodes...)
+	for _, r := range nodes {
+		r.kill()
+	}
+	for i, cfg := range configs {
+		nodes[i] = b.run(cfg)
+	}
+	awaitSeats(t, nodes, 5, 6)
+}
+
+// TestDrainedVotersCanBeStopped stops three directors that voted when they were drained.
+func TestDrainedVotersCanBeStopped(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, 3)
+	var (
+		nodes   []*running
+		drained sync.Map
+	)
+	for i, expect := range []int{3, 3, 3, 0, 0, 0} {
+		cfg := b.config(i+1, expect)
+		cfg.Profile, cfg.lostAfter = leaseProfile, time.Hour
+		cfg.Profile.Commit = 500 * time.Millisecond
+		cfg.Drained = func(name string) bool { _, ok := drained.Load(name); return ok }
 		nodes = append(nodes, b.run(cfg))
 	}
-	promote := func(r *running) {
-		eventually(t, "a promotion", func() bool {
-			leader, _ := leaderOf(nodes...)
-			return leader.raft.Load().AddVoter(raft.ServerID(r.ID()), raft.ServerAddress(r.cfg.advertised()), 0, 0).Error() == nil
-		}, nodes...)
+	voters, others := awaitSeats(t, nodes, 5, 6)
+	_, followers := leaderOf(voters...)
+	for _, r := range followers[:3] {
+		drained.Store(r.cfg.Node, true)
 	}
-	_, others := awaitSeats(t, nodes, 5, 7)
-	promote(others[0])
-	voters, others := awaitSeats(t, nodes, 6, 7)
-
-	leader, followers := leaderOf(voters...)
-	var to seats
-	for _, r := range append(followers, others[0]) {
-		to = append(to, seat{entry: r.self, answers: true})
-	}
-	sender := &seating{base: leader.base} // the leader itself does not know the swap
-	eventually(t, "an announcement", func() bool {
-		sender.announce(t.Context(), swap{In: others[0].ID(), Seats: 6}, to)
-		return !slices.ContainsFunc(nodes, func(r *running) bool { return r != leader && r.seating.lastSwap().Seats != 6 })
-	})
-	promote(others[0])
-	leader.kill()
-	nodes = slices.DeleteFunc(nodes, func(r *running) bool { return r == leader })
-	eventually(t, "six voters again", func() bool {
-		next, _ := leaderOf(nodes...)
-		return len(leaseRaft{next.raft}.Voters()) == 6
+	eventually(t, "a vote for the undrained director", func() bool {
+		_, spare := awaitSeats(t, nodes, 5, 6)
+		return slices.Contains(followers[:3], spare[0])
 	}, nodes...)
+	for _, r := range followers[:3] {
+		r.kill()
+	}
+	eventually(t, "a write", func() bool {
+		_, _, err := others[0].Propose(t.Context(), []byte("without the drained"))
+		return err == nil
+	}, others...)
 }

@@ -4,37 +4,42 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
 // WantedVoters is the number of members that get a vote. Further members are non-voters. A cluster that
-// already has more voters keeps their number.
+// already has more voters keeps as many as add to its tolerance of faults.
 const WantedVoters = 5
 
 // votingDirectors is the number of directors that keep their votes, however many witnesses wait for one.
 const votingDirectors = 3
 
+// How long a change must have been due, if it is not urgent.
+const (
+	swapDelay  = 3 * time.Second // directors notice a shared fault, and return from a restart, at different times
+	drainDelay = time.Second     // the drain may have moved the VIPs just now, or be withdrawn at once
+)
+
 // A seat is a member as the leader sees it when it decides who votes.
 type seat struct {
 	entry
 	voter, leads bool
+	drained      bool
 	answers      bool
 	silent       time.Duration // since it stopped answering
 	behind       bool          // it has just been asked, and has not caught up
 	fitness      Fitness       // if it answers
-}
-
-// A swap moves a vote in two changes: In is promoted, and then another voter is demoted.
-type swap struct {
-	In    string `json:"in"`    // id
-	Seats int    `json:"seats"` // voters before and after
-	Why   string `json:"why"`
+	expect       int           // its Config.Expect, if it answers
 }
 
 // A reseating is the next change of the voters. The zero value changes nothing.
+//
+// A promotion while no seat is empty is a swap: another voter, which seats.yields chooses, is demoted right after it.
 type reseating struct {
 	promote, demote entry
-	why             string // of a promotion that begins a swap; "": it fills an empty seat
-	canWait         bool   // the reason may pass by itself
+	why             string        // "": the promotion fills an empty seat
+	wait            time.Duration // the reason may pass by itself within this time
 }
 
 // seats are all members.
@@ -46,21 +51,42 @@ func (all seats) where(f func(seat) bool) seats {
 
 func (all seats) voters() seats { return all.where(func(s seat) bool { return s.voter }) }
 
+// before is the order in which the directors s and o should become active. A drain shows late in a fitness, and
+// not at all in that of a barred director.
+func (s seat) before(o seat) int {
+	return cmp.Or(trueFirst(s.fitness.Fitter(o.fitness), o.fitness.Fitter(s.fitness)), trueFirst(!s.drained, !o.drained), s.fitness.Compare(o.fitness))
+}
+
 // first returns the seat that deserves a vote most. An older release comes last among equals, because as
 // the leader it would promote everybody.
 func (all seats) first() seat {
 	return slices.MinFunc(all, func(a, b seat) int {
-		return cmp.Or(trueFirst(a.answers, b.answers), a.fitness.Compare(b.fitness), cmp.Compare(b.Level, a.Level), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(trueFirst(a.answers, b.answers), a.before(b), cmp.Compare(b.Level, a.Level), cmp.Compare(a.ID, b.ID))
 	})
 }
 
-// last returns the seat that can best do without its vote: a silent one, else the least fit director.
-// It spares the member with the id in, which has just been promoted, if that answers.
-func (all seats) last(in string) seat {
-	return slices.MaxFunc(all, func(a, b seat) int {
+// yields returns the voter that can best do without its vote: a silent one, else a drained one, else the least fit
+// director. It is never the leader. It spares the member with the id in, which has just been promoted, if that answers.
+func (all seats) yields(in string) seat {
+	return slices.MaxFunc(all.where(func(s seat) bool { return s.voter && !s.leads }), func(a, b seat) int {
 		return cmp.Or(trueFirst(a.answers, b.answers), cmp.Compare(a.silent, b.silent), trueFirst(a.ID == in, b.ID == in),
-			trueFirst(a.Witness, b.Witness), a.fitness.Compare(b.fitness), cmp.Compare(a.ID, b.ID))
+			trueFirst(!a.drained, !b.drained), trueFirst(a.Witness, b.Witness), a.before(b), cmp.Compare(a.ID, b.ID))
 	})
+}
+
+// surplus reports whether there is one voter too many, as after half a swap.
+//
+// It needs no record of the swap. A majority of 2n voters includes a majority of any 2n-1 of them, so the demotion
+// harms no cluster, whatever has given it an even number. It is left out where the operator has asked for that many,
+// and while an older release answers, which might promote the member again.
+func (all seats) surplus() bool {
+	voters := all.voters()
+	if len(voters) <= WantedVoters || len(voters)%2 == 1 {
+		return false
+	}
+	leader := all[slices.IndexFunc(all, func(s seat) bool { return s.leads })]
+	return len(voters.where(func(s seat) bool { return s.answers })) > len(voters)/2 &&
+		!slices.ContainsFunc(all, func(s seat) bool { return s.answers && (s.expect >= len(voters) || s.Level < leader.Level) })
 }
 
 func trueFirst(a, b bool) int {
@@ -73,16 +99,11 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// next returns the next change of the voters. last is the newest swap, finished or not. A voter is lost
-// once it has been silent for patience.
-//
-// Only the second half of a swap demotes. So the number of voters never shrinks, and nothing undoes the
-// promotions of an older release.
-func (all seats) next(last swap, patience time.Duration) reseating {
+// next returns the next change of the voters. A voter is lost once it has been silent for patience.
+func (all seats) next(patience time.Duration) reseating {
 	voters := all.voters()
-	others := voters.where(func(s seat) bool { return !s.leads })
-	if len(voters) == last.Seats+1 && slices.ContainsFunc(voters, func(s seat) bool { return s.ID == last.In }) {
-		return reseating{demote: others.last(last.In).entry}
+	if all.surplus() {
+		return reseating{demote: all.yields("").entry, why: "an even number of voters survives no more faults than one voter fewer", wait: swapDelay}
 	}
 	spare := all.where(func(s seat) bool { return !s.voter && !s.behind && s.silent < patience })
 	if len(voters) < WantedVoters && len(spare) > 0 { // a node that has just joined has not been asked yet
@@ -92,14 +113,22 @@ func (all seats) next(last swap, patience time.Duration) reseating {
 		return reseating{}
 	}
 	best := spare.first()
-	if lost := others.last(""); lost.silent >= patience {
+	if lost := all.yields(""); lost.silent >= patience {
 		return reseating{promote: best.entry, why: cmp.Or(lost.Name, lost.ID) + " has not answered for " + patience.String()}
 	}
 	// Only a voter can succeed the leader, so the director that is first in line needs a vote.
-	rivals := others.where(func(s seat) bool { return s.answers && !s.Witness })
-	if !best.Witness && (len(rivals) == 0 || best.fitness.Compare(rivals.first().fitness) < 0) {
-		due := slices.ContainsFunc(voters, func(s seat) bool { return s.leads && best.fitness.Fitter(s.fitness) })
-		return reseating{promote: best.entry, why: best.Name + " is first in line to become the active director", canWait: !due}
+	rivals := voters.where(func(s seat) bool { return !s.leads && s.answers && !s.Witness })
+	inLine := !best.Witness && (len(rivals) == 0 || best.before(rivals.first()) < 0)
+	succession := reseating{promote: best.entry, why: best.Name + " is first in line to become the active director"}
+	if inLine && slices.ContainsFunc(voters, func(s seat) bool { return s.leads && best.fitness.Fitter(s.fitness) }) {
+		return succession
+	}
+	if in, out, ok := all.relief(spare, rivals); ok {
+		return reseating{promote: in.entry, why: out.Name + " is drained", wait: drainDelay}
+	}
+	if inLine {
+		succession.wait = swapDelay
+		return succession
 	}
 	witnesses := spare.where(func(s seat) bool { return s.Witness })
 	if len(witnesses) > 0 && len(voters.where(func(s seat) bool { return !s.Witness })) > votingDirectors {
@@ -107,4 +136,19 @@ func (all seats) next(last swap, patience time.Duration) reseating {
 		return reseating{promote: witness.entry, why: witness.Name + " is a witness"}
 	}
 	return reseating{}
+}
+
+// relief returns a drained voter, and the director among spare that should vote instead. The drained voter keeps its
+// vote if it would still be first in line, ahead of that director and of all other rivals.
+func (all seats) relief(spare, rivals seats) (in, out seat, ok bool) {
+	spare = spare.where(func(s seat) bool {
+		stops := s.fitness.Class == lease.WitnessClass && !s.fitness.Barred
+		return !s.drained && !s.Witness && !stops
+	})
+	drained := all.where(func(s seat) bool { return s.voter && s.drained && !s.leads })
+	if len(spare) == 0 || len(drained) == 0 {
+		return seat{}, seat{}, false
+	}
+	in, out = spare.first(), drained.yields("")
+	return in, out, !out.answers || in.before(out) <= 0 || slices.ContainsFunc(rivals, func(s seat) bool { return s.ID != out.ID && s.before(out) <= 0 })
 }
