@@ -38,6 +38,8 @@ type PairState struct {
 	Obstacle string
 	// Rival means that the peer is heard, and that each half has become a cluster of its own. Only one of them serves.
 	Rival bool
+	// Others lists the directors that are heard, and are not the other half of this node's pair. A rival is among them.
+	Others []OtherDirector
 	// Starting means that this node has only just begun to send beacons, so a path may still be about to work.
 	Starting bool
 	// RejectsBeacons means that the peer is not heard, but beacons with another secret arrive.
@@ -51,6 +53,17 @@ type PairState struct {
 	Paths            []PairPath // of the beacons
 	NoGateway        bool       // no working VIP interface has one, so Paths lists none
 	Isolated         []string   // VIP interfaces on which neither the peer nor a gateway is heard
+}
+
+// An OtherDirector sends authentic beacons, although it is not the other half of this node's pair: a replaced or
+// removed half, a copy of this node, or half of another cluster of the same name.
+type OtherDirector struct {
+	ID, Name, Address string // Name is the address if its release sends none
+	Serves            bool
+	// Conflict means that it may have this node's VIPs. Otherwise it belongs to a cluster with other VIPs.
+	Conflict bool
+	Yields   bool   // this node does not serve because of it, even as the leader
+	Why      string // what it is to this node, as a clause that begins with its name
 }
 
 // A PairPath is one way for beacons.

@@ -33,6 +33,9 @@ type State struct {
 	// OtherClusters lists the IP addresses of nodes that were in another cluster of the same name in
 	// the last minute. After Recovery.Run, this can be the old cluster.
 	OtherClusters []string
+	// Copies lists the addresses of the nodes that run with a copy of this node's data directory. They stop as soon as
+	// they hear this node.
+	Copies []string
 	// Active is the id of the node that serves the clients or is about to, and ActiveName is its name; "" unknown.
 	// Questions about traffic go to this node, and writes go to Leader. It is the leader, or the node that serves
 	// without a quorum or without its leadership.

@@ -158,6 +158,7 @@ const (
 	HoldIgnored    Code = "hold-ignored"    // cluster.on_quorum_loss: hold has no effect
 	RejectedPeer   Code = "rejected-peer"   // a peer failed authentication, or has a different cluster name
 	OtherCluster   Code = "other-cluster"   // another cluster of the same name is running
+	Copied         Code = "copied"          // another node runs with a copy of this node's data directory
 	NoDatagrams    Code = "no-datagrams"    // datagrams are not getting through between two nodes
 	Diverged       Code = "diverged"        // a node's replicated state is wrong
 	Disputed       Code = "disputed"        // replicated states differ, and no majority shows which is right

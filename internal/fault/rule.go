@@ -180,6 +180,7 @@ var rules = map[Code]Rule{
 	HoldIgnored:    {Severity: Note, Remedy: "remove it"},
 	RejectedPeer:   {Severity: Note, Remedy: "compare cluster.name and cluster.secret_file on both nodes"},
 	OtherCluster:   {Severity: Attention, Remedy: "stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories"},
+	Copied:         {Severity: Attention, Remedy: "there, stop the agent, run ipvsadm -C, and delete the data directory; it then joins as a new node"},
 	NoDatagrams:    {Severity: Note, Remedy: "allow UDP to cluster.port between these nodes; older releases do not use it"},
 	Diverged:       {Severity: Attention, Class: ClassIncomplete, Whole: true, Remedy: chooseState},
 	Disputed:       {Severity: Attention, Remedy: chooseState},
