@@ -122,8 +122,8 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	return nil
 }
 
-// start starts the parts in group. When ctx ends, they stop in four stages: the groups, the node, those that
-// manage the host, and those that record events. The channel gets the node's error if its disk has stalled.
+// start starts the parts in group. When ctx ends, they stop in four stages: the groups, after the active role, then
+// the node, those that manage the host, and those that record events. The channel gets the node's error if its disk has stalled.
 func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logger) <-chan error {
 	// The kernel and the VIPs are managed until the node has handed over leadership.
 	host, leave := context.WithCancel(context.WithoutCancel(ctx))
@@ -132,7 +132,7 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	if a.balancer != nil {
 		var left context.CancelFunc
 		member, left = context.WithCancel(host)
-		context.AfterFunc(ctx, func() { a.balancer.director.LeaveGroups(host); left() })
+		context.AfterFunc(ctx, func() { a.balancer.director.LeaveGroups(host, a.node.Leave); left() })
 		a.balancer.start(ctx, host, recording, group)
 		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime, log); return nil })
 	} else {

@@ -261,6 +261,10 @@ func (l *leadership) awaitLog(ctx context.Context, e entry) {
 	}
 }
 
+// Leave does the first step of a stop in advance: a leader transfers leadership, and from now on this node is the last
+// choice for it. The node keeps running. Leave may be called once the node has heard from a leader.
+func (n *Node) Leave() { n.leadership.leave() }
+
 // leave transfers leadership before this node stops, so that no election timeout has to
 // expire. It waits for a transfer that is already under way.
 func (l *leadership) leave() {

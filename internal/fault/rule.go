@@ -64,6 +64,8 @@ type Rule struct {
 	Severity    Severity
 	AlertAfter  Grace  // how long the fault is only a Note
 	Class       Class  // 0: the fault leaves the director eligible
+	Scope       Scope  // which addresses the fault can concern; see Layout
+	AsOwner     bool   // a director may notice the fault only while it is active
 	Whole       bool   // the fault concerns all VIPs or the whole table, and outweighs those of single objects
 	Bars        bool   // the director must not serve, even if no other can; there is no grace period
 	CountsAfter Grace  // how long the fault leaves the director eligible
@@ -91,31 +93,31 @@ const (
 
 // rules holds the rule for each code. An empty Group means the code itself.
 var rules = map[Code]Rule{
-	NoIPVS:      {Severity: Attention, Class: ClassNotServing, CountsAfter: brief, Remedy: "run modprobe ip_vs"},
-	Kernel:      {Severity: Attention, AlertAfter: brief, Class: ClassNotServing, CountsAfter: brief, Remedy: "see the agent's log; the agent tries again"},
-	NoScheduler: {Severity: Attention, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "load the kernel module"},
-	Refused:     {Severity: Attention, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "change it, or update the kernel; the agent tries again"},
-	Sync:        {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: brief, Remedy: "correct sync.interface, or repair the interface"},
-	Disk:        {Severity: Attention, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "make room on the disk of the data directory, or repair the disk"},
-	Sysctl:      {Severity: Attention, AlertAfter: brief},
+	NoIPVS:      {Severity: Attention, Scope: OfServices, Class: ClassNotServing, CountsAfter: brief, Remedy: "run modprobe ip_vs"},
+	Kernel:      {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassNotServing, CountsAfter: brief, Remedy: "see the agent's log; the agent tries again"},
+	NoScheduler: {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "load the kernel module"},
+	Refused:     {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "change it, or update the kernel; the agent tries again"},
+	Sync:        {Severity: Attention, Scope: OfServices, AsOwner: true, AlertAfter: brief, Class: ClassIsolated, CountsAfter: brief, Remedy: "correct sync.interface, or repair the interface"},
+	Disk:        {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "make room on the disk of the data directory, or repair the disk"},
+	Sysctl:      {Severity: Attention, Scope: OfServices, AlertAfter: brief},
 	Record:      {Severity: Note},
 
-	VIP:              {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
-	VIPLink:          {Severity: Attention, Class: ClassLinkDown, Remedy: repairTracked},
-	VIPWithoutLink:   {Severity: Attention, Group: VIPLink}, // its VIPLink fault counts
-	VIPFence:         {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
-	VIPAddresses:     {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
-	VIPAnnouncements: {Severity: Attention, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
-	VIPRecord:        {Severity: Attention, AlertAfter: brief, Group: VIP},
-	VIPRoutes:        {Severity: Attention, AlertAfter: brief, Group: VIP},
-	VIPRouting:       {Severity: Attention, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
-	VIPServer:        {Severity: Attention, AlertAfter: brief, Group: VIP},
-	VIPAnswers:       {Severity: Attention, AlertAfter: brief, Group: VIP},
+	VIP:              {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
+	VIPLink:          {Severity: Attention, Scope: OfVIPs, Class: ClassLinkDown, Remedy: repairTracked},
+	VIPWithoutLink:   {Severity: Attention, Scope: OfVIPs, Group: VIPLink}, // its VIPLink fault counts
+	VIPFence:         {Severity: Attention, Scope: OfVIPs, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
+	VIPAddresses:     {Severity: Attention, Scope: OfVIPs, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
+	VIPAnnouncements: {Severity: Attention, Scope: OfVIPs, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
+	VIPRecord:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPRoutes:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPRouting:       {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
+	VIPServer:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPAnswers:       {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
 
-	Attaching:     {Severity: Note, Remedy: lookAgain},
-	Attach:        {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: repairAttach}, // providers throttle
-	AttachFailed:  {Severity: Attention, Class: ClassNoVIPs, Whole: true, Group: Attach, Remedy: repairAttach + "; restart a standby's agent to make it eligible at once"},
-	AttachUnknown: {Severity: Attention, Class: ClassIncomplete, Group: Attach, Remedy: repairAttach},
+	Attaching:     {Severity: Note, Scope: OfVIPs, Remedy: lookAgain},
+	Attach:        {Severity: Attention, Scope: OfVIPs, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: repairAttach}, // providers throttle
+	AttachFailed:  {Severity: Attention, Scope: OfVIPs, Class: ClassNoVIPs, Whole: true, Group: Attach, Remedy: repairAttach + "; restart a standby's agent to make it eligible at once"},
+	AttachUnknown: {Severity: Attention, Scope: OfVIPs, Class: ClassIncomplete, Group: Attach, Remedy: repairAttach},
 
 	TrackedInterface: {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Group: Tracked, Remedy: repairTracked},
 	TrackedGateway:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Group: Tracked, Remedy: repairTracked},
@@ -127,23 +129,23 @@ var rules = map[Code]Rule{
 	PrimaryUnknown:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Bars: true, Group: Tracked},
 
 	CatchingUp:         {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Class: ClassNotServing, Remedy: "after a minute, look for errors in the agent's log"},
-	NotProgrammed:      {Severity: Note, Class: ClassNotServing, Group: Kernel, Remedy: lookAgain},
-	NoVIPInterface:     {Severity: Attention, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Remedy: "set it; if another program moves the addresses, set vips: [] in the table"},
-	NoLease:            {Severity: Attention, Remedy: lookAgain + ", then at: ipvs-ha events"},
-	Takeover:           {Severity: Note, Remedy: lookAgain},
+	NotProgrammed:      {Severity: Note, Scope: OfServices, Class: ClassNotServing, Group: Kernel, Remedy: lookAgain},
+	NoVIPInterface:     {Severity: Attention, Scope: OfVIPs, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Remedy: "set it; if another program moves the addresses, set vips: [] in the table"},
+	NoLease:            {Severity: Attention, Scope: OfActive, Remedy: lookAgain + ", then at: ipvs-ha events"},
+	Takeover:           {Severity: Note, Scope: OfActive, Remedy: lookAgain},
 	Drained:            {Severity: Note, Class: ClassDrained, Remedy: "when the work is done: ipvs-ha undrain NODE"},
-	NotSynced:          {Severity: Note, Class: ClassNotSynced, Remedy: lookAgain},
-	Unproven:           {Severity: Note, Remedy: "see: ipvs-ha status sync"},
-	ServersUnreachable: {Severity: Attention, Class: ClassIsolated, Remedy: repairServers},
-	Anycast:            {Severity: Attention, AlertAfter: brief},
-	SyncPath:           {Severity: Attention, AlertAfter: brief, Remedy: "see: ipvs-ha status sync"},
-	SyncID:             {Severity: Attention, Remedy: "set a different sync.id in the table of one cluster"},
+	NotSynced:          {Severity: Note, Scope: OfActive, Class: ClassNotSynced, Remedy: lookAgain},
+	Unproven:           {Severity: Note, Scope: OfServices, Remedy: "see: ipvs-ha status sync"},
+	ServersUnreachable: {Severity: Attention, Scope: OfActive, Class: ClassIsolated, Remedy: repairServers},
+	Anycast:            {Severity: Attention, Scope: OfGroups, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
+	SyncPath:           {Severity: Attention, Scope: OfServices, AlertAfter: brief, Remedy: "see: ipvs-ha status sync"},
+	SyncID:             {Severity: Attention, Scope: OfServices, Remedy: "set a different sync.id in the table of one cluster"},
 	Foreign:            {Severity: Note},
-	Stranded:           {Severity: Note, Remedy: "restart the programs on this host that wait for these connections"},
+	Stranded:           {Severity: Note, Scope: OfVIPs, Remedy: "restart the programs on this host that wait for these connections"},
 	Hook:               {Severity: Attention},
 	Notify:             {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "repair the server, or correct mail or notify in the configuration"},
 	Firewall:           {Severity: Attention},
-	KubeProxy:          {Severity: Attention},
+	KubeProxy:          {Severity: Attention, Scope: OfServices},
 
 	ConfigInvalid: {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
 	ConfigChanged: {Severity: Note, Remedy: "run there: " + reload},
@@ -151,13 +153,13 @@ var rules = map[Code]Rule{
 
 	// Backups are the last resort, or a sorry page: clients already notice, or the next
 	// failure is an outage. So a service that needs them is worth paging someone at night.
-	NoHealthyServer:   {Severity: Attention, Shared: true, Remedy: seeHealth},
-	FewHealthyServers: {Severity: Attention, Shared: true, Remedy: seeHealth},
-	ServersDown:       {Severity: Note, Shared: true, Remedy: seeHealth},
-	CheckIgnored:      {Severity: Attention, Shared: true},
-	NoCheckResult:     {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: seeHealth}, // until then, the last results are good enough
-	ChecksLate:        {Severity: Note, Remedy: "give this host more processor time, or the checks longer intervals"},
-	ServersMissed:     {Severity: Attention, Group: ServersUnreachable, Remedy: repairServers},
+	NoHealthyServer:   {Severity: Attention, Scope: OfServices, Shared: true, Remedy: seeHealth},
+	FewHealthyServers: {Severity: Attention, Scope: OfServices, Shared: true, Remedy: seeHealth},
+	ServersDown:       {Severity: Note, Scope: OfServices, Shared: true, Remedy: seeHealth},
+	CheckIgnored:      {Severity: Attention, Scope: OfServices, Shared: true},
+	NoCheckResult:     {Severity: Attention, Scope: OfServices, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: seeHealth}, // until then, the last results are good enough
+	ChecksLate:        {Severity: Note, Scope: OfServices, Remedy: "give this host more processor time, or the checks longer intervals"},
+	ServersMissed:     {Severity: Attention, Scope: OfServices, Group: ServersUnreachable, Remedy: repairServers},
 
 	CutOff:         {Severity: Attention, Remedy: seeRecover},
 	NoMajority:     {Severity: Attention, Remedy: seeRecover},
@@ -187,9 +189,9 @@ var rules = map[Code]Rule{
 	Versions:       {Severity: Note, Remedy: "finish the upgrade, one node at a time"},
 	NodeError:      {Severity: Attention},
 
-	GroupWithdrawn: {Severity: Attention, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
-	GroupInReserve: {Severity: Attention, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
-	NoPackets:      {Severity: Attention, Remedy: "check the BGP session and the export filter there, and that the routers use several paths"},
+	GroupWithdrawn: {Severity: Attention, Scope: OfGroups, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
+	GroupInReserve: {Severity: Attention, Scope: OfGroups, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
+	NoPackets:      {Severity: Attention, Scope: OfGroups, Remedy: "check the BGP session and the export filter there, and that the routers use several paths"},
 
 	TwoOwners:    {Severity: Attention, Remedy: "stop the agent on all but one of them, then repair what keeps them apart"},
 	VIPUnowned:   {Severity: Attention, Remedy: "see: ipvs-ha doctor"},
@@ -201,8 +203,8 @@ var rules = map[Code]Rule{
 
 	ServesAlone: {Severity: Attention, Remedy: startAgents},
 	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
-	NoGateway:   {Severity: Note, Remedy: "add a default route, if the network has a router"},
-	VIPIsolated: {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Remedy: "repair the switch port or the VLAN of this interface"},
+	NoGateway:   {Severity: Note, Scope: OfVIPs, Remedy: "add a default route, if the network has a router"},
+	VIPIsolated: {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Remedy: "repair the switch port or the VLAN of this interface"},
 	PairKey:     {Severity: Attention, Shared: true, Remedy: "set cluster.pair on two directors, or on none, and restart their agents"},
 
 	Unchecked:     {Severity: Attention},
@@ -219,7 +221,7 @@ var rules = map[Code]Rule{
 	ServerSetup:   {Severity: Attention},
 	ServerAnswers: {Severity: Attention},
 
-	DrainedServers: {Severity: Note, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
+	DrainedServers: {Severity: Note, Scope: OfServices, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
 	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to undo it now: ipvs-ha rollback"},
 }
 

@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -29,7 +30,7 @@ type Servers interface {
 	Effective(state fsm.State) ipvs.Effective
 	CutOff() *fault.Fault
 	SetAble(able bool)
-	StandsAside() string
+	StandsAside() map[netip.Addr]string
 	Faults(active bool) []fault.Fault
 	Changed() <-chan struct{}
 }
@@ -93,6 +94,7 @@ type Director struct {
 
 	isolated atomic.Pointer[[]fault.Fault]    // Run writes it; see noteIsolation
 	groups   atomic.Pointer[[]publishedGroup] // Run writes it
+	layout   atomic.Pointer[fault.Layout]     // the last one in use; see eligibility
 	drainer  atomic.Pointer[drainer]          // nil: none so far
 	leaving  atomic.Bool                      // see LeaveGroups
 }

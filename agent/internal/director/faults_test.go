@@ -37,7 +37,7 @@ func decisions(c condition) (list []string) {
 		list = append(list, fmt.Sprintf("%#v", f))
 	}
 	f := c.fitness()
-	return append(list, fmt.Sprint(f.Class, f.Weights, f.Barred, f.Settle, len(f.Reasons), c.groupObstacle() == ""))
+	return append(list, fmt.Sprint(f.Class, f.Weights, f.Barred, f.Settle, len(f.Reasons), len(c.groupObstacles())))
 }
 
 func TestFaults(t *testing.T) {

@@ -30,8 +30,10 @@ type eligibility struct {
 	unmapped []fault.Fault // VIPs without an interface on this node
 	tracked  []fault.Fault
 	attach   []fault.Fault // of vip.attach
-	primary  bool          // the VIPs follow a primary
-	replica  *fault.Fault  // nil: none
+	anycast  []fault.Fault // of the addresses of groups
+	layout   *fault.Layout
+	primary  bool         // the VIPs follow a primary
+	replica  *fault.Fault // nil: none
 }
 
 // Fitness returns the eligibility of this director. The cluster calls it many times a second.
@@ -85,6 +87,11 @@ func (d *Director) eligibility(r role.Role) eligibility {
 		tracked:  d.tracker.Faults(),
 		replica:  d.replica.Fault(),
 	}
+	h.layout = d.layout.Load().For(state.Table())
+	d.layout.Store(h.layout)
+	if d.announcer != nil {
+		h.anycast = d.announcer.Status().Faults
+	}
 	d.applyPrimary(&h, d.settings.Get())
 	if f := d.servers.CutOff(); f != nil {
 		h.tracked = append(slices.Clone(h.tracked), *f)
@@ -102,7 +109,7 @@ func (d *Director) eligibility(r role.Role) eligibility {
 	return h
 }
 
-// faults returns the faults that may make this director ineligible.
+// faults returns the faults that may make this director ineligible, or keep it from serving groups.
 func (h eligibility) faults() []fault.Fault {
 	var list []fault.Fault
 	if !h.caughtUp {
@@ -130,6 +137,7 @@ func (h eligibility) faults() []fault.Fault {
 	}
 	list = append(list, h.vipFaults()...)
 	list = append(list, h.attach...)
+	list = append(list, h.anycast...)
 	if h.set.Drained {
 		list = append(list, fault.Fault{Code: fault.Drained, Message: drainedByOperator})
 	}
@@ -156,9 +164,17 @@ func (h eligibility) vipFaults() []fault.Fault {
 	return list
 }
 
-// fitness combines the classes of all faults, and gives the reasons of the most serious first.
-func (h eligibility) fitness() cluster.Fitness {
-	f, faults := cluster.Fitness{Preference: h.set.Preference}, h.faults()
+// activeFaults returns those of faults that concern the addresses or the work of the active director.
+func (h eligibility) activeFaults() []fault.Fault {
+	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.layout.Active(f) })
+}
+
+// fitness returns how well this director could serve as the active one.
+func (h eligibility) fitness() cluster.Fitness { return h.fitnessWith(h.activeFaults()) }
+
+// fitnessWith combines the classes of faults, and gives the reasons of the most serious first.
+func (h eligibility) fitnessWith(faults []fault.Fault) cluster.Fitness {
+	f := cluster.Fitness{Preference: h.set.Preference}
 	if len(faults) == 0 {
 		return f
 	}

@@ -34,78 +34,13 @@ type Announcer interface {
 	Changed() <-chan struct{}
 }
 
-// An offer is what decides which addresses of groups this director announces.
-type offer struct {
-	obstacle string                         // why it serves none; "" = nothing
-	aside    string                         // why it leaves the traffic to directors that reach more servers
-	active   bool                           // it is the active director
-	waits    bool                           // the kernel may lack the services of new addresses
-	down     map[netip.Addr]ipvs.ServiceKey // a service that is down, by address
-}
-
-// wish returns what the host must do with an address of g, and why it must not serve it.
-func (o offer) wish(g ipvs.Group, a netip.Addr) (w anycast.Wish, reason string) {
-	switch service, down := o.down[a]; {
-	case o.obstacle != "":
-		reason = o.obstacle
-	case o.aside != "" && !g.ServeOne: // there, nobody serves in its place until it hands over
-		reason = o.aside
-	case g.NoFallback && down: // so that another site takes over
-		reason = service.String() + " is down"
-	case g.ServeOne && !o.active:
-		reason = "only the active director serves (serve: one)"
-	}
-	return anycast.Wish{Addr: a, Serve: reason == "", Reserve: !g.NoFallback, Waits: o.waits}, reason
-}
-
-// status describes g on a host.
-func (o offer) status(g ipvs.Group, host anycast.Status) api.GroupStatus {
-	s := api.GroupStatus{Name: g.Name, State: api.GroupWithdrawn}
-	for _, a := range g.VIPs {
-		if host.On[a] == anycast.Serve {
-			s.State = api.GroupServing
-			continue
-		}
-		if host.On[a] == anycast.Reserve && s.State != api.GroupServing {
-			s.State = api.GroupReserve
-		}
-		if s.Reason != "" {
-			continue
-		}
-		_, s.Reason = o.wish(g, a)
-		if i := slices.IndexFunc(host.Faults, func(f fault.Fault) bool { return f.Address == a }); i >= 0 {
-			s.Reason = sentence(host.Faults[i])
-		}
-		s.Reason = cmp.Or(s.Reason, "about to serve")
-	}
-	return s
-}
-
-// groupObstacle returns the most serious fault that keeps this director from serving groups, or "". Those of the VIPs
-// that the active director holds do not. Groups have a warmth of their own, and their own rule for unreachable servers.
-func (h eligibility) groupObstacle() string {
-	if bar := h.bar(); bar != nil {
-		return sentence(*bar)
-	}
-	var worst fault.Class
-	var reason string
-	for _, f := range h.faults() {
-		if f.Code == fault.ServersUnreachable {
-			continue
-		}
-		if class := f.Class(h.now, h.active) &^ (fault.ClassNoVIPs | fault.ClassLinkDown | fault.ClassNotSynced); class > worst {
-			worst, reason = class, sentence(f)
-		}
-	}
-	return reason
-}
-
 // groupState is the follow loop's memory of the groups.
 type groupState struct {
 	groups     ipvs.Groups // of the last table given to the converge loop
 	revision   uint64      // of the first table with these groups
 	number     uint64      // of that value; see reconcile.Loop.Set
 	programmed bool        // the kernel has that table
+	handover   handover
 }
 
 // give notes a value that the converge loop has got.
@@ -130,20 +65,20 @@ func (f *follower) announce(state cluster.State) (serves bool) {
 	}
 	groups := f.group.groups
 	if len(groups) == 0 {
+		f.group.handover = nil
 		f.announcer.Set(nil, 0)
 		f.publishGroups(nil)
 		return false
 	}
 	touch := max(minTouch, 2*f.cfg.Cluster.Timings().Election)
 	o := f.offer(state.Holds || state.LeaderAge >= 0 && state.LeaderAge < touch)
-	var wishes []anycast.Wish
+	wishes, handover, due := o.wishes(groups, f.group.handover, boottime.Now())
+	if f.group.handover = handover; due != 0 {
+		time.AfterFunc(due, f.wake.Tell)
+	}
 	var list []api.GroupStatus
 	host := f.announcer.Status()
 	for _, g := range groups {
-		for _, a := range g.VIPs {
-			w, _ := o.wish(g, a)
-			wishes = append(wishes, w)
-		}
 		list = append(list, o.status(g, host))
 	}
 	f.announcer.Set(wishes, boottime.Now()+minTouch) // in case this loop hangs
@@ -154,18 +89,14 @@ func (f *follower) announce(state cluster.State) (serves bool) {
 // offer gathers the input for the wishes.
 func (f *follower) offer(inTouch bool) offer {
 	h := f.eligibility(f.next)
-	o := offer{obstacle: h.groupObstacle(), active: f.next.Active, waits: f.group.waits(h.kernel)}
-	warm, waits := f.connections.Warm(inTouch)
-	switch {
-	case f.leaving.Load():
-		o.obstacle = "the agent is stopping"
-	case !inTouch:
-		o.obstacle = "no leader is heard"
-	case o.obstacle == "" && !warm:
-		o.obstacle = waits
+	o := offer{
+		layout: h.layout, obstacles: h.groupObstacles(), aside: f.servers.StandsAside(),
+		active: f.next.Active, stopping: f.leaving.Load(), isolated: !inTouch, waits: f.group.waits(h.kernel),
 	}
-	f.servers.SetAble(o.obstacle == "")
-	o.aside = f.servers.StandsAside()
+	if warm, waits := f.connections.Warm(inTouch); !warm {
+		o.cold = cmp.Or(waits, "connection sync is starting")
+	}
+	f.servers.SetAble(o.able())
 	if slices.ContainsFunc(f.group.groups, func(g ipvs.Group) bool { return g.NoFallback }) {
 		o.down = map[netip.Addr]ipvs.ServiceKey{}
 		for v := range f.replica.State().Effective().Verdicts().All() { // the log's, so that all directors agree
@@ -243,15 +174,19 @@ func (d *Director) reportGroups(status *api.NodeStatus) []fault.Fault {
 	return grouped(d.announcer.Status().Faults, func(f fault.Fault) string { return f.Message })
 }
 
-// LeaveGroups makes this director stop serving groups for good. If it has served any, LeaveGroups returns when the
-// routers have had time to notice. The agent must keep syncing until then.
-func (d *Director) LeaveGroups(ctx context.Context) {
+// LeaveGroups makes this director stop serving groups for good. If it serves any, it first calls handOver, which returns
+// when another director is active, if one can be. LeaveGroups then returns when the routers have had time to notice. The
+// agent must keep syncing until then.
+func (d *Director) LeaveGroups(ctx context.Context, handOver func()) {
+	serves := d.announcer != nil && d.announcer.Status().Serves()
+	if serves {
+		handOver()
+	}
 	d.leaving.Store(true)
 	d.wake.Tell()
-	if d.announcer == nil || !d.announcer.Status().Serves() {
-		return
+	if serves {
+		notify.Sleep(ctx, overlapTime+leaveTime)
 	}
-	notify.Sleep(ctx, leaveTime)
 }
 
 // maxEventGroups is the number of groups that one event lists.

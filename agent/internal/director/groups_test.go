@@ -14,30 +14,6 @@ import (
 
 var anycastVIP = netip.MustParseAddr("192.0.2.6")
 
-func TestGroupWishes(t *testing.T) {
-	down := map[netip.Addr]ipvs.ServiceKey{anycastVIP: {}}
-	for _, c := range []struct {
-		name           string
-		offer          offer
-		group          ipvs.Group
-		serve, reserve bool
-	}{
-		{"a standby", offer{}, ipvs.Group{}, true, true},
-		{"drained", offer{obstacle: "drained", active: true}, ipvs.Group{}, false, true},
-		{"drained, no fallback", offer{obstacle: "drained"}, ipvs.Group{NoFallback: true}, false, false},
-		{"a service is down", offer{down: down}, ipvs.Group{}, true, true},
-		{"a service is down, no fallback", offer{down: down}, ipvs.Group{NoFallback: true}, false, false},
-		{"misses servers", offer{aside: "cannot reach"}, ipvs.Group{}, false, true},
-		{"serve one, misses servers", offer{aside: "cannot reach", active: true}, ipvs.Group{ServeOne: true}, true, true},
-		{"serve one, a standby", offer{}, ipvs.Group{ServeOne: true}, false, true},
-		{"serve one, active", offer{active: true}, ipvs.Group{ServeOne: true}, true, true},
-	} {
-		if w, reason := c.offer.wish(c.group, anycastVIP); w.Serve != c.serve || w.Reserve != c.reserve || (reason == "") != c.serve {
-			t.Errorf("%s: %+v, %q", c.name, w, reason)
-		}
-	}
-}
-
 // The status says what the host has, not what the director wishes.
 func TestGroupStatus(t *testing.T) {
 	g := ipvs.Group{Name: "edge", VIPs: []netip.Addr{anycastVIP}}
@@ -59,28 +35,12 @@ func TestGroupStatus(t *testing.T) {
 		{"", refused, api.GroupWithdrawn, "vip 192.0.2.6: refused"},
 		{"", worded, api.GroupWithdrawn, "it: no"},
 	} {
-		if s := (offer{obstacle: c.obstacle}).status(g, c.host); s.State != c.state || s.Reason != c.reason {
-			t.Errorf("%+v: %+v, want %s, %q", c.host, s, c.state, c.reason)
+		obstacles := map[netip.Addr]obstacle{}
+		if c.obstacle != "" {
+			obstacles[anycastVIP] = obstacle{fault.ClassDrained, c.obstacle}
 		}
-	}
-}
-
-func TestGroupObstacle(t *testing.T) {
-	fit := eligibility{now: time.Now(), caughtUp: true, kernel: reconcile.Status{LastFull: time.Now()}}
-	fit.vips.Down = []string{"eth0"} // concerns only the VIPs with one owner
-	fit.tracked = []fault.Fault{{Code: fault.ServersUnreachable, Message: "at most half may leave for this"}}
-	if got := fit.groupObstacle(); got != "" {
-		t.Errorf("a fit director does not serve: %s", got)
-	}
-	for name, spoil := range map[string]func(*eligibility){
-		"drained":        func(h *eligibility) { h.set.Drained = true },
-		"behind":         func(h *eligibility) { h.caughtUp = false },
-		"not programmed": func(h *eligibility) { h.kernel.LastFull = time.Time{} },
-		"not primary":    func(h *eligibility) { h.tracked = []fault.Fault{{Code: fault.NotPrimary, Message: "replica"}} },
-	} {
-		h := fit
-		if spoil(&h); h.groupObstacle() == "" {
-			t.Errorf("%s: the director serves", name)
+		if s := (offer{obstacles: obstacles}).status(g, c.host); s.State != c.state || s.Reason != c.reason {
+			t.Errorf("%+v: %+v, want %s, %q", c.host, s, c.state, c.reason)
 		}
 	}
 }

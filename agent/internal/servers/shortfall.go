@@ -12,10 +12,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // All directors of a group follow one verdict, so one that cannot reach a healthy server loses the connections that it
-// sends there. It then stops serving groups. At most half of the directors do so, because the rest must carry the traffic.
+// sends there. It then stops serving the addresses that use that server. At most half of the directors do so, because the rest must carry the traffic.
 
 // shortfallInterval is the time between two decisions, and limits the wait for other directors' answers.
 const shortfallInterval = time.Second
@@ -32,18 +33,19 @@ type shortfall struct {
 	able   atomic.Bool
 	missed atomic.Int32
 	claims atomic.Bool
-	reason atomic.Pointer[string]
+	reason atomic.Pointer[map[netip.Addr]string]
 }
 
 // SetAble says whether this director would serve groups if it reached all their servers.
 func (c *Checker) SetAble(able bool) { c.short.able.Store(able) }
 
-// StandsAside returns why this director must leave the groups to those that reach more servers, or "".
-func (c *Checker) StandsAside() string {
+// StandsAside returns the addresses of groups that this director must leave to those that reach more servers, and why. The
+// result must not be modified.
+func (c *Checker) StandsAside() map[netip.Addr]string {
 	if reason := c.short.reason.Load(); reason != nil {
 		return *reason
 	}
-	return ""
+	return nil
 }
 
 // Shortfall answers another director.
@@ -59,11 +61,11 @@ func (c *Checker) watchShortfall(ctx context.Context) error {
 		changed := c.replica.Changed()
 		missed = c.missedInGroups(ctx, missed)
 		c.short.missed.Store(int32(len(missed)))
-		var reason string
+		var reason map[netip.Addr]string
 		if c.mayStandAside(ctx) {
-			reason = fmt.Sprintf("cannot reach %s, but another director can", firstFew(missed, netip.AddrPort.String))
+			reason = asideFor(c.replica.State().Table(), missed)
 		}
-		if reason != c.StandsAside() {
+		if !maps.Equal(reason, c.StandsAside()) {
 			c.short.reason.Store(&reason)
 			c.changed.Tell()
 		}
@@ -77,6 +79,21 @@ func (c *Checker) watchShortfall(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// asideFor returns the addresses of groups whose services have one of the missed servers, each with a sentence that says so.
+func asideFor(t ipvs.Table, missed []netip.AddrPort) map[netip.Addr]string {
+	reason := fmt.Sprintf("cannot reach %s, but another director can", firstFew(missed, netip.AddrPort.String))
+	isMissed, addresses := map[netip.AddrPort]bool{}, map[netip.Addr]string{}
+	for _, server := range missed {
+		isMissed[server] = true
+	}
+	for s := range t.Services() {
+		if t.GroupOf(s.Key.Addr) != nil && slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return isMissed[d.Addr] }) {
+			addresses[s.Key.Addr] = reason
+		}
+	}
+	return addresses
 }
 
 // missedInGroups returns the servers of groups that get connections, but that only other directors reach. Those in before
