@@ -39,13 +39,15 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node 
 	if a.balancer != nil {
 		checker = a.balancer.checker
 	}
+	manager := members.New(a.node, a.replica, a.reporter)
+	manager.Hold = a.settings.Get().Cluster.OnQuorumLoss == configs.Hold
 	return endpoints{
 		Replica:    a.replica,
 		TokenStore: replica.NewTokenStore(a.replica, a.reporter.Status, authority),
 		Archive:    replica.NewArchive(a.replica, cluster, authority),
 		Reporter:   a.reporter,
 		Monitor:    status.NewMonitor(a.reporter, a.recorder, version),
-		Manager:    members.New(a.node, a.replica, a.reporter),
+		Manager:    manager,
 		Collector:  a.collector,
 		Inspector:  servers.NewInspector(a.asked, a.replica, checker),
 		Reloader:   a.reloader,

@@ -275,6 +275,8 @@ type MemberConfigured struct {
 	StillActive string `json:"still_active,omitempty"` // why no other director has taken over from the drained one; empty: it is not active
 	// Unserved names the groups that the drained director has left, but no other serves, and says why.
 	Unserved string `json:"unserved,omitempty"`
+	// Warning says, after a drain, that stopping all drained directors would lose the majority of the voters.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Member is a node of the cluster, or a node that is waiting to join.

@@ -1433,6 +1433,7 @@ components:
         changed: {type: boolean, description: "False when the director already had these settings."}
         still_active: {type: string, description: "Why no other director has taken over from the drained one. Missing when the director is not active."}
         unserved: {type: string, description: "The groups that other directors have not taken over from the drained one, and why."}
+        warning: {type: string, description: "After a drain: stopping all drained directors would lose the majority of the voters."}
     HealthReport:
       type: object
       description: The results of the active director's checks, which decide who gets new connections.

@@ -44,6 +44,9 @@ addresses: the command waits until others serve them.
 A director that has just started learns the connections first, which takes a few seconds. The
 command waits for that, so --timeout is 30 s unless you set it.
 
+The vote of NODE moves to a director without one, if there is any. The command warns if
+stopping all drained directors would lose the majority of the voters.
+
 The exit status is 4 if NODE is drained but still active, because no other director can
 take over, or if no other director serves one of its groups.`,
 		Example: `  ipvs-ha drain d1 -m "new kernel"`,
@@ -70,6 +73,9 @@ func (o *options) drain(cmd *cobra.Command, node string, drained bool) error {
 	o.waitForStandby(cmd)
 	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 		configured, err := client.Configure(ctx, node, api.MemberSettings{Drained: &drained, By: caller()})
+		if configured.Warning != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", configured.Warning)
+		}
 		switch {
 		case api.KindOf(err) == api.NotFound && isServer(node):
 			return api.NewProblem(api.NotFound, fmt.Sprintf("%v; to drain a real server, run: ipvs-ha destination drain %s", err, node))

@@ -16,8 +16,9 @@ const changes = {
         `Until you undrain ${node}, it serves only if no other director can.`,
       verb: "Drain",
       async run() {
-        const { still_active: reason, unserved } = await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: true } });
-        return (reason ? `${node} is drained, but still active: ${reason}` : `${node} is drained.`) + (unserved ? ` Others have not taken over ${unserved}` : "");
+        const { still_active: reason, unserved, warning } = await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: true } });
+        return (reason ? `${node} is drained, but still active: ${reason}` : `${node} is drained.`) + (unserved ? ` Others have not taken over ${unserved}` : "") +
+          (warning ? ` Warning: ${warning}.` : "");
       },
     };
   },

@@ -22,7 +22,8 @@ import (
 const drainPoll = 50 * time.Millisecond
 
 // Configure implements api.Agent. It commits an operator's settings for a director. If they
-// drain the director, Configure waits until another director is active, and others serve its groups.
+// drain the director, Configure waits until another director is active, others serve its groups, and a majority
+// can do without it.
 func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSettings) (api.MemberConfigured, error) {
 	m, err := ms.director(node)
 	if err != nil {
@@ -58,6 +59,7 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	}
 	if drains {
 		configured.StillActive = ms.awaitDrained(ctx, m)
+		configured.Warning = ms.awaitMajority(ctx)
 	}
 	return configured, nil
 }

@@ -37,6 +37,9 @@ type Reporter interface {
 
 // A Manager answers API requests for the members of the cluster.
 type Manager struct {
+	// Hold is true with cluster.on_quorum_loss: hold. Set it before the first request.
+	Hold bool
+
 	node     Node
 	replica  *replica.Replica
 	reporter Reporter

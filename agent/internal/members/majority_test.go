@@ -1,0 +1,91 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+)
+
+// A seatedCluster has the members d1, d2 and so on, one for each letter: v votes, n does not, w is a voting witness,
+// x is a voter that is down, and r one that has just returned.
+type seatedCluster struct {
+	fakeCluster
+	seats func() string
+	pair  bool
+}
+
+func (c seatedCluster) State() cluster.State {
+	state := c.Node.State()
+	if state.Members = nil; c.pair {
+		state.Pair.Peer = "d2"
+	}
+	for i, seat := range c.seats() {
+		name := fmt.Sprint("d", i+1)
+		state.Members = append(state.Members, cluster.Member{ID: name, Name: name, Voter: seat != 'n', Witness: seat == 'w', Reachable: seat != 'x' && seat != 'r'})
+	}
+	return state
+}
+
+func (c seatedCluster) Member(_ context.Context, m cluster.Member) api.NodeStatus {
+	if c.seats()[m.Name[1]-'1'] == 'x' {
+		return api.NodeStatus{State: api.StateUnreachable}
+	}
+	return api.NodeStatus{State: api.StateStandby}
+}
+
+func TestDrainWarnsOfTheMajority(t *testing.T) {
+	const moveTime = 2 * time.Second
+	for name, tt := range map[string]struct {
+		seats, moved string // before and after moveTime
+		pair, hold   bool
+		drains       string
+		warning      string // of the last drain
+		took         time.Duration
+	}{
+		"one of three":         {seats: "vvv", drains: "d2"},
+		"two of five":          {seats: "vvvvvnn", drains: "d2 d3"},
+		"half of a pair":       {seats: "vv", pair: true, drains: "d2"},
+		"two voters that hold": {seats: "vv", hold: true, drains: "d2"},
+		"a voter has returned": {seats: "vvr", drains: "d2"},
+		"non-voters":           {seats: "vvvvvnnn", drains: "d2 d6 d7 d8"},
+		"a vote moves":         {seats: "vvvvvnn", moved: "vnvvvvn", drains: "d2 d3 d4", took: moveTime},
+		"no vote moves":        {seats: "vvvvvnn", drains: "d2 d3 d4", warning: "d2, d3, d4 would lose the majority", took: voteTime},
+		"the spare is drained": {seats: "vvvvvn", drains: "d6 d2 d3 d4", warning: "2 of 5 voters would remain; keep 1 of the drained running"},
+		"two of three":         {seats: "vvv", drains: "d2 d3", warning: "d2, d3 would lose the majority"},
+		"two voters":           {seats: "vv", drains: "d2", warning: "d2 would lose the majority"},
+		"a voter is down":      {seats: "vvx", hold: true, drains: "d2", warning: "first start d3"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			c := seatedCluster{fakeCluster{Node: nodetest.New(nil)}, func() string {
+				if tt.moved != "" && time.Since(began) >= moveTime {
+					return tt.moved
+				}
+				return tt.seats
+			}, tt.pair}
+			c.Elect("d1", "d1")
+			ms := New(c, c.Replica, c)
+			ms.Hold = tt.hold
+			var got api.MemberConfigured
+			for node := range strings.FieldsSeq(tt.drains) {
+				if got.Warning != "" {
+					t.Errorf("%s: a warning before the drain of %s: %s", name, node, got.Warning)
+				}
+				var err error
+				if got, err = ms.Configure(t.Context(), node, api.MemberSettings{Drained: new(true)}); err != nil || got.StillActive != "" {
+					t.Fatalf("%s: %+v, %v", name, got, err)
+				}
+			}
+			if !strings.Contains(got.Warning, tt.warning) || (got.Warning == "") != (tt.warning == "") || time.Since(began) != tt.took {
+				t.Errorf("%s: %q after %v, want %q after %v", name, got.Warning, time.Since(began), tt.warning, tt.took)
+			}
+		})
+	}
+}
