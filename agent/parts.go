@@ -93,6 +93,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	machine := fsm.New(changed.Tell)
 	settings := clusterConfig(cfg, opts.Logger, machine)
 	settings.Secret, settings.Owner, settings.Version = shared, owner, opts.Version
+	settings.WatchNetworks = opts.Kernel == nil && opts.VIPs == nil && !opts.Dev // the agent uses this host's network
 	settings.Requires = func() string { return director.PrimaryChecks(*a.settings.Get()) }
 	settings.OnRepair = func(from string) {
 		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})

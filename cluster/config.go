@@ -52,6 +52,9 @@ type Config struct {
 	Hold bool
 	// Pair lets two directors fail over without a majority. It needs leases, and overrides Hold.
 	Pair PairConfig
+	// WatchNetworks makes a director notice when one of Pair.Interfaces loses its network, in a cluster of any size, and
+	// lets a witness help with that. They then send frames there. Pair.Wanted implies it.
+	WatchNetworks bool
 	// NoSuccession makes this node wait for raft's timers after the loss of a leader. Otherwise it
 	// stands for election as soon as the leader's lease has expired. Both are equally safe.
 	NoSuccession bool

@@ -52,7 +52,7 @@ type PairState struct {
 	HearsGateway     bool       // only asked while the two do not hear each other
 	Paths            []PairPath // of the beacons
 	NoGateway        bool       // no working VIP interface has one, so Paths lists none
-	Isolated         []string   // VIP interfaces on which neither the peer nor a gateway is heard
+	Isolated         []string   // the interfaces of State.Isolated
 }
 
 // An OtherDirector sends authentic beacons, although it is not the other half of this node's pair: a replaced or

@@ -242,6 +242,5 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 		}
 		s.Paths = append(s.Paths, PairPath(path))
 	}
-	s.Isolated = status.Isolated
 	return s, now < p.ownPermit()
 }

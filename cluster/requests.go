@@ -34,6 +34,7 @@ const (
 	methodDigests   = "digests"    // -> []Digest
 	methodRepair    = "repair"     // name or id of the member whose state the node adopts
 	methodProbeDisk = "probe-disk" // answered when a test write has succeeded
+	methodHears     = "hears"      // hearsRequest -> isolation.Report
 	methodCall      = "call"       // to the Config.Handler of the node
 )
 
@@ -158,6 +159,8 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return n.serveAsLeader(origin.With(ctx, origin.Origin{By: request.By, Reason: request.Reason}), request.Method, request.Body)
 	case methodProbeDisk:
 		return nil, n.disk.Works(ctx)
+	case methodHears:
+		return n.networks.answer(request.Body)
 	case methodDigests:
 		return n.auditor.answerDigests()
 	case methodRepair:

@@ -52,6 +52,8 @@ type State struct {
 	// DiskStalled is the start of a write to the data directory that should have ended by now; zero: none. The node
 	// keeps running while the others cannot go on without it.
 	DiskStalled time.Time
+	// Isolated lists the VIP interfaces that have lost their network. See Config.WatchNetworks.
+	Isolated []Isolation
 }
 
 // A Member is a member of the cluster, or a node that is waiting to join.
@@ -112,6 +114,7 @@ func (n *Node) State() State {
 	state.Active, state.ActiveName = state.Leader, state.LeaderName
 	var serves bool
 	state.Pair, serves = n.pair.state()
+	n.networks.addTo(&state)
 	state.Pair.Wanted, state.Pair.Obstacle = n.cfg.Pair.Wanted, n.pairObstacle(n.book.lastAnswers())
 	if state.Holds = state.Holds || serves && !state.IsLeader && !state.Passes && !state.Outlives; state.Holds || state.Outlives {
 		state.Active, state.ActiveName = n.id, n.cfg.Node

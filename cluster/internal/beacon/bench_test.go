@@ -155,7 +155,7 @@ func (b *bench) await(want string, got func() string) {
 	}
 }
 
-// awaitStatus waits for these paths, each as "NAME" or "NAME: PROBLEM", and then "isolated NAME".
+// awaitStatus waits for these paths, each as "NAME" or "NAME: PROBLEM", and then "unheard NAME".
 func (b *bench) awaitStatus(d *director, want ...string) {
 	b.t.Helper()
 	b.await(strings.Join(want, "; "), func() string {
@@ -164,8 +164,8 @@ func (b *bench) awaitStatus(d *director, want ...string) {
 		for _, p := range status.Paths {
 			lines = append(lines, strings.TrimSuffix(p.Name+": "+p.Problem, ": "))
 		}
-		for _, name := range status.Isolated {
-			lines = append(lines, "isolated "+name)
+		for _, name := range d.Unheard(b.now, time.Second) {
+			lines = append(lines, "unheard "+name)
 		}
 		return strings.Join(lines, "; ")
 	})

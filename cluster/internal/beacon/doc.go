@@ -7,6 +7,9 @@
 //
 // Each beacon tells on which paths its sender hears the receiver, so both know both directions.
 //
+// A Watch uses the same interfaces and gateways for package isolation, in a cluster of any size. Its frames are
+// authenticated like beacons, but have no numbers: replaying them can only hide the loss of a network.
+//
 // # Forgery and replay
 //
 // A beacon is authenticated with the secret and the cluster's name, and is not encrypted. Without a

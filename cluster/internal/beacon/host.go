@@ -1,8 +1,10 @@
 package beacon
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"net/netip"
 	"slices"
@@ -12,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -19,6 +22,8 @@ const (
 	minScanInterval = 100 * time.Millisecond
 	maxScanInterval = 30 * time.Second // not every change is notified
 	scanRetry       = time.Second
+
+	notRead = "the interface has not been read yet"
 )
 
 // faraway are addresses that no network uses, so the route to them is the default route. Looking them up
@@ -77,6 +82,24 @@ var relevantChanges = []bpf.Instruction{
 func (h *scanner) close() {
 	h.changes.Close()
 	h.kernel.Close()
+}
+
+// follow calls scan at once and after each change, until ctx ends.
+func (h *scanner) follow(ctx context.Context, log *slog.Logger, scan func() error) {
+	for failures := 0; ctx.Err() == nil; {
+		limit := maxScanInterval
+		if err := scan(); err == nil {
+			failures = 0
+		} else {
+			limit = scanRetry
+			if failures++; failures == 3 { // a list is often interrupted once
+				log.Warn("cannot read the VIP interfaces", "error", err)
+			}
+		}
+		if notify.Sleep(ctx, minScanInterval) {
+			h.changes.Await(ctx, limit)
+		}
+	}
 }
 
 // scan returns a device for each name.

@@ -35,7 +35,7 @@ func TestKernelRouterDeliversBetweenIsolatedPorts(t *testing.T) {
 
 			b.in("sw", "for p in a b; do ip link set $p-eth0 type bridge_slave isolated on; done")
 			b.viaGateway = true
-			b.awaitStatus(b.b, "cluster port: "+problemBoth, "link eth0: "+problemBoth, gateway)
+			b.awaitStatus(b.b, "cluster port: "+problemBoth, "link eth0: "+problemBoth, gateway, "unheard eth0")
 			b.b.heard = nil
 			b.await("true", func() string { return fmt.Sprint(len(b.b.heard) >= 10) })
 			if h := b.b.heard; h[9].Number != h[0].Number+9 || h[0].From != "a" {
@@ -61,7 +61,7 @@ func TestKernelStatusNamesTheDirection(t *testing.T) {
 	b.awaitStatus(b.b, "cluster port: "+problemIn, "link eth0", "gateway 10.9.0.1: "+problemIn)
 	b.in("b", "nft flush ruleset")
 	b.in("a", `nft 'add table netdev f; add chain netdev f in { type filter hook ingress device eth0 priority 0; }; add rule netdev f in ether type 0x88b5 drop'`)
-	b.awaitStatus(b.a, "cluster port", "link eth0: "+problemIn, "gateway 10.9.0.1")
+	b.awaitStatus(b.a, "cluster port", "link eth0: "+problemIn, "gateway 10.9.0.1", "unheard eth0")
 	b.awaitStatus(b.b, "cluster port", "link eth0: "+problemOut, "gateway 10.9.0.1")
 }
 
@@ -88,8 +88,8 @@ func TestKernelInterfacesComeAndGo(t *testing.T) {
 	b.awaitStatus(b.a, "cluster port", link, "gateway 10.8.0.1")
 
 	b.in("sw", "ip link set a-eth1 nomaster")
-	b.awaitStatus(b.a, "cluster port", link+": "+problemBoth, "gateway 10.8.0.1: "+problemNoAnswer, "isolated "+name)
-	b.awaitStatus(b.b, "cluster port", link+": "+problemBoth, "gateway 10.8.0.1: "+problemIn)
+	b.awaitStatus(b.a, "cluster port", link+": "+problemBoth, "gateway 10.8.0.1: "+problemNoAnswer, "unheard "+name)
+	b.awaitStatus(b.b, "cluster port", link+": "+problemBoth, "gateway 10.8.0.1: "+problemIn, "unheard "+name)
 	if !b.a.Carrier() {
 		t.Error("no carrier")
 	}
@@ -117,7 +117,7 @@ func TestKernelSeveralInterfaces(t *testing.T) {
 	b.start("10.9.0.", "eth0", "eth1", "lan")
 	b.awaitStatus(b.a, "cluster port", "link eth0", "link eth1", "gateway 10.9.0.1", "gateway 10.7.0.1: "+problemNoAnswer)
 	b.in("sw", "ip link set br1 down")
-	b.awaitStatus(b.a, "cluster port", "link eth0", "link eth1: "+problemBoth, "gateway 10.9.0.1", "gateway 10.7.0.1: "+problemNoAnswer, "isolated eth1")
+	b.awaitStatus(b.a, "cluster port", "link eth0", "link eth1: "+problemBoth, "gateway 10.9.0.1", "gateway 10.7.0.1: "+problemNoAnswer, "unheard eth1")
 }
 
 func TestKernelVIPIsNoGateway(t *testing.T) {

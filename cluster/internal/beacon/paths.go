@@ -94,7 +94,7 @@ func Open(cfg Config) (*Paths, error) {
 	p.frames, p.arp, p.advertisements = openFrames(p.codec.prefix), openARP(), openAdvertisements()
 	for i, name := range cfg.Interfaces {
 		p.links = append(p.links, &link{
-			device: device{problem: "the interface has not been read yet"},
+			device: device{problem: notRead},
 			name:   name, slot: uint8(i), out: openSender(), since: never, router: newRouter(),
 		})
 	}
@@ -118,20 +118,7 @@ func (p *Paths) Run(ctx context.Context) error {
 			p.file.save(p.numbers)
 		}
 	})
-	for failures := 0; ctx.Err() == nil; {
-		limit := maxScanInterval
-		if err := p.scan(); err == nil {
-			failures = 0
-		} else {
-			limit = scanRetry
-			if failures++; failures == 3 { // a list is often interrupted once
-				p.cfg.Logger.Warn("cannot read the interfaces for beacons", "error", err)
-			}
-		}
-		if notify.Sleep(ctx, minScanInterval) {
-			p.host.changes.Await(ctx, limit)
-		}
-	}
+	p.host.follow(ctx, p.cfg.Logger, p.scan)
 	return nil
 }
 

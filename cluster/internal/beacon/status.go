@@ -11,9 +11,6 @@ type Status struct {
 	Paths []Path
 	// OtherSecret means that the peer is not heard, but beacons with another secret arrive.
 	OtherSecret bool
-	// Isolated lists the VIP interfaces with a carrier on which neither the peer's frames nor a gateway are
-	// heard, though another path hears the peer.
-	Isolated []string
 }
 
 // NoGateway is the name of the Path that stands for the gateways if there is none.
@@ -58,9 +55,6 @@ func (p *Paths) Status(now, within time.Duration) Status {
 		problem := cmp.Or(l.problem, text(l.out.err), text(p.frames.err))
 		if problem == "" {
 			problem = v.directions(path{byLink, l.slot}, slot, l.frameErr)
-			if v.isolated(l, slot) {
-				status.Isolated = append(status.Isolated, l.name)
-			}
 		}
 		status.Paths = append(status.Paths, Path{Name: "link " + l.name, Problem: problem, Link: true})
 		if l.gateway.IsValid() {
@@ -127,11 +121,20 @@ func (v view) gateway(l *link) string {
 	return v.directions(path{byGateway, l.slot}, noSlot, l.router.err)
 }
 
-// isolated gives a new contact or carrier time to show frames.
-func (v view) isolated(l *link, slot int) bool {
-	return v.hearsPeer() && l.since != never &&
-		v.peer.at-max(v.peer.since, l.since, v.peer.last(byLink, slot)) > v.within &&
-		(!l.hasGateway() || l.router.silent(v.at, v.within))
+// Unheard returns the working VIP interfaces on which no frame of the peer has arrived for longer than within, although
+// another path hears the peer. A new contact or carrier gets that time too.
+func (p *Paths) Unheard(now, within time.Duration) (names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !(view{p, now, within}).hearsPeer() {
+		return nil
+	}
+	for slot, l := range p.links {
+		if l.usable() && l.since != never && p.peer.at-max(p.peer.since, l.since, p.peer.last(byLink, slot)) > within {
+			names = append(names, l.name)
+		}
+	}
+	return names
 }
 
 func text(err error) string {

@@ -1,0 +1,99 @@
+package isolation
+
+import (
+	"net/netip"
+	"time"
+)
+
+// A Peer is an interface of another node.
+type Peer struct {
+	Node string `json:"node"` // its id
+	Link string `json:"link"`
+}
+
+// A Frame is what a peer has broadcast.
+type Frame struct {
+	From    Peer
+	HearsMe bool
+}
+
+// An Observation is what has happened on one interface since the last round.
+type Observation struct {
+	Link     string
+	Up       bool       // frames can be sent and received
+	Gateway  netip.Addr // zero: none
+	Answered bool       // by the gateway
+	Frames   []Frame
+	// NoBeacons means that this node is half of a pair, and hears the beacons of the other half, but not on this link.
+	NoBeacons bool
+}
+
+// A Round is the input of Machine.Step.
+type Round struct {
+	Now     time.Duration
+	Members []string // the ids of the other members
+	Links   []Observation
+	// Reports are by id. They must have arrived before Links was observed.
+	Reports map[string]Report
+	Hurried bool // another node has asked with Plan.Hurry
+}
+
+// A Report tells another node what this one hears. Members of different releases exchange it.
+type Report struct {
+	Links []LinkReport `json:"links"`
+	Older bool         `json:"-"` // the node runs a release that has no reports
+}
+
+// A LinkReport is the part of a Report for one interface.
+type LinkReport struct {
+	Name     string     `json:"name"`
+	Rounds   uint64     `json:"rounds"`             // since it came up; 0: it is down
+	Contacts []string   `json:"contacts,omitempty"` // ids
+	Gateway  netip.Addr `json:"gateway,omitzero"`   // only one that has ever answered
+	Answers  bool       `json:"answers,omitempty"`  // the gateway does
+	Isolated bool       `json:"isolated,omitempty"`
+}
+
+// A Plan is what the caller does after a round.
+type Plan struct {
+	Sends []Send
+	Ask   []string // the members whose reports are wanted
+	Hurry bool     // they should hurry too
+	Quick bool     // the next round is due after QuickInterval, not Interval
+}
+
+// A Send is a frame, and perhaps a question to the gateway.
+type Send struct {
+	Link       string
+	Hears      []string // ids
+	AskGateway bool
+}
+
+// A Cause is the ground for a verdict. Higher ones prevail.
+type Cause int
+
+// The causes.
+const (
+	Undecided   Cause = iota + 1 // this node and Other have lost each other, and nothing tells which is cut off
+	NoBeacons                    // Other is the older half of a pair, which judges itself by the same rule
+	Minority                     // Other is in contact with more nodes
+	GatewayLost                  // this node hears peers, but only Other's gateway answers
+	Silence                      // this node hears nothing, and Other does
+)
+
+// A Verdict says that an interface has lost its network.
+type Verdict struct {
+	Link  string
+	Cause Cause
+	Other string // the id of the node whose report has decided; "": the verdict is that of an earlier run
+}
+
+// Memory is what has worked, by interface. It outlasts a restart, which may happen during the fault.
+type Memory map[string]LinkMemory
+
+// A LinkMemory is the part of Memory for one interface.
+type LinkMemory struct {
+	Gateway netip.Addr `json:"gateway,omitzero"`
+	Peers   []Peer     `json:"peers,omitempty"`
+	Silence bool       `json:"silence,omitempty"` // the last verdict
+}

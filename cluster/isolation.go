@@ -1,0 +1,278 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/isolation"
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+)
+
+const (
+	// networksFile holds an isolation.Memory.
+	networksFile    = "networks.json"
+	maxNetworksFile = 1 << 20
+)
+
+// An Isolation is a VIP interface that has a carrier, but has lost its network.
+type Isolation struct {
+	Interface string
+	Reason    string // for people
+	// Undecided means that this director and another member have lost each other there, and that either may be the one
+	// that is cut off.
+	Undecided bool
+	// Mutual means that the other half of the pair runs an older release, which may report the same a few seconds later.
+	Mutual bool
+}
+
+// A networkWatch finds out whether this director has lost the network of a VIP interface. See package isolation.
+type networkWatch struct {
+	*base
+	sockets   beacon.Config
+	noBeacons func() []string // see isolation.Observation
+
+	// run writes these.
+	report atomic.Pointer[isolation.Report] // nil: the watch has not begun
+	found  atomic.Pointer[[]Isolation]
+
+	hurried atomic.Bool // since the last round
+
+	mu      sync.Mutex
+	asking  map[string]bool
+	reports map[string]isolation.Report // since the last round
+}
+
+// A hearsRequest is the body of methodHears.
+type hearsRequest struct {
+	Hurry bool `json:"hurry,omitempty"`
+}
+
+// run runs the rounds until ctx ends.
+func (w *networkWatch) run(ctx context.Context) error {
+	if w.cfg.Witness {
+		w.sockets.Interfaces = nil
+	}
+	if !w.cfg.WatchNetworks && !w.cfg.Pair.Wanted || !w.cfg.Witness && len(w.sockets.Interfaces) == 0 {
+		return nil
+	}
+	wire, err := beacon.OpenWatch(w.sockets)
+	if err != nil {
+		if w.cfg.Witness {
+			w.log.Info("this witness cannot tell the directors which of them has lost the network of the VIPs", "error", err)
+		} else {
+			w.log.Warn("this director will not notice the loss of a VIP interface's network", "error", err)
+		}
+		return nil
+	}
+	defer wire.Close()
+	timer, err := quiet.NewTimer()
+	if err != nil {
+		return err
+	}
+	defer timer.Stop()
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	helpers.Go(func() { wire.Run(ctx) })
+
+	stored := w.load()
+	machine := isolation.New(stored)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-timer.C:
+		}
+		wait := quiet.UntilBeat(2 * isolation.Interval)
+		// A node that has not joined, or has not read its log, would forget its peers.
+		if members, joined := w.others(); joined {
+			plan := w.round(machine, wire, members)
+			for _, id := range plan.Ask {
+				if _, reachable := w.book.lastAnswers()[id]; reachable && !w.cfg.Witness && w.begin(id) {
+					helpers.Go(func() { w.ask(ctx, id, plan.Hurry) })
+				}
+			}
+			if memory := machine.Memory(); !w.cfg.Witness && !reflect.DeepEqual(memory, stored) {
+				stored = memory
+				w.save(memory)
+			}
+			if plan.Quick {
+				wait = isolation.QuickInterval
+			} else if len(members) > 0 {
+				wait = quiet.UntilBeat(isolation.Interval)
+			}
+		}
+		timer.Reset(wait)
+	}
+}
+
+// others returns the ids of the other members, and whether this node is one.
+func (w *networkWatch) others() (ids []string, joined bool) {
+	for _, s := range w.raft.servers() {
+		if id := string(s.ID); id == w.id {
+			joined = true
+		} else {
+			ids = append(ids, id)
+		}
+	}
+	return ids, joined
+}
+
+// round runs one round, and publishes its results.
+func (w *networkWatch) round(machine *isolation.Machine, wire *beacon.Watch, members []string) isolation.Plan {
+	r := isolation.Round{Now: w.cfg.Now(), Members: members, Hurried: w.hurried.Swap(false)}
+	w.mu.Lock()
+	r.Reports, w.reports = w.reports, nil
+	w.mu.Unlock()
+	r.Links = wire.Observe()
+	noBeacons := w.noBeacons()
+	for i, o := range r.Links {
+		r.Links[i].NoBeacons = slices.Contains(noBeacons, o.Link)
+	}
+	plan := machine.Step(r)
+	if len(members) > 0 {
+		wire.Send(plan.Sends)
+	}
+	w.report.Store(new(machine.Report()))
+	var found []Isolation
+	for _, v := range machine.Verdicts() {
+		found = append(found, describeIsolation(v, cmp.Or(w.book.get(v.Other).Name, v.Other)))
+	}
+	if !slices.Equal(found, w.isolated()) {
+		w.found.Store(&found)
+		w.cfg.OnChange()
+	}
+	return plan
+}
+
+func describeIsolation(v isolation.Verdict, other string) Isolation {
+	i := Isolation{Interface: v.Link, Undecided: v.Cause == isolation.Undecided, Mutual: v.Cause == isolation.NoBeacons}
+	switch v.Cause {
+	case isolation.Undecided:
+		i.Reason = other + " is no longer heard on " + v.Link + ", although it runs; nothing tells which of the two has lost the network"
+	case isolation.NoBeacons:
+		i.Reason = "neither " + other + " nor a gateway is heard on " + v.Link
+	case isolation.Minority:
+		i.Reason = "the network of " + v.Link + " is split, and more members are on the side of " + other
+	case isolation.GatewayLost:
+		i.Reason = "the gateway no longer answers on " + v.Link + ", although that of " + other + " does"
+	default:
+		i.Reason = "neither another member nor a gateway is heard on " + v.Link
+	}
+	return i
+}
+
+// isolated returns the newest verdicts, which the caller must not modify.
+func (w *networkWatch) isolated() []Isolation {
+	if list := w.found.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// addTo adds the verdicts to a State.
+func (w *networkWatch) addTo(state *State) {
+	state.Isolated = slices.Clone(w.isolated())
+	for _, i := range state.Isolated {
+		if state.Pair.Peer != "" {
+			state.Pair.Isolated = append(state.Pair.Isolated, i.Interface)
+		}
+	}
+}
+
+// begin reports whether no request to that member is under way, and records one.
+func (w *networkWatch) begin(id string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	free := !w.asking[id]
+	w.asking[id] = true
+	return free
+}
+
+// ask fetches a member's report for the next round. A member that does not answer proves nothing.
+func (w *networkWatch) ask(ctx context.Context, id string, hurry bool) {
+	ctx, cancel := context.WithTimeout(ctx, w.requests.timeout)
+	defer cancel()
+	request, _ := json.Marshal(hearsRequest{hurry}) // it has only a flag
+	var report isolation.Report
+	answer, err := w.requests.Do(ctx, id, w.book.get(id).Address, peer.Request{Method: methodHears, Body: request})
+	if err == nil {
+		err = json.Unmarshal(answer, &report)
+	} else if strings.Contains(err.Error(), unknownRequest) {
+		report.Older, err = true, nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if delete(w.asking, id); err == nil {
+		if w.reports == nil {
+			w.reports = map[string]isolation.Report{}
+		}
+		w.reports[id] = report
+	}
+}
+
+// answer serves methodHears.
+func (w *networkWatch) answer(body []byte) ([]byte, error) {
+	var request hearsRequest
+	if err := json.Unmarshal(body, &request); err != nil {
+		return nil, err
+	}
+	report := w.report.Load()
+	if report == nil {
+		return nil, errors.New("this node does not watch the networks of the VIPs")
+	}
+	if request.Hurry {
+		w.hurried.Store(true)
+	}
+	return json.Marshal(report)
+}
+
+// load returns what has worked in earlier runs. The result is not nil.
+func (w *networkWatch) load() isolation.Memory {
+	path, memory := filepath.Join(w.cfg.DataDir, networksFile), isolation.Memory{}
+	file, err := os.Open(path)
+	if err == nil {
+		defer file.Close()
+		err = json.NewDecoder(io.LimitReader(file, maxNetworksFile)).Decode(&memory)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		w.log.Warn("cannot read what was heard on the VIP interfaces; this node learns it again", "file", path, "error", err)
+	}
+	if err != nil || memory == nil {
+		return isolation.Memory{}
+	}
+	return memory
+}
+
+func (w *networkWatch) save(memory isolation.Memory) {
+	path := filepath.Join(w.cfg.DataDir, networksFile)
+	data, err := json.Marshal(memory)
+	if err == nil {
+		err = durable.Replace(path, data)
+	}
+	if err != nil {
+		w.log.Warn("cannot store what is heard on the VIP interfaces; after a restart, a network that is already lost may go unnoticed", "file", path, "error", err)
+	}
+}
+
+// unheard returns the VIP interfaces on which the beacons of the other half of a pair are missing.
+func (p *pairOwner) unheard() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.machine == nil {
+		return nil
+	}
+	return p.paths.Unheard(p.now(), pathPatience+p.length)
+}
