@@ -103,12 +103,16 @@ func TestTurnOfAReboot(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.slow()
+	n, other := l.nodes[0], l.nodes[1]
+	n.start()
+	l.await("an answer", func() error { _, err := n.status(); return err })
+	l.run(os.Getenv("IPVS_HA_BIN"), "turn", "--config", n.dir+".yaml", "--", "true") // it has not joined yet
+	n.kill(syscall.SIGTERM)
 	l.startAll()
 	l.awaitLeader()
 	for _, n := range l.nodes {
 		l.awaitEligible(n, "")
 	}
-	n, other := l.nodes[0], l.nodes[1]
 	halt := func() {
 		cmd := exec.Command(os.Getenv("IPVS_HA_BIN"), "turn", "--config", n.dir+".yaml", "--", "sh", "-c", "echo mine; read never")
 		cmd.Stderr = t.Output()

@@ -79,7 +79,7 @@ func (t *Turn) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if status.Serving == nil && !slices.ContainsFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Voter }) {
+	if len(status.Nodes) == 1 && !status.Nodes[0].Voter && status.Serving == nil {
 		return nil // this node is in no cluster, so it interrupts nothing
 	}
 	if err := cmp.Or(t.checkAbsent(ctx, status), t.othersAreHealthy(status)); err != nil {

@@ -21,8 +21,9 @@ type directors struct {
 	nodes []api.NodeStatus
 	back  time.Time // changes fail until then
 
-	serving *api.Serving
-	events  []api.Event
+	leaderless bool
+	serving    *api.Serving
+	events     []api.Event
 }
 
 func newDirectors(names ...string) *directors {
@@ -36,6 +37,9 @@ func newDirectors(names ...string) *directors {
 func (d *directors) Status(context.Context) (api.Status, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.leaderless {
+		return api.Status{Nodes: slices.Clone(d.nodes)}, nil
+	}
 	return api.Status{Leader: "d1", Serving: d.serving, Nodes: slices.Clone(d.nodes)}, nil
 }
 
@@ -152,7 +156,7 @@ func TestAShutdownDoesNotWaitForARecordedTurn(t *testing.T) {
 
 func TestANodeOutsideAClusterGetsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &directors{nodes: []api.NodeStatus{{Name: "d2", Role: api.RoleDirector}, {Name: "d3", State: api.StateUnreachable}}}
+		d := &directors{nodes: []api.NodeStatus{{Name: "d2", Role: api.RoleDirector}}, leaderless: true}
 		if err := (&Turn{Client: d, Node: "d2", Timeout: time.Second}).Await(t.Context(), time.Minute, io.Discard); err != nil {
 			t.Error(err)
 		}
