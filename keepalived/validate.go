@@ -51,12 +51,13 @@ func checkConfig(text string) error {
 // for each of those. cluster is the one line before the settings.
 func (c *converter) accepted(at line, cluster, settings string) string {
 	lines := slices.Collect(strings.Lines(settings))
+	first := strings.Count(cluster, "\n") + 1 // the number of lines[0]
 	for range maxRefusals {
 		var refusal *source.Error
-		if !errors.As(checkConfig(cluster+strings.Join(lines, "")), &refusal) || refusal.Line < 2 || refusal.Line-2 >= len(lines) {
+		if !errors.As(checkConfig(cluster+strings.Join(lines, "")), &refusal) || refusal.Line < first || refusal.Line-first >= len(lines) {
 			break
 		}
-		from, to := entryAround(lines, refusal.Line-2)
+		from, to := entryAround(lines, refusal.Line-first)
 		c.notes.Omit(at, "", "this is left out of the agents' configuration, which refuses it (%s: %s): %.300s", refusal.Path, refusal.Reason, strings.Join(strings.Fields(strings.Join(lines[from:to], "")), " "))
 		lines = slices.Delete(lines, from, to)
 	}
