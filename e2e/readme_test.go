@@ -61,7 +61,7 @@ func follow(t *testing.T, files string, steps []string) {
 		case gobin != nil:
 			l.onEach(func(n *node) { l.run("cp", filepath.Join(files, "ipvs-ha"), n.dir+gobin[1]) })
 		case strings.Contains(where, "prints the line to run on the second"):
-			out := typed(first, command, `\n\n\n`+second.address+`\n\n`) // all other answers are the defaults
+			out := typed(first, command, `\n\n\n`+second.address+`\n\n\n`) // all other answers are the defaults
 			line := regexp.MustCompile(`ipvs-ha setup .*--secret \S+`).FindString(out)
 			typed(second, line, "")
 			second.mustSay("no change", line)

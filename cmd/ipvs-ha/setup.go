@@ -28,12 +28,15 @@ func setupCommand() *cobra.Command {
 		Short: "Write the configuration of this node, and the cluster's secret",
 		Long: `Write the configuration of this node, and the cluster's secret.
 
-On the first node, the command asks at most five questions. It then prints the command
+On the first node, the command asks at most six questions. It then prints the command
 line for the other nodes, which asks nothing. Each flag answers a question. Without a
 terminal, --others is required, and the other questions get their default answers.
 
 Two machines fail over without a third one if they are a pair. The dialogue offers that;
 without a terminal, add --pair.
+
+If a program on the directors, such as haproxy, takes the connections, name it with
+--track or in the dialogue. Otherwise the VIP stays on a host where it has stopped.
 
 Connections are synced over the cluster port. To take over from keepalived, the directors
 must hear its multicast: add --sync-interface. If this host's kernel runs a sync daemon,
@@ -89,7 +92,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.StringVar(&s.Secret, "secret", "", "the cluster's `secret`")
 	flags.StringVar(&s.SecretFile, "secret-file", "", "read the cluster's secret from this `file`, or with - from standard input")
 	flags.StringVar(&s.Checksum, "secret-checksum", "", "refuse a secret that does not have this `checksum`, which members add prints")
-	flags.StringArrayVar(&s.Track, "track", nil, "an `entry` of track, which a director needs: process=haproxy, or YAML such as '{process: haproxy, fall: 3}'; may be repeated")
+	flags.StringArrayVar(&s.Track, "track", nil, "an `entry` of track, which a director needs: process=haproxy, or YAML such as '{process: haproxy, fall: 3}', or none; may be repeated")
 	flags.BoolVar(&s.Pair, "pair", false, "the cluster is two directors that fail over without a witness")
 	flags.BoolVar(&s.IsWitness, "witness", false, "this node only votes")
 	return cmd

@@ -215,12 +215,16 @@ func TestSetupAsks(t *testing.T) {
 		want      string // part of the configuration
 	}{
 		{"one director", []string{"\n", "lo\n", "none\n", "\n"}, 4, exitOK, "expect: 1\n"},
-		{"with a witness", []string{"web\n", "lo\n", "\n", "10.9.0.12\n", "10.9.0.13\n"}, 5, exitOK, "  join: [\"127.0.0.1\", \"10.9.0.12\", \"10.9.0.13\"]\n  expect: 3\n"},
-		{"pair", []string{"\n", "lo\n", "\n", "10.9.0.12\n", "\n"}, 5, exitOK, "  join: [\"127.0.0.1\", \"10.9.0.12\"]\n  pair: true\n"},
-		{"neither", []string{"\n", "lo\n", "\n", "10.9.0.12\n", "none\n"}, 5, exitOK, "allow_two_voters: true\n"},
+		{"with a witness", []string{"web\n", "lo\n", "\n", "10.9.0.12\n", "10.9.0.13\n", "\n"}, 6, exitOK, "  join: [\"127.0.0.1\", \"10.9.0.12\", \"10.9.0.13\"]\n  expect: 3\n"},
+		{"pair", []string{"\n", "lo\n", "\n", "10.9.0.12\n", "\n", "\n"}, 6, exitOK, "  join: [\"127.0.0.1\", \"10.9.0.12\"]\n  pair: true\n"},
+		{"neither", []string{"\n", "lo\n", "\n", "10.9.0.12\n", "none\n", "none\n"}, 6, exitOK, "allow_two_voters: true\n"},
 		{"two without VIPs", []string{"\n", "lo\n", "none\n", "10.9.0.12\n", "\n"}, 5, exitOK, "allow_two_voters: true\n"},
-		{"three directors", []string{"\n", "lo\n", "\n", "10.9.0.12 10.9.0.13\n"}, 4, exitOK, "expect: 3\n"},
-		{"mistakes", []string{"my lb\n", "\n", "eht0\n", "lo\n", "eht0\n", "\n", "10.9.0.300\n", "127.0.0.1\n", "10.9.0.12\n", "10.9.0.12\n", "\n"}, 11, exitOK, "  pair: true\n"},
+		{"three directors", []string{"\n", "lo\n", "\n", "10.9.0.12 10.9.0.13\n", "\n"}, 5, exitOK, "expect: 3\n"},
+		{"mistakes", []string{"my lb\n", "\n", "eht0\n", "lo\n", "eht0\n", "\n", "10.9.0.300\n", "127.0.0.1\n", "10.9.0.12\n", "10.9.0.12\n", "\n", "\n"}, 12, exitOK, "  pair: true\n"},
+		{"programs", []string{"\n", "lo\n", "\n", "\n", "haproxy, named\n"}, 5, exitOK, "  - {process: \"haproxy\"}\n  - {process: \"named\"}\n"},
+		{"a wrong entry", []string{"\n", "lo\n", "\n", "\n", "proces=haproxy\n", "tcp=127.0.0.1:80\n"}, 6, exitOK, "{tcp: \"127.0.0.1:80\"}"},
+		{"the answers of an older script", []string{"\n", "lo\n", "\n", "\n", "\x04"}, 5, exitOK, "expect: 1\n"},
+		{"interrupt at the end", []string{"\n", "lo\n", "\n", "\n", ctrlC}, 5, exitFailed, ""},
 		{"end of input", []string{"\n", "eht0\n", "\x04"}, 3, exitFailed, ""},
 		{"interrupt", []string{"\n", "lo\n", ctrlC}, 3, exitFailed, ""},
 	} {

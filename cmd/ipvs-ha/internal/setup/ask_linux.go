@@ -71,8 +71,49 @@ func (s *Setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 	s.Interface, s.doubts = own.Name, all().Doubts(own.Address)
 	n.Address, n.Join, n.Witness = own.Address, all().Hosts(), witness.Hosts()
 	n.Expect = expected(len(n.Join), 0)
+	if q.asked && n.VIP != "" && s.Track == nil { // a command line that answers the rest has never needed a person
+		s.askTrack(q, n)
+	}
 	return n, q.err
 }
+
+// askTrack asks for the program behind the VIPs. It comes last, and may stay unanswered, so that a script that types
+// the other answers keeps working.
+func (s *Setup) askTrack(q *questions, n nodefiles.Node) {
+	if q.err != nil {
+		return
+	}
+	fmt.Fprintf(q.out, "\n%s", whyTrack)
+	n.Name = "n"
+	q.ask("", "Program that the VIP follows, such as haproxy, or none", "none", func(answer string) error {
+		entries := []string{answer} // as for --track
+		if !strings.ContainsAny(answer, "=:") {
+			entries = nil
+			for name := range strings.FieldsFuncSeq(answer, func(r rune) bool { return r == ',' || r == ' ' }) {
+				entries = append(entries, "process="+name)
+			}
+		}
+		if answer == "none" {
+			return nil
+		}
+		tried := n
+		if err := tried.SetTrack(entries); err != nil {
+			return err
+		}
+		if _, err := tried.Files(s.File, ""); err != nil {
+			return err
+		}
+		s.Track = entries
+		return nil
+	})
+	if errors.Is(q.err, errDeclined) && q.ctx.Err() == nil {
+		q.err = nil
+	}
+}
+
+const whyTrack = `If a program on these hosts takes the connections, the VIP must move when it stops.
+With real servers behind IPVS, answer none.
+`
 
 // doubtError is about an answer that may be a mistake, or may become right later.
 type doubtError struct{ error }
@@ -92,6 +133,8 @@ type questions struct {
 	in  *bufio.Reader // nil: nobody can answer
 	out io.Writer
 	err error // ends the dialogue
+
+	asked bool // a person was asked
 }
 
 // ask passes an answer to accept: given if it is not empty, else what the user types, else standard. It asks
@@ -100,6 +143,7 @@ func (q *questions) ask(given, question, standard string, accept func(answer str
 	for last := ""; q.err == nil; {
 		answer, asks := cmp.Or(given, standard), given == "" && q.in != nil
 		if asks {
+			q.asked = true
 			fmt.Fprintf(q.out, "%s [%s]: ", question, standard)
 			line, ok := q.read()
 			if answer = cmp.Or(line, standard); !ok {

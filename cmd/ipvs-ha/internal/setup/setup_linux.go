@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
@@ -103,6 +104,9 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	node.Name = name
 	if node.Sync, err = s.syncInterface(ctx); err != nil {
 		return false, err
+	}
+	if slices.Equal(s.Track, []string{"none"}) {
+		s.Track = nil
 	}
 	if s.IsWitness && len(s.Track) > 0 { // the directors' line, with --witness added
 		fmt.Fprintln(s.Out, "--track is left out: a witness tracks nothing")
