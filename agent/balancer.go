@@ -118,7 +118,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.explainer = why.New(why.Config{
 		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker, Others: b.others,
-		Counter: counter, OnHost: k.onHost(), Blocked: b.director.Blocked, Groups: b.director.Groups, Logger: log,
+		Counter: counter, OnHost: k.onHost(), Faults: b.director.Faults, Groups: b.director.Groups,
 	})
 	return b, nil
 }

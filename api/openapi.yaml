@@ -1600,7 +1600,8 @@ components:
         service: {$ref: "#/components/schemas/ServiceKey"}
         name: {type: string}
         facts: {type: array, items: {type: string}, description: "In the order in which a packet meets them."}
-        causes: {type: array, items: {$ref: "#/components/schemas/Cause"}, description: "Why connections fail. Empty: nothing is wrong on the director."}
+        causes: {type: array, items: {$ref: "#/components/schemas/Cause"}, description: "Why connections fail. Empty: nothing is wrong on the director, unless unexamined is set."}
+        unexamined: {type: array, items: {type: string}, description: "What may keep the client out, but could not be examined."}
         nodes: {type: array, items: {type: string}, description: "With groups: the directors that may get the client's packets. The facts and causes are theirs."}
     Cause:
       type: object

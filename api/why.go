@@ -35,6 +35,8 @@ type WhyService struct {
 	Facts   []string        `json:"facts"`           // in the order in which a packet encounters them
 	Causes  []Cause         `json:"causes"`          // why connections fail; empty: nothing is wrong on the director
 	Nodes   []string        `json:"nodes,omitempty"` // with groups: the directors that may get the client's packets; Facts and Causes are theirs
+	// Unexamined lists what may keep the client out, but could not be examined. Without Causes, nothing is known then.
+	Unexamined []string `json:"unexamined,omitempty"`
 }
 
 // Cause is a reason why a client's connections fail.
@@ -63,6 +65,8 @@ const (
 	CauseReset      CauseCode = "reset"          // a real server or the client resets the connections
 	CauseNoPacket   CauseCode = "no-packet"      // no packet from the client reaches the director
 	CauseFirewall   CauseCode = "firewall"       // the director's firewall drops packets of the service
+	CauseRoute      CauseCode = "route"          // the director's routes, or rp_filter, refuse the client's packets or the replies
+	CauseDirector   CauseCode = "director-fault" // the director has a fault that keeps clients out, such as a lost network or a dead program
 	CauseKubeProxy  CauseCode = "kube-proxy"     // kube-proxy deletes services from the director's kernel
 )
 

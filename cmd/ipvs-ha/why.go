@@ -45,7 +45,11 @@ group, all directors that serve the group answer.`,
 			}
 			get := func(client *api.Client, ctx context.Context) (why api.Why, err error) {
 				if len(args) > 1 {
-					key, err := o.serviceKey(ctx, client, args[1])
+					name := args[1]
+					if _, err := netip.ParseAddrPort(name); err == nil {
+						name = "tcp://" + name
+					}
+					key, err := o.serviceKey(ctx, client, name)
 					if err != nil {
 						return why, err
 					}
@@ -83,8 +87,15 @@ func printWhy(out io.Writer, why api.Why) {
 				printRemedy(out, cause.Remedy)
 			}
 		}
-		if len(s.Causes) == 0 {
-			fmt.Fprintf(out, "nothing is wrong on %s\n", cmp.Or(strings.Join(s.Nodes, ", "), why.Node))
+		switch nodes := cmp.Or(strings.Join(s.Nodes, ", "), why.Node); {
+		case len(s.Causes) > 0:
+		case len(s.Unexamined) == 0 && why.Missing == "":
+			fmt.Fprintf(out, "nothing is wrong on %s\n", nodes)
+		default:
+			fmt.Fprintf(out, "no cause was found on %s, but not everything could be examined\n", nodes)
+		}
+		for _, what := range s.Unexamined {
+			fmt.Fprintf(out, "not examined: %s\n", what)
 		}
 	}
 	if len(why.Facts) > 0 {

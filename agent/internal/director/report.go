@@ -87,14 +87,11 @@ func (h eligibility) primaryState() string {
 	return ""
 }
 
-// Blocked returns the first fault that keeps this director from serving, or "" if there is none.
-func (d *Director) Blocked() string {
+// Faults returns the faults of Report.
+func (d *Director) Faults() []api.Fault {
 	var status api.NodeStatus
 	d.Report(&status, d.node.State())
-	if i := slices.IndexFunc(status.Faults, func(f api.Fault) bool { return f.Blocks }); i >= 0 {
-		return status.Faults[i].Message
-	}
-	return ""
+	return status.Faults
 }
 
 // Sample returns the state of this director for its metrics. serves is the result of Report.

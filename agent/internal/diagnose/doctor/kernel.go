@@ -168,6 +168,7 @@ func (e *exam) sysctls(context.Context) (l findings) {
 			}
 		}
 	}
+	l = append(l, e.reversePaths()...)
 	if e.cfg != nil && !e.cfg.Reconcile.Sysctls && hasIPVS() { // otherwise the agent sets them, or says why not
 		for _, untuned := range reconcile.Untuned(*e.table, reconcile.HostSysctls{}) {
 			f := l.add(untuned.Code, untuned.Object, "reconcile.sysctls is off, and so %s", untuned.Message)

@@ -141,6 +141,9 @@ func merge(s *api.WhyService, opinions []Opinion, synced, complete bool) (flows 
 				s.Facts = append(s.Facts, fact)
 			}
 		}
+		for _, what := range one.Unexamined {
+			s.Unexamined = addText(s.Unexamined, what)
+		}
 		for _, c := range one.Causes {
 			if c.Code == api.CauseNoPacket {
 				silence = &c
@@ -152,7 +155,7 @@ func merge(s *api.WhyService, opinions []Opinion, synced, complete bool) (flows 
 	switch {
 	case silence == nil || flows > 0 || slices.ContainsFunc(s.Causes, func(c api.Cause) bool { return c.Code != api.CauseFirewall }):
 	case !complete:
-		s.Facts = append(s.Facts, "no connection of the client with this service was found")
+		s.Unexamined = addText(s.Unexamined, noneFound)
 	default:
 		if len(opinions) > 1 {
 			silence.Message = fmt.Sprintf("none of %s has a connection of %s with this service: the client's packets do not arrive", shorten.SomeOf(s.Nodes), opinions[0].Why.Client)
@@ -167,7 +170,14 @@ func merge(s *api.WhyService, opinions []Opinion, synced, complete bool) (flows 
 
 // ofHost reports whether a cause lies in one director, not in the table or the servers.
 func ofHost(code api.CauseCode) bool {
-	return code == api.CauseFirewall || code == api.CauseKubeProxy || code == api.CauseNotServed
+	return slices.Contains([]api.CauseCode{api.CauseFirewall, api.CauseKubeProxy, api.CauseNotServed, api.CauseRoute, api.CauseDirector}, code)
+}
+
+func addText(list []string, text string) []string {
+	if slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
 }
 
 // addCause adds c to list, unless another director has named the same cause.

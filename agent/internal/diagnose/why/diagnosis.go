@@ -16,7 +16,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-const seeStatus = "run ipvs-ha status, and repair what it reports"
+const (
+	seeStatus = "run ipvs-ha status, and repair what it reports"
+	noneFound = "whether the client's packets arrive: no connection was found, but not all could be listed"
+)
 
 // A diagnosis holds what the active director knows about a client and a service. Its methods do no I/O.
 type diagnosis struct {
@@ -30,7 +33,9 @@ type diagnosis struct {
 
 	blocked string // why the director is not serving; empty: it is serving
 	address address
-	rival   *vip.Rival // nil: no other host answers ARP for the address, or the director could not ask
+	way     *way        // nil: the kernel was not asked
+	faults  []api.Fault // of the director
+	rival   *vip.Rival  // nil: no other host answers ARP for the address, or the director could not ask
 
 	listeners *listeners // nil unless the address is a VIP, and the table lacks the service
 
@@ -52,6 +57,8 @@ type address struct {
 	managed bool      // the cluster moves the address
 	serves  bool      // the director may accept packets to virtual addresses
 	fence   vip.Fence // FenceOff: it does not protect the address
+	link    string    // its interface
+	unasked error     // why it is unknown whether another host answers ARP for it
 	fault   string    // why the director does not have the address; empty: it has the address
 }
 
@@ -72,6 +79,10 @@ func (f *findings) fact(format string, args ...any) {
 	f.Facts = append(f.Facts, fmt.Sprintf(format, args...))
 }
 
+func (f *findings) unexamined(format string, args ...any) {
+	f.Unexamined = append(f.Unexamined, fmt.Sprintf(format, args...))
+}
+
 func (f *findings) cause(code api.CauseCode, message, remedy string) {
 	if f.alike[code]++; f.alike[code] == 1 {
 		f.Causes = append(f.Causes, api.Cause{Code: code, Message: message, Remedy: remedy})
@@ -84,6 +95,7 @@ func (d diagnosis) judge() api.WhyService {
 	if s := d.table.Service(d.key); s == nil {
 		if d.listeners != nil {
 			d.judgeAddress(f)
+			d.judgeWay(f, nil)
 		}
 		d.judgeFirewall(f, firewall.Opening) // a program on the director may have the port
 		if len(f.Causes) == 0 {
@@ -95,6 +107,7 @@ func (d diagnosis) judge() api.WhyService {
 	} else {
 		f.Name = s.Name
 		d.judgeAddress(f)
+		d.judgeWay(f, s)
 		d.judgeFirewall(f, firewall.Opening, firewall.Later, firewall.Replies)
 		if k := d.kubeProxy; k != nil {
 			f.cause(api.CauseKubeProxy, k.Message, k.Remedy)
@@ -160,6 +173,9 @@ func (d diagnosis) judgeAddress(f *findings) {
 		f.fact("%s has %s", d.node, d.key.Addr)
 	default:
 		f.fact("%s has %s, and its fence is %s", d.node, d.key.Addr, a.fence)
+	}
+	if err := d.address.unasked; err != nil {
+		f.unexamined("whether another host answers ARP for %s: %v", d.key.Addr, err)
 	}
 	if d.rival != nil {
 		name := d.rival.MAC
@@ -341,10 +357,10 @@ func (d diagnosis) judgeSilence(f *findings, s *ipvs.Service) {
 	case len(d.flows) > 0 || len(f.Causes) > 0:
 		return
 	case s.Flags&ipvs.OnePacket != 0:
-		f.fact("the kernel keeps no connections of this service (one-packet), so it does not show whether the client's packets arrive")
+		f.unexamined("whether the client's packets arrive and are answered: the kernel keeps no connections of this service (one-packet)")
 		return
 	case d.partial:
-		f.fact("no connection of the client with this service was found")
+		f.unexamined(noneFound)
 		return
 	}
 	if len(d.others) > 0 {

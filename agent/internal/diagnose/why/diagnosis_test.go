@@ -70,6 +70,7 @@ func TestDiagnosis(t *testing.T) {
 		change  func(*diagnosis) // to the default case
 		facts   []string
 		causes  []api.CauseCode
+		unsure  bool   // no cause, but something is unexamined
 		message string // part of the first cause
 		remedy  string // part of its remedy
 	}{
@@ -205,7 +206,7 @@ func TestDiagnosis(t *testing.T) {
 		},
 		{
 			name: "a VIP with a program", change: listening("127.0.0.1:443", "[::]:443"),
-			facts: []string{open, "the table has no service on this port, and a program on d2 listens on [::]:443"},
+			facts: []string{open, "the table has no service on this port, and a program on d2 listens on [::]:443", "the network between the client and d2 is not examined, nor what the program answers"},
 		},
 		{
 			name: "a VIP without a program", change: listening("0.0.0.0:22"),
@@ -221,7 +222,33 @@ func TestDiagnosis(t *testing.T) {
 		},
 		{
 			name: "not all connections are known", table: table, change: func(d *diagnosis) { d.partial = true },
-			facts: []string{open, "no connection of the client with this service was found"},
+			facts: []string{open}, unsure: true,
+		},
+		{
+			name: "strict rp_filter", table: table, change: func(d *diagnosis) { d.address.link, d.way = "eth1", &way{refused: true, back: "eth0"} },
+			facts: []string{open}, causes: []api.CauseCode{api.CauseRoute}, message: "that arrive on eth1: rp_filter", remedy: "eth1/rp_filter=2",
+		},
+		{
+			name: "strict rp_filter, but the packets arrive", table: table, flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 1)},
+			change: func(d *diagnosis) { d.way = &way{refused: true, back: "eth0"} },
+			facts:  []string{open, "the client has connections to 10.1.0.21:443 (1 ESTABLISHED)"},
+		},
+		{
+			name: "no route back", table: table, change: func(d *diagnosis) { d.way = &way{} },
+			facts: []string{open}, causes: []api.CauseCode{api.CauseRoute}, message: "no route from 10.9.0.100 to 198.51.100.7",
+		},
+		{
+			name: "the VIP's network is lost", table: table,
+			change: func(d *diagnosis) {
+				d.address.link = "eth1"
+				d.faults = []api.Fault{{Code: "vip-isolated", Interface: "eth2", Message: "other"}, {Code: "vip-isolated", Interface: "eth1", Message: "deaf"}}
+			},
+			facts: []string{open}, causes: []api.CauseCode{api.CauseDirector}, message: "on d2, deaf",
+		},
+		{
+			name: "no question for ARP", table: table, flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 1)},
+			change: func(d *diagnosis) { d.address.unasked = errors.New("no socket") },
+			facts:  []string{open, "the client has connections to 10.1.0.21:443 (1 ESTABLISHED)"}, unsure: true,
 		},
 		{
 			name: "no lease", table: table, change: func(d *diagnosis) { d.address.serves = false },
@@ -262,6 +289,9 @@ func TestDiagnosis(t *testing.T) {
 			got := d.judge()
 			if diff := cmp.Diff(tt.facts, got.Facts); diff != "" {
 				t.Errorf("facts (-want +got)\n%s", diff)
+			}
+			if len(got.Causes) == 0 && len(got.Unexamined) > 0 != tt.unsure {
+				t.Errorf("unexamined: %q", got.Unexamined)
 			}
 			var codes []api.CauseCode
 			for _, c := range got.Causes {

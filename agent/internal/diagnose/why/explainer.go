@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -40,11 +39,10 @@ type Config struct {
 	Path    ingress.Path
 	Checker *servers.Checker
 	Others  *firewall.Watcher
-	Counter traffic.Counter // this host's kernel; nil = it cannot count
-	OnHost  bool            // the kernel is no fake, and lists its connections
-	Blocked func() string   // why the director is not serving; "" = it is
+	Counter traffic.Counter    // this host's kernel; nil = it cannot count
+	OnHost  bool               // the kernel is no fake, and lists its connections
+	Faults  func() []api.Fault // of the director
 	Groups  func() []api.GroupStatus
-	Logger  *slog.Logger
 }
 
 // An Explainer answers the question on a director.
@@ -121,9 +119,15 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis) error {
 	if !balanced && !slices.ContainsFunc(to.table.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == to.key.Addr }) {
 		return nil
 	}
+	to.faults = e.cfg.Faults()
 	if to.table.GroupOf(to.key.Addr) == nil && e.cfg.Role.Get().Active { // a group has no lease, fence or ARP
-		to.blocked = e.cfg.Blocked()
+		if i := slices.IndexFunc(to.faults, func(f api.Fault) bool { return f.Blocks }); i >= 0 {
+			to.blocked = to.faults[i].Message
+		}
 		e.examineAddress(ctx, to)
+	}
+	if e.cfg.OnHost {
+		to.way = readWay(to.client, to.key, to.address.link)
 	}
 	if !balanced {
 		to.listeners = new(readListeners(to.key.Protocol))
@@ -156,7 +160,7 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 		return
 	}
 	status := e.cfg.Path.Status()
-	to.address = address{managed: true, serves: status.MayServe(), fence: status.Fence}
+	to.address = address{managed: true, serves: status.MayServe(), fence: status.Fence, link: role.VIPs.Addresses[i].Interface}
 	for _, f := range status.Errors {
 		if f.Address == a && f.Code != fault.VIPRouting { // that fault leaves the address
 			to.address.fault = f.Message
@@ -167,7 +171,7 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 	}
 	var err error
 	if to.rival, err = e.cfg.Path.Rival(ctx, role.VIPs.Addresses[i]); err != nil {
-		e.cfg.Logger.Debug("cannot look for another host with a virtual address", "error", err)
+		to.address.unasked = err
 	}
 }
 

@@ -25,6 +25,7 @@ func (d diagnosis) doubt(f *findings, kind firewall.Kind, server netip.AddrPort)
 	for _, one := range d.firewall {
 		if one.Kind == kind && one.Cause != firewall.Drops && (one.Server == server || !one.Server.IsValid()) {
 			f.fact("on %s, %s", d.node, one.Message)
+			f.Unexamined = addText(f.Unexamined, "whether the firewall of "+d.node+" lets the packets pass")
 		}
 	}
 }

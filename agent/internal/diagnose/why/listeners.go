@@ -102,6 +102,7 @@ func (d diagnosis) judgeListener(f *findings) (explained bool) {
 		case at.Port() != d.key.Port:
 		case accepts(at.Addr(), d.key.Addr):
 			f.fact("the table has no service on this port, and a program on %s listens on %s", d.node, at)
+			f.fact("the network between the client and %s is not examined, nor what the program answers", d.node)
 			return true
 		case !slices.Contains(elsewhere, at):
 			elsewhere = append(elsewhere, at)
