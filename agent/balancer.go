@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -40,6 +41,7 @@ type balancer struct {
 	kernel      hostKernel
 	loop        *reconcile.Loop
 	path        ingress.Path
+	newVIPs     *newvips.Gate      // nil: the path does not use this host's interfaces
 	announcer   *anycast.Keeper    // nil: the agent does not own this host's network
 	strays      *resetguard.Keeper // runs with announcer
 	attacher    *attach.Attacher
@@ -78,6 +80,9 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		return nil, errors.Join(err, k.close())
 	}
 	current := &role.Current{}
+	if network := ingress.NetworkOf(b.path); network != nil {
+		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
+	}
 	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "track")})
 	b.attacher = attach.New(cfg, b.path, current, log.With("part", "attach"))
 	b.sweeper = staleconns.New(staleconns.Config{
@@ -109,8 +114,8 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.director = director.New(director.Config{
 		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
-		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.connections.Fault, b.strays.Fault}, b.others.Notices()),
-		Role:    current, Loop: b.loop, Path: b.path, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
+		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.newVIPs.Fault, b.sweeper.Fault, b.connections.Fault, b.strays.Fault}, b.others.Notices()),
+		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.meter = traffic.New(traffic.Config{
@@ -132,6 +137,9 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	b.checker.Start(ctx, host, group)
 	b.connections.Start(ctx, host, group)
 	group.Go(func() error { return b.path.Run(host) })
+	if b.newVIPs != nil {
+		group.Go(func() error { return b.newVIPs.Run(host) })
+	}
 	if b.announcer != nil {
 		group.Go(func() error { return b.announcer.Run(host) })
 		group.Go(func() error { return b.strays.Run(host) })

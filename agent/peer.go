@@ -55,6 +55,8 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 		return peers.Answer(ctx, method, body, b.checker.Health)
 	case peers.Examine:
 		return peers.Answer(ctx, method, body, b.examine)
+	case peers.NewVIPs:
+		return peers.Answer(ctx, method, body, b.newVIPs.Answer)
 	case peers.Reach:
 		return peers.Answer(ctx, method, body, b.checker.Reach)
 	case peers.Shortfall:

@@ -60,8 +60,7 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 			p.served[a.Addr()] = true
 			continue
 		}
-		// An address with a longer lifetime was not added by ipvs-ha, even if the record has it.
-		if r.recorded[a] && ha.Lifetime <= maxAddressLifetime {
+		if ours(a, ha, r.recorded) {
 			present[a] = ha
 			p.ours = append(p.ours, a)
 			continue

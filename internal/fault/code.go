@@ -28,6 +28,7 @@ const (
 	VIPRoutes        Code = "vip-routes"        // this host's routes cannot be read or changed
 	VIPRouting       Code = "vip-routing"       // this host cannot have a route or rule of a VIP
 	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
+	VIPWaits         Code = "vip-waits"         // a new VIP has not started, because another program has the address on a director
 	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for another interface's VIP
 )
 
@@ -67,9 +68,10 @@ const (
 
 // Faults of the configuration file, from package agent.
 const (
-	ConfigInvalid Code = "config-invalid" // the file has a mistake, or a reload has refused it
-	ConfigChanged Code = "config-changed" // the file has changes that a reload would apply
-	RestartNeeded Code = "restart-needed" // the file has changes that only a restart applies
+	ConfigInvalid   Code = "config-invalid"   // the file has a mistake, or a reload has refused it
+	CheckerCommands Code = "checker-commands" // the checker lacks commands that are in effect, or would after its restart
+	ConfigChanged   Code = "config-changed"   // the file has changes that a reload would apply
+	RestartNeeded   Code = "restart-needed"   // the file has changes that only a restart applies
 )
 
 // Faults of vip.attach, from package agent.

@@ -113,6 +113,7 @@ var rules = map[Code]Rule{
 	VIPRouting:       {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
 	VIPServer:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
 	VIPAnswers:       {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself"},
 
 	Attaching:     {Severity: Note, Scope: OfVIPs, Remedy: lookAgain},
 	Attach:        {Severity: Attention, Scope: OfVIPs, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: repairAttach}, // providers throttle
@@ -147,9 +148,10 @@ var rules = map[Code]Rule{
 	Firewall:           {Severity: Attention},
 	KubeProxy:          {Severity: Attention, Scope: OfServices},
 
-	ConfigInvalid: {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
-	ConfigChanged: {Severity: Note, Remedy: "run there: " + reload},
-	RestartNeeded: {Severity: Note, Remedy: "run there: ipvs-ha turn -- systemctl restart ipvs-ha"},
+	ConfigInvalid:   {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
+	CheckerCommands: {Severity: Attention},
+	ConfigChanged:   {Severity: Note, Remedy: "run there: " + reload},
+	RestartNeeded:   {Severity: Note, Remedy: "run there: ipvs-ha turn -- systemctl restart ipvs-ha"},
 
 	// Backups are the last resort, or a sorry page: clients already notice, or the next
 	// failure is an outage. So a service that needs them is worth paging someone at night.

@@ -76,6 +76,7 @@ type Finding struct {
 	Routing  string     `json:"routing,omitempty"`  // why it refuses a route or a rule of the VIP
 	Abstains bool       `json:"abstains,omitempty"` // the director is set up to take no VIPs at all
 	Present  bool       `json:"present,omitempty"`  // another program has put the address on the director
+	Occupied bool       `json:"occupied,omitempty"` // and on a VIP interface, so that a new VIP waits
 	Own      bool       `json:"own,omitempty"`      // and the director has no other address in that subnet
 	Rival    string     `json:"rival,omitempty"`    // the hardware address of another host that answers for it
 	Unasked  string     `json:"unasked,omitempty"`  // why the neighbours could not be asked
@@ -116,6 +117,8 @@ func (q Question) Judge(members []Member) []api.Warning {
 		case t.able == 0 && len(t.unable) > 0 && len(t.present) == 0 && wanted && (fresh || len(t.silent) == 0):
 			warn(NoDirector, fresh, "no director can take the address (%s)", t.unable)
 		case !fresh || len(t.unable) == 0:
+		case len(t.occupied) > 0 && i < len(q.Added) && !ungrouped:
+			warn(InUse, false, "another program has put the address on %s; the VIP waits on all directors until the address is removed there", strings.Join(t.occupied, ", "))
 		case len(t.present) > 0 && wanted:
 			warn(InUse, false, "another program has put the address on %s; ipvs-ha cannot take it there until it is removed", strings.Join(t.present, ", "))
 		case t.able > 0:
@@ -139,6 +142,9 @@ func (q Question) Judge(members []Member) []api.Warning {
 		}
 		if fresh && len(t.odd) > 0 {
 			warn(Subnet, false, "check the address and its prefix length (%s)", t.odd)
+		}
+		if ungrouped && len(t.away) > 0 {
+			warn(InUse, false, "if the agent on %s is stopped, its host still announces and accepts the address, beside the active director; start the agent, or run there: ipvs-ha release --all", strings.Join(t.away, ", "))
 		}
 		if fresh && len(t.silent) > 0 {
 			warn(Unchecked, false, "not checked on every director (%s)", t.silent)
@@ -175,7 +181,7 @@ type tally struct {
 	unable, silent, unrouted   reasons
 	diverted, odd              reasons
 	absent                     []netip.Addr
-	present                    []string
+	present, occupied, away    []string
 	owner, rival               string
 }
 
@@ -187,6 +193,12 @@ func count(a netip.Addr, members []Member) (t tally) {
 		}
 		if f.Present {
 			t.present = append(t.present, m.Name)
+		}
+		if f.Occupied {
+			t.occupied = append(t.occupied, m.Name)
+		}
+		if m.Silent != "" {
+			t.away = append(t.away, m.Name)
 		}
 		t.unrouted.add(m.Name, f.Routing)
 		t.diverted.add(m.Name, f.Diverts)

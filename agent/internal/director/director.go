@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -63,7 +64,8 @@ type Config struct {
 	Role        *role.Current
 	Loop        *reconcile.Loop
 	Path        ingress.Path
-	Announcer   Announcer // nil = this host announces no groups
+	NewVIPs     *newvips.Gate // nil = no VIP waits
+	Announcer   Announcer     // nil = this host announces no groups
 	Connections Connections
 	Events      *events.Log
 	Record      func(cluster.Tenure) // see cluster.Owner
@@ -84,6 +86,7 @@ type Director struct {
 	role        *role.Current // Run writes it
 	loop        *reconcile.Loop
 	path        ingress.Path
+	newVIPs     *newvips.Gate
 	announcer   Announcer
 	connections Connections
 	events      *events.Log
@@ -103,7 +106,7 @@ type Director struct {
 func New(c Config) *Director {
 	d := &Director{
 		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
-		role: c.Role, loop: c.Loop, path: c.Path, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
+		role: c.Role, loop: c.Loop, path: c.Path, newVIPs: c.NewVIPs, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
 	}
 	d.owner = &owner{
 		path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,

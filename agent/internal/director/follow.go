@@ -6,6 +6,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
@@ -48,6 +49,7 @@ func (d *Director) Run(ctx context.Context) error {
 	}
 	for {
 		changed, rounds, owning, verdicts, woken := d.replica.Changed(), d.loop.Changed(), d.path.Changed(), d.servers.Changed(), d.wake.Next()
+		started := d.newVIPs.Changed()
 		var announced <-chan struct{}
 		if d.announcer != nil {
 			announced = d.announcer.Changed()
@@ -63,6 +65,7 @@ func (d *Director) Run(ctx context.Context) error {
 		case <-changed:
 		case <-rounds:
 		case <-owning:
+		case <-started:
 		case <-announced:
 		case <-verdicts:
 		case <-woken:
@@ -77,12 +80,13 @@ func (d *Director) Run(ctx context.Context) error {
 // A follower is the state of the follow loop.
 type follower struct {
 	*Director
-	next  role.Role         // the newest role, which Run publishes
-	given reconcile.Desired // the last value given to the converge loop
-	real  realServer        // the VIPs for which this director is also a real server
-	group groupState
-	holds bool // this node keeps the lease without a quorum, and is not half of a pair
-	alone bool // this half of a pair serves alone
+	next   role.Role          // the newest role, which Run publishes
+	given  reconcile.Desired  // the last value given to the converge loop
+	placed *ingress.Placement // the VIPs of given, including new ones that have not started
+	real   realServer         // the VIPs for which this director is also a real server
+	group  groupState
+	holds  bool // this node keeps the lease without a quorum, and is not half of a pair
+	alone  bool // this half of a pair serves alone
 
 	stretch stretchWatch
 
@@ -110,7 +114,8 @@ func (f *follower) update() roleState {
 	f.noteIsolation(state.Pair)
 	s.leads = f.leads(state)
 	s.stands = state.Stands && eligible(f.Fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
-	if d := f.desired(s.role()); !f.next.CaughtUp || differ(d, f.given) {
+	replicated := f.replica.State()
+	if d := f.desired(replicated, s.role()); !f.next.CaughtUp || differ(d, f.given) {
 		asked := f.loop.Set(d)
 		if d.Role != f.given.Role {
 			wait := patience(syncd.Host{}.BackupOnly())
@@ -118,11 +123,12 @@ func (f *follower) update() roleState {
 			f.due.Reset(wait)
 		}
 		if !f.next.CaughtUp || !d.Table.SameVIPs(f.given.Table) {
-			f.next.VIPs = f.path.Place(d.Table, f.next.VIPs)
+			f.placed = f.path.Place(d.Table, f.placed)
 		}
 		f.given, f.next.CaughtUp = d, true
 		f.group.give(d, asked)
 	}
+	f.next.VIPs = f.newVIPs.Filter(f.placed, replicated)
 	s.daemons, s.overdue = f.loop.Status().Seen >= f.number, !time.Now().Before(f.dueBy)
 	f.next = f.next.In(s.mayOwn(), state.Term, boottime.Now())
 	f.next.Prepared = s.leads && s.daemons
@@ -181,8 +187,7 @@ func (f *follower) leads(state cluster.State) bool {
 }
 
 // desired returns the state that this director's kernel must have in role.
-func (f *follower) desired(role syncd.Role) reconcile.Desired {
-	state := f.replica.State()
+func (f *follower) desired(state fsm.State, role syncd.Role) reconcile.Desired {
 	return reconcile.Desired{
 		Table:     f.withInternal(f.table(state)),
 		Written:   state.Table(),

@@ -109,7 +109,7 @@ func (d *Director) condition(h eligibility, role role.Role, state cluster.State)
 		services: table.Len(), keeps: d.path.TakesVIPs(),
 	}
 	if m := role.VIPs; m != nil && c.keeps {
-		c.wanted = len(m.Addresses) + len(m.Refused)
+		c.wanted = len(m.Addresses) + len(m.Refused) + m.Undecided
 	}
 	for _, notice := range d.notices {
 		if f := notice(); f != nil {

@@ -28,14 +28,19 @@ func (l *Layer2) Examine(ctx context.Context, q impact.Question) (impact.Answer,
 			placed = append(placed, p.Addresses...)
 		}
 	}
-	keeper, onHost := l.keeper.(*vip.Keeper)
-	if !onHost {
+	network := NetworkOf(l)
+	if network == nil {
 		return answer, nil
 	}
-	prospects, err := keeper.Examine(ctx, placed, inquiry(q, l.node.State().Members))
+	occupied, err := network.Occupied()
+	if err != nil {
+		return nil, err
+	}
+	prospects, err := network.keeper.Examine(ctx, placed, inquiry(q, l.node.State().Members))
 	members := otherMACs(l.node.State().Members) // they speak for themselves
 	for i, p := range prospects {
 		f := impact.Finding{Obstacle: p.Obstacle, Routing: p.Routing, Present: p.Present, Own: p.Own, Subnet: p.Subnet, Diverts: p.Diverts, Absent: p.Absent}
+		f.Occupied = p.Present && occupied[placed[i].Addr()]
 		if p.Rival != nil && !slices.Contains(members, fence.MAC(p.Rival)) {
 			f.Rival = p.Rival.String()
 		}

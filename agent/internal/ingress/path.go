@@ -63,6 +63,10 @@ type Placement struct {
 	Addresses []vip.Address
 	Refused   []fault.Fault
 	Unfit     bool // because of Refused
+
+	// New VIPs are not among Addresses until they have started: see package newvips.
+	Waiting   []fault.Fault // another program has these on a director
+	Undecided int           // the directors are being asked about that many
 }
 
 // dated returns p, with the time at which each of its faults began. last is the previous placement, nil for none.

@@ -149,7 +149,7 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 	if !e.cfg.Path.TakesVIPs() || role.VIPs == nil || !a.IsValid() {
 		return
 	}
-	for _, f := range role.VIPs.Refused {
+	for _, f := range slices.Concat(role.VIPs.Refused, role.VIPs.Waiting) {
 		if f.Address == a {
 			to.address = address{managed: true, fault: f.Message}
 			return

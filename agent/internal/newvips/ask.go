@@ -1,0 +1,158 @@
+package newvips
+
+import (
+	"context"
+	"maps"
+	"math"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+const (
+	// askTimeout is how long a director that hangs can delay a new VIP.
+	askTimeout = 500 * time.Millisecond
+	// The pause between two rounds grows from the first value to the second, since a wait may last for days.
+	firstPause, lastPause = 20 * time.Millisecond, 500 * time.Millisecond
+)
+
+// Run asks about the VIPs that have not started, until ctx ends. Without such VIPs it is idle. It returns nil.
+func (g *Gate) Run(ctx context.Context) error {
+	var saved uint64
+	var again <-chan time.Time
+	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-g.wake:
+			pause = firstPause
+		case <-again:
+		}
+		if again = nil; g.round(ctx) {
+			again = time.After(pause)
+		}
+		g.mu.Lock()
+		mark := g.mark
+		g.mu.Unlock()
+		if mark != saved {
+			if saved = mark; !g.save(ctx, mark) {
+				return nil
+			}
+		}
+	}
+}
+
+// round asks once, and reports whether VIPs are still pending.
+func (g *Gate) round(ctx context.Context) (more bool) {
+	g.mu.Lock()
+	pending, before, state := g.pending, g.holders, g.state
+	if len(pending) == 0 {
+		g.holders = nil
+	}
+	g.mu.Unlock()
+	if len(pending) == 0 {
+		return false
+	}
+	q := Question{VIPs: make([]netip.Addr, len(pending))}
+	for i, a := range pending {
+		q.VIPs[i] = a.Addr()
+	}
+	owner := g.owns()
+	findings := g.ask(ctx, q, pending)
+	for i, f := range findings { // a director may lag behind
+		started := setOf(f.Started)
+		forgetRemoved(started, f.Revision, state)
+		findings[i].Started = listOf(started)
+	}
+	start, after := judge(q.VIPs, findings, before, owner && g.owns(), time.Now())
+	if ctx.Err() != nil { // that is why nobody has answered
+		return false
+	}
+	g.publish(start, before, after)
+	return len(start) < len(pending)
+}
+
+func (g *Gate) owns() bool { return g.c.Role.Get().Active && g.c.Role.Lease() > boottime.Now() }
+
+// publish records the result of a round.
+func (g *Gate) publish(start []netip.Addr, before, after holders) {
+	sameNodes := func(a, b map[string]time.Time) bool {
+		return maps.EqualFunc(a, b, func(time.Time, time.Time) bool { return true })
+	}
+	changed := len(start) > 0 || !maps.EqualFunc(before, after, sameNodes)
+	g.mu.Lock()
+	if g.holders = after; changed {
+		starts := setOf(start)
+		for _, a := range g.pending { // the table may have lost some meanwhile
+			if starts[a.Addr()] {
+				g.started[a.Addr()] = true
+			}
+		}
+		g.split()
+	}
+	g.mu.Unlock()
+	if !changed {
+		return
+	}
+	g.changed.Tell()
+	if freed := slices.DeleteFunc(start, func(a netip.Addr) bool { return before[a] == nil }); len(freed) > 0 {
+		g.c.Logger.Info("a VIP that has waited for another program starts", "vip", freed[0], "count", len(freed))
+	}
+	if f := g.Fault(); f != nil && !maps.EqualFunc(before, after, sameNodes) {
+		g.c.Logger.Warn("a new VIP waits", "vip", f.Address, "count", f.More+1, "reason", f.Message)
+	}
+}
+
+// ask returns a finding for each director.
+func (g *Gate) ask(ctx context.Context, q Question, pending []vip.Address) []finding {
+	directors := peers.Directors(g.c.Node.State())
+	findings := make([]finding, len(directors))
+	var wg sync.WaitGroup
+	for i, m := range directors {
+		wg.Go(func() { findings[i] = g.askDirector(ctx, m, q) })
+	}
+	wg.Wait()
+	if !slices.ContainsFunc(findings, func(f finding) bool { return f.silent }) {
+		return findings
+	}
+	answering, err := g.c.Host.Answering(ctx, pending)
+	if err != nil {
+		g.c.Logger.Debug("cannot ask the network about new VIPs", "error", err)
+	}
+	for i, m := range directors {
+		macs := strings.Fields(m.MACs)
+		for a, mac := range answering {
+			if findings[i].silent && slices.Contains(macs, mac.String()) {
+				findings[i].Occupied = append(findings[i].Occupied, a)
+			}
+		}
+	}
+	return findings
+}
+
+func (g *Gate) askDirector(ctx context.Context, m cluster.Member, q Question) finding {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var r peers.Reply[Answer]
+	if m.Local {
+		r.Result, r.Err = g.Answer(ctx, q)
+	} else {
+		r = peers.Ask[Answer](ctx, g.c.Node, m, peers.NewVIPs, q)
+	}
+	if r.Err == nil {
+		return finding{node: m.Name, Answer: r.Result}
+	}
+	f := finding{node: m.Name, silent: true}
+	if peers.IsUnknown(r.Err) { // an older release starts every VIP, and the status of the owner shows them
+		f.Started, f.Revision = peers.Ask[api.NodeStatus](ctx, g.c.Node, m, peers.Status, nil).Result.VIPs, math.MaxUint64
+	}
+	return f
+}

@@ -1,0 +1,107 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/vip"
+)
+
+// TestNewVIPWaits adds VIPs that another program has on the active director and on a standby.
+func TestNewVIPWaits(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	alongside(t)
+	const old, v4, v6, free = "10.9.0.100", "10.9.0.101", "2001:db8::101", "10.9.0.102"
+	l := newLab(t, "d1", "d2", "w3")
+	l.vipOnly = true
+	l.addIPv6()
+	for _, n := range l.nodes {
+		n.cluster = unhurried
+	}
+	l.nodes[0].config, l.nodes[1].config = "vip: {interface: eth0}\n", "vip: {interface: eth0}\n"
+	witness := l.nodes[2]
+	l.startAll()
+	l.awaitLeader().mustApply(vipsOnly, "apply", "-f", "-")
+
+	// holds waits until the active director has exactly these VIPs, and that many others wait.
+	holds := func(waiting int, want ...string) (active *node) {
+		t.Helper()
+		l.await(fmt.Sprintf("the VIPs %v, and %d that wait", want, waiting), func() error {
+			s, err := witness.status()
+			var got []string
+			for _, n := range s.Nodes {
+				for _, a := range n.VIPs {
+					got, active = append(got, a.String()), l.node(n.Name)
+					if !slices.Contains(want, a.String()) {
+						t.Fatalf("%s has taken %s", n.Name, a)
+					}
+				}
+			}
+			waits := 0
+			if i := slices.IndexFunc(s.Faults, func(f api.Fault) bool { return f.Code == "vip-waits" }); i >= 0 {
+				waits = s.Faults[i].More + 1
+			}
+			if err == nil && (s.Serving == nil || !slices.Equal(got, want) || waits != waiting) {
+				err = fmt.Errorf("%v, %v", got, s.Faults)
+			}
+			return err
+		})
+		return active
+	}
+	answers := func(addresses ...string) {
+		t.Helper()
+		for _, a := range addresses {
+			l.await("an answer of the other program for "+a, func() error {
+				return inNamespace(witness.ns, func() error {
+					rival, err := vip.FindRival(t.Context(), "eth0", netip.MustParseAddr(a))
+					if err == nil && rival == nil {
+						err = fmt.Errorf("nobody answers")
+					}
+					return err
+				})
+			})
+		}
+	}
+	active := holds(0, old)
+	standby := l.part(l.nodes[:2]...).others(active)[0]
+	l.address(standby.ns, "eth0", v4+"/24")
+	l.address(active.ns, "eth0", v6+"/128")
+	out := witness.mustApply("vips: [{address: "+strings.Join([]string{old, v4, free, `"` + v6 + `"`}, "}, {address: ")+"}]\nservices: []\n", "apply", "--yes", "-f", "-")
+	for _, n := range []*node{active, standby} {
+		if !strings.Contains(out, "another program has put the address on "+n.name+"; the VIP waits") {
+			t.Errorf("no warning about %s: %s", n.name, out)
+		}
+	}
+	holds(2, old, free)
+	answers(v4, v6)
+	if out, code := witness.ha("status", "--check"); code == 0 {
+		t.Errorf("the status is clean: %s", out)
+	}
+
+	// The new owner starts without a memory of the wait, and the other holder's agent is stopped.
+	standby.kill(syscall.SIGTERM)
+	active.kill(syscall.SIGTERM)
+	standby.start()
+	holds(2, old, free)
+	answers(v4, v6)
+	active.start()
+
+	l.run("ip", "-n", standby.ns, "addr", "del", v4+"/24", "dev", "eth0")
+	holds(1, old, v4, free)
+	l.run("ip", "-n", active.ns, "addr", "del", v6+"/128", "dev", "eth0")
+	owner := holds(0, old, v4, free, v6)
+
+	// A VIP in service stays, also after a restart.
+	other := l.part(l.nodes[:2]...).others(owner)[0]
+	l.address(other.ns, "eth0", v4+"/32")
+	owner.kill(syscall.SIGTERM)
+	other.kill(syscall.SIGTERM)
+	owner.start()
+	holds(0, old, v4, free, v6)
+}
