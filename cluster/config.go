@@ -63,6 +63,8 @@ type Config struct {
 	Failback time.Duration
 	// Warm reports whether this node could take over without a loss. It must not block. Nil: always.
 	Warm func() bool
+	// Claim returns what else a failback depends on. It must not block. Nil: the Owner's preference, and no handicap.
+	Claim func() Claim
 	// Drained reports whether an operator has drained the director with that name, which may therefore stop soon. Its
 	// vote then moves to a non-voter, if there is one. It must not block. Nil: none is drained.
 	Drained func(name string) bool

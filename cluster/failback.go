@@ -22,6 +22,9 @@ type Failback struct {
 	After    time.Duration // its Config.Failback, plus the pause after Failures
 	Due      time.Time     // zero: the director is not ready, so its time is not running
 	Failures int           // failbacks to it that have failed in a row, or have not lasted
+
+	// Obstacle is the Why of the Handicap that holds the failback up, and Remedy says what ends it; "": none does.
+	Obstacle, Remedy string
 }
 
 // A claimant is another director as the leader sees it when it decides on a failback.
@@ -29,7 +32,8 @@ type claimant struct {
 	entry
 	after      time.Duration // its Config.Failback
 	preference int
-	ready      bool // it answers, is eligible, and knows the connections
+	ready      bool     // it answers, is eligible, knows the connections, and has no obstacle
+	obstacle   Handicap // zero: none
 }
 
 // failbacks decides when the leader hands over to a preferred director. It reads no clock and does no I/O.
@@ -76,7 +80,7 @@ func (f *failbacks) next(now time.Time, term uint64, own int, others []claimant)
 }
 
 func (f *failbacks) plan(c claimant) Failback {
-	plan := Failback{ID: c.ID, Name: cmp.Or(c.Name, c.ID), After: c.after}
+	plan := Failback{ID: c.ID, Name: cmp.Or(c.Name, c.ID), After: c.after, Obstacle: c.obstacle.Why, Remedy: c.obstacle.Remedy}
 	if c.ID == f.last && f.failures > 0 {
 		plan.Failures = f.failures
 		plan.After += min(failbackPause<<min(f.failures-1, 16), maxFailbackPause)

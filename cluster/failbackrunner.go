@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,13 +31,13 @@ func (l *leadership) failBackIfDue(ctx context.Context, next Failback) {
 
 // claimants returns the other directors that answer and have Config.Failback.
 func (l *leadership) claimants() (list []claimant) {
-	answers := l.book.lastAnswers()
+	answers, own := l.book.lastAnswers(), sync.OnceValue(l.claim)
 	for _, s := range l.raft.servers() {
 		h, ok := answers[string(s.ID)]
 		if !ok || h.Failback == 0 {
 			continue
 		}
-		c := claimant{entry: h.entry, after: h.Failback, preference: h.Fitness.Preference, ready: h.readyForFailback()}
+		c := h.claimant(own())
 		if s.Suffrage == raft.Voter { // its reports are more frequent than hellos
 			report, fresh := l.report(h.ID)
 			c.ready = c.ready && fresh && report.Class == 0
@@ -58,7 +59,7 @@ func (l *leadership) failBack(ctx context.Context, f Failback) error {
 	if err != nil {
 		return err
 	}
-	if h.Failback == 0 || !h.readyForFailback() || h.Fitness.Preference <= l.fitness().Preference {
+	if c := h.claimant(l.claim()); c.after == 0 || !c.ready || c.preference <= l.fitness().Preference {
 		return fmt.Errorf("%w: %s is no longer ready, or no longer preferred", ErrRefused, e.Name)
 	}
 	reason := fmt.Sprintf("failback: %s is preferred, and has been eligible for %v", e.Name, f.After)

@@ -36,16 +36,12 @@ type hello struct {
 	// Pair is PairConfig.Wanted. Paired means that the node follows the rules of a pair.
 	Pair   bool `json:"pair,omitempty"`
 	Paired bool `json:"paired,omitempty"`
-	// Failback is Config.Failback. Warm is the result of Config.Warm, if Failback is set.
+	// Failback is Config.Failback. Warm and Claim are set with it; see addClaim.
 	Failback time.Duration `json:"failback,omitempty"`
 	Warm     bool          `json:"warm,omitempty"`
+	Claim    *helloClaim   `json:"claim,omitempty"`
 	// Blocked lists the addresses to which the node cannot connect, although their agents connect to it.
 	Blocked []string `json:"blocked,omitempty"`
-}
-
-// readyForFailback reports whether the node has no fault, has had none just now, and knows the connections.
-func (h hello) readyForFailback() bool {
-	return h.Warm && h.Fitness.Class == 0 && (h.Told == nil || h.Told.Class == 0)
 }
 
 // forAll returns as much of f as all members that answer understand. Directors that rank each other
@@ -89,9 +85,7 @@ func (n *Node) hello() hello {
 	if n.cfg.Profile.Lease != 0 {
 		h.Told = new(readLease(n.lease, (*lease.Machine).Told))
 	}
-	if n.cfg.Failback > 0 && !n.cfg.Witness {
-		h.Failback, h.Warm = n.cfg.Failback, n.cfg.Warm == nil || n.cfg.Warm()
-	}
+	n.addClaim(&h)
 	if leader := n.raft.leader(); leader.ID != "" {
 		h.Leader = &leader
 	}

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -14,6 +15,11 @@ import (
 func pendingFailback(f cluster.Failback, now time.Time) []api.Fault {
 	if f.ID == "" {
 		return nil
+	}
+	if f.Obstacle != "" {
+		note := reply.Fault(fault.Failback, fmt.Sprintf("failback: %s is preferred, but does not take the VIPs back: %s", f.Name, f.Obstacle))
+		note.Remedy = cmp.Or(f.Remedy, "repair that")
+		return []api.Fault{note}
 	}
 	when := fmt.Sprintf("once it has been eligible, and has known the connections, for %v", f.After)
 	if !f.Due.IsZero() {

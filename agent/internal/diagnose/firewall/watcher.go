@@ -41,6 +41,8 @@ type Config struct {
 type Watcher struct {
 	cfg    Config
 	faults atomic.Pointer[faults]
+	// undecided is true while Run has not judged a service yet, or has found a fault only once.
+	undecided atomic.Bool
 
 	mu     sync.Mutex
 	reader ruleset.Reader
@@ -125,6 +127,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	defer w.Close()
 	var last survey
 	failed := false
+	w.undecided.Store(true)
 	for pause := interval; ; {
 		if !notify.Sleep(ctx, pause) {
 			return nil
@@ -132,6 +135,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		start := time.Now()
 		next, err := w.look(last)
 		w.publish(last.faults, next.faults)
+		w.undecided.Store(next.table.Len() == 0 || next.faults.unconfirmed(last.faults))
 		last, pause = next, min(max(interval, restShare*time.Since(start)), maxPause)
 		if err != nil {
 			pause = maxPause // each attempt may run modprobe
@@ -141,6 +145,19 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 		failed = err != nil
 	}
+}
+
+// Undecided reports whether the firewall may have a fault that Notices does not return yet.
+func (w *Watcher) Undecided() bool { return w.undecided.Load() && w.cfg.Table().Len() > 0 }
+
+// unconfirmed reports whether now has a fault of a kind that the look before did not find.
+func (now faults) unconfirmed(before faults) bool {
+	for kind, f := range now {
+		if f.Code != "" && before[kind].Code == "" {
+			return true
+		}
+	}
+	return false
 }
 
 // publish keeps the faults that two looks in a row have found. One look may fall into a reload of the firewall.

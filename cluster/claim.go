@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+)
+
+// Limits of a Claim in a hello.
+const (
+	maxHandicaps    = 16
+	maxHandicapText = 300 // bytes
+)
+
+// A Claim is what a director says about a failback to it, or away from it.
+type Claim struct {
+	// Preference is the operator's. That of the director's Fitness may be lower.
+	Preference int        `json:"preference"`
+	Handicaps  []Handicap `json:"handicaps,omitempty"`
+}
+
+// A Handicap makes a director serve worse, although it may leave it eligible. A failback is never needed, so it goes
+// to no director that has a handicap which the leader lacks.
+type Handicap struct {
+	Key    string `json:"key,omitempty"` // equal on directors that share the handicap; "": none shares it
+	Why    string `json:"why"`           // for people, as is Remedy
+	Remedy string `json:"remedy,omitempty"`
+	Pins   bool   `json:"pins,omitempty"` // no move could finish now, so no failback leaves this director either
+}
+
+// A helloClaim is the part of a hello that a director with Config.Failback adds.
+type helloClaim struct {
+	Claim
+	Warm bool `json:"warm,omitempty"` // the result of Config.Warm
+}
+
+// claim returns this node's Claim, within its limits.
+func (b *base) claim() Claim {
+	if b.cfg.Claim == nil {
+		return Claim{Preference: b.fitness().Preference}
+	}
+	return b.cfg.Claim().bounded()
+}
+
+func (c Claim) bounded() Claim {
+	if more := len(c.Handicaps) - (maxHandicaps - 1); more > 1 { // what the others cannot compare is not shared
+		rest := c.Handicaps[maxHandicaps-1:]
+		pins := slices.ContainsFunc(rest, func(h Handicap) bool { return h.Pins })
+		c.Handicaps = append(c.Handicaps[:maxHandicaps-1:maxHandicaps-1], Handicap{Why: shorten.AndMore(rest[0].Why, more), Remedy: rest[0].Remedy, Pins: pins})
+	}
+	c.Handicaps = slices.Clone(c.Handicaps)
+	for i := range c.Handicaps {
+		for _, text := range []*string{&c.Handicaps[i].Key, &c.Handicaps[i].Why, &c.Handicaps[i].Remedy} {
+			*text = (*text)[:min(len(*text), maxHandicapText)]
+		}
+	}
+	return c
+}
+
+// addClaim sets the fields of h that are about failback. A leader of an older release reads only Warm, and cannot tell
+// which handicaps it shares, so all of them stop it.
+func (b *base) addClaim(h *hello) {
+	if b.cfg.Failback <= 0 || b.cfg.Witness {
+		return
+	}
+	h.Failback, h.Claim = b.cfg.Failback, &helloClaim{b.claim(), b.cfg.Warm == nil || b.cfg.Warm()}
+	h.Warm = h.Claim.Warm && len(h.Claim.Handicaps) == 0
+}
+
+// claimant returns the director that has sent h, as a leader with the claim own sees it.
+func (h hello) claimant(own Claim) claimant {
+	claim := h.Claim
+	if claim == nil { // an older release
+		claim = &helloClaim{Claim{Preference: h.Fitness.Preference}, h.Warm}
+	}
+	c := claimant{entry: h.entry, after: h.Failback, preference: claim.Preference}
+	if i := slices.IndexFunc(claim.Handicaps, func(theirs Handicap) bool {
+		return theirs.Key == "" || !slices.ContainsFunc(own.Handicaps, func(ours Handicap) bool { return ours.Key == theirs.Key })
+	}); i >= 0 {
+		c.obstacle = claim.Handicaps[i]
+	} else if i := slices.IndexFunc(own.Handicaps, func(ours Handicap) bool { return ours.Pins }); i >= 0 {
+		c.obstacle = own.Handicaps[i]
+		c.obstacle.Why = "on the active director, " + c.obstacle.Why
+	}
+	c.ready = c.obstacle == Handicap{} && claim.Warm && h.Fitness.Class == 0 && (h.Told == nil || h.Told.Class == 0)
+	return c
+}
