@@ -94,7 +94,7 @@ const (
 	ServesAlone Code = "serves-alone" // half of a pair serves without a majority
 	BeaconPath  Code = "beacon-path"  // a path of the beacons does not work, although both directors run
 	NoGateway   Code = "no-gateway"   // no VIP interface has a default gateway
-	VIPIsolated Code = "vip-isolated" // neither the peer nor a gateway is heard on a VIP interface
+	VIPIsolated Code = "vip-isolated" // in any cluster: a VIP interface has a carrier, but has lost its network
 	PairKey     Code = "pair-key"     // cluster.pair has no effect, or only one half still sets it
 )
 

@@ -206,7 +206,7 @@ var rules = map[Code]Rule{
 	ServesAlone: {Severity: Attention, Remedy: startAgents},
 	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
 	NoGateway:   {Severity: Note, Scope: OfVIPs, Remedy: "add a default route, if the network has a router"},
-	VIPIsolated: {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Remedy: "repair the switch port or the VLAN of this interface"},
+	VIPIsolated: {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIsolated, CountsAfter: moment, Remedy: "repair the switch port or the VLAN of this interface"},
 	PairKey:     {Severity: Attention, Shared: true, Remedy: "set cluster.pair on two directors, or on none, and restart their agents"},
 
 	Unchecked:     {Severity: Attention},

@@ -95,7 +95,7 @@ type Director struct {
 	wake    notify.Change // makes Run look again
 	started time.Duration // when the agent started, as time since boot
 
-	isolated atomic.Pointer[[]fault.Fault]    // Run writes it; see noteIsolation
+	isolated atomic.Pointer[isolationFaults]  // Run writes it; see noteIsolation
 	groups   atomic.Pointer[[]publishedGroup] // Run writes it
 	layout   atomic.Pointer[fault.Layout]     // the last one in use; see eligibility
 	drainer  atomic.Pointer[drainer]          // nil: none so far

@@ -20,7 +20,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -201,26 +200,5 @@ func TestElectedBesideALoneOwner(t *testing.T) {
 		if !d.role.Get().Active {
 			t.Error("the leader stays a standby after the owner has gone")
 		}
-	})
-}
-
-// TestIsolation checks that a standby counts a silent VIP interface before the active director does.
-func TestIsolation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d, node := startStandby(t, memkernel.New(), &routedPath{}, &fakeConnections{})
-		expect := func(after time.Duration, standby, active fault.Class) {
-			t.Helper()
-			time.Sleep(after)
-			h := d.eligibility(d.role.Get())
-			got := h.fitness().Class
-			if h.active = true; got != int(standby) || h.fitness().Class != int(active) {
-				t.Errorf("class %d as a standby, and %+v if active; want %d and %d", got, h.fitness(), standby, active)
-			}
-		}
-		node.SetPair(cluster.PairState{Peer: "d2", Isolated: []string{"eth0"}})
-		expect(2*time.Second, fault.ClassIsolated, 0)
-		expect(2*time.Second, fault.ClassIsolated, fault.ClassIsolated)
-		node.SetPair(cluster.PairState{Peer: "d2"})
-		expect(time.Second, 0, 0)
 	})
 }

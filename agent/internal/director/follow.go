@@ -111,7 +111,7 @@ func (f *follower) update() roleState {
 	state := f.node.State()
 	s := roleState{owner: f.path.Status().MayServe()}
 	f.serveLocally(state)
-	f.noteIsolation(state.Pair)
+	f.noteIsolation(state.Isolated)
 	s.leads = f.leads(state)
 	s.stands = state.Stands && eligible(f.Fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
 	replicated := f.replica.State()

@@ -111,6 +111,7 @@ func (d *Director) condition(h eligibility, role role.Role, state cluster.State)
 	if m := role.VIPs; m != nil && c.keeps {
 		c.wanted = len(m.Addresses) + len(m.Refused) + m.Undecided
 	}
+	c.notices = append(c.notices, d.isolationFaults().undecided...)
 	for _, notice := range d.notices {
 		if f := notice(); f != nil {
 			c.notices = append(c.notices, *f)

@@ -69,6 +69,14 @@ func (n *Node) SetPair(p cluster.PairState) {
 	n.state.Pair, n.state.Holds = p, p.Alone
 }
 
+// SetIsolated says which VIP interfaces have lost their network.
+func (n *Node) SetIsolated(list ...cluster.Isolation) {
+	defer n.changed.Tell()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.state.Isolated = list
+}
+
 // ID implements peers.Node.
 func (n *Node) ID() string { return "d1" }
 

@@ -1,0 +1,50 @@
+package director
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// olderHalfLag is how much later than this node an older half of a pair may notice that they have lost each other.
+const olderHalfLag = 2 * time.Second
+
+// isolationFaults are the faults of VIP interfaces that have lost their network.
+type isolationFaults struct {
+	certain []fault.Fault
+	// Only status lists these. If they counted, the VIPs would move to whichever side notices last.
+	undecided []fault.Fault
+}
+
+// noteIsolation publishes the faults. Fitness cannot read the cluster's state itself, because the cluster calls it.
+func (f *follower) noteIsolation(list []cluster.Isolation) {
+	var next isolationFaults
+	for _, i := range list {
+		one := fault.Fault{Code: fault.VIPIsolated, Subject: fault.Subject{Interface: i.Interface}, Message: i.Reason}
+		if i.Mutual {
+			one.Lag = olderHalfLag
+		}
+		if i.Undecided {
+			one.Remedy = "repair the switch port or the VLAN of this interface, on both hosts"
+			next.undecided = append(next.undecided, one)
+		} else {
+			next.certain = append(next.certain, one)
+		}
+	}
+	before, now := f.isolationFaults(), time.Now()
+	fault.Date(next.certain, before.certain, now)
+	fault.Date(next.undecided, slices.Concat(before.certain, before.undecided), now)
+	f.isolated.Store(&next)
+}
+
+func (d *Director) isolationFaults() isolationFaults {
+	if list := d.isolated.Load(); list != nil {
+		return *list
+	}
+	return isolationFaults{}
+}
+
+// isolation returns the faults that count against this director.
+func (d *Director) isolation() []fault.Fault { return d.isolationFaults().certain }

@@ -1,0 +1,46 @@
+package director
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
+)
+
+func TestIsolation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, node := startStandby(t, memkernel.New(), &routedPath{}, &fakeConnections{})
+		expect := func(after time.Duration, standby, active fault.Class, listed bool) {
+			t.Helper()
+			time.Sleep(after)
+			h := d.eligibility(d.role.Get())
+			got := h.fitness().Class
+			if h.active = true; got != int(standby) || h.fitness().Class != int(active) {
+				t.Errorf("class %d as a standby, and %+v if active; want %d and %d", got, h.fitness(), standby, active)
+			}
+			var status api.NodeStatus
+			d.Report(&status, node.State())
+			if slices.ContainsFunc(status.Faults, func(f api.Fault) bool { return f.Code == string(fault.VIPIsolated) }) != listed {
+				t.Errorf("status lists %+v", status.Faults)
+			}
+		}
+		node.SetIsolated(cluster.Isolation{Interface: "eth0"})
+		expect(100*time.Millisecond, fault.ClassIsolated, 0, true)
+		expect(400*time.Millisecond, fault.ClassIsolated, fault.ClassIsolated, true)
+		if got := d.isolation()[0].Interface; got != "eth0" {
+			t.Errorf("the fault concerns the interface %q", got)
+		}
+		node.SetIsolated(cluster.Isolation{Interface: "eth0", Undecided: true})
+		expect(time.Minute, 0, 0, true)
+		node.SetIsolated(cluster.Isolation{Interface: "eth0", Mutual: true})
+		expect(2*time.Second, fault.ClassIsolated, 0, true)
+		expect(time.Second, fault.ClassIsolated, fault.ClassIsolated, true)
+		node.SetIsolated()
+		expect(time.Second, 0, 0, false)
+	})
+}
