@@ -28,7 +28,7 @@ export IPVS_HA_PROGRAMS := required
 # $(call only,NEED...) leaves out the tests that have none of these needs and labels, unless RUN names them.
 only = IPVS_HA_ONLY='$(if $(RUN),,$(1))'
 # $(call needing,NEED|NEED) lists the packages with such tests, except those that have a target of their own.
-needing = $(patsubst %/,%,$(sort $(dir $(shell grep -rlE --include='*_test.go' --exclude-dir={bin,.guest,e2e,linearizability} 'testenv\.($(1))\b' .))))
+needing = $(patsubst %/,%,$(sort $(dir $(shell grep -rlE --include='*_test.go' --exclude-dir={bin,.guest,e2e,linearizability,random} 'testenv\.($(1))\b' .))))
 
 on-kernel = IPVS_HA_REAL_KERNEL=required go test -count=1 -p 1 $(SELECT)
 
@@ -49,7 +49,7 @@ export IPVS_HA_ROUTING = $(ROUTING)
 .NOTPARALLEL:
 .PHONY: help build package demo demo-anycast test quick lint browser unit readers package-test install-test ansible-test native oracle-test
 .PHONY: kernel precompile precompile-race e2e anycast-test doctor-test linearizability linearizability-long apidiff compat upgrade-test
-.PHONY: steady simulation guest fmt licenses clean
+.PHONY: random random-short random-ipvs steady simulation guest fmt licenses clean
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -180,6 +180,27 @@ linearizability: build guest ## reads and writes on three agents under faults, j
 linearizability-long: ROUNDS = 20
 linearizability-long: build guest ## the same in ROUNDS longer rounds, of over a minute each
 	$(call linearizable,18000)
+
+# Another build can be judged too: make random BIN=/usr/bin/ipvs-ha
+BIN = $(CURDIR)/bin/ipvs-ha
+# $(call at-random,TEST,OPTIONS OF THE GUEST). The last cluster may take a quarter of an hour more than MINUTES.
+at-random = IPVS_HA_BIN=$(abspath $(BIN)) IPVS_HA_LOGS=$(if $(findstring --native,$(2)),$(CURDIR)/bin/random) IPVS_HA_TRACE=$(TRACE) \
+	IPVS_HA_MINUTES=$(MINUTES) IPVS_HA_SEED=$(SEED) IPVS_HA_SIZES='$(SIZES)' IPVS_HA_ACTIONS='$(ACTIONS)' \
+	$(call report,$(if $(MINUTES),standard-verbose,testname)) e2e/guest/test $(2) --timeout $$((($(or $(MINUTES),0) + 15) * 60)) -- ./internal/random -test.run=$(1)
+random-short: MINUTES =
+random-short: build guest ## a few seeded faults and commands on a pair, three and seven nodes; status must tell what clients get
+	$(call at-random,TestRandom,--native --tmpfs)
+
+random: MINUTES = 10
+random: SIZES = 2 3 7
+random: build guest ## the same with all actions and random features, for MINUTES; takes SEED, SIZES and ACTIONS
+	$(call at-random,TestRandomLong,--native --tmpfs)
+
+random-ipvs: MINUTES = 5
+random-ipvs: SIZES = 2 3
+random-ipvs: PACE = 1
+random-ipvs: build guest ## the same in the guest, with a service and held connections
+	$(call at-random,TestRandomWithIPVS,--guest --file $(abspath $(BIN)))
 
 apidiff: ## whether the exported Go API still has all that the releases had
 	go -C tools/apidiff test .

@@ -1,0 +1,19 @@
+// Package random is a random test of the whole product. It has only tests, and treats ipvs-ha as a black box.
+//
+// A seed draws the features of a cluster, and then its episodes. An episode is either a story, which begins on a
+// healthy cluster, or a few steps with faults and operator's commands. It ends with the repair of all faults. After each
+// step, the oracle compares what the test has done (the model) with what clients get, what the hosts have, and what
+// status says (the view).
+//
+//	features_test.go  what a cluster may use; each feature has its settings and its own rule
+//	actions_test.go   faults and commands that may come in any order
+//	stories_test.go   procedures of several steps
+//	model_test.go     what follows from the actions so far
+//	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
+//	random_test.go    the tests and their variables
+//
+// Two owners, a panic and an unexpected exit are findings at once. The other rules describe stable states: one is
+// broken only if it fails in every view for a long time, so a busy machine causes no finding.
+//
+// Some targets depend on who serves, so a seed repeats the features and the kinds of actions, but not every outcome.
+package random

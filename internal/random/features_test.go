@@ -1,0 +1,217 @@
+package random
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+)
+
+// A feature is something that a cluster may use. All functions are optional.
+type feature struct {
+	name     string
+	odds     float64
+	fits     func(*run) bool
+	choose   func(*run)        // before the hosts exist
+	prepare  func(*run)        // before they boot; it may add to the table
+	director func(*run, *host) // adds to the configuration of a director
+	look     func(*run, *view) // does what the network would do, and adds to a view
+	check    func(*run, *view) error
+	begin    func(*run) // before each episode
+}
+
+// choices are the effects of features that actions and rules depend on.
+type choices struct {
+	witnesses      int
+	timing         object
+	clusterNetwork bool
+	needsChecker   bool
+	serve          string // of the group; empty: no group
+}
+
+// features is the table of all features. Each is drawn on its own, so a new one changes no other in any seed.
+var features = []feature{
+	{name: "witnesses", odds: 0.4, fits: func(r *run) bool { return !r.pair() }, choose: func(r *run) { r.witnesses = 1 + r.rand.IntN(r.size/3) }},
+	// The others have longer timings, which a busy machine can keep.
+	{name: "lan", odds: 0.25, fits: func(r *run) bool { return !r.short && !r.ipvs }, choose: func(r *run) { r.timing = object{} }},
+	{name: "cluster-network", odds: 0.5, choose: func(r *run) { r.clusterNetwork = true }},
+	{name: "nft", odds: 0.35, director: func(_ *run, h *host) { h.section("vip")["fence"] = "nft" }},
+	{name: "failback", odds: 0.4, director: func(_ *run, h *host) { h.section("cluster")["failback"] = "3s" }, check: failedBack},
+	{name: "track", odds: 0.7, director: trackProgram},
+	{
+		name: "primary", odds: 0.15,
+		prepare:  func(r *run) { r.promote(r.hosts[0]) },
+		director: func(_ *run, h *host) { h.track(object{"file": h.file("primary"), "primary": true}) },
+	},
+	{name: "route", odds: 0.5, prepare: addRoute, check: routeFollows},
+	{name: "group", odds: 0.5, prepare: addGroup, look: routeGroup, check: groupAnnounced},
+	{name: "hooks", odds: 0.35, choose: needChecker, director: addHooks, check: hooksRan},
+	{name: "cloud", odds: 0.25, choose: needChecker, prepare: addCloud, director: attachToCloud, look: routeCloud},
+	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, check: connectionsLive},
+}
+
+func (r *run) has(name string) bool {
+	return slices.ContainsFunc(r.features, func(f feature) bool { return f.name == name })
+}
+
+// with returns a test for a feature.
+func with(name string) func(*run) bool { return func(r *run) bool { return r.has(name) } }
+
+func needChecker(r *run) { r.needsChecker = true }
+
+func failedBack(r *run, v *view) error {
+	owner := v.owner()
+	if !r.intact() || owner == nil {
+		return nil
+	}
+	verdict := v.verdicts[owner]
+	for _, f := range verdict.Faults {
+		if f.Code == "failback" {
+			return nil // its pause may be longer than the test
+		}
+	}
+	own, _ := verdict.node(owner)
+	for _, h := range r.where(r.able) {
+		if n, _ := verdict.node(h); h.drained == no && n.Preference > own.Preference {
+			return fmt.Errorf("%s is preferred, but %s serves, and status has no note of it", h, owner)
+		}
+	}
+	return nil
+}
+
+func trackProgram(r *run, h *host) {
+	if r.source("form of track").IntN(2) == 0 {
+		h.track(object{"tcp": "127.0.0.1:80"})
+	} else {
+		h.track(object{"file": h.file("program.pid")})
+	}
+}
+
+func (r *run) promote(h *host) {
+	r.note("%s is the primary", h)
+	if r.primary != nil {
+		r.must(os.Remove(r.primary.file("primary")))
+	}
+	r.primary = h
+	r.write(h.file("primary"), "")
+}
+
+const (
+	routedNetwork = "198.51.100.0/24"
+	agentProtocol = 164 // of the routes that the agent adds
+)
+
+func addRoute(r *run) {
+	r.table["vips"].([]object)[0]["routes"] = []object{{"to": routedNetwork, "via": frontAddress(gatewayNumber)}}
+}
+
+func routeFollows(r *run, v *view) error {
+	if !r.intact() {
+		return nil
+	}
+	for _, h := range r.where((*host).answers) {
+		routes, err := h.ns.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Protocol: agentProtocol}, netlink.RT_FILTER_PROTOCOL)
+		if err != nil || len(routes) > 0 != (h == v.owner()) {
+			return fmt.Errorf("%s has the routes %v (%v); owners: %v", h, routes, err, v.owners)
+		}
+	}
+	return nil
+}
+
+func addGroup(r *run) {
+	r.serve = oneOf(r, "all", "one")
+	group := object{"vips": []string{groupVIP}, "everywhere": true, "serve": r.serve, "fallback": oneOf(r, "best", "none")}
+	r.table["groups"] = object{"edge": group}
+	r.note("group: %v", group)
+}
+
+// announcing returns the hosts whose routing daemon would announce the group from a device.
+func (r *run) announcing(device string) []*host {
+	return r.where(func(h *host) bool { return !h.unplugged && !h.frontLost && h.has(device, groupVIP) })
+}
+
+// routeGroup plays the router, and sends the client along each of its routes.
+func routeGroup(r *run, v *view) {
+	hops := r.announcing("ipvs-serve")
+	if len(hops) == 0 {
+		hops = r.announcing("ipvs-reserve")
+	}
+	working := 0
+	for _, h := range hops {
+		r.must(r.client.RouteReplace(&netlink.Route{Dst: r.prefix(groupVIP + "/32"), Gw: net.ParseIP(frontAddress(h.number))}))
+		if r.visit(groupVIP) == h.name {
+			working++
+		}
+	}
+	if v.partial = working < len(hops); working == 0 {
+		v.dark = append(v.dark, groupVIP)
+	}
+}
+
+func groupAnnounced(r *run, v *view) error {
+	serving := r.announcing("ipvs-serve")
+	for _, h := range slices.Concat(serving, r.announcing("ipvs-reserve")) {
+		if h.standing == retired && !h.running() {
+			return fmt.Errorf("%s has left the cluster, and announces the group", h)
+		}
+	}
+	fit := r.where(func(h *host) bool { return r.works(h) && !h.barred && h.drained == no && r.quorate(h) })
+	if !r.connected() || len(fit) == 0 {
+		return nil
+	}
+	// The active director serves the group, and a fault of the ordinary VIPs may decide who that is.
+	if r.serve == "one" && !slices.ContainsFunc(fit, r.able) {
+		return nil
+	}
+	missing := slices.ContainsFunc(fit, func(h *host) bool { return !slices.Contains(serving, h) })
+	unfit := slices.ContainsFunc(serving, func(h *host) bool { return h.drained == yes || h.program == nil })
+	if unfit || r.serve == "all" && missing || r.serve == "one" && len(serving) != 1 || slices.Contains(v.dark, groupVIP) {
+		return fmt.Errorf("serve: %s; serving: %v, fit: %v, dark: %v", r.serve, serving, fit, v.dark)
+	}
+	return nil
+}
+
+func addHooks(_ *run, h *host) {
+	hook := []string{"/bin/sh", "-c", `echo "$IPVS_HA_STATE" >"$0"`, h.file("state")}
+	h.config["hooks"] = object{"active": hook, "standby": hook}
+}
+
+func hooksRan(r *run, v *view) error {
+	for _, h := range r.where(func(h *host) bool { return h.director() && r.present(h) && !h.frontLost }) {
+		state, _ := os.ReadFile(h.file("state"))
+		if r.connected() && string(state) == "active\n" != slices.Contains(v.owners, h) {
+			return fmt.Errorf("the last hook on %s was %q; owners: %v", h, state, v.owners)
+		}
+	}
+	return nil
+}
+
+// The fake cloud is a directory. Each VIP is a file with the name of the host that gets its packets.
+func addCloud(r *run) { r.must(os.Mkdir(filepath.Join(r.dir, "cloud"), 0o700)) }
+
+func attachToCloud(r *run, h *host) {
+	script := func(text string) []string {
+		return []string{"/bin/sh", "-c", text, filepath.Join(r.dir, "cloud"), h.file("denied")}
+	}
+	h.section("vip")["attach"] = object{
+		"run":     script(`[ ! -e "$1" ] && echo "$IPVS_HA_NODE" >"$0/$IPVS_HA_VIP"`),
+		"verify":  script(`[ -e "$0/$IPVS_HA_VIP" ] && read -r at <"$0/$IPVS_HA_VIP" && [ "$at" = "$IPVS_HA_NODE" ]`),
+		"timeout": "8s",
+	}
+}
+
+// routeCloud makes the client ignore ARP, and follow the cloud.
+func routeCloud(r *run, _ *view) {
+	at, _ := os.ReadFile(filepath.Join(r.dir, "cloud", mainVIP))
+	mac := frontMAC(0)
+	for _, h := range r.where(func(h *host) bool { return h.name == strings.TrimSpace(string(at)) }) {
+		mac = frontMAC(h.number)
+	}
+	r.must(r.client.NeighSet(&netlink.Neigh{
+		LinkIndex: r.link(r.client, "eth0").Attrs().Index, State: netlink.NUD_PERMANENT, IP: net.ParseIP(mainVIP), HardwareAddr: mac,
+	}))
+}

@@ -1,0 +1,271 @@
+package random
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/vishvananda/netlink"
+)
+
+// object is a mapping in a configuration or a table.
+type object = map[string]any
+
+// host is a machine with an agent.
+type host struct {
+	name    string
+	number  int // the last byte of its addresses
+	witness bool
+	dir     string
+	config  object
+
+	ns      *namespace // nil: the power is off
+	agent   *process   // nil: not started
+	helpers []*process // they end with the power
+	program net.Listener
+
+	condition
+}
+
+func (h *host) String() string          { return h.name }
+func (h *host) file(name string) string { return filepath.Join(h.dir, name) }
+func (h *host) socket() string          { return h.file("run/api.sock") }
+
+// section returns a mapping of the configuration, which it creates if necessary.
+func (h *host) section(key string) object {
+	if h.config[key] == nil {
+		h.config[key] = object{}
+	}
+	return h.config[key].(object)
+}
+
+func (h *host) track(entry object) {
+	entries, _ := h.config["track"].([]object)
+	h.config["track"] = append(entries, entry)
+}
+
+// command returns ipvs-ha with an environment that leads only to this host's agent.
+func (h *host) command(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, os.Getenv("IPVS_HA_BIN"), args...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + h.dir, "IPVS_HA_API=unix://" + h.socket()}
+	return cmd
+}
+
+// ask runs a command of the API. It returns the output and the exit status, which is -1 if the command did not end.
+func (h *host) ask(args ...string) (string, int) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	cmd := h.command(ctx, args...)
+	out, _ := cmd.CombinedOutput()
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+// operate is ask with a line in the trace.
+func (r *run) operate(h *host, args ...string) (string, int) {
+	out, status := h.ask(args...)
+	r.note("%s$ ipvs-ha %s: status %d: %.200s", h, strings.Join(args, " "), status, strings.Join(strings.Fields(out), " "))
+	return out, status
+}
+
+// insist repeats a command on changing members until it has been committed, and returns its output.
+func (r *run) insist(args ...string) (out string) {
+	r.await("ipvs-ha "+strings.Join(args, " ")+" succeeds", time.Second, func() bool {
+		var status int
+		out, status = r.operate(r.pick(r.where((*host).answers)), args...)
+		return status == 0 || status == 4
+	})
+	return out
+}
+
+type process struct {
+	*exec.Cmd
+	done chan struct{}
+}
+
+func (p *process) ended() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// kill also ends the children of the process.
+func (p *process) kill() {
+	if !p.ended() {
+		_ = syscall.Kill(-p.Process.Pid, syscall.SIGKILL)
+	}
+	<-p.done
+}
+
+// spawn starts a command that takes the host's configuration. Its output goes to a log that is named after it.
+func (r *run) spawn(h *host, command string, args ...string) *process {
+	log, err := os.OpenFile(h.file(command+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	r.must(err)
+	defer log.Close()
+	p := &process{h.command(context.Background(), append([]string{command, "--config", h.file("config.yaml")}, args...)...), make(chan struct{})}
+	p.Stdout, p.Stderr, p.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true}
+	r.must(h.ns.enter(p.Start))
+	go func() {
+		_ = p.Wait()
+		close(p.done)
+	}()
+	r.t.Cleanup(p.kill)
+	return p
+}
+
+func (r *run) write(file, text string) { r.must(os.WriteFile(file, []byte(text), 0o600)) }
+
+func (r *run) writeJSON(file string, value any) {
+	text, err := json.Marshal(value)
+	r.must(err)
+	r.write(file+".new", string(text))
+	r.must(os.Rename(file+".new", file))
+}
+
+// addHost creates a host whose power is off.
+func (r *run) addHost(name string) *host {
+	h := &host{name: name, number: 11 + len(r.hosts), witness: name[0] == 'w', dir: filepath.Join(r.dir, name)}
+	r.must(os.Mkdir(h.dir, 0o700))
+	r.write(h.file("secret"), secret)
+	r.hosts = append(r.hosts, h)
+	r.t.Cleanup(func() { h.end() })
+	return h
+}
+
+const secret = "the-secret-that-all-members-of-the-lab-share\n"
+
+// boot switches a host on, with an empty kernel. It does not start the agent.
+func (r *run) boot(h *host) {
+	r.note("boot %s", h)
+	h.ns, h.cold = r.newNamespace(), true
+	r.plug(h.ns, h.name, "eth0", frontMAC(h.number), frontAddress(h.number)+"/23")
+	if r.clusterNetwork {
+		r.plug(h.ns, h.name, "eth1", nil, r.clusterAddress(h)+"/24")
+	}
+	r.must(h.ns.RouteAdd(&netlink.Route{Gw: net.ParseIP(frontAddress(gatewayNumber))}))
+	r.must(os.RemoveAll(h.file("run")))
+	r.must(os.Mkdir(h.file("run"), 0o700))
+	r.writeJSON(h.file("config.yaml"), h.config)
+	if h.witness {
+		return
+	}
+	r.startProgram(h)
+	r.eye.watch(h)
+	if r.needsChecker {
+		h.helpers = append(h.helpers, r.spawn(h, "checker"))
+	}
+}
+
+func (r *run) powerOff(h *host) {
+	r.note("power off %s", h)
+	if h.agent != nil {
+		_ = h.agent.Process.Signal(syscall.SIGSTOP) // it must not see its links go
+	}
+	for _, device := range r.devices() {
+		r.must(r.fabric.LinkDel(r.link(r.fabric, port(h.name, device))))
+	}
+	h.end()
+}
+
+func (h *host) end() {
+	if h.agent != nil {
+		h.agent.kill()
+	}
+	for _, p := range h.helpers {
+		p.kill()
+	}
+	if h.program != nil {
+		h.program.Close()
+	}
+	if h.ns != nil {
+		h.ns.close()
+	}
+	h.ns, h.agent, h.helpers, h.program, h.paused, h.unplugged = nil, nil, nil, nil, false, false
+}
+
+// start starts the agent, after the host if necessary.
+func (r *run) start(h *host) {
+	if h.frontLost { // an agent need not miss a path that it has never seen work
+		r.note("%s is back in the clients' network", h)
+		h.frontLost = false
+		r.program()
+	}
+	if h.ns == nil {
+		r.boot(h)
+	}
+	r.note("start %s", h)
+	r.writeJSON(h.file("config.yaml"), h.config)
+	h.agent, h.settled = r.spawn(h, "agent"), false
+}
+
+// stop ends the agent with SIGTERM or SIGKILL.
+func (r *run) stop(h *host, signal syscall.Signal) {
+	r.note("%s: %s", h, signal)
+	agent := h.agent
+	h.agent, h.paused = nil, false
+	_ = agent.Process.Signal(signal)
+	_ = agent.Process.Signal(syscall.SIGCONT)
+	r.await("the agent of "+h.name+" ends", 20*time.Millisecond, agent.ended)
+	if status := agent.ProcessState.ExitCode(); signal == syscall.SIGTERM && status != 0 && h.standing == member {
+		r.fail("%s has stopped with status %d", h, status)
+	}
+}
+
+// release does what the systemd unit does after the agent has ended.
+func (r *run) release(h *host, args ...string) {
+	r.note("release %s %v", h, args)
+	r.await("release ends on "+h.name, 20*time.Millisecond, r.spawn(h, "release", args...).ended)
+}
+
+func (r *run) pause(h *host, paused bool) {
+	r.note("%s paused: %t", h, paused)
+	signal := syscall.SIGCONT
+	if h.paused = paused; paused {
+		signal = syscall.SIGSTOP
+	}
+	r.must(h.agent.Process.Signal(signal))
+}
+
+func (r *run) wipe(h *host) {
+	r.note("delete the data directory of %s", h)
+	r.must(os.RemoveAll(h.file("data")))
+}
+
+// startProgram starts what clients come for: it tells them the name of its host.
+func (r *run) startProgram(h *host) {
+	r.must(h.ns.enter(func() (err error) {
+		h.program, err = net.Listen("tcp4", ":80")
+		return err
+	}))
+	r.write(h.file("program.pid"), "")
+	go accept(h.program, func(conn net.Conn) { _, _ = io.WriteString(conn, h.name) })
+}
+
+func (r *run) killProgram(h *host) {
+	r.note("the program on %s dies", h)
+	h.program.Close()
+	h.program = nil
+	r.must(os.Remove(h.file("program.pid")))
+}
+
+func accept(listener net.Listener, serve func(net.Conn)) {
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer conn.Close()
+			serve(conn)
+		}()
+	}
+}

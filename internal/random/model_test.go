@@ -1,0 +1,160 @@
+package random
+
+import (
+	"math/bits"
+	"slices"
+)
+
+// The model is what the test knows from its own actions. Where the manual allows several outcomes, it demands none.
+
+// standing is a host's relation to the cluster.
+type standing int
+
+const (
+	member   standing = iota
+	joining           // it may or may not be a member yet
+	stranger          // it stands in for a member, with a copied directory or a wrong secret
+	retired           // it was removed or replaced
+)
+
+// A fact may be uncertain, after a command with an unknown outcome.
+type fact int
+
+const (
+	no fact = iota
+	perhaps
+	yes
+)
+
+// condition is what the actions have done to a host.
+type condition struct {
+	standing  standing
+	drained   fact
+	paused    bool
+	unplugged bool
+	frontLost bool // its switch port has left the clients' network, but has a carrier
+	denied    bool // the cloud refuses its requests
+	barred    bool // its vip.allow lacks the group
+	spare     bool // it has given up its vote
+	settled   bool // its agent has seen the whole network work
+	cold      bool // it has booted since the held connections were opened
+}
+
+// situation is what the actions have done to the cluster as a whole.
+type situation struct {
+	cuts    []cut
+	primary *host  // nil: the VIPs follow no primary
+	deaf    bool   // the halves of a pair reject each other's beacons
+	unwell  bool   // a story has caused a fault that status may report
+	trouble string // one that status must report
+}
+
+func (h *host) running() bool  { return h.agent != nil }
+func (h *host) awake() bool    { return h.running() && !h.paused }
+func (h *host) answers() bool  { return h.awake() && h.standing == member }
+func (h *host) director() bool { return !h.witness && h.standing != retired }
+
+func (r *run) where(test func(*host) bool) []*host {
+	return slices.DeleteFunc(slices.Clone(r.hosts), func(h *host) bool { return !test(h) })
+}
+
+func (r *run) some(test func(*host) bool) bool { return slices.ContainsFunc(r.hosts, test) }
+
+func (r *run) pair() bool { return r.size == 2 }
+
+// isolated reports whether no cluster traffic reaches a host.
+func (r *run) isolated(h *host) bool { return h.unplugged || h.frontLost && !r.clusterNetwork }
+
+// present reports whether a host takes part in the cluster, apart from cuts.
+func (r *run) present(h *host) bool { return h.answers() && !r.isolated(h) }
+
+// connected reports whether all running agents can talk to each other.
+func (r *run) connected() bool {
+	return len(r.cuts) == 0 && !r.deaf && !r.some(func(h *host) bool { return h.running() && r.isolated(h) })
+}
+
+// contactLost reports whether the halves of a pair may both serve.
+func (r *run) contactLost() bool {
+	if !r.pair() {
+		return false
+	}
+	silenced := map[*host]bool{}
+	for _, c := range r.cuts {
+		silenced[c.from] = silenced[c.from] || c.only == ""
+	}
+	both := len(silenced) == 2 && r.some(func(h *host) bool { return silenced[h] })
+	return both || r.deaf || r.some(func(h *host) bool { return r.isolated(h) || h.frontLost && len(r.cuts) > 0 })
+}
+
+// works reports whether a director has all that any address needs.
+func (r *run) works(h *host) bool {
+	return h.director() && r.present(h) && !h.frontLost && h.program != nil && (r.primary == nil || r.primary == h)
+}
+
+// able reports whether clients would be served if this director had the VIPs.
+func (r *run) able(h *host) bool { return r.works(h) && !h.denied }
+
+// quorate reports whether h belongs to a set of nodes that all reach each other, and that has a majority whoever votes.
+// Half of a pair needs none.
+func (r *run) quorate(h *host) bool {
+	if r.pair() {
+		return true
+	}
+	nodes := r.where(r.present)
+	need := max(2, r.size-2) - len(r.where(func(h *host) bool { return h.spare }))
+	for set := range uint(1) << len(nodes) {
+		has := func(h *host) bool { i := slices.Index(nodes, h); return i >= 0 && set>>i&1 == 1 }
+		if bits.OnesCount(set) >= need && has(h) && !slices.ContainsFunc(r.cuts, func(c cut) bool { return has(c.from) && has(c.to) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// mustServe reports whether clients must get the main VIP.
+func (r *run) mustServe() bool {
+	// An owner that cannot serve needs contact to hand over.
+	hindered := r.some(func(h *host) bool { return h.director() && h.answers() && !r.able(h) && (r.pair() || !r.isolated(h)) })
+	if hindered && len(r.cuts) > 0 || r.deaf {
+		return false
+	}
+	return r.some(func(h *host) bool { return r.able(h) && r.quorate(h) })
+}
+
+// faulty reports whether anything is wrong with a host.
+func (r *run) faulty(h *host) bool {
+	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || !h.witness && h.program == nil)
+}
+
+// intact reports whether the cluster has no fault. Directors may be drained.
+func (r *run) intact() bool { return r.onlyFaulty(nil) }
+
+func (r *run) onlyFaulty(except *host) bool {
+	return r.connected() && !r.unwell && r.trouble == "" &&
+		!r.some(func(h *host) bool { return h != except && r.faulty(h) || h.standing == retired && h.running() })
+}
+
+// mustPass reports whether status --check must exit with 0: all is intact, but for one director that is drained and stopped.
+func (r *run) mustPass() bool {
+	if !r.some(func(h *host) bool { return r.able(h) && h.drained == no }) {
+		return false
+	}
+	return r.intact() || r.some(func(h *host) bool {
+		return h.drained == yes && h.standing == member && !h.running() && r.onlyFaulty(h)
+	})
+}
+
+// lack returns why status --check must fail even though owner serves, or "".
+func (r *run) lack(owner *host) string {
+	for _, h := range r.where(func(h *host) bool { return h.standing != retired && h.drained == no }) {
+		if !h.awake() || r.isolated(h) {
+			return h.name + " is away, and not drained"
+		}
+	}
+	others := r.where(func(h *host) bool { return h.director() && h != owner })
+	excused := func(h *host) bool { return r.works(h) || h.drained != no || h.standing == joining }
+	if r.primary == nil && len(others) > 0 && !slices.ContainsFunc(others, excused) {
+		return "no other director could take over"
+	}
+	return r.trouble
+}

@@ -1,0 +1,263 @@
+package random
+
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// A plan says what one cluster goes through.
+type plan struct {
+	size     int
+	seed     uint64
+	episodes int
+	until    time.Time     // no episode but the first begins later; zero: no limit
+	hold     time.Duration // how long the rules must hold after a step
+	short    bool          // only actions with a certain outcome
+	ipvs     bool
+	only     []string // names of actions and stories; empty: all
+	repeat   string   // the command that repeats it
+}
+
+// run is the life of one cluster. Only the test's goroutine uses it.
+type run struct {
+	plan
+	choices
+	situation
+
+	t        *testing.T
+	dir, nft string
+	rand     *rand.Rand
+	features []feature
+	table    object
+	hosts    []*host
+	owner    *host // after the last step; may be nil
+	trace    []string
+	steps    int
+
+	fabric, client *namespace
+	eye            *eye
+	writer         *writer
+	held           held
+}
+
+const clock = "15:04:05.000"
+
+// allowed is vip.allow. The first prefix is that of the group.
+var allowed = []string{"192.0.2.0/24", "10.77.0.0/23", "2001:db8::/64"}
+
+func (p plan) run(t *testing.T) {
+	// The path of a socket must be short, and that of t.TempDir has the test's name.
+	dir, err := os.MkdirTemp("", "random")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	r := &run{plan: p, t: t, dir: dir, nft: testenv.Program(t, "nft")}
+	r.form()
+	episodes := 0
+	for episodes < p.episodes && (episodes == 0 || p.until.IsZero() || time.Now().Before(p.until)) {
+		episodes++
+		r.episode(episodes)
+	}
+	r.writer.use(nil)
+	t.Logf("%s: %d episodes, %d steps, %d acknowledged writes", r, episodes, r.steps, r.writer.acks)
+	if os.Getenv("IPVS_HA_TRACE") != "" {
+		t.Log(strings.Join(r.trace, "\n"))
+	}
+}
+
+func (r *run) String() string {
+	var names []string
+	for _, f := range r.features {
+		names = append(names, f.name)
+	}
+	return fmt.Sprintf("%d nodes, seed %d, features %v", r.size, r.seed, names)
+}
+
+// source returns the random numbers for one purpose. What one purpose draws changes nothing for another.
+func (r *run) source(purpose string) *rand.Rand {
+	hash := fnv.New64a()
+	fmt.Fprint(hash, r.size, purpose)
+	return rand.New(rand.NewPCG(r.seed, hash.Sum64()))
+}
+
+// form draws the features, and starts the cluster.
+func (r *run) form() {
+	r.timing = object{"lease": "900ms", "heartbeat": "2100ms", "election": "2100ms", "leader_lease": "1s", "transport": "2100ms"}
+	r.table = object{"services": []object{}, "vips": []object{{"address": mainVIP}}}
+	for _, f := range features {
+		if r.rand = r.source(f.name); r.rand.Float64() < f.odds && (f.fits == nil || f.fits(r)) {
+			r.features = append(r.features, f)
+			if f.choose != nil {
+				f.choose(r)
+			}
+		}
+	}
+	r.buildNetwork()
+	r.openEye()
+	r.startWriter()
+	for i := range r.size - r.witnesses {
+		r.addHost(fmt.Sprint("d", i+1))
+	}
+	for i := range r.witnesses {
+		r.addHost(fmt.Sprint("w", i+1))
+	}
+	for _, f := range r.features {
+		if r.rand = r.source("prepare " + f.name); f.prepare != nil {
+			f.prepare(r)
+		}
+	}
+	for _, h := range r.hosts {
+		r.configure(h)
+		r.start(h)
+	}
+	r.await("the cluster forms", 300*time.Millisecond, func() bool {
+		return !r.some(func(h *host) bool { v := h.verdict(); return v.Leader == "" || len(v.Nodes) < r.size })
+	})
+	table := filepath.Join(r.dir, "table.yaml")
+	r.writeJSON(table, r.table)
+	r.insist("apply", "-f", table, "--wait", "none")
+	r.judge()
+}
+
+func (r *run) configure(h *host) {
+	var join []string
+	for _, o := range r.hosts {
+		join = append(join, r.clusterAddress(o))
+	}
+	h.config = object{
+		"node": h.name, "data_dir": h.file("data"), "api": object{"socket": h.socket()},
+		"cluster": object{"name": "lab", "address": r.clusterAddress(h), "join": join, "secret_file": h.file("secret"), "timing": r.timing},
+	}
+	if r.pair() {
+		h.section("cluster")["pair"] = true
+	} else if slices.Index(r.hosts, h) < 3 {
+		h.section("cluster")["expect"] = 3
+	}
+	if h.witness {
+		h.config["role"] = "witness"
+		return
+	}
+	h.config["vip"] = object{"interface": "eth0", "allow": allowed}
+	h.config["checks"] = object{"socket": h.file("run/checker.sock")}
+	for _, f := range r.features {
+		if f.director != nil {
+			f.director(r, h)
+		}
+	}
+}
+
+func (r *run) episode(number int) {
+	r.note("=== episode %d", number)
+	for _, f := range r.features {
+		if f.begin != nil {
+			f.begin(r)
+		}
+	}
+	draw := r.source(fmt.Sprint("episode ", number))
+	perform := func(a action) {
+		r.note("== %s", a.name)
+		r.rand = rand.New(rand.NewPCG(draw.Uint64(), 0))
+		a.do(r)
+	}
+	stories, actions := r.fitting(stories), r.fitting(actions)
+	switch {
+	case len(stories) > 0 && (len(actions) == 0 || draw.IntN(2) == 0):
+		perform(weighted(draw, stories))
+	case len(actions) > 0:
+		for range 2 + draw.IntN(2+r.size/5) {
+			perform(weighted(draw, actions))
+			if !r.short && draw.IntN(3) == 0 { // a second fault while the cluster deals with the first
+				r.linger(2 * time.Second)
+				perform(weighted(draw, actions))
+			}
+			r.judge()
+		}
+	}
+	r.note("== repair")
+	r.repair()
+	r.judge()
+	r.checkLogs()
+}
+
+func (r *run) fitting(table []action) []action {
+	return slices.DeleteFunc(slices.Clone(table), func(a action) bool {
+		return r.short && !a.certain || a.fits != nil && !a.fits(r) || len(r.only) > 0 && !slices.Contains(r.only, a.name)
+	})
+}
+
+func weighted(draw *rand.Rand, table []action) action {
+	var urn []action
+	for _, a := range table {
+		urn = append(urn, slices.Repeat([]action{a}, a.weight)...)
+	}
+	return urn[draw.IntN(len(urn))]
+}
+
+// every calls do in the background until the test ends.
+func (r *run) every(pause time.Duration, do func()) {
+	var loop sync.WaitGroup
+	r.t.Cleanup(loop.Wait)
+	loop.Go(func() {
+		for r.t.Context().Err() == nil {
+			do()
+			time.Sleep(pause)
+		}
+	})
+}
+
+func (r *run) note(format string, args ...any) {
+	r.trace = append(r.trace, time.Now().Format(clock)+" "+fmt.Sprintf(format, args...))
+}
+
+// must ends the test if the lab itself does not work.
+func (r *run) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatalf("%s\nthe lab has failed (%s): %v", strings.Join(r.trace, "\n"), r, err)
+	}
+}
+
+// fail reports a finding, with all that it takes to understand and repeat it.
+func (r *run) fail(format string, args ...any) {
+	finding := fmt.Sprintf(format, args...)
+	r.note("FINDING: %s", finding)
+	var statuses, logs strings.Builder
+	for _, h := range r.hosts {
+		if h.awake() {
+			out, _ := h.ask("status", "--timeout", "3s")
+			fmt.Fprintf(&statuses, "--- status on %s\n%s", h, out)
+		}
+		log, _ := os.ReadFile(h.file("agent.log"))
+		fmt.Fprintf(&logs, "--- the end of the log of %s\n%s", h, log[max(0, len(log)-3000):])
+	}
+	r.t.Fatalf("\n%s%s--- actions\n%s\n\ncluster: %s\nrepeat:  %s", cmp.Or(r.keepLogs(), logs.String()), &statuses, strings.Join(r.trace, "\n"), r, r.repeat)
+}
+
+// keepLogs copies the logs to where they outlast the test, and returns a line that says so, or "".
+func (r *run) keepLogs() string {
+	root := os.Getenv("IPVS_HA_LOGS")
+	dir := filepath.Join(root, fmt.Sprintf("%d-%d", r.size, r.seed))
+	if root == "" || os.MkdirAll(dir, 0o755) != nil {
+		return ""
+	}
+	logs, _ := filepath.Glob(filepath.Join(r.dir, "*", "*.log"))
+	for _, log := range logs {
+		text, _ := os.ReadFile(log)
+		if os.WriteFile(filepath.Join(dir, filepath.Base(filepath.Dir(log))+"-"+filepath.Base(log)), text, 0o644) != nil {
+			return ""
+		}
+	}
+	return "the logs are in " + dir + "\n"
+}

@@ -1,0 +1,187 @@
+package random
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+)
+
+// A view is one look at the cluster from outside.
+type view struct {
+	owners   []*host
+	answer   string   // the host whose program has answered the client on the main VIP
+	dark     []string // the VIPs from which the client gets nothing
+	partial  bool     // only some of the routes to the group work
+	verdicts map[*host]verdict
+}
+
+// owner returns the only owner, or nil.
+func (v *view) owner() *host {
+	if len(v.owners) != 1 {
+		return nil
+	}
+	return v.owners[0]
+}
+
+// A verdict is what a member says about the cluster.
+type verdict struct {
+	status
+	silent bool // it has not answered
+	passes bool // status --check exits with 0
+	outage bool // the first line says that clients get nothing
+	text   string
+}
+
+// status has the fields of GET /v1/status that every release has.
+type status struct {
+	Leader string
+	Faults []struct{ Code, Severity, Message string }
+	Nodes  []nodeStatus
+}
+
+type nodeStatus struct {
+	Name                     string
+	Voter, Drained, Eligible bool
+	Preference               int
+}
+
+func (s status) node(h *host) (nodeStatus, bool) {
+	i := slices.IndexFunc(s.Nodes, func(n nodeStatus) bool { return n.Name == h.name })
+	if i < 0 {
+		return nodeStatus{}, false
+	}
+	return s.Nodes[i], true
+}
+
+func (h *host) get(path string) ([]byte, error) {
+	client := http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", h.socket())
+		},
+	}}
+	response, err := client.Get("http://agent" + path)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", response.Status, body)
+	}
+	return body, err
+}
+
+func (h *host) getJSON(path string, into any) error {
+	body, err := h.get(path)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, into)
+}
+
+// verdict asks the API, which is much cheaper than the commands.
+func (h *host) verdict() (v verdict) {
+	if err := h.getJSON("/v1/status", &v.status); err != nil {
+		return verdict{silent: true, text: err.Error()}
+	}
+	v.passes = true
+	for _, f := range v.Faults {
+		v.passes = v.passes && f.Severity == "note"
+		v.outage = v.outage || f.Severity == "outage"
+		v.text += fmt.Sprintf("[%s %s: %s] ", f.Severity, f.Code, f.Message)
+	}
+	return v
+}
+
+var allIsWell = regexp.MustCompile(`^lab: \w+ (has been serving|serves)`)
+
+// printedVerdict asks the commands, as an operator and a monitoring system do.
+func (h *host) printedVerdict() verdict {
+	v := h.verdict()
+	out, _ := h.ask("status")
+	first, _, _ := strings.Cut(out, "\n")
+	faults, exit := h.ask("status", "--check")
+	v.passes, v.outage = exit == 0, v.outage && !allIsWell.MatchString(first)
+	v.text = fmt.Sprintf("first line %q; --check exits with %d: %s", first, exit, faults)
+	return v
+}
+
+// look returns a view, with the verdicts that ask returns.
+func (r *run) look(ask func(*host) verdict) *view {
+	v := &view{verdicts: map[*host]verdict{}}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, h := range r.where((*host).answers) {
+		asking.Go(func() {
+			verdict := ask(h)
+			mu.Lock()
+			defer mu.Unlock()
+			v.verdicts[h] = verdict
+		})
+	}
+	defer asking.Wait()
+	v.owners = r.eye.owners()
+	for _, f := range r.features {
+		if f.look != nil {
+			f.look(r, v)
+		}
+	}
+	if v.answer = r.visit(mainVIP); v.answer == "" {
+		v.dark = append(v.dark, mainVIP)
+	}
+	return v
+}
+
+func (r *run) dial(address string) (conn net.Conn, err error) {
+	err = r.client.enter(func() (err error) {
+		conn, err = (&net.Dialer{Timeout: 500 * time.Millisecond, KeepAlive: -1}).Dial("tcp4", address)
+		return err
+	})
+	return conn, err
+}
+
+// visit returns the host whose program answers the client at a VIP, or "".
+func (r *run) visit(vip string) string {
+	conn, err := r.dial(vip + ":80")
+	if err != nil {
+		return ""
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(2 * time.Second))
+	name, _ := io.ReadAll(conn)
+	return string(name)
+}
+
+// addresses returns the IPv4 addresses on a device of the host.
+func (h *host) addresses(device string) (list []string) {
+	if h.ns == nil {
+		return nil
+	}
+	link, err := h.ns.LinkByName(device)
+	if err != nil {
+		return nil
+	}
+	addresses, _ := h.ns.AddrList(link, netlink.FAMILY_V4) // a change may interrupt the list; the next view has all
+	for _, a := range addresses {
+		list = append(list, a.IP.String())
+	}
+	return list
+}
+
+func (h *host) has(device, address string) bool { return slices.Contains(h.addresses(device), address) }
+
+// vips returns the addresses on eth0 that are not the host's own.
+func (h *host) vips() []string {
+	return slices.DeleteFunc(h.addresses("eth0"), func(a string) bool { return a == frontAddress(h.number) })
+}
