@@ -33,6 +33,8 @@ type hello struct {
 	Told *Fitness `json:"told,omitempty"`
 	// Weighs means that the node's release knows Fitness.Weights.
 	Weighs bool `json:"weighs,omitempty"`
+	// Recalls means that the node's release reports Fitness.Failed.
+	Recalls bool `json:"recalls,omitempty"`
 	// Pair is PairConfig.Wanted. Paired means that the node follows the rules of a pair.
 	Pair   bool `json:"pair,omitempty"`
 	Paired bool `json:"paired,omitempty"`
@@ -67,6 +69,7 @@ func (n *Node) hello() hello {
 		Timing:    n.cfg.Profile,
 		Vote:      rec.BootstrapVote,
 		Weighs:    true,
+		Recalls:   true,
 		Pair:      n.cfg.Pair.Wanted,
 		Paired:    rec.Peer.ID != "",
 	}

@@ -26,6 +26,7 @@ type leadership struct {
 	giveVote func(ctx context.Context, e entry, why string) error // see seating.giveVote
 	failed   time.Time                                            // when an automatic transfer last failed
 	failures int                                                  // automatic transfers that have failed in a row
+	spared   []string                                             // the last result of fitter, if it found nobody
 
 	failbacks failbacks
 	pending   atomic.Pointer[Failback] // for Node.State; nil: none
@@ -51,13 +52,20 @@ func (l *leadership) handOver(ctx context.Context) {
 		l.transferToFitter(own)
 		return
 	}
-	l.failures = 0
+	l.failures, l.spared = 0, nil
 	l.failBackIfDue(ctx, next)
 }
 
 // transferToFitter transfers leadership to a director that is fitter than own, if there is one.
 func (l *leadership) transferToFitter(own Fitness) {
-	best, ok := l.fitter(own)
+	best, ok, spared := l.fitter(own)
+	if ok {
+		spared = nil
+	}
+	if len(spared) > 0 && !slices.Equal(spared, l.spared) {
+		l.log.Warn("this node stays leader for now; the fitter directors did no better when they were active", "nodes", spared, "reason", own.Why())
+	}
+	l.spared = spared
 	if !ok || time.Since(l.failed) < l.pause(own) {
 		return
 	}
@@ -83,20 +91,35 @@ func (l *leadership) pause(own Fitness) time.Duration {
 }
 
 // fitter returns the director that should lead instead of this node. That director must answer, have
-// caught up, and be fitter than own. Preference only decides between such directors.
-func (l *leadership) fitter(own Fitness) (best entry, ok bool) {
+// caught up, and be fitter than own. Preference only decides between such directors. spared names those that
+// are passed over, because a move to them has just been of no use.
+func (l *leadership) fitter(own Fitness) (best entry, ok bool, spared []string) {
 	var found Fitness
 	others, _ := l.raft.otherVoters()
+	answers := l.book.lastAnswers()
 	for _, s := range others {
 		report, fresh := l.report(string(s.ID))
 		if !fresh || !report.Fitter(own) || !l.raft.caughtUp(report.LastIndex) {
 			continue
 		}
-		if e := l.raft.member(s); !ok || cmp.Or(report.Compare(found), cmp.Compare(e.ID, best.ID)) < 0 {
+		e := l.raft.member(s)
+		h, greeted := answers[e.ID]
+		report.Failed = h.Fitness.Failed
+		switch {
+		case !report.Helps(own) || greeted && !h.Recalls && keepsComingBack(own):
+			spared = append(spared, e.Name)
+		case !ok || cmp.Or(report.CompareTried(found), cmp.Compare(e.ID, best.ID)) < 0:
 			best, found, ok = e, report.Fitness, true
 		}
 	}
-	return best, ok
+	return best, ok, spared
+}
+
+// keepsComingBack reports whether this leader has handed over twice for the faults that it has now, and is active again
+// within its pause. That is the only sign of a failure on a director whose release reports none.
+func keepsComingBack(own Fitness) bool {
+	f := own.Failed
+	return f != nil && f.Recent && f.Count >= 2 && !own.Fresh && own.Class != lease.WitnessClass
 }
 
 // report returns a voter's latest report to this leader. ok is false when the voter is
@@ -140,7 +163,7 @@ func (l *leadership) bestVoter(ctx context.Context, witness bool) (best hello, o
 		return hello{}, false
 	}
 	return slices.MinFunc(answers, func(a, b hello) int {
-		return cmp.Or(a.Fitness.Compare(b.Fitness), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(a.Fitness.CompareTried(b.Fitness), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.ID, b.ID))
 	}), true
 }
 

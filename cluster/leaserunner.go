@@ -75,7 +75,7 @@ func (l *leaseRunner) locked(f func(*lease.Machine)) (after []func()) {
 	l.judging.Unlock()
 	defer l.mu.Unlock()
 	l.machine.SetFitness(fitness)
-	l.pair.setFitness(fitness, l.machine.Told().Class)
+	l.pair.setFitness(fitness, l.machine.Told().Expected().Class) // beacons carry nothing but the class
 	return l.apply(f)
 }
 

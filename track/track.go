@@ -66,6 +66,7 @@ func newEntry(o Object) *entry {
 		Object:  o,
 		failing: fault.Fault{Code: o.code(), Subject: fault.Subject{Interface: o.Interface, Tracked: o.String()}, Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
 	}
+	e.failing.Delay = o.lag() + time.Duration(max(o.Check.Fall-1, 0))*time.Duration(cmp.Or(o.Check.Retry, o.Check.Interval))
 	e.unknown = fault.Fault{
 		Code: fault.TrackedUnknown, Subject: e.failing.Subject, Object: e.failing.Object, Lag: o.lag(),
 		Message: o.uncertainty("it has no result yet"), Since: time.Now(),

@@ -34,6 +34,11 @@ type Fitness struct {
 	// gets no lease. The other nodes see it in WitnessClass.
 	Barred bool `json:"barred,omitempty"`
 
+	// Failed describes the director's last tenure; nil: nothing speaks against it. It must not be modified.
+	Failed *Failure `json:"failed,omitempty"`
+	// Fresh means that the director is active, and has a fault that began well after it took over.
+	Fresh bool `json:"-"`
+
 	// Settle is how much longer than usual the next improvement must last before the others hear
 	// of it. It gives the active director time to notice the end of a fault that affected all directors.
 	Settle time.Duration `json:"-"`
@@ -73,6 +78,12 @@ func (f Fitness) Bounded() Fitness {
 		reasons = append(reasons, bounded(r))
 	}
 	f.Reasons = reasons
+	if f.Failed != nil {
+		failed := *f.Failed
+		failed.Failed = nil
+		failed.Fitness = failed.Bounded()
+		f.Failed = &failed
+	}
 	return f
 }
 

@@ -92,6 +92,7 @@ type Director struct {
 	events      *events.Log
 
 	owner   *owner
+	tried   sharedTrial
 	wake    notify.Change // makes Run look again
 	started time.Duration // when the agent started, as time since boot
 

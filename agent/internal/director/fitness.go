@@ -28,6 +28,7 @@ type eligibility struct {
 	kernel   reconcile.Status
 	vips     vip.Status    // zero when this node takes no VIPs
 	unmapped []fault.Fault // VIPs without an interface on this node
+	lacking  int           // VIPs that the active director does not have
 	tracked  []fault.Fault
 	attach   []fault.Fault // of vip.attach
 	anycast  []fault.Fault // of the addresses of groups
@@ -35,9 +36,6 @@ type eligibility struct {
 	primary  bool         // the VIPs follow a primary
 	replica  *fault.Fault // nil: none
 }
-
-// Fitness returns the eligibility of this director. The cluster calls it many times a second.
-func (d *Director) Fitness() cluster.Fitness { return d.eligibility(d.role.Get()).fitness() }
 
 // KnowsConnections reports whether a planned move to this director would lose no connection. Unlike Fitness,
 // it does not give up waiting for the proof.
@@ -105,6 +103,9 @@ func (d *Director) eligibility(r role.Role) eligibility {
 	h.synced = !d.connections.Needed(state.Table()) || r.Synced
 	if m := r.VIPs; m != nil && m.Unfit {
 		h.unmapped = m.Refused
+	}
+	if m := r.VIPs; m != nil && h.active {
+		h.lacking = max(len(m.Addresses)-h.vips.HeldCount, 0)
 	}
 	return h
 }
@@ -230,6 +231,8 @@ func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
 		return 0
 	case f.Code == fault.NotProgrammed && counts(fault.NoIPVS, fault.Kernel): // its cause counts already
 		return 0
+	case f.Code == fault.VIPAddresses: // an owner that gets some of its addresses does better than one that gets none
+		return wholeWeight + h.lacking
 	case rule.Whole:
 		return wholeWeight
 	}

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+)
+
+// TestNoMoveToADirectorThatDidNoBetter: the followers look fit, but had the leader's fault when they were active.
+func TestNoMoveToADirectorThatDidNoBetter(t *testing.T) {
+	t.Parallel()
+	c, w, nodes := examined(t, nil)
+	leader, broken := nodes[0], Fitness{Class: 8}
+	set := func(r *running, f Fitness) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.fitness[r.cfg.Node] = f
+	}
+	for _, r := range nodes[1:] {
+		set(r, Fitness{Failed: &lease.Failure{Fitness: broken, Count: 1, Recent: true}})
+	}
+	learned(t, leader, nodes[1:]...)
+	eventually(t, "the leader knows of both failures", func() bool {
+		_, ok, spared := leader.leadership.fitter(broken)
+		return !ok && len(spared) == 2
+	})
+	for name, own := range map[string]Fitness{"a new fault": {Class: 8, Fresh: true}, "a worse fault": {Class: 16}} {
+		eventually(t, name+" finds a successor", func() bool { _, ok, _ := leader.leadership.fitter(own); return ok })
+	}
+	set(nodes[1], Fitness{Preference: 100, Failed: &lease.Failure{Fitness: broken, Count: 1, Recent: true}})
+	set(nodes[2], Fitness{Failed: &lease.Failure{Fitness: broken, Count: 1}}) // its pause is over
+	set(leader, broken)
+	eventually(t, "the director whose pause is over has the lease", func() bool {
+		all := w.holders()
+		return all[len(all)-1] == nodes[2].cfg.Node
+	})
+}
+
+func TestMovesToAnOlderDirectorPause(t *testing.T) {
+	failed := func(count int, recent bool) *lease.Failure { return &lease.Failure{Count: count, Recent: recent} }
+	for name, c := range map[string]struct {
+		own  Fitness
+		want bool
+	}{
+		"no failure":      {Fitness{Class: 8}, false},
+		"back once":       {Fitness{Class: 8, Failed: failed(1, true)}, false},
+		"back twice":      {Fitness{Class: 8, Failed: failed(2, true)}, true},
+		"after the pause": {Fitness{Class: 8, Failed: failed(2, false)}, false},
+		"a new fault":     {Fitness{Class: 24, Failed: failed(2, true), Fresh: true}, false},
+		"barred":          {Fitness{Class: lease.WitnessClass, Failed: failed(2, true)}, false},
+	} {
+		if got := keepsComingBack(c.own); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
