@@ -77,9 +77,12 @@ const (
 // Faults of vip.attach, from package agent.
 const (
 	Attaching     Code = "attaching"      // the provider has not confirmed that a VIP is attached to its owner
-	Attach        Code = "attach"         // the provider does not answer, or a VIP is late; that moves nothing
+	Attach        Code = "attach"         // a VIP is late; that moves nothing
 	AttachFailed  Code = "attach-failed"  // a VIP did not arrive in time, so another director should try
 	AttachUnknown Code = "attach-unknown" // a standby keeps getting no answer from the provider
+
+	AttachUnanswered   Code = "attach-unanswered"    // the provider does not answer; that moves nothing
+	AttachFailedBefore Code = "attach-failed-before" // a standby is eligible again, but its last attempt has failed
 )
 
 // Faults of a group of anycast addresses, based on what all directors report.

@@ -67,6 +67,7 @@ type Rule struct {
 	Scope       Scope  // which addresses the fault can concern; see Layout
 	AsOwner     bool   // a director may notice the fault only while it is active
 	Whole       bool   // the fault concerns all VIPs or the whole table, and outweighs those of single objects
+	Hinders     bool   // the director would serve worse, so a failback waits even while it is eligible
 	Bars        bool   // the director must not serve, even if no other can; there is no grace period
 	CountsAfter Grace  // how long the fault leaves the director eligible
 	Group       Code   // the code under which status lists the fault
@@ -99,7 +100,7 @@ var rules = map[Code]Rule{
 	Refused:     {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "change it, or update the kernel; the agent tries again"},
 	Sync:        {Severity: Attention, Scope: OfServices, AsOwner: true, AlertAfter: brief, Class: ClassIsolated, CountsAfter: brief, Remedy: "correct sync.interface, or repair the interface"},
 	Disk:        {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "make room on the disk of the data directory, or repair the disk"},
-	Sysctl:      {Severity: Attention, Scope: OfServices, AlertAfter: brief},
+	Sysctl:      {Severity: Attention, Hinders: true, Scope: OfServices, AlertAfter: brief},
 	Record:      {Severity: Note},
 
 	VIP:              {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
@@ -108,17 +109,20 @@ var rules = map[Code]Rule{
 	VIPFence:         {Severity: Attention, Scope: OfVIPs, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
 	VIPAddresses:     {Severity: Attention, Scope: OfVIPs, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
 	VIPAnnouncements: {Severity: Attention, Scope: OfVIPs, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, Whole: true, CountsAfter: brief, Group: VIP},
-	VIPRecord:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
-	VIPRoutes:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPRecord:        {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPRoutes:        {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
 	VIPRouting:       {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
-	VIPServer:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
-	VIPAnswers:       {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPServer:        {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPAnswers:       {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
 	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself"},
 
 	Attaching:     {Severity: Note, Scope: OfVIPs, Remedy: lookAgain},
 	Attach:        {Severity: Attention, Scope: OfVIPs, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: repairAttach}, // providers throttle
-	AttachFailed:  {Severity: Attention, Scope: OfVIPs, Class: ClassNoVIPs, Whole: true, Group: Attach, Remedy: repairAttach + "; restart a standby's agent to make it eligible at once"},
-	AttachUnknown: {Severity: Attention, Scope: OfVIPs, Class: ClassIncomplete, Group: Attach, Remedy: repairAttach},
+	AttachFailed:  {Severity: Attention, Hinders: true, Scope: OfVIPs, Class: ClassNoVIPs, Whole: true, Group: Attach, Remedy: repairAttach + "; restart a standby's agent to make it eligible at once"},
+	AttachUnknown: {Severity: Attention, Hinders: true, Scope: OfVIPs, Class: ClassIncomplete, Group: Attach, Remedy: repairAttach},
+
+	AttachUnanswered:   {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: Grace{time.Minute, time.Minute}, Group: Attach, Remedy: repairAttach},
+	AttachFailedBefore: {Severity: Note, Hinders: true, Scope: OfVIPs, Group: Attach, Remedy: repairAttach + "; then try it: ipvs-ha transfer NODE"},
 
 	TrackedInterface: {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Group: Tracked, Remedy: repairTracked},
 	TrackedGateway:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Group: Tracked, Remedy: repairTracked},
@@ -138,15 +142,15 @@ var rules = map[Code]Rule{
 	NotSynced:          {Severity: Note, Scope: OfActive, Class: ClassNotSynced, Remedy: lookAgain},
 	Unproven:           {Severity: Note, Scope: OfServices, Remedy: "see: ipvs-ha status sync"},
 	ServersUnreachable: {Severity: Attention, Scope: OfActive, Class: ClassIsolated, Remedy: repairServers},
-	Anycast:            {Severity: Attention, Scope: OfGroups, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
-	SyncPath:           {Severity: Attention, Scope: OfServices, AlertAfter: brief, Remedy: "see: ipvs-ha status sync"},
+	Anycast:            {Severity: Attention, Hinders: true, Scope: OfGroups, AsOwner: true, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
+	SyncPath:           {Severity: Attention, Hinders: true, Scope: OfServices, AlertAfter: brief, Remedy: "see: ipvs-ha status sync"},
 	SyncID:             {Severity: Attention, Scope: OfServices, Remedy: "set a different sync.id in the table of one cluster"},
 	Foreign:            {Severity: Note},
 	Stranded:           {Severity: Note, Scope: OfVIPs, Remedy: "restart the programs on this host that wait for these connections"},
 	Hook:               {Severity: Attention},
 	Notify:             {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "repair the server, or correct mail or notify in the configuration"},
-	Firewall:           {Severity: Attention},
-	KubeProxy:          {Severity: Attention, Scope: OfServices},
+	Firewall:           {Severity: Attention, Hinders: true},
+	KubeProxy:          {Severity: Attention, Hinders: true, Scope: OfServices},
 
 	ConfigInvalid:   {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
 	CheckerCommands: {Severity: Attention},
@@ -161,7 +165,7 @@ var rules = map[Code]Rule{
 	CheckIgnored:      {Severity: Attention, Scope: OfServices, Shared: true},
 	NoCheckResult:     {Severity: Attention, Scope: OfServices, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: seeHealth}, // until then, the last results are good enough
 	ChecksLate:        {Severity: Note, Scope: OfServices, Remedy: "give this host more processor time, or the checks longer intervals"},
-	ServersMissed:     {Severity: Attention, Scope: OfServices, Group: ServersUnreachable, Remedy: repairServers},
+	ServersMissed:     {Severity: Attention, Hinders: true, Scope: OfServices, Group: ServersUnreachable, Remedy: repairServers},
 
 	CutOff:         {Severity: Attention, Remedy: seeRecover},
 	NoMajority:     {Severity: Attention, Remedy: seeRecover},

@@ -2,7 +2,8 @@
 // commands in vip.attach: run asks the provider to move an address here, and verify asks whether it is here.
 //
 // The lease and the fence work as on any network, and never wait for the provider. This package only follows them,
-// and reports faults: one keeps the director from counting as serving, and another makes it hand over.
+// and reports faults: one keeps the director from counting as serving, another makes it hand over, and a third
+// keeps a failback away until an attempt has succeeded.
 // The decisions are in rules.go and faults.go. An Attacher gives them the time, and has the checker run the commands.
 package attach
 
@@ -12,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -102,7 +104,9 @@ func (a *Attacher) Run(ctx context.Context) error {
 	defer commands.Wait()
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	r, running, results := &rules{timeout: a.cfg.VIP.Attach.Timeout}, map[job]context.CancelFunc{}, make(chan result)
+	record := openRecord(filepath.Join(a.cfg.DataDir, recordFile), a.log)
+	commands.Go(func() { record.run(ctx) })
+	r, running, results := newRules(a.cfg.VIP.Attach.Timeout, *record.wanted.Get()), map[job]context.CancelFunc{}, make(chan result)
 	for {
 		changed, roles := a.host.Changed(), a.role.Changed()
 		s, current, now := a.host.Status(), a.role.Get(), time.Now()
@@ -122,6 +126,7 @@ func (a *Attacher) Run(ctx context.Context) error {
 				}
 			})
 		}
+		record.set(r.failures())
 		a.report.Store(&report{owner: s.Owner, held: s.Held, faults: r.faults(now)})
 		select {
 		case <-ctx.Done():

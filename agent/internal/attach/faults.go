@@ -43,7 +43,10 @@ func (r *rules) faults(now time.Time) (list []fault.Fault) {
 		case !owner && a.unknowns >= doubts:
 			add(a, fault.AttachUnknown, a.unknownAt, unsure)
 		case a.unknowns > 0 && !a.attaching():
-			add(a, fault.Attach, a.unknownAt, unsure)
+			add(a, fault.AttachUnanswered, a.unknownAt, unsure)
+		}
+		if !owner && r.failed[a.vip] && a.failedAt.IsZero() {
+			add(a, fault.AttachFailedBefore, a.since, func() string { return "was not attached when this director was last active" })
 		}
 	}
 	return list

@@ -2,6 +2,7 @@ package attach
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -81,7 +82,7 @@ type address struct {
 	problem   string    // of the last verify
 
 	attempt
-	failedAt time.Time // when this director last gave up on it; zero: it has not, or that is forgiven
+	failedAt time.Time // when this director last gave up on it; zero: it has not, or is eligible again
 }
 
 // An attempt lasts from the first run until the address is attached, or no longer owned.
@@ -100,6 +101,18 @@ type rules struct {
 	list    []*address // in the order of the table
 	byVIP   map[netip.Addr]*address
 	jobs    uint64 // ever started
+	// failed has the VIPs whose last attempt has failed, or is failing. A standby cannot try run, so neither time nor
+	// verify ends that: only the arrival of the address does.
+	failed map[netip.Addr]bool
+}
+
+// newRules returns the rules of a director whose last attempts have failed for the given VIPs.
+func newRules(timeout time.Duration, failed []netip.Addr) *rules {
+	r := &rules{timeout: timeout, failed: map[netip.Addr]bool{}}
+	for _, v := range failed {
+		r.failed[v] = true
+	}
+	return r
 }
 
 // set takes the VIPs of the table, and raft's term.
@@ -119,6 +132,15 @@ func (r *rules) set(now time.Time, claims []claim, term uint64) {
 		r.list, r.byVIP[c.vip] = append(r.list, a), a
 	}
 	r.term = term
+	// A standby keeps all: it may not know the table yet, or lack an interface for a while.
+	if slices.ContainsFunc(claims, func(c claim) bool { return c.owned }) {
+		maps.DeleteFunc(r.failed, func(v netip.Addr, _ bool) bool { return r.byVIP[v] == nil })
+	}
+}
+
+// failures returns failed, sorted.
+func (r *rules) failures() []netip.Addr {
+	return slices.SortedFunc(maps.Keys(r.failed), netip.Addr.Compare)
 }
 
 // change begins or ends this host's ownership, and abandons the command that is running.
@@ -147,6 +169,10 @@ func (r *rules) step(now time.Time) (start []job) {
 	for _, a := range r.list {
 		if !a.gaveUp && r.hopeless(now, a, some) {
 			a.gaveUp, a.failedAt = true, now
+		}
+		// An operator or a crash may end a failing attempt long before the timeout does.
+		if a.refusal != "" || !a.began.IsZero() && now.Sub(a.began) >= min(settleTime, r.timeout) {
+			r.failed[a.vip] = true
 		}
 		if a.job != 0 {
 			free--
@@ -217,6 +243,7 @@ func (r *rules) finish(now time.Time, res result) {
 		a.due = now.Add(a.watchPause(now))
 	case a.answer == here:
 		a.attached, a.since, a.attempt, a.failedAt = true, now, attempt{}, time.Time{}
+		delete(r.failed, a.vip)
 		a.due = now.Add(watchInterval)
 	default:
 		a.retry(now)

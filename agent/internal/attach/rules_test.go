@@ -19,7 +19,7 @@ var vip1, vip2 = netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.
 // A world runs the rules against a provider, in simulated time. Each command takes one tick.
 type world struct {
 	*testing.T
-	rules   rules
+	rules   *rules
 	now     time.Time
 	term    uint64
 	claims  []claim
@@ -35,7 +35,7 @@ type world struct {
 
 func newWorld(t *testing.T, vips ...netip.Addr) *world {
 	w := &world{
-		T: t, rules: rules{timeout: timeout}, now: time.Unix(1e9, 0), started: map[verb]int{},
+		T: t, rules: newRules(timeout, nil), now: time.Unix(1e9, 0), started: map[verb]int{},
 		here: map[netip.Addr]bool{}, denied: map[netip.Addr]bool{},
 	}
 	for _, v := range vips {
@@ -179,7 +179,7 @@ func TestFailureOutlastsTheTurnsOfTheOthers(t *testing.T) {
 	w.pass(maxOthers * timeout)
 	w.want(fault.AttachFailed)
 	w.pass(standbyInterval)
-	w.want()
+	w.want(fault.AttachFailedBefore)
 }
 
 func TestHangingRunHandsOver(t *testing.T) {
@@ -221,7 +221,7 @@ func TestOutageMovesNothing(t *testing.T) {
 	w := newOwner(t, vip1)
 	w.down = true
 	w.pass(time.Hour)
-	w.want(fault.Attach)
+	w.want(fault.AttachUnanswered)
 	w.wantStarted(run, 0, 0)
 
 	w.own(false) // a short loss of the lease
@@ -229,7 +229,7 @@ func TestOutageMovesNothing(t *testing.T) {
 	w.own(true)
 	w.pass(time.Hour)
 	w.want(fault.Attaching, fault.Attach)
-	if fault.Attach.Rule().Class != 0 || fault.Attaching.Rule().Class != 0 {
+	if fault.Attach.Rule().Class != 0 || fault.AttachUnanswered.Rule().Class != 0 || fault.Attaching.Rule().Class != 0 {
 		t.Error("these faults make the director hand over")
 	}
 	w.down = false
@@ -241,7 +241,7 @@ func TestStandbyWithoutAnswers(t *testing.T) {
 	w := newWorld(t, vip1)
 	w.down = true
 	w.pass(time.Second)
-	w.want(fault.Attach)
+	w.want(fault.AttachUnanswered)
 	w.pass(20 * time.Second)
 	w.want(fault.AttachUnknown)
 	w.down = false
@@ -267,7 +267,7 @@ func TestNewAddressInAnOutageMovesNothing(t *testing.T) {
 	w := newOwner(t, vip1)
 	w.claims, w.down = append(w.claims, claim{vip2, true}), true
 	w.pass(timeout + time.Second)
-	w.want(fault.Attach)
+	w.want(fault.AttachUnanswered, fault.Attach)
 }
 
 func TestAnswerFromAnEarlierOwnershipIsIgnored(t *testing.T) {

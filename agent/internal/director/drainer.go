@@ -28,11 +28,14 @@ func (d *Director) ExpectDrain(_ context.Context, o origin.Origin) (struct{}, er
 }
 
 // explainedFitness is Fitness with the drainer's name in the reasons of an active director. The cluster takes the
-// cause of a move from them.
+// cause of a move from them. A last resort has the lowest preference.
 func (d *Director) explainedFitness() cluster.Fitness {
 	f, by, now := d.Fitness(), d.drainer.Load(), boottime.Now()
 	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && d.role.Lease() > now {
 		f.Reasons[i] = by.Did("drained it")
+	}
+	if d.isLastResort() {
+		f.Preference = 0
 	}
 	return f
 }
