@@ -64,7 +64,7 @@ func (b *base) addClaim(h *hello) {
 		return
 	}
 	h.Failback, h.Claim = b.cfg.Failback, &helloClaim{b.claim(), b.cfg.Warm == nil || b.cfg.Warm()}
-	h.Warm = h.Claim.Warm && len(h.Claim.Handicaps) == 0
+	h.Warm = h.Claim.Warm && len(h.Claim.Handicaps) == 0 && h.Fitness.Failed == nil
 }
 
 // claimant returns the director that has sent h, as a leader with the claim own sees it.
@@ -78,6 +78,8 @@ func (h hello) claimant(own Claim) claimant {
 		return theirs.Key == "" || !slices.ContainsFunc(own.Handicaps, func(ours Handicap) bool { return ours.Key == theirs.Key })
 	}); i >= 0 {
 		c.obstacle = claim.Handicaps[i]
+	} else if failed := h.Fitness.Failed; failed != nil {
+		c.obstacle = Handicap{Why: "when it was last active: " + failed.Why(), Remedy: "repair that, then run: ipvs-ha transfer " + h.Name}
 	} else if i := slices.IndexFunc(own.Handicaps, func(ours Handicap) bool { return ours.Pins }); i >= 0 {
 		c.obstacle = own.Handicaps[i]
 		c.obstacle.Why = "on the active director, " + c.obstacle.Why

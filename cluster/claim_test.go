@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
 func TestHandicapsHoldAFailbackUp(t *testing.T) {
@@ -39,6 +41,14 @@ func TestHandicapsHoldAFailbackUp(t *testing.T) {
 		if h.Warm != (len(tt.preferred) == 0) {
 			t.Errorf("%s: an older leader would fail back: %t", name, h.Warm)
 		}
+	}
+}
+
+func TestAFailedTenureHoldsAFailbackUp(t *testing.T) {
+	h := hello{Fitness: Fitness{Failed: &lease.Failure{Fitness: Fitness{Class: 8, Reasons: []string{"no IPv6"}}}}}
+	(&base{cfg: Config{Failback: time.Second, Claim: func() Claim { return Claim{Preference: 70} }}}).addClaim(&h)
+	if c := h.claimant(Claim{}); c.ready || h.Warm || !strings.HasSuffix(c.obstacle.Why, "no IPv6") {
+		t.Errorf("%+v; an older leader would fail back: %t", c, h.Warm)
 	}
 }
 

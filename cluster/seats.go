@@ -54,7 +54,7 @@ func (all seats) voters() seats { return all.where(func(s seat) bool { return s.
 // before is the order in which the directors s and o should become active. A drain shows late in a fitness, and
 // not at all in that of a barred director.
 func (s seat) before(o seat) int {
-	return cmp.Or(trueFirst(s.fitness.Fitter(o.fitness), o.fitness.Fitter(s.fitness)), trueFirst(!s.drained, !o.drained), s.fitness.Compare(o.fitness))
+	return cmp.Or(trueFirst(s.fitness.Fitter(o.fitness), o.fitness.Fitter(s.fitness)), trueFirst(!s.drained, !o.drained), s.fitness.CompareTried(o.fitness))
 }
 
 // first returns the seat that deserves a vote most. An older release comes last among equals, because as
