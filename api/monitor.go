@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -48,6 +49,8 @@ type MetricsQuery struct {
 	// Scopes are the parts to write. If empty, all are written, except for those of services or destinations if
 	// there are too many.
 	Scopes []Scope
+	// Status is the source of the series that judge the whole cluster; nil: they are left out. The Server sets it.
+	Status *Status
 	// Services limits the series of services and destinations to those of some services.
 	Services ServiceFilter
 }
@@ -91,6 +94,8 @@ const (
 	maxUnread = 64 << 20
 	// monitorTimeout is the longest time to write a response to a machine that need not identify itself.
 	monitorTimeout = 30 * time.Second
+	// statusLife is how long metrics responses share one status, so that no caller can keep the members busy.
+	statusLife = time.Second
 	// listenRetry is the time between attempts to listen on the metrics address.
 	listenRetry = time.Second
 )
@@ -113,12 +118,16 @@ func identifyNobody(net.Conn, *http.Request) (Caller, error) { return nobody{}, 
 
 // monitoring answers the requests that need no identified caller.
 type monitoring struct {
-	agent    Monitor
+	agent    Node
 	rendered chan struct{}       // one element for each metrics response being rendered
 	unread   *semaphore.Weighted // bytes of such responses being written
+
+	mu     sync.Mutex // held while the members are asked
+	status *Status    // nil: none yet, or the last attempt failed
+	asked  time.Time
 }
 
-func newMonitoring(agent Monitor) *monitoring {
+func newMonitoring(agent Node) *monitoring {
 	return &monitoring{agent: agent, rendered: make(chan struct{}, maxRendered), unread: semaphore.NewWeighted(maxUnread)}
 }
 
@@ -137,6 +146,9 @@ func (m *monitoring) getMetrics(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if len(query.Scopes) == 0 || slices.Contains(query.Scopes, ScopeNode) {
+		query.Status = m.recentStatus(r.Context())
+	}
 	answer, read, err := m.renderMetrics(r.Context(), query)
 	if err != nil {
 		return err
@@ -154,6 +166,20 @@ func (m *monitoring) getMetrics(w http.ResponseWriter, r *http.Request) error {
 	}
 	_, _ = io.Copy(w, text)
 	return nil
+}
+
+// recentStatus returns a status that is at most statusLife old, or nil.
+func (m *monitoring) recentStatus(ctx context.Context) *Status {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if time.Since(m.asked) >= statusLife {
+		m.status = nil
+		if status, err := m.agent.Status(context.WithoutCancel(ctx)); err == nil {
+			m.status = &status
+		}
+		m.asked = time.Now()
+	}
+	return m.status
 }
 
 // renderMetrics returns compressed metrics. The caller must call read when the client has read them.

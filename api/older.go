@@ -80,7 +80,7 @@ func (c *Client) completeOlder(ctx context.Context, s *Status) error {
 func (s *Status) correctOutage() {
 	i := slices.IndexFunc(s.Nodes, func(n NodeStatus) bool { return n.Name == s.Leader && n.Pace == nil && len(n.Faults) == 0 })
 	outage := s.Outage()
-	if i < 0 || outage == nil || len(s.Groups) > 0 || slices.Contains(outage.Nodes, s.Leader) {
+	if i < 0 || outage == nil || s.Judgement != nil || len(s.Groups) > 0 || slices.Contains(outage.Nodes, s.Leader) {
 		return
 	}
 	n := s.Nodes[i]

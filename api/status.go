@@ -16,7 +16,7 @@ type Severity string
 
 // The severities, most serious first.
 const (
-	Outage    Severity = "outage"    // no director is serving, or none announces a group
+	Outage    Severity = "outage"    // clients get nothing, as when no director is serving, or a VIP has two owners
 	Attention Severity = "attention" // an operator must act: service, failover or writes are impaired, or the next failure is an outage
 	Note      Severity = "note"      // planned, temporary, or informational
 )
@@ -78,23 +78,43 @@ type Serving struct {
 	Alone bool `json:"alone,omitempty"`
 }
 
-// Headline returns one line that names the serving director and says how long it has been serving and why. If none
-// is serving, the line gives the cause and the remedy. It also says which directors serve the groups.
+// Headline returns the Judgement in one line. In an outage, the line gives the cause and the remedy. Otherwise it names
+// the serving director, says how long it has been serving and why, and which directors serve the groups.
 func (s Status) Headline() string {
-	outage, groups := s.Outage(), s.groupsHeadline()
-	switch {
-	case outage != nil:
+	if outage := s.Outage(); outage != nil {
 		return s.OutageLine(*outage)
+	}
+	switch j := s.Judgement; {
+	case j == nil || j.Title == "":
+		return s.Cluster + ": " + s.whoServes()
+	case j.Service == ServiceNone, j.Service == ServicePartial && j.State != JudgedOK: // the clients come first
+		return s.Cluster + ": " + j.Title + "; " + s.whoServes()
+	default:
+		return s.Cluster + ": " + s.whoServes() + "; " + j.Title
+	}
+}
+
+// whoServes describes the active director, and those that serve groups.
+func (s Status) whoServes() string {
+	groups := s.groupsHeadline()
+	switch {
 	case groups == "":
 		return s.activeHeadline()
 	case s.VIPCount == 0:
-		return s.Cluster + ": " + groups
+		return groups
 	}
 	return s.activeHeadline() + "; " + groups
 }
 
 // OutageLine returns one line that says what nobody serves, with the cause and the remedy.
 func (s Status) OutageLine(f Fault) string {
+	if f.Impact != "" {
+		if f.Reason != "" {
+			f.Nodes, f.Object, f.Message = nil, "", f.Reason
+		}
+		return fmt.Sprintf("%s: %s: %s", s.Cluster, f.Impact, f)
+	}
+	// An older agent sends no impact.
 	what, certain := "", f.Code != FaultCutOff
 	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return f.group() == g.Name }); i >= 0 && f.Code == string(fault.GroupWithdrawn) {
 		what, certain, f.Object = " "+f.Object, len(s.Groups[i].Unknown) == 0, ""
@@ -111,15 +131,15 @@ func (s Status) OutageLine(f Fault) string {
 func (s Status) activeHeadline() string {
 	switch {
 	case s.Serving == nil:
-		return s.Cluster + ": NOBODY SERVES"
+		return "NOBODY SERVES"
 	case s.Services+s.VIPCount == 0:
-		return fmt.Sprintf("%s: nothing to serve: the table is empty; %s is ready", s.Cluster, s.Serving.Node)
+		return fmt.Sprintf("nothing to serve: the table is empty; %s is ready", s.Serving.Node)
 	case s.Serving.Alone:
-		return fmt.Sprintf("%s: %s serves alone: %s", s.Cluster, s.Serving.Node, s.Serving.Cause)
+		return fmt.Sprintf("%s serves alone: %s", s.Serving.Node, s.Serving.Cause)
 	}
-	line := fmt.Sprintf("%s: %s serves", s.Cluster, s.Serving.Node)
+	line := s.Serving.Node + " serves"
 	if s.Serving.Seconds > 0 {
-		line = fmt.Sprintf("%s: %s has been serving for %s", s.Cluster, s.Serving.Node, Age(s.Serving.Seconds))
+		line = fmt.Sprintf("%s has been serving for %s", s.Serving.Node, Age(s.Serving.Seconds))
 	}
 	if s.Serving.Cause != "" {
 		line += ": " + s.Serving.Cause
@@ -127,8 +147,8 @@ func (s Status) activeHeadline() string {
 	return line
 }
 
-// Outage returns the fault that keeps all directors from serving, or nil if a director is serving. With groups,
-// it is the first of possibly several outages.
+// Outage returns the first fault because of which clients get nothing, or a VIP has two owners, or nil. Serving may
+// be set even so, as when the tracked program is dead on the serving director.
 func (s Status) Outage() *Fault {
 	if len(s.Faults) > 0 && s.Faults[0].Severity == Outage {
 		return &s.Faults[0]

@@ -115,11 +115,17 @@ func (n *node) awaitDiagnosis(patterns ...string) {
 	n.lab.await("diagnosis on "+n.name, func() error { return n.consult(0).end().has(1, patterns...) })
 }
 
-// awaitHealthy waits until doctor has no finding at all, and has made every check.
+// awaitHealthy waits until doctor has made every check, and has no finding but the notes about the lab's set-up.
 func (l *lab) awaitHealthy(nodes ...*node) {
 	l.t.Helper()
 	for _, n := range nodes {
-		l.await("doctor without findings on "+n.name, func() error { return n.consult(0).end().has(0, "!:") })
+		l.await("doctor without findings on "+n.name, func() error {
+			v := n.consult(0).end()
+			v.lines = slices.DeleteFunc(v.lines, func(line string) bool {
+				return strings.Contains(line, ": note: no-secret: ") || strings.Contains(line, ": note: vip-unwatched: ")
+			})
+			return v.has(0, "!:")
+		})
 	}
 }
 

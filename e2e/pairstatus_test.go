@@ -6,20 +6,22 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// awaitNoFault waits until status on n lists nothing, not even a note.
+// awaitNoFault waits until status on n lists nothing, not even a note, but those about the lab's set-up.
 func (n *node) awaitNoFault() {
 	n.lab.t.Helper()
 	n.lab.await("status without faults on "+n.name, func() error {
 		s, err := n.status()
-		if err == nil && len(s.Faults) > 0 {
+		if err == nil && slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Code != "no-secret" && f.Code != "vip-unwatched" }) {
 			err = fmt.Errorf("%+v", s.Faults)
 		}
 		return err

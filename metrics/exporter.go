@@ -68,6 +68,7 @@ func (e *Exporter) Write(w io.Writer, q api.MetricsQuery) error {
 				return err
 			}
 		}
+		writeJudgement(out, e.labels, q.Status)
 	}
 	s := e.sample()
 	if s.Director == nil {

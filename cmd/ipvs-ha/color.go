@@ -21,7 +21,7 @@ var colors = []struct {
 	color string
 	parts *regexp.Regexp
 }{
-	{red, regexp.MustCompile(`(?m)^-.*$|NOBODY SERVES|  (nobody|failing|down|unreachable|not serving|withdrawn)\b`)},
+	{red, regexp.MustCompile(`(?m)^-.*$|NOBODY SERVES|TWO OWNERS|OUTAGE|  (nobody|failing|down|unreachable|not serving|withdrawn)\b`)},
 	{green, regexp.MustCompile(`(?m)^\+.*$|  (active|up|serving)\b`)},
 	{yellow, regexp.MustCompile(`(?m)^attention:`)},
 }

@@ -33,14 +33,16 @@ func statusCommand(o *options) *cobra.Command {
 		Long: `Show the active director, faults and the state of every node.
 
 The first line names the active director, how long it has served and why it took over.
-If no director is serving, the line gives the cause and its remedy. The other faults follow,
+If clients get nothing, the line gives the cause and its remedy. The other faults follow,
 each with its nodes and remedy, and then a table of all nodes, the first VIPs with their
 holders, and the tracked objects with their state. For each group of anycast addresses,
 status lists who serves and who is in reserve, with their packet rates.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
-and exits with status 1 if there are any. It ignores faults that clear within 2 s, such
-as a failover, and planned states, such as a drained director.`,
+and exits with status 1 if there are any. Status 0 means that every VIP has one owner,
+what it tracks works there, every member has the current table, and another director could
+take over. It ignores faults that clear within 2 s, such as a failover, and planned states,
+such as a drained director or a single one.`,
 		Example: `  ipvs-ha status
   ipvs-ha status -o wide
   ipvs-ha status --check`,

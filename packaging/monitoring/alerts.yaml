@@ -3,6 +3,24 @@
 groups:
   - name: ipvs-ha
     rules:
+      - alert: IpvsHaOutage
+        # The first line of ipvs-ha status. A node that is cut off sees an outage that the others do not have, so all
+        # must agree. But two owners may be visible from one side only.
+        expr: >
+          max by (cluster, code) (ipvs_ha_outage) and on (cluster) min by (cluster) (ipvs_ha_status{state="outage"}) == 1
+          or max by (cluster, code) (ipvs_ha_outage{code="two-owners"})
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: outage, caused by the fault {{ $labels.code }}"
+          description: "Clients get nothing, or a VIP has two owners. The first line of ipvs-ha status names the cause and the remedy."
+      - alert: IpvsHaCheckFails
+        expr: min by (cluster) (ipvs_ha_status{state="ok"}) == 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster }}: ipvs-ha status --check fails"
+          description: "Run it on each node. It lists the faults with their remedies."
       - alert: IpvsHaNobodyServes
         # Groups of anycast addresses need no active director. The last part is for a cluster whose metrics have all disappeared.
         expr: >

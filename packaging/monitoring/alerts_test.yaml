@@ -294,3 +294,47 @@ tests:
             exp_annotations:
               summary: "lb: the kernel of the active director d2 does not match the table"
               description: "ipvs-ha status lists the objects and the kernel's errors. ipvs-ha drain moves the traffic to other directors."
+
+  - name: the tracked program is dead on a director that serves
+    interval: 15s
+    input_series:
+      - {series: 'ipvs_ha_serving{cluster="lb",node="d1"}', values: '1x20'}
+      - {series: 'ipvs_ha_status{cluster="lb",node="d1",state="outage"}', values: '1x20'}
+      - {series: 'ipvs_ha_status{cluster="lb",node="d2",state="outage"}', values: '1x20'}
+      - {series: 'ipvs_ha_outage{cluster="lb",node="d1",code="tracked"}', values: '1x20'}
+      - {series: 'ipvs_ha_outage{cluster="lb",node="d2",code="tracked"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: IpvsHaOutage
+        exp_alerts:
+          - exp_labels: {cluster: lb, code: tracked, severity: page}
+            exp_annotations:
+              summary: "lb: outage, caused by the fault tracked"
+              description: "Clients get nothing, or a VIP has two owners. The first line of ipvs-ha status names the cause and the remedy."
+
+  - name: one node that is cut off is no outage, but two owners that one node sees are
+    interval: 15s
+    input_series:
+      - {series: 'ipvs_ha_status{cluster="lb",node="d1",state="outage"}', values: '1x80'}
+      - {series: 'ipvs_ha_status{cluster="lb",node="d2",state="outage"}', values: '0x80'}
+      - {series: 'ipvs_ha_status{cluster="lb",node="d1",state="ok"}', values: '0x80'}
+      - {series: 'ipvs_ha_status{cluster="lb",node="d2",state="ok"}', values: '1x80'}
+      - {series: 'ipvs_ha_outage{cluster="lb",node="d1",code="cut-off"}', values: '1x20 stale'}
+      - {series: 'ipvs_ha_outage{cluster="lb",node="d1",code="two-owners"}', values: '_x21 1x59'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: IpvsHaOutage}
+      - {eval_time: 4m, alertname: IpvsHaCheckFails}
+      - eval_time: 7m
+        alertname: IpvsHaOutage
+        exp_alerts:
+          - exp_labels: {cluster: lb, code: two-owners, severity: page}
+            exp_annotations:
+              summary: "lb: outage, caused by the fault two-owners"
+              description: "Clients get nothing, or a VIP has two owners. The first line of ipvs-ha status names the cause and the remedy."
+      - eval_time: 16m
+        alertname: IpvsHaCheckFails
+        exp_alerts:
+          - exp_labels: {cluster: lb, severity: ticket}
+            exp_annotations:
+              summary: "lb: ipvs-ha status --check fails"
+              description: "Run it on each node. It lists the faults with their remedies."

@@ -1,11 +1,11 @@
-// The banner: the worst state of the cluster, and its totals.
+// The banner: the agent's judgement of the cluster, and its totals.
 import { amount, el, fill, say, span } from "./draw.js";
-import { cause } from "./faults.js";
-import { groupsHeadline, outageHeadline } from "./groups.js";
-import { $, count, prose } from "./parts.js";
+import { groupsHeadline } from "./groups.js";
+import { judgeOlder } from "./older.js";
+import { $, prose } from "./parts.js";
 import { agentIsLate, servicesAreFresh, view } from "./view.js";
 
-/** @import {Status} from "./types.js" */
+/** @import {Judgement, Status} from "./types.js" */
 /** @typedef {{state: "outage" | "failing" | "weak" | "unknown" | "good", headline: string, reason: string}} Verdict */
 
 /**
@@ -23,41 +23,37 @@ function whoServes(s) {
   return { who: `${node} serves`, why, sentence: `${node} has been serving ${why}` };
 }
 
+/** @type {Record<string, Verdict["state"]>} by what clients get, unless the agent sees an outage */
+const looks = { full: "good", idle: "unknown", degraded: "weak", partial: "failing", none: "failing" };
+
 /**
- * Says which services have no healthy server; empty if there are none. The status knows those whose backups serve, and
- * the report those whose servers are drained.
+ * Puts the agent's judgement into words and a colour.
  * @param {Status} s
- * @returns {string}
+ * @param {Judgement} j
+ * @returns {Verdict}
  */
-function deadServices(s) {
-  const report = view.worst, dead = report?.services.filter((one) => one.up === 0) ?? [];
-  if (dead.length === 1) return `${dead[0].name || dead[0].service} has no healthy server`;
-  if (report && dead.length > 1) return `${dead.length === report.services.length && report.trouble > dead.length ? "At least " : ""}${dead.length} services have no healthy server`;
-  const fault = s.faults.find((f) => f.code === "no-healthy-server");
-  return fault ? `No healthy server in ${fault.object}` : "";
+function present(s, j) {
+  const { who, why, sentence } = whoServes(s), title = j.title && j.title[0].toUpperCase() + j.title.slice(1);
+  if (j.state === "outage") return { state: "outage", headline: title ?? who, reason: [j.cause, s.faults[0]?.remedy].filter(Boolean).join("; ") };
+  const look = looks[j.service] ?? "unknown", state = j.state !== "ok" && look !== "failing" ? "weak" : look;
+  if (title) return { state, headline: title, reason: sentence };
+  if (j.service === "idle") return { state, headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
+  return { state, headline: who, reason: why };
 }
 
 /**
- * Returns the worst state. Only what is known to be well is good.
+ * Returns what the banner shows. Good news must be fresh.
  * @param {Status | null} s
  * @returns {Verdict}
  */
-function judge(s) {
+function banner(s) {
   if (!s) return { state: "unknown", headline: view.lost ? "No connection to the agent" : "Waiting for the agent", reason: view.lost };
-  const outage = s.faults.find((f) => f.severity === "outage"), { who, why, sentence: reason } = whoServes(s), dead = deadServices(s);
-  if (view.lost) return { state: "unknown", headline: "State unknown: no connection to the agent", reason: `${view.lost}. Last known, ${span(Date.now() - view.heard)} ago: ${outage ? outageHeadline(s, outage) : dead || who}` };
-  if (outage) return { state: "outage", headline: outageHeadline(s, outage), reason: [cause(outage), outage.remedy].filter(Boolean).join("; ") };
-  if (!s.serving && (s.vip_count > 0 || !s.groups)) return { state: "outage", headline: who, reason: "" };
-  const urgent = s.faults.filter((f) => f.severity !== "note").length;
-  if (dead) return { state: "failing", headline: dead, reason };
-  if (agentIsLate()) return { state: "unknown", headline: "State unknown: the agent is slow to answer", reason: `Last known, ${span(Date.now() - view.heard)} ago: ${who}` };
-  if (s.serving?.alone || groupsHeadline(s).weak) return { state: "weak", headline: who, reason: why };
-  if (urgent > 0) return { state: "weak", headline: `${count(urgent, "fault")} ${urgent === 1 ? "needs" : "need"} attention`, reason };
-  if (s.services + s.vip_count === 0 && !s.groups) return { state: "unknown", headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
-  if (s.services > 0 && !servicesAreFresh()) return { state: "unknown", headline: "The state of the services is unknown", reason: [view.problem, reason].filter(Boolean).join(". ") };
-  const trouble = s.services > 0 ? view.worst?.trouble : 0, first = view.worst?.services[0];
-  if (trouble && first) return { state: "weak", headline: trouble === 1 ? `${first.name || first.service}: ${first.fault}` : `${trouble} services have faults`, reason };
-  return { state: "good", headline: who, reason: why };
+  const shown = s.judgement ? present(s, s.judgement) : judgeOlder(s, whoServes(s));
+  const last = `Last known, ${span(Date.now() - view.heard)} ago: ${shown.state === "outage" || shown.state === "failing" ? shown.headline : whoServes(s).who}`;
+  if (view.lost) return { state: "unknown", headline: "State unknown: no connection to the agent", reason: `${view.lost}. ${last}` };
+  if (agentIsLate() && shown.state !== "outage" && shown.state !== "failing") return { state: "unknown", headline: "State unknown: the agent is slow to answer", reason: last };
+  if (shown.state === "good" && s.services > 0 && !servicesAreFresh()) return { state: "unknown", headline: "The state of the services is unknown", reason: [view.problem, whoServes(s).sentence].filter(Boolean).join(". ") };
+  return shown;
 }
 
 /**
@@ -77,7 +73,7 @@ function totals(s) {
 }
 
 export function drawBanner() {
-  const s = view.status, { state, headline, reason } = judge(s);
+  const s = view.status, { state, headline, reason } = banner(s);
   $("#serving").className = state;
   fill($("#headline"), [el("span", {}, prose(headline))]);
   fill($("#reason"), [el("span", {}, prose(reason))]);
@@ -87,5 +83,5 @@ export function drawBanner() {
   document.body.classList.toggle("lost", Boolean(view.lost));
   if (!s) return;
   say($("#cluster"), s.cluster);
-  document.title = `${state === "outage" ? "NOBODY SERVES" : headline} – ${s.cluster}`;
+  document.title = `${state === "outage" ? (s.faults[0]?.impact ?? "NOBODY SERVES") : headline} – ${s.cluster}`;
 }

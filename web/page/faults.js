@@ -15,6 +15,14 @@ const ofServers = new Set(["no-healthy-server", "few-healthy-servers", "servers-
 export const cause = (f) => [f.nodes?.join(", "), f.object, f.message].filter(Boolean).join(": ");
 
 /**
+ * Returns the outage that leaves a director's clients without an answer, if there is one.
+ * @param {Status} status
+ * @param {string} node
+ * @returns {Fault | undefined}
+ */
+export const outageOf = ({ faults, judgement }, node) => faults.find((f) => f.severity === "outage" && (judgement?.service === "none" || f.nodes?.includes(node)));
+
+/**
  * Returns the remedy of a fault. The agent's words name commands; where the page shows the same, it links there.
  * @param {Fault} f
  * @returns {import("./parts.js").Child[]}

@@ -1,5 +1,6 @@
 // The nodes: one line each, and details on request.
 import { el, fill } from "./draw.js";
+import { outageOf } from "./faults.js";
 import { pathTo, servedGroups } from "./groups.js";
 import { $, address, button, facts, mark, prose } from "./parts.js";
 import { view } from "./view.js";
@@ -31,6 +32,8 @@ function summary(n, status) {
   const groups = servedGroups(n), bad = (/** @type {string} */ text) => el("span", { class: "bad" }, prose(text));
   if (n.state === "unreachable") return bad(n.errors[0]?.message ?? "no answer");
   if (n.role === "witness") return "votes; takes no traffic";
+  const outage = n.serving && outageOf(status, n.name);
+  if (outage) return bad(outage.message);
   if (n.primary === "no" && n.obstacles.length === 1) return "a replica; takes over when it is the primary";
   if (n.state !== "active" && n.drained && n.obstacles.length === 1) return "serves only if no other director can";
   if (n.state !== "active" && !n.eligible) return bad("cannot take over: " + n.obstacles.join("; "));
@@ -60,7 +63,7 @@ export function drawNodes(status) {
     const serves = n.state === "active" ? n.serving : servedGroups(n), key = "node " + n.name, open = view.unfolded.has(key);
     const state = n.state === "active" && !serves ? "not serving" : n.state === "standby" && serves ? "serving" : n.state;
     const unfit = n.state === "standby" && !n.eligible && n.primary !== "no";
-    const look = n.state === "unreachable" || state === "not serving" ? "bad" : n.drained || unfit ? "warn" : serves ? "good" : "soft";
+    const look = n.state === "unreachable" || state === "not serving" || serves && outageOf(status, n.name) ? "bad" : n.drained || unfit ? "warn" : serves ? "good" : "soft";
     const buttons = () => n.role === "director" && [
       n.state === "standby" && n.eligible && button("transfer", "Make active", n.name, { node: n.name }), " ",
       button("drain-director", n.drained ? "Undrain" : "Drain", n.name, { do: n.drained ? "undrain-director" : "drain-director", node: n.name })];

@@ -1,5 +1,6 @@
 // Who served when: a lane for each director, and the newest periods with their causes.
 import { clock, el, fill, span } from "./draw.js";
+import { outageOf } from "./faults.js";
 import { $, folded, mark, prose, withFoot } from "./parts.js";
 import { view } from "./view.js";
 
@@ -11,7 +12,17 @@ const ranges = [["1 h", hour], ["24 h", 24 * hour], ["7 days", 7 * 24 * hour], [
 const narrowest = 0.25; // percent of a lane: a gap of milliseconds stays visible
 
 const laneOf = (/** @type {Period} */ p) => (p.group ? `${p.group}: ${p.node}` : p.node ?? p.state);
-const lookOf = (/** @type {Period} */ p) => (p.state === "serving" ? "good" : p.state === "nobody" ? "bad" : "soft");
+const lookOf = (/** @type {Period} */ p) => (p.state === "nobody" || outageIn(p) ? "bad" : p.state === "serving" ? "good" : "soft");
+
+/**
+ * Returns the outage of a period that goes on. The events tell only who has the role, not since when clients get nothing.
+ * @param {Period} p
+ * @returns {string}
+ */
+function outageIn(p) {
+  const outage = view.status && !p.end && p.node && outageOf(view.status, p.node);
+  return outage ? `now an outage: ${outage.message}` : "";
+}
 
 /**
  * @param {Period} p
@@ -54,5 +65,5 @@ export function drawTimeline(status) {
   const missing = t.silent.length > 0 && ` The events of ${t.silent.map((n) => n.node).join(", ")} are missing.`;
   fill($("#timeline tbody"), withFoot(shown.map((p) => el("tr", { "data-key": `${laneOf(p)} ${p.start}` },
     el("td", { class: "nowrap" }, clock(p.start)), el("td", { class: "nowrap" }, mark(lookOf(p), laneOf(p))), el("td", { class: "nowrap wide" }, length(p, now)),
-    el("td", { class: "rest" }, el("div", { class: "soft narrow" }, length(p, now)), prose(p.group && p.end_cause ? `ended: ${p.end_cause}` : p.cause)))), (more || missing) && el("span", {}, more, missing), 4));
+    el("td", { class: "rest" }, el("div", { class: "soft narrow" }, length(p, now)), prose(outageIn(p) || (p.group && p.end_cause ? `ended: ${p.end_cause}` : p.cause))))), (more || missing) && el("span", {}, more, missing), 4));
 }

@@ -3,8 +3,9 @@
 /**
  * @typedef {{
  *   code: string, severity: string, nodes?: string[], object?: string, message: string, remedy?: string,
- *   service?: string, group?: string, more?: number
+ *   service?: string, group?: string, more?: number, impact?: string
  * }} Fault
+ * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
  * @typedef {{kind: string, name: string, primary?: boolean, state?: string, cause?: string}} Tracked
@@ -20,7 +21,7 @@
  * }} Member
  * @typedef {{
  *   cluster: string, revision: number, services: number, vip_count: number, faults: Fault[], nodes: Member[],
- *   serving?: Serving, groups?: Group[], vips?: VIP[]
+ *   serving?: Serving, groups?: Group[], vips?: VIP[], judgement?: Judgement
  * }} Status
  *
  * @typedef {{

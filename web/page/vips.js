@@ -1,5 +1,6 @@
 // The virtual addresses, and what the directors track.
 import { el, fill } from "./draw.js";
+import { outageOf } from "./faults.js";
 import { $, address, count, folded, mark, prose, withFoot } from "./parts.js";
 
 /** @import {Member, Status, Tracked, VIP} from "./types.js" */
@@ -17,10 +18,12 @@ function listOf({ vips, nodes }) {
 
 /**
  * @param {VIP} v
+ * @param {Status} status
  * @returns {Element}
  */
-function holders({ holders, reserve, unknown, group }) {
-  if (holders.length > 0) return mark(group || holders.length === 1 ? "good" : "bad", holders.join(", "));
+function holders({ holders, reserve, unknown, group }, status) {
+  const dead = holders.every((name) => outageOf(status, name)) && status.judgement?.service === "none";
+  if (holders.length > 0) return mark(!dead && (group || holders.length === 1) ? "good" : "bad", holders.join(", "));
   if (reserve?.length) return mark("warn", `only reserves: ${reserve.join(", ")}`);
   return unknown?.length ? mark("warn", `unknown: ${unknown.join(", ")} may have it`) : mark("bad", "nobody");
 }
@@ -29,7 +32,7 @@ function holders({ holders, reserve, unknown, group }) {
 export function drawVIPs(status) {
   const list = listOf(status), total = (status.groups ?? []).reduce((sum, g) => sum + g.vip_count, status.vip_count), [shown, more] = folded(list, "vips", 8);
   const rows = shown.map((v) => el("tr", { "data-key": v.address },
-    el("th", { scope: "row" }, address(v.address.replace(v.address.includes(":") ? /\/128$/ : /\/32$/, ""))), el("td", {}, holders(v)),
+    el("th", { scope: "row" }, address(v.address.replace(v.address.includes(":") ? /\/128$/ : /\/32$/, ""))), el("td", {}, holders(v, status)),
     el("td", { class: "soft" }, [v.services && count(v.services, "service"), v.group && `group ${v.group}`, v.network && `network ${v.network}`, v.label].filter(Boolean).join(", "))));
   const note = total === 0 ? "No VIP yet. To add one: ipvs-ha vip add, or ipvs-ha service add" : total > list.length && shown.length === list.length && ` ${total - list.length} more: ipvs-ha vip list`;
   fill($("#vips tbody"), withFoot(rows, (more || note) && el("span", {}, more, note), 3));

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -26,15 +25,19 @@ type view struct {
 
 	groups ipvs.Groups // of the table
 	vips   int         // virtual addresses of the table, outside groups
+	table  outline
+
+	noSecret      bool // this node has none, and so has no member
+	syncInterface bool // this node has sync.interface
 }
 
-// judge returns the serving director, or nil, and all faults, most serious first. Nodes with the same fault share
-// one entry. If no director is serving, the first fault is the reason.
-func (v view) judge() (*api.Serving, []api.Fault) {
+// reported returns the serving director, or nil, and the faults that the members report or that their silence shows.
+// Nodes with the same fault share one entry. If no director is serving, the reason is an outage.
+func (v view) reported() (*api.Serving, []api.Fault) {
 	serving := v.serving()
 	var list []api.Fault
 	if serving == nil && v.state.Active == "" {
-		list = append(list, v.leaderless())
+		list = append(list, v.leaderless()...)
 	}
 	list = append(list, v.primaryFaults(serving)...)
 	list = append(list, v.blockedPorts()...)
@@ -59,18 +62,6 @@ func (v view) judge() (*api.Serving, []api.Fault) {
 		}
 	} else if serving == nil && (len(list) == 0 || list[0].Severity != api.Outage) {
 		list = v.blame(list)
-	}
-	list = append(list, v.groupFaults()...)
-	rank := map[api.Severity]int{api.Outage: 0, api.Attention: 1, api.Note: 2}
-	slices.SortStableFunc(list, func(a, b api.Fault) int { return cmp.Compare(rank[a.Severity], rank[b.Severity]) })
-	for i := range list {
-		list[i].Nodes = slices.Clip(list[i].Nodes)
-		if list[i].Nodes == nil {
-			list[i].Nodes = []string{}
-		}
-		if len(list[i].Nodes) == 1 {
-			list[i].Remedy = strings.ReplaceAll(list[i].Remedy, "NODE", list[i].Nodes[0])
-		}
 	}
 	return serving, list
 }
@@ -102,6 +93,9 @@ func (v view) serving() *api.Serving {
 			found = s
 		}
 	}
+	if found == nil {
+		return v.rivalServing()
+	}
 	return found
 }
 
@@ -119,13 +113,17 @@ func (v view) quorum() (voters int, missing []string) {
 }
 
 // leaderless returns the reason why there is no leader.
-func (v view) leaderless() api.Fault {
+func (v view) leaderless() []api.Fault {
 	var f api.Fault
+	var details []api.Fault
 	voters, missing := v.quorum()
 	switch {
 	case v.state.Waiting != "" || voters == 0:
-		f = reply.Fault(fault.CutOff, "not in a cluster yet: "+cmp.Or(v.state.Waiting, "starting"))
-		f.Nodes, f.Remedy = []string{v.node}, "" // Waiting includes the remedy
+		f = reply.Fault(fault.CutOff, "not in a cluster yet")
+		f.Nodes, f.Reason, f.Remedy = []string{v.node}, v.node+" is not in a cluster yet", ""
+		if v.state.Waiting != "" { // too long for the first line; it includes the remedy
+			details = append(details, reply.Fault(fault.NotJoined, v.state.Waiting))
+		}
 	case len(missing) > 0 && v.state.Pair.Peer != "":
 		f = reply.Fault(fault.CutOff, fmt.Sprintf("cannot be reached, and is not heard serving; %s has not taken over", v.node))
 		f.Nodes, f.Remedy = missing, fmt.Sprintf("check again in a moment; then repair the faults of %s, or start the other agent", v.node)
@@ -139,7 +137,7 @@ func (v view) leaderless() api.Fault {
 		f = reply.Fault(fault.Election, "a leader is being elected")
 	}
 	f.Severity, f.Blocks = api.Outage, true
-	return f
+	return append([]api.Fault{f}, details...)
 }
 
 // blame turns one fault into an outage: the reason why no director is serving, although the cluster has a leader.
@@ -185,7 +183,11 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		f := reply.Fault(fault.NotJoined, "is waiting to join: "+m.Waiting)
 		f.Blocks = true
 		return []api.Fault{f}
-	case n.State == api.StateUnreachable && n.Drained:
+	case n.State == api.StateUnreachable && v.rejection(m) != "":
+		f := reply.Fault(fault.Unreachable, fmt.Sprintf("runs, but %s rejects it: %s", v.node, v.rejection(m)))
+		f.Blocks, f.Remedy = n.Role == api.RoleDirector, fault.RejectedPeer.Rule().Remedy
+		return []api.Fault{f}
+	case n.State == api.StateUnreachable && n.Drained && !v.isElsewhere(m):
 		f := reply.Fault(fault.Unreachable, "drained by the operator, and cannot be reached")
 		f.Severity, f.Blocks, f.Remedy = api.Note, true, "when the work is done, start its agent, then: ipvs-ha undrain NODE"
 		return []api.Fault{f}
@@ -214,7 +216,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 	faults := slices.Clone(n.Faults)
 	if n.Drained && n.Serving == nil { // planned work
 		for i := range faults {
-			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed { // no planned work explains these
+			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed && code != fault.Copied { // no planned work explains these
 				faults[i].Severity = api.Note
 			}
 		}
@@ -226,6 +228,15 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		faults = append(faults, reply.Fault(fault.NotEligible, strings.Join(n.Obstacles, "; ")))
 	}
 	return faults
+}
+
+// rejection returns why this node does not accept the connections or the beacons of m, or "". No planned work explains
+// that: the member runs, and cannot be heard.
+func (v view) rejection(m cluster.Member) string {
+	if p := v.state.Pair; m.Rejection == "" && m.ID == p.Peer && p.RejectsBeacons {
+		return "its beacons have a different cluster secret (cluster.secret_file)"
+	}
+	return m.Rejection
 }
 
 // isElsewhere reports whether the node at the address of m belongs to another cluster.
@@ -277,11 +288,16 @@ func (v view) clusterFaults() (list []api.Fault) {
 		add(fault.Holding, "%[1]s holds the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of %[1]s ends service", v.node)
 	}
 	switch {
+	case v.state.Pair.Rival: // the fault below says more
+	case v.state.Pair.Wanted && (directors == 1 || voters == 1):
+		add(fault.OneDirector, "not highly available: the pair has only one director left")
+		f := &list[len(list)-1]
+		f.Severity, f.Remedy = api.Attention, "start the other half of the pair; if one director is all you want, remove cluster.pair"
+		if directors > 1 {
+			f.Message, f.Remedy = "not highly available: the other half of the pair does not vote yet", "check again in a moment; then look for errors in its agent's log"
+		}
 	case directors == 1:
 		add(fault.OneDirector, "not highly available: there is one director")
-		if v.state.Pair.Wanted {
-			list[len(list)-1].Remedy = "start the other half of the pair"
-		}
 	case voters == 2 && !paired:
 		add(fault.TwoVoters, "not highly available: with two voters the loss of either ends changes and failover")
 	}
@@ -291,12 +307,7 @@ func (v view) clusterFaults() (list []api.Fault) {
 	if v.state.Waiting != "" && v.state.Leader != "" { // without a leader, the outage says so
 		add(fault.NotJoined, "%s is not in the cluster: %s", v.node, v.state.Waiting)
 	}
-	if pair := v.state.Pair; pair.Rival {
-		add(fault.OtherCluster, "%s and %s have each become a cluster of their own, and their tables may differ; one of them serves while they hear each other", v.node, pair.PeerName)
-		list[len(list)-1].Remedy = "choose one: compare ipvs-ha get on both; where you do not want the table, stop the agent, run ipvsadm -C, delete the data directory, and start the agent"
-	} else if others := v.state.OtherClusters; len(others) > 0 {
-		add(fault.OtherCluster, "another cluster of the same name runs at %s, and both may serve the VIPs", strings.Join(others, ", "))
-	}
+	list = append(list, v.otherClusters()...)
 	if v.state.Waiting == "" { // otherwise Waiting names the rejected peers
 		for _, peer := range v.state.Rejected {
 			add(fault.RejectedPeer, "rejected peer %s", peer)

@@ -15,7 +15,11 @@ import (
 // told is what status says first: which director is serving, and each cause with its remedy.
 func told(v view, services int) string {
 	s := api.Status{Cluster: "lb", Services: services}
-	s.Serving, s.Faults = v.judge()
+	v.table.services = services
+	v.judge(&s)
+	if s.Judgement.State == api.JudgedAttention { // TestJudgement has the titles
+		s.Judgement.Title = ""
+	}
 	text := s.Headline()
 	for _, f := range s.Faults {
 		if f.Severity != api.Outage {
@@ -158,21 +162,21 @@ note: d3: drained by the operator, and cannot be reached; when the work is done,
 		{"standbys without ip_vs", cast("d1", "d2", "d3").suffer(noIPVS, "d2", "d3"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
 attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 		{"nobody has ip_vs", cast("d1", "d2", "d3").suffer(noIPVS, "d1", "d2", "d3"), 1, "lb: NOBODY SERVES: d1, d2, d3: the kernel has no IPVS; run modprobe ip_vs"},
-		{"the leader's own fault is the reason", cast("d1", "d2", "d3").suffer(noIPVS, "d2", "d3").suffer(noInterface, "d1"), 1, `lb: NOBODY SERVES: d1: it has no vip.interface; set it
+		{"the leader's own fault is the reason", cast("d1", "d2", "d3").suffer(noIPVS, "d2", "d3").suffer(noInterface, "d1"), 1, `lb: NOBODY SERVES: on d1, it has no vip.interface; set it
 attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 		{"two of three lost", cast("d1", "d2", "d3").lose("d2", "d3").headless(), 1, "lb: NOBODY SERVES as far as this node can see: " +
-			"d2, d3: cannot be reached from d1; if they are running, they may be serving without it; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help"},
+			"d2, d3 cannot be reached from d1; if they are running, they may be serving without it; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help"},
 		{"one of two lost", cast("d1", "d2").lose("d2").headless(), 1, "lb: NOBODY SERVES: " +
-			"d2: cannot be reached; without a majority of the 2 voters no director may serve, and changes are refused; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help\n" +
+			"d2 cannot be reached; without a majority of the 2 voters no director may serve, and changes are refused; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help\n" +
 			"note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors"},
-		{"one that holds without a quorum, and without ip_vs", cast("d1", "d2").suffer(noIPVS, "d1").lose("d2").headless().holding(), 1, `lb: NOBODY SERVES: d1: the kernel has no IPVS; run modprobe ip_vs
+		{"one that holds without a quorum, and without ip_vs", cast("d1", "d2").suffer(noIPVS, "d1").lose("d2").headless().holding(), 1, `lb: NOBODY SERVES: on d1, the kernel has no IPVS; run modprobe ip_vs
 attention: d1 holds the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of d1 ends service; bring the other director back
 attention: d2: cannot be reached; start the agent there, or repair the network
 note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
 		{"an election", cast("d1", "d2", "d3").headless(), 1, "lb: NOBODY SERVES: a leader is being elected; check again in a moment"},
-		{"witnesses only", cast("w1", "w2", "w3", "d1", "d2").lose("d1", "d2"), 1, "lb: NOBODY SERVES: d1, d2: cannot be reached; start the agent there, or repair the network"},
+		{"witnesses only", cast("w1", "w2", "w3", "d1", "d2").lose("d1", "d2"), 1, "lb: NOBODY SERVES: d1, d2 cannot be reached; start the agent there, or repair the network"},
 		{"a witness leads for a moment", cast("w1", "d1", "d2"), 1, "lb: NOBODY SERVES: w1 leads, and a director is taking over; check again in a moment"},
-		{"not in a cluster", view{node: "d1", state: cluster.State{Waiting: "1 of 3 nodes are reachable"}, nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateStandby}}}, 0, "lb: NOBODY SERVES as far as this node can see: d1: not in a cluster yet: 1 of 3 nodes are reachable"},
+		{"not in a cluster", view{node: "d1", state: cluster.State{Waiting: "1 of 3 nodes are reachable"}, nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateStandby}}}, 0, "lb: NOBODY SERVES as far as this node can see: d1 is not in a cluster yet\nattention: 1 of 3 nodes are reachable"},
 		{"recovered elsewhere", cast("d2", "d3", "d1").lose("d3").meet("10.9.0.13"), 1, `lb: d2 has been serving for 4 min: succeeded d9, whose lease ended
 attention: another cluster of the same name runs at 10.9.0.13, and both may serve the VIPs; stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories
 attention: d3: is in another cluster; with 2 of 3 voters left, losing one more stops traffic and blocks changes`},
@@ -204,7 +208,7 @@ func TestPlannedWorkAlarmsNobody(t *testing.T) {
 		"holds without a quorum": {held, 2}, // that, and the lost director
 	} {
 		var s api.Status
-		s.Serving, s.Faults = c.view.judge()
+		c.view.judge(&s)
 		if got := s.NeedsAttention(); s.Serving == nil || len(got) != c.want {
 			t.Errorf("%s: serving %v, attention for %v, want %d", name, s.Serving, got, c.want)
 		}
@@ -227,7 +231,7 @@ func TestActiveIsNotTheLeader(t *testing.T) {
 		v = v.suffer(api.Fault{Code: "kernel", Severity: api.Attention, Blocks: true, Message: "fault of " + name}, name)
 	}
 	v.state.Active, v.state.ActiveName = "d2", "d2"
-	if got := told(v, 1); !strings.HasPrefix(got, "lb: NOBODY SERVES: d2: fault of d2\n") {
+	if got := told(v, 1); !strings.HasPrefix(got, "lb: NOBODY SERVES: on d2, fault of d2\n") {
 		t.Error(got)
 	}
 }

@@ -43,7 +43,7 @@ func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log) error {
 		own, state := r.Own(), r.node.State()
 		faults := own.Faults
 		for _, m := range state.Members {
-			if !m.Reachable && !m.Local && m.Waiting == "" && !r.replica.State().Director(m.Name).Drained {
+			if !m.Reachable && !m.Local && m.Waiting == "" && (!r.replica.State().Director(m.Name).Drained || m.Rejection != "") {
 				f := reply.Fault(fault.Unreachable, "cannot be reached")
 				f.Object = m.Name
 				faults = append(faults, f)

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -58,34 +59,99 @@ func (v view) needsMajority() bool {
 	return !v.onlyGroups() || slices.ContainsFunc(v.groups, func(g ipvs.Group) bool { return g.NoFallback })
 }
 
-// groupFaults returns the faults of the groups that only the state of all directors reveals.
-func (v view) groupFaults() (list []api.Fault) {
-	for _, s := range v.summaries() {
+// announced looks for a director that announces all addresses of each group, and adds the faults that only the state
+// of all directors reveals.
+func (r *review) announced() string {
+	result := api.ConditionMet
+	for _, s := range r.summaries() {
+		whole := func(n api.NodeStatus) bool {
+			g := n.Group(s.Name)
+			return g.State == api.GroupServing && g.Reason == ""
+		}
 		var f api.Fault
 		switch {
-		case len(s.Serving) > 0:
-			if f = v.starved(s); len(f.Nodes) == 0 {
+		case slices.ContainsFunc(r.nodes, whole):
+			if f = r.starved(s); len(f.Nodes) == 0 {
 				continue
 			}
-		case len(s.Reserve) > 0 && len(s.Unknown) > 0:
-			f = reply.Fault(fault.GroupInReserve, "no reachable director serves it, so routers may use the reserves ("+v.reasons(s)+")")
+		case len(s.Serving) > 0:
+			f = reply.Fault(fault.GroupPartial, "no director serves all of its addresses ("+r.reasons(s)+")")
+			if a := r.unannounced(s); a.IsValid() {
+				f.Address = a
+				raise(&f, nobodyServes+" "+a.String(), "no director can announce it ("+r.reasons(s)+")")
+			}
 		case len(s.Reserve) > 0:
-			f = reply.Fault(fault.GroupInReserve, "no director serves it, so routers use the reserves ("+v.reasons(s)+")")
+			f = reply.Fault(fault.GroupInReserve, "no director serves it, so routers use the reserves ("+r.reasons(s)+")")
+			if len(s.Unknown) > 0 {
+				f.Message = "no reachable director serves it, so routers may use the reserves (" + r.reasons(s) + ")"
+			}
+			if r.table.services == 0 && r.deadOnAll(s.Reserve) {
+				r.loseGroup(&f, s, "the program is dead on every director that announces it ("+r.reasons(s)+")")
+			}
 		default:
-			f = reply.Fault(fault.GroupWithdrawn, "no director announces it ("+v.reasons(s)+")")
-			f.Severity = api.Outage
+			f = reply.Fault(fault.GroupWithdrawn, "no director announces it ("+r.reasons(s)+")")
+			r.loseGroup(&f, s, f.Message)
+		}
+		if f.Code != string(fault.NoPackets) {
+			result = api.ConditionUnmet
 		}
 		f.Group, f.Object = s.Name, "group "+s.Name
-		list = append(list, f)
+		r.faults = append(r.faults, f)
 	}
-	return list
+	return result
+}
+
+// loseGroup makes f the outage of a group.
+func (r *review) loseGroup(f *api.Fault, s api.GroupSummary, reason string) {
+	impact := nobodyServes + " group " + s.Name
+	if len(s.Unknown) > 0 {
+		impact += uncertain
+	}
+	raise(f, impact, reason)
+	r.lostGroups++
+}
+
+// deadOnAll reports whether the tracked program is dead on each of these directors.
+func (v view) deadOnAll(names []string) bool {
+	return !slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return slices.Contains(names, n.Name) && v.deadProgram(n) == nil })
+}
+
+// unannounced returns an address of a group that every director says it cannot announce, if there is one.
+func (r *review) unannounced(s api.GroupSummary) netip.Addr {
+	for _, a := range s.VIPs {
+		able := func(n api.NodeStatus) bool {
+			return n.Role == api.RoleDirector && !slices.ContainsFunc(n.Faults, func(f api.Fault) bool {
+				return f.Code == string(fault.Anycast) && f.Address == a && f.Severity != api.Note
+			})
+		}
+		if !slices.ContainsFunc(r.nodes, able) {
+			return a
+		}
+	}
+	return netip.Addr{}
+}
+
+// groupsWorking judges what the directors that serve groups track.
+func (r *review) groupsWorking() string {
+	var results []string
+	for _, n := range r.nodes {
+		for _, t := range n.Track {
+			if n.ServesGroups() {
+				results = append(results, r.passes(n, t))
+			}
+		}
+	}
+	if r.find("", fault.GroupWithdrawn, fault.GroupInReserve) != nil {
+		return api.ConditionUnmet
+	}
+	return worst(results...)
 }
 
 // reasons says why the directors do not serve a group.
 func (v view) reasons(s api.GroupSummary) string {
 	var causes []api.Fault
 	for _, n := range v.nodes {
-		if g := n.Group(s.Name); g.State != "" {
+		if g := n.Group(s.Name); g.Reason != "" {
 			causes = join(causes, api.Fault{Nodes: []string{n.Name}, Message: g.Reason})
 		}
 	}

@@ -63,7 +63,7 @@ func TestGroups(t *testing.T) {
 		"a new route":     {rates(5, 100, 10), all, nil},
 	} {
 		s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Groups: tt.view.summaries()}
-		s.Serving, s.Faults = tt.view.judge()
+		tt.view.judge(&s)
 		var faults []string
 		for _, f := range s.Faults {
 			faults = append(faults, fmt.Sprint(f.Severity, " ", f.Code, " ", f.Nodes))

@@ -46,3 +46,35 @@ func unconfirmed(s fsm.State) []api.Fault {
 	until := newest.Time.Add(newest.Confirm.Duration()).UTC().Format(time.DateTime)
 	return []api.Fault{reply.Fault(fault.Unconfirmed, fmt.Sprintf("revision %d waits for its confirmation; without it, the cluster will undo the change at %s UTC", newest.Number, until))}
 }
+
+// advice returns the notes about a set-up that works, but is not safe.
+func (v view) advice() (list []api.Fault) {
+	if v.noSecret {
+		list = append(list, reply.Fault(fault.NoSecret, "the cluster has no secret, so any host that reaches the cluster port can join it and change the table"))
+	}
+	if bare := v.table.bare; len(bare) > 0 && v.tracksNothing() {
+		message := "%s has neither a service nor a tracked object, so it stays on a director whose program has died"
+		if len(bare) > 1 {
+			message = "%s have neither a service nor a tracked object, so they stay on a director whose program has died"
+		}
+		f := reply.Fault(fault.VIPUnwatched, fmt.Sprintf(message, shorten.SomeOf(bare)))
+		f.Address, f.More = bare[0], len(bare)-1
+		list = append(list, f)
+	}
+	return list
+}
+
+// tracksNothing reports whether the directors that answer have no entry under track.
+func (v view) tracksNothing() (known bool) {
+	for _, n := range v.nodes {
+		own := n.Track
+		if v.syncInterface && len(own) > 0 && own[0].Kind == "interface" { // it is tracked without an entry
+			own = own[1:]
+		}
+		if len(own) > 0 {
+			return false
+		}
+		known = known || n.Track != nil
+	}
+	return known
+}

@@ -27,7 +27,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 		Peer: p.PeerName, Alone: p.Alone, PeerAlone: p.PeerAlone, HearsPeer: p.HearsPeer, HeardByPeer: p.HeardByPeer, Paths: []api.BeaconPath{},
 	}
 	if p.Alone && status.Serving != nil {
-		status.Serving.Alone, status.Serving.Cause = true, reply.Alone(state).Why
+		status.Serving.Alone, status.Serving.Cause = true, view{state: state}.lone().Why
 	}
 	if p.NoGateway && !reply.HasFault(status.Faults, fault.VIPLink) {
 		status.Faults = append(status.Faults, reply.Fault(fault.NoGateway, "no VIP interface has a default gateway: a takeover is slower, and the beacons lack a path"))
@@ -39,7 +39,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 	}
 	for _, path := range p.Paths {
 		status.Pair.Paths = append(status.Pair.Paths, api.BeaconPath{Name: path.Name, Problem: path.Problem})
-		if path.Problem != "" && !p.Starting && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
+		if path.Problem != "" && !p.Starting && !p.Rival && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
 			f := reply.Fault(fault.BeaconPath, path.Problem)
 			f.Object = "beacon path " + path.Name
 			if path.Gateway { // many healthy networks lack it, such as a separate cluster network
@@ -59,22 +59,40 @@ func (v view) peerServing() *api.Serving {
 	case p.Alone || !p.PeerServes:
 		return nil
 	case p.PeerAlone:
-		return &api.Serving{Node: p.PeerName, Alone: true, Cause: reply.Alone(v.state).Why}
+		return &api.Serving{Node: p.PeerName, Alone: true, Cause: v.lone().Why}
 	}
 	return &api.Serving{Node: p.PeerName, Cause: "its beacons say so; no status report in time"}
 }
 
+// lone returns who serves alone and why, or nil.
+func (v view) lone() *reply.Lone {
+	lone, peer := reply.Alone(v.state), v.state.Pair.PeerName
+	switch {
+	case lone == nil:
+	case v.state.Pair.Rival:
+		lone.Why = "each half has become a cluster of its own"
+	case v.rejectsPeer() && !v.state.Pair.HearsPeer:
+		lone.Why, lone.Remedy = peer+" runs but is rejected, so it probably has the VIPs too", "stop the agent on "+peer+", and "+fault.RejectedPeer.Rule().Remedy
+	}
+	return lone
+}
+
+// rejectsPeer reports whether the other half of a pair runs, but is not accepted.
+func (v view) rejectsPeer() bool {
+	return slices.ContainsFunc(v.state.Members, func(m cluster.Member) bool { return m.ID == v.state.Pair.Peer && v.rejection(m) != "" })
+}
+
 // aloneFaults returns a fault if one half of a pair serves alone.
 func (v view) aloneFaults() []api.Fault {
-	lone := reply.Alone(v.state)
+	lone := v.lone()
 	over := func(n api.NodeStatus) bool { return n.Name == lone.Node && n.Pair != nil && !n.Pair.Alone } // newer than its beacon
-	if lone == nil || slices.ContainsFunc(v.nodes, over) {
+	if lone == nil || v.state.Pair.Rival || slices.ContainsFunc(v.nodes, over) {
 		return nil
 	}
 	f := reply.Fault(fault.ServesAlone, fmt.Sprintf("%s; changes are refused", lone))
 	f.Remedy = lone.Remedy
 	planned := func(n api.NodeStatus) bool { return n.Name == lone.Other && n.Drained }
-	if !v.state.Pair.HearsPeer && slices.ContainsFunc(v.nodes, planned) {
+	if !v.state.Pair.HearsPeer && !v.rejectsPeer() && slices.ContainsFunc(v.nodes, planned) {
 		f.Severity = api.Note
 	}
 	return []api.Fault{f}

@@ -62,7 +62,7 @@ attention: d2: cannot be reached, but its beacons are heard; repair the network,
 		"a report is newer than a beacon": {outdated, "lb: d2 has been serving for 4 min: succeeded d9, whose lease ended"},
 		"nobody": {
 			cast("d2", "d1").lose("d2").headless().paired(cluster.PairState{}),
-			"lb: NOBODY SERVES as far as this node can see: d2: cannot be reached, and is not heard serving; d1 has not taken over; " +
+			"lb: NOBODY SERVES as far as this node can see: d2 cannot be reached, and is not heard serving; d1 has not taken over; " +
 				"check again in a moment; then repair the faults of d1, or start the other agent",
 		},
 	} {

@@ -18,12 +18,16 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
 
 // Timeout is how long a peer may take to report its status. After that, status lists it as unreachable.
 const Timeout = time.Second
+
+// secondLook is the pause before the members are asked again, if their reports contradict each other.
+const secondLook = 200 * time.Millisecond
 
 // Director is the part of *director.Director that a Reporter uses.
 type Director interface {
@@ -56,6 +60,7 @@ type Reporter struct {
 	pace     *Pace
 	outbox   *outbox.Faults
 	file     func() []fault.Fault
+	past     past
 }
 
 // New returns a Reporter.
@@ -64,7 +69,7 @@ func New(c Config) *Reporter {
 }
 
 // Status implements api.Agent. It asks every member for its status.
-func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
+func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	state := r.node.State()
 	replicated := r.replica.State()
 	status := api.Status{
@@ -75,7 +80,7 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 		VIPCount: len(replicated.Table().VIPs()),
 		Nodes:    make([]api.NodeStatus, len(state.Members)),
 	}
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := context.WithTimeout(parent, Timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, m := range state.Members {
@@ -93,13 +98,12 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 	if len(state.Members) == 0 { // not a member of any cluster yet
 		status.Nodes = []api.NodeStatus{r.Own()}
 	}
-	compareTracks(status.Nodes)
-	v := view{
-		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: status.Nodes,
-		groups: replicated.Table().Groups(), vips: status.VIPCount, gossipPort: int(r.cfg.Cluster.GossipPort),
+	v := r.view(state, replicated, status.Nodes)
+	if v.judge(&status); slices.ContainsFunc(status.Faults, mayBeAMove) && notify.Sleep(parent, secondLook) {
+		r.askAgain(parent, state, v.nodes)
+		v.state.Pair = r.node.State().Pair
+		v.judge(&status)
 	}
-	status.Serving, status.Faults = v.judge()
-	status.Groups = v.summaries()
 	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
@@ -110,6 +114,41 @@ func (r *Reporter) Status(ctx context.Context) (api.Status, error) {
 		}
 	}
 	return status, nil
+}
+
+// view returns the input of the judgement.
+func (r *Reporter) view(state cluster.State, replicated fsm.State, nodes []api.NodeStatus) view {
+	compareTracks(nodes)
+	effective := replicated.Effective()
+	if r.director != nil { // without a majority, its own verdicts are not in the log
+		effective = r.director.Sample(replicated, false).Effective
+	}
+	settled, _ := r.past.settled(boottime.Now())
+	table := outlineOf(replicated.Table(), effective.Table(), settled, replicated.Revision())
+	return view{
+		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: nodes,
+		groups: replicated.Table().Groups(), vips: len(table.addresses), table: table, gossipPort: int(r.cfg.Cluster.GossipPort),
+		noSecret: r.cfg.Cluster.SecretFile == "", syncInterface: r.cfg.Sync.Interface != "",
+	}
+}
+
+// mayBeAMove reports whether f may only mean that the members answered at different moments of a move.
+func mayBeAMove(f api.Fault) bool {
+	return f.Code == string(fault.TwoOwners) || f.Code == string(fault.VIPUnowned)
+}
+
+// askAgain replaces the reports of the members that have answered.
+func (r *Reporter) askAgain(ctx context.Context, state cluster.State, nodes []api.NodeStatus) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i, m := range state.Members {
+		if nodes[i].State != api.StateUnreachable {
+			wg.Go(func() { nodes[i] = r.Member(ctx, m) })
+		}
+	}
+	wg.Wait()
+	compareTracks(nodes)
 }
 
 // Member asks m for its status. A node that is waiting to join does not answer yet.
@@ -169,11 +208,16 @@ func (r *Reporter) Own() api.NodeStatus {
 		Obstacles:       []string{},
 		Faults:          []api.Fault{},
 	}
+	_, status.SettledRevision = r.past.settled(boottime.Now())
 	if state.Waiting != "" {
 		status.Errors = append(status.Errors, api.ObjectError{Object: "cluster", Message: state.Waiting})
 	}
 	if r.director != nil && r.director.Report(&status, state) {
 		lasted, cause := r.tenure.Serving()
+		// The drain would read as if it still held. It may end just before the last VIP is up.
+		if former := r.tenure.Predecessor(); r.past.drainEnded(former, boottime.Now()-lasted-time.Second) {
+			cause = "took over from " + former + " for planned work, which has ended"
+		}
 		status.Serving = &api.Serving{Node: r.cfg.Node, Seconds: int64(lasted / time.Second), Cause: cause}
 	}
 	if f := r.replica.Fault(); f != nil {
@@ -194,6 +238,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	}
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
+	reportCopies(&status, state)
 	reportStretch(&status, state, boottime.Now())
 	r.pace.report(&status, r.cfg.Cluster.Timings())
 	return status

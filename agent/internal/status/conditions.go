@@ -1,0 +1,209 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// working looks for proof that the owner is connected, and that what it tracks works.
+func (r *review) working() string {
+	results := []string{r.groupsWorking()}
+	switch {
+	case r.onlyGroups():
+	case r.owner == nil:
+		results = append(results, api.ConditionUnmet)
+	default:
+		results = append(results, r.connected())
+		for _, t := range r.owner.Track {
+			results = append(results, r.passes(*r.owner, t))
+		}
+		r.judgeProgram()
+	}
+	return worst(results...)
+}
+
+// hasVIPs begins the reason for an outage that has an owner.
+func (r *review) hasVIPs() string {
+	if r.vips == 1 {
+		return r.owner.Name + " has the VIP, but "
+	}
+	return r.owner.Name + " has the VIPs, but "
+}
+
+// loseOwner makes a fault of the owner an outage. all says that it hits the clients of all its addresses.
+func (r *review) loseOwner(f *api.Fault, all bool, why string) {
+	if r.vips == 0 || f.Severity != api.Attention {
+		return
+	}
+	impact := someOutage
+	if all {
+		impact, r.lostVIPs = r.allVIPs(), true
+	}
+	raise(f, impact, r.hasVIPs()+why)
+}
+
+// connected judges the owner's path to the clients.
+func (r *review) connected() string {
+	f := r.find(r.owner.Name, fault.VIPLink, fault.VIPIsolated)
+	if f == nil {
+		return api.ConditionMet
+	}
+	// If a link with VIPs is down, those are missing. But a link may have none.
+	if f.Code == string(fault.VIPIsolated) {
+		r.loseOwner(f, r.table.networks <= 1, f.Message)
+	}
+	return explainedBy(f)
+}
+
+// passes judges one tracked object of a director that serves.
+func (r *review) passes(n api.NodeStatus, t api.Tracked) string {
+	switch f := r.trackedFault(n, t); {
+	case t.State == api.TrackedPassing:
+		return api.ConditionMet
+	case f != nil:
+		return explainedBy(f)
+	case t.State == "": // an older release, which reports only faults
+		return api.ConditionMet
+	}
+	r.add(fault.TrackedCheck, cmp.Or(t.Cause, t.Kind+" "+t.Name+" does not pass"), n.Name)
+	return api.ConditionUnmet
+}
+
+// trackedFault returns the fault of n for t, or else one for another object, or nil.
+func (r *review) trackedFault(n api.NodeStatus, t api.Tracked) *api.Fault {
+	for i, f := range r.faults {
+		if f.Code == string(fault.Tracked) && f.Message == t.Cause && slices.Contains(f.Nodes, n.Name) {
+			return &r.faults[i]
+		}
+	}
+	if t.Kind == "interface" {
+		return r.find(n.Name, fault.Tracked, fault.VIPLink)
+	}
+	return r.find(n.Name, fault.Tracked)
+}
+
+// deadProgram returns the tracked object whose failure leaves the clients of n without an answer, or nil. Clients
+// may not need an interface or a gateway. A file stands for the program only if nothing else tells of it.
+func (v view) deadProgram(n api.NodeStatus) *api.Tracked {
+	program := func(t api.Tracked) bool { return t.Kind != "interface" && t.Kind != "gateway" && t.Kind != "file" }
+	onlyFiles := v.table.services == 0 && !slices.ContainsFunc(n.Track, program)
+	for i, t := range n.Track {
+		if t.State == api.TrackedFailing && (program(t) || onlyFiles && t.Kind == "file") {
+			return &n.Track[i]
+		}
+	}
+	return nil
+}
+
+// judgeProgram finds the outage of an owner whose program is dead. IPVS may go on without the program.
+func (r *review) judgeProgram() {
+	if t := r.deadProgram(*r.owner); t != nil {
+		r.loseOwner(r.trackedFault(*r.owner, *t), r.table.services == 0, t.Cause)
+	}
+}
+
+// judgeServices finds the outage in which health checks have closed the last service.
+func (r *review) judgeServices() {
+	t, f := r.table, r.find("", fault.NoHealthyServer, fault.FewHealthyServers)
+	if f == nil || f.Severity != api.Attention || t.closed.count == 0 || t.closed.count+t.empty.count < t.services {
+		return
+	}
+	reason := fmt.Sprintf("no service has enough healthy servers (%s)", f.Cause())
+	if t.services == 1 {
+		reason = fmt.Sprintf("in %s, %s", f.Object, f.Message)
+	}
+	if r.lostServices = len(t.bare) == 0; r.lostServices {
+		raise(f, nobodyServes, reason)
+	} else {
+		raise(f, someOutage, reason)
+	}
+}
+
+// tableFaults are the faults that say why a member lacks the table, or may lack it.
+var tableFaults = []fault.Code{
+	fault.Unreachable, fault.NotJoined, fault.CutOff, fault.NoMajority, fault.CatchingUp, fault.Diverged, fault.Disputed,
+	fault.NoIPVS, fault.Kernel, fault.NoScheduler, fault.Refused,
+}
+
+// currentTable looks for proof that every member has each revision that is more than a moment old.
+func (r *review) currentTable() string {
+	var due uint64
+	for _, n := range r.nodes {
+		due = max(due, n.SettledRevision)
+	}
+	var results []string
+	if r.find("", fault.OldRelease) != nil {
+		results = append(results, api.ConditionUnmet)
+	}
+	for _, n := range r.nodes {
+		switch f := r.find(n.Name, tableFaults...); {
+		case f != nil:
+			results = append(results, explainedBy(f))
+		case n.AppliedRevision < due:
+			behind := r.add(fault.Behind, fmt.Sprintf("has revision %d of the table, not yet %d", n.AppliedRevision, max(due, r.table.revision)), n.Name)
+			if n.Drained && n.Serving == nil {
+				behind.Severity = api.Note
+			}
+			results = append(results, explainedBy(behind))
+		case n.AppliedRevision < r.table.revision:
+			results = append(results, api.ConditionExcused)
+		}
+	}
+	return worst(results...)
+}
+
+// standby looks for a director that could take over.
+func (r *review) standby() string {
+	if f := r.find("", fault.OneDirector, fault.TwoVoters); f != nil {
+		return explainedBy(f)
+	}
+	active := r.state.ActiveName
+	if r.serving != nil {
+		active = r.serving.Node
+	}
+	excused := false
+	for _, n := range r.nodes {
+		if n.Role != api.RoleDirector || n.Name == active {
+			continue
+		}
+		if n.Eligible && n.State != api.StateUnreachable && r.survivesLossOf(active) {
+			return api.ConditionMet
+		}
+		excused = excused || r.excuses(n)
+	}
+	switch {
+	case excused:
+		return api.ConditionExcused
+	case len(api.Status{Faults: r.faults}.NeedsAttention()) == 0:
+		r.add(fault.NoStandby, "no other director can take over")
+	}
+	return api.ConditionUnmet
+}
+
+// survivesLossOf reports whether the other members could choose a successor of that director.
+func (v view) survivesLossOf(name string) bool {
+	voters, missing := v.quorum()
+	return v.state.Pair.Peer != "" || 2*(voters-len(missing)-1) > voters || slices.Contains(missing, name) && 2*len(missing) < voters
+}
+
+// excuses reports whether n cannot take over only because of planned work, or for a period of grace.
+func (r *review) excuses(n api.NodeStatus) bool {
+	if n.Eligible { // the majority would be lost
+		f := r.find("", fault.Unreachable)
+		return f == nil || f.Severity == api.Note // nil: it has just answered
+	}
+	var own []api.Fault
+	for _, f := range r.faults {
+		if slices.Contains(f.Nodes, n.Name) {
+			own = append(own, f)
+		}
+	}
+	if len(api.Status{Faults: own}.NeedsAttention()) > 0 {
+		return false
+	}
+	return len(own) > 0 || n.Drained || n.Fit() || r.serving != nil && r.elsewhere(r.serving.Node)
+}

@@ -1,0 +1,68 @@
+package status
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// TestRevisionsSettle also checks that steady changes neither keep all revisions fresh nor fill the memory.
+func TestRevisionsSettle(t *testing.T) {
+	var p past
+	const step = 10 * time.Millisecond
+	for revision := uint64(1); revision <= 3000; revision++ {
+		now := time.Duration(revision) * step
+		p.note(ipvs.Table{}, revision, nil, now)
+		_, settled := p.settled(now)
+		age := time.Duration(revision-settled) * step
+		if settled > 0 && age < settleTime || age > settleTime+settleStep || len(p.tables) > 8 {
+			t.Fatalf("at revision %d, %d has settled, and %d tables are kept", revision, settled, len(p.tables))
+		}
+	}
+	if _, settled := p.settled(3000*step + settleTime); settled != 3000 || len(p.tables) != 1 {
+		t.Errorf("at rest, %d has settled, and %d tables are kept", settled, len(p.tables))
+	}
+}
+
+func TestDrainEnded(t *testing.T) {
+	var p past
+	for i, step := range []struct {
+		drained, want bool
+	}{{false, false}, {true, false}, {false, true}, {true, false}} {
+		p.note(ipvs.Table{}, 1, []fsm.Director{{Node: "d1", Drained: step.drained}}, time.Duration(i))
+		if got := p.drainEnded("d1", 1); got != step.want || p.drainEnded("d1", 3) || p.drainEnded("d2", 0) {
+			t.Errorf("step %d: %v", i, got)
+		}
+	}
+}
+
+func TestOutline(t *testing.T) {
+	table := func(weight int32, marks ...uint32) ipvs.Table {
+		d := ipvs.Document{Services: []ipvs.Service{
+			{Key: ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(vipA, 80)), Scheduler: "rr", Destinations: []ipvs.Destination{{Addr: netip.MustParseAddrPort("10.1.0.1:80"), Forward: ipvs.Masq, Weight: weight}}},
+			{Key: ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(vipA, 81)), Scheduler: "rr"},
+		}}
+		d.VIPs = &ipvs.VIPs{Listed: true, List: []ipvs.VIP{{Prefix: netip.PrefixFrom(vipA, 32)}, {Prefix: netip.PrefixFrom(vipB, 32)}}}
+		for _, mark := range marks {
+			d.Services = append(d.Services, ipvs.Service{Key: ipvs.ServiceKey{Family: ipvs.IPv4, FWMark: mark}, Scheduler: "rr"})
+		}
+		table, err := d.Table()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return table
+	}
+	for want, o := range map[string]outline{
+		"bare [10.9.0.101], fresh [], 0 closed, 1 empty":                      outlineOf(table(1), table(1), table(1), 1),
+		"bare [10.9.0.101], fresh [10.9.0.100 10.9.0.101], 1 closed, 1 empty": outlineOf(table(1), table(0), ipvs.Table{}, 1),
+		"bare [], fresh [], 0 closed, 2 empty":                                outlineOf(table(1, 7), table(1, 7), table(1), 1),
+	} {
+		if got := fmt.Sprintf("bare %v, fresh %v, %d closed, %d empty", o.bare, o.fresh, o.closed.count, o.empty.count); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}

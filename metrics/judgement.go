@@ -1,0 +1,38 @@
+package metrics
+
+import (
+	"bufio"
+	"fmt"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// writeJudgement writes how the cluster is doing, as this node sees it. labels are those of the node.
+func writeJudgement(out *bufio.Writer, labels string, s *api.Status) {
+	if s == nil || s.Judgement == nil {
+		return
+	}
+	family := func(name, help string) {
+		fmt.Fprintf(out, "# HELP ipvs_ha_%[1]s %s\n# TYPE ipvs_ha_%[1]s gauge\n", name, help)
+	}
+	series := func(name, label, value string, holds bool) {
+		number := 0
+		if holds {
+			number = 1
+		}
+		fmt.Fprintf(out, "ipvs_ha_%s{%s,%s=\"%s\"} %d\n", name, labels, label, escape(value), number)
+	}
+	j := s.Judgement
+	family("status", "1 for the state of the cluster in this node's ipvs-ha status. With ok, status --check exits with 0.")
+	for _, state := range []string{api.JudgedOK, api.JudgedAttention, api.JudgedOutage} {
+		series("status", "state", state, j.State == state)
+	}
+	family("condition", "1 if this condition of a healthy cluster is met or excused, as this node sees it.")
+	for _, c := range [][2]string{{"one_owner", j.OneOwner}, {"working", j.Working}, {"current_table", j.CurrentTable}, {"standby", j.Standby}} {
+		series("condition", "condition", c[0], c[1] == api.ConditionMet || c[1] == api.ConditionExcused)
+	}
+	if outage := s.Outage(); outage != nil {
+		family("outage", "1 during an outage, with the code of the fault that causes it. Missing otherwise.")
+		series("outage", "code", outage.Code, true)
+	}
+}
