@@ -176,6 +176,23 @@ func (b *Backup) continues(earlier *Backup) bool {
 	})
 }
 
+// Unrelated reports whether s, the state of a cluster with another id, is known never to have had the tokens of b. In
+// doubt it returns false: the cluster may have been recovered or restored from that of b.
+func (b *Backup) Unrelated(s State) bool {
+	if s.level < levelTokens {
+		return true
+	}
+	saved, history := b.State.revisions(), s.revisions()
+	if b.State.revision == 0 || history[0].Number > b.State.revision { // nothing to compare
+		return false
+	}
+	return !slices.ContainsFunc(history, func(r *Revision) bool {
+		return r.Restore || r.Number > 0 && slices.ContainsFunc(saved, func(o *Revision) bool {
+			return r.Number == o.Number && (r.Time.Equal(o.Time) || r.Time.IsZero() || o.Time.IsZero()) && r.Table.Equal(o.Table)
+		})
+	})
+}
+
 // Directors returns the settings that differ from the defaults, sorted by name. They must not be modified.
 func (s State) Directors() []Director { return s.directors }
 

@@ -135,7 +135,9 @@ func (a Archive) tokenWarnings(b *fsm.Backup, now fsm.State) (warnings []api.War
 		}
 	}
 	// A rebuilt cluster lacks the tokens for another reason, until its first restore.
-	if len(revoked) > 0 && (b.ClusterID == a.replica.node.State().ClusterID || slices.ContainsFunc(now.History(), isRestore)) {
+	// A new id alone does not prove that: a recovered cluster has one too.
+	rebuilt := b.ClusterID != a.replica.node.State().ClusterID && b.Unrelated(now)
+	if len(revoked) > 0 && !rebuilt {
 		warnings = append(warnings, api.Warning{Code: "revoked-token", Message: "the restore brings back tokens that may have been revoked: " + strings.Join(revoked, ", ") +
 			"; revoke them again, or restore with --keep-tokens"})
 	}
