@@ -61,7 +61,7 @@ type Keeper interface {
 // cluster.ErrDiskStalled if its disk accepts no writes. After ErrDiskStalled the process
 // must exit, because parts of the agent may still be blocked in a write.
 //
-// The kernel keeps its table, connections and sync daemons.
+// The kernel keeps its table, connections and sync daemons. A removed director also does what ReleaseAll does.
 func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
@@ -69,7 +69,10 @@ func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 	settings := notify.NewValue(cfg)
 	for {
 		// This repeats only after a node has joined a pair and was superseded again.
-		if err := runNode(ctx, settings, opts); !errors.Is(err, cluster.ErrSuperseded) {
+		if err := runNode(ctx, settings, opts); errors.Is(err, cluster.ErrRemoved) {
+			withdraw(ctx, cfg, opts)
+			return err
+		} else if !errors.Is(err, cluster.ErrSuperseded) {
 			return err
 		} else if ctx.Err() != nil {
 			return nil

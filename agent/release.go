@@ -48,6 +48,21 @@ func release(ctx context.Context, cfg configs.Config, all bool) error {
 	return errors.Join(released, unlessWitness(cfg.Role, guard.Remove()), unlessWitness(cfg.Role, stopMaster(ctx)), vip.EndRelay(ctx))
 }
 
+// withdrawTimeout limits the waits of withdraw.
+const withdrawTimeout = 10 * time.Second
+
+// withdraw takes a removed director out of the network. Nobody would keep its table current, so it must not stay in reserve.
+func withdraw(ctx context.Context, cfg configs.Config, opts Options) {
+	if cfg.Role != configs.Director || opts.Kernel != nil || opts.Dev {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
+	defer cancel()
+	if err := ReleaseAll(ctx, cfg); err != nil {
+		opts.Logger.Error("this host may still announce or block addresses of the cluster; run: ipvs-ha release --all", "error", err)
+	}
+}
+
 // leaseTimeout limits releaseLease, which a hung disk or a lost member must not hold up.
 const leaseTimeout = 500 * time.Millisecond
 

@@ -37,7 +37,7 @@ func membersCommand(o *options) *cobra.Command {
 	cmd.AddCommand(
 		list,
 		addMemberCommand(o),
-		memberAction(o, "remove", "Remove a node from the cluster for good", "is removed", (*api.Client).RemoveMember),
+		membersRemoveCommand(o),
 		memberAction(o, "replace", "Replace a dead member with a new node of the same name that is waiting to join", "is replaced", (*api.Client).ReplaceMember),
 		repairCommand(o),
 	)

@@ -28,7 +28,8 @@ daemon stay.
 If this host is a real server too, its VIPs on lo and the fence also stay.
 
 The host stops serving groups of anycast addresses, but stays in reserve: routers use it if no
-director serves. With --all it announces nothing, as is right for a host that leaves for good.`,
+director serves. With --all it announces nothing, as is right for a host that leaves for good,
+such as one that was removed from the cluster while its agent was stopped.`,
 		Example: "  ipvs-ha release --config /etc/ipvs-ha/config.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -91,6 +91,8 @@ func TestJudge(t *testing.T) {
 		want    string // ! marks a warning that blocks
 	}{
 		"all can":                  {added, []Member{able, able, {Name: "witness"}}, ""},
+		"it waits":                 {added, []Member{able, finds(Finding{Obstacle: "x", Present: true, Occupied: true})}, "in-use"},
+		"leaves a stopped group":   {Ask(table(t, "services: []\ngroups: {g: {vips: [10.9.0.100], everywhere: true}}"), listed, false), []Member{able, silent}, "in-use unchecked"},
 		"none can":                 {added, []Member{unable, unable, {Name: "witness"}}, "no-director!"},
 		"a mistyped route":         {rerouted, []Member{refuses, refuses}, "no-route!"},
 		"a mistyped first route":   {added, []Member{refuses}, "no-route"},
