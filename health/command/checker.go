@@ -45,8 +45,12 @@ type Checker struct {
 	// and Linger. Nil: the Checker never reloads. Set it before Run.
 	Load func() (Definition, error)
 
-	reloading sync.Mutex
-	reloaded  atomic.Pointer[Definition] // nil: commands and Linger hold
+	// Memory makes the commands in effect outlast a restart. It needs Load. Zero: they do not. Set it before Run.
+	Memory Memory
+
+	reloading  sync.Mutex
+	remembered []byte                     // the content of Memory.Path; nil: unknown. Guarded by reloading, like Memory
+	reloaded   atomic.Pointer[Definition] // nil: commands and Linger hold
 
 	commands  map[string][]string
 	log       *slog.Logger
@@ -82,6 +86,8 @@ func (c *Checker) Run(ctx context.Context, path string) error {
 	mux.HandleFunc("POST /hold", c.hold)
 	if c.Load != nil {
 		mux.HandleFunc("POST /reload", c.reload)
+		mux.HandleFunc("POST /confirm", c.confirm)
+		c.recall()
 	}
 	commands, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()

@@ -73,7 +73,7 @@ func (c *Checker) reload(w http.ResponseWriter, r *http.Request) {
 		maps.Copy(commands, former.Commands)
 		next.Linger = former.Linger
 	}
-	c.reloaded.Store(&Definition{commands, next.Linger})
+	c.use(Definition{commands, next.Linger})
 	if !maps.EqualFunc(commands, former.Commands, slices.Equal) {
 		c.log.Info("reloaded", "commands", slices.Sorted(maps.Keys(commands)))
 	}
@@ -92,16 +92,20 @@ func (c *Client) Replace(ctx context.Context, commands map[string][]string, keep
 	return c.reload(ctx, reloadRequest{Digest: digest(commands), Keep: keep})
 }
 
-func (c *Client) reload(ctx context.Context, q reloadRequest) error {
+func (c *Client) post(ctx context.Context, path string, q any) (*http.Response, error) {
 	body, err := json.Marshal(q)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://checker/reload", bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://checker/"+path, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	response, err := c.http.Do(r)
+	return c.http.Do(r)
+}
+
+func (c *Client) reload(ctx context.Context, q reloadRequest) error {
+	response, err := c.post(ctx, "reload", q)
 	if errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ECONNREFUSED) {
 		return nil
 	} else if err != nil {

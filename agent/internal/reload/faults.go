@@ -2,10 +2,10 @@ package reload
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -29,12 +29,15 @@ func (r *Reloader) report(file configs.Config, unread error) {
 	case r.refusal != nil: // without Since it needs attention at once
 		list = append(list, fault.Fault{Code: fault.ConfigInvalid, Message: "the reload has failed, and the former settings stay in effect: " + brief(r.refusal)})
 	case unread != nil: // someone may still be editing
-		list = append(list, fault.Fault{Code: fault.ConfigInvalid, Message: "the agent would not start again: " + brief(unread), Since: time.Now()})
+		list = append(list, fault.Fault{Code: fault.ConfigInvalid, Message: "the agent would not start again: " + brief(unread), Since: r.edited})
 	case len(changed) > 0:
 		list = append(list, fault.Fault{Code: fault.ConfigChanged, Message: r.c.File + " has changes that are not reloaded: " + strings.Join(changed, ", ")})
 	}
 	if restart := changedKeys(next, file); unread == nil && len(restart) > 0 {
 		list = append(list, fault.Fault{Code: fault.RestartNeeded, Message: r.c.File + " has changes that need a restart: " + strings.Join(restart, ", ")})
+	}
+	if f := r.checker.fault(r.c.File, running, file, unread); f != nil {
+		list = append(list, *f)
 	}
 	r.faults.Store(&list)
 }
@@ -51,7 +54,7 @@ func brief(err error) string {
 	return line
 }
 
-// A stamp changes when a file is written, replaced or removed, or gets other permissions.
+// A stamp changes when a file or a socket is written, replaced or removed, or gets other permissions.
 type stamp struct {
 	inode   uint64
 	size    int64
@@ -66,7 +69,7 @@ func stampOf(path string) stamp {
 		return stamp{missing: true}
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	if !ok || !info.Mode().IsRegular() {
+	if !ok || !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeSocket {
 		return stamp{}
 	}
 	return stamp{inode: stat.Ino, size: stat.Size, changed: stat.Ctim}

@@ -20,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
@@ -36,6 +37,7 @@ const (
 type Checker interface {
 	Extend(ctx context.Context, commands map[string][]string) error
 	Replace(ctx context.Context, commands map[string][]string, keep []string) error
+	Confirm(ctx context.Context, commands map[string][]string) (command.Confirmation, error)
 }
 
 // Host holds the parts of a director that must try new settings first.
@@ -71,8 +73,10 @@ type Reloader struct {
 	requests chan request
 	faults   atomic.Pointer[[]fault.Fault]
 
-	seen    stamp // of the file at the last look
-	refusal error // of the last reload; nil if the file has changed since
+	seen    stamp     // of the file at the last look
+	edited  time.Time // when a look last found it changed
+	refusal error     // of the last reload; nil if the file has changed since
+	checker checkerWatch
 }
 
 type request struct {
@@ -125,8 +129,12 @@ func (r *Reloader) Run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 			tick.Reset(quiet.UntilBeat(lookEvery))
-			if now := stampOf(r.c.File); now != r.seen {
-				r.seen, r.refusal = now, nil
+			now := stampOf(r.c.File)
+			edited := now != r.seen
+			if edited {
+				r.seen, r.edited, r.refusal = now, time.Now(), nil
+			}
+			if r.confirm(ctx, edited) || edited {
 				r.report(r.read())
 			}
 		case <-r.c.Signals:
@@ -150,9 +158,11 @@ func (r *Reloader) reload(ctx context.Context, by string) (a answer) {
 	defer r.c.Busy(false)
 	r.seen = stampOf(r.c.File)
 	file, unread := r.read()
+	r.confirm(ctx, false) // a refused reload must find the former commands there
 	if r.refusal = unread; unread == nil {
 		a.Reloaded, r.refusal = r.apply(ctx, file, by)
 	}
+	r.confirm(ctx, true)
 	r.report(file, unread)
 	if r.refusal != nil {
 		r.c.Logger.Error("the configuration was not reloaded", "error", r.refusal)

@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -29,6 +30,9 @@ type site struct {
 	t     *testing.T
 	calls []string
 	fails string // the call that returns an error
+
+	answer    command.Confirmation // of the checker
+	confirmed int
 }
 
 func (s *site) call(name string, details ...any) error {
@@ -100,7 +104,8 @@ func TestReloadAppliesWhatNeedsNoRestart(t *testing.T) {
 		s.reports()
 		s.write("track: [{process: new}, {interface: eth1}]\nhooks: {stop: [/s]}\nchecks: {socket: /other}\n" + fmt.Sprintf(attach, "b"))
 		const restart = "note restart-needed: FILE has changes that need a restart: checks.socket, vip.attach.run"
-		s.reports("note config-changed: FILE has changes that are not reloaded: hooks.stop, track", restart)
+		const socket = "attention checker-commands: FILE has another checks.socket"
+		s.reports("note config-changed: FILE has changes that are not reloaded: hooks.stop, track", restart, socket)
 		result, err := s.Reload(t.Context(), "ann")
 		if err != nil || fmt.Sprint(result.Changed, result.Restart, result.Warnings) != "[hooks.stop track] [checks.socket vip.attach.run] [no /s]" {
 			t.Errorf("%+v, %v", result, err)
@@ -114,7 +119,7 @@ func TestReloadAppliesWhatNeedsNoRestart(t *testing.T) {
 		if got, want := s.lastEvent(), "reloaded: asked by ann: changed hooks.stop, track (added process new, added interface eth1, removed process old); a restart is needed for checks.socket, vip.attach.run"; got != want {
 			t.Errorf("event %q, want %q", got, want)
 		}
-		s.reports(restart)
+		s.reports(restart, socket)
 	})
 }
 

@@ -1,0 +1,133 @@
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// TestRemovedDirectorLeavesNothing removes one director while its agent runs, and one while it is stopped.
+func TestRemovedDirectorLeavesNothing(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	testenv.Program(t, "nft")
+	alongside(t)
+	l := newLab(t, "d1", "d2", "d3")
+	l.vipOnly = true
+	for _, n := range l.nodes {
+		n.cluster, n.config = unhurried, "vip: {interface: eth0, allow: [10.9.0.0/24, 192.0.2.0/24]}\n"
+	}
+	l.startAll()
+	leader := l.awaitLeader()
+	leader.mustApply(vipsOnly+"groups: {edge: {vips: [192.0.2.6], everywhere: true}}\n", "apply", "-f", "-")
+	traces := func(n *node) string {
+		return l.runIn(n.ns, "ip", "-brief", "address") + l.runIn(n.ns, "nft", "list", "tables")
+	}
+	for _, n := range l.nodes {
+		l.await("reserve on "+n.name, func() error {
+			if got := l.runIn(n.ns, "ip", "-brief", "address"); !strings.Contains(got, "192.0.2.6") {
+				return errors.New(got)
+			}
+			return nil
+		})
+	}
+	leaves := func(n *node) {
+		t.Helper()
+		if err := n.awaitExit(); err == nil {
+			t.Errorf("%s has ended without an error", n.name)
+		}
+		if got := traces(n); strings.Contains(got, "ipvs") || strings.Contains(got, "10.9.0.100") {
+			t.Errorf("%s still has:\n%s", n.name, got)
+		}
+	}
+
+	stopped := l.others(leader)[0]
+	stopped.kill(syscall.SIGTERM)
+	l.await("a leader that misses "+stopped.name, func() error {
+		members, err := leader.client().Members(t.Context())
+		if !slices.ContainsFunc(members, func(m api.Member) bool { return m.Name == stopped.name && !m.Reachable }) {
+			return fmt.Errorf("%v, %v", members, err)
+		}
+		return nil
+	})
+	if out := leader.mustHA("members", "remove", stopped.name); !strings.Contains(out, "ipvs-ha release --all") {
+		t.Errorf("members remove says: %s", out)
+	}
+	stopped.start()
+	leaves(stopped)
+
+	running := l.others(leader)[1]
+	leader.mustHA("members", "remove", running.name)
+	leaves(running)
+}
+
+// TestCheckerRestartsWithUnreloadedFile restarts the checker of the primary with an edited file, and with a broken one.
+func TestCheckerRestartsWithUnreloadedFile(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	alongside(t)
+	l := newLab(t, "d1")
+	l.vipOnly = true
+	n := l.nodes[0]
+	n.expect, n.join, n.cluster = 1, n.address, unhurried
+	write := func(word, more string) {
+		n.config = fmt.Sprintf("vip: {interface: eth0}\nchecks: {socket: %s.checker}\n"+
+			"track: [{exec: [/bin/sh, -c, 'echo %s >%[1]s.ran'], primary: true, timeout: 20s}]\n%[3]s", n.dir, word, more)
+		n.configure()
+	}
+	var checker *exec.Cmd
+	stop := func() {
+		if checker != nil {
+			_ = checker.Process.Kill()
+			_ = checker.Wait()
+		}
+	}
+	defer stop()
+	restart := func() {
+		stop()
+		checker = exec.Command(n.binary(), "checker", "--config", n.dir+".yaml")
+		checker.Env = []string{}
+		if err := inNamespace(n.ns, checker.Start); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runs := func(word string) {
+		t.Helper()
+		for range 2 { // a command of the killed checker may write once more
+			_ = os.Remove(n.dir + ".ran")
+			l.await("a run of the command "+word, func() error {
+				if text, err := os.ReadFile(n.dir + ".ran"); err != nil || string(text) != word+"\n" {
+					return fmt.Errorf("%q, %v", text, err)
+				}
+				return nil
+			})
+		}
+	}
+	write("old", "")
+	restart()
+	n.start()
+	runs("old")
+
+	write("new", "")
+	restart()
+	runs("old")
+	write("new", "hooks: {\n")
+	restart()
+	runs("old")
+
+	write("new", "")
+	stop()
+	if err := os.Remove(n.dir + ".checker.commands"); err != nil {
+		t.Fatal(err)
+	}
+	restart()
+	n.awaitWords("status", "lacks commands that are in effect")
+	n.mustHA("reload")
+	runs("new")
+}
