@@ -12,7 +12,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
 // A pairOwner stands between the lease and the Owner. While the rules of a pair apply, the Owner may serve
@@ -33,8 +32,6 @@ type pairOwner struct {
 	majority time.Duration // end of the majority lease; 0: none
 	renewed  time.Duration // when that was last set
 	permit   time.Duration // end of the permit for which a beacon was sent
-	pushed   time.Duration // the latest end of a permit that the Owner has got since resign
-	unshut   time.Duration // until then the fence may still have a permit that resign has ended
 	granted  time.Duration // when this node last granted the peer a lease; 0: never
 	promised time.Duration // the end of this node's promises to others
 	fitness  Fitness
@@ -67,7 +64,6 @@ func (p *pairOwner) Hold(until time.Duration) {
 
 // push passes the later deadline on.
 func (p *pairOwner) push() {
-	p.pushed = max(p.pushed, p.ownPermit())
 	p.Owner.Hold(max(p.majority, p.ownPermit()))
 }
 
@@ -82,38 +78,41 @@ func (p *pairOwner) ownPermit() time.Duration {
 func (p *pairOwner) Release(ctx context.Context, next string) error {
 	p.mu.Lock()
 	keeps := next == "" && p.now() < p.ownPermit()
+	machine, permit := p.machine, time.Duration(0)
 	if !keeps {
-		p.resign(Tenure{Fall: lease.Given, Heir: p.peer.Name})
+		permit = p.resign(Tenure{Fall: lease.Given, Heir: p.peer.Name})
 	}
-	unshut := p.unshut
 	p.mu.Unlock()
 	if keeps {
 		return errors.New("this half of a pair serves on alone")
 	}
-	if err := p.Owner.Release(ctx, next); err != nil {
+	if err := p.Owner.Release(ctx, next); err != nil || machine == nil {
 		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.unshut == unshut {
-		p.unshut = 0
-	}
+	machine.Shut(permit)
 	return nil
 }
 
-// resign ends the permit. It may outlast the majority lease, so gate waits for its end or for the Owner's Release.
-func (p *pairOwner) resign(how Tenure) {
+// resign ends the permit, and returns the result of pair.Machine.Release.
+func (p *pairOwner) resign(how Tenure) (permit time.Duration) {
 	if p.machine == nil {
-		return
+		return 0
 	}
 	now := p.now()
-	p.machine.Release(now)
-	if p.pushed != 0 {
-		p.unshut = max(p.unshut, p.pushed+timing.FenceLateness)
-	}
-	p.majority, p.permit, p.pushed = 0, 0, 0
+	permit = p.machine.Release(now)
+	p.majority, p.permit = 0, 0
 	p.end(now, how)
 	p.push()
+	return permit
+}
+
+// releasing reports whether the rules must go on, because only they know that the fence may still be open.
+func (p *pairOwner) releasing() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.machine != nil && p.machine.Releasing(p.now())
 }
 
 // Record implements Owner. A majority lease that comes or goes while this node serves on is no news.
@@ -164,7 +163,7 @@ func (p *pairOwner) gate(length time.Duration, grant func() (ok bool, promised t
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
-	if now < p.unshut || p.machine != nil && !p.machine.MayGrant(now) {
+	if p.machine != nil && !p.machine.MayGrant(now) {
 		return false
 	}
 	if ok, promised := grant(); ok {

@@ -56,10 +56,11 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 		defer context.AfterFunc(ctx, alarm.Stop)()
 		for alarm.Wait() {
 			rec := h.identity.Get()
-			if rec.Peer.ID == "" {
+			if rec.Peer.ID != "" {
+				r.setPeer(rec.Peer)
+			} else if !h.pair.releasing() {
 				return nil
 			}
-			r.setPeer(rec.Peer)
 			next, err := r.tick(rec)
 			if err != nil {
 				return err

@@ -12,6 +12,7 @@ type leases struct {
 	peer     time.Duration // in its last beacon; 0 before the first
 	former   time.Duration // a longer one, on which the peer's permit may still be based
 	replaced time.Duration // since when the peer is known not to use former; forever if it is not known
+	news     bool          // a beacon of this tick has told that; see date
 }
 
 func (l *leases) longest() time.Duration { return max(l.own, l.peer, l.former) }
@@ -27,17 +28,32 @@ func limited(lease time.Duration) time.Duration {
 	return min(max(lease, timing.MinLease), timing.MaxLease)
 }
 
-func (l *leases) hear(now, lease time.Duration) {
-	lease = limited(lease)
-	if lease < l.peer {
-		l.former, l.replaced = max(l.former, l.peer), now
+// hearLease takes the lease of the peer's beacon.
+func (m *Machine) hearLease(now, lease time.Duration) {
+	l := &m.leases
+	if lease = limited(lease); lease < l.peer {
+		l.former, l.replaced = max(l.former, l.peer), forever
 	}
-	l.peer, l.replaced = lease, min(l.replaced, now)
+	l.peer, l.news = lease, true
+	if !m.applies(dateAfterHearing) {
+		l.date(now)
+	}
 }
 
-// expire forgets the former lease when no permit or wait can be based on it.
-func (l *leases) expire(now time.Duration) {
-	if now-l.replaced > 2*l.former {
+// date takes a time after the beacons were read. The tick's own time may lie before a pause, in which they were sent.
+func (l *leases) date(now time.Duration) {
+	if l.news {
+		l.replaced, l.news = min(l.replaced, now), false
+	}
+}
+
+// expireLease forgets the former lease when no permit or wait can be based on it. If it was this director's own, the
+// peer goes on allowing for it until it hears the new one, even across a restart with a longer lease.
+func (m *Machine) expireLease(now time.Duration) {
+	if m.applies(awaitHearing) {
+		now = m.mutual
+	}
+	if l := &m.leases; now-l.replaced > 2*l.former {
 		l.former = 0
 	}
 }

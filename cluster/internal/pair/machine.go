@@ -22,6 +22,7 @@ type Machine struct {
 	own, peer Beacon
 	until     time.Duration // the end of the permit
 	unsent    time.Duration // the same without the last tick's extension
+	released  time.Duration // the end of a permit that was given up, until the fence is known to be shut
 
 	ticked    time.Duration
 	heard     time.Duration // the peer's last beacon
@@ -53,7 +54,7 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		leases:  leases{own: lease},
 		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
 		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
-		until:   never, unsent: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
+		until:   never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
 		ticked: now, connected: now,
 	}
 }
@@ -67,7 +68,7 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 	if b.HearsPeer {
 		m.mutual = now
 	}
-	m.leases.hear(now, b.Lease)
+	m.hearLease(now, b.Lease)
 }
 
 // Tick decides, and returns the beacon to send. backed says that this director's majority lease is
@@ -83,7 +84,7 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	m.ticked, m.unsent = now, m.until
 	m.own.Number++
 	m.own.Class = class
-	m.leases.expire(now)
+	m.expireLease(now)
 	m.observe(now, stalled)
 
 	if m.own.State == Serving && now >= m.until && m.applies(lapse) { // rule 3
@@ -106,6 +107,7 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 // Sent reports that the last tick's beacon has been sent. A late one extends no permit (rule 4): two
 // pauses in a row could otherwise keep an owner serving for longer than its peer waits for a beacon.
 func (m *Machine) Sent(now time.Duration) {
+	m.leases.date(now)
 	if now-m.ticked <= m.leases.shortest()/3 || m.until <= m.unsent || !m.applies(sendInTime) {
 		return
 	}
@@ -193,7 +195,7 @@ func (m *Machine) Majority(now, until time.Duration) {
 // MayGrant reports whether this director may grant its peer a lease (rule 10). The caller holds
 // one lock from MayGrant to Granted, and from Tick until the fence knows Until.
 func (m *Machine) MayGrant(now time.Duration) bool {
-	return now >= m.until+timing.FenceLateness || !m.applies(withholdGrant)
+	return now >= max(m.until, m.released)+timing.FenceLateness || !m.applies(withholdGrant)
 }
 
 // Granted reports that this director has granted its peer a lease. That ends its claim (rule 10).
@@ -207,11 +209,25 @@ func (m *Machine) Granted(now time.Duration) {
 // lease is stretched. The claim goes on meanwhile, so that the two waits do not add up (rule 13).
 func (m *Machine) Promised(until time.Duration) { m.promised = until }
 
-// Release ends the permit for a planned move, and leaves the peer L to take over. The caller shuts
-// the fence before it grants a lease.
-func (m *Machine) Release(now time.Duration) {
+// Release ends the permit for a planned move, and leaves the peer L to take over. The fence may be slow, so the
+// permit counts for MayGrant until its end, or until the caller passes the result to Shut.
+func (m *Machine) Release(now time.Duration) (permit time.Duration) {
+	if m.applies(awaitFence) {
+		m.released = max(m.released, m.until)
+	}
 	m.own.State, m.until, m.quiet = Standby, never, now+m.Longest()
+	return m.released
 }
+
+// Shut reports that the fence no longer has the permit that Release has returned.
+func (m *Machine) Shut(permit time.Duration) {
+	if m.released <= permit {
+		m.released = never
+	}
+}
+
+// Releasing reports whether the fence may still have a permit that was given up.
+func (m *Machine) Releasing(now time.Duration) bool { return now < m.released+timing.FenceLateness }
 
 // Interval returns the time between ticks. It may change with each beacon heard.
 func (m *Machine) Interval() time.Duration { return m.leases.shortest() / timing.Requests }

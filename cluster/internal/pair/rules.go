@@ -4,26 +4,29 @@ package pair
 type rule uint8
 
 const (
-	fullWait        rule = iota + 1 // rule 1
-	countFromSend                   // rule 1
-	restartOnStall                  // rule 2
-	restartOnChange                 // rule 2
-	lapse                           // rule 3
-	ignoreOlder                     // rule 4
-	sendInTime                      // rule 4
-	hearerYields                    // rule 5
-	claimStands                     // rule 5
-	deafPeer                        // rule 6
-	waitInDoubt                     // rule 7
-	preferConnected                 // rule 8
-	preferLowerID                   // rule 8
-	awaitLoser                      // rule 8
-	shutAtOnce                      // rule 8
-	yieldToFitter                   // rule 9
-	withholdGrant                   // rule 10
-	grantEndsClaim                  // rule 10
-	awaitPromise                    // rule 13
-	freshAnswer                     // see Machine.Gateway
+	fullWait         rule = iota + 1 // rule 1
+	countFromSend                    // rule 1
+	restartOnStall                   // rule 2
+	restartOnChange                  // rule 2
+	lapse                            // rule 3
+	ignoreOlder                      // rule 4
+	sendInTime                       // rule 4
+	hearerYields                     // rule 5
+	claimStands                      // rule 5
+	deafPeer                         // rule 6
+	waitInDoubt                      // rule 7
+	preferConnected                  // rule 8
+	preferLowerID                    // rule 8
+	awaitLoser                       // rule 8
+	shutAtOnce                       // rule 8
+	yieldToFitter                    // rule 9
+	withholdGrant                    // rule 10
+	awaitFence                       // rule 10
+	grantEndsClaim                   // rule 10
+	awaitPromise                     // rule 13
+	freshAnswer                      // see Machine.Gateway
+	dateAfterHearing                 // see leases.date
+	awaitHearing                     // see Machine.expireLease
 )
 
 func (m *Machine) applies(r rule) bool { return m.without != r }

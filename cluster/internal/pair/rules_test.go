@@ -38,6 +38,7 @@ func (b *bench) run(d time.Duration) State {
 			b.Hear(b.now, beacon)
 		}
 		b.Tick(b.now, b.class, b.backed)
+		b.Sent(b.now)
 		if b.Ask(b.now) {
 			b.asks++
 			if b.answers {
@@ -163,6 +164,15 @@ func TestRules(t *testing.T) {
 		{"10 no grant while the permit runs", withholdGrant, func(b *bench) bool {
 			return b.MayGrant(0) && b.owns() && !b.MayGrant(b.Until()) && b.MayGrant(b.Until()+timing.FenceLateness)
 		}},
+		{"10 nor while the fence may have a released one", awaitFence, func(b *bench) bool {
+			b.owns()
+			end, first := b.Until(), b.Release(b.now)
+			waits := !b.MayGrant(end) && b.MayGrant(end+timing.FenceLateness)
+			b.hears(standby, 4*lan)
+			b.Release(b.now)
+			b.Shut(first)
+			return waits && !b.MayGrant(b.now)
+		}},
 		{"10 a grant ends the claim", grantEndsClaim, func(b *bench) bool {
 			b.hears(standby, lan)
 			b.Granted(b.now)
@@ -184,7 +194,7 @@ func TestRules(t *testing.T) {
 		}},
 		{"a release leaves the peer L", 0, func(b *bench) bool {
 			b.owns()
-			b.Release(b.now)
+			b.Shut(b.Release(b.now))
 			return b.Until() == 0 && b.MayGrant(b.now) && b.hears(standby, lan-tick) == Standby && b.hears(standby, tick) == Claiming
 		}},
 		{"13 a long promise does not add to the wait without a gateway", awaitPromise, func(b *bench) bool {
@@ -205,6 +215,11 @@ func TestRules(t *testing.T) {
 			kept := b.Longest() == 2*lan
 			b.hears(standby, 5*lan)
 			return kept && b.Longest() == lan
+		}},
+		{"but not before the peer has heard of that", awaitHearing, func(b *bench) bool {
+			b.Recall(2 * lan)
+			b.hears(unaware, 10*lan)
+			return b.Longest() == 2*lan
 		}},
 		{"the peer's shorter lease sets the permit", 0, func(b *bench) bool {
 			b.RecallPeer(lan / 3)

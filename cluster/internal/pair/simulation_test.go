@@ -37,9 +37,10 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 	l, shortest := w.longest, slices.Min(leases)
 	w.trace, w.backdate = trace, w.rng.IntN(2) == 0
 	w.delay = oneOf(w, shortest/300, shortest/30, shortest/6)
-	if seeded == (fault{}) && seed/uint64(len(profiles))%2 == 1 || seeded.without == awaitPromise {
+	if (seeded == fault{} || seeded.without == dateAfterHearing || seeded.without == awaitHearing) && seed/uint64(len(profiles))%2 == 1 || seeded.without == awaitPromise {
 		w.stretch = oneOf(w, 3*l, 8*l)
 	}
+	w.slow = seed%4 == 0
 	pace := oneOf(w, l/2, 2*l, 6*l)
 	spared := oneOf(w, w.hosts[0], w.hosts[1], nil) // its link and gateway always work
 	for w.now < 100*l && w.err == nil {
@@ -86,9 +87,7 @@ func (w *world) strike(h *host, leases []time.Duration) {
 		h.out[port] = oneOf(w, works, late)
 	case 13:
 		if !h.dead && h.step == readClock && w.now >= h.paused && h.Until() != 0 {
-			h.Release(h.clock(w.now))
-			h.leads, h.peer.leads, h.majority, h.backed = false, true, 0, 0
-			h.fence = min(h.fence, w.now)
+			w.release(h)
 		}
 	}
 }
@@ -154,22 +153,35 @@ func TestTwoPausesInARow(t *testing.T) {
 	}
 }
 
+// TestRareChangesOfProfile repeats such schedules with unequal leases.
+func TestRareChangesOfProfile(t *testing.T) {
+	for seed, r := range map[uint64]rule{463725: dateAfterHearing, 298659: awaitHearing} {
+		if with, without := play(seed, fault{}, nil), play(seed, fault{without: r}, nil); with != nil || without == nil {
+			t.Errorf("seed %d: %v; without the rule: %v", seed, with, without)
+		}
+	}
+	if err := play(760351, fault{}, nil); err != nil { // a paused host is killed with a request in its socket
+		t.Error(err)
+	}
+}
+
 // TestSimulationFindsSeededFaults covers the faults that soon break the guarantee. TestRules covers
 // every rule.
 func TestSimulationFindsSeededFaults(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
 	for name, seeded := range map[string]fault{
-		"1 a wait of half a lease":      {without: fullWait},
-		"2 no restart after a stall":    {without: restartOnStall},
-		"3 a lapsed permit is renewed":  {without: lapse},
-		"4 older beacons count":         {without: ignoreOlder},
-		"4 sockets are emptied late":    {drainsLate: true},
-		"5 the hearer does not yield":   {without: hearerYields},
-		"the peer's lease is forgotten": {noPeerRecall: true},
-		"10 grants during the permit":   {without: withholdGrant},
-		"10 a claim outlives a grant":   {without: grantEndsClaim},
-		"13 it serves during a promise": {without: awaitPromise},
-		"longer leases are forgotten":   {noRecall: true},
+		"1 a wait of half a lease":         {without: fullWait},
+		"2 no restart after a stall":       {without: restartOnStall},
+		"3 a lapsed permit is renewed":     {without: lapse},
+		"4 older beacons count":            {without: ignoreOlder},
+		"4 sockets are emptied late":       {drainsLate: true},
+		"5 the hearer does not yield":      {without: hearerYields},
+		"the peer's lease is forgotten":    {noPeerRecall: true},
+		"10 grants during the permit":      {without: withholdGrant},
+		"10 grants before the fence shuts": {without: awaitFence},
+		"10 a claim outlives a grant":      {without: grantEndsClaim},
+		"13 it serves during a promise":    {without: awaitPromise},
+		"longer leases are forgotten":      {noRecall: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const schedules = 10_000

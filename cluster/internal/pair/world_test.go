@@ -63,6 +63,7 @@ type leaseMessage struct {
 	run          uint64        // of the leader
 	sent, length time.Duration // by the leader's clock
 	usual        time.Duration // the length when it is not stretched
+	socket       uint64        // the run of the paused host in whose socket it waits; 0: none
 }
 
 // A host runs a Machine as the agent does.
@@ -93,6 +94,8 @@ type host struct {
 	majority, backed, promisedSelf, promisedPeer time.Duration
 	// True times.
 	next, paused, fence time.Duration
+	shuts               time.Duration // when a slow fence has shut after a release; 0: none is under way
+	given               time.Duration // the result of that release
 }
 
 // A world is two hosts and the network between them, in simulated time.
@@ -107,6 +110,7 @@ type world struct {
 	stretch  time.Duration  // the longest request in this world
 	delay    time.Duration  // the longest on a path that works
 	backdate bool           // the runner dates beacons to the middle of the last interval
+	slow     bool           // the fences take up to two leases to shut after a release
 
 	promised time.Duration // from when on the guarantee applies, if the network stays as it is
 	pathsOK  [2]time.Duration
@@ -156,7 +160,7 @@ func (w *world) start(h *host) {
 	if !w.seeded.noPeerRecall {
 		h.RecallPeer(h.peerLease)
 	}
-	h.dead, h.step, h.majority, h.backed = false, readClock, 0, 0
+	h.dead, h.step, h.majority, h.backed, h.shuts = false, readClock, 0, 0, 0
 	wait := max(w.longest, w.stretch)
 	h.promisedSelf, h.promisedPeer = now+wait, now+wait
 	if w.stretch != 0 { // otherwise rule 13 would hide the faults of other rules
@@ -329,6 +333,16 @@ func (h *host) receive(at time.Duration, b Beacon) {
 	}
 }
 
+// release begins a planned move.
+func (w *world) release(h *host) {
+	h.given, h.shuts = h.Release(h.clock(w.now)), w.now
+	if w.slow {
+		h.shuts += w.upTo(2 * w.longest)
+	}
+	h.leads, h.peer.leads, h.majority, h.backed = false, true, 0, 0
+	h.fence = min(h.fence, h.shuts)
+}
+
 // hold sets the fence to the later of the permit and the majority lease.
 func (w *world) hold(h *host) {
 	if until := max(h.Until(), h.majority); until > 0 {
@@ -352,10 +366,14 @@ func (w *world) post(m leaseMessage) {
 func (w *world) deliver(m leaseMessage) {
 	h := m.to
 	now := h.clock(w.now)
+	if h.shuts != 0 && w.now >= h.shuts {
+		h.Shut(h.given)
+		h.shuts = 0
+	}
 	switch {
-	case h.dead:
+	case h.dead || m.socket != 0 && m.socket != h.run:
 	case w.now < h.paused:
-		m.at = h.paused
+		m.at, m.socket = h.paused, h.run
 		w.post(m)
 	case m.grant:
 		if until := m.sent + m.length - m.length/timing.Drift - timing.FenceLateness; m.run == h.run && until > max(now, h.majority) {
