@@ -32,7 +32,7 @@ func ReleaseLease(ctx context.Context, cfg Config) error {
 		return err
 	}
 	// A copy of the data directory on another host must not speak for the original.
-	if n.identity.Get().Led() && n.book.get(n.id).Address == n.self.Address {
+	if n.identity.Get().Led() && !n.copies.displaced() {
 		err = n.lease.releaseLast(ctx, n.disk)
 	}
 	return errors.Join(err, n.Close())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
@@ -35,9 +36,12 @@ type hello struct {
 	Weighs bool `json:"weighs,omitempty"`
 	// Recalls means that the node's release reports Fitness.Failed.
 	Recalls bool `json:"recalls,omitempty"`
-	// Pair is PairConfig.Wanted. Paired means that the node follows the rules of a pair.
-	Pair   bool `json:"pair,omitempty"`
+	// Paired means that the node follows the rules of a pair.
 	Paired bool `json:"paired,omitempty"`
+	// Former and RecoveredBy are those of the node's record.
+	Former      []string          `json:"former,omitempty"`
+	RecoveredBy map[string]string `json:"recovered_by,omitempty"`
+	Run         twin.Run          `json:"run,omitzero"`
 	// Failback is Config.Failback. Warm and Claim are set with it; see addClaim.
 	Failback time.Duration `json:"failback,omitempty"`
 	Warm     bool          `json:"warm,omitempty"`
@@ -70,9 +74,10 @@ func (n *Node) hello() hello {
 		Vote:      rec.BootstrapVote,
 		Weighs:    true,
 		Recalls:   true,
-		Pair:      n.cfg.Pair.Wanted,
+		Run:       n.copies.own(),
 		Paired:    rec.Peer.ID != "",
 	}
+	h.Former, h.RecoveredBy = rec.Former, rec.RecoveredBy
 	if n.cfg.Requires != nil {
 		h.Requires = n.cfg.Requires()
 	}

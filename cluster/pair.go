@@ -6,6 +6,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 
 	"github.com/hashicorp/raft"
 )
@@ -22,6 +23,9 @@ type PairConfig struct {
 	// when the peer begins or ceases to be one that announces them but hears nothing. They must not block, and may be nil.
 	Announce func()
 	PeerDeaf func(deaf bool)
+	// VIPs returns the addresses that the owner serves, by which this node tells a second owner from a cluster that only
+	// has the same name. One goroutine calls it, about once a second. May be nil.
+	VIPs func() []string
 	// Recovered is called with the peer's name when Node.Recover is complete, perhaps only in the next run. May be nil.
 	Recovered func(dead string)
 	// ReadAhead applies the log up to index last to a copy of the state, for readers; see fsm.Machine.ReadAhead. After
@@ -32,7 +36,7 @@ type PairConfig struct {
 // A PairState is this node's half of a pair.
 type PairState struct {
 	Wanted bool // see PairConfig
-	// Peer is the id of the other half; "": the rules of a pair do not apply. After a recovery, it is no longer a member.
+	// Peer is the id of the other half; "": the rules of a pair do not apply. After a recovery, it has no vote.
 	Peer, PeerName string
 	// Obstacle says why the rules do not apply although this node wants them, or why they still do although one half does not.
 	Obstacle string
@@ -93,36 +97,40 @@ func (b *base) otherHalf() (entry, bool) {
 	return b.raft.member(others[0]), true
 }
 
-// pairing is what decides whether the rules of a pair apply.
-type pairing struct {
-	wanted    bool
-	recorded  string // id of the peer so far; "": none
-	sole      bool   // this node is the only voter
-	other     string // id of the other one of two voters; "": there are more or fewer
-	answer    *hello // of that voter; nil: none
-	committed bool   // the two voters are directors, and their logs both have that configuration
-	majority  bool   // one of them has a majority lease
+// pairing returns what decides whether the rules of a pair apply, and the node that may become the peer.
+func (b *base) pairing(recorded string, answers map[string]hello) (p pair.Pairing, candidate entry) {
+	others, votes := b.raft.otherVoters()
+	p = pair.Pairing{Wanted: b.cfg.Pair.Wanted, Recorded: recorded, Sole: votes && len(others) == 0}
+	if other, two := b.otherHalf(); two {
+		a, ok := answers[other.ID]
+		p.Other, p.OtherWants, p.OtherFollows, p.Answers = other.ID, other.Pair && !other.Witness, a.Paired, ok
+		// The first configuration is never rolled back. Raft knows no commit index before an election has completed.
+		first := b.raft.store.LastConfiguration.Load() == 1 && b.raft.Load().LastIndex() > 1
+		p.Settled = other.ID != recorded && (first || b.raft.committedPair())
+		return p, other
+	}
+	for _, s := range b.raft.servers() {
+		if a, ok := answers[string(s.ID)]; ok && p.Sole && a.Pair && !a.Witness && (p.Joiner == "" || a.ID == recorded) {
+			p.Joiner, candidate = a.ID, a.entry
+		}
+	}
+	return p, candidate
 }
 
-// peer returns the id of the node with which the rules apply, or "".
-func (p pairing) peer() string {
-	switch {
-	case p.sole && p.wanted:
-		return p.recorded // the former peer may boot, and must hear this node
-	case p.other == "":
-		return ""
-	case p.other != p.recorded:
-		if p.wanted && p.answer != nil && p.answer.Pair && p.committed {
-			return p.other
-		}
-		return ""
-	case p.answer == nil || p.answer.Pair:
-	case !p.answer.Paired: // it has ended the rules, or its release has none
-		return ""
-	case !p.wanted && p.majority: // otherwise a lone director would have to stop
-		return ""
+// mayPromote reports whether the non-voter e may get a vote: half of a pair follows the rules first.
+func (m *membership) mayPromote(e entry) bool {
+	p, _ := m.pairing(m.lease.pair.peerID(), nil)
+	return !e.Pair || e.Witness || p.MayPromote(e.ID)
+}
+
+// beginsSoon reports whether this node is joining the only other voter, which wants the rules too. It may lead soon,
+// and its service must then outlast that voter.
+func (h *pairHalf) beginsSoon() bool {
+	if !h.cfg.Pair.Wanted || h.raft.paired.Load() {
+		return false
 	}
-	return p.recorded
+	others, _ := h.raft.otherVoters()
+	return len(others) == 1 && h.book.lastAnswers()[string(others[0].ID)].Pair
 }
 
 // updatePair records whether the rules apply. Only the peer loop calls it.
@@ -131,17 +139,13 @@ func (h *pairHalf) updatePair(answers map[string]hello) error {
 	if !h.cfg.Pair.Wanted && rec.Peer.ID == "" {
 		return nil
 	}
-	others, votes := h.raft.otherVoters()
-	p := pairing{wanted: h.cfg.Pair.Wanted, recorded: rec.Peer.ID, sole: votes && len(others) == 0, majority: h.pair.hasMajority()}
-	other, two := h.otherHalf()
-	if p.other = other.ID; two {
-		if a, ok := answers[other.ID]; ok {
-			p.answer = &a
-		}
-		p.committed = p.other != p.recorded && h.raft.committedPair()
+	if err := h.inherit(answers); err != nil {
+		return err
 	}
+	p, other := h.pairing(rec.Peer.ID, answers)
+	p.Majority = h.pair.hasMajority()
 	next := rec.Peer
-	switch p.peer() {
+	switch p.Peer() {
 	case "":
 		next = entry{}
 	case other.ID:

@@ -27,7 +27,7 @@ type pairOwner struct {
 	machine *pair.Machine // nil: the rules do not apply
 	paths   *beacon.Paths
 	peer    entry
-	began   time.Duration // when the machine was made
+	began   time.Duration // when the rules began with this peer
 
 	majority time.Duration // end of the majority lease; 0: none
 	renewed  time.Duration // when that was last set
@@ -36,8 +36,6 @@ type pairOwner struct {
 	promised time.Duration // the end of this node's promises to others
 	fitness  Fitness
 	told     int // the damped class
-
-	rivalUntil time.Duration // until then the majority lease does not count; see meetRival
 
 	peerAlone bool   // by its last beacon
 	tenure    Tenure // the last one that the Owner was told of
@@ -52,7 +50,7 @@ func (p *pairOwner) Hold(until time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
-	if now < p.rivalUntil {
+	if p.suspended(now) {
 		until = 0
 	}
 	p.majority, p.renewed = until, now
@@ -60,6 +58,18 @@ func (p *pairOwner) Hold(until time.Duration) {
 		p.machine.Majority(now, until)
 	}
 	p.push()
+}
+
+// suspended reports whether the majority lease does not count, because of a director outside the pair.
+func (p *pairOwner) suspended(now time.Duration) bool {
+	return p.machine != nil && p.machine.Suspended(now)
+}
+
+// peerID returns the id of the node with which the rules are being followed, or "".
+func (p *pairOwner) peerID() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.peer.ID
 }
 
 // push passes the later deadline on.
@@ -120,7 +130,7 @@ func (p *pairOwner) Record(t Tenure) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case t.Ended == 0 && (p.inTenure() || p.now() < p.rivalUntil):
+	case t.Ended == 0 && (p.inTenure() || p.suspended(p.now())):
 	case t.Ended == 0:
 		p.tenure = t
 		p.Owner.Record(t)
@@ -231,7 +241,8 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 		Peer: p.peer.ID, PeerName: p.peer.Name, Alone: p.alone(now), PeerAlone: p.peerServesAlone(now), PeerServes: p.machine.PeerServes(now),
 		HearsPeer: own.HearsPeer, HeardByPeer: own.HearsPeer && p.machine.Peer().HearsPeer, HearsGateway: own.HearsGateway,
 	}
-	s.Rival, s.Starting = now < p.rivalUntil, now-p.began < pathPatience
+	s.Others = p.others(now)
+	s.Rival, s.Starting = p.machine.Contested(now), now-p.began < pathPatience
 	status := p.paths.Status(now, pathPatience+p.length)
 	s.RejectsBeacons = status.OtherSecret
 	for _, path := range status.Paths {

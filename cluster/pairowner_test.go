@@ -13,36 +13,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-func TestWhenTheRulesOfAPairApply(t *testing.T) {
-	wants, leaves, knowsNone := &hello{Pair: true}, &hello{Paired: true}, &hello{}
-	for name, tc := range map[string]struct {
-		pairing
-		want string
-	}{
-		"both want them":              {pairing{wanted: true, other: "b", answer: wants, committed: true}, "b"},
-		"the voters may still change": {pairing{wanted: true, other: "b", answer: wants}, ""},
-		"only this node":              {pairing{wanted: true, other: "b", answer: knowsNone, committed: true}, ""},
-		"only the other":              {pairing{other: "b", answer: wants, committed: true}, ""},
-		"the other never answered":    {pairing{wanted: true, other: "b", committed: true}, ""},
-		"a cold boot":                 {pairing{wanted: true, recorded: "b", other: "b"}, "b"},
-		"a cold boot without the key": {pairing{recorded: "b", other: "b"}, "b"},
-		"the other has dropped it":    {pairing{wanted: true, recorded: "b", other: "b", answer: leaves, majority: true}, "b"},
-		"this node has dropped it":    {pairing{recorded: "b", other: "b", answer: wants, majority: true}, "b"},
-		"both have, one is alone":     {pairing{recorded: "b", other: "b", answer: leaves}, "b"},
-		"both have":                   {pairing{recorded: "b", other: "b", answer: leaves, majority: true}, ""},
-		"the other is downgraded":     {pairing{wanted: true, recorded: "b", other: "b", answer: knowsNone}, ""},
-		"three voters":                {pairing{wanted: true, recorded: "b"}, ""},
-		"recovered":                   {pairing{wanted: true, recorded: "b", sole: true}, "b"},
-		"recovered, without the key":  {pairing{recorded: "b", sole: true}, ""},
-		"replaced":                    {pairing{wanted: true, recorded: "b", other: "c", answer: wants, committed: true}, "c"},
-		"replaced, without the key":   {pairing{wanted: true, recorded: "b", other: "c", answer: knowsNone, committed: true}, ""},
-	} {
-		if got := tc.peer(); got != tc.want {
-			t.Errorf("%s: the peer is %q, want %q", name, got, tc.want)
-		}
-	}
-}
-
 // half is a pairOwner with a clock of its own. It is also its Owner.
 type half struct {
 	nobody
@@ -80,7 +50,8 @@ func (h *half) run(d time.Duration, peer *pair.Beacon) (served bool) {
 			peer.Number, peer.Lease = h.number, halfLease
 			heard = append(heard, beacon.Message{Beacon: *peer, From: "b"})
 		}
-		h.p.decide(h.now, heard, true, true, true)
+		h.p.meet(h.now, pair.Self{Sender: pair.Sender{ID: "a", Details: pair.Details{Peer: "b", Partner: "b"}}}, heard)
+		h.p.decide(h.now, true, true, true)
 		h.p.extend(1)
 	}
 	return served

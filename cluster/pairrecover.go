@@ -76,7 +76,7 @@ func (h *pairHalf) checkLost(ctx context.Context, rec record, dead string) error
 	case rec.Recovering:
 		return nil
 	case !two || other.ID != rec.Peer.ID:
-		return fmt.Errorf("%w: %s is no longer a member, so there is nothing to recover; start it or its replacement", ErrRefused, dead)
+		return fmt.Errorf("%w: %s has no vote, so there is nothing to recover; start it or its replacement", ErrRefused, dead)
 	case !h.cfg.Pair.Wanted:
 		return fmt.Errorf("%w: without cluster.pair, %s would send no more beacons, and %s would serve too if it returned; set the key again, and restart the agent",
 			ErrRefused, h.cfg.Node, other.Name)

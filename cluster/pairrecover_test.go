@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
@@ -25,6 +24,7 @@ type halves struct {
 func (h halves) half(cfg Config, tweaks ...func(*Node)) *running {
 	h.t.Helper()
 	cfg.Profile, cfg.Pair.Wanted, cfg.Pair.Interfaces = leaseProfile, true, []string{"lo"}
+	cfg.Pair.VIPs = func() []string { return []string{"192.0.2.1"} }
 	h.watch.see(&cfg)
 	return h.run(cfg, tweaks...)
 }
@@ -38,10 +38,15 @@ func awaitPaired(t *testing.T, a, b *running) {
 	}, a, b)
 }
 
+func newWatchedBed(t *testing.T) halves {
+	t.Helper()
+	return halves{newBed(t, 2), &watch{t: t, until: map[string]time.Duration{}}}
+}
+
 // newHalves returns a pair that has committed "before".
 func newHalves(t *testing.T) (h halves, c1, c2 Config, d1, d2 *running) {
 	t.Helper()
-	h = halves{newBed(t, 2), &watch{t: t, until: map[string]time.Duration{}}}
+	h = newWatchedBed(t)
 	c1, c2 = h.config(1, 2), h.config(2, 2)
 	d1, d2 = h.half(c1), h.half(c2)
 	awaitPaired(t, d1, d2)
@@ -188,32 +193,6 @@ func TestRefusalSupersedes(t *testing.T) {
 	lose(t, d1, d2)
 	mustRecover(t, d2, "d1")
 	awaitSuperseded(t, h.half(c1, func(n *Node) { n.half.beacons.Cluster = "deaf" }))
-}
-
-func TestOnlyTheOtherHalfSupersedes(t *testing.T) {
-	t.Parallel()
-	_, _, _, d1, d2 := newHalves(t)
-	leader, followers := leaderOf(d1, d2)
-	r, id := pairRunner{pairHalf: leader.half}, leader.State().ClusterID
-	recovered := beacon.Message{From: followers[0].id, ClusterID: datadir.RandomID(), FormerID: id}
-	for _, m := range []beacon.Message{
-		{From: datadir.RandomID(), ClusterID: recovered.ClusterID, FormerID: id},
-		{From: recovered.From, ClusterID: recovered.ClusterID},
-		{From: recovered.From, ClusterID: id, FormerID: datadir.RandomID()},
-	} {
-		if err := r.checkSuperseded(r.cfg.Now(), m); err != nil {
-			t.Errorf("%+v: %v", m, err)
-		}
-	}
-	if err := r.checkSuperseded(r.cfg.Now(), recovered); !errors.Is(err, ErrSuperseded) {
-		t.Errorf("the peer has recovered: %v", err)
-	}
-	if err := leader.RemoveMember(t.Context(), recovered.From); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.checkSuperseded(r.cfg.Now(), recovered); err != nil { // it may have committed alone since
-		t.Errorf("a removed peer has recovered: %v", err)
-	}
 }
 
 func TestSetAsideCanBeRepeated(t *testing.T) {

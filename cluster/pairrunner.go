@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -11,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
@@ -44,9 +46,11 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return paths.Run(ctx) })
+	vips := &vipSummary{wake: notify.NewPing()}
+	group.Go(func() error { return vips.run(ctx, h.cfg.Pair.VIPs) })
 	group.Go(func() error {
 		defer stop()
-		r := pairRunner{pairHalf: h, paths: paths, number: paths.FirstNumber()}
+		r := pairRunner{pairHalf: h, paths: paths, number: paths.FirstNumber(), vips: vips}
 		defer r.setPeer(entry{})
 		alarm, err := quiet.NewAlarm()
 		if err != nil {
@@ -80,12 +84,14 @@ type pairRunner struct {
 	peer   entry
 	number uint64   // of the last beacon
 	seen   pairView // at the last tick
+	others []OtherDirector
+	vips   *vipSummary
 }
 
 // pairView is what others must be told of when it changes.
 type pairView struct{ serves, alone, peerAlone, hears, deaf bool }
 
-// setPeer starts the rules over for another peer. The zero entry ends them.
+// setPeer begins the rules, or goes on with another peer. The zero entry ends them.
 func (r *pairRunner) setPeer(peer entry) {
 	if peer == r.peer {
 		return
@@ -95,10 +101,14 @@ func (r *pairRunner) setPeer(peer entry) {
 	}
 	p := r.pair
 	p.mu.Lock()
-	if now := p.now(); peer.ID != r.peer.ID {
-		p.machine, p.permit, p.peerAlone, p.rivalUntil = nil, 0, false, 0
+	now := p.now()
+	if peer.ID != r.peer.ID {
+		p.peerAlone, p.began = false, now
+	}
+	if peer.ID == "" || r.peer.ID == "" {
+		p.machine, p.permit = nil, 0
 		if peer.ID != "" {
-			p.machine, p.began = pair.New(p.length, r.id < peer.ID, now, r.number), now
+			p.machine = pair.New(p.length, r.id < peer.ID, now, r.number)
 			leases := r.identity.Get().PairLeases
 			p.machine.Recall(leases.Longest)
 			p.machine.RecallPeer(leases.Peer)
@@ -124,30 +134,29 @@ func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 		r.lease.do(func(*lease.Machine) {}) // passes the fitness on, which no lease message does now
 		hasTable = r.ahead.current()
 	}
+	self := r.introduce(rec, calm)
 	now := p.now()
 	heard, gateway := r.paths.Drain(now)
-	for _, m := range heard {
-		if err := r.checkSuperseded(now, m); err != nil {
-			return 0, err
-		}
+	if err := r.follow(p.meet(now, self, heard)); err != nil {
+		return 0, err
 	}
-	out, ask := p.decide(now, heard, gateway, hasTable, r.paths.Carrier())
-	r.send(now, rec, out, !calm)
+	out, ask := p.decide(now, gateway, hasTable, r.paths.Carrier())
+	r.send(now, out, !calm)
 	if ask {
 		r.paths.AskGateway(now)
 	}
 	term, _ := r.raft.leading()
-	view, announce, interval := p.extend(term)
+	view, others, announce, interval := p.extend(term)
 	if announce && r.cfg.Pair.Announce != nil {
 		r.cfg.Pair.Announce()
 	}
 	r.tell(view)
+	r.tellOthers(others)
 	return now + interval, nil
 }
 
-func (r *pairRunner) send(now time.Duration, rec record, out beacon.Message, viaGateway bool) {
-	out.From, out.ClusterID, r.number = r.id, rec.ClusterID, out.Number
-	out.FormerID = rec.FormerID(out.Number)
+func (r *pairRunner) send(now time.Duration, out beacon.Message, viaGateway bool) {
+	r.number = out.Number
 	r.paths.Send(now, out, viaGateway)
 }
 
@@ -158,8 +167,8 @@ func (r *pairRunner) sayGoodbye() {
 		return
 	}
 	now := r.pair.now()
-	out, _ := r.pair.decide(now, nil, false, false, false)
-	r.send(now, r.identity.Get(), out, true)
+	out, _ := r.pair.decide(now, false, false, false)
+	r.send(now, out, true)
 }
 
 func (r *pairRunner) tell(view pairView) {
@@ -180,16 +189,10 @@ func (r *pairRunner) tell(view pairView) {
 }
 
 // decide returns the next beacon, and whether to ask the gateway.
-func (p *pairOwner) decide(now time.Duration, heard []beacon.Message, gateway, hasTable, carrier bool) (out beacon.Message, ask bool) {
+func (p *pairOwner) decide(now time.Duration, gateway, hasTable, carrier bool) (out beacon.Message, ask bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.machine
-	for _, b := range heard {
-		if b.From == p.peer.ID {
-			m.Hear(now-m.Interval()/2, b.Beacon) // it arrived since the last tick
-			p.peerAlone = b.Alone
-		}
-	}
 	if gateway {
 		m.Gateway(now)
 	}
@@ -201,16 +204,20 @@ func (p *pairOwner) decide(now time.Duration, heard []beacon.Message, gateway, h
 		class = pair.NotReady
 	}
 	out.Beacon = m.Tick(now, class, p.backed(now))
+	s := m.Sender()
+	out.From, out.ClusterID, out.FormerID, out.Details = s.ID, s.Cluster, s.FormerID, s.Details
 	out.Alone = out.State == pair.Serving && now >= p.majority
 	return out, m.Ask(now)
 }
 
 // extend passes the permit on, after its beacon was sent.
-func (p *pairOwner) extend(term uint64) (view pairView, announce bool, interval time.Duration) {
+func (p *pairOwner) extend(term uint64) (view pairView, others []OtherDirector, announce bool, interval time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m, now, before := p.machine, p.now(), p.permit
 	m.Sent(now)
+	others = p.others(now)
+	aside := slices.IndexFunc(others, func(o OtherDirector) bool { return o.Yields })
 	p.permit = m.Until()
 	serves := now < p.permit
 	switch {
@@ -218,6 +225,8 @@ func (p *pairOwner) extend(term uint64) (view pairView, announce bool, interval 
 		p.tenure = Tenure{Term: term, Rise: lease.Alone, Former: p.peer.Name, Leased: now}
 		p.Owner.Record(p.tenure)
 	case serves || before == 0 || now < p.majority:
+	case aside >= 0:
+		p.end(now, Tenure{Fall: lease.Yielded, Why: others[aside].Why})
 	case m.Own().Class == pair.NotReady:
 		p.end(now, Tenure{Fall: lease.Yielded, Why: "no VIP interface has a carrier, or the agent is shutting down"})
 	case m.Own().HearsPeer && (m.Peer().State != pair.Standby || m.Peer().Class < m.Own().Class):
@@ -230,5 +239,5 @@ func (p *pairOwner) extend(term uint64) (view pairView, announce bool, interval 
 		p.push()
 	}
 	view = pairView{serves: serves, alone: p.alone(now), peerAlone: p.peerServesAlone(now), hears: m.Own().HearsPeer, deaf: m.PeerIsDeaf()}
-	return view, m.Announce(), m.Interval()
+	return view, others, m.Announce(), m.Interval()
 }

@@ -63,6 +63,11 @@ func (n *Node) runPeers(ctx context.Context) error {
 		n.peers.keepConnected(ctx, answers)
 		forced := n.joiner.forced.Swap(false)
 		settled := n.joiner.settled()
+		if n.joiner.accepted() {
+			n.copies.settle()
+		} else if !settled && n.copies.displaced() { // it must find the original before the others accept it
+			n.copies.wake.Send()
+		}
 		waiting := ""
 		if !settled || forced || !n.wasMember() { // a non-voter learns only from the leader's answer that it is a member for good
 			var err error
@@ -88,7 +93,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			n.cfg.OnChange()
 		}
 		interval := quiet.UntilBeat(settledInterval)
-		if !settled {
+		if !settled || n.half.beginsSoon() {
 			interval = unsettledInterval
 		}
 		select {
@@ -187,10 +192,11 @@ func (p *peerMonitor) sayHello(ctx context.Context, targets []peer.Target) map[s
 			h, err := p.requests.helloTo(ctx, t.ID, t.Address, peer.Request{Method: methodHello, Body: self})
 			mu.Lock()
 			defer mu.Unlock()
+			p.copies.noteAnswer(h)
+			p.superseded = cmp.Or(p.superseded, p.checkRefusal(t, clusterID, err))
 			switch {
 			case t.ID != "" && errors.Is(err, ErrRefused):
 				refused = "a member refuses this node: " + err.Error()
-				p.superseded = cmp.Or(p.superseded, p.checkRefusal(t.ID, clusterID, err))
 			case err == nil && h.ID != p.id:
 				answers[h.ID] = h
 			case isUnconnected(err):

@@ -72,15 +72,17 @@ func (n *Node) isKnown(ip netip.Addr) bool {
 // refuse returns the reason for refusing a connection, or "" to accept it.
 func (n *Node) refuse(from peer.Preface) string {
 	rec := n.identity.Get()
+	if from.ID == n.id && from.Cluster == n.cfg.Cluster {
+		n.copies.suspect(from.Address, false)
+	}
 	switch {
 	case from.Cluster != n.cfg.Cluster:
 		return fmt.Sprintf("this is cluster %q, not %q", n.cfg.Cluster, from.Cluster)
 	case from.To != "" && from.To != n.id:
 		return fmt.Sprintf("this is node %s (%s), not %s", n.id, n.cfg.Node, from.To)
-	case from.ID == rec.Peer.ID && slices.Contains(rec.Former, from.ClusterID):
-		return fmt.Sprintf(recoveredFrom+" %s alone, as %s; its old peer joins again by itself", n.cfg.Node, rec.ClusterID)
+	case from.ID == n.id && from.To == n.id && from.Stream == peer.StreamRequest: // a copy may ask, whatever cluster it has become
 	case from.ClusterID != "" && slices.Contains(rec.Former, from.ClusterID):
-		return fmt.Sprintf(recoveredFrom+" %s alone, as %s; delete the caller's data directory and start it to join as a new node", n.cfg.Node, rec.ClusterID)
+		return n.refuseFormer(rec, from)
 	case from.ClusterID != "" && rec.ClusterID != "" && from.ClusterID != rec.ClusterID:
 		return fmt.Sprintf("another cluster of the same name: %s here, %s there", rec.ClusterID, from.ClusterID)
 	}
@@ -130,6 +132,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn, from peer.Preface) {
 func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Request) ([]byte, error) {
 	switch request.Method {
 	case methodHello:
+		n.copies.noteCaller(from, request.Body)
 		n.peers.noteCaller(from, request.Body, n.checkMember(from) == nil)
 		return json.Marshal(n.hello())
 	case methodBootstrapVote:

@@ -92,7 +92,7 @@ func (s *seating) ready(ctx context.Context, e entry) bool {
 	defer cancel()
 	h, err := s.requests.hello(ctx, e.ID, e.Address)
 	// A node below the level must have joined just before the level was raised.
-	return err == nil && h.Leader != nil && h.Leader.ID == s.id && s.raft.caughtUp(h.LastIndex) && h.Level >= s.cfg.MinLevel()
+	return err == nil && h.Leader != nil && h.Leader.ID == s.id && s.raft.caughtUp(h.LastIndex) && h.Level >= s.cfg.MinLevel() && s.members.mayPromote(h.entry)
 }
 
 // giveVote makes the non-voter e a voter, so that it can lead. Errors match ErrRefused, ErrUnknown or errAgain.

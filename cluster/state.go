@@ -96,7 +96,7 @@ func (n *Node) State() State {
 		ClusterID: n.identity.Get().ClusterID, Waiting: n.joiner.waiting(),
 		Raft: "stopped", LeaderAge: -1, Rejected: n.port.Rejected(), OtherClusters: n.otherClusters(n.port.OtherClusters()),
 	}
-	state.DiskStalled = n.disk.StalledSince()
+	state.DiskStalled, state.Copies = n.disk.StalledSince(), n.copies.list()
 	r := n.raft.Load()
 	if r == nil {
 		return state

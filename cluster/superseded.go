@@ -1,81 +1,87 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
-const (
-	// recoveredFrom begins the refusal of a node that has a former cluster id. Other releases compare it,
-	// so it must never change.
-	recoveredFrom = "the cluster was recovered from node"
-	// rivalLeases is for how many leases a rival counts after its last beacon.
-	rivalLeases = 10
-)
+// recoveredFrom begins the refusal of a node that has a former cluster id. Other releases compare it, so it must
+// never change. The name of the refusing node follows, or the id of another one that has recovered the cluster.
+const recoveredFrom = "the cluster was recovered from node"
 
-// supersededBy returns an error that matches ErrSuperseded if the node with that id, which has recovered this node's
-// cluster, is the other half of its pair. This node has then committed nothing that the other lacks.
-func (b *base) supersededBy(id string) error {
+// A supersededError says that the survivor has recovered this node's cluster, and has all that this node has committed.
+type supersededError struct{ survivor entry }
+
+func (e supersededError) Error() string {
+	return fmt.Sprintf("%v: %s has recovered the cluster without it", ErrSuperseded, cmp.Or(e.survivor.Name, e.survivor.Address))
+}
+
+func (supersededError) Unwrap() error { return ErrSuperseded }
+
+func superseded(survivor entry) error { return supersededError{survivor} }
+
+// refuseFormer returns the refusal of a caller that has a former id of this node's cluster.
+func (b *base) refuseFormer(rec record, from peer.Preface) string {
+	remedy := "delete the caller's data directory and start it to join as a new node"
+	if from.ID == rec.Peer.ID {
+		remedy = "its old peer joins again by itself"
+	}
+	return fmt.Sprintf(recoveredFrom+" %s alone, as %s; %s", cmp.Or(rec.RecoveredBy[from.ClusterID], b.cfg.Node), rec.ClusterID, remedy)
+}
+
+// checkRefusal returns an error if err, with which t has answered, says that this node is superseded. Beacons say
+// so too, but need a shared link once the survivor has another peer. A node that was still joining hears none.
+func (b *base) checkRefusal(t peer.Target, clusterID string, err error) error {
 	rec := b.identity.Get()
-	if other, two := b.otherHalf(); !two || other.ID != id || rec.Peer.ID != id || rec.Recovering {
+	if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), recoveredFrom) || clusterID != rec.ClusterID || rec.Recovering {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has recovered the cluster without it", ErrSuperseded, rec.Peer.Name)
-}
-
-// checkRefusal returns an error if err, with which the node with that id has answered, says that this node is
-// superseded. Beacons say so too, but may no longer come to this address once the survivor has another peer.
-func (b *base) checkRefusal(id, clusterID string, err error) error {
-	if errors.Is(err, ErrRefused) && strings.Contains(err.Error(), recoveredFrom) && clusterID == b.identity.Get().ClusterID {
-		return b.supersededBy(id)
+	others, _ := b.raft.otherVoters()
+	if b.cfg.Pair.Wanted && !rec.Member && len(b.raft.servers()) == 0 {
+		return superseded(entry{Address: t.Address})
+	}
+	if len(others) != 1 { // otherwise each entry that it has committed is on that voter's disk
+		return nil
+	}
+	survivor := b.raft.member(others[0])
+	byIt := t.ID == survivor.ID || strings.Contains(err.Error(), recoveredFrom+" "+survivor.ID+" ")
+	if byIt && (rec.Peer.ID == survivor.ID || b.cfg.Pair.Wanted && !survivor.Witness) {
+		return superseded(survivor)
 	}
 	return nil
 }
 
-// checkSuperseded returns an error if the peer has recovered the cluster without this node. It also notices a rival:
-// a peer that is a cluster of its own, as this node is. Either may have changes that the other lacks.
-func (r *pairRunner) checkSuperseded(now time.Duration, m beacon.Message) error {
-	rec := r.identity.Get()
-	if m.From != rec.Peer.ID || m.ClusterID == rec.ClusterID {
-		return nil
-	}
-	if m.FormerID == rec.ClusterID {
-		if err := r.supersededBy(m.From); err != nil {
-			return err
+// inherit takes the cluster's former ids from a member, so that this node too can tell a replaced half that it is one.
+func (h *pairHalf) inherit(answers map[string]hello) error {
+	rec := h.identity.Get()
+	for _, a := range answers {
+		if len(rec.Former) > 0 || len(a.Former) == 0 || a.ClusterID != rec.ClusterID {
+			continue
 		}
-	}
-	// A peer that this node has superseded stops as soon as it hears so.
-	gives := slices.Contains(rec.Former, m.ClusterID) && !m.HearsPeer
-	if others, _ := r.raft.otherVoters(); len(others) == 0 && !gives && r.pair.meetRival(now) {
-		r.log.Error("this node and its peer are two clusters; one of them serves until you choose, see ipvs-ha status", "peer", rec.Peer.Name)
-		r.cfg.OnChange()
+		_, err := h.identity.Update(func(r *record) error {
+			if len(r.Former) == 0 { // Recover may have run meanwhile
+				r.Inherit(a.ID, a.Former, a.RecoveredBy)
+			}
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("record the former ids of the cluster: %w", err)
+		}
+		break
 	}
 	return nil
-}
-
-// meetRival suspends the majority lease, which each rival grants itself. The rules of a pair then choose the owner.
-// It reports whether the rival is new.
-func (p *pairOwner) meetRival(now time.Duration) (met bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	met, p.rivalUntil = now >= p.rivalUntil, now+rivalLeases*p.length
-	if p.majority != 0 {
-		p.majority, p.permit = 0, p.machine.Until()
-		p.push()
-	}
-	return met
 }
 
 // otherClusters returns those of others that belong in State.OtherClusters. A superseded peer leaves its old cluster at once, so it does not count.
 func (b *base) otherClusters(others []string) []string {
 	rec := b.identity.Get()
-	if peer, err := netip.ParseAddrPort(rec.Peer.Address); err == nil && len(rec.Former) > 0 {
+	if peer, err := netip.ParseAddrPort(rec.Peer.Address); err == nil && len(rec.Former) > len(rec.RecoveredBy) {
 		return slices.DeleteFunc(others, func(ip string) bool { return ip == peer.Addr().String() })
 	}
 	return others
@@ -83,10 +89,11 @@ func (b *base) otherClusters(others []string) []string {
 
 // markSuperseded makes the next New set the node's files aside, if err, with which it has ended, says so.
 func (b *base) markSuperseded(err error) error {
-	if !errors.Is(err, ErrSuperseded) {
+	var by supersededError
+	if !errors.As(err, &by) {
 		return err
 	}
-	if _, failed := b.identity.Update(func(r *record) error { r.Superseded = true; return nil }); failed != nil {
+	if _, failed := b.identity.Update(func(r *record) error { r.Superseded, r.Peer = true, by.survivor; return nil }); failed != nil {
 		return fmt.Errorf("%v, but cannot record that: %w", err, failed)
 	}
 	return err

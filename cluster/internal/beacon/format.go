@@ -21,6 +21,7 @@ import (
 //	10 the path's kind and slot, the state, the class and the flags, 1 byte each
 //	15 number, lease in nanoseconds, echo, and the heard slots of each kind, 8 bytes each
 //	63 From, ClusterID, FormerID, to and address, each after its length in 1 byte
+//	   the details; see appendDetails
 //	   fields of later releases, which this one skips
 //	   the first 16 bytes of an HMAC-SHA256 of all the above
 const (
@@ -113,10 +114,7 @@ func (c *codec) encode(b []byte, p *packet) []byte {
 	for _, v := range [...]uint64{p.Number, uint64(p.Lease), p.echo, p.heard[byPort], p.heard[byLink], p.heard[byGateway]} {
 		b = binary.BigEndian.AppendUint64(b, v)
 	}
-	for _, text := range p.texts() {
-		n := min(len(*text), maxText)
-		b = append(append(b, byte(n)), (*text)[:n]...)
-	}
+	b = appendDetails(appendTexts(b, p.texts(), maxText), &p.Details)
 	binary.BigEndian.PutUint16(b[prefixSize:], uint16(len(b)+tagSize))
 	return append(b, c.tag(c.keys[0], b)...)
 }
@@ -146,16 +144,29 @@ func parse(b []byte) (packet, error) {
 	for i, set := range p.flags() {
 		*set = b[14]&(1<<i) != 0
 	}
-	rest := b[fixedSize:]
-	for _, text := range p.texts() {
-		if len(rest) == 0 || rest[0] > maxText || int(rest[0]) >= len(rest) {
-			return packet{}, errMalformed
-		}
-		*text, rest = string(rest[1:1+rest[0]]), rest[1+rest[0]:]
-	}
-	if p.From == "" || p.path.kind >= kinds || p.path.slot >= maxSlots || p.State > pair.Serving ||
+	rest, ok := parseTexts(b[fixedSize:], p.texts(), maxText)
+	p.Details = parseDetails(rest)
+	if !ok || p.From == "" || p.path.kind >= kinds || p.path.slot >= maxSlots || p.State > pair.Serving ||
 		p.Lease < 0 || p.Lease > maxLease || max(p.Number, p.echo) > math.MaxInt64 {
 		return packet{}, errMalformed
 	}
 	return p, nil
+}
+
+func appendTexts(b []byte, texts [5]*string, limit int) []byte {
+	for _, text := range texts {
+		n := min(len(*text), limit)
+		b = append(append(b, byte(n)), (*text)[:n]...)
+	}
+	return b
+}
+
+func parseTexts(b []byte, texts [5]*string, limit int) (rest []byte, ok bool) {
+	for _, text := range texts {
+		if len(b) == 0 || int(b[0]) > limit || int(b[0]) >= len(b) {
+			return nil, false
+		}
+		*text, b = string(b[1:1+b[0]]), b[1+b[0]:]
+	}
+	return b, true
 }

@@ -23,6 +23,13 @@ type Message struct {
 	ClusterID string // may be ""
 	FormerID  string // the cluster's id before its last recovery; may be ""
 	Alone     bool   // the sender serves without a majority lease
+	Address   string // of the sender's cluster port; Drain sets it
+	Details   pair.Details
+}
+
+// Sender returns what m says about its sender.
+func (m *Message) Sender() pair.Sender {
+	return pair.Sender{ID: m.From, Address: m.Address, Cluster: m.ClusterID, FormerID: m.FormerID, Details: m.Details}
 }
 
 // Port is the UDP socket of the cluster port. *peer.Datagrams implements it.
@@ -37,6 +44,7 @@ type Config struct {
 	Cluster    string         // the name
 	Keys       [][]byte       // the first is for sending, and all are for receiving; nil without a secret
 	Self       string         // the node's id
+	Run        uint64         // the id of the run in this node's Details
 	Address    netip.AddrPort // of Port
 	DataDir    string
 	Interfaces []string // of the VIPs

@@ -8,7 +8,8 @@ import (
 )
 
 // Drain returns the authentic, new messages that have arrived before the call, oldest first. They may be from
-// any other node with the cluster's name and secret. gateway reports that a gateway has answered AskGateway
+// any other node with the cluster's name and secret. Last come those of other runs with this node's id, which may be
+// replays. gateway reports that a gateway has answered AskGateway
 // since the last call.
 func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
 	p.mu.Lock()
@@ -35,7 +36,8 @@ func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
 			gateway = ok && p.links[slot].answer(who, at) || gateway
 		}
 	})
-	return p.senders.take(), gateway
+	heard, p.senders.twins = append(p.senders.take(), p.senders.twins...), nil
+	return heard, gateway
 }
 
 func (p *Paths) slotOf(index int) int {
@@ -49,7 +51,13 @@ func (p *Paths) receive(b []byte, isFrame bool, slot int) bool {
 	if err == errSecret {
 		p.wrongSecret = p.now
 	}
-	if err != nil || in.From == p.cfg.Self || isFrame != (in.path.kind == byLink) {
+	if err != nil || isFrame != (in.path.kind == byLink) {
+		return false
+	}
+	if in.Address = in.address; in.From == p.cfg.Self {
+		if in.Details.Run.ID != p.cfg.Run { // otherwise the network has reflected it
+			p.senders.admitTwin(in.Message)
+		}
 		return false
 	}
 	s := p.senders.get(in.From, 0, p.peer)

@@ -45,6 +45,7 @@ type sender struct {
 type senders struct {
 	byID  map[string]*sender
 	queue []Message // ordered by number
+	twins []Message // the newest one of each other run with this node's id
 }
 
 // get returns the sender with that id. A new one may displace the longest silent one, but never keep.
@@ -88,6 +89,16 @@ func (ss *senders) admit(now time.Duration, s *sender, p *packet, slot int) bool
 		}
 	}
 	return true
+}
+
+// admitTwin records a message that has this node's id.
+func (ss *senders) admitTwin(m Message) {
+	i := slices.IndexFunc(ss.twins, func(t Message) bool { return t.Details.Run.ID == m.Details.Run.ID })
+	if i < 0 && len(ss.twins) < maxSenders {
+		ss.twins = append(ss.twins, m)
+	} else if i >= 0 && m.Number > ss.twins[i].Number {
+		ss.twins[i] = m
+	}
 }
 
 // dropOne drops the oldest message that a newer one of its sender follows.

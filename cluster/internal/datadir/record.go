@@ -1,9 +1,12 @@
 package datadir
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
@@ -13,8 +16,12 @@ type Record struct {
 	ID        string `json:"id"`                   // this node, 16 hex digits
 	Cluster   string `json:"cluster"`              // the cluster's name when the directory was created
 	ClusterID string `json:"cluster_id,omitempty"` // "" until this node belongs to a cluster
-	// Former lists the ids that the cluster had before it was recovered from this node.
+	// Former lists the ids that the cluster had before it was recovered. Half of a pair also has those from before it joined.
 	Former []string `json:"former,omitempty"`
+	// RecoveredBy has the id of the recovering node for each of Former, unless that was this node.
+	RecoveredBy map[string]string `json:"recovered_by,omitempty"`
+	// Home tells a copy of this directory from the original.
+	Home twin.Home `json:"home,omitzero"`
 	// Member is true once this node is a voter, or the leader has confirmed that it is in the
 	// committed configuration. From then on, a committed configuration without this node means
 	// that it was removed.
@@ -72,6 +79,7 @@ type Entry struct {
 	Requires string `json:"requires,omitempty"` // see cluster.Config.Requires
 
 	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch; older releases send none
+	Pair    bool          `json:"pair,omitempty"`    // see cluster.PairConfig.Wanted
 }
 
 // A BootstrapVote is a node's vote for the cluster that a coordinator proposes.
@@ -90,13 +98,12 @@ type PairLeases struct {
 // Led reports whether the node was the leader when it last ran, as far as it has recorded.
 func (r Record) Led() bool { return r.ID != "" && r.Binding.Leader == r.ID && !r.Superseded }
 
-// FormerID returns the former cluster id for the beacon with that number. They take turns, because
-// the peer may have missed several recoveries.
-func (r Record) FormerID(number uint64) string {
-	if len(r.Former) == 0 {
-		return ""
+// Inherit takes the history of the cluster from the member with the id from.
+func (r *Record) Inherit(from string, former []string, recoveredBy map[string]string) {
+	r.Former, r.RecoveredBy = slices.Clone(former[max(0, len(former)-maxFormer):]), map[string]string{}
+	for _, id := range r.Former {
+		r.RecoveredBy[id] = cmp.Or(recoveredBy[id], from)
 	}
-	return r.Former[number%uint64(len(r.Former))]
 }
 
 const maxFormer = 16 // ids in Record.Former
@@ -105,5 +112,7 @@ const maxFormer = 16 // ids in Record.Former
 func (r *Record) Renew() {
 	r.Former = append(slices.Clone(r.Former), r.ClusterID)
 	r.Former = r.Former[max(0, len(r.Former)-maxFormer):]
+	r.RecoveredBy = maps.Clone(r.RecoveredBy)
+	maps.DeleteFunc(r.RecoveredBy, func(id, _ string) bool { return !slices.Contains(r.Former, id) })
 	r.ClusterID, r.Member, r.BootstrapVote, r.Servers = RandomID(), true, nil, nil
 }

@@ -25,6 +25,9 @@
 //  12. Announce the VIPs again when the peer is heard again or stops serving, and after every
 //     announcement by a deaf peer.
 //  13. Serve no earlier than 2 L/3 after your promise to the peer has ended, however long that is.
+//  14. Heed every director that is heard. One that was replaced or removed, or is a copy, stands
+//     aside at once, even with a majority lease. So does one of two clusters with the same VIPs.
+//     See Relation.
 //
 // If the owner's beacons arrive, the standby does not claim. If the standby's arrive, the owner
 // stops extending, and its fence shuts before the wait is over. So the two never both serve if,

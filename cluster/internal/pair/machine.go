@@ -39,12 +39,18 @@ type Machine struct {
 
 	challenged bool // at the last tick, it yielded to a peer that claims or serves
 
-	rival    bool // the peer served at the last tick
+	self      Self
+	others    []*Other
+	echo      uint64        // see Details.Echo
+	aside     time.Duration // until then it leaves the VIPs to one of others
+	contested time.Duration // see Contested
+
+	rival    bool // another director served at the last tick
 	announce bool
 }
 
 // New returns a standby. first says that it has the lower id. Its beacons' numbers continue after
-// number. Another peer needs another Machine.
+// number.
 //
 // The Machine does not know the permit of an earlier run: after a restart, the caller grants no
 // lease until that has ended.
@@ -55,11 +61,12 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
 		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
 		until:   never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
+		aside: never, contested: never,
 		ticked: now, connected: now,
 	}
 }
 
-// Hear reports a beacon of the peer.
+// Hear reports a beacon of the peer. Meet calls it.
 func (m *Machine) Hear(now time.Duration, b Beacon) {
 	if b.Number <= m.peer.Number && m.applies(ignoreOlder) { // rule 4
 		return
@@ -72,7 +79,7 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 }
 
 // Tick decides, and returns the beacon to send. backed says that this director's majority lease is
-// being renewed. The caller keeps the order of rule 4: it reads now, empties its sockets into Hear
+// being renewed. The caller keeps the order of rule 4: it reads now, empties its sockets into Meet
 // and Gateway, calls Tick, sends the beacon, calls Sent, and only then passes Until to the fence.
 func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	// The peer may know no longer lease than this director's own.
@@ -83,7 +90,9 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	heardPeer, doubted := m.own.HearsPeer, m.doubt
 	m.ticked, m.unsent = now, m.until
 	m.own.Number++
-	m.own.Class = class
+	if m.own.Class = class; now < m.aside { // rule 14; m.until stays for rule 10
+		m.own.State, m.own.Class = Standby, NotReady
+	}
 	m.expireLease(now)
 	m.observe(now, stalled)
 
@@ -96,7 +105,7 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	}
 	m.decide(now, backed)
 
-	rival := m.PeerServes(now)
+	rival := m.PeerServes(now) || m.otherServes(now)
 	if m.own.State == Serving && (m.rival && !rival || m.own.HearsPeer && !heardPeer) { // rule 12
 		m.announce = true
 	}
@@ -186,7 +195,7 @@ func (m *Machine) hearsPeer(now time.Duration) bool { return now-m.heard < m.Lon
 // before each tick. It serves at once, and extends the lease as its permit (rule 3). However long
 // the lease, the permit has the usual length: the peer's promise can end early.
 func (m *Machine) Majority(now, until time.Duration) {
-	if now < until {
+	if now < until && !m.Suspended(now) {
 		until = min(until, now+m.leases.own)
 		m.own.State, m.until, m.unsent = Serving, max(m.until, until), max(m.unsent, until)
 	}

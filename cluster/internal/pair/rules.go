@@ -24,6 +24,7 @@ const (
 	awaitFence                       // rule 10
 	grantEndsClaim                   // rule 10
 	awaitPromise                     // rule 13
+	heedOthers                       // rule 14
 	freshAnswer                      // see Machine.Gateway
 	dateAfterHearing                 // see leases.date
 	awaitHearing                     // see Machine.expireLease

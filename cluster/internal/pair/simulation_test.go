@@ -119,17 +119,22 @@ func (w *world) calm() error {
 	return w.err
 }
 
-// TestSimulation runs fault schedules. PAIR_SCHEDULES sets their number, and PAIR_SEED the first
-// seed. A single schedule logs its ticks.
-func TestSimulation(t *testing.T) {
-	testenv.Need(t, testenv.Slow)
-	schedules, first := uint64(2000), uint64(1)
+// seeds reads PAIR_SEED, the first seed, and PAIR_SCHEDULES, their number.
+func seeds() (first, schedules uint64) {
+	first, schedules = 1, 2000
 	if n, err := strconv.ParseUint(os.Getenv("PAIR_SCHEDULES"), 10, 64); err == nil {
 		schedules = n
 	}
 	if n, err := strconv.ParseUint(os.Getenv("PAIR_SEED"), 10, 64); err == nil {
 		first = n
 	}
+	return first, schedules
+}
+
+// TestSimulation runs fault schedules. A single schedule logs its ticks.
+func TestSimulation(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
+	first, schedules := seeds()
 	var trace *strings.Builder
 	if schedules == 1 {
 		trace = new(strings.Builder)
