@@ -56,7 +56,7 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prosp
 		return nil, err
 	}
 	for i, a := range all {
-		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[a.subject()], diverting[a.subject()], oddSubnet(h, a)
+		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[a.subject()], diverting[a.subject()], cmp.Or(lacksIPv6(h.Links[a.Interface], a), oddSubnet(h, a))
 	}
 	askNeighbours(ctx, h, all, q.Probe, list)
 	return list, nil
@@ -110,7 +110,7 @@ func askNeighbours(ctx context.Context, h host.Snapshot, all []Address, probe ma
 
 // prospects makes the plan that the Keeper would make once it has recorded the addresses.
 func prospects(h host.Snapshot, all []Address, r policy) []Prospect {
-	r.recorded = maps.Collect(maps.All(r.recorded))
+	r.recorded, r.foresees = maps.Collect(maps.All(r.recorded)), true
 	for _, a := range all {
 		r.recorded[a.withoutSubnet()] = true
 	}

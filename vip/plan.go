@@ -19,6 +19,7 @@ type policy struct {
 	recorded map[Address]bool
 	admitted []netip.Addr        // VIPs of the real server on this host, as the fence knows them: sorted
 	hops     map[netip.Addr]bool // next hops of the host's routes; nil: not read yet
+	foresees bool                // the plan is for Examine, which only warns of disabled IPv6
 }
 
 // plan lists the changes that bring a host's addresses to the desired state.
@@ -195,6 +196,8 @@ func obstacle(h host.Snapshot, a Address, others map[netip.Addr]Address, p polic
 		return fmt.Sprintf("not in a subnet of interface %s: add it to vip.allow in the configuration of this node", a.Interface)
 	}
 	switch {
+	case lacksIPv6(l, a) != "" && !p.foresees:
+		return lacksIPv6(l, a)
 	case p.hops == nil:
 		return "the routes of this host have not been read yet"
 	case !p.recorded[a]:
@@ -205,6 +208,14 @@ func obstacle(h host.Snapshot, a Address, others map[netip.Addr]Address, p polic
 		return "interface " + a.Interface + " has no carrier"
 	}
 	return ""
+}
+
+// lacksIPv6 returns why l cannot have a because of its family, or "". Without it, only an owner would notice.
+func lacksIPv6(l host.Link, a Address) string {
+	if !l.NoIPv6 || a.Addr().Is4() {
+		return ""
+	}
+	return fmt.Sprintf("IPv6 is disabled on %s: set sysctl net.ipv6.conf.%s.disable_ipv6=0, and an MTU of at least 1280", l.Name, strings.ReplaceAll(l.Name, ".", "/"))
 }
 
 // allows reports whether a is in a network that this node may take VIPs from.

@@ -28,6 +28,7 @@ type Link struct {
 
 	CarrierChanges   uint32 // reveals a loss of the carrier between two lists; only in lists
 	AnswersForOthers bool   // has an IPv4 subnet, and answers ARP for addresses of other interfaces; only in a Snapshot
+	NoIPv6           bool   // is up, but accepts no IPv6 address; only in a Snapshot
 }
 
 // IsMissing reports whether a look-up has failed because there is no such interface.

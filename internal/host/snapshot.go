@@ -1,7 +1,9 @@
 package host
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 )
 
@@ -25,7 +27,11 @@ func (c *Conn) Read() (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	subnets := map[int]bool{} // indexes of links with an IPv4 subnet
+	ipv6 := map[int]bool{}    // and of those with an IPv6 address
 	for i, a := range s.Addresses {
+		if a.Prefix.Addr().Is6() {
+			ipv6[a.Index] = true
+		}
 		if a.Prefix.Addr().Is4() && !a.Prefix.IsSingleIP() {
 			subnets[a.Index] = true
 		}
@@ -39,7 +45,24 @@ func (c *Conn) Read() (Snapshot, error) {
 			s.Links[name] = l
 		}
 	}
+	for name, l := range s.Links {
+		if l.Up && !ipv6[l.Index] && ipv6Disabled(name) {
+			l.NoIPv6 = true
+			s.Links[name] = l
+		}
+	}
 	return s, nil
+}
+
+// ipv6Disabled reports whether an interface certainly accepts no IPv6 address. It has no settings for IPv6 if the kernel
+// has none, or if its MTU is too small.
+func ipv6Disabled(name string) bool {
+	value, err := Sysctl("net/ipv6/conf/" + name + "/disable_ipv6")
+	if errors.Is(err, os.ErrNotExist) {
+		_, err = Sysctl("net/ipv4/conf/" + name + "/arp_ignore") // otherwise the sysctls are hidden
+		return err == nil
+	}
+	return err == nil && value != "0"
 }
 
 // arpIgnore reports whether sysctl arp_ignore of an interface, or of "all", restricts ARP replies
