@@ -33,6 +33,13 @@ const (
 	ServiceIdle     = "idle"     // the table is empty
 )
 
+// The values of NodeStatus.Stage, which tell the periods of grace of an agent that has just started.
+const (
+	StageStarting = "starting" // its first 10 s
+	StageWarming  = "warming"  // the rest of its first minute
+	StageRunning  = "running"
+)
+
 // The values of a Judgement's conditions.
 const (
 	ConditionMet     = "yes"

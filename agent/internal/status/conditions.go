@@ -53,7 +53,8 @@ func (r *review) connected() string {
 		return api.ConditionMet
 	}
 	// If a link with VIPs is down, those are missing. But a link may have none.
-	if f.Code == string(fault.VIPIsolated) {
+	// An owner that is still eligible cannot tell whether it or another member is cut off.
+	if f.Code == string(fault.VIPIsolated) && !r.owner.Eligible {
 		r.loseOwner(f, r.table.networks <= 1, f.Message)
 	}
 	return explainedBy(f)
@@ -143,6 +144,8 @@ func (r *review) currentTable() string {
 		switch f := r.find(n.Name, tableFaults...); {
 		case f != nil:
 			results = append(results, explainedBy(f))
+		case n.AppliedRevision < due && n.Stage != api.StageRunning && (n.AppliedRevision == 0 || n.Role == api.RoleWitness):
+			results = append(results, api.ConditionExcused) // it has not caught up since its start
 		case n.AppliedRevision < due:
 			behind := r.add(fault.Behind, fmt.Sprintf("has revision %d of the table, not yet %d", n.AppliedRevision, max(due, r.table.revision)), n.Name)
 			if n.Drained && n.Serving == nil {
@@ -205,5 +208,5 @@ func (r *review) excuses(n api.NodeStatus) bool {
 	if len(api.Status{Faults: own}.NeedsAttention()) > 0 {
 		return false
 	}
-	return len(own) > 0 || n.Drained || n.Fit() || r.serving != nil && r.elsewhere(r.serving.Node)
+	return len(own) > 0 || n.Drained || n.Fit() || n.Stage != api.StageRunning && n.AppliedRevision == 0 || r.serving != nil && r.elsewhere(r.serving.Node)
 }

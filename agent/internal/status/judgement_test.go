@@ -21,7 +21,7 @@ func serve(names ...string) view {
 	both := []netip.Addr{vipA, vipB}
 	v.vips, v.table = 2, outline{revision: 9, addresses: both, bare: both, networks: 1}
 	for i := range v.nodes {
-		v.nodes[i].AppliedRevision, v.nodes[i].SettledRevision = 9, 9
+		v.nodes[i].AppliedRevision, v.nodes[i].SettledRevision, v.nodes[i].Stage = 9, 9, api.StageRunning
 	}
 	v.nodes[0].VIPs, v.nodes[0].VIPCount = both, 2
 	return v
@@ -35,6 +35,13 @@ func (v view) with(change func(*api.NodeStatus), names ...string) view {
 		}
 	}
 	return v
+}
+
+// restarted is a node that has no table yet.
+func restarted(stage string) func(*api.NodeStatus) {
+	return func(n *api.NodeStatus) {
+		n.Stage, n.AppliedRevision, n.SettledRevision, n.Eligible = stage, 0, 0, false
+	}
 }
 
 func (v view) also(change func(*view)) view { change(&v); return v }
@@ -129,6 +136,8 @@ func TestJudgement(t *testing.T) {
 
 		// Periods of grace.
 		{"a standby catches up", pair().with(behind, "d2").with(having(fault.CatchingUp, api.Note, "x"), "d2"), "ok full; yes yes excused excused", healthy},
+		{"a standby has not heard the leader yet", pair().with(restarted(api.StageWarming), "d2"), "ok full; yes yes excused excused", healthy},
+		{"a drained half has just returned", serve("d1", "d2").paired(cluster.PairState{Alone: true, HearsPeer: true, HeardByPeer: true}).with(drained, "d2").with(restarted(api.StageStarting), "d2"), "ok degraded; yes yes excused excused", "lb: d1 serves alone"},
 		{"a cold standby", pair().with(having(fault.NotSynced, api.Note, "x"), "d2"), "ok full; yes yes yes excused", healthy},
 		{"a change on its way", three().also(func(v *view) { v.table.revision = 10 }), "ok full; yes yes excused yes", healthy},
 		{"a new VIP", three().with(holdingOnly(vipA), "d1").also(func(v *view) { v.table.fresh = []netip.Addr{vipB} }), "ok full; excused yes yes yes", healthy},
@@ -184,6 +193,9 @@ func TestJudgement(t *testing.T) {
 		{"a file beside a working program", pair().with(passing, "d1").with(failing("file", "x", api.Attention), "d1", "d2"), "attention full; yes no yes no", healthy},
 		{"an unknown object without a fault", three().with(func(n *api.NodeStatus) { n.Track = []api.Tracked{{State: api.TrackedUnknown}} }, "d1"), "attention full; yes no yes yes", healthy},
 		{"a standby is behind", three().with(behind, "d2"), "attention full; yes yes no yes", healthy},
+		{"a standby never hears the leader", three().with(restarted(api.StageRunning), "d2"), "attention full; yes yes no yes", healthy},
+		{"a drained half that has returned brings no majority", serve("d1", "d2").paired(cluster.PairState{Alone: true, HearsPeer: true, HeardByPeer: true}).with(drained, "d2"), "attention degraded; yes yes yes excused", "lb: d1 serves alone"},
+		{"either director may be isolated", pair().with(having(fault.VIPIsolated, api.Attention, "x"), "d1", "d2").with(func(n *api.NodeStatus) { n.Eligible = true }, "d1", "d2"), "attention full; yes no yes yes", healthy + "; 1 fault"},
 		{"a witness is behind", serve("d1", "d2", "w1").with(behind, "w1"), "attention full; yes yes no yes", healthy},
 		{"this node is behind", serve("d2", "d1", "d3").with(behind, "d1").also(func(v *view) { v.table.revision = 7 }), "attention full; yes yes no yes", "lb: d2 has been"},
 		{"a voter is lost", three().lose("d3"), "attention full; yes yes no no", healthy},

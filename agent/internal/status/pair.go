@@ -91,8 +91,10 @@ func (v view) aloneFaults() []api.Fault {
 	}
 	f := reply.Fault(fault.ServesAlone, fmt.Sprintf("%s; changes are refused", lone))
 	f.Remedy = lone.Remedy
-	planned := func(n api.NodeStatus) bool { return n.Name == lone.Other && n.Drained }
-	if !v.state.Pair.HearsPeer && !v.rejectsPeer() && slices.ContainsFunc(v.nodes, planned) {
+	planned := func(n api.NodeStatus) bool { // it is down, or has just come back
+		return n.Name == lone.Other && n.Drained && (!v.state.Pair.HearsPeer || n.Stage == api.StageStarting)
+	}
+	if !v.rejectsPeer() && slices.ContainsFunc(v.nodes, planned) {
 		f.Severity = api.Note
 	}
 	return []api.Fault{f}

@@ -61,11 +61,12 @@ type Reporter struct {
 	outbox   *outbox.Faults
 	file     func() []fault.Fault
 	past     past
+	started  time.Duration // since boot
 }
 
 // New returns a Reporter.
 func New(c Config) *Reporter {
-	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox, file: c.File}
+	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox, file: c.File, started: boottime.Now()}
 }
 
 // Status implements api.Agent. It asks every member for its status.
@@ -166,6 +167,9 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	}
 	status.Complete()
 	status.Voter, status.Address = m.Voter, m.Address
+	if status.Stage == api.StageStarting && status.AppliedRevision == 0 && !m.Witness { // it has not read its own drain yet
+		status.Drained = status.Drained || r.replica.State().Director(m.Name).Drained
+	}
 	// With enough voters, a director gets a vote when it needs one.
 	if voters, _ := (view{state: r.node.State()}).quorum(); voters < cluster.WantedVoters && !m.Voter && !m.Witness && status.State != api.StateUnreachable {
 		status.Eligible, status.Obstacles = false, append(status.Obstacles, "not a voter yet")
@@ -198,6 +202,7 @@ func (r *Reporter) Own() api.NodeStatus {
 		Name:            r.cfg.Node,
 		Role:            RoleName(r.director == nil),
 		Version:         r.version,
+		Stage:           stage(boottime.Now() - r.started),
 		Raft:            state.Raft,
 		API:             remoteAddress(r.cfg),
 		State:           api.StateWitness,
@@ -242,6 +247,17 @@ func (r *Reporter) Own() api.NodeStatus {
 	reportStretch(&status, state, boottime.Now())
 	r.pace.report(&status, r.cfg.Cluster.Timings())
 	return status
+}
+
+// stage returns the stage of an agent that has run for that long.
+func stage(running time.Duration) string {
+	switch {
+	case running < 10*time.Second:
+		return api.StageStarting
+	case running < fault.CatchingUp.Rule().AlertAfter.Standby:
+		return api.StageWarming
+	}
+	return api.StageRunning
 }
 
 // Members returns the members as the API lists them.
