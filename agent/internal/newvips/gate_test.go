@@ -18,10 +18,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -125,6 +127,21 @@ func (s *site) write(d ipvs.Document) {
 	}
 }
 
+func (s *site) backup() []byte {
+	file, err := s.Replica.State().Backup(fsm.BackupOrigin{Cluster: "lb"})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return file
+}
+
+func (s *site) restore(file []byte) {
+	w := api.Write{ID: api.NewID(), Wait: api.WaitNone, Force: true}
+	if _, err := replica.NewArchive(s.Replica, "lb", [32]byte{}).Restore(s.t.Context(), w, api.Restore{File: file}); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
 // filter does what the follow loop does, and describes the result.
 func (s *site) filter() string {
 	state := s.Replica.State()
@@ -221,8 +238,18 @@ func TestRestart(t *testing.T) {
 		meanwhile func(*site)
 		want      string
 	}{
-		"nothing happens":           {func(*site) {}, both},
-		"the table changes":         {func(s *site) { s.list(fresh); s.list(old, fresh) }, "2001:db8::101, 1 undecided"},
+		"nothing happens":               {func(*site) {}, both},
+		"the table changes":             {func(s *site) { s.list(fresh); s.list(old, fresh) }, "2001:db8::101, 1 undecided"},
+		"a restore brings the VIP back": {func(s *site) { b := s.backup(); s.list(old); s.restore(b) }, "10.9.0.100, 1 undecided"},
+		"a backup lacked it once": {func(s *site) {
+			other := &site{t: s.t, Node: nodetest.New(s.handle)}
+			other.Elect("d1", "d1")
+			for range 5 {
+				other.list(old)
+				other.list(old, fresh)
+			}
+			s.restore(other.backup())
+		}, both},
 		"an older release ran":      {func(s *site) { s.dir = s.t.TempDir() }, both},
 		"the VIP goes, and is back": {func(s *site) { s.list(old); s.list(old, fresh) }, "10.9.0.100, 1 undecided"},
 	} {

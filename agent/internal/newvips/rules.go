@@ -85,9 +85,9 @@ func (h holders) fault(a netip.Addr) (fault.Fault, bool) {
 }
 
 // forgetRemoved deletes from started the VIPs that were missing from a table after the given revision: what has come back
-// since is new again. The revisions before a restore may be those of the backup, and do not count.
+// since is new again. Of the revisions before a restore, only the last is sure to be the cluster's and not the backup's.
 func forgetRemoved(started map[netip.Addr]bool, revision uint64, state fsm.State) {
-	newer := state.Table()
+	newer, restored := state.Table(), false
 	for _, r := range slices.Backward(state.History()) {
 		if r.Number <= revision || len(started) == 0 {
 			return
@@ -96,8 +96,9 @@ func forgetRemoved(started map[netip.Addr]bool, revision uint64, state fsm.State
 			has := addressesOf(r.Table.AllVIPs())
 			maps.DeleteFunc(started, func(a netip.Addr, _ bool) bool { return !has[a] })
 		}
-		if newer = r.Table; r.Restore {
+		if restored {
 			return
 		}
+		newer, restored = r.Table, r.Restore
 	}
 }
