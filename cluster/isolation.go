@@ -34,7 +34,8 @@ type Isolation struct {
 	// Undecided means that this director and another member have lost each other there, and that either may be the one
 	// that is cut off.
 	Undecided bool
-	// Mutual means that the other half of the pair runs an older release, which may report the same a few seconds later.
+	// Mutual takes the place of Undecided in a pair: the other half may report the same a little later. An older
+	// release does so without telling what it hears.
 	Mutual bool
 }
 
@@ -46,7 +47,7 @@ type networkWatch struct {
 
 	// run writes these.
 	report atomic.Pointer[isolation.Report] // nil: the watch has not begun
-	found  atomic.Pointer[[]Isolation]
+	found  atomic.Pointer[[]isolation.Verdict]
 
 	hurried atomic.Bool // since the last round
 
@@ -146,50 +147,46 @@ func (w *networkWatch) round(machine *isolation.Machine, wire *beacon.Watch, mem
 		wire.Send(plan.Sends)
 	}
 	w.report.Store(new(machine.Report()))
-	var found []Isolation
-	for _, v := range machine.Verdicts() {
-		found = append(found, describeIsolation(v, cmp.Or(w.book.get(v.Other).Name, v.Other)))
-	}
-	if !slices.Equal(found, w.isolated()) {
+	if found := machine.Verdicts(); !slices.Equal(found, w.verdicts()) {
 		w.found.Store(&found)
 		w.cfg.OnChange()
 	}
 	return plan
 }
 
-func describeIsolation(v isolation.Verdict, other string) Isolation {
-	i := Isolation{Interface: v.Link, Undecided: v.Cause == isolation.Undecided, Mutual: v.Cause == isolation.NoBeacons}
-	switch v.Cause {
-	case isolation.Undecided:
-		i.Reason = other + " is no longer heard on " + v.Link + ", although it runs; nothing tells which of the two has lost the network"
-	case isolation.NoBeacons:
-		i.Reason = "neither " + other + " nor a gateway is heard on " + v.Link
-	case isolation.Minority:
-		i.Reason = "the network of " + v.Link + " is split, and more members are on the side of " + other
-	case isolation.GatewayLost:
-		i.Reason = "the gateway no longer answers on " + v.Link + ", although that of " + other + " does"
-	default:
-		i.Reason = "neither another member nor a gateway is heard on " + v.Link
-	}
-	return i
-}
-
-// isolated returns the newest verdicts, which the caller must not modify.
-func (w *networkWatch) isolated() []Isolation {
+// verdicts returns the newest ones, which the caller must not modify.
+func (w *networkWatch) verdicts() []isolation.Verdict {
 	if list := w.found.Load(); list != nil {
 		return *list
 	}
 	return nil
 }
 
-// addTo adds the verdicts to a State.
+// addTo adds the verdicts to a State that has its Pair.
 func (w *networkWatch) addTo(state *State) {
-	state.Isolated = slices.Clone(w.isolated())
-	for _, i := range state.Isolated {
+	for _, v := range w.verdicts() {
+		state.Isolated = append(state.Isolated, describeIsolation(v, cmp.Or(w.book.get(v.Other).Name, v.Other), state.Pair))
 		if state.Pair.Peer != "" {
-			state.Pair.Isolated = append(state.Pair.Isolated, i.Interface)
+			state.Pair.Isolated = append(state.Pair.Isolated, v.Link)
 		}
 	}
+}
+
+// describeIsolation gets the name of v.Other.
+func describeIsolation(v isolation.Verdict, other string, pair PairState) Isolation {
+	i := Isolation{Interface: v.Link, Reason: "neither " + cmp.Or(pair.PeerName, "another member") + " nor a gateway is heard on " + v.Link}
+	switch v.Cause {
+	case isolation.Undecided:
+		i.Mutual, i.Undecided = pair.Peer != "", pair.Peer == ""
+		i.Reason += ", and " + other + " hears nothing either"
+	case isolation.NoBeacons:
+		i.Mutual = true
+	case isolation.Minority:
+		i.Reason = "the network of " + v.Link + " is split, and more members are on the side of " + other
+	case isolation.GatewayLost:
+		i.Reason = "the gateway no longer answers on " + v.Link + ", although that of " + other + " does"
+	}
+	return i
 }
 
 // begin reports whether no request to that member is under way, and records one.

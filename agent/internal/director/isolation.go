@@ -8,13 +8,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
-// olderHalfLag is how much later than this node an older half of a pair may notice that they have lost each other.
-const olderHalfLag = 2 * time.Second
+// otherHalfLag is how much later than this node the other half of a pair may notice that they have lost each other.
+const otherHalfLag = 2 * time.Second
 
 // isolationFaults are the faults of VIP interfaces that have lost their network.
 type isolationFaults struct {
 	certain []fault.Fault
-	// Only status lists these. If they counted, the VIPs would move to whichever side notices last.
+	// Only status lists these. Either side may be the one that works.
 	undecided []fault.Fault
 }
 
@@ -24,7 +24,7 @@ func (f *follower) noteIsolation(list []cluster.Isolation) {
 	for _, i := range list {
 		one := fault.Fault{Code: fault.VIPIsolated, Subject: fault.Subject{Interface: i.Interface}, Message: i.Reason}
 		if i.Mutual {
-			one.Lag = olderHalfLag
+			one.Lag = otherHalfLag
 		}
 		if i.Undecided {
 			one.Remedy = "repair the switch port or the VLAN of this interface, on both hosts"

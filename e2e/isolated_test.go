@@ -1,0 +1,85 @@
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// awaitIsolated waits until the status of n has vip-isolated for exactly these directors, as more than a note.
+func (n *node) awaitIsolated(want ...string) {
+	n.lab.t.Helper()
+	n.lab.await(fmt.Sprintf("vip-isolated for %v", want), func() error {
+		s, err := n.status()
+		var got []string
+		for _, one := range s.Nodes {
+			if slices.ContainsFunc(one.Faults, func(f api.Fault) bool { return f.Code == "vip-isolated" && f.Severity != api.Note }) {
+				got = append(got, one.Name)
+			}
+		}
+		if err == nil && !slices.Equal(got, want) {
+			err = fmt.Errorf("%v have it", got)
+		}
+		return err
+	})
+}
+
+// TestOwnerLosesTheNetworkOfTheVIPs takes the owner's port out of the clients' network, which has no gateway. The carrier
+// stays, and the cluster has a network of its own.
+func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	t.Parallel()
+	const vip = "10.8.0.100"
+	l := newLab(t, "d1", "d2", "d3")
+	l.vipOnly = true
+	l.slow()
+	front, client := l.bridge+"f", l.prefix+"c"
+	l.addBridge(front)
+	l.namespace(client)
+	l.link(front, client, "eth0", "10.8.0.60/24")
+	for i, n := range l.nodes {
+		l.link(front, n.ns, "eth1", fmt.Sprintf("10.8.0.%d/24", 11+i))
+		l.serve(n.ns)
+		n.config = "vip: {interface: eth1}\n"
+	}
+	l.startAll()
+	l.awaitLeader().mustApply(tableOfVIPs(vip), "apply", "-f", "-")
+	l.awaitEcho(client, vip)
+	for _, n := range l.nodes {
+		l.await("contact of "+n.name+" with both others", func() error {
+			if stored, err := os.ReadFile(filepath.Join(n.dir, "networks.json")); strings.Count(string(stored), `"node"`) != 2 {
+				return errors.Join(err, errors.New(string(stored)))
+			}
+			return nil
+		})
+	}
+
+	owner := l.awaitLeader()
+	other := l.others(owner)[0]
+	l.run("ip", "link", "set", owner.ns+"eth1", "nomaster")
+	l.awaitEcho(client, vip)
+	other.awaitIsolated(owner.name)
+	l.await("a failed check that names the interface", func() error {
+		if out, code := other.ha("status", "--check"); code == 0 || !strings.Contains(out, "is heard on eth1") {
+			return fmt.Errorf("status --check exits with %d:\n%s", code, out)
+		}
+		return nil
+	})
+
+	owner.kill(syscall.SIGKILL)
+	owner.start()
+	owner.awaitIsolated(owner.name)
+
+	l.run("ip", "link", "set", owner.ns+"eth1", "master", front)
+	owner.awaitIsolated()
+	l.awaitEligible(owner, "")
+	l.awaitEcho(client, vip)
+}
