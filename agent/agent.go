@@ -129,6 +129,9 @@ func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts O
 			log.Warn("exiting while parts of the agent are blocked in disk writes", "after", stalledTimeout)
 		}
 	}
+	if errors.Is(err, cluster.ErrCopied) && a.balancer != nil {
+		a.balancer.leaveReserve(log)
+	}
 	if err != nil {
 		return fmt.Errorf("agent %s: %w", cfg.Node, err)
 	}

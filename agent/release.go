@@ -63,6 +63,17 @@ func withdraw(ctx context.Context, cfg configs.Config, opts Options) {
 	}
 }
 
+// leaveReserve takes a director that has turned out to be a copy out of the groups. It is less than withdraw: the original
+// may run on this host, and has the same lease.
+func (b *balancer) leaveReserve(log *slog.Logger) {
+	if b.announcer == nil || len(b.announcer.Status().On) == 0 {
+		return
+	}
+	if err := errors.Join(anycast.Release(true), resetguard.Remove()); err != nil {
+		log.Error("this host may still announce addresses of groups; run: ipvs-ha release --all", "error", err)
+	}
+}
+
 // leaseTimeout limits releaseLease, which a hung disk or a lost member must not hold up.
 const leaseTimeout = 500 * time.Millisecond
 

@@ -68,6 +68,39 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 	leaves(running)
 }
 
+// TestCopyLeavesTheGroups lets a copy of a director announce a group while the original is cut off.
+func TestCopyLeavesTheGroups(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
+	onlyInCampaign(t)
+	l := newLab(t, "d1", "d2", "d3")
+	l.vipOnly = true
+	for _, n := range l.nodes {
+		n.cluster, n.config = unhurried, "vip: {allow: [192.0.2.0/24]}\n"
+	}
+	l.startAll()
+	leader := l.awaitLeader()
+	leader.mustApply("groups: {edge: {vips: [192.0.2.6], everywhere: true}}\nservices: []\n", "apply", "-f", "-")
+	announces := func(n *node) bool { return strings.Contains(l.runIn(n.ns, "ip", "-brief", "address"), "192.0.2.6") }
+	await := func(what string, check func() bool) {
+		t.Helper()
+		l.await(what, func() error {
+			if !check() {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+	}
+	original, clone := l.others(leader)[0], l.addNode("d4", "10.9.0.14")
+	await("the group on the original", func() bool { return announces(original) })
+	l.cable(original.ns, "down")
+	l.run("cp", "-aT", original.dir, clone.dir)
+	clone.name, clone.cluster, clone.config = original.name, original.cluster, original.config
+	clone.start()
+	await("the group on the copy", func() bool { return announces(clone) })
+	l.cable(original.ns, "up")
+	await("one of them that announces nothing", func() bool { return announces(original) != announces(clone) })
+}
+
 // TestCheckerRestartsWithUnreloadedFile restarts the checker of the primary with an edited file, and with a broken one.
 func TestCheckerRestartsWithUnreloadedFile(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
