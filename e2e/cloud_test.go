@@ -164,7 +164,7 @@ func (c *cloud) checkSlowTransfer(from, to *node) {
 	transfer.Stdout, transfer.Stderr = &out, &out
 	ended := make(chan error, 1)
 	go func() { ended <- transfer.Run() }()
-	from.awaitStatus(to.name + ": vip " + cloudVIP + ": attaching")
+	from.awaitStatus("on " + to.name + ", vip " + cloudVIP + ": attaching")
 	c.await("a repeated request", func() error { // 5 s after the first, which is longer than transfer waits on other networks
 		for _, n := range c.nodes {
 			if code := n.active(); code != http.StatusServiceUnavailable {
@@ -302,7 +302,7 @@ func TestCloudPair(t *testing.T) {
 
 	c.trouble("queued")
 	b.kill(syscall.SIGKILL)
-	a.awaitStatus(a.name + ": vip " + cloudVIP + ": attaching")
+	a.awaitStatus("on " + a.name + ", vip " + cloudVIP + ": attaching")
 	if code := a.active(); code != http.StatusServiceUnavailable {
 		t.Errorf("/active answers %d before the address has arrived", code)
 	}
