@@ -26,7 +26,7 @@ type leadership struct {
 	giveVote func(ctx context.Context, e entry, why string) error // see seating.giveVote
 	failed   time.Time                                            // when an automatic transfer last failed
 	failures int                                                  // automatic transfers that have failed in a row
-	spared   []string                                             // the last result of fitter, if it found nobody
+	spared   atomic.Pointer[[]string]                             // the last result of fitter, if it found nobody
 
 	failbacks failbacks
 	pending   atomic.Pointer[Failback] // for Node.State; nil: none
@@ -52,7 +52,8 @@ func (l *leadership) handOver(ctx context.Context) {
 		l.transferToFitter(own)
 		return
 	}
-	l.failures, l.spared = 0, nil
+	l.failures = 0
+	l.spared.Store(nil)
 	l.failBackIfDue(ctx, next)
 }
 
@@ -62,10 +63,10 @@ func (l *leadership) transferToFitter(own Fitness) {
 	if ok {
 		spared = nil
 	}
-	if len(spared) > 0 && !slices.Equal(spared, l.spared) {
+	if len(spared) > 0 && !slices.Equal(spared, l.listSpared()) {
 		l.log.Warn("this node stays leader for now; the fitter directors did no better when they were active", "nodes", spared, "reason", own.Why())
 	}
-	l.spared = spared
+	l.spared.Store(&spared)
 	if !ok || time.Since(l.failed) < l.pause(own) {
 		return
 	}
@@ -79,6 +80,14 @@ func (l *leadership) transferToFitter(own Fitness) {
 		return
 	}
 	l.failures = 0
+}
+
+// listSpared returns the value of State.Spared. Any goroutine may call it.
+func (l *leadership) listSpared() []string {
+	if names := l.spared.Load(); names != nil {
+		return *names
+	}
+	return nil
 }
 
 // pause returns the time between a failed transfer, on which raft may still be working, and the next
@@ -106,7 +115,8 @@ func (l *leadership) fitter(own Fitness) (best entry, ok bool, spared []string) 
 		h, greeted := answers[e.ID]
 		report.Failed = h.Fitness.Failed
 		switch {
-		case !report.Helps(own) || greeted && !h.Recalls && keepsComingBack(own):
+		case !greeted && tookOverInVain(own): // one lost hello must not start another round
+		case !report.Helps(own) || !h.Recalls && keepsComingBack(own):
 			spared = append(spared, e.Name)
 		case !ok || cmp.Or(report.CompareTried(found), cmp.Compare(e.ID, best.ID)) < 0:
 			best, found, ok = e, report.Fitness, true
@@ -115,11 +125,15 @@ func (l *leadership) fitter(own Fitness) (best entry, ok bool, spared []string) 
 	return best, ok, spared
 }
 
+// tookOverInVain reports whether this leader could serve, and has had its faults since it took over.
+func tookOverInVain(own Fitness) bool {
+	return own.Failed != nil && !own.Fresh && own.Class != lease.WitnessClass
+}
+
 // keepsComingBack reports whether this leader has handed over twice for the faults that it has now, and is active again
 // within its pause. That is the only sign of a failure on a director whose release reports none.
 func keepsComingBack(own Fitness) bool {
-	f := own.Failed
-	return f != nil && f.Recent && f.Count >= 2 && !own.Fresh && own.Class != lease.WitnessClass
+	return tookOverInVain(own) && own.Failed.Recent && own.Failed.Count >= 2
 }
 
 // report returns a voter's latest report to this leader. ok is false when the voter is

@@ -27,9 +27,10 @@ func TestNoMoveToADirectorThatDidNoBetter(t *testing.T) {
 	for name, own := range map[string]Fitness{"a new fault": {Class: 8, Fresh: true}, "a worse fault": {Class: 16}} {
 		eventually(t, name+" finds a successor", func() bool { _, ok, _ := leader.leadership.fitter(own); return ok })
 	}
+	set(leader, Fitness{Class: broken.Class, Failed: &lease.Failure{Fitness: broken}})
+	eventually(t, "the leader says why it stays", func() bool { return len(leader.State().Spared) == 2 })
 	set(nodes[1], Fitness{Preference: 100, Failed: &lease.Failure{Fitness: broken, Count: 1, Recent: true}})
 	set(nodes[2], Fitness{Failed: &lease.Failure{Fitness: broken, Count: 1}}) // its pause is over
-	set(leader, broken)
 	eventually(t, "the director whose pause is over has the lease", func() bool {
 		all := w.holders()
 		return all[len(all)-1] == nodes[2].cfg.Node

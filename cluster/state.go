@@ -42,6 +42,9 @@ type State struct {
 	Active, ActiveName string
 	Pair               PairState
 	Failback           Failback // the one that is pending; only the leader knows it
+	// Spared names the fitter directors to which this leader does not hand over for now, because they did no better
+	// when they were active. It must not be modified.
+	Spared []string
 
 	// Outlives means that raft has ended this node's leadership, but its lease goes on, and it is standing again.
 	Outlives bool
@@ -130,6 +133,7 @@ func (n *Node) State() State {
 		if pending := n.leadership.pending.Load(); pending != nil {
 			state.Failback = *pending
 		}
+		state.Spared = n.leadership.listSpared()
 	} else {
 		if heard := n.transport.heard.lastContact(r); !heard.IsZero() {
 			state.LeaderAge = time.Since(heard)

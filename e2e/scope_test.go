@@ -115,9 +115,9 @@ func TestStopHandsOverBeforeItWithdraws(t *testing.T) {
 			t.Fatal("the stopping director still serves")
 		}
 	}
-	if s, err := l.others(former)[0].status(); err != nil || s.Leader == former.name {
+	if !slices.ContainsFunc(l.others(former), func(n *node) bool { s, err := n.status(); return err == nil && s.Leader != former.name }) {
 		l.logs()
-		t.Errorf("%s has withdrawn the group while %s leads: %v", former.name, s.Leader, err)
+		t.Errorf("%s has withdrawn the group while it still leads", former.name)
 	}
 	l.awaitAnnouncing(addressOfOne, 1)
 	l.awaitAnnouncing(addressOfAll, 2)

@@ -151,6 +151,7 @@ const (
 	TwoPrimaries   Code = "two-primaries"   // more than one director says that it is the primary
 	NotEligible    Code = "not-eligible"    // a director is not eligible, for a reason other than a fault
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
+	MovePaused     Code = "move-paused"     // the VIPs stay, because the fitter directors did no better when they were active
 	Stretched      Code = "stretched"       // the lease is longer than usual, because of overload
 	StretchLimited Code = "stretch-limited" // a voter keeps the lease from stretching
 	Timings        Code = "timings"         // two nodes have different timings

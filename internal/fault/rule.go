@@ -177,6 +177,7 @@ var rules = map[Code]Rule{
 	NotEligible:    {Severity: Note},
 	TrackDiffers:   {Severity: Attention, Remedy: "give all directors the same track, and reload their agents"},
 	Failback:       {Severity: Note, Shared: true},
+	MovePaused:     {Severity: Note, Shared: true, Remedy: "repair the cause; to try one of them at once: ipvs-ha transfer NODE"},
 	Stretched:      {Severity: Note},
 	StretchLimited: {Severity: Note, Remedy: "run the same release with the same cluster.timing.stretch on all voters"},
 	Timings:        {Severity: Note, Remedy: "set cluster.profile and cluster.timing the same on all nodes"},

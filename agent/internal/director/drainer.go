@@ -34,7 +34,7 @@ func (d *Director) explainedFitness() cluster.Fitness {
 	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && d.role.Lease() > now {
 		f.Reasons[i] = by.Did("drained it")
 	}
-	if d.isLastResort() {
+	if d.isLastResort() || f.Failed != nil && d.role.Lease() <= now {
 		f.Preference = 0
 	}
 	return f

@@ -242,6 +242,7 @@ func (r *Reporter) Own() api.NodeStatus {
 		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), status.Serving != nil))
 	}
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)
+	status.Faults = append(status.Faults, pausedMove(state.Spared)...)
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
 	reportCopies(&status, state)
 	reportStretch(&status, state, boottime.Now())
