@@ -95,7 +95,7 @@ func TestSurvivorOutlastsAJoiner(t *testing.T) {
 				d1.kill()
 				d1 = h.half(bootingAlone(c1))
 			}
-			eventually(t, "a survivor that serves alone", func() bool { s := d1.State(); return s.Pair.Alone && !s.IsLeader }, d1)
+			eventually(t, "a survivor that serves alone", func() bool { s := d1.State(); return s.Pair.Alone && !s.Pair.HearsPeer && !s.IsLeader }, d1)
 			mustRecover(t, d1, "d2")
 			propose(t, d1, "after")
 			awaitSuperseded(t, h.half(c2)) // although it may never have followed the rules
@@ -119,4 +119,18 @@ func TestSuccessorSupersedes(t *testing.T) {
 	c2.Join = []string{"127.0.0.1", "127.0.0.3"}
 	c2.Profile, c2.Pair.Wanted = leaseProfile, true // without a carrier it never claims, and no frame reaches it
 	awaitSuperseded(t, h.run(c2))
+}
+
+// TestJoinerWithoutALogIsSuperseded: a node can get its vote before it has stored any entry.
+func TestJoinerWithoutALogIsSuperseded(t *testing.T) {
+	t.Parallel()
+	h, _, _, d1, d2 := newHalves(t)
+	former := d1.State().ClusterID
+	lose(t, d2, d1)
+	mustRecover(t, d1, "d2")
+	awaitSuperseded(t, h.half(h.config(2, 2), func(n *Node) {
+		if _, err := n.identity.Update(func(r *record) error { r.ClusterID = former; return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}))
 }

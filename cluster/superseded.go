@@ -43,7 +43,7 @@ func (b *base) checkRefusal(t peer.Target, clusterID string, err error) error {
 		return nil
 	}
 	others, _ := b.raft.otherVoters()
-	if b.cfg.Pair.Wanted && !rec.Member && len(b.raft.servers()) == 0 {
+	if b.cfg.Pair.Wanted && len(b.raft.servers()) == 0 { // its log is still empty
 		return superseded(entry{Address: t.Address})
 	}
 	if len(others) != 1 { // otherwise each entry that it has committed is on that voter's disk

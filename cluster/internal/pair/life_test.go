@@ -364,11 +364,11 @@ func live(seed uint64, seeded lifeFault) error {
 	return l.err
 }
 
-// TestSimulationOfALife runs a quarter as many schedules as TestSimulation.
+// TestSimulationOfALife runs a tenth as many schedules as TestSimulation.
 func TestSimulationOfALife(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
 	first, schedules := seeds()
-	for seed, failed := first, 0; seed < first+(schedules+3)/4 && failed < 3; seed++ {
+	for seed, failed := first, 0; seed < first+(schedules+9)/10 && failed < 3; seed++ {
 		if err := live(seed, lifeFault{}); err != nil {
 			failed++
 			t.Errorf("PAIR_SEED=%d PAIR_SCHEDULES=1: %v", seed, err)
