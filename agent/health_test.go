@@ -2,10 +2,12 @@ package agent_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -114,6 +116,13 @@ func TestDeadServer(t *testing.T) {
 	})
 	awaitWeights(t, nodes, 5, 5) // checks that all fail are ignored
 	awaitFault(t, nodes[2], "tcp://10.9.0.100:80: all 2 servers fail their checks; the checks are ignored")
+	await(t, "an outage", func(ctx context.Context) error {
+		status, err := nodes[2].client.Status(ctx)
+		if err == nil && !strings.HasPrefix(status.Headline(), "test: OUTAGE: in tcp://10.9.0.100:80, all 2 servers fail") {
+			err = errors.New(status.Headline())
+		}
+		return err
+	})
 }
 
 // awaitFault waits until the status has a fault of the cluster with this cause.

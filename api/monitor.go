@@ -12,7 +12,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -94,8 +93,6 @@ const (
 	maxUnread = 64 << 20
 	// monitorTimeout is the longest time to write a response to a machine that need not identify itself.
 	monitorTimeout = 30 * time.Second
-	// statusLife is how long metrics responses share one status, so that no caller can keep the members busy.
-	statusLife = time.Second
 	// listenRetry is the time between attempts to listen on the metrics address.
 	listenRetry = time.Second
 )
@@ -121,10 +118,7 @@ type monitoring struct {
 	agent    Node
 	rendered chan struct{}       // one element for each metrics response being rendered
 	unread   *semaphore.Weighted // bytes of such responses being written
-
-	mu     sync.Mutex // held while the members are asked
-	status *Status    // nil: none yet, or the last attempt failed
-	asked  time.Time
+	status   recentStatus
 }
 
 func newMonitoring(agent Node) *monitoring {
@@ -147,7 +141,7 @@ func (m *monitoring) getMetrics(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if len(query.Scopes) == 0 || slices.Contains(query.Scopes, ScopeNode) {
-		query.Status = m.recentStatus(r.Context())
+		query.Status = m.status.get(m.agent, statusPatience(r.Header))
 	}
 	answer, read, err := m.renderMetrics(r.Context(), query)
 	if err != nil {
@@ -166,20 +160,6 @@ func (m *monitoring) getMetrics(w http.ResponseWriter, r *http.Request) error {
 	}
 	_, _ = io.Copy(w, text)
 	return nil
-}
-
-// recentStatus returns a status that is at most statusLife old, or nil.
-func (m *monitoring) recentStatus(ctx context.Context) *Status {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if time.Since(m.asked) >= statusLife {
-		m.status = nil
-		if status, err := m.agent.Status(context.WithoutCancel(ctx)); err == nil {
-			m.status = &status
-		}
-		m.asked = time.Now()
-	}
-	return m.status
 }
 
 // renderMetrics returns compressed metrics. The caller must call read when the client has read them.

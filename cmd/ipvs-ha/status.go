@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -71,17 +72,34 @@ such as a drained director or a single one.`,
 	return cmd
 }
 
-// checkStatus prints the faults that faultsOf finds in the status, if it still finds any after
-// recheckDelay. It returns errAttention in that case.
+// maxRechecks is how often status --check looks again.
+const maxRechecks = 2
+
+// lastingStatus returns the first status in which faultsOf finds nothing, or a fault that it found recheckDelay earlier.
+// A rolling restart can show two brief faults in a row. If the faults keep changing, it returns the last status.
+func lastingStatus(ctx context.Context, ask func(context.Context) (api.Status, error), faultsOf func(api.Status) []api.Fault) (api.Status, error) {
+	var before []api.Fault
+	lasts := func(f api.Fault) bool {
+		return slices.ContainsFunc(before, func(o api.Fault) bool { return o.Code == f.Code && slices.Equal(o.Nodes, f.Nodes) })
+	}
+	for rechecks := 0; ; rechecks++ {
+		status, err := ask(ctx)
+		if err != nil {
+			return status, err
+		}
+		faults := faultsOf(status)
+		if len(faults) == 0 || slices.ContainsFunc(faults, lasts) || rechecks == maxRechecks || !notify.Sleep(ctx, recheckDelay) { // --timeout may be shorter
+			return status, nil
+		}
+		before = faults
+	}
+}
+
+// checkStatus prints the lasting faults that faultsOf finds in the status. It returns errAttention if there are any.
 func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *api.Client, format string, faultsOf func(api.Status) []api.Fault) error {
-	status, err := client.Status(ctx)
+	status, err := lastingStatus(ctx, client.Status, faultsOf)
 	if err != nil {
 		return err
-	}
-	if len(faultsOf(status)) > 0 && notify.Sleep(ctx, recheckDelay) { // --timeout may be shorter than the delay
-		if status, err = client.Status(ctx); err != nil {
-			return err
-		}
 	}
 	faults := faultsOf(status)
 	err = o.print(cmd, cmd.OutOrStdout(), format, faults, func(out io.Writer) error {

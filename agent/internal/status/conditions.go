@@ -107,17 +107,18 @@ func (r *review) judgeProgram() {
 	}
 }
 
-// judgeServices finds the outage in which health checks have closed the last service.
+// judgeServices finds the outage in which no service has a healthy server. Where the checks are ignored, they may
+// be wrong, and clients served.
 func (r *review) judgeServices() {
 	t, f := r.table, r.find("", fault.NoHealthyServer, fault.FewHealthyServers)
-	if f == nil || f.Severity != api.Attention || t.closed.count == 0 || t.closed.count+t.empty.count < t.services {
+	if f == nil || f.Severity != api.Attention || t.closed.count+t.ignored == 0 || t.closed.count+t.ignored+t.empty.count < t.services {
 		return
 	}
 	reason := fmt.Sprintf("no service has enough healthy servers (%s)", f.Cause())
 	if t.services == 1 {
 		reason = fmt.Sprintf("in %s, %s", f.Object, f.Message)
 	}
-	if r.lostServices = len(t.bare) == 0; r.lostServices {
+	if r.lostServices = len(t.bare)+t.ignored == 0; r.lostServices {
 		raise(f, nobodyServes, reason)
 	} else {
 		raise(f, someOutage, reason)

@@ -162,6 +162,7 @@ func TestJudgement(t *testing.T) {
 		{"a VIP is missing without a fault", three().with(holdingOnly(vipA), "d1"), "outage partial; no yes yes yes", "lb: NOBODY SERVES 10.9.0.101: d1 is the active director, but lacks"},
 		{"a VIP of very many is missing", three().with(holdingOnly(vipA), "d1").also(func(v *view) { v.vips, v.nodes[0].VIPCount = 2000, 1999 }), "outage partial; no yes yes yes", "lb: NOBODY SERVES 1 of the VIPs: "},
 		{"the only service has no healthy server", three().also(services(1, 1)).with(sick, "d1"), "outage none; yes yes yes yes", "lb: NOBODY SERVES: in tcp://10.9.0.100:80, all 2 servers fail their checks"},
+		{"the checks are ignored", three().also(services(1, 0)).also(func(v *view) { v.table.ignored = 1 }).with(sick, "d1"), "outage partial; yes yes yes yes", "lb: OUTAGE: in tcp://10.9.0.100:80, all 2 servers fail"},
 		{"no service has one", three().also(services(3, 3)).with(sick, "d1"), "outage none; yes yes yes yes", "lb: NOBODY SERVES: no service has enough healthy servers"},
 
 		// Two owners.

@@ -125,7 +125,7 @@ func (r *Reporter) view(state cluster.State, replicated fsm.State, nodes []api.N
 		effective = r.director.Sample(replicated, false).Effective
 	}
 	settled, _ := r.past.settled(boottime.Now())
-	table := outlineOf(replicated.Table(), effective.Table(), settled, replicated.Revision())
+	table := outlineOf(replicated.Table(), effective, settled, replicated.Revision())
 	return view{
 		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: nodes,
 		groups: replicated.Table().Groups(), vips: len(table.addresses), table: table, gossipPort: int(r.cfg.Cluster.GossipPort),

@@ -18,6 +18,7 @@ type outline struct {
 
 	services int
 	closed   someServices // they have destinations, but none gets new connections
+	ignored  int          // no server passes its checks, so all get connections
 	empty    someServices // they have no destination
 }
 
@@ -35,7 +36,7 @@ func (s *someServices) add(service *ipvs.Service) {
 func (s someServices) String() string { return shorten.AndMore(s.first, s.count) }
 
 // outlineOf describes the operator's table. effective is what the kernels get, and settled the table of a moment ago.
-func outlineOf(table, effective, settled ipvs.Table, revision uint64) outline {
+func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, revision uint64) outline {
 	o := outline{revision: revision, services: table.Len()}
 	vips, networks := table.VIPs(), map[string]bool{}
 	for _, v := range vips {
@@ -51,8 +52,12 @@ func outlineOf(table, effective, settled ipvs.Table, revision uint64) outline {
 		served, marks = append(served, s.Key.Addr), marks || s.Key.FWMark != 0
 		if len(s.Destinations) == 0 {
 			o.empty.add(s)
-		} else if e := effective.Service(s.Key); e == nil || !slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 }) {
+		} else if e := effective.Table().Service(s.Key); e == nil || !slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 }) {
 			o.closed.add(s)
+		} else if v := effective.Verdicts().Of(s.Key); len(v.Shares) > 0 {
+			if standing := s.Standing(v, effective.Drains()); standing.Ignored && standing.Healthy == 0 {
+				o.ignored++
+			}
 		}
 	}
 	if !marks {
