@@ -95,7 +95,7 @@ func (l *life) start(s *server) {
 	l.serial++
 	s.home = s.home.At(s.address, "")
 	s.run = twin.Run{ID: l.serial, Began: int64(l.now)}.From(s.home)
-	s.up, s.started, s.Machine, s.inbox, s.majority, s.granted, s.promised = true, l.now, nil, nil, 0, never, l.now+lan
+	s.up, s.started, s.Machine, s.inbox, s.majority, s.granted, s.promised = true, l.now, nil, nil, 0, never, l.now+2*lan // an election takes that long
 }
 
 // running returns the server that the members of s's cluster reach by that id. A copy is not at the address they know.
@@ -282,6 +282,7 @@ func (l *life) pass(d time.Duration) {
 func (l *life) leaveBehind(s *server) {
 	for _, o := range l.servers {
 		o.stale = o.stale || o != s && o.cluster == s.cluster
+		l.forked = l.forked || o.stale && o.copied && o.sole() // such a copy is a cluster of its own
 	}
 	s.voters, s.joiner, s.index = []string{s.id}, "", s.index+1
 }
@@ -306,7 +307,7 @@ func (l *life) act() {
 		return
 	case partner == nil && s.Machine != nil && !s.Own().HearsPeer && l.now > s.started+2*lan && (!s.stale || action == 9):
 		l.note("%s is recovered; it is stale: %t", s.address, s.stale)
-		l.forked, s.stale = l.forked || s.stale, false
+		l.forked, s.stale, s.promised = l.forked || s.stale, false, l.now+lan // the command first listens for the peer
 		l.leaveBehind(s)
 		s.former, s.recoveredBy, s.cluster = append(slices.Clone(s.former), s.cluster), maps.Clone(s.recoveredBy), l.newID()
 	case action == 9 && partner != nil && s.majority > l.now && partner.index == s.index:
@@ -326,10 +327,10 @@ func (l *life) kill(s *server) {
 	if s.up = false; len(owners) != 1 || l.forked || l.rng.IntN(2) == 0 {
 		return
 	}
-	if s.said != Standby { // a claim stands, see rule 5
+	o := owners[0]
+	if slices.ContainsFunc(l.servers, func(p *server) bool { return p.id == o.recorded && p.said != Standby }) { // a claim stands; rule 5
 		return
 	}
-	o := owners[0]
 	if !o.up || o.stale || o.copied || o.majority < l.now && (o.Machine == nil || o.Until() == 0) {
 		return
 	}
