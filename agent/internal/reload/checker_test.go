@@ -11,8 +11,9 @@ import (
 )
 
 func (s *site) Confirm(context.Context, map[string][]string) (command.Confirmation, error) {
-	s.confirmed++
-	return s.answer, nil
+	s.confirmed.Add(1)
+	answer, _ := s.answer.Load().(command.Confirmation)
+	return answer, nil
 }
 
 func TestChangeThatTheCheckerCannotHoldBack(t *testing.T) {
@@ -23,8 +24,8 @@ func TestChangeThatTheCheckerCannotHoldBack(t *testing.T) {
 	}
 	inSite(t, file("/a", ""), func(t *testing.T, s *site) {
 		restart := func(answer command.Confirmation) { // the stamp of this file differs by its size
-			s.answer = answer
-			if err := os.WriteFile(socket, make([]byte, s.confirmed+1), 0o600); err != nil {
+			s.answer.Store(answer)
+			if err := os.WriteFile(socket, make([]byte, s.confirmed.Load()+1), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -32,9 +33,9 @@ func TestChangeThatTheCheckerCannotHoldBack(t *testing.T) {
 		s.reports()
 		s.write(file("/bb", ""))
 		s.reports(note)
-		before := s.confirmed
+		before := s.confirmed.Load()
 		s.reports(note)
-		if s.confirmed != before {
+		if s.confirmed.Load() != before {
 			t.Error("an idle agent keeps asking the checker")
 		}
 		restart(command.Confirmation{Remembers: true, Lacks: 1})

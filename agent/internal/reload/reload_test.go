@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,8 +32,8 @@ type site struct {
 	calls []string
 	fails string // the call that returns an error
 
-	answer    command.Confirmation // of the checker
-	confirmed int
+	answer    atomic.Value // the command.Confirmation of the checker
+	confirmed atomic.Int32
 }
 
 func (s *site) call(name string, details ...any) error {
