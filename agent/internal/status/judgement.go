@@ -131,8 +131,9 @@ func sentence(f api.Fault) string {
 	switch code := fault.Code(f.Code); {
 	case nodes != "" && (code == fault.CutOff || code == fault.NoMajority || code == fault.Unreachable || code == fault.NotJoined):
 		return nodes + " " + f.Message
-	case len(f.Nodes) == 1 && f.Object == "":
-		return "on " + nodes + ", " + f.Message
+	case len(f.Nodes) == 1:
+		f.Nodes = nil
+		return "on " + nodes + ", " + f.Cause()
 	}
 	return ""
 }
