@@ -51,7 +51,7 @@ func (t *Turn) Await(parent context.Context, wait time.Duration, progress io.Wri
 	defer cancel()
 	said := ""
 	for {
-		obstacle := t.take(ctx)
+		obstacle := t.take(ctx, progress)
 		if obstacle == nil {
 			return nil
 		}
@@ -72,7 +72,7 @@ func (t *Turn) Await(parent context.Context, wait time.Duration, progress io.Wri
 }
 
 // take tries to take the turn. The error says why this node does not have it; it may be drained then.
-func (t *Turn) take(ctx context.Context) error {
+func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	status, err := t.Client.Status(ctx)
@@ -110,7 +110,10 @@ func (t *Turn) take(ctx context.Context) error {
 	if status, err = t.Client.Status(ctx); err != nil {
 		return err
 	}
-	return t.othersAreHealthy(status)
+	if err = t.othersAreHealthy(status); err == nil && configured.Warning != "" {
+		fmt.Fprintln(progress, "warning:", configured.Warning)
+	}
+	return err
 }
 
 // othersAreHealthy returns an error that names a node that cannot be reached or is not eligible.
