@@ -52,6 +52,12 @@ func onset(f fault.Fault) time.Duration {
 	return roleSlack + f.Delay
 }
 
+// mayFollowRole reports whether a takeover may be the cause of a fault that begins with it. A lost program or link is
+// taken for a coincidence: the VIPs are of no use there, so a move costs nothing, and a pause would be an outage.
+func mayFollowRole(c fault.Code) bool {
+	return !c.Rule().Bars && c != fault.TrackedProcess && c != fault.TrackedInterface
+}
+
 // judge takes the state of the director and its activeFaults, and returns Failed and Fresh of its fitness.
 func (t *trial) judge(h eligibility, faults []fault.Fault) (failed *lease.Failure, fresh bool) {
 	if h.active != t.active {
@@ -75,10 +81,13 @@ func (t *trial) judge(h eligibility, faults []fault.Fault) (failed *lease.Failur
 		t.failed = slices.DeleteFunc(t.failed, func(o fault.Fault) bool {
 			return present[keyOf(o)] && h.now.Sub(t.changed) > roleSlack+3*o.Lag
 		})
+		if len(t.failed) == 0 {
+			t.forget()
+		}
 	}
 	recent := h.now.Before(t.until)
-	// Any other fault may have come by chance, so it does not keep the VIPs away for good.
-	if recent || slices.ContainsFunc(t.failed, func(o fault.Fault) bool { return o.Code.Rule().AsOwner }) {
+	// Any other fault may have come by chance, so it keeps a failback away for good only after a second tenure.
+	if recent || t.count > 1 || slices.ContainsFunc(t.failed, func(o fault.Fault) bool { return o.Code.Rule().AsOwner }) {
 		failed = t.failure(h, faults, present, recent)
 	}
 	return failed, fresh
@@ -101,7 +110,7 @@ func (t *trial) serve(h eligibility, faults []fault.Fault, present map[faultKey]
 			continue
 		}
 		fresh = fresh || !t.opening[keyOf(f)]
-		if rule := f.Code.Rule(); rule.AsOwner || !rule.Bars && began >= -roleSlack && began <= onset(f) {
+		if f.Code.Rule().AsOwner || mayFollowRole(f.Code) && began >= -roleSlack && began <= onset(f) {
 			failed = append(failed, f)
 		}
 	}

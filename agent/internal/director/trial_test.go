@@ -163,3 +163,53 @@ func TestDropsVIP(t *testing.T) {
 		t.Error("only a removed VIP counts")
 	}
 }
+
+// The program dies just after each takeover, and is back just after the VIPs have left, as if the role were the cause.
+func TestALostProgramOrLinkAlwaysMovesTheVIPs(t *testing.T) {
+	for _, code := range []fault.Code{fault.TrackedProcess, fault.TrackedInterface} {
+		r := newRota(2)
+		for i := range 6 {
+			owner := r.all[r.active]
+			owner.always = code
+			for began := r.now; r.run(250*time.Millisecond) == 0; {
+				if r.now.Sub(began) > 5*time.Second {
+					t.Fatalf("%s: failure %d moves nothing", code, i)
+				}
+			}
+			r.run(250 * time.Millisecond)
+			owner.always = ""
+		}
+	}
+}
+
+// Failed keeps a failback away.
+func TestACheckThatFailsInTwoTenuresIsNoChance(t *testing.T) {
+	r := newRota(2)
+	d := r.all[1]
+	d.asOwner = fault.TrackedCheck
+	for tenure, remembered := range []bool{false, true} {
+		r.active = 1
+		if r.run(2 * time.Hour); r.active != 0 || (d.fitness.Failed != nil) != remembered {
+			t.Fatalf("after tenure %d: active %d, %+v", tenure, r.active, d.fitness.Failed)
+		}
+	}
+	d.asOwner, r.active = "", 1
+	if r.run(time.Minute); d.fitness.Failed != nil {
+		t.Errorf("after a clean tenure: %+v", d.fitness.Failed)
+	}
+}
+
+func TestRepairedFaultsDoNotLengthenThePause(t *testing.T) {
+	r := newRota(2)
+	d := r.all[0]
+	for range 5 {
+		d.always = fault.VIPFence
+		r.run(10 * time.Second)
+		d.always, r.active = "", 0
+		r.run(time.Hour)
+	}
+	d.asOwner = fault.VIPAddresses
+	if r.run(2 * retryPause); d.fitness.Failed == nil || d.fitness.Failed.Count != 1 || d.fitness.Failed.Recent {
+		t.Errorf("after the first failure that it cannot see: %+v", d.fitness.Failed)
+	}
+}
