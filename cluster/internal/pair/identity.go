@@ -74,7 +74,8 @@ func (s *Self) relate(o *Other) Relation {
 		return Stale
 	case s.lone() && o.recoverer == s.Partner:
 		return Successor
-	case s.lone() && o.recoverer != "" && o.Index > s.Index:
+	case s.lone() && o.recoverer != "" && o.Index > s.Index && s.VIPs.overlap(o.VIPs):
+		// With other VIPs it may be a removed half that was put to another use, and the two logs say nothing about each other.
 		return Newer
 	case !o.Known() && o.ID == s.Peer:
 		// A peer that is superseded stops as soon as it hears so.
@@ -83,10 +84,10 @@ func (s *Self) relate(o *Other) Relation {
 		}
 		return Rival
 	case slices.Contains(s.Former, o.Cluster):
-		if !o.Known() || o.lone() && (o.Partner == cmp.Or(s.RecoveredBy[o.Cluster], s.ID) || s.Index > o.Index) {
+		if !o.Known() || o.lone() && (o.Partner == cmp.Or(s.RecoveredBy[o.Cluster], s.ID) || s.Index > o.Index && s.VIPs.overlap(o.VIPs)) {
 			return Stale
 		}
-	case o.recoverer == "" && !o.related && o.ID != s.Peer:
+	case s.unrelated(o):
 		// Unrelated clusters can have one name. To yield must not leave a VIP without an owner.
 		if s.VIPs == "" || s.VIPs != o.VIPs {
 			return Stranger
@@ -96,6 +97,11 @@ func (s *Self) relate(o *Other) Relation {
 		return Rival
 	}
 	return Stranger
+}
+
+// unrelated reports whether no common past of the two clusters is known.
+func (s *Self) unrelated(o *Other) bool {
+	return o.recoverer == "" && !o.related && o.ID != s.Peer && !slices.Contains(s.Former, o.Cluster)
 }
 
 // relateTwin needs proof that o runs now: it has heard this run. If it cannot hear, its clock must do, but only where

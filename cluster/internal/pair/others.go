@@ -104,7 +104,7 @@ func (m *Machine) standsAside(now time.Duration, o *Other) bool {
 		return able
 	case o.Relation != Rival:
 		return false
-	case (o.Partner != "") != (s.Partner != ""): // the operator has given that side a new half
+	case (o.Partner != "") != (s.Partner != "") && !s.unrelated(o): // the operator has given that side a new half
 		return o.Partner != "" && able
 	case b.State == Standby:
 		return false
@@ -129,7 +129,7 @@ func (m *Machine) Suspended(now time.Duration) bool {
 // Others returns the directors that were heard lately, except the partner, in the order of their first beacons.
 func (m *Machine) Others(now time.Duration) (list []Other) {
 	for _, o := range m.others {
-		if o.Relation == Partner || o.Relation == Unproven || now-o.heard >= listedLeases*m.lease(o) {
+		if o.Relation == Partner || o.Relation == Unproven || now-o.heard >= listedLeases*m.lease(o) || m.rejoined(o) {
 			continue
 		}
 		c := *o
@@ -138,6 +138,13 @@ func (m *Machine) Others(now time.Duration) (list []Other) {
 		list = append(list, c)
 	}
 	return list
+}
+
+// rejoined reports whether o was stale and has fallen silent, and the partner now has its address.
+func (m *Machine) rejoined(o *Other) bool {
+	return o.Relation == Stale && slices.ContainsFunc(m.others, func(p *Other) bool {
+		return p.Relation == Partner && p.Address == o.Address && p.heard-o.heard > m.lease(o)
+	})
 }
 
 func (m *Machine) lease(o *Other) time.Duration { return max(m.leases.own, limited(o.Beacon.Lease)) }

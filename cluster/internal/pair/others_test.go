@@ -54,6 +54,7 @@ func TestTwoOwnersMeet(t *testing.T) {
 		"it hears its former peer":     {director("a", "1", "", longerLog, withPeer("b")), director("b", "1", "a"), Stale, Newer, true},
 		"it has not noticed that yet":  {director("a", "1", "", longerLog, withPeer("b")), director("b", "1", "a", whole), Stale, Partner, false},
 		"removed, then recovered":      {director("c", "2", "", longerLog, recovered("1", ""), withPeer("a")), director("b", "1", "a"), Stale, Newer, true},
+		"it is put to another use":     {director("b", "2", "", longerLog, recovered("1", ""), withPeer("a"), withVIPs("192.0.2.9")), director("c", "1", "a"), Stranger, Stranger, false},
 		"a removed half is recovered":  {director("c", "1", "a", whole), director("b", "2", "", recovered("1", ""), withPeer("a")), Rival, Rival, true},
 		"both recovered, one replaced": {director("c", "3", "a", recovered("1", "a")), director("b", "2", "", recovered("1", ""), withVIPs("192.0.2.1")), Rival, Rival, true},
 		"both recovered and replaced":  {director("c", "2", "a", recovered("1", "a")), director("d", "3", "b", recovered("1", "b")), Rival, Rival, true},
@@ -68,6 +69,34 @@ func TestTwoOwnersMeet(t *testing.T) {
 		}
 		if sees, yields := meets(tc.other, tc.stays); sees != tc.sees || yields != tc.yields {
 			t.Errorf("%s: the second sees %d, want %d; it yields: %t", name, sees, tc.sees, yields)
+		}
+	}
+}
+
+// TestHalfOfAFormerClusterBoots: the cluster was built anew, and has since been recovered.
+func TestHalfOfAFormerClusterBoots(t *testing.T) {
+	survivor, old := director("c", "9", "", recovered("8", ""), withPeer("d")), director("b", "1", "a")
+	m := New(lan, false, 0, 0)
+	m.Introduce(survivor)
+	m.Majority(0, lan)
+	if m.Meet(ms, old.Sender, Beacon{Number: 1, State: Claiming, Lease: lan}); m.Suspended(ms) {
+		t.Error("the owner yields to a director that does not serve")
+	}
+	m = New(lan, false, 0, 0)
+	m.Introduce(old)
+	if m.Meet(ms, survivor.Sender, Beacon{Number: 1, State: Serving, Lease: lan}); !m.Suspended(ms) {
+		t.Error("the old half does not yield")
+	}
+}
+
+func TestPeerThatHasJoinedAgainIsNoOther(t *testing.T) {
+	for address, want := range map[string]int{"b": 0, "elsewhere": 1} {
+		m := New(lan, false, 0, 0)
+		m.Introduce(director("a", "2", "c", recovered("1", "")))
+		m.Meet(0, director("b", "1", "a").Sender, Beacon{Number: 1, Lease: lan})
+		m.Meet(2*lan, director("c", "2", "a", func(s *Self) { s.Address = address }).Sender, Beacon{Number: 1, Lease: lan})
+		if got := m.Others(2 * lan); len(got) != want {
+			t.Errorf("with the partner at %s: %+v", address, got)
 		}
 	}
 }
