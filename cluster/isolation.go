@@ -31,8 +31,7 @@ const (
 type Isolation struct {
 	Interface string
 	Reason    string // for people
-	// Undecided means that this director and another member have lost each other there, and that either may be the one
-	// that is cut off.
+	// Undecided means that this director hears nothing there, but that nothing tells whether it is the one that is cut off.
 	Undecided bool
 	// Mutual takes the place of Undecided in a pair: the other half may report the same a little later. An older
 	// release does so without telling what it hears.
@@ -176,6 +175,9 @@ func (w *networkWatch) addTo(state *State) {
 func describeIsolation(v isolation.Verdict, other string, pair PairState) Isolation {
 	i := Isolation{Interface: v.Link, Reason: "neither " + cmp.Or(pair.PeerName, "another member") + " nor a gateway is heard on " + v.Link}
 	switch v.Cause {
+	case isolation.Unconfirmed:
+		i.Undecided = true
+		i.Reason += ", and no other director can be asked what it hears"
 	case isolation.Undecided:
 		i.Mutual, i.Undecided = pair.Peer != "", pair.Peer == ""
 		i.Reason += ", and " + other + " hears nothing either"

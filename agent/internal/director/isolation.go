@@ -27,7 +27,7 @@ func (f *follower) noteIsolation(list []cluster.Isolation) {
 			one.Lag = otherHalfLag
 		}
 		if i.Undecided {
-			one.Remedy = "repair the switch port or the VLAN of this interface, on both hosts"
+			one.Remedy = "check the switch port and the VLAN of this interface on each director, and the gateway"
 			next.undecided = append(next.undecided, one)
 		} else {
 			next.certain = append(next.certain, one)

@@ -11,7 +11,8 @@
 //   - its gateway has stopped answering, and that of another director answers; or
 //   - it has lost a peer that goes on sending, and that peer is in contact with a gateway or with more nodes.
 //
-// If it hears nothing, and the lost peer is no better off, the verdict is undecided.
+// If it hears nothing, and the lost peer is no better off, the verdict is undecided. Without any report, half of a pair
+// goes by the other's beacons, and any other director only says that its gateway has fallen silent too.
 //
 // A report must hold for several rounds of both nodes. Rounds are counted, not timed, so a node that is slow or paused
 // only delays the verdict. Rounds follow each other more quickly while a verdict is pending.

@@ -16,6 +16,8 @@ const (
 	maxHurry = 2 * gatewayRounds
 	// claimLife is how long a claim holds without a new report.
 	claimLife = 3 * askInterval
+	// lonelyTime is how long a director waits for a report before it goes by its own silence. It outlasts a failover of routers.
+	lonelyTime = 10 * time.Second
 )
 
 // A claim is what the consecutive reports of one node say against a link.
@@ -61,7 +63,15 @@ func (l *link) consider(now time.Duration, id string, r Report) {
 	maps.DeleteFunc(l.peers, func(p Peer, _ time.Duration) bool {
 		return p.Node == id && !slices.ContainsFunc(r.Links, func(o LinkReport) bool { return o.Name == p.Link })
 	})
+	if len(r.Links) > 0 || r.Older { // otherwise it is a witness on another network
+		l.informed = now
+	}
 	cause, rounds := l.weigh(now, id, r)
+	l.renew(now, id, cause, rounds)
+}
+
+// renew begins, continues or ends the claim of a member.
+func (l *link) renew(now time.Duration, id string, cause Cause, rounds uint64) {
 	switch c := l.claims[id]; {
 	case cause == 0:
 		delete(l.claims, id)
@@ -126,6 +136,13 @@ func (l *link) otherGateway(r Report) (rounds uint64, answers bool) {
 // judge updates the verdict.
 func (l *link) judge(now time.Duration, members []string) {
 	witnesses, deaf := l.witnesses(now, members), len(l.contacts(now)) == 0
+	if len(witnesses) == 0 {
+		l.informed = now
+	}
+	// Beacons can move the VIPs of a pair while its connections are blocked.
+	if worked := l.proven.IsValid() || len(l.peers) > 0; worked && l.noBeacons && len(witnesses) == 1 && now-l.informed > claimLife {
+		l.renew(now, witnesses[0], NoBeacons, 0)
+	}
 	maps.DeleteFunc(l.claims, func(id string, c *claim) bool {
 		needsDeaf := c.cause != Minority && c.cause != GatewayLost
 		return !slices.Contains(witnesses, id) || now-c.renewed > claimLife || needsDeaf && !deaf
@@ -135,6 +152,9 @@ func (l *link) judge(now time.Duration, members []string) {
 		return
 	}
 	l.verdict = Verdict{}
+	if deaf && l.proven.IsValid() && now-l.informed > lonelyTime {
+		l.verdict = Verdict{Link: l.name, Cause: Unconfirmed}
+	}
 	for id, c := range l.claims {
 		if l.holds(c) && (c.cause > l.verdict.Cause || c.cause == l.verdict.Cause && id < l.verdict.Other) {
 			l.verdict = Verdict{Link: l.name, Cause: c.cause, Other: id}

@@ -35,8 +35,9 @@ type link struct {
 	asked    time.Duration
 	waiting  time.Duration // the first question since the last answer; never: none
 
-	claims  map[string]*claim // by id
-	verdict Verdict
+	claims   map[string]*claim // by id
+	informed time.Duration     // when it last got a report, or needed none
+	verdict  Verdict
 }
 
 func newLink(name string, stored LinkMemory) *link {
@@ -61,7 +62,7 @@ func (l *link) observe(now time.Duration, o Observation, members []string) {
 		clear(l.claims)
 	}
 	if !o.Up {
-		l.rounds = 0
+		l.rounds, l.informed = 0, now
 		return
 	}
 	l.rounds, l.noBeacons = l.rounds+1, o.NoBeacons

@@ -86,7 +86,7 @@ func (m *Machine) Verdicts() (list []Verdict) {
 func (m *Machine) Report() (r Report) {
 	for _, l := range m.links {
 		r.Links = append(r.Links, LinkReport{
-			Name: l.name, Rounds: l.rounds, Contacts: l.contacts(m.now), Gateway: l.proven, Answers: l.gatewayAnswers(m.now), Isolated: l.verdict.Cause > Undecided,
+			Name: l.name, Rounds: l.rounds, Contacts: l.contacts(m.now), Gateway: l.proven, Answers: l.gatewayAnswers(m.now), Isolated: l.verdict.Cause > NoBeacons,
 		})
 	}
 	return r

@@ -36,6 +36,7 @@ func routerDies(w *world)                   { w.routers["lan"] = nil }
 func routerReturns(w *world)                { w.routers["lan"] = []netip.Addr{router} }
 func cloud(w *world)                        { w.noFrames = true }
 func pair(w *world)                         { w.pair = true }
+func noTCP(w *world)                        { w.noTCP = true }
 
 func all(changes ...func(*world)) func(*world) {
 	return func(w *world) {
@@ -99,6 +100,11 @@ func TestVerdicts(t *testing.T) {
 
 		{"a pair that was never connected", 2, router, all(pair, cut("a")), []phase{{restart("a"), a, 0}, {mend("a"), "", 0}}},
 		{"a pair in a cloud", 2, none, all(pair, cloud), []phase{{restart("a"), "", 0}}},
+		{"a pair without TCP", 2, router, all(pair, noTCP), []phase{{routerDies, "", 0}, {routerReturns, "", 0}, {cut("a"), "a/eth0 no-beacons", slow}, {mend("a"), "", 0}}},
+		{"the same without a gateway", 2, none, all(pair, noTCP), []phase{{cut("a"), "a/eth0 no-beacons, b/eth0 no-beacons", slow}, {mend("a"), "", 0}}},
+		{"the same in a cloud", 2, none, all(pair, noTCP, cloud), []phase{{restart("a"), "", 0}}},
+		{"nobody is left to ask", 2, router, pair, []phase{{kill("b"), "", 0}, {cut("a"), "a/eth0 unconfirmed", 12 * time.Second}, {mend("a"), "", 0}}},
+		{"a single director", 1, router, nil, []phase{{cut("a"), "", 0}}},
 		{"a pair with an older half", 2, router, all(pair, older("b")), []phase{{routerDies, "", 0}, {routerReturns, "", 0}, {cut("b"), "", 0}, {all(mend("b"), cut("a")), "a/eth0 no-beacons", 0}, {mend("a"), "", 0}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

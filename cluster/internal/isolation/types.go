@@ -74,8 +74,9 @@ type Cause int
 
 // The causes.
 const (
-	Undecided   Cause = iota + 1 // this node and Other have lost each other, and nothing tells which is cut off
-	NoBeacons                    // Other is the older half of a pair, which judges itself by the same rule
+	Unconfirmed Cause = iota + 1 // this node no longer hears its gateway or anything else, and nobody tells what others hear
+	Undecided                    // this node and Other have lost each other, and nothing tells which is cut off
+	NoBeacons                    // Other is half of a pair and sends no reports; it judges itself by the same rule
 	Minority                     // Other is in contact with more nodes
 	GatewayLost                  // this node hears peers, but only Other's gateway answers
 	Silence                      // this node hears nothing, and Other does
@@ -85,7 +86,7 @@ const (
 type Verdict struct {
 	Link  string
 	Cause Cause
-	Other string // the id of the node whose report has decided; "": the verdict is that of an earlier run
+	Other string // the id of the node whose report has decided; "": none, or the verdict is that of an earlier run
 }
 
 // Memory is what has worked, by interface. It outlasts a restart, which may happen during the fault.

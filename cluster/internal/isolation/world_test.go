@@ -30,13 +30,14 @@ type node struct {
 	hurried             bool
 }
 
-// A world has nodes whose cluster network always works.
+// A world has nodes whose cluster network works, except with noTCP.
 type world struct {
 	now      time.Duration
 	nodes    []*node
 	routers  map[string][]netip.Addr // by segment
 	noFrames bool                    // as in a cloud
 	pair     bool
+	noTCP    bool // a pair's beacons still pass
 	loss     float64
 	random   *rand.Rand
 
@@ -125,9 +126,11 @@ func (w *world) round(n *node) {
 	}
 	for _, id := range plan.Ask {
 		w.requests++
-		if o := w.node(id); o.older && !o.dead {
+		switch o := w.node(id); {
+		case o.dead || w.noTCP:
+		case o.older:
 			n.reports[id] = Report{Older: true}
-		} else if !o.dead && len(o.m.links) > 0 { // even a node whose rounds are held up may answer
+		case len(o.m.links) > 0: // even a node whose rounds are held up may answer
 			n.reports[id], o.hurried = o.m.Report(), o.hurried || plan.Hurry
 		}
 	}
@@ -138,7 +141,7 @@ func (w *world) round(n *node) {
 
 // verdicts returns those of the running nodes, as in "a/eth0 silence".
 func (w *world) verdicts() (list []string) {
-	names := map[Cause]string{Undecided: "undecided", NoBeacons: "no-beacons", Minority: "minority", GatewayLost: "gateway", Silence: "silence"}
+	names := map[Cause]string{Unconfirmed: "unconfirmed", Undecided: "undecided", NoBeacons: "no-beacons", Minority: "minority", GatewayLost: "gateway", Silence: "silence"}
 	for _, n := range w.nodes {
 		for _, v := range n.m.Verdicts() {
 			if !n.dead {
