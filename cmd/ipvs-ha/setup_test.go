@@ -222,6 +222,7 @@ func TestSetupAsks(t *testing.T) {
 		{"three directors", []string{"\n", "lo\n", "\n", "10.9.0.12 10.9.0.13\n", "\n"}, 5, exitOK, "expect: 3\n"},
 		{"mistakes", []string{"my lb\n", "\n", "eht0\n", "lo\n", "eht0\n", "\n", "10.9.0.300\n", "127.0.0.1\n", "10.9.0.12\n", "10.9.0.12\n", "\n", "\n"}, 12, exitOK, "  pair: true\n"},
 		{"programs", []string{"\n", "lo\n", "\n", "\n", "haproxy, named\n"}, 5, exitOK, "  - {process: \"haproxy\"}\n  - {process: \"named\"}\n"},
+		{"no program", []string{"\n", "lo\n", "\n", "\n", "No\n"}, 5, exitOK, "expect: 1\n"},
 		{"a wrong entry", []string{"\n", "lo\n", "\n", "\n", "proces=haproxy\n", "tcp=127.0.0.1:80\n"}, 6, exitOK, "{tcp: \"127.0.0.1:80\"}"},
 		{"the answers of an older script", []string{"\n", "lo\n", "\n", "\n", "\x04"}, 5, exitOK, "expect: 1\n"},
 		{"interrupt at the end", []string{"\n", "lo\n", "\n", "\n", ctrlC}, 5, exitFailed, ""},
@@ -245,8 +246,9 @@ func TestSetupAsks(t *testing.T) {
 				}
 				return
 			}
-			if got := read(t, dir, "config.yaml"); !strings.Contains(got, tt.want) {
-				t.Errorf("configuration\n%swant it to have\n%s", got, tt.want)
+			const tracks = `{process: "`
+			if got := read(t, dir, "config.yaml"); !strings.Contains(got, tt.want) || strings.Contains(got, tracks) != strings.Contains(tt.want, tracks) {
+				t.Errorf("configuration\n%swant it to have this, and no other process\n%s", got, tt.want)
 			}
 		})
 	}

@@ -93,7 +93,7 @@ func (s *Setup) askTrack(q *questions, n nodefiles.Node) {
 				entries = append(entries, "process="+name)
 			}
 		}
-		if answer == "none" {
+		if strings.EqualFold(answer, "none") || strings.EqualFold(answer, "no") { // tracking a process "no" would be an outage
 			return nil
 		}
 		tried := n
