@@ -49,6 +49,8 @@ func (p *past) note(table ipvs.Table, revision uint64, directors []fsm.Director,
 	defer p.mu.Unlock()
 	switch last := len(p.tables) - 1; {
 	case last >= 0 && p.tables[last].revision == revision:
+	case last >= 0 && p.tables[last].revision > revision: // the state was replaced
+		p.tables = []pastTable{{table, revision, now, now}}
 	case last >= 0 && now-p.tables[last].began < settleStep:
 		p.tables[last] = pastTable{table, revision, p.tables[last].began, now}
 	default:

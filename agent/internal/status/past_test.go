@@ -28,6 +28,16 @@ func TestRevisionsSettle(t *testing.T) {
 	}
 }
 
+// TestRevisionGoesBack is about a repair, or a lone director whose last entries the leader lacks.
+func TestRevisionGoesBack(t *testing.T) {
+	var p past
+	p.note(ipvs.Table{}, 6, nil, 0)
+	p.note(ipvs.Table{}, 5, nil, time.Minute)
+	if _, settled := p.settled(time.Minute); settled > 5 {
+		t.Errorf("all members must have revision %d, which is gone", settled)
+	}
+}
+
 func TestDrainEnded(t *testing.T) {
 	var p past
 	for i, step := range []struct {
