@@ -217,6 +217,8 @@ type NodeStatus struct {
 	Pair            *PairStatus       `json:"pair,omitempty"`    // nil: not half of a pair, or unreachable
 	// SettledRevision is the revision that this node has known for a few seconds, so that all members should have it.
 	SettledRevision uint64 `json:"settled_revision,omitempty"`
+	// OccupiedVIPs are the first VIPs that the active director has not added, because another program has them on its host.
+	OccupiedVIPs []netip.Addr `json:"occupied_vips,omitempty"`
 	// Stage is StageStarting, StageWarming or StageRunning; empty: an older release.
 	Stage string `json:"stage,omitempty"`
 	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown, or an older release.

@@ -1267,6 +1267,7 @@ components:
         name: {type: string}
         address: {type: string, description: "HOST:PORT in the cluster. Missing for older releases."}
         stage: {type: string, description: "How long its agent has run: starting, under 10 s; warming, under a minute; or running. Missing for older releases."}
+        occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}
         settled_revision: {type: integer, description: "The revision that the node has known for a few seconds, so that all members should have it."}
         role: {type: string, enum: [director, witness]}
         version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}

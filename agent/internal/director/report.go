@@ -1,6 +1,7 @@
 package director
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
@@ -12,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
+	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // maxLookups is the number of addresses that one status request looks for on the host.
@@ -142,6 +144,17 @@ func (d *Director) vipStatus(status *api.NodeStatus, m *ingress.Placement) {
 	for _, e := range s.Errors {
 		status.Errors = append(status.Errors, api.ObjectError{Object: "vip " + e.Object, Message: e.Message})
 	}
+	status.OccupiedVIPs = occupiedVIPs(s, host.IsLocal)
+}
+
+// occupiedVIPs returns the first VIPs that an owner lacks, although its host has the address.
+func occupiedVIPs(s vip.Status, isLocal func(netip.Addr) bool) (list []netip.Addr) {
+	for _, e := range s.Errors[:min(len(s.Errors), maxLookups)] {
+		if a := e.Address; s.Owner && e.Code == fault.VIP && a.IsValid() && !slices.Contains(s.Held, a) && !slices.Contains(s.Served, a) && isLocal(a) {
+			list = append(list, a)
+		}
+	}
+	return list
 }
 
 // objectErrors returns faults in the form of api.NodeStatus.Errors.

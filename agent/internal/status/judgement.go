@@ -163,7 +163,10 @@ func (r *review) conclude(j *api.Judgement) {
 
 // service returns what clients get, and a title if some get nothing.
 func (r *review) service() (service, title string) {
-	t := r.table
+	t, unserved := r.table, api.ServicePartial
+	if t.closed.count+t.empty.count == t.services && len(t.bare) == 0 {
+		unserved = api.ServiceNone
+	}
 	switch sick, waits := r.find("", fault.NoHealthyServer), r.find("", fault.VIPWaits); {
 	case r.lostServices, (r.lostVIPs || r.vips == 0) && r.lostGroups == len(r.groups) && (r.lostVIPs || r.lostGroups > 0):
 		return api.ServiceNone, ""
@@ -172,13 +175,9 @@ func (r *review) service() (service, title string) {
 	case sick != nil:
 		return api.ServicePartial, "no healthy server in " + sick.Object
 	case t.closed.count > 0:
-		service = api.ServicePartial
-		if t.closed.count == t.services && len(t.bare) == 0 {
-			service = api.ServiceNone
-		}
-		return service, "no server takes new connections in " + t.closed.String()
+		return unserved, "no server takes new connections in " + t.closed.String()
 	case t.empty.count > 0:
-		return api.ServicePartial, "no server in " + t.empty.String()
+		return unserved, "no server in " + t.empty.String()
 	case waits != nil:
 		return api.ServicePartial, "another program has " + shorten.AndMore(waits.Address.String(), waits.More+1)
 	case r.weakened(), r.find("", fault.FewHealthyServers, fault.ServersDown, fault.GroupPartial) != nil:

@@ -90,6 +90,8 @@ func TestJudgement(t *testing.T) {
 		return cast("d1", "d2", "d3").inGroup(states...).also(func(v *view) { v.groups[0].VIPs = []netip.Addr{vipA, vipB} })
 	}
 	rejected := func(v *view) { v.state.Members[len(v.nodes)-1].Rejection = "different cluster secret" }
+	emptied := func(v *view) { v.table.empty = someServices{"tcp://10.9.0.100:81", 1} }
+	occupied := func(n *api.NodeStatus) { n.OccupiedVIPs = []netip.Addr{vipB} }
 	dead := failing("process", "no process haproxy runs", api.Attention)
 	passing := func(n *api.NodeStatus) {
 		n.Track = append(n.Track, api.Tracked{Kind: "process", State: api.TrackedPassing})
@@ -133,6 +135,9 @@ func TestJudgement(t *testing.T) {
 		{"vips: []", cast("d1", "d2", "d3").also(services(1, 0)), "ok full; yes yes yes yes", healthy},
 		{"another program moves the VIPs", three().with(holdingOnly(), "d1").with(func(n *api.NodeStatus) { n.Fence = "" }, "d1"), "ok full; excused yes yes yes", healthy},
 		{"all servers drained", three().also(services(1, 1)), "ok none; yes yes yes yes", "lb: no server takes new connections in tcp://10.9.0.100:80; d1 has been"},
+		{"no service has a server", three().also(services(1, 0)).also(emptied), "ok none; yes yes yes yes", "lb: no server in tcp://10.9.0.100:81; d1 has been"},
+		{"one service is drained, and the other has no server", three().also(services(2, 1)).also(emptied), "ok none; yes yes yes yes", "lb: no server takes new connections in "},
+		{"one service of two has no server", three().also(services(2, 0)).also(emptied), "ok partial; yes yes yes yes", healthy + "; no server in "},
 
 		// Periods of grace.
 		{"a standby catches up", pair().with(behind, "d2").with(having(fault.CatchingUp, api.Note, "x"), "d2"), "ok full; yes yes excused excused", healthy},
@@ -202,6 +207,8 @@ func TestJudgement(t *testing.T) {
 		{"a voter is lost", three().lose("d3"), "attention full; yes yes no no", healthy},
 		{"one of five is lost", serve("d1", "d2", "d3", "d4", "d5").lose("d5"), "attention full; yes yes no yes", healthy},
 		{"no standby, and no reason", three().with(func(n *api.NodeStatus) { n.Eligible = false }, "d2", "d3"), "attention full; yes yes yes no", healthy},
+		{"another program has a VIP on the owner", serve("d1").with(holdingOnly(vipA), "d1").with(having(fault.VIP, api.Attention, "x"), "d1").with(occupied, "d1"), "attention full; no yes yes excused", healthy + "; 1 fault"},
+		{"and the owner lacks the other", serve("d1").with(holdingOnly(), "d1").with(having(fault.VIP, api.Attention, "x"), "d1").with(occupied, "d1"), "outage partial; no yes yes excused", "lb: NOBODY SERVES 10.9.0.100: "},
 		{"another program has a new VIP", three().with(holdingOnly(vipA), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes yes yes", "lb: another program has 10.9.0.101; d1 has been"},
 		{"one service of two has no healthy server", three().also(services(2, 1)).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in tcp://10.9.0.100:80; d1 has been"},
 		{"the backups serve", three().also(services(1, 0)).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in "},

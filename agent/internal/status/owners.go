@@ -105,6 +105,13 @@ func (r *review) ownsAll() string {
 	if f != nil && f.Severity == api.Note || f == nil && !r.overdue(missing) {
 		return api.ConditionExcused
 	}
+	if rest := without(missing, r.owner.OccupiedVIPs); f != nil && len(rest) < len(missing) { // their clients reach the owner
+		if missing, count = rest, count-len(missing)+len(rest); count <= 0 {
+			return api.ConditionUnmet
+		} else if other := r.causeOfMissing(rest); other != nil && other.Severity != api.Note {
+			f = other
+		}
+	}
 	what := fmt.Sprintf("%d of the VIPs", count)
 	if len(missing) > 0 {
 		what = shorten.AndMore(missing[0].String(), count)
