@@ -67,6 +67,7 @@ func newEntry(o Object) *entry {
 		failing: fault.Fault{Code: o.code(), Subject: fault.Subject{Interface: o.Interface, Tracked: o.String()}, Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
 	}
 	e.failing.Delay = o.lag() + time.Duration(max(o.Check.Fall-1, 0))*time.Duration(cmp.Or(o.Check.Retry, o.Check.Interval))
+	e.failing.Linger = time.Duration(o.Check.Rise+1) * o.lag() // a failing probe may be under way
 	e.unknown = fault.Fault{
 		Code: fault.TrackedUnknown, Subject: e.failing.Subject, Object: e.failing.Object, Lag: o.lag(),
 		Message: o.uncertainty("it has no result yet"), Since: time.Now(),

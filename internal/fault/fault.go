@@ -33,8 +33,8 @@ type Fault struct {
 
 	// Lag is how much later other directors may notice the same fault or its end. See HeadStart.
 	Lag time.Duration
-	// Delay is how long after its cause the fault may begin.
-	Delay time.Duration
+	// Delay is how long after its cause the fault may begin, and Linger how long it may outlast its cause.
+	Delay, Linger time.Duration
 }
 
 // Severity returns the severity of f at the given time, on the active director or on a standby.

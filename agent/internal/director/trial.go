@@ -79,7 +79,7 @@ func (t *trial) judge(h eligibility, faults []fault.Fault) (failed *lease.Failur
 	} else {
 		// A fault that outlasts the role counts by itself, and its end is a repair.
 		t.failed = slices.DeleteFunc(t.failed, func(o fault.Fault) bool {
-			return present[keyOf(o)] && h.now.Sub(t.changed) > roleSlack+3*o.Lag
+			return present[keyOf(o)] && h.now.Sub(t.changed) > roleSlack+max(3*o.Lag, o.Linger)
 		})
 		if len(t.failed) == 0 {
 			t.forget()

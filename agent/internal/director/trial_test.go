@@ -18,11 +18,13 @@ type candidate struct {
 	trial   trial
 	asOwner fault.Code // a fault that it has whenever it is active
 	lacking int
-	always  fault.Code // one that it has in any role
+	linger  time.Duration // for how long asOwner outlasts the role
+	always  fault.Code    // one that it has in any role
 	drained bool
 
 	faults  []fault.Fault
 	fitness cluster.Fitness
+	owned   time.Time // when it was last active
 	unfit   time.Time // when it last had a fault that counts
 }
 
@@ -67,8 +69,11 @@ func (c *candidate) look(now time.Time, active bool) {
 	if h.set.Drained = c.drained; c.always != "" {
 		h.tracked = append(h.tracked, fault.Fault{Code: c.always})
 	}
-	if c.asOwner != "" && active {
-		h.tracked, h.lacking = append(h.tracked, fault.Fault{Code: c.asOwner}), c.lacking
+	if active {
+		c.owned = now
+	}
+	if c.asOwner != "" && now.Sub(c.owned) <= c.linger {
+		h.tracked, h.lacking = append(h.tracked, fault.Fault{Code: c.asOwner, Linger: c.linger}), c.lacking
 	}
 	fault.Date(h.tracked, c.faults, now)
 	c.faults, c.fitness = slices.Clone(h.tracked), h.fitness()
@@ -196,6 +201,15 @@ func TestACheckThatFailsInTwoTenuresIsNoChance(t *testing.T) {
 	d.asOwner, r.active = "", 1
 	if r.run(time.Minute); d.fitness.Failed != nil {
 		t.Errorf("after a clean tenure: %+v", d.fitness.Failed)
+	}
+}
+
+func TestACheckThatRecoversSlowlyDoesNotRotateTheVIPs(t *testing.T) {
+	r := newRota(2)
+	r.breakAll(fault.TrackedCheck)
+	r.all[0].linger, r.all[1].linger = 5*time.Second, 5*time.Second
+	if moves := r.run(55 * time.Second); moves > 2 {
+		t.Errorf("%d moves", moves)
 	}
 }
 
