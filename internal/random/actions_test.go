@@ -47,6 +47,8 @@ var actions = []action{
 	{"undrain", 1, false, nil, on((*host).director, func(r *run, h *host) { r.setDrained(h, "undrain", no) })},
 	{"prefer", 3, false, nil, on((*host).director, func(r *run, h *host) { r.try("prefer", h.name, oneOf(r, "30", "50", "70", "90")) })},
 	{"transfer", 4, true, nil, on((*host).director, func(r *run, h *host) { r.try("transfer", h.name) })},
+	{"repair-state", 1, false, nil, on(anyHost, func(r *run, h *host) { r.try("members", "repair", h.name, "--from", r.otherDirector(h).name) })},
+	{"retime", 1, false, notPair, on((*host).running, retime)},
 	{"reload", 1, false, nil, on((*host).answers, func(r *run, h *host) { r.operate(h, "reload", "--timeout", "3s") })},
 }
 
@@ -110,6 +112,13 @@ func restart(r *run, h *host) {
 	r.start(h)
 }
 
+// retime restarts an agent with longer timings than those of the others.
+func retime(r *run, h *host) {
+	h.section("cluster")["timing"] = object{"lease": "1400ms", "heartbeat": "3300ms", "election": "3300ms", "leader_lease": "1500ms", "transport": "3300ms"}
+	r.stop(h, syscall.SIGTERM)
+	r.start(h)
+}
+
 func stall(r *run, h *host) {
 	r.pause(h, true)
 	r.linger(3 * time.Second)
@@ -140,7 +149,7 @@ func flap(r *run, h *host) {
 // sides returns the links from a minority of the members to the others, or those in the other direction.
 func (r *run) sides() (cuts []cut) {
 	members := r.where(func(h *host) bool { return h.standing == member })
-	few := []*host{r.target(func(*host) bool { return true })}
+	few := []*host{r.target(anyHost)}
 	for range r.rand.IntN(r.size / 2) {
 		few = append(few, r.pick(members))
 	}

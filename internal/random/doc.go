@@ -7,7 +7,7 @@
 //
 //	features_test.go  what a cluster may use; each feature has its settings and its own rule
 //	actions_test.go   faults and commands that may come in any order
-//	stories_test.go   procedures of several steps
+//	stories_test.go   procedures of several steps, about pairs, members and VIPs
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
 //	random_test.go    the tests and their variables

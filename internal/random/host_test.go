@@ -3,6 +3,7 @@ package random
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -135,13 +136,15 @@ func (r *run) writeJSON(file string, value any) {
 func (r *run) addHost(name string) *host {
 	h := &host{name: name, number: 11 + len(r.hosts), witness: name[0] == 'w', dir: filepath.Join(r.dir, name)}
 	r.must(os.Mkdir(h.dir, 0o700))
-	r.write(h.file("secret"), secret)
+	r.write(h.file("secret"), r.secret)
 	r.hosts = append(r.hosts, h)
 	r.t.Cleanup(func() { h.end() })
 	return h
 }
 
-const secret = "the-secret-that-all-members-of-the-lab-share\n"
+func (r *run) newSecret() string {
+	return fmt.Sprintf("secret-%016x%016x\n", r.rand.Uint64(), r.rand.Uint64())
+}
 
 // boot switches a host on, with an empty kernel. It does not start the agent.
 func (r *run) boot(h *host) {

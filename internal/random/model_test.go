@@ -44,9 +44,11 @@ type condition struct {
 type situation struct {
 	cuts    []cut
 	primary *host  // nil: the VIPs follow no primary
+	frozen  bool   // the writer rests
 	deaf    bool   // the halves of a pair reject each other's beacons
 	unwell  bool   // a story has caused a fault that status may report
 	trouble string // one that status must report
+	unowned bool   // a story's own VIP has no owner, which status may call an outage
 }
 
 func (h *host) running() bool  { return h.agent != nil }

@@ -120,7 +120,7 @@ func firstLineIsTrue(r *run, v *view) error {
 			return fmt.Errorf("%s does not answer: %s", h, verdict.text)
 		case len(v.dark) > 0 && !verdict.outage:
 			return fmt.Errorf("the client gets nothing from %v, but %s reports no outage: %s", v.dark, h, verdict.text)
-		case len(v.dark) == 0 && verdict.outage && !v.partial && r.trouble == "" && r.mustServe() && r.quorate(h):
+		case len(v.dark) == 0 && verdict.outage && !v.partial && !r.unowned && r.mustServe() && r.quorate(h):
 			return fmt.Errorf("the client is served, but %s reports an outage: %s", h, verdict.text)
 		}
 	}
@@ -238,7 +238,9 @@ func (r *run) settle(v *view) {
 	for _, h := range r.hosts {
 		h.settled = h.settled || r.intact()
 	}
-	r.writer.use(r.where((*host).answers))
+	if !r.frozen {
+		r.writer.use(r.where((*host).answers))
+	}
 }
 
 // checkSafety fails for what must not happen even once.

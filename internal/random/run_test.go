@@ -40,6 +40,7 @@ type run struct {
 	rand     *rand.Rand
 	features []feature
 	table    object
+	secret   string
 	hosts    []*host
 	owner    *host // after the last step; may be nil
 	trace    []string
@@ -104,6 +105,7 @@ func (r *run) form() {
 			}
 		}
 	}
+	r.secret = r.newSecret()
 	r.buildNetwork()
 	r.openEye()
 	r.startWriter()
