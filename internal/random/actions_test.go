@@ -39,7 +39,7 @@ var actions = []action{
 	{"mend", 2, false, nil, (*run).mendNetwork},
 
 	{"program-dies", 5, true, with("track"), on(hasProgram, (*run).killProgram)},
-	{"programs-die", 3, false, with("track"), programsDie},
+	{"programs-die", 3, true, with("track"), programsDie},
 	{"switchover", 5, true, with("primary"), on((*host).director, (*run).promote)},
 	{"narrow-allow", 3, false, with("group"), on(func(h *host) bool { return h.director() && h.running() }, narrowAllow)},
 

@@ -179,7 +179,11 @@ func (r *run) episode(number int) {
 		perform(weighted(draw, stories))
 	case len(actions) > 0:
 		for range 2 + draw.IntN(2+r.size/5) {
-			perform(weighted(draw, actions))
+			next := weighted(draw, actions)
+			if !r.some((*host).running) { // no further fault would show anything
+				next = action{name: "start", do: on(anyHost, (*run).start)}
+			}
+			perform(next)
 			if !r.short && draw.IntN(3) == 0 { // a second fault while the cluster deals with the first
 				r.linger(2 * time.Second)
 				perform(weighted(draw, actions))
