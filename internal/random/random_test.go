@@ -18,7 +18,7 @@ func TestRandomShort(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	until := time.Now().Add(35 * time.Second)
 	var clusters sync.WaitGroup
-	for size, seed := range map[int]uint64{2: 1, 3: 1, 7: 1} {
+	for size, seed := range map[int]uint64{2: 24, 3: 20, 7: 7} {
 		p := plan{size: size, seed: seed, episodes: 2, until: until, hold: time.Second, short: true, repeat: "make random-short"}
 		clusters.Go(func() { t.Run(fmt.Sprint(size), p.run) })
 	}
