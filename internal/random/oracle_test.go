@@ -14,7 +14,7 @@ const (
 	patience = 75 * time.Second
 	// grace is how long status may be wrong. It covers the periods of grace in the manual, and a busy machine.
 	grace = 30 * time.Second
-	// minViews is the number of views in a row that it takes to break a rule, even if the machine stands still between them.
+	// minViews is the number of views in a row that it takes to break a rule, however long each takes.
 	minViews = 8
 )
 
@@ -178,11 +178,11 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 		}
 	}
 	type streak struct {
-		since time.Time
+		since time.Duration
 		views int
 	}
 	broken := make([]streak, len(all))
-	began, calmSince := time.Now(), time.Now()
+	began, calmSince := r.watch.read(), time.Now()
 	before, _ := r.eye.seen()
 	moves, printed := 0, false
 	var latest error
@@ -201,12 +201,14 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 			}
 			good, latest = false, fmt.Errorf("%s: %w", rule.name, err)
 			if broken[i].views++; broken[i].views == 1 {
-				broken[i].since = time.Now()
-			} else if broken[i].views >= minViews && time.Since(broken[i].since) > rule.limit {
+				broken[i].since = r.watch.read()
+			} else if broken[i].views >= minViews && r.watch.read()-broken[i].since > rule.limit {
 				r.fail("broken for %s: %v", rule.limit, latest)
 			}
 		}
-		if history, _ := r.eye.seen(); len(history)-len(before) > moves && !r.contactLost() {
+		if history, _ := r.eye.seen(); r.watch.stopped() || r.contactLost() {
+			before, moves = history, 0
+		} else if len(history)-len(before) > moves {
 			moves, good, latest = len(history)-len(before), false, fmt.Errorf("the owners were %v", history[len(before):])
 			// Each director may try, and a failback may follow.
 			if moves > 2*len(r.where((*host).director))+3 {
@@ -221,7 +223,7 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 		case !good:
 			calmSince = time.Now()
 		}
-		if !good && views >= 3*minViews && time.Since(began) > 2*patience+hold {
+		if !good && views >= 3*minViews && r.watch.read()-began > 2*patience+hold {
 			r.fail("no stable state within %s; the last objection: %v", 2*patience, latest)
 		}
 		time.Sleep(500 * time.Millisecond)
@@ -271,9 +273,9 @@ func (r *run) checkLogs() {
 
 // await waits for a condition of a procedure.
 func (r *run) await(what string, pause time.Duration, done func() bool) {
-	for began, tries := time.Now(), 0; !done(); tries++ {
+	for began, tries := r.watch.read(), 0; !done(); tries++ {
 		r.checkSafety()
-		if tries >= minViews && time.Since(began) > patience {
+		if tries >= minViews && r.watch.read()-began > patience {
 			r.fail("not within %s: %s", patience, what)
 		}
 		time.Sleep(pause)

@@ -45,6 +45,7 @@ type run struct {
 	owner    *host // after the last step; may be nil
 	trace    []string
 	steps    int
+	watch    stopwatch
 
 	fabric, client *namespace
 	eye            *eye
@@ -65,6 +66,8 @@ func (p plan) run(t *testing.T) {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	r := &run{plan: p, t: t, dir: dir, nft: testenv.Program(t, "nft")}
+	hurry(t)
+	r.every(tickInterval, func() { r.watch.tick(time.Now()) })
 	r.form()
 	episodes := 0
 	for episodes < p.episodes && (episodes == 0 || p.until.IsZero() || time.Now().Before(p.until)) {
