@@ -218,7 +218,8 @@ func (r *run) stop(h *host, signal syscall.Signal) {
 	_ = agent.Process.Signal(signal)
 	_ = agent.Process.Signal(syscall.SIGCONT)
 	r.await("the agent of "+h.name+" ends", 20*time.Millisecond, agent.ended)
-	if status := agent.ProcessState.ExitCode(); signal == syscall.SIGTERM && status != 0 && h.standing == member {
+	// The status is -1 if the signal came before the program could handle it.
+	if status := agent.ProcessState.ExitCode(); signal == syscall.SIGTERM && status > 0 && h.standing == member {
 		r.fail("%s has stopped with status %d", h, status)
 	}
 }

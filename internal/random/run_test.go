@@ -67,7 +67,7 @@ func (p plan) run(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	r := &run{plan: p, t: t, dir: dir, nft: testenv.Program(t, "nft")}
 	hurry(t)
-	r.every(tickInterval, func() { r.watch.tick(time.Now()) })
+	r.every(tickInterval, func() { r.watch.tick(time.Now(), crowded()) })
 	r.form()
 	episodes := 0
 	for episodes < p.episodes && (episodes == 0 || p.until.IsZero() || time.Now().Before(p.until)) {

@@ -2,7 +2,9 @@ package random
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"runtime"
 	"strconv"
 	"sync"
 	"testing"
@@ -26,17 +28,25 @@ const (
 	afterStall   = 5 * time.Second        // for the election that may follow
 )
 
-func (s *stopwatch) tick(now time.Time) {
+func (s *stopwatch) tick(now time.Time, crowded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch passed := now.Sub(s.last); {
 	case s.last.IsZero():
-	case passed > tickInterval+stallLength:
+	case crowded || passed > tickInterval+stallLength:
 		s.resumes = now.Add(afterStall)
 	case now.After(s.resumes):
 		s.elapsed += passed
 	}
 	s.last = now
+}
+
+// crowded reports whether so many threads wait for a processor that an agent starves, though a timer may still be on time.
+func crowded() bool {
+	text, _ := os.ReadFile("/proc/loadavg") // without it, only stalls count
+	var load float64
+	_, _ = fmt.Sscan(string(text), &load)
+	return load > float64(12*runtime.NumCPU())
 }
 
 func (s *stopwatch) read() time.Duration {
@@ -56,7 +66,7 @@ func TestStopwatchSkipsStalls(t *testing.T) {
 	now := time.Now()
 	pass := func(ticks int, interval time.Duration) {
 		for range ticks {
-			s.tick(now)
+			s.tick(now, false)
 			now = now.Add(interval)
 		}
 	}
