@@ -197,7 +197,7 @@ func (h *host) end() {
 
 // start starts the agent, after the host if necessary.
 func (r *run) start(h *host) {
-	if h.frontLost { // an agent need not miss a path that it has never seen work
+	if h.frontLost { // an agent need not miss a path that it has not seen work
 		r.note("%s is back in the clients' network", h)
 		h.frontLost = false
 		r.program()
