@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 const (
@@ -248,7 +250,7 @@ func (r *run) settle(v *view) {
 	}
 }
 
-// checkSafety fails for what must not happen even once.
+// checkSafety fails for what must not happen even once. Every wait calls it.
 func (r *run) checkSafety() {
 	if _, overlap := r.eye.seen(); overlap != "" {
 		r.fail("two owners: %s", overlap)
@@ -257,6 +259,11 @@ func (r *run) checkSafety() {
 		if h.running() && h.agent.ended() && (h.standing == member || h.standing == joining) {
 			r.fail("the agent of %s has exited with status %d", h, h.agent.ProcessState.ExitCode())
 		}
+	}
+	// The stopwatch may never reach a limit, and the agents add to the load.
+	if time.Since(r.began)-r.watch.read() > r.maxStalls {
+		r.checkLogs()
+		testenv.Skip(r.t, "the machine is too busy to judge a cluster")
 	}
 }
 

@@ -19,7 +19,7 @@ func TestRandomShort(t *testing.T) {
 	until := time.Now().Add(35 * time.Second)
 	var clusters sync.WaitGroup
 	for size, seed := range map[int]uint64{2: 24, 3: 20, 7: 7} {
-		p := plan{size: size, seed: seed, episodes: 2, until: until, hold: time.Second, short: true, repeat: "make random-short"}
+		p := plan{size: size, seed: seed, episodes: 2, until: until, hold: time.Second, maxStalls: time.Minute, short: true, repeat: "make random-short"}
 		clusters.Go(func() { t.Run(fmt.Sprint(size), p.run) })
 	}
 	clusters.Wait()
@@ -61,7 +61,7 @@ func campaign(t *testing.T, target, minutes string, ipvs bool) {
 	}
 	var lanes sync.WaitGroup
 	for _, size := range sizes {
-		p := plan{seed: first, episodes: 6, hold: 3 * time.Second, ipvs: ipvs, only: only}
+		p := plan{seed: first, episodes: 6, hold: 3 * time.Second, maxStalls: 4 * time.Minute, ipvs: ipvs, only: only}
 		p.size, _ = strconv.Atoi(size)
 		if length > 0 {
 			p.until = time.Now().Add(length)

@@ -18,15 +18,16 @@ import (
 
 // A plan says what one cluster goes through.
 type plan struct {
-	size     int
-	seed     uint64
-	episodes int
-	until    time.Time     // no episode but the first begins later; zero: no limit
-	hold     time.Duration // how long the rules must hold after a step
-	short    bool          // only actions with a certain outcome
-	ipvs     bool
-	only     []string // names of actions and stories; empty: all
-	repeat   string   // the command that repeats it
+	size      int
+	seed      uint64
+	episodes  int
+	until     time.Time     // no episode but the first begins later; zero: no limit
+	hold      time.Duration // how long the rules must hold after a step
+	maxStalls time.Duration // in total, before the test gives up
+	short     bool          // only actions with a certain outcome
+	ipvs      bool
+	only      []string // names of actions and stories; empty: all
+	repeat    string   // the command that repeats it
 }
 
 // run is the life of one cluster. Only the test's goroutine uses it.
@@ -44,6 +45,7 @@ type run struct {
 	hosts    []*host
 	owner    *host // after the last step; may be nil
 	trace    []string
+	began    time.Time
 	steps    int
 	watch    stopwatch
 
@@ -65,7 +67,7 @@ func (p plan) run(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	r := &run{plan: p, t: t, dir: dir, nft: testenv.Program(t, "nft")}
+	r := &run{plan: p, t: t, began: time.Now(), dir: dir, nft: testenv.Program(t, "nft")}
 	hurry(t)
 	r.every(tickInterval, func() { r.watch.tick(time.Now(), crowded()) })
 	r.form()
