@@ -56,7 +56,9 @@ func (b *bench) awaitHeard(want string, all ...*Watch) {
 		var heard []string
 		for i, w := range all {
 			var sends []isolation.Send
-			for _, o := range w.Observe() {
+			var observed []isolation.Observation
+			b.inside(w.self, func() error { observed = w.Observe(); return nil }) // a witness opens sockets there
+			for _, o := range observed {
 				if o.Up {
 					sends = append(sends, isolation.Send{Link: o.Link, Hears: []string{"a"}, AskGateway: o.Gateway.IsValid()})
 				}
