@@ -84,17 +84,23 @@ func (b *bench) awaitHeard(want string, all ...*Watch) {
 
 func TestKernelWatch(t *testing.T) {
 	b := newBench(t)
-	all := []*Watch{b.watch("a", "eth0"), b.watch("b", "eth0"), b.watch("r")}
-	b.awaitHeard("b on eth0, r on eth0", all...)
+	all := []*Watch{b.watch("a", "eth0"), b.watch("b", "eth0")}
+	b.awaitHeard("b on eth0", all...)
 	b.in("a", "ip route add default via fe80::1 dev eth0")
-	b.awaitHeard("b on eth0, fe80::1=true, r on eth0", all...)
+	b.awaitHeard("b on eth0, fe80::1=true", all...)
 	b.in("a", "ip route add default via 10.9.0.1")
-	b.awaitHeard("10.9.0.1=true, b on eth0, r on eth0", all...)
+	b.awaitHeard("10.9.0.1=true, b on eth0", all...)
 	b.in("sw", "ip link set a-eth0 nomaster")
 	b.awaitHeard("10.9.0.1=false", all...)
 	b.in("sw", "ip link set a-eth0 master br0")
 
 	b.in("a", "ip route replace default via 10.9.0.12") // an address of a peer is no gateway
+	b.awaitHeard("b on eth0", all...)
+}
+
+func TestKernelWatchOfAWitness(t *testing.T) {
+	b := newBench(t)
+	all := []*Watch{b.watch("a", "eth0"), b.watch("b", "eth0"), b.watch("r")}
 	b.awaitHeard("b on eth0, r on eth0", all...)
 	b.in("r", "ip link set eth0 down")
 	b.awaitHeard("b on eth0", all...)
