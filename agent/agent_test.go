@@ -33,6 +33,9 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// Raft does not finish a transfer that is in progress at its shutdown.
 		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*deferError).Error"),
+		// See stuck-transfer in cluster/raft.md.
+		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*Raft).leadershipTransfer"),
+		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*Raft).leaderLoop.func2"),
 		// Memberlist does not wait for its probes.
 		goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).sendPingAndWaitForAck"), // probe by TCP

@@ -29,6 +29,9 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// Raft never answers a leadership transfer that is under way when raft shuts down.
 		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*deferError).Error"),
+		// See stuck-transfer in raft.md.
+		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*Raft).leadershipTransfer"),
+		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*Raft).leaderLoop.func2"),
 		// Memberlist does not wait for a probe to finish.
 		goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).sendPingAndWaitForAck"), // the same probe over TCP
