@@ -116,9 +116,6 @@ func firstLineIsTrue(r *run, v *view) error {
 	if !r.connected() {
 		return nil // a node may not know
 	}
-	if left := r.where(func(h *host) bool { return h.director() && r.present(h) }); len(left) == 1 && left[0].frontLost {
-		return nil // it cannot tell the loss of its network from that of the gateway
-	}
 	for h, verdict := range v.verdicts {
 		switch {
 		case verdict.silent:
