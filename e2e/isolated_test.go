@@ -32,6 +32,19 @@ func (n *node) awaitIsolated(want ...string) {
 	})
 }
 
+// awaitContact waits until each node has exchanged frames with all others. Only a network that has worked can be lost.
+func (l *lab) awaitContact() {
+	l.t.Helper()
+	for _, n := range l.nodes {
+		l.await("contact of "+n.name+" with all others", func() error {
+			if stored, err := os.ReadFile(filepath.Join(n.dir, "networks.json")); strings.Count(string(stored), `"node"`) != len(l.nodes)-1 {
+				return errors.Join(err, errors.New("stored: "+string(stored)))
+			}
+			return nil
+		})
+	}
+}
+
 // TestOwnerLosesTheNetworkOfTheVIPs takes the owner's port out of the clients' network, which has no gateway. The carrier
 // stays, and the cluster has a network of its own.
 func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
@@ -53,14 +66,7 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 	l.startAll()
 	l.awaitLeader().mustApply(tableOfVIPs(vip), "apply", "-f", "-")
 	l.awaitEcho(client, vip)
-	for _, n := range l.nodes {
-		l.await("contact of "+n.name+" with both others", func() error {
-			if stored, err := os.ReadFile(filepath.Join(n.dir, "networks.json")); strings.Count(string(stored), `"node"`) != 2 {
-				return errors.Join(err, errors.New(string(stored)))
-			}
-			return nil
-		})
-	}
+	l.awaitContact()
 
 	owner := l.awaitLeader()
 	other := l.others(owner)[0]

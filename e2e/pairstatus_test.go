@@ -154,6 +154,7 @@ func TestPairStatusOfADeadVIPLink(t *testing.T) {
 	mend()
 	p.awaitWhole()
 	b.awaitCheck() // although the gateway does not route to the cluster network
+	p.awaitContact()
 
 	since := b.mustHA("events")
 	mend = p.drop("iifname "+a.ns, "iifname "+b.ns)
