@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -29,7 +30,7 @@ type someServices struct {
 
 func (s *someServices) add(service *ipvs.Service) {
 	if s.count++; s.count == 1 {
-		s.first = service.Key.String()
+		s.first = cmp.Or(service.Name, service.Key.String())
 	}
 }
 
