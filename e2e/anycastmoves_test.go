@@ -23,6 +23,7 @@ func TestAnycastMoves(t *testing.T) {
 		{"ordinary VIPs", onlyInAnycastTest((*anycastLab).checkOrdinaryVIPs)},
 		{"fallback", onlyInAnycastTest((*anycastLab).checkFallback)},
 		{"serve one", (*anycastLab).checkServeOne},
+		{"serve one, drain and stop", onlyInAnycastTest((*anycastLab).checkServeOneLeaves)},
 	})
 }
 
@@ -120,4 +121,23 @@ func (a *anycastLab) checkServeOne() {
 	a.checkAlive("transfer", sessions)
 	a.loseLeader(sessions)
 	a.awaitOnlyLeader()
+}
+
+// checkServeOneLeaves drains the only director that serves, and stops its successor.
+func (a *anycastLab) checkServeOneLeaves() {
+	sessions := a.openPinned(", serve: one")
+	first := a.awaitOnlyLeader()
+	a.checkNoLoss("a drain", func() {
+		first.mustHA("drain", first.name, "--timeout", "1m")
+		a.awaitOnlyLeader()
+	})
+	first.mustHA("undrain", first.name)
+	a.awaitEligible(first, "")
+	next := a.awaitOnlyLeader()
+	a.checkNoLoss("a stop", func() {
+		next.kill(syscall.SIGTERM)
+		next.start()
+		a.awaitOnlyLeader()
+	})
+	a.checkAlive("drain and stop", sessions)
 }
