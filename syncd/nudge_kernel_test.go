@@ -149,8 +149,14 @@ func TestKernelListener(t *testing.T) {
 		t.Errorf("heard %v, streamed: %t, %v; want %v on the stream", got, streamed, err, want)
 	}
 	must(0, busy.Ready(t.Context(), 0))(t)
-	if entries := must(os.ReadFile("/proc/thread-self/net/ip_vs_conn"))(t); !bytes.Contains(entries, []byte("7F000210 0002")) {
-		t.Errorf("the daemon did not accept the probe:\n%s", entries)
+	// The daemon has read the message, but may not have made its entry yet. That lives for a second.
+	for began := time.Now(); ; time.Sleep(time.Millisecond) {
+		entries := must(os.ReadFile("/proc/thread-self/net/ip_vs_conn"))(t)
+		if bytes.Contains(entries, []byte("7F000210 0002")) {
+			return
+		} else if time.Since(began) > time.Second {
+			t.Fatalf("the daemon did not accept the probe:\n%s", entries)
+		}
 	}
 }
 
