@@ -219,6 +219,8 @@ type NodeStatus struct {
 	SettledRevision uint64 `json:"settled_revision,omitempty"`
 	// OccupiedVIPs are the first VIPs that the active director has not added, because another program has them on its host.
 	OccupiedVIPs []netip.Addr `json:"occupied_vips,omitempty"`
+	// GatewayLost means that the director hears nothing on a VIP interface, not even a gateway that used to answer.
+	GatewayLost bool `json:"gateway_lost,omitempty"`
 	// Stage is StageStarting, StageWarming or StageRunning; empty: an older release.
 	Stage string `json:"stage,omitempty"`
 	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown, or an older release.

@@ -36,6 +36,8 @@ type Isolation struct {
 	// Mutual takes the place of Undecided in a pair: the other half may report the same a little later. An older
 	// release does so without telling what it hears.
 	Mutual bool
+	// NoGateway means that the interface's gateway has answered before, and no longer does.
+	NoGateway bool
 }
 
 // A networkWatch finds out whether this director has lost the network of a VIP interface. See package isolation.
@@ -173,11 +175,11 @@ func (w *networkWatch) addTo(state *State) {
 
 // describeIsolation gets the name of v.Other.
 func describeIsolation(v isolation.Verdict, other string, pair PairState) Isolation {
-	i := Isolation{Interface: v.Link, Reason: "neither " + cmp.Or(pair.PeerName, "another member") + " nor a gateway is heard on " + v.Link}
+	i := Isolation{Interface: v.Link, NoGateway: v.NoGateway, Reason: "neither " + cmp.Or(pair.PeerName, "another member") + " nor a gateway is heard on " + v.Link}
 	switch v.Cause {
 	case isolation.Unconfirmed:
 		i.Undecided = true
-		i.Reason += ", and no other director can be asked what it hears"
+		i.Reason += ", and no other director can tell what it hears"
 	case isolation.Undecided:
 		i.Mutual, i.Undecided = pair.Peer != "", pair.Peer == ""
 		i.Reason += ", and " + other + " hears nothing either"

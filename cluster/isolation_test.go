@@ -16,7 +16,7 @@ func TestDescribeIsolation(t *testing.T) {
 		{isolation.Silence, PairState{}, Isolation{Reason: "neither another member nor a gateway is heard on eth0"}},
 		{isolation.Silence, half, Isolation{Reason: "neither d2 nor a gateway is heard on eth0"}},
 		{isolation.NoBeacons, half, Isolation{Mutual: true, Reason: "neither d2 nor a gateway is heard on eth0"}},
-		{isolation.Unconfirmed, half, Isolation{Undecided: true, Reason: "neither d2 nor a gateway is heard on eth0, and no other director can be asked what it hears"}},
+		{isolation.Unconfirmed, half, Isolation{Undecided: true, Reason: "neither d2 nor a gateway is heard on eth0, and no other director can tell what it hears"}},
 		{isolation.Undecided, half, Isolation{Mutual: true, Reason: "neither d2 nor a gateway is heard on eth0, and d2 hears nothing either"}},
 		{isolation.Undecided, PairState{}, Isolation{Undecided: true, Reason: "neither another member nor a gateway is heard on eth0, and d2 hears nothing either"}},
 	} {

@@ -54,11 +54,8 @@ func (r *review) connected() string {
 	}
 	// If a link with VIPs is down, those are missing. But a link may have none.
 	// An owner that is still eligible cannot tell whether it or another member is cut off.
-	// One without other directors has lost its gateway at least, and so the clients behind it.
-	alone := !slices.ContainsFunc(r.nodes, func(n api.NodeStatus) bool {
-		return n.Name != r.owner.Name && n.Role == api.RoleDirector && n.State != api.StateUnreachable
-	})
-	if f.Code == string(fault.VIPIsolated) && (!r.owner.Eligible || alone) {
+	// Without its gateway, it has lost the clients behind that in either case.
+	if f.Code == string(fault.VIPIsolated) && (!r.owner.Eligible || r.owner.GatewayLost) {
 		r.loseOwner(f, !r.owner.Eligible && r.table.networks <= 1, f.Message)
 	}
 	return explainedBy(f)

@@ -243,6 +243,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	}
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)
 	status.Faults = append(status.Faults, pausedMove(state.Spared)...)
+	status.GatewayLost = slices.ContainsFunc(state.Isolated, func(i cluster.Isolation) bool { return i.NoGateway })
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
 	reportCopies(&status, state)
 	reportStretch(&status, state, boottime.Now())

@@ -63,7 +63,8 @@ func (l *link) consider(now time.Duration, id string, r Report) {
 	maps.DeleteFunc(l.peers, func(p Peer, _ time.Duration) bool {
 		return p.Node == id && !slices.ContainsFunc(r.Links, func(o LinkReport) bool { return o.Name == p.Link })
 	})
-	if len(r.Links) > 0 || r.Older { // otherwise it is a witness on another network
+	// A witness on another network says nothing about this one, and neither does a director that has lost it.
+	if r.Older || slices.ContainsFunc(r.Links, func(o LinkReport) bool { return !o.Isolated }) {
 		l.informed = now
 	}
 	cause, rounds := l.weigh(now, id, r)
@@ -160,4 +161,5 @@ func (l *link) judge(now time.Duration, members []string) {
 			l.verdict = Verdict{Link: l.name, Cause: c.cause, Other: id}
 		}
 	}
+	l.verdict.NoGateway = l.verdict.Cause != 0 && deaf && l.proven.IsValid()
 }

@@ -68,6 +68,7 @@ func TestVerdicts(t *testing.T) {
 		{"two of seven", 7, none, nil, []phase{{cut("a", "g"), a + ", g/eth0 silence", 0}, {mend("g"), a, 0}}},
 		{"two without a gateway", 2, none, nil, []phase{{cut("a"), tie, 0}, {restart("b"), tie, 0}, {kill("b"), "", slow}, {restart("b"), tie, 0}, {mend("a"), "", 0}}},
 		{"the switch dies", 3, router, nil, []phase{{cut("a", "b", "c"), tie + ", c/eth0 undecided", slow}, {mend("a", "b", "c"), "", 0}}},
+		{"one after the other", 2, router, pair, []phase{{cut("a"), a, 0}, {cut("b"), a + ", b/eth0 unconfirmed", 12 * time.Second}, {mend("b"), a, 0}}},
 		{"it cannot send", 3, none, nil, []phase{{func(w *world) { w.eth0("a").mute = true }, a, slow}}},
 		{"it cannot receive", 3, router, nil, []phase{{func(w *world) { w.eth0("a").deaf = true }, a, 0}}},
 		{"two against five", 7, none, nil, []phase{{move("other", "a", "b"), "a/eth0 minority, b/eth0 minority", 0}, {mend("a", "b"), "", 0}}},
@@ -185,6 +186,22 @@ func TestPackets(t *testing.T) {
 		w.run(time.Minute, nil)
 		if got, want := [...]int{w.frames / 3, w.questions / 3, w.requests / 3}, [...]int{tt.frames, tt.questions, tt.requests}; got != want {
 			t.Errorf("%s: frames, questions and requests are %v, want %v", name, got, want)
+		}
+	}
+}
+
+// TestSilentGateway: nothing tells who is cut off when the switch dies, but the clients behind a gateway are lost.
+func TestSilentGateway(t *testing.T) {
+	for _, gateway := range []netip.Addr{router, {}} {
+		l := newLink("eth0", LinkMemory{Gateway: gateway, Peers: []Peer{{"b", "eth0"}}})
+		for round := range uint64(2 * proofRounds) {
+			now := time.Hour + time.Duration(round)*Interval
+			l.observe(now, Observation{Link: "eth0", Up: true, Gateway: gateway}, []string{"b"})
+			l.consider(now, "b", Report{Links: []LinkReport{{Name: "eth0", Rounds: round + 1, Gateway: gateway}}})
+			l.judge(now, []string{"b"})
+		}
+		if want := (Verdict{Link: "eth0", Cause: Undecided, Other: "b", NoGateway: gateway.IsValid()}); l.verdict != want {
+			t.Errorf("%+v, want %+v", l.verdict, want)
 		}
 	}
 }

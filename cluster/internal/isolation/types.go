@@ -87,6 +87,8 @@ type Verdict struct {
 	Link  string
 	Cause Cause
 	Other string // the id of the node whose report has decided; "": none, or the verdict is that of an earlier run
+	// NoGateway means that a gateway which has answered is silent. Whoever is cut off, the clients behind it are lost.
+	NoGateway bool
 }
 
 // Memory is what has worked, by interface. It outlasts a restart, which may happen during the fault.
