@@ -22,8 +22,8 @@ func TestAnycastMoves(t *testing.T) {
 		{"host loss", onlyInAnycastTest((*anycastLab).checkHostLoss)},
 		{"ordinary VIPs", onlyInAnycastTest((*anycastLab).checkOrdinaryVIPs)},
 		{"fallback", onlyInAnycastTest((*anycastLab).checkFallback)},
-		{"serve one", (*anycastLab).checkServeOne},
 		{"serve one, drain and stop", onlyInAnycastTest((*anycastLab).checkServeOneLeaves)},
+		{"serve one", (*anycastLab).checkServeOne}, // last: it leaves a table with one serving director
 	})
 }
 
@@ -140,4 +140,6 @@ func (a *anycastLab) checkServeOneLeaves() {
 		a.awaitOnlyLeader()
 	})
 	a.checkAlive("drain and stop", sessions)
+	a.apply(echoes("", byLoad, 1, 1))
+	a.awaitServing(a.directors...)
 }
