@@ -37,5 +37,5 @@ func TestStatusWithoutIPVS(t *testing.T) {
 	for _, k := range kernels {
 		k.Refuse(nil)
 	}
-	says("test: d", 0)
+	says("test: no server in tcp://10.9.0.100:80; d", 0)
 }
