@@ -103,6 +103,23 @@ func TestPairRecoversWhileServing(t *testing.T) {
 	p.checkOneOwner(time.Time{}, time.Now())
 }
 
+// The killed agent's addresses are still on the host, and the next one has no record of them.
+func TestPairOwnerReturnsEmptyAtOnce(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	t.Parallel()
+	p, a, b := startPair(t)
+	a.kill(syscall.SIGKILL)
+	a.wipe()
+	a.start()
+	p.awaitServing(b)
+	from := time.Now()
+	a.awaitWords("status", "if this node replaces that peer, run on "+b.name)
+	b.replies("recover --yes --dead "+a.name, 0, "Done")
+	p.awaitPeerOf(b)
+	p.checkNoGap(b, from)
+	p.checkOneOwner(time.Time{}, time.Now())
+}
+
 // The peer is frozen, so it wakes up with its connections, as the leader.
 func TestPairRecoversFromAFrozenPeer(t *testing.T) {
 	testenv.Need(t, testenv.Netns)

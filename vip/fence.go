@@ -40,6 +40,7 @@ type guard struct {
 	built           bool                // as far as the guard knows, the fence is complete
 	state           Fence               // to publish
 	covered         map[netip.Addr]bool // addresses in the sets of the fence
+	leftoversEnd    time.Duration       // the addresses of the previous process have expired by then
 	admitted        fence.RealServer    // for the real server on this host
 	permitEnd       time.Duration       // when the permit ends; 0 = no permit
 	permitLease     time.Duration       // end of the lease that the permit was granted for
@@ -64,6 +65,7 @@ func (g *guard) adopt(recorded map[Address]bool) {
 	for _, a := range addrs {
 		g.covered[a] = true
 	}
+	g.leftoversEnd = g.now() + maxAddressLifetime + lifetimeMargin
 	if err == nil { // connections to the real server on this host continue
 		if g.admitted, err = g.fence.Admitted(); err != nil {
 			g.failures.set(fault.VIPFence, err)
@@ -257,7 +259,8 @@ func (g *guard) cover(r request, p plan) bool {
 		}
 	}
 	for a := range g.covered {
-		if !keep[a] {
+		// Without the ownership record, a VIP of the previous process looks foreign until it expires.
+		if leftover := g.now() < g.leftoversEnd && slices.Contains(p.expiring, a); !keep[a] && !leftover {
 			less = append(less, a)
 		}
 	}

@@ -34,6 +34,7 @@ type plan struct {
 	held         []Address             // wanted VIPs that the host has
 	ours         []Address             // addresses on the host that ipvs-ha added
 	foreign      map[netip.Addr]bool
+	expiring     []netip.Addr        // those of foreign with the lifetime of a VIP
 	served       map[netip.Addr]bool // VIPs on the loopback interface, for the real server on this host
 	own          []netip.Addr        // see Status.Addresses
 	macs         []fence.MAC         // see Status.MACs
@@ -68,6 +69,9 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 		}
 		others[ha.Prefix.Addr()] = a
 		p.foreign[ha.Prefix.Addr()] = true
+		if ha.Lifetime <= maxAddressLifetime {
+			p.expiring = append(p.expiring, ha.Prefix.Addr())
+		}
 	}
 	p.own, p.macs = identity(h, p.foreign)
 	wanted := make(map[Address]bool, len(all))
