@@ -29,6 +29,9 @@ type consultation struct {
 // consult starts doctor as that user.
 func (n *node) consult(uid uint32, args ...string) *consultation {
 	n.lab.t.Helper()
+	if n.cmd != nil { // until the agent answers, doctor would take its ports
+		n.lab.await("the agent of "+n.name, func() error { _, err := n.status(); return err })
+	}
 	c := &consultation{n: n}
 	c.cmd = exec.Command(os.Getenv("IPVS_HA_BIN"), append([]string{"doctor", "-o", "json", "--config", n.dir + ".yaml"}, args...)...)
 	c.cmd.Env = append(os.Environ(), "IPVS_HA_API=unix://"+n.socket)
