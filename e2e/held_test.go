@@ -108,7 +108,7 @@ func (l *lab) sysctl(ns string, settings ...string) {
 	l.runIn(ns, "sysctl", append([]string{"-qw"}, settings...)...)
 }
 
-// TestHeldConnections moves the VIPs in several ways, and in a campaign in every way, while a client holds 200 connections. All
+// TestHeldConnections moves the VIPs in every way, while a client holds 200 connections. All
 // connections that are old enough to be known to the standbys must survive. A connection is dead
 // when it is reset, or has had no echo for 10 s.
 //
@@ -116,16 +116,13 @@ func (l *lab) sysctl(ns string, settings ...string) {
 // measure time.
 func TestHeldConnections(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	moves := []event{sigterm, hostLoss}
-	if _, campaign := runs(t); campaign {
-		moves = append(moves, transfer, kill9, sigstop, rollingRestart)
-	}
+	onlyInCampaign(t)
 	c := heldLab(t, "wan")
 	c.start()
 	client := c.prefix + "c2"
 	h := c.hold(client, 200, heldServices...)
 	come := c.newcomers(client, 20*time.Millisecond, heldServices...)
-	for _, what := range moves {
+	for _, what := range []event{sigterm, hostLoss, transfer, kill9, sigstop, rollingRestart} {
 		former := c.owner()
 		h.pause <- true
 		struck := time.Now()

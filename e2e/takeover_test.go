@@ -32,7 +32,11 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 	l.host(client, "10.9.0.51")
 	k := takeover{keepalived: l.part(k1, k2).keepalived("1")}
 	k.start()
-	k.come = l.newcomers(client, 10*time.Millisecond, benchService)
+	every := 10 * time.Millisecond
+	if os.Getenv("IPVS_HA_RUNS") == "" { // only a campaign judges the gap, and the clients are half of the emulator's work
+		every *= 5
+	}
+	k.come = l.newcomers(client, every, benchService)
 	k.held = k.hold(client, 200, benchService)
 	k.held.rests.Store(true)
 

@@ -24,6 +24,7 @@ import (
 // before it was answered.
 func TestTraceOfAMove(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	onlyInCampaign(t)
 	l := ownerLab(t, "auto", slowly) // a long lease, so that the role moves only on request
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")
 	client := l.prefix + "c3"
@@ -37,9 +38,6 @@ func TestTraceOfAMove(t *testing.T) {
 		{"transfer", func(n *node) { n.mustHA("transfer") }},
 		{"SIGTERM", func(n *node) { n.kill(syscall.SIGTERM) }},
 		{"kill -9", func(n *node) { n.kill(syscall.SIGKILL) }},
-	}
-	if _, campaign := runs(t); !campaign {
-		moves = moves[:1]
 	}
 	for _, move := range moves {
 		former := l.settle()
