@@ -40,6 +40,8 @@ type guard struct {
 	built           bool                // as far as the guard knows, the fence is complete
 	state           Fence               // to publish
 	covered         map[netip.Addr]bool // addresses in the sets of the fence
+	leftovers       map[netip.Addr]bool // those that the previous process may have left on the host
+	waits           bool                // a leftover is covered although it is no VIP now, so the fence must stay shut
 	leftoversEnd    time.Duration       // the addresses of the previous process have expired by then
 	admitted        fence.RealServer    // for the real server on this host
 	permitEnd       time.Duration       // when the permit ends; 0 = no permit
@@ -65,12 +67,15 @@ func (g *guard) adopt(recorded map[Address]bool) {
 	for _, a := range addrs {
 		g.covered[a] = true
 	}
-	g.leftoversEnd = g.now() + maxAddressLifetime + lifetimeMargin
+	g.leftovers, g.leftoversEnd = maps.Clone(g.covered), g.now()+maxAddressLifetime+lifetimeMargin
 	if err == nil { // connections to the real server on this host continue
 		if g.admitted, err = g.fence.Admitted(); err != nil {
 			g.failures.set(fault.VIPFence, err)
 			return
 		}
+	}
+	for _, a := range g.admitted.VIPs { // they are on lo for good, and a BPF fence does not tell that it covers them
+		g.covered[a] = true
 	}
 	for a := range recorded {
 		g.covered[a.Addr()] = true
@@ -258,9 +263,15 @@ func (g *guard) cover(r request, p plan) bool {
 			more = append(more, a.Addr())
 		}
 	}
+	// Without the ownership record, a VIP of the previous process looks foreign until it expires.
+	maps.DeleteFunc(g.leftovers, func(a netip.Addr, _ bool) bool { return g.now() >= g.leftoversEnd || !slices.Contains(p.expiring, a) })
+	g.waits = false
 	for a := range g.covered {
-		// Without the ownership record, a VIP of the previous process looks foreign until it expires.
-		if leftover := g.now() < g.leftoversEnd && slices.Contains(p.expiring, a); !keep[a] && !leftover {
+		switch {
+		case keep[a]:
+		case g.leftovers[a]:
+			g.waits = true
+		default:
 			less = append(less, a)
 		}
 	}

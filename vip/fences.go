@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence"
 )
@@ -137,19 +138,18 @@ func (f *fences) Covered() ([]netip.Addr, error) {
 	if left, failed := f.bpf.Attached(); failed != nil || !left {
 		return addrs, cmp.Or(failed, err)
 	}
-	expiring, err := expiringAddresses()
-	return append(addrs, expiring...), err
+	h, err := takeSnapshot()
+	return append(addrs, expiringAddresses(h)...), err
 }
 
-// expiringAddresses returns the addresses of this host that look like VIPs.
-func expiringAddresses() (addrs []netip.Addr, err error) {
-	h, err := takeSnapshot()
+// expiringAddresses returns the addresses of the host that look like VIPs.
+func expiringAddresses(h host.Snapshot) (addrs []netip.Addr) {
 	for _, a := range h.Addresses {
-		if a.Prefix.IsSingleIP() && a.Lifetime <= maxAddressLifetime {
+		if a.Prefix.IsSingleIP() && a.Lifetime <= maxAddressLifetime && a.Index != h.Links[host.GroupLink].Index {
 			addrs = append(addrs, a.Prefix.Addr())
 		}
 	}
-	return addrs, err
+	return addrs
 }
 
 func (f *fences) Admitted() (RealServer, error) {

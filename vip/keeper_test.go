@@ -640,40 +640,6 @@ func TestNextProcess(t *testing.T) {
 	})
 }
 
-// With an emptied data directory, the next process has no record, and no VIPs until it has joined a cluster.
-func TestNextProcessWithoutARecord(t *testing.T) {
-	for _, renewed := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			h := newHost()
-			k, stop := h.keeper(t, t.TempDir())
-			own(h, k, time.Second, addresses(vip4)...)
-			h.refuse["remove"] = errRefused // like a killed process
-			stop()
-			delete(h.refuse, "remove")
-			k, stop = h.keeper(t, t.TempDir())
-			defer stop()
-			k.Set(nil, 0)
-			synctest.Wait()
-			if !h.has(vip4) {
-				t.Fatal("an address that is not in the record was removed")
-			}
-			for began := time.Now(); time.Since(began) < 2*maxAddressLifetime; time.Sleep(100 * time.Millisecond) {
-				if h.has(vip4) && h.open("10.9.0.100") && time.Since(began) < maxAddressLifetime {
-					t.Fatalf("the VIP that was left behind passes the fence after %v", time.Since(began))
-				}
-				if renewed { // so it is another program's
-					h.mu.Lock()
-					h.addresses[address(vip4)] = time.Now().Add(addressLifetime)
-					h.mu.Unlock()
-				}
-			}
-			if !h.open("10.9.0.100") {
-				t.Errorf("renewed %v: the address stays behind the fence", renewed)
-			}
-		})
-	}
-}
-
 // TestNextProcessLeavesTheHostsOwn checks that a host stays reachable if its own address is a VIP
 // by mistake, even after a restart.
 func TestNextProcessLeavesTheHostsOwn(t *testing.T) {

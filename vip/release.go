@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 
 	vlink "github.com/vishvananda/netlink"
 
@@ -59,7 +60,8 @@ func releaseAddresses(dataDir string, b backend) error {
 	if err == nil {
 		var r RealServer
 		if r, err = b.fence.Admitted(); err == nil || fence.IsUnsupported(err) || isForbidden(err) {
-			serves, err = removeOurs(policy{recorded: recorded, admitted: r.VIPs}, b.network)
+			covered, _ := b.fence.Covered() // none, if there is no fence to keep
+			serves, err = removeOurs(policy{recorded: recorded, admitted: r.VIPs}, covered, b.network)
 		}
 		err = errors.Join(warning, err)
 	}
@@ -84,7 +86,7 @@ func isForbidden(err error) bool { return errors.Is(err, os.ErrPermission) }
 
 // removeOurs removes the known addresses that ipvs-ha added, and returns no error if none is
 // left. It leaves those of the real server on this host, and reports whether there are any.
-func removeOurs(known policy, n network) (serves bool, err error) {
+func removeOurs(known policy, covered []netip.Addr, n network) (serves bool, err error) {
 	h, err := n.Read()
 	if err != nil {
 		return false, err
@@ -100,6 +102,9 @@ func removeOurs(known policy, n network) (serves bool, err error) {
 		if err != nil && !isGone(err) {
 			errs = append(errs, changeError(removeAddress, ours[i], err))
 		}
+	}
+	if i := slices.IndexFunc(p.expiring, func(a netip.Addr) bool { return slices.Contains(covered, a) }); i >= 0 {
+		errs = append(errs, fmt.Errorf("%s is not in the ownership record, and may be a VIP: run release again when it has expired, in %s at most", p.expiring[i], maxAddressLifetime))
 	}
 	return len(p.served) > 0, errors.Join(errs...)
 }

@@ -24,7 +24,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 	unchanged := k.hostCurrent && !requested
 	reuse := unchanged && active && !k.scannedActive && k.now() < k.nextScan
 	stands := unchanged && active == k.scannedActive && r.version == k.scannedVersion && k.now() < k.planned+maxPlanAge &&
-		k.plan.settled() && len(k.failures) == 0 && k.guard.built
+		k.plan.settled() && len(k.failures) == 0 && k.guard.built && !k.guard.waits
 	k.scannedActive, k.ready, k.scannedVersion = active, false, r.version
 	wasOwner := k.owner
 	if reuse {
@@ -59,7 +59,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 		k.recorder.set(k.guard.addressesToRecord(r.all, k.plan))
 	}
 	k.failures.set(fault.VIPAnnouncements, cmp.Or(k.announcer.Listen(k.plan.uplinks), k.announcer.Receive(k.owner)))
-	if k.ready = active && covered; k.ready && !k.owner {
+	if k.ready = active && covered && (k.owner || !k.guard.waits); k.ready && !k.owner {
 		k.promote()
 	}
 	k.apply(k.plan, stands)

@@ -10,6 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// GroupLink is the interface with the served addresses of anycast groups. They expire as VIPs do, but no fence may cover them.
+const GroupLink = "ipvs-serve"
+
 // A Link is a network interface.
 type Link struct {
 	Name       string

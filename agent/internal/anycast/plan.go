@@ -10,12 +10,13 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // The interfaces. An address that is served is also on one of the other two, so that the host still accepts its
 // packets while the routers change their paths.
 const (
-	Serve   = "ipvs-serve"   // announce it; the address expires unless the agent renews it
+	Serve   = host.GroupLink // announce it; the address expires unless the agent renews it
 	Reserve = "ipvs-reserve" // announce it as a last resort; the address outlives the agent
 	Hidden  = "ipvs-hidden"  // do not announce it; local programs can still bind it
 )
