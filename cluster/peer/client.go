@@ -82,7 +82,7 @@ func (c *Client) Do(ctx context.Context, id, address string, request Request) ([
 	}
 	inTime := stop() // otherwise conn's deadline has been or will be set to the past
 	if err != nil || !inTime {
-		conn.Close()
+		abandon(conn)
 	} else {
 		c.putIdle(key, conn)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"syscall"
 	"testing"
 )
 
@@ -110,4 +111,52 @@ func TestBrokenConnections(t *testing.T) {
 	if err := ask(); !errors.Is(err, ErrNotSent) {
 		t.Errorf("got %v, want ErrNotSent", err)
 	}
+}
+
+// A small receive window stands in for a network that is cut, and mended after the caller has given up.
+func TestAbandonedRequestIsNotSentLater(t *testing.T) {
+	t.Parallel()
+	small := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		return raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 2048) })
+	}}
+	small.SetMultipathTCP(false)
+	listener, err := small.Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	client := &Client{
+		ClusterID: func() string { return "" },
+		Dial: func(_ context.Context, _, address string) (net.Conn, error) {
+			conn, err := net.Dial("tcp", address)
+			return impatient{conn, giveUp}, err
+		},
+	}
+	_, err = client.Do(ctx, "id", listener.Addr().String(), Request{Method: "x", Body: make([]byte, 16<<10)})
+	if err == nil || errors.Is(err, ErrNotSent) {
+		t.Fatalf("got %v, want an unknown outcome", err)
+	}
+	far, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	if body, err := readMessage(far, &requestHeader{}, MaxRequest); err == nil {
+		t.Errorf("the request has arrived, with %d bytes", len(body))
+	}
+}
+
+// An impatient connection's caller gives up as soon as it waits for the answer.
+type impatient struct {
+	net.Conn
+	giveUp func()
+}
+
+func (c impatient) NetConn() net.Conn { return c.Conn }
+
+func (c impatient) Read(p []byte) (int, error) {
+	c.giveUp()
+	return c.Conn.Read(p)
 }

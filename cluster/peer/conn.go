@@ -7,6 +7,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // A tlsConn closes without TLS's close notification: sending it could block on a peer that
@@ -20,14 +22,7 @@ func (c tlsConn) Close() error { return c.NetConn().Close() }
 // closed it nor sent anything. A request that is sent on a closed connection has an unknown
 // outcome, so each peer restart would make the next write's outcome unknown.
 func isOpen(conn net.Conn) bool {
-	for outer, ok := conn.(interface{ NetConn() net.Conn }); ok; outer, ok = conn.(interface{ NetConn() net.Conn }) {
-		conn = outer.NetConn()
-	}
-	socket, ok := conn.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := socket.SyscallConn()
+	raw, err := socketOf(conn)
 	if err != nil {
 		return false
 	}
@@ -39,6 +34,31 @@ func isOpen(conn net.Conn) bool {
 		return true
 	})
 	return err == nil && empty
+}
+
+// abandon closes a connection, and discards what the peer has not received. The kernel would go on sending that for
+// minutes, so a write that has timed out could arrive after the writes that were meant to follow it.
+func abandon(conn net.Conn) {
+	if raw, err := socketOf(conn); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if unsent, err := unix.IoctlGetInt(int(fd), unix.TIOCOUTQ); err == nil && unsent > 0 {
+				_ = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+			}
+		})
+	}
+	conn.Close()
+}
+
+// socketOf returns the socket below all wrappers of conn.
+func socketOf(conn net.Conn) (syscall.RawConn, error) {
+	for outer, ok := conn.(interface{ NetConn() net.Conn }); ok; outer, ok = conn.(interface{ NetConn() net.Conn }) {
+		conn = outer.NetConn()
+	}
+	socket, ok := conn.(syscall.Conn)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return socket.SyscallConn()
 }
 
 // MinRate is the lowest rate, in bytes per second, at which links and disks are expected to
