@@ -391,6 +391,31 @@ func TestOneFailedMessage(t *testing.T) {
 	insist(t, leader, "a change")
 }
 
+// A leader that hears a fitter director only by datagrams tries again and again. That must not block its writes.
+func TestTransfersToAnUnreachableVoter(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, 3)
+	var nodes []*running
+	for i := range 3 {
+		cfg := b.config(i+1, 3)
+		cfg.Profile.Heartbeat, cfg.Profile.Election, cfg.Profile.LeaderLease = time.Second, time.Second, time.Second
+		nodes = append(nodes, b.run(cfg))
+	}
+	formed(t, nodes...)
+	leader, followers := leaderOf(nodes...)
+	lost, alive := followers[0], []*running{leader, followers[1]}
+	lost.kill()
+	insist(t, leader, "a change")
+	for range 3 {
+		eventually(t, "a refusal before raft is asked", func() bool {
+			leader, _ = leaderOf(alive...)
+			err := leader.leadership.transferTo(leader.book.get(lost.id), "a test")
+			return errors.Is(err, ErrRefused) && strings.Contains(err.Error(), "does not answer")
+		}, alive...)
+	}
+	insist(t, leader, "another change")
+}
+
 // TestWitnessWaitsForItsDirector: the only remaining director needs a large snapshot. The
 // witness leads, sends the snapshot, and then transfers leadership.
 func TestWitnessWaitsForItsDirector(t *testing.T) {

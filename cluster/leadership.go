@@ -24,6 +24,7 @@ type leadership struct {
 	*base
 	lease    *leaseRunner
 	giveVote func(ctx context.Context, e entry, why string) error // see seating.giveVote
+	cutOff   func(id string) bool                                 // see transport.awaits
 	failed   time.Time                                            // when an automatic transfer last failed
 	failures int                                                  // automatic transfers that have failed in a row
 	spared   atomic.Pointer[[]string]                             // the last result of fitter, if it found nobody
@@ -256,7 +257,10 @@ func (l *leadership) transferTo(e entry, reason string) error {
 	if !ok {
 		return NotFound(e.Name)
 	}
-	l.awaitLog(ctx, e)
+	// Datagrams may pass where TCP does not. See raft.md: stuck-transfer.
+	if !l.awaitLog(ctx, e) && l.cutOff(e.ID) {
+		return fmt.Errorf("%w: %s does not answer over TCP", ErrRefused, e.Name)
+	}
 	t := l.lease.beginTransfer(ctx, e, Fitness{Reasons: []string{reason}}.Bounded().Why())
 	defer l.lease.endTransfer(t)
 	_, err := await(ctx, func() (struct{}, error) {
@@ -284,16 +288,16 @@ func (l *leadership) transferTimeout() time.Duration {
 
 // awaitLog returns when the member e has all entries that are in this leader's log now.
 // Raft would also wait for that, but would refuse writes in the meantime. If e is slow or does not
-// answer, awaitLog leaves the wait to raft. See raft.md: transfer-blocks-writes.
-func (l *leadership) awaitLog(ctx context.Context, e entry) {
+// answer, awaitLog returns false, and leaves the wait to raft. See raft.md: transfer-blocks-writes.
+func (l *leadership) awaitLog(ctx context.Context, e entry) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	for last := l.raft.Load().LastIndex(); ; {
 		if h, err := l.requests.hello(ctx, e.ID, e.Address); err != nil || h.LastIndex >= last {
-			return
+			return err == nil
 		}
 		if !notify.Sleep(ctx, pollInterval) {
-			return
+			return false
 		}
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"io"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -22,6 +23,7 @@ type transport struct {
 	// awaitPeer returns true when the peer with that id answers again, and false when this node
 	// has nothing more to send to that peer.
 	awaitPeer func(id string) bool
+	awaited   sync.Map // the ids of the peers that awaitPeer waits for
 	// standsIn reports whether the transport sends nothing, and agrees in the name of each peer. See Node.Recover.
 	standsIn func() bool
 	notifier commitNotifier
@@ -44,13 +46,25 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return nil
 	}
 	err := t.append(id, target, args, resp)
-	if err != nil && !isHeartbeat(args) && t.awaitPeer(string(id)) {
+	if err != nil && !isHeartbeat(args) && t.await(string(id)) {
 		err = t.append(id, target, args, resp)
 	}
 	if err == nil && resp.Success && !t.standsIn() {
 		t.notifier.appended(id, target, args)
 	}
 	return err
+}
+
+func (t *transport) await(id string) bool {
+	t.awaited.Store(id, true)
+	defer t.awaited.Delete(id)
+	return t.awaitPeer(id)
+}
+
+// awaits reports whether replication to the peer with that id has stopped until the peer answers again.
+func (t *transport) awaits(id string) bool {
+	_, ok := t.awaited.Load(id)
+	return ok
 }
 
 // append sends one AppendEntries message.
