@@ -17,6 +17,7 @@ type fault struct {
 	long   bool          // runs only in the campaign
 	alive  bool          // the agent itself removes its addresses, possibly late
 	shared bool          // affects the whole machine, not only the lab
+	alone  bool          // stalls nftables in other namespaces too, so no other test may run
 	apart  bool          // takes so long that the campaign runs it in a separate lab, in parallel
 }
 
@@ -37,8 +38,8 @@ var faults = []fault{
 	{name: "cut off from only the second of the other two", strike: cutFromOne(1), lasts: 1500 * time.Millisecond, stays: true},
 	{name: "each hears only one other", strike: cutRing, lasts: 1500 * time.Millisecond},
 	{name: "the disk hangs", strike: frozenDisk, moves: true},
-	{name: "nftables is blocked", strike: blockedNFT, only: "nft"},
-	{name: "nftables is blocked, then cannot send", strike: blockedNFTAndMute, moves: true, only: "nft"},
+	{name: "nftables is blocked", strike: blockedNFT, only: "nft", alone: true},
+	{name: "nftables is blocked, then cannot send", strike: blockedNFTAndMute, moves: true, only: "nft", alone: true},
 	{name: "rtnetlink is blocked", strike: blockedRTNL, lasts: time.Second, stays: true, shared: true},
 	{name: "cut off, rtnetlink is blocked", strike: both(cutFromAll(true, true), blockedRTNL), lasts: time.Second, shared: true},
 	{name: "the clock is set forward 1 h", strike: clockStep(time.Hour), lasts: time.Second, stays: true, shared: true},

@@ -207,10 +207,9 @@ func TestFenceIsRebuilt(t *testing.T) {
 	}
 }
 
-// TestFenceLapses blocks the renewals of the nftables fence, which is an event.
+// TestFenceLapses blocks the renewals of the nftables fence, which is an event. That would stall other tests.
 func TestFenceLapses(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	alongside(t)
 	l, _ := vipLab(t, ", fence: nft", unstretched) // a filler that outlasts a stretched lease takes minutes on a busy machine
 	l.await("event of a lapse", func() error {     // if a busy machine ends the lease too, the fence has not lapsed
 		owner := l.settle()

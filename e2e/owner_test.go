@@ -45,10 +45,23 @@ func alongside(t *testing.T) {
 func TestOneOwner(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)
+	oneOwnerWithEachLease(t, false, fences...)
+}
+
+// TestOneOwnerWithBlockedNFT does the same with the faults that need the machine for themselves.
+func TestOneOwnerWithBlockedNFT(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Campaign)
+	oneOwnerWithEachLease(t, true, "nft")
+}
+
+func oneOwnerWithEachLease(t *testing.T, alone bool, fences ...string) {
 	run := func(name, fence string, cluster ...func(*lab) string) {
 		t.Run(name, func(t *testing.T) {
-			alongside(t)
-			oneOwner(t, name+": ", faultsOf(fence, func(f fault) bool { return !f.shared }), func(t *testing.T) *lab { return ownerLab(t, fence, cluster...) })
+			if !alone {
+				alongside(t)
+			}
+			chosen := faultsOf(fence, func(f fault) bool { return !f.shared && f.alone == alone })
+			oneOwner(t, name+": ", chosen, func(t *testing.T) *lab { return ownerLab(t, fence, cluster...) })
 		})
 	}
 	for _, fence := range fences {
