@@ -127,7 +127,7 @@ func TestUnitFile(t *testing.T) {
 	}
 	for _, line := range []string{
 		"Restart=always", fmt.Sprintf("RestartPreventExitStatus=%d", exitRemoved), "StartLimitIntervalSec=0",
-		"LimitMEMLOCK=128M", "MemorySwapMax=0", "OOMScoreAdjust=" + oomScore,
+		"LimitMEMLOCK=infinity", "MemorySwapMax=0", "OOMScoreAdjust=" + oomScore,
 	} {
 		if !strings.Contains(string(unit), "\n"+line+"\n") {
 			t.Errorf("configs/ipvs-ha.service lacks %s", line)

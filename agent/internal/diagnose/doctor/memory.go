@@ -22,7 +22,7 @@ func memoryOf(root fs.FS, pid int32) (l findings) {
 	if after(string(status), "VmLck:") == "0" {
 		limit := after(textOf(root, process+"limits"), "Max locked memory")
 		l.add(fault.Memory, "", "the agent's program is not locked in memory, so a lack of memory can delay the lease; it may lock %s bytes", limit).
-			Remedy = "restart it with LimitMEMLOCK=128M, as in its systemd unit; in a container: --ulimit memlock=134217728"
+			Remedy = "restart it with LimitMEMLOCK=infinity, as in its systemd unit; in a container: --ulimit memlock=-1"
 	}
 	if score, err := strconv.Atoi(textOf(root, process+"oom_score_adj")); err == nil && score >= 0 {
 		l.add(fault.Memory, "", "the OOM killer may end the agent before other programs: its oom_score_adj is %d", score).
