@@ -108,14 +108,16 @@ package-test: build guest ## the files in the packages, the container image, and
 	packaging/test
 	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus $(call report,pkgname) go test -json -count=1 -vet=off $(isolated) -timeout 2m -run TestPrometheus ./agent
 
+# The hosts' release of Debian, if not this machine's: make install-test DEBIAN=trixie
+suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debian ] && echo "$$VERSION_CODENAME"),bookworm)
 # Contains Debian roots, which stay until make clean, two versions of the package, and the result of go install.
-install := $(CURDIR)/bin/install-test
-ansible := $(CURDIR)/bin/ansible-test
-$(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt
+install := $(CURDIR)/bin/install-test/$(suite)
+ansible := $(CURDIR)/bin/ansible-test/$(suite)
+$(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
 $(install)/debian.tar $(ansible)/debian.tar:
 	e2e/guest/install mmdebstrap:mmdebstrap
 	mkdir -p $(@D)
-	mmdebstrap --variant=minbase --include=systemd-sysv$(INCLUDE) bookworm $(@D)/new.tar && mv $(@D)/new.tar $@
+	mmdebstrap --variant=minbase --include=systemd-sysv$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
 # $(call build-deb,VERSION,DIRECTORY)
 build-deb = OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
 installed = IPVS_HA_PACKAGES=$(install) $(on-lab) -v -timeout 20m \
@@ -128,10 +130,10 @@ install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: th
 	$(if $(filter TestPackage,$(RUN)),,IPVS_HA_PACE=1 $(installed) -run '$(or $(RUN),TestReadme)')
 	$(if $(filter TestReadme%,$(RUN)),,$(installed) -run 'TestPackage$$')
 
-ansible-test: build $(ansible)/debian.tar ## the Ansible example, twice, on Debian containers with systemd and ssh
+ansible-test: build $(ansible)/debian.tar ## the Ansible example, twice, and the scripts of the deb, on Debian containers with systemd and ssh
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
 	$(call build-deb,1,$(ansible))
-	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome)' -timeout 20m -exec '$(GUEST) --native --timeout 1200 --' ./e2e
+	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 20m -exec '$(GUEST) --native --timeout 1200 --' ./e2e
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
 	e2e/guest/install pgrep:procps

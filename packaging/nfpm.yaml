@@ -21,6 +21,7 @@ contents:
   - {src: configs/ipvs-ha-checker.service, dst: /usr/lib/systemd/system/ipvs-ha-checker.service}
   - {src: configs/sysusers.conf, dst: /usr/lib/sysusers.d/ipvs-ha.conf}
   - {src: configs/modules-load.conf, dst: /usr/lib/modules-load.d/ipvs-ha.conf}
+  - {src: packaging/deb/needrestart.conf, dst: /etc/needrestart/conf.d/ipvs-ha.conf, type: config, packager: deb}
   - {dst: /etc/ipvs-ha, type: dir, file_info: {mode: 0755}}
 
   - {src: "${STAGE}/man/*.8.gz", dst: /usr/share/man/man8/, expand: true}
