@@ -127,9 +127,12 @@ func (e *expansion) reads(n int) {
 	e.read += n
 	e.s.spend(n / stepBytes)
 	if e.shape.patterns > 0 {
-		e.s.spend(n * e.read / 256)
+		e.s.spend(product(n, e.read, 256))
 	}
 }
+
+// product returns the steps for a*b/per, without overflowing an int of 32 bits.
+func product(a, b int, per int64) int { return int(min(int64(a)*int64(b)/per, MaxSteps+1)) }
 
 func text(value string) expand.Variable {
 	return expand.Variable{Set: true, Kind: expand.String, Str: value}
@@ -334,7 +337,7 @@ func (s *shell) match(value string, word *syntax.Word) status {
 	if !strings.ContainsAny(glob, `*?[\(`) {
 		return statusOf(glob == value)
 	}
-	s.spend(patternSteps + len(glob)*(len(value)+64)/16)
+	s.spend(patternSteps + product(len(glob), len(value)+64, 16))
 	if expr, err := pattern.Regexp(glob, pattern.EntireString|pattern.ExtendedOperators); err == nil {
 		if re, err := regexp.Compile(expr); err == nil {
 			return statusOf(re.MatchString(value))
