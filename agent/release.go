@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -105,6 +106,9 @@ func unlessWitness(role configs.Role, err error) error {
 }
 
 func stopMaster(ctx context.Context) error {
+	if host.Unprivileged() { // no agent can have started one
+		return nil
+	}
 	client, err := kernel.Dial()
 	if errors.Is(err, kernel.ErrNoModule) {
 		return nil

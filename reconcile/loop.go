@@ -36,7 +36,7 @@ type Kernel interface {
 // Desired is the state that the kernel of this host must have.
 type Desired struct {
 	Table     ipvs.Table
-	Written   ipvs.Table // the operator's table, before verdicts and drains; needed only with groups
+	Written   ipvs.Table // the operator's table, before verdicts and drains; needed with groups and internal services
 	Revision  uint64     // of Table
 	Role      syncd.Role
 	Interface string // for the sync daemons; an empty name is an error while sync is enabled
@@ -44,7 +44,7 @@ type Desired struct {
 }
 
 // usesIPVS reports whether the table has services. Without them nothing needs the sync daemons, timeouts
-// and sysctls, so their errors do not count, and a kernel without IPVS is as desired.
+// and sysctls, so their errors do not count, and a kernel without usable IPVS is as desired.
 func usesIPVS(t ipvs.Table) bool { return t.Len() > 0 }
 
 // DefaultDriftInterval is the longest time between two scans of the kernel, unless a scan takes

@@ -38,10 +38,10 @@ func (u unapplied) has(c ipvs.Change) bool {
 	return there && (objects == nil || objects[address])
 }
 
-// services returns the number of services that could not be added.
+// services returns the number of the operator's services that could not be added.
 func (u unapplied) services() (n int) {
-	for _, objects := range u {
-		if objects == nil {
+	for k, objects := range u {
+		if objects == nil && !k.IsInternal() {
 			n++
 		}
 	}
@@ -55,6 +55,7 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 	defer func() {
 		l.schedule.planScan(len(l.applied.refused) > 0 || l.applied.conflict || !l.applied.known, l.interval, found.took, l.jitter)
 	}()
+	l.applied.unusable = unusable(found.err)
 	if found.err != nil {
 		l.applied.refused = []fault.Fault{refusalOf(fault.Kernel, "table", fmt.Errorf("read the kernel's table: %w", found.err))}
 		l.applied.conflict, l.scanPending = true, false

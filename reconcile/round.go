@@ -32,6 +32,7 @@ type appliedState struct {
 	failing   map[ipvs.ServiceKey]bool // services that are not as desired; the next repair tries them again
 	unapplied unapplied                // objects of these services that are not as desired
 	conflict  bool                     // the kernel is not entirely as assumed; a scan is needed
+	unusable  bool                     // the last scan could not use IPVS at all, which is the cause of all other faults
 	refused   []fault.Fault            // errors of the last repair
 	foreign   []ipvs.ServiceKey        // foreign services at the last repair
 	written   written                  // additions and edits by the last repair and since
@@ -50,7 +51,7 @@ type appliedState struct {
 
 // daemonFault returns why the sync daemons are not as desired.
 func (b *appliedState) daemonFault() error {
-	if !b.daemonsNeeded {
+	if !b.daemonsNeeded || b.unusable {
 		return nil
 	}
 	return b.daemonStatus.Err
@@ -85,6 +86,9 @@ func concernsTable(r fault.Fault) bool { return r.Service == ipvs.ServiceKey{} }
 // refuses destinations of a different address family while one is running. Between the batches of a large
 // table, the newest role is applied.
 func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool, ticket uint64) outcome {
+	if found != nil && found.err != nil && usesIPVS(found.desired.Table) && !usesIPVS(d.Table) {
+		found, l.scanPending = nil, true // the error may not count for d
+	}
 	now, scanned := time.Now(), found != nil
 	want := syncd.Want(d.Role, d.Table, d.Cluster, d.Interface)
 	run := len(want) > 0
@@ -137,9 +141,11 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	b := &l.applied
 	o.served, o.tried = o.full || !b.lastRead.IsZero(), o.full || b.known && !b.conflict
 	o.drift, l.drifted = l.drifted, 0
-	o.conflict, o.refused, o.foreign, o.read = b.conflict || !b.known, b.refused, b.foreign, b.lastRead
+	o.conflict, o.foreign, o.read = b.conflict || !b.known, b.foreign, b.lastRead
 	o.absent, o.traffic = b.unapplied.services(), b.traffic
-	o.warnings = b.warnings
+	if o.refused, o.warnings = withoutNudge(b.refused); !b.unusable {
+		o.warnings = append(o.warnings, b.warnings...)
+	}
 	o.open, o.known = b.openServices()
 	o.daemons, o.daemon = b.daemonStatus.Daemons, b.daemonFault()
 	return o

@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -48,14 +47,15 @@ func (l *Loop) startScan(ctx context.Context, d Desired, ticket uint64, opts ...
 		began := time.Now()
 		defer func() { s.took = time.Since(began) }()
 		have, err := l.kernel.Table(ctx, append(opts, kernel.Traffic(&s.traffic))...)
-		if errors.Is(err, kernel.ErrNoModule) && !usesIPVS(d.Table) {
-			have, err, owned = ipvs.Table{}, nil, nil // no IPVS, so no services to delete
+		if err != nil && !usesIPVS(d.Table) && (unusable(err) || len(owned) == 0 && !l.exclusive) {
+			have, err, owned = ipvs.Table{}, nil, nil // nothing to add, and nothing to delete
 		}
 		if s.read, s.err = time.Now(), err; err == nil {
 			// A cluster that has never had a table owns no services, so an exclusive director that
 			// bootstraps one does not empty its kernel.
 			s.have = have
 			s.plan = MakePlan(have, d.Table, owned, l.exclusive && d.Revision > 0)
+			s.plan.Changes = slices.DeleteFunc(s.plan.Changes, func(c ipvs.Change) bool { return d.undoesStandIn(c, have) })
 		}
 	})
 	return s

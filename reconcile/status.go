@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
@@ -30,7 +32,7 @@ type Status struct {
 	Absent          int               // services in the table that the kernel refused
 	LastFull        time.Time         // when the whole kernel was last read; zero before the first time
 	Traffic         ipvs.Traffic      // counters of all services in the kernel at LastFull
-	Warnings        []fault.Fault     // other faults: of sysctls and of the ownership record
+	Warnings        []fault.Fault     // other faults: of sysctls, prompt sync and the ownership record
 	Restored        Restored          // services that other programs deleted
 }
 
@@ -40,6 +42,11 @@ type Restored struct {
 	Last, Before time.Time       // the last two times; zero: never
 }
 
+// unusable reports whether err says that this process cannot use IPVS at all.
+func unusable(err error) bool {
+	return errors.Is(err, kernel.ErrNoModule) || errors.Is(err, os.ErrPermission) || errors.Is(err, errors.ErrUnsupported)
+}
+
 // refusalOf returns the fault of an object. The code is replaced when err says that the kernel
 // lacks a module.
 func refusalOf(code fault.Code, object string, err error) fault.Fault {
@@ -47,6 +54,11 @@ func refusalOf(code fault.Code, object string, err error) fault.Fault {
 	var failed *kernel.OpError
 	if errors.As(err, &failed) && failed.Remedy != "" {
 		f.Remedy = "run " + failed.Remedy
+	}
+	if unusable(err) && code == fault.Kernel && host.Unprivileged() {
+		f.Remedy = fault.LeaveContainer
+	} else if errors.Is(err, os.ErrPermission) && code == fault.Kernel {
+		f.Remedy = fault.Capability.Rule().Remedy
 	}
 	switch {
 	case code == fault.Sync: // the table's fault gives the cause

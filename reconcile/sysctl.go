@@ -1,7 +1,9 @@
 package reconcile
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -115,9 +117,12 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 		for _, s := range t.sysctls {
 			set, err := s.reconcile(kernel)
 			if err != nil {
+				remedy := "make /proc/sys writable for the agent, or run: sysctl -w" + assignments(t.sysctls)
+				if errors.Is(err, fs.ErrNotExist) {
+					remedy = "let the agent see /proc/sys/net/ipv4/vs; if it does, update the kernel, or set reconcile.sysctls to false"
+				}
 				faults = append(faults, fault.Fault{
-					Code: fault.Sysctl, Object: "sysctl net.ipv4.vs." + s.name, Message: fmt.Sprintf("%v: %s", err, t.without),
-					Remedy: "make /proc/sys writable for the agent, or run: sysctl -w" + assignments(t.sysctls),
+					Code: fault.Sysctl, Object: "sysctl net.ipv4.vs." + s.name, Message: fmt.Sprintf("%v: %s", err, t.without), Remedy: remedy,
 				})
 				break
 			}

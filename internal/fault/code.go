@@ -14,6 +14,8 @@ const (
 	Sysctl      Code = "sysctl"       // a sysctl cannot be set
 	Disk        Code = "disk"         // the ownership record cannot be written
 	Record      Code = "record"       // a file in the data directory was damaged, and was replaced
+
+	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service of prompt sync
 )
 
 // Virtual address faults, from package vip.

@@ -78,6 +78,9 @@ type Rule struct {
 // Tracked is the group for faults in tracked objects.
 const Tracked Code = "tracked"
 
+// LeaveContainer is the remedy for services on a director in an unprivileged container.
+const LeaveContainer = "an unprivileged container can hold VIPs, but cannot use IPVS: run this director on a host, in a virtual machine or in a privileged container, or delete the services"
+
 // Remedies that several codes share.
 const (
 	lookAgain     = "check again in a moment"
@@ -102,6 +105,8 @@ var rules = map[Code]Rule{
 	Disk:        {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "make room on the disk of the data directory, or repair the disk"},
 	Sysctl:      {Severity: Attention, Hinders: true, Scope: OfServices, AlertAfter: brief},
 	Record:      {Severity: Note},
+
+	NoPromptSync: {Severity: Note, Scope: OfServices, Remedy: "set sync: {prompt: false} in the table"},
 
 	VIP:              {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
 	VIPLink:          {Severity: Attention, Scope: OfVIPs, Class: ClassLinkDown, Remedy: repairTracked},

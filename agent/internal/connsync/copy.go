@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -31,6 +32,7 @@ func (s *Sync) openConnections() {
 	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true) })
 	s.sender = livesync.NewSender(livesync.Config{
 		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed, Serves: func() bool { return s.role.Get().Serves },
+		Faults: func() []fault.Fault { return s.loop.Status().Warnings },
 		Master: func() ipvs.Daemon { return s.daemon(ipvs.Master) }, Table: func() ipvs.Table { return s.replica.State().Table() },
 	})
 }

@@ -138,7 +138,7 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 		case fault.Refused:
 			f.Message = "refused by the kernel: " + f.Message
 		default:
-			f.Object, f.Message, blocks = "", sentence(f), f.Code == fault.Kernel && len(unread) > 0
+			f.Object, f.Message, blocks = "", sentence(f), f.Code == fault.Kernel && (len(unread) > 0 || absent)
 		}
 		list = append(list, c.listed(f, blocks))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -26,6 +27,7 @@ type lab struct {
 	t      *testing.T
 	master ipvs.Daemon
 	hosts  map[string]*host
+	faults []fault.Fault
 
 	mu       sync.Mutex
 	held     [][]byte
@@ -99,6 +101,7 @@ func newLab(t *testing.T, iface string, settings ipvs.Sync) *lab {
 	}
 	l.Sender = NewSender(Config{
 		Kernel: l, Node: l, Master: func() ipvs.Daemon { return l.master }, Table: func() ipvs.Table { return table },
+		Faults:  func() []fault.Fault { return l.faults },
 		Serves:  func() bool { return true },
 		Changed: func() <-chan struct{} { return nil },
 	})

@@ -1,8 +1,12 @@
 package livesync
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net"
+	"os"
+	"syscall"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -21,7 +25,9 @@ const (
 type origin struct {
 	master    ipvs.Daemon
 	transport ipvs.SyncTransport // SyncAuto only if the daemon's messages leave the host
-	nudged    bool               // the table asks for prompt sync
+	nudged    bool               // the table asks for prompt sync, and the kernel has its service
+
+	late, lateRemedy string // why the kernel lacks that service
 
 	nudging   error     // why nudges fail
 	capturing error     // why the daemon's messages cannot be read
@@ -92,9 +98,9 @@ func (p *path) status(o origin, now time.Time) api.SyncPath {
 	case recent(p.began):
 		s.Problem = "not measured yet"
 	case !o.probes() && recent(p.beaten) && (!streams || o.capturing == nil):
-		s.Problem = "prompt sync is off, so records may be 3 s late"
+		s.Problem, s.Remedy = cmp.Or(o.late, "prompt sync is off, so records may be 3 s late"), o.lateRemedy
 		if o.nudging != nil {
-			s.Problem, s.Remedy = fmt.Sprintf("records may be 3 s late, because the master daemon cannot be nudged: %v", o.nudging), giveNetRaw
+			s.Problem, s.Remedy = fmt.Sprintf("records may be 3 s late, because the master daemon cannot be nudged: %v", o.nudging), socketRemedy(o.nudging)
 		}
 	default:
 		s.Broken = true
@@ -103,7 +109,19 @@ func (p *path) status(o origin, now time.Time) api.SyncPath {
 	return s
 }
 
-const giveNetRaw = "give the agent CAP_NET_RAW"
+// socketRemedy returns the remedy for an error of a raw socket or a packet socket.
+func socketRemedy(err error) string {
+	var op *net.OpError
+	switch denied := errors.Is(err, os.ErrPermission); {
+	case denied && errors.As(err, &op) && op.Op == "write":
+		return "let this host's firewall send packets on lo"
+	case denied:
+		return "give the agent CAP_NET_RAW"
+	case errors.Is(err, syscall.EAFNOSUPPORT):
+		return "load the module af_packet, and let the agent use AF_PACKET and AF_INET sockets"
+	}
+	return "check that lo and sync.interface are up"
+}
 
 // cause returns why a path is broken, and the remedy.
 func (p *path) cause(o origin, streams, captured bool) (problem, remedy string) {
@@ -116,7 +134,7 @@ func (p *path) cause(o origin, streams, captured bool) (problem, remedy string) 
 		return "it does not hear the multicast on " + o.master.Interface,
 			"allow multicast between the directors (firewalls, sync.interface, IGMP snooping), or remove sync.transport from the table"
 	case o.capturing != nil:
-		return fmt.Sprintf("the master daemon's messages cannot be read: %v", o.capturing), giveNetRaw
+		return fmt.Sprintf("the master daemon's messages cannot be read: %v", o.capturing), socketRemedy(o.capturing)
 	case !captured:
 		return "the master daemon on " + o.master.Interface + " sends nothing", "let this host's firewall send UDP to " + o.master.Group.String() +
 			", and keep the sysctl net.ipv4.vs.sync_version at 1"

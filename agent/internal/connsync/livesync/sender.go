@@ -27,8 +27,9 @@ type Config struct {
 	Node    Node
 	Master  func() ipvs.Daemon // the running daemon, as the kernel lists it; zero = none
 	Table   func() ipvs.Table
+	Faults  func() []fault.Fault   // the warnings about this host's kernel
 	Serves  func() bool            // this director serves a group
-	Changed func() <-chan struct{} // returns a channel that is closed when Master or Table may have changed
+	Changed func() <-chan struct{} // returns a channel that is closed when Master, Table or Faults may have changed
 }
 
 // A Sender gets the records of this host's master daemon to the other directors. It is safe for concurrent use.
@@ -66,6 +67,11 @@ func (s *Sender) origin() origin {
 		return origin{}
 	}
 	o := origin{master: master, transport: table.Sync().Transport, nudged: table.Nudged()}
+	for _, f := range s.cfg.Faults() {
+		if f.Code == fault.NoPromptSync && o.nudged {
+			o.nudged, o.late, o.lateRemedy = false, f.Message, f.Remedy
+		}
+	}
 	if master.Interface == syncd.Loopback && o.transport == ipvs.SyncAuto {
 		o.transport = ipvs.SyncCluster
 	}

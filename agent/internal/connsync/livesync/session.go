@@ -148,11 +148,13 @@ func (s *session) nudge(renew, urgent bool) {
 		s.update(func() {
 			s.count++
 			s.probes[s.count%syncd.TokenNumbers] = probe{s.count, time.Now()}
-			s.origin.nudging, s.ordered = nil, s.nudger.Ordered()
+			s.ordered = s.nudger.Ordered()
 		})
 	}
 	if err = s.nudger.Nudge(syncd.Token{Sender: s.sender, Number: uint8(s.count % syncd.TokenNumbers)}, urgent); err != nil {
 		s.closeNudger()
+	}
+	if err != nil || s.origin.nudging != nil {
 		s.update(func() { s.origin.nudging = err })
 	}
 }

@@ -118,6 +118,15 @@ func (e *exam) modules(context.Context) (l findings) {
 	switch {
 	case e.table != nil && !services && len(e.table.AllVIPs()) > 0: // VIPs alone need no module
 		return nil
+	case host.Unprivileged():
+		if e.says(fault.Kernel) || e.says(fault.NoIPVS) {
+			return nil
+		}
+		f := l.add(fault.NoIPVS, "", "the kernel allows IPVS only in the initial user namespace")
+		if f.Remedy = fault.LeaveContainer; !services {
+			f.Severity, f.Message, f.Remedy = api.Note, f.Message+"; services need it, VIPs alone do not", ""
+		}
+		return l
 	case !hasIPVS():
 		f := l.add(fault.NoIPVS, "", "ip_vs is not loaded")
 		f.Remedy = "run modprobe ip_vs, and add ip_vs to a file in /etc/modules-load.d"
