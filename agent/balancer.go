@@ -91,7 +91,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.tenure = roleevents.OfDirector(e, current, b.path)
 	b.checker = servers.NewChecker(servers.Config{
-		Name: cfg.Node, Node: node, Replica: r, Role: current, Events: e,
+		Name: cfg.Node, DataDir: cfg.DataDir, Node: node, Replica: r, Role: current, Events: e,
 		Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "health"),
 	})
 	b.hooks = hooks.New(settings, e, b.checker, log.With("part", "hooks"))

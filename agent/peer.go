@@ -59,6 +59,8 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 		return peers.Answer(ctx, method, body, b.newVIPs.Answer)
 	case peers.Reach:
 		return peers.Answer(ctx, method, body, b.checker.Reach)
+	case peers.Pinged:
+		return peers.Answer(ctx, method, body, b.checker.Pinged)
 	case peers.Shortfall:
 		return json.Marshal(b.checker.Shortfall())
 	case peers.Drainer:

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -104,6 +105,8 @@ type attempt struct {
 	share   uint8 // result of a probe that has passed
 	pings   *pings
 	backlog *backlog
+	memory  *pinged.Memory
+	host    pinged.Host
 	trace   *Trace // nil: no trace is recorded
 	doubt   error  // the outcome if a UDP server is silent; see refuser.doubt
 

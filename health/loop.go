@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 )
 
 // probe is the state of one target.
@@ -34,6 +36,8 @@ type probe struct {
 	sockaddr unix.Sockaddr
 	connects netip.AddrPort // of sockaddr
 }
+
+func (p *probe) host() pinged.Host { return pinged.HostOf(&p.def.check, p.target.Address.Addr()) }
 
 // loop schedules the probes and counts their outcomes. All its state belongs to the goroutine of
 // Run, except for answers.
@@ -295,6 +299,9 @@ func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
 	changed := p.counter.next(err == nil, rules, now)
 	if !p.counter.decided {
 		return
+	}
+	if !p.counter.passing && errors.Is(err, errHostLost) {
+		l.prober.config.Pinged.Set(p.host(), pinged.Lost)
 	}
 	var result Result
 	if p.result != nil {

@@ -59,7 +59,7 @@ func TestKernelSilentUDP(t *testing.T) {
 		}
 	}
 	expect(true, "10.98.0.2 fd98::2 10.97.0.1")
-	expect(false, "10.98.0.3 fd98::3 10.97.0.2")
+	expect(false, "10.98.0.3 fd98::3")
 	there("nft 'add rule inet t in icmp type echo-request drop; add rule inet t in icmpv6 type echo-request drop'")
 	expect(true, "10.98.0.2 fd98::2")
 	there("ip addr flush dev far") // this host's kernel still takes it for reachable

@@ -12,14 +12,53 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-var errNoHost = errors.New("no answer, and the host does not answer pings either")
+var (
+	errNoHost     = errors.New("no answer, and the host does not answer pings either")
+	errHostLost   = errors.New("no answer, and the host no longer answers pings")
+	errNeverHeard = errors.New("the host has never answered a ping, so its silence passes")
+)
+
+// pinger returns the route to the server's host, and a function that pings the host and remembers an answer.
+func (a *attempt) pinger() (route, func(context.Context) error) {
+	r, learns := a.route, a.trace == nil
+	if a.target.Service != (ipvs.ServiceKey{}) { // through a service, where this director itself would answer
+		r = route{to: a.target.Address, device: a.device}
+	}
+	socket, noPings := a.pings.socket(r)
+	return r, func(ctx context.Context) error {
+		if noPings != nil {
+			return noPings
+		}
+		err := socket.ping(ctx, r.to.Addr())
+		if err == nil && learns {
+			a.memory.Set(a.host, pinged.Answers)
+		}
+		return err
+	}
+}
+
+// learnHost pings a host that is not known to answer. The ping outlives a probe that the server answers or refuses,
+// because the host's silence must count later.
+func (a *attempt) learnHost(ctx context.Context) {
+	if a.trace != nil || a.memory.Of(a.host) == pinged.Answers {
+		return
+	}
+	_, ping := a.pinger()
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+	go func() {
+		defer cancel()
+		_ = ping(ctx)
+	}()
+}
 
 // findHost returns nil if the server's host shows a sign of life before the deadline of ctx: it answers
 // a ping or, on a network of this director, ARP or neighbour discovery. It begins after a quarter of the
-// time, so that servers which answer the probe get no pings.
+// time, so that servers which answer the probe get no further pings.
 func (a *attempt) findHost(ctx context.Context) error {
 	began := time.Now()
 	deadline, _ := ctx.Deadline()
@@ -27,17 +66,7 @@ func (a *attempt) findHost(ctx context.Context) error {
 	if notify.Sleep(ctx, quarter); errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}
-	r := a.route
-	if a.target.Service != (ipvs.ServiceKey{}) { // through a service, where this director itself would answer
-		r = route{to: a.target.Address, device: a.device}
-	}
-	socket, noPings := a.pings.socket(r)
-	ping := func(ctx context.Context) error {
-		if noPings != nil {
-			return noPings
-		}
-		return socket.ping(ctx, r.to.Addr())
-	}
+	r, ping := a.pinger()
 	first := make(chan error, 1)
 	go func() { first <- ping(ctx) }()
 	var err error
@@ -57,11 +86,15 @@ func (a *attempt) findHost(ctx context.Context) error {
 		return nil
 	}
 	<-ctx.Done()
-	switch {
-	case n.answeredSince(began):
+	switch entry := n.entry(); {
+	case answeredSince(entry, began):
 		return nil
+	case entry == nil && !a.memory.Of(a.host).Expected():
+		return errNeverHeard
 	case isLocal(err):
 		return err
+	case entry == nil:
+		return errHostLost
 	}
 	return errNoHost
 }
@@ -84,7 +117,8 @@ func neighbourOf(r route) (n neighbour, isOwn bool) {
 	return neighbour{way.Index, r.to.Addr()}, false
 }
 
-// entry returns the kernel's entry, or nil unless the kernel itself has learned it from the host.
+// entry returns the kernel's entry, or nil unless the kernel itself asks the host: it does not on a tunnel, nor if the
+// entry is static or another program's.
 func (n neighbour) entry() *netlink.Neigh {
 	if n.link == 0 {
 		return nil
@@ -96,24 +130,25 @@ func (n neighbour) entry() *netlink.Neigh {
 	if err != nil || len(messages) == 0 {
 		return nil
 	}
-	const learned = unix.NUD_REACHABLE | unix.NUD_STALE | unix.NUD_DELAY | unix.NUD_PROBE
 	entry, err := netlink.NeighDeserialize(messages[0])
-	if err != nil || entry.State&learned == 0 || entry.Flags&^unix.NTF_ROUTER != 0 || entry.FlagsExt != 0 {
+	if err != nil || entry.State&(unix.NUD_NOARP|unix.NUD_PERMANENT) != 0 || entry.Flags&^unix.NTF_ROUTER != 0 || entry.FlagsExt != 0 {
 		return nil
 	}
 	return entry
 }
 
+// learned are the states of an entry whose host has answered.
+const learned = unix.NUD_REACHABLE | unix.NUD_STALE | unix.NUD_DELAY | unix.NUD_PROBE
+
 // solicit makes the kernel ask the host now; by itself it trusts an entry for up to a minute. The
 // entry stays usable meanwhile.
 func (n neighbour) solicit() {
-	if entry := n.entry(); entry != nil && entry.State != unix.NUD_PROBE {
+	if entry := n.entry(); entry != nil && entry.State&(learned&^unix.NUD_PROBE) != 0 {
 		_ = netlink.NeighSet(&netlink.Neigh{LinkIndex: n.link, IP: entry.IP, Flags: entry.Flags, State: unix.NUD_PROBE})
 	}
 }
 
-func (n neighbour) answeredSince(t time.Time) bool {
+func answeredSince(entry *netlink.Neigh, t time.Time) bool {
 	const tick = 10 * time.Millisecond // USER_HZ
-	entry := n.entry()
-	return entry != nil && time.Duration(entry.Confirmed)*tick <= time.Since(t)+2*tick
+	return entry != nil && entry.State&learned != 0 && time.Duration(entry.Confirmed)*tick <= time.Since(t)+2*tick
 }

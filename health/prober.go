@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -30,6 +31,8 @@ type Config struct {
 	// IsVirtual reports whether an address moves between the directors. Probes from it rest while this host
 	// lacks it, and are not in Status.Missing. Any goroutine may call it.
 	IsVirtual func(netip.Addr) bool
+	// Pinged remembers which hosts answer pings. With nil, only this Prober remembers them.
+	Pinged *pinged.Memory
 }
 
 // Certificate names the PEM files of a client certificate. Probes use a renewed file within a
@@ -65,6 +68,9 @@ type Prober struct {
 func New(c Config) *Prober {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Pinged == nil {
+		c.Pinged = &pinged.Memory{}
 	}
 	p := &Prober{hangUps: make(chan struct{}, hangUpLimit()), config: c, log: c.Logger, wake: notify.NewPing(), results: newResults()}
 	p.backlog = newBacklog(p.wake)

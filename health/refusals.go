@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 )
 
 const (
@@ -66,7 +67,7 @@ func (r *refusals) of(d *definition, host netip.Addr) *refuser {
 	return r.hosts[host]
 }
 
-func (d *definition) passesSilence() bool { return d.check.UDP != nil && d.check.UDP.Expect == "" }
+func (d *definition) passesSilence() bool { return pinged.Needs(d.check) }
 
 // rations reports whether a probe must wait for its turn: it depends on an ICMP error, or is likely to use one up.
 func (h *refuser) rations(d *definition, port uint16) bool {

@@ -3,6 +3,7 @@ package health
 import (
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -94,10 +95,11 @@ func (l *loop) stretched(interval ipvs.Duration) time.Duration {
 }
 
 // period returns the time between two probes. Targets that fail are probed at the full pace: a standby
-// that becomes active must not treat a recovered server as down.
+// that becomes active must not treat a recovered server as down. So are hosts that have yet to answer a ping: one
+// that starts and then dies with the active director must be known.
 func (l *loop) period(p *probe) time.Duration {
 	pace := l.work.Pace
-	if p.counter.decided && !p.counter.passing {
+	if p.counter.decided && !p.counter.passing || p.def.passesSilence() && l.prober.config.Pinged.Of(p.host()) == pinged.Presumed {
 		pace = 1
 	}
 	return l.stretched(p.def.check.Interval) * time.Duration(pace)

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -18,6 +19,8 @@ type Trace struct {
 	Missing bool   // neither a success nor a failure: Reason is a cause on this host
 	Took    time.Duration
 	Steps   []Step
+
+	Presumed bool // Passing, although neither the UDP server nor its host has shown a sign of life
 
 	start time.Time
 }
@@ -54,8 +57,8 @@ func (p *Prober) Once(ctx context.Context, check ipvs.Check, target Target) Trac
 // ask probes a target in the calling goroutine. A panic is a failure of the server, because an
 // answer has caused it. The caller must call hangUp afterwards.
 func (p *Prober) ask(ctx context.Context, d *definition, a *attempt, timeout time.Duration) (err error) {
-	a.backlog = p.backlog
 	target := a.target
+	a.backlog, a.memory, a.host = p.backlog, p.config.Pinged, pinged.HostOf(&d.check, target.Address.Addr())
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("a bug in ipvs-ha: the answer caused a panic: %v", cause)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -42,9 +43,10 @@ func askUDP(c *ipvs.UDPCheck) question {
 	}
 }
 
-// awaitRefusal passes a server that answers, and a silent one whose host is there. The ICMP error
+// awaitRefusal passes a server that answers, and a silent one unless its host is missing. The ICMP error
 // for a missing host takes seconds, if it comes at all.
 func (a *attempt) awaitRefusal(ctx context.Context, conn *conn, packet []byte) error {
+	a.learnHost(ctx)
 	search, cancel := context.WithCancel(ctx)
 	defer cancel()
 	found := make(chan error, 1)
@@ -59,9 +61,16 @@ func (a *attempt) awaitRefusal(ctx context.Context, conn *conn, packet []byte) e
 		return err
 	}
 	a.note("no ICMP error")
-	if err := <-found; err != nil {
+	switch err := <-found; {
+	case err == nil:
+		a.note("the host is there")
+	case !errors.Is(err, errNeverHeard):
 		return err
+	case a.trace == nil:
+		a.memory.Set(a.host, pinged.Presumed)
+	default:
+		a.note("%v", err)
+		a.trace.Presumed = a.doubt == nil
 	}
-	a.note("the host is there")
 	return a.doubt
 }

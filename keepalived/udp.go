@@ -29,7 +29,7 @@ func (c *converter) udpCheck(check *statement, p probe) probe {
 		}
 	}
 	if p.UDP.Expect == "" {
-		c.notes.add(Differs, check.Line, "UDP_CHECK", "keepalived takes silence as a success. Here the silent host must also answer pings, or be on a network of the director")
+		c.notes.add(Differs, check.Line, "UDP_CHECK", "keepalived takes silence as a success. Here it fails if the host has stopped answering pings or, on a network of the director, ARP")
 	}
 	if reply != "" {
 		p.UDP.Expect = "^" + bytePattern(reply) + c.replyLength(check, len(reply)/2)

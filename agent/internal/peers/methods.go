@@ -8,6 +8,7 @@ const (
 	Reconcile   = "reconcile"   // nothing -> nothing
 	Health      = "health"      // api.HealthQuery -> api.HealthReport: the results of the director's checks
 	Reach       = "reach"       // []health.Target -> []bool: does the director reach them now?
+	Pinged      = "pinged"      // servers.PingedQuestion -> []pinged.State
 	Services    = "services"    // api.ServicesQuery -> api.ServicesReport: the services as the director sees them
 	Connections = "connections" // ipvs.Target -> api.Connections; to the active director
 	Why         = "why"         // api.WhyQuery -> api.Why; to the active director

@@ -3,6 +3,7 @@ package servers
 import (
 	"context"
 	"log/slog"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/health/judge"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -63,11 +65,16 @@ type Checker struct {
 	blind     atomic.Bool                   // other directors reach servers that this one cannot; secondOpinion writes it
 	cutOff    atomic.Pointer[fault.Fault]   // only this director cannot reach some servers; nil = unknown; secondOpinion writes it
 	short     shortfall
+
+	pinged     *pinged.Memory
+	pingedPath string        // empty without a data directory
+	pruned     atomic.Uint64 // the revision to which keepPinged has adapted pinged
 }
 
 // Config holds what a Checker needs.
 type Config struct {
 	Name    string // of this node
+	DataDir string
 	Node    peers.Node
 	Replica *replica.Replica
 	Role    role.Reader
@@ -78,15 +85,21 @@ type Config struct {
 
 // NewChecker returns a Checker.
 func NewChecker(c Config) *Checker {
-	c.Probes.Logger = c.Logger
+	c.Probes.Logger, c.Probes.Pinged = c.Logger, &pinged.Memory{}
+	var path string
+	if c.DataDir != "" {
+		path = filepath.Join(c.DataDir, pingedFile)
+	}
 	return &Checker{
 		name: c.Name, node: c.Node, replica: c.Replica, role: c.Role, log: c.Logger, prober: health.New(c.Probes), events: c.Events,
-		questions: make(chan []health.Target, 1), queries: make(chan func(*judge.Judge)),
+		questions: make(chan []health.Target, 1), queries: make(chan func(*judge.Judge)), pinged: c.Probes.Pinged, pingedPath: path,
 	}
 }
 
 // Start starts the goroutines of c in group. The probes end with ctx. The verdicts follow the role until host ends.
 func (c *Checker) Start(ctx, host context.Context, group *errgroup.Group) {
+	stored := c.loadPinged()
+	group.Go(func() error { return c.keepPinged(ctx, stored) })
 	group.Go(func() error { return c.prober.Run(ctx) })
 	group.Go(func() error { return c.run(host) })
 	group.Go(func() error { return c.report(ctx) })

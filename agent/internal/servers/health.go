@@ -63,6 +63,7 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 		h.Warnings = append(h.Warnings, fmt.Sprintf("check %s has failed everywhere since it was changed %s ago (%d of %d: %s); its failures do not count until a server passes it",
 			w.Check, time.Since(w.Since).Round(time.Second), w.Failing, w.Targets, w.Reason))
 	}
+	h.Warnings = append(h.Warnings, c.presumedNote(table, query.Service)...)
 	status := c.prober.Status()
 	for _, m := range status.Missing {
 		h.Warnings = append(h.Warnings, fmt.Sprintf("no result for %d servers, such as %s: %s", m.Targets, m.Example.Address, m.Reason))

@@ -102,7 +102,8 @@ func (c *Checker) reachFromAll(ctx context.Context, question []health.Target) (m
 	defer cancel()
 	others = map[string][]bool{}
 	var wg sync.WaitGroup
-	wg.Go(func() { mine = c.reach(ctx, question) })
+	var own []health.Trace
+	wg.Go(func() { own = c.reach(ctx, question) })
 	var mu sync.Mutex
 	for _, m := range c.node.State().Members {
 		if m.Witness || m.Local || m.Waiting != "" || !m.Reachable {
@@ -119,29 +120,35 @@ func (c *Checker) reachFromAll(ctx context.Context, question []health.Target) (m
 		})
 	}
 	wg.Wait()
+	for i, trace := range own {
+		mine = append(mine, trace.Passing)
+		for _, theirs := range others {
+			theirs[i] = theirs[i] || trace.Presumed // such a target says nothing about either director
+		}
+	}
 	return mine, others
 }
 
 // maxReach is the maximum number of targets in one query.
 const maxReach = 200
 
-// reach probes the targets now, and reports for each whether it passes.
-func (c *Checker) reach(ctx context.Context, targets []health.Target) []bool {
+// reach probes the targets now.
+func (c *Checker) reach(ctx context.Context, targets []health.Target) []health.Trace {
 	ctx, cancel := context.WithTimeout(ctx, opinionTimeout*3/4) // so that the answer arrives in time
 	defer cancel()
 	checks := c.replica.State().Table().Checks()
-	passes := make([]bool, len(targets))
+	traces := make([]health.Trace, len(targets))
 	var wg sync.WaitGroup
 	for i, target := range targets {
 		if check, found := checks.Find(target.Check); found {
-			wg.Go(func() { passes[i] = c.prober.Once(ctx, check, target).Passing })
+			wg.Go(func() { traces[i] = c.prober.Once(ctx, check, target) })
 		}
 	}
 	wg.Wait()
-	return passes
+	return traces
 }
 
-// Reach answers a query from another director.
+// Reach answers a query from another director. Mere silence is no proof that this one reaches a server.
 func (c *Checker) Reach(ctx context.Context, question []health.Target) ([]bool, error) {
 	if len(question) > maxReach {
 		return nil, fmt.Errorf("request %s: %d targets, the limit is %d", peers.Reach, len(question), maxReach)
@@ -149,5 +156,9 @@ func (c *Checker) Reach(ctx context.Context, question []health.Target) ([]bool, 
 	if !c.role.Get().CaughtUp { // the checks may be missing here
 		return nil, fmt.Errorf("request %s: not yet caught up with the leader", peers.Reach)
 	}
-	return c.reach(ctx, question), nil
+	reached := make([]bool, len(question))
+	for i, trace := range c.reach(ctx, question) {
+		reached[i] = trace.Passing && !trace.Presumed
+	}
+	return reached, nil
 }
