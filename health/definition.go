@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -19,8 +20,9 @@ type definition struct {
 	check    ipvs.Check // with defaults
 	version  *int       // equal pointers: the checks differ only in timing, if at all
 	ask      question
-	halfOpen bool   // the connector can run the probes
-	silent   string // the reason reported for a timeout
+	halfOpen bool     // the connector can run the probes
+	silent   string   // the reason reported for a timeout
+	secrets  []string // that an answer may repeat
 	panicked atomic.Bool
 }
 
@@ -29,6 +31,7 @@ func (p *Prober) define(given ipvs.Check) *definition {
 	return &definition{
 		given: given, check: check, version: new(int), ask: p.questionOf(check),
 		halfOpen: check.TCP != nil && *check.TCP == ipvs.TCPCheck{},
+		secrets:  withheld.OfCheck(check),
 		silent:   timeoutReason(time.Duration(check.Timeout)),
 	}
 }
@@ -83,5 +86,5 @@ func (d *definition) reason(err error) string {
 	if err == context.DeadlineExceeded { // from the connector, for each silent server
 		return d.silent
 	}
-	return reasonOf(err, time.Duration(d.check.Timeout))
+	return withheld.Quotes(reasonOf(err, time.Duration(d.check.Timeout)), d.secrets)
 }

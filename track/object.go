@@ -2,14 +2,15 @@ package track
 
 import (
 	"cmp"
-	"encoding/json"
+	"crypto/sha256"
 	"fmt"
 	"net/netip"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -128,7 +129,8 @@ func (o Object) lag() time.Duration {
 	return time.Duration(o.Check.Interval)
 }
 
-// String returns a readable description of o.
+// String names o for people. It leaves out arguments and queries, which may contain passwords, so two objects can have
+// the same name.
 func (o Object) String() string {
 	c := o.Check
 	switch {
@@ -147,18 +149,20 @@ func (o Object) String() string {
 		if c.HTTP.TLS != nil {
 			scheme = "https://"
 		}
-		return scheme + cmp.Or(c.HTTP.Host, o.Address.String()) + cmp.Or(c.HTTP.Path, "/")
+		path, _, _ := strings.Cut(c.HTTP.Path, "?")
+		return scheme + cmp.Or(c.HTTP.Host, o.Address.String()) + cmp.Or(path, "/")
 	case c.Exec != nil:
-		var command []string
-		if json.Unmarshal([]byte(c.Exec.Run), &command) != nil {
-			return "command " + strings.Trim(c.Exec.Run, "[]")
-		}
-		for i, argument := range command { // JSON would show & as \u0026
-			command[i] = strconv.Quote(argument)
-		}
-		return "command " + strings.Join(command, ",")
+		return "command " + source.Escape(withheld.Program(withheld.Command(c.Exec.Run)[0]))
 	}
 	return c.Kind() + " " + o.Address.String()
+}
+
+// ID tells apart objects with the same name. It is the Tracked of their faults.
+func (o Object) ID() string {
+	if secrets := withheld.OfCheck(o.Check); len(secrets) > 0 {
+		return fmt.Sprintf("%s %x", o, sha256.Sum256(fmt.Appendf(nil, "%q", secrets)))
+	}
+	return o.String()
 }
 
 // Summary returns the key of o in a configuration, and a name by which hosts can compare it. The name
@@ -190,6 +194,7 @@ func (o Object) summary(own netip.Addr) (kind, name string) {
 		return "http", address + path
 	case c.Exec != nil:
 		program, _, _ := strings.Cut(strings.TrimPrefix(c.Exec.Run, `["`), `"`)
+		program, _, _ = strings.Cut(program, " -") // arguments in the same item, by mistake
 		return "exec", program
 	case o.Absent:
 		return "file", o.File + " (absent)"

@@ -6,9 +6,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-func TestCommandIsShownAsWritten(t *testing.T) {
-	o := Object{Check: ipvs.Check{Exec: &ipvs.ExecCheck{Run: `["/bin/sh","-c","a \u0026\u0026 b\u202e"]`}}}
-	if got, want := o.String(), `command "/bin/sh","-c","a && b\u202e"`; got != want {
+func TestCommandIsShownWithoutArguments(t *testing.T) {
+	o := Object{Check: ipvs.Check{Exec: &ipvs.ExecCheck{Run: `["/bin/a\u0026b\u202e","-c","secret"]`}}}
+	if got, want := o.String(), `command /bin/a&b\u202e`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

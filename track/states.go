@@ -1,11 +1,8 @@
 package track
 
-import (
-	"net/netip"
-	"strings"
-)
+import "net/netip"
 
-// State is the state of one object, without the arguments and queries that may contain passwords.
+// State is the state of one object.
 type State struct {
 	Kind, Name string // see Object.Summary
 	Primary    bool
@@ -21,11 +18,6 @@ func (t *Tracker) States(own netip.Addr) []State {
 	for i, e := range t.entries {
 		s := State{Primary: e.Primary, Failing: e.failing.Message, Unknown: e.unknown.Message}
 		s.Kind, s.Name = e.Summary(own)
-		if e.Check.Exec != nil || e.Check.HTTP != nil {
-			kind, name := e.summary(netip.Addr{})
-			short := strings.NewReplacer(e.String(), kind+" "+name)
-			s.Failing, s.Unknown = short.Replace(s.Failing), short.Replace(s.Unknown)
-		}
 		list[i] = s
 	}
 	return list

@@ -21,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 func checkerCommand() *cobra.Command {
@@ -49,14 +50,14 @@ an unprivileged user. Run it as root only if a command needs that.`,
 				return err
 			}
 			if unread != nil {
-				log.Error("the configuration has a mistake; running only the commands that were in effect", "error", unread)
+				log.Error("the configuration has a mistake; running only the commands that were in effect", "error", withheld.Mistake(unread))
 				cfg = configs.Config{}
 			}
 			if os.Geteuid() == 0 {
 				log.Warn("all commands run as root, including health checks; start the checker as another user unless a command needs root")
 			}
 			commands := cfg.Commands()
-			log.Info("started", "commands", slices.Sorted(maps.Keys(commands)), "socket", memory.Socket)
+			log.Info("started", "commands", withheld.Programs(commands), "socket", memory.Socket)
 			if unread == nil {
 				warnOf(log, cfg, fault.Hook)
 			}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 // Limits of a Checker.
@@ -130,7 +132,7 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	command, found := c.definition().Commands[q.Run]
 	if !found {
-		http.Error(w, fmt.Sprintf("no command %q: define it in the configuration, then run: ipvs-ha reload", q.Run), http.StatusNotFound)
+		http.Error(w, noCommand(q.Run), http.StatusNotFound)
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), maxTime)
@@ -156,11 +158,11 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 	defer runtime.UnlockOSThread()
 	p, err := start(append(slices.Clone(command), q.Args...), q.environment())
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
+		http.Error(w, strings.ReplaceAll(err.Error(), command[0], withheld.Program(command[0])), http.StatusInternalServerError)
 		return
 	}
-	_ = http.NewResponseController(w).Flush() // the command has started
-	end := p.wait(ctx)
+	_ = http.NewResponseController(w).Flush()                // the command has started
+	end := p.wait(ctx).without(withheld.Parameters(command)) // the client does not know those of checks.commands
 	if ctx.Err() == nil {
 		_ = json.NewEncoder(w).Encode(end) // fails when the client has gone
 	}

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"unicode"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 // Client runs commands in the checker of this host. It opens a connection for each command. Its
@@ -95,13 +97,18 @@ func (c *Client) run(ctx context.Context, q request) (end outcome, err error) {
 	if ctx.Err() != nil {
 		return end, fmt.Errorf("the command was killed: %w", ctx.Err())
 	}
-	if response.StatusCode != http.StatusOK {
-		return end, hostErrorf("%s", printable(text))
+	command := withheld.Command(q.Run)
+	switch response.StatusCode {
+	case http.StatusOK:
+	case http.StatusNotFound: // an older checker repeats the arguments
+		return end, hostErrorf("%s", noCommand(q.Run))
+	default:
+		return end, hostErrorf("%s", strings.ReplaceAll(printable(text), command[0], withheld.Program(command[0])))
 	}
 	if err := errors.Join(err, json.Unmarshal(text, &end)); err != nil {
 		return end, hostErrorf("the checker killed the command: it stopped, or %v have passed", maxTime)
 	}
-	return end, nil
+	return end.without(withheld.Parameters(command)), nil
 }
 
 // notStarted returns why a request got no response.

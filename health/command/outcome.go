@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 // request is the body of a request to the checker.
@@ -44,6 +46,19 @@ type outcome struct {
 	Status int    `json:"status"`          // exit status
 	Signal int    `json:"signal,omitzero"` // that terminated the command
 	Output string `json:"output,omitzero"` // at most maxOutput bytes
+}
+
+// without returns o without the secrets that a failed command repeats, as in a complaint about its arguments.
+func (o outcome) without(secrets []string) outcome {
+	if o.Status != 0 {
+		o.Output = withheld.Mask(o.Output, secrets)
+	}
+	return o
+}
+
+// noCommand is the refusal of a name that the checker does not know.
+func noCommand(name string) string {
+	return fmt.Sprintf("no command %q: define it in the configuration, then run: ipvs-ha reload", withheld.Program(withheld.Command(name)[0]))
 }
 
 // hostError is an error whose cause is on this host and not on the server. It matches the error in the

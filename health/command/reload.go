@@ -13,6 +13,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 // A Definition is what the administrator's configuration says about a Checker.
@@ -58,8 +60,8 @@ func (c *Checker) reload(w http.ResponseWriter, r *http.Request) {
 		err = errors.New("its configuration has other commands than that of the agent; give both the same --config")
 	}
 	if err != nil {
-		c.log.Error("the commands were not reloaded", "error", err)
-		http.Error(w, err.Error(), http.StatusConflict)
+		c.log.Error("the commands were not reloaded", "error", withheld.Mistake(err))
+		http.Error(w, withheld.Mistake(err), http.StatusConflict)
 		return
 	}
 	former, commands := c.definition(), map[string][]string{}
@@ -75,7 +77,7 @@ func (c *Checker) reload(w http.ResponseWriter, r *http.Request) {
 	}
 	c.use(Definition{commands, next.Linger})
 	if !maps.EqualFunc(commands, former.Commands, slices.Equal) {
-		c.log.Info("reloaded", "commands", slices.Sorted(maps.Keys(commands)))
+		c.log.Info("reloaded", "commands", withheld.Programs(commands))
 	}
 }
 

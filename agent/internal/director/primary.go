@@ -64,7 +64,7 @@ func (h *eligibility) followPrimary(cfg configs.Config, checks, by string) {
 func (h *eligibility) promote(o track.Object) {
 	for i, f := range h.tracked {
 		switch {
-		case f.Tracked != o.String() || f.Code.Rule().Bars:
+		case f.Tracked != o.ID() || f.Code.Rule().Bars:
 		case f.Code == fault.TrackedUnknown:
 			h.tracked[i].Code = fault.PrimaryUnknown
 		default:

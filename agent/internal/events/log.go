@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
 
@@ -108,6 +109,7 @@ func (e *Log) Add(event api.Event) {
 		event.Time = time.Now()
 	}
 	event.Time = event.Time.UTC().Truncate(time.Millisecond)
+	event.Cause = withheld.Older(event.Cause) // it may quote why another member has stepped down
 	if len(event.Cause) > maxCause {
 		event.Cause = strings.ToValidUTF8(event.Cause[:maxCause], "")
 	}
@@ -156,6 +158,7 @@ func (e *Log) restore(list []api.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, former := range list[max(0, len(list)-maxEvents):] {
+		former.Cause = withheld.Older(former.Cause)
 		e.remember(former)
 		e.number = max(e.number, api.EventNumber(former.ID))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 // A Node is this agent's view of the cluster, and its way to the other agents. *cluster.Node implements it.
@@ -38,7 +39,7 @@ func Call[Result any](ctx context.Context, node Node, id, method string, request
 	if body, err = node.Call(ctx, id, method, body); err != nil {
 		return result, err
 	}
-	if err := json.Unmarshal(body, &result); err != nil {
+	if err := json.Unmarshal(withheld.OlderJSON(body), &result); err != nil {
 		return *new(Result), fmt.Errorf("answer to %s: %w", method, err)
 	}
 	return result, nil

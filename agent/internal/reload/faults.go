@@ -1,7 +1,6 @@
 package reload
 
 import (
-	"errors"
 	"io/fs"
 	"os"
 	"strings"
@@ -9,7 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 // Faults returns how the file differs from the settings in effect. It does not block.
@@ -27,9 +26,9 @@ func (r *Reloader) report(file configs.Config, unread error) {
 	next := merge(running, file)
 	switch changed := changedKeys(running, next); {
 	case r.refusal != nil: // without Since it needs attention at once
-		list = append(list, fault.Fault{Code: fault.ConfigInvalid, Message: "the reload has failed, and the former settings stay in effect: " + brief(r.refusal)})
+		list = append(list, fault.Fault{Code: fault.ConfigInvalid, Message: "the reload has failed, and the former settings stay in effect: " + withheld.Mistake(r.refusal)})
 	case unread != nil: // someone may still be editing
-		list = append(list, fault.Fault{Code: fault.ConfigInvalid, Message: "the agent would not start again: " + brief(unread), Since: r.edited})
+		list = append(list, fault.Fault{Code: fault.ConfigInvalid, Message: "the agent would not start again: " + withheld.Mistake(unread), Since: r.edited})
 	case len(changed) > 0:
 		list = append(list, fault.Fault{Code: fault.ConfigChanged, Message: r.c.File + " has changes that are not reloaded: " + strings.Join(changed, ", ")})
 	}
@@ -40,18 +39,6 @@ func (r *Reloader) report(file configs.Config, unread error) {
 		list = append(list, *f)
 	}
 	r.faults.Store(&list)
-}
-
-// brief returns the first mistake in err, for status and events. More people read those than the file, so it quotes
-// no line, and nothing that may be the URL of a webhook.
-func brief(err error) string {
-	if mistake, ok := errors.AsType[*source.Error](err); ok && strings.Contains(mistake.Reason, "://") {
-		hidden := *mistake
-		hidden.Reason = "is not valid"
-		err = &hidden
-	}
-	line, _, _ := strings.Cut(err.Error(), "\n")
-	return line
 }
 
 // A stamp changes when a file or a socket is written, replaced or removed, or gets other permissions.

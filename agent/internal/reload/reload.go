@@ -24,6 +24,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 const (
@@ -165,8 +166,8 @@ func (r *Reloader) reload(ctx context.Context, by string) (a answer) {
 	r.confirm(ctx, true)
 	r.report(file, unread)
 	if r.refusal != nil {
-		r.c.Logger.Error("the configuration was not reloaded", "error", r.refusal)
-		r.c.Events.Add(api.Event{Kind: events.ReloadFailed, By: by, Cause: "asked by " + by + ", and nothing was changed: " + brief(r.refusal)})
+		r.c.Logger.Error("the configuration was not reloaded", "error", withheld.Mistake(r.refusal))
+		r.c.Events.Add(api.Event{Kind: events.ReloadFailed, By: by, Cause: "asked by " + by + ", and nothing was changed: " + withheld.Mistake(r.refusal)})
 		a.err = api.NewProblem(api.Refused, "nothing was changed: "+r.refusal.Error())
 	}
 	return a

@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
 
 // Interfaces returns the interfaces and addresses that cfg names and this host lacks.
@@ -88,9 +89,9 @@ func Programs(cfg configs.Config) []api.Fault {
 	for _, path := range programsOf(cfg) {
 		switch info, err := os.Stat(path); {
 		case errors.Is(err, fs.ErrPermission):
-			l.unchecked(path, "you may not look at this program", asRoot)
+			l.unchecked(withheld.Program(path), "you may not look at this program", asRoot)
 		case err != nil:
-			l.add(fault.Hook, path, "a command's program is missing").Remedy = "correct the path, and write each argument as its own list item"
+			l.add(fault.Hook, withheld.Program(path), "a command's program is missing").Remedy = "correct the path, and write each argument as its own list item"
 		case info.IsDir() || info.Mode()&0o111 == 0:
 			l.add(fault.Hook, path, "a command's program is not executable").Remedy = "correct the path, or run chmod +x"
 		}

@@ -20,10 +20,18 @@ type alert struct {
 	Annotations map[string]string `json:"annotations"`
 }
 
+// formatOf returns the format in effect.
+func formatOf(given configs.EventFormat, target *url.URL) configs.EventFormat {
+	if given == "" && strings.HasSuffix(strings.TrimSuffix(target.Path, "/"), alertsPath) {
+		return configs.AlertmanagerEvents
+	}
+	return given
+}
+
 // message returns the value whose JSON form a receiver gets for e.
 func message(format configs.EventFormat, target *url.URL, cluster string, e api.Event) any {
 	summary := fmt.Sprintf("ipvs-ha %s: %s: %s", cluster, e.Node, e.Kind)
-	if format == configs.AlertmanagerEvents || format == "" && strings.HasSuffix(strings.TrimSuffix(target.Path, "/"), alertsPath) {
+	if formatOf(format, target) == configs.AlertmanagerEvents {
 		return []alert{{
 			// Alertmanager merges alerts with equal labels: with the id, only the repeats of one event.
 			Labels:      map[string]string{"alertname": "IpvsHaEvent", "severity": "info", "cluster": cluster, "node": e.Node, "kind": e.Kind, "id": e.ID},

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -15,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
 
@@ -43,7 +43,7 @@ func (s *poster) Send(ctx context.Context, waiting []api.Event, _ int) outbox.Re
 	case metrics.Failed:
 		return outbox.Result{Err: err, Pause: pause}
 	case metrics.Refused:
-		return outbox.Result{Done: 1, Refused: true, Err: fmt.Errorf("%w; check the format in notify", err)}
+		return outbox.Result{Done: 1, Refused: true, Err: err}
 	}
 	return outbox.Result{Done: 1}
 }
@@ -54,44 +54,25 @@ func (s *poster) post(ctx context.Context, e api.Event) (_ metrics.Post, pause t
 	if err != nil {
 		return metrics.Failed, 0, err
 	}
-	body, err := json.Marshal(message(s.to.Format, target, s.cluster, e))
+	format, secrets := formatOf(s.to.Format, target), withheld.OfURL(target)
+	body, err := json.Marshal(message(format, target, s.cluster, e))
 	if err != nil {
 		return metrics.Refused, 0, err
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(append(body, '\n')))
 	if err != nil {
-		return metrics.Failed, 0, withoutURL(err)
+		return metrics.Failed, 0, withoutURL(err, secrets)
 	}
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("User-Agent", "ipvs-ha")
 	response, err := s.client.Do(request)
 	if err != nil {
-		return metrics.Failed, 0, withoutURL(err)
+		return metrics.Failed, 0, withoutURL(err, secrets)
 	}
 	defer response.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, 64<<10)) // allows the connection to be reused
-	result, err := judge(response.StatusCode)
+	answer, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10)) // also allows the connection to be reused
+	result, err := judge(response.StatusCode, format, reasonIn(answer, secrets))
 	return result, retryAfter(response.Header), err
-}
-
-// judge gives up an event only if the server objects to its content, so that it cannot block the later ones. Any
-// other refusal would hit them too.
-func judge(code int) (metrics.Post, error) {
-	if code/100 == 2 {
-		return metrics.Delivered, nil
-	}
-	err := fmt.Errorf("the server responded with %d %s", code, http.StatusText(code))
-	switch code {
-	case http.StatusBadRequest, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		return metrics.Refused, err
-	}
-	switch {
-	case code/100 == 3:
-		err = fmt.Errorf("%w; put the final URL into notify", err)
-	case code == http.StatusNotFound, code == http.StatusMethodNotAllowed:
-		err = fmt.Errorf("%w; check the URL's path, which for Alertmanager ends with %s", err, alertsPath)
-	}
-	return metrics.Failed, err
 }
 
 // checkRedirect follows only redirects that keep the event and its encryption. net/http turns the others into a GET.
@@ -120,11 +101,13 @@ func retryAfter(h http.Header) time.Duration {
 	return min(at.Sub(now), maxRetryAfter)
 }
 
-// withoutURL removes the URL from an error of net/http.
-func withoutURL(err error) error {
-	var failed *url.Error
-	if errors.As(err, &failed) {
-		return failed.Err
+// withoutURL removes the URL from an error of net/http, which also quotes an answer or a Location that it cannot read.
+func withoutURL(err error, secrets []string) error {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err
+	}
+	if text := withheld.Quotes(err.Error(), secrets); text != err.Error() {
+		return errors.New(text)
 	}
 	return err
 }

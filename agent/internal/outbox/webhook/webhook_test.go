@@ -165,7 +165,7 @@ func TestLastingFailureIsAFault(t *testing.T) {
 
 func TestWrongPathIsExplained(t *testing.T) {
 	for _, code := range []int{404, 405} {
-		if _, err := judge(code); !strings.Contains(fmt.Sprint(err), "Alertmanager ends with /api/v2/alerts") {
+		if _, err := judge(code, "", ""); !strings.Contains(fmt.Sprint(err), "Alertmanager ends with /api/v2/alerts") {
 			t.Errorf("%d: %v", code, err)
 		}
 	}

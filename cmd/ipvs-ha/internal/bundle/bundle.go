@@ -72,10 +72,22 @@ func Write(ctx context.Context, path string, s Sources) error {
 
 func collect(ctx context.Context, s Sources) []file {
 	r := &report{}
-	// These two come first: what they withhold is removed from all other files.
+	// These come first: what they withhold is removed from all other files.
 	config, unread := r.configuration(s.Config)
 	view, noTable := within(ctx, func(ctx context.Context) (api.TableView, error) { return s.Agent.Table(ctx, true) })
 	table := r.allow(tree(view.Table), "", tableKeys)
+	history, noHistory := within(ctx, s.Agent.History)
+	for _, revision := range history {
+		r.addWhole(revision.Message)
+	}
+	events, noEvents := within(ctx, func(ctx context.Context) (api.Events, error) {
+		return s.Agent.Events(ctx, api.EventQuery{Limit: maxNews})
+	})
+	for i, e := range events.Events {
+		if r.addWhole(e.Reason); e.Reason != "" {
+			events.Events[i].Reason, events.Events[i].Cause = withheld, strings.ReplaceAll(e.Cause, ": "+e.Reason, ": "+withheld)
+		}
+	}
 	r.text("version.txt", s.Version+"\n", nil)
 	r.value("findings.json", r.scrubTree(tree(s.Findings), ""), nil)
 	r.value("config.json", config, unread)
@@ -85,12 +97,8 @@ func collect(ctx context.Context, s Sources) []file {
 	r.value("status.json", r.scrubTree(tree(status), ""), err)
 	members, err := within(ctx, s.Agent.Members)
 	r.value("members.json", tree(members), err)
-	events, err := within(ctx, func(ctx context.Context) (api.Events, error) {
-		return s.Agent.Events(ctx, api.EventQuery{Limit: maxNews})
-	})
-	r.value("events.json", r.scrubTree(tree(events), ""), err)
-	history, err := within(ctx, s.Agent.History)
-	r.value("history.json", new(secrets).allow(tree(history), "", historyKeys), err)
+	r.value("events.json", r.scrubTree(tree(events), ""), noEvents)
+	r.value("history.json", new(secrets).allow(tree(history), "", historyKeys), noHistory)
 
 	r.text("kernel.txt", kernel(), nil)
 	r.commands(ctx, "addresses.txt", "ip -details -statistics address", "ip neighbour")

@@ -57,9 +57,6 @@ type secrets struct {
 
 // add withholds a value, and the parts of it that a message may quote.
 func (s *secrets) add(value string) {
-	if s.values == nil {
-		s.values = map[string]bool{}
-	}
 	parts := append([]string{value}, strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(" \t\r\n=&?", r) })...)
 	if u, err := url.Parse(value); err == nil && u.Host != "" {
 		password, _ := u.User.Password()
@@ -67,12 +64,10 @@ func (s *secrets) add(value string) {
 	}
 	for i, part := range parts {
 		// A plain word among several is no secret by itself, and texts need it.
-		if len(part) >= minSecret && (i == 0 || strings.Trim(part, "-abcdefghijklmnopqrstuvwxyz") != "" || len(part) > 3*minSecret) {
-			quoted := strconv.Quote(part)
-			s.values[part], s.values[quoted[1:len(quoted)-1]] = true, true
+		if i == 0 || strings.Trim(part, "-abcdefghijklmnopqrstuvwxyz") != "" || len(part) > 3*minSecret {
+			s.addWhole(part)
 		}
 	}
-	s.replacer = nil
 }
 
 // allow returns a tree with only the values at the allowed paths.
@@ -117,15 +112,34 @@ func (s *secrets) allow(v any, path string, allowed *regexp.Regexp) any {
 	return v
 }
 
-// The secrets that texts may hold from earlier configurations and tables.
+// The secrets that the journal may hold from older releases, and the reasons that operators have given.
 var shapes = []struct {
 	pattern *regexp.Regexp
 	with    string
 }{
-	{regexp.MustCompile(`iha1_[\w-]+`), withheld},                                                              // a token
-	{regexp.MustCompile(`(https?://)(?:[^\s/"]*@)?([^\s/?"\\]+)(?:[/?][^\s"\\]*[^\s"\\:,;])?`), "$1$2"},        // all of a URL but its host
-	{regexp.MustCompile(`(\[\\*"/[^"\\]*\\*"),\\*".*`), "$1," + withheld + "]"},                                // the arguments in configs.CommandName
+	{regexp.MustCompile(`iha1_[\w-]+`), withheld},                                                       // a token
+	{regexp.MustCompile(`(https?://)(?:[^\s/"]*@)?([^\s/?"\\]+)(?:[/?][^\s"\\]*[^\s"\\:,;])?`), "$1$2"}, // all of a URL but its host
+	{regexp.MustCompile(`(\[\\*"/[^"\\]*\\*"),\\*".*`), "$1," + withheld + "]"},                         // the arguments in configs.CommandName
+	{regexp.MustCompile(`(command \\*"/[^"\\]*\\*"),\\*".*`), "$1," + withheld},                         // of a tracked command
+	{regexp.MustCompile(`(:\d+: (?:track|hooks|checks|vip|notify|mail)\b[^"\n]*)".*`), "$1" + withheld}, // a wrong value in the configuration
+	{regexp.MustCompile(`(?m)((?:^|\]: |\\n) {4}).*`), "$1" + withheld},                                 // its line
+	{regexp.MustCompile(`(asked for it|drained it|asked to transfer leadership to [^\s:]+|in revision \d+(?: by [^:\n]+)?): .*`), "$1: " + withheld},
+	{regexp.MustCompile(`(drained real servers?: .*?) \(.*`), "$1 " + withheld},
+	{regexp.MustCompile(`(\bevent"?[=:]"?(?:` + operations + `)\b.*?): .*`), "$1: " + withheld},
 	{regexp.MustCompile(`(\b(?:args|output|stderr|headers)"?[=:])(?:"(?:[^"\\]|\\.)*"|\S+)`), "$1" + withheld}, // of a log line
+}
+
+// operations matches the kinds of the events whose cause ends with the operator's reason.
+const operations = `(?:server-)?(?:un)?drained|preferred|transferred|member-\w+|declared-dead|token-\w+|confirmed|reconciled|restored|vips-\w+`
+
+// addWhole withholds a text, but not its words.
+func (s *secrets) addWhole(text string) {
+	if s.values == nil {
+		s.values = map[string]bool{}
+	}
+	if quoted := strconv.Quote(text); len(text) >= minSecret {
+		s.values[text], s.values[quoted[1:len(quoted)-1]], s.replacer = true, true, nil
+	}
 }
 
 // scrub removes the secrets from free text.
