@@ -49,8 +49,11 @@ func DefaultLossLimit(next ipvs.Document) LossLimit {
 	if !slices.ContainsFunc(next.Services, func(s ipvs.Service) bool { return len(s.Destinations) > 0 }) {
 		return LossLimit{}
 	}
-	return LossLimit{Services: 3, Percent: 20}
+	return UsualLossLimit()
 }
+
+// UsualLossLimit returns the default limit for a new table that is not empty.
+func UsualLossLimit() LossLimit { return LossLimit{Services: 3, Percent: 20} }
 
 // Allows reports whether next may replace have in a command with that Only.
 func (l LossLimit) Allows(have, next ipvs.Table, only ipvs.Scope) bool {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
-	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -80,7 +79,7 @@ every kernel matches the table.`,
 				if needsForce(p.Plan) {
 					fmt.Fprintln(out, "# apply refuses this, unless you add --force")
 				}
-				if lost := impact.Deleted(view.Table, want); lost.Exceed(fsm.DefaultLossLimit(doc), only.Count(view.Table)) {
+				if lost := impact.Deleted(view.Table, want); lost.Exceed(lost.DefaultLimit(doc), only.Count(view.Table)) {
 					fmt.Fprintf(out, "# apply refuses this in a script, unless you add --allow-deletes %d\n", lost.Total())
 				}
 				_, err := fmt.Fprintf(out, "# revision %d: %s\n", view.Revision, cmp.Or(withVIPs(summary(p.Difference), &p.Difference, p.VIPs), "no changes"))

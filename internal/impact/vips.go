@@ -77,6 +77,9 @@ type Deletions struct {
 	Services int          // see ipvs.Losses
 	VIPs     []netip.Addr // without a service; any other VIP counts through its services
 	Used     []netip.Addr // those other VIPs
+
+	bare  int  // VIPs without a service before the change
+	keeps bool // the new table has a VIP
 }
 
 // Deleted returns what after takes away. It visits all services.
@@ -87,6 +90,12 @@ func Deleted(before, after ipvs.Table) Deletions {
 		for s := range before.Services() {
 			used[s.Key.Addr] = true
 		}
+		for _, v := range before.AllVIPs() {
+			if !used[v.Prefix.Addr()] {
+				d.bare++
+			}
+		}
+		d.keeps = len(after.AllVIPs()) > 0
 		for _, a := range c.Removed {
 			if used[a] {
 				d.Used = append(d.Used, a)
@@ -101,9 +110,20 @@ func Deleted(before, after ipvs.Table) Deletions {
 // Total returns the number that --allow-deletes must cover.
 func (d Deletions) Total() int { return d.Services + len(d.VIPs) }
 
-// Exceed reports whether d is too much for a command that may change that many services.
+// DefaultLimit returns the limit for the new table next, whose author has set none. A table of VIPs alone is no empty one,
+// unless it has just lost its services.
+func (d Deletions) DefaultLimit(next ipvs.Document) fsm.LossLimit {
+	if d.Services == 0 && d.keeps {
+		return fsm.UsualLossLimit()
+	}
+	return fsm.DefaultLossLimit(next)
+}
+
+// Exceed reports whether d is too much for a command that may change that many services. A VIP without a service counts as
+// one, but allows the loss of no further services.
 func (d Deletions) Exceed(limit fsm.LossLimit, services int) bool {
-	return d.Total() > limit.Services && d.Total()*100 > limit.Percent*services
+	exceeds := func(lost, of int) bool { return lost > limit.Services && lost*100 > limit.Percent*of }
+	return exceeds(d.Services, services) || exceeds(d.Total(), services+d.bare)
 }
 
 // Of returns a text such as "2 of 3 services and the VIP 10.9.0.1".

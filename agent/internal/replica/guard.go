@@ -48,7 +48,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		return plan, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
 	}
 	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 {
-		err = limitVIPs(w, c.Limit, before.Table(), after.Table())
+		err = limitVIPs(w, before.Table(), after.Table())
 	}
 	if err == nil && w.Rollback != nil {
 		err = reply.Problem(before.CheckRollback(*w.Rollback, w.AllowDeletes))
@@ -58,18 +58,20 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 
 // limitVIPs applies the limit on deletions to a write that removes VIPs. fsm counts only services, and only in a new
 // table, and its refusal names no address.
-func limitVIPs(w api.Write, limit *fsm.LossLimit, before, after ipvs.Table) error {
+func limitVIPs(w api.Write, before, after ipvs.Table) error {
+	lost, services := impact.Deleted(before, after), w.Only.Count(before)
+	var limit fsm.LossLimit
 	switch {
 	case w.AllowDeletes != nil:
-		limit = &fsm.LossLimit{Services: *w.AllowDeletes}
-	case w.Rollback != nil && (len(after.AllVIPs()) == 0 || after.Len() == 0 && before.Len() > 0):
-		limit = &fsm.LossLimit{}
-	case limit == nil:
+		limit.Services = *w.AllowDeletes
+	case w.Rollback != nil && (len(after.AllVIPs()) == 0 || after.Len() == 0 && before.Len() > 0): // may take nothing away
+	case w.Rollback != nil, w.Replace == nil:
 		return nil
+	default:
+		limit = lost.DefaultLimit(*w.Replace)
 	}
-	lost, services := impact.Deleted(before, after), w.Only.Count(before)
 	switch {
-	case !lost.Exceed(*limit, services):
+	case !lost.Exceed(limit, services):
 		return nil
 	case len(lost.VIPs) > 0:
 	case w.Rollback != nil && after.Len() == 0:
