@@ -68,7 +68,7 @@ func (k *Keeper) apply(p plan, again bool) {
 		defer k.trackForeign()
 	}
 	k.failures.set(fault.VIPAddresses, fault.OneLine(slices.Concat(
-		k.applyAll(addAddress, p.add, lost), k.applyAll(relabelAddress, p.relabel, nil),
+		k.applyAll(addAddress, p.add, lost), k.applyAll(readdAddress, p.readd, nil),
 		k.applyAll(removeAddress, p.remove, nil), k.applyAll(addSubnetRoute, p.subnetRoutes, nil),
 	)))
 	k.route()
@@ -104,10 +104,10 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 	}
 	var results []error
 	k.hostCurrent = k.hostCurrent && (kind == renewAddress || kind == addSubnetRoute)
-	k.adding = kind == addAddress || kind == relabelAddress
+	k.adding = kind == addAddress || kind == readdAddress
 	k.runBlocking(func() {
-		if kind == relabelAddress {
-			results = relabel(k.network, changes)
+		if kind == readdAddress {
+			results = readd(k.network, changes)
 		} else {
 			results = k.network.Apply(changes)
 		}
@@ -151,19 +151,26 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 	return errs
 }
 
-// relabel removes and adds each address in one system call, and returns the errors of the additions.
-func relabel(n network, changes []change) []error {
+// readd removes and adds each address, and returns the errors of the additions. A stand-in has the address meanwhile.
+// Otherwise the kernel would refuse its packets for a moment, and delete all routes with that source.
+func readd(n network, changes []change) []error {
+	const steps, addition = 4, 2 // the steps of one address share a system call, because they divide maxBatch
+	var all []change
+	for _, c := range changes {
+		for i, kind := range [steps]changeKind{addAddress, removeAddress, addAddress, removeAddress} {
+			c.kind, c.standIn = kind, i == 0 || i == steps-1
+			all = append(all, c)
+		}
+	}
 	errs := make([]error, len(changes))
-	for i, c := range changes {
-		pair := []change{c, c}
-		pair[0].kind, pair[1].kind = removeAddress, addAddress
-		if results := n.Apply(pair); results != nil {
-			errs[i] = results[1]
+	for i, err := range n.Apply(all) {
+		if i%steps == addition {
+			errs[i/steps] = err
 		}
 	}
 	return errs
 }
 
 func changeError(kind changeKind, a Address, err error) error {
-	return fmt.Errorf("%s %s: %w", [...]string{"add", "renew", "remove", "add a route to the subnet of", "change the label of"}[kind], a, err)
+	return fmt.Errorf("%s %s: %w", [...]string{"add", "renew", "remove", "add a route to the subnet of", "remove and add"}[kind], a, err)
 }

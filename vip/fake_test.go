@@ -138,7 +138,12 @@ func (h *fakeHost) Read() (host.Snapshot, error) {
 		}
 		seen.Addresses = append(seen.Addresses, host.Address{Prefix: a.Prefix, Index: h.links[a.Interface].Index, Lifetime: valid})
 	}
-	slices.SortFunc(seen.Addresses, func(a, b host.Address) int { return a.Prefix.Compare(b.Prefix) })
+	slices.SortFunc(seen.Addresses, func(a, b host.Address) int { // the host's own come first
+		if a.Prefix.Bits() != b.Prefix.Bits() {
+			return a.Prefix.Bits() - b.Prefix.Bits()
+		}
+		return a.Prefix.Compare(b.Prefix)
+	})
 	return seen, nil
 }
 

@@ -66,7 +66,7 @@ const (
 	renewAddress                     // resets the lifetime of the address
 	removeAddress                    // fails with an error that matches isGone if the host lacks the address
 	addSubnetRoute                   // adds a route to the subnet of the address, until the address is removed or the lifetime ends
-	relabelAddress                   // removes and adds the address, since the kernel cannot change a label; not for network.Apply
+	readdAddress                     // removes and adds the address, since the kernel cannot change a label or the order; not for network.Apply
 )
 
 // change is one change to the addresses of the host.
@@ -76,6 +76,7 @@ type change struct {
 	index    int // of the link
 	lifetime time.Duration
 	label    string
+	standIn  bool // concerns a second entry for the same IPv4 address
 }
 
 // network reads and changes the addresses of the host. Each call ends within a few seconds.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
@@ -28,7 +30,7 @@ type plan struct {
 	uplinks      []neighbor.Link // their interfaces
 	add          []Address
 	remove       []Address
-	relabel      []Address
+	readd        []Address // they have the wrong label, or come before an address of the host
 	labels       map[netip.Addr]string // of the wanted VIPs
 	subnetRoutes []Address             // VIPs with a subnet that the host has no other address in
 	held         []Address             // wanted VIPs that the host has
@@ -44,7 +46,7 @@ type plan struct {
 }
 
 // settled reports whether the host's addresses are as they should be.
-func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.relabel)+len(p.problems) == 0 }
+func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.readd)+len(p.problems) == 0 }
 
 // makePlan compares the addresses of the host with the VIPs. Only an owner wants them on the host.
 // A standby gets the same list of problems, so that an operator can fix them before a failover.
@@ -74,6 +76,7 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 		}
 	}
 	p.own, p.macs = identity(h, p.foreign)
+	early := tooEarly(h, all)
 	wanted := make(map[Address]bool, len(all))
 	seen := make(map[netip.Addr]bool, len(all))
 	for _, v := range all {
@@ -109,8 +112,8 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 		switch {
 		case !held:
 			p.add = append(p.add, a)
-		case have.Label != p.labels[a.Addr()]:
-			p.relabel = append(p.relabel, a)
+		case have.Label != p.labels[a.Addr()] || early[a.Addr()]:
+			p.readd = append(p.readd, a)
 		}
 		if held {
 			p.held = append(p.held, a)
@@ -135,6 +138,30 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	p.missing = slices.Compact(p.missing)
 	p.checkARPReplies(h, all)
 	return p
+}
+
+// tooEarly returns the IPv4 VIPs that come before their interface's first address of the host, or before one with a
+// subnet. The kernel, and many programs, take the first address for the host's. A new address comes after all others
+// except the secondary ones. In IPv6 the order cannot be chosen, and the kernel avoids VIPs because they are deprecated.
+func tooEarly(h host.Snapshot, all []Address) map[netip.Addr]bool {
+	isVIP := make(map[netip.Addr]bool, len(all))
+	for _, v := range all {
+		isVIP[v.Addr()] = true
+	}
+	early, before, hasOwn := map[netip.Addr]bool{}, map[int][]netip.Addr{}, map[int]bool{}
+	for _, a := range h.Addresses {
+		switch addr := a.Prefix.Addr(); {
+		case addr.Is6() || a.Scope != unix.RT_SCOPE_UNIVERSE || a.Flags&unix.IFA_F_SECONDARY != 0:
+		case a.Prefix.IsSingleIP() && a.Lifetime <= maxAddressLifetime: // also another cluster's, or both would keep moving
+			before[a.Index] = append(before[a.Index], addr)
+		case !isVIP[addr] && (!hasOwn[a.Index] || !a.Prefix.IsSingleIP()):
+			for _, v := range before[a.Index] {
+				early[v] = true
+			}
+			before[a.Index], hasOwn[a.Index] = nil, true
+		}
+	}
+	return early
 }
 
 // checkARPReplies reports interfaces that answer ARP for a VIP of another interface in the same

@@ -69,6 +69,9 @@ func (c change) message() netlink.Message {
 	if c.prefix.IsSingleIP() {
 		a.Flags = unix.IFA_F_NOPREFIXROUTE
 	}
+	if c.standIn {
+		a.Peer = netip.IPv4Unspecified()
+	}
 	switch c.kind {
 	case addSubnetRoute:
 		return c.routeMessage()

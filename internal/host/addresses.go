@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -25,6 +26,7 @@ type Address struct {
 	Flags    uint32 // IFA_F_*
 	Scope    uint8  // RT_SCOPE_*
 	Metric   uint32 // of the route to Prefix; only for requests
+	Peer     netip.Addr // IPv4 entries that differ in it may have the same address; only for requests
 }
 
 // Addr converts an address of package net, which may keep IPv4 in 16 bytes. It returns the zero value for nil.
@@ -85,7 +87,7 @@ func (a Address) request(kind netlink.HeaderType, flags netlink.HeaderFlags) net
 	}
 	e := netlink.NewAttributeEncoder()
 	e.Bytes(unix.IFA_LOCAL, a.Prefix.Addr().AsSlice())
-	e.Bytes(unix.IFA_ADDRESS, a.Prefix.Addr().AsSlice())
+	e.Bytes(unix.IFA_ADDRESS, cmp.Or(a.Peer, a.Prefix.Addr()).AsSlice())
 	if kind == unix.RTM_NEWADDR {
 		if a.Label != "" {
 			e.String(unix.IFA_LABEL, a.Label)
