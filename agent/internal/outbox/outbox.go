@@ -240,6 +240,6 @@ func (s *sender) judge(r Result) {
 		s.since = time.Now()
 	}
 	if s.errors > tolerated || r.Lasting {
-		s.Faults.raise(s, r.Err)
+		s.Faults.raise(s, s.to.Name, s.since, r.Err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
@@ -51,13 +52,17 @@ type Config struct {
 
 // Run mails events until ctx ends, which is after the last event.
 func Run(ctx context.Context, c Config) error {
+	later := openQueue(c)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { later.run(ctx) })
 	box := outbox.Config{Dir: c.Settings.Get().DataDir, Prefix: "mailed-", Settings: c.Settings, Events: c.Events, Faults: c.Faults, Logger: c.Logger}
 	outbox.Run(ctx, box, func(cfg configs.Config) []outbox.Receiver {
 		m := cfg.Mail
 		if !m.On() {
 			return nil // the outbox forgets where mail had stopped
 		}
-		return []outbox.Receiver{{Name: "mail " + m.Address(), Settings: m, Carrier: &mailer{courier: courier{cfg, c.Dial}}, Wants: func(e api.Event) bool {
+		return []outbox.Receiver{{Name: "mail " + m.Address(), Settings: m, Carrier: &mailer{courier: courier{cfg, c.Dial}, later: later}, Wants: func(e api.Event) bool {
 			topic, mailed := topics[e.Kind]
 			return mailed && (len(m.Events) == 0 || slices.ContainsFunc(m.Events, func(s string) bool { return strings.EqualFold(s, topic) }))
 		}}}
@@ -84,7 +89,7 @@ func Try(ctx context.Context, cfg configs.Config) error {
 		return errors.New("the configuration has no mail; add it, such as mail: {to: ops@example.org, server: localhost}")
 	}
 	text := fmt.Sprintf("This is a test. Node %s of the cluster %s can send mail.\n", cfg.Node, cfg.Cluster.Name)
-	if _, err := (courier{Settings: cfg}).submit(ctx, "test", text); err != nil {
+	if err := (courier{Settings: cfg}).submit(ctx, newLetter(cfg, "test", text)).problem(); err != nil {
 		return fmt.Errorf("mail %s: %w", cfg.Mail.Address(), err)
 	}
 	return nil
@@ -94,17 +99,23 @@ func Try(ctx context.Context, cfg configs.Config) error {
 type mailer struct {
 	courier
 	pacer
+	later *queue
 }
 
 // Send sends all waiting events in one mail.
 func (m *mailer) Send(ctx context.Context, waiting []api.Event, lost int) outbox.Result {
-	end, err := m.submit(ctx, summary(waiting), body(m.Settings, waiting, lost))
-	switch end {
+	l := newLetter(m.Settings, summary(waiting), body(m.Settings, waiting, lost))
+	a := m.submit(ctx, l)
+	switch a.outcome {
 	case failed:
-		return outbox.Result{Err: err}
+		return outbox.Result{Err: a.problem()}
 	case denied:
-		return outbox.Result{Err: err, Lasting: true, Pause: refusedPause}
+		return outbox.Result{Err: a.problem(), Lasting: true, Pause: refusedPause}
 	}
 	m.sent()
-	return outbox.Result{Done: len(waiting), Refused: end == unwanted, Err: err, Lasting: true}
+	if a.outcome == unwanted {
+		return outbox.Result{Done: len(waiting), Refused: true, Err: a.err, Lasting: true}
+	}
+	m.later.add(l, a)
+	return outbox.Result{Done: len(waiting), Err: a.refusal, Lasting: true}
 }

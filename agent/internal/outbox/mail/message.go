@@ -2,11 +2,13 @@ package mail
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	gomail "github.com/wneessen/go-mail"
 
@@ -17,16 +19,43 @@ import (
 
 const maxListed = 100 // events in a mail
 
-// compose returns a mail in plain text. Its headers hold only settings that configs has checked, and subject.
-func compose(cfg configs.Config, subject, text string) (*gomail.Msg, error) {
+// A letter is a mail with the recipients that still lack it.
+type letter struct {
+	ID      string    `json:"id"`
+	Date    time.Time `json:"date"`
+	Subject string    `json:"subject"`
+	Text    string    `json:"text"`
+	To      []string  `json:"to"`
+}
+
+func newLetter(cfg configs.Config, subject, text string) letter {
+	return letter{ID: rand.Text() + "@" + hostName(cfg), Date: time.Now(), Subject: subject, Text: text, To: recipients(cfg.Mail)}
+}
+
+// recipients returns the addresses for the envelope, each once.
+func recipients(m configs.Mail) []string {
+	message := gomail.NewMsg()
+	_ = message.To(m.To...) // compose reports the error
+	list, _ := message.GetRecipients()
+	seen := map[string]bool{}
+	return slices.DeleteFunc(list, func(to string) (again bool) {
+		again, seen[to] = seen[to], true
+		return again
+	})
+}
+
+// compose returns a mail in plain text. Its headers hold only settings that configs has checked, and the subject.
+func compose(cfg configs.Config, l letter) (*gomail.Msg, error) {
 	from := cfg.Mail.From
 	if from == "" && configs.CheckMailbox(cfg.Mail.User) == nil { // providers accept only the account's own address
 		from = cfg.Mail.User
 	}
 	m := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
-	m.Subject(fmt.Sprintf("ipvs-ha %s: %s: %s", cfg.Cluster.Name, cfg.Node, subject))
+	m.Subject(fmt.Sprintf("ipvs-ha %s: %s: %s", cfg.Cluster.Name, cfg.Node, l.Subject))
+	m.SetMessageIDWithValue(l.ID)
+	m.SetDateWithValue(l.Date)
 	m.SetGenHeader("Auto-Submitted", "auto-generated") // no vacation replies
-	m.SetBodyString(gomail.TypeTextPlain, text)
+	m.SetBodyString(gomail.TypeTextPlain, l.Text)
 	return m, errors.Join(m.From(cmp.Or(from, "ipvs-ha@"+hostName(cfg))), m.To(cfg.Mail.To...))
 }
 

@@ -34,31 +34,72 @@ const (
 	accepted                // for at least one recipient
 )
 
-// submit sends one mail. It drives the SMTP client itself, because the library's own sequence sends to nobody if one
-// recipient is refused, and does not end with ctx.
-func (c courier) submit(ctx context.Context, subject, text string) (outcome, error) {
+// An attempt is the result of submitting a letter.
+type attempt struct {
+	outcome
+	err error // why nobody has got it
+
+	// The recipients that were left out, and the server's reasons.
+	deferred, refused []string
+	deferral, refusal error
+}
+
+// problem returns all that went wrong.
+func (a attempt) problem() error { return joined(a.err, a.deferral, a.refusal) }
+
+// joined is errors.Join on one line.
+func joined(errs ...error) error {
+	if err := errors.Join(errs...); err != nil {
+		return errors.New(strings.ReplaceAll(err.Error(), "\n", "; "))
+	}
+	return nil
+}
+
+// submit sends one mail. If the server hangs up because of one recipient, it tries the others once more.
+func (c courier) submit(ctx context.Context, l letter) attempt {
+	first, untried := c.converse(ctx, l)
+	if len(untried) == 0 {
+		return first
+	}
+	l.To = untried
+	a, untried := c.converse(ctx, l)
+	a.deferred, a.deferral = slices.Concat(first.deferred, a.deferred, untried), first.deferral
+	a.refused, a.refusal = slices.Concat(first.refused, a.refused), cmp.Or(first.refusal, a.refusal)
+	return a
+}
+
+// converse makes one connection. It drives the SMTP client itself, because the library's own sequence sends to nobody if
+// one recipient is refused, and does not end with ctx.
+func (c courier) converse(ctx context.Context, l letter) (a attempt, untried []string) {
 	m := c.Settings.Mail
-	message, err := compose(c.Settings, subject, text)
+	message, err := compose(c.Settings, l)
 	if err != nil {
-		return denied, err
+		return attempt{outcome: denied, err: err}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 	defer cancel() // closes the connection
-	end := failed
 	client, err := c.connect(ctx)
-	if err == nil {
-		end, err = transfer(client, message)
+	if a.err = err; err == nil {
+		a, untried = transfer(client, message, l.To)
 	}
 	switch {
-	case err == nil:
-		return end, nil
-	case end == failed && permanent(err):
-		end = denied
-	case end == failed && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return end, fmt.Errorf("no answer within %v; check the server's port, mail.tls and the firewall", m.Timeout)
+	case a.outcome != failed || a.err == nil:
+	case permanent(a.err):
+		a.outcome = denied
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		a.err = fmt.Errorf("no answer within %v; check the server's port, mail.tls and the firewall", m.Timeout)
 	}
-	text = source.Escape(err.Error()) // it quotes the server
-	return end, errors.New(strings.ToValidUTF8(text[:min(len(text), maxError)], ""))
+	a.err, a.deferral, a.refusal = printable(a.err), printable(a.deferral), printable(a.refusal)
+	return a, untried
+}
+
+// printable escapes and shortens an error that quotes the server.
+func printable(err error) error {
+	if err == nil {
+		return nil
+	}
+	text := source.Escape(err.Error())
+	return errors.New(strings.ToValidUTF8(text[:min(len(text), maxError)], ""))
 }
 
 func permanent(err error) bool {
@@ -156,41 +197,73 @@ func login(client *smtp.Client, host, user, password string) error {
 	return nil
 }
 
-// transfer sends the message to the recipients that the server accepts. The error names the others.
-func transfer(client *smtp.Client, message *gomail.Msg) (outcome, error) {
-	from, noSender := message.GetSender(false)
-	recipients, noRecipients := message.GetRecipients()
-	if err := cmp.Or(noSender, noRecipients); err != nil {
-		return denied, err
+// transfer sends the message to those of the recipients that the server accepts. If the server hangs up at one of
+// them, untried has those that it has not objected to.
+func transfer(client *smtp.Client, message *gomail.Msg, recipients []string) (a attempt, untried []string) {
+	from, err := message.GetSender(false)
+	if err != nil {
+		return attempt{outcome: denied, err: err}, nil
 	}
 	if err := client.Mail(from); err != nil {
-		return failed, fmt.Errorf("sender %s: %w", from, err)
+		return attempt{err: fmt.Errorf("sender %s: %w", from, err)}, nil
 	}
-	var refusal error
-	var refused []string
-	for _, to := range recipients {
-		if err := client.Rcpt(to); err != nil {
-			refusal, refused = cmp.Or(refusal, err), append(refused, to)
+	taken, open, err := a.address(client, recipients)
+	switch {
+	case err != nil:
+		a.err = err
+		return a, nil
+	case !open:
+		return a, taken
+	case len(taken) == 0:
+		if len(a.deferred) == 0 {
+			a.outcome = denied
 		}
-	}
-	if refusal != nil {
-		refusal = fmt.Errorf("recipient %s: %w", strings.Join(refused, ", "), refusal)
-	}
-	if len(refused) == len(recipients) {
-		return failed, refusal
+		return a, nil
 	}
 	w, err := client.Data()
 	if err == nil {
 		_, err = message.WriteTo(w)
 	}
-	if err != nil {
-		return failed, fmt.Errorf("send the mail: %w", err)
+	if err == nil {
+		if err = w.Close(); permanent(err) {
+			a.outcome, a.err = unwanted, fmt.Errorf("the server refused the mail: %w", err)
+			return a, nil
+		}
 	}
-	if err := w.Close(); permanent(err) {
-		return unwanted, fmt.Errorf("the server refused the mail: %w", err)
-	} else if err != nil {
-		return failed, fmt.Errorf("send the mail: %w", err)
+	if err != nil {
+		a.err = fmt.Errorf("send the mail: %w", err)
+		return a, nil
 	}
 	_ = client.Quit() // the server has the mail
-	return accepted, refusal
+	a.outcome = accepted
+	return a, nil
+}
+
+// address names the recipients to the server, and notes those that it defers or refuses. It returns the others.
+func (a *attempt) address(client *smtp.Client, recipients []string) (others []string, open bool, err error) {
+	const closing, tooMany = 421, 552 // the latter is temporary here: RFC 5321, section 4.5.3.1.10
+	open = true
+	for _, to := range recipients {
+		var err error
+		if open {
+			err = client.Rcpt(to)
+		}
+		switch reply, replied := errors.AsType[*textproto.Error](err); {
+		case err == nil:
+			others = append(others, to)
+		case !replied:
+			return nil, false, fmt.Errorf("recipient %s: %w", to, err)
+		case permanent(err) && (reply.Code != tooMany || len(others) == 0):
+			a.refused, a.refusal = append(a.refused, to), cmp.Or(a.refusal, err)
+		default:
+			a.deferred, a.deferral, open = append(a.deferred, to), cmp.Or(a.deferral, err), reply.Code != closing
+		}
+	}
+	if a.refusal != nil {
+		a.refusal = fmt.Errorf("recipient %s: %w", strings.Join(a.refused, ", "), a.refusal)
+	}
+	if a.deferral != nil {
+		a.deferral = fmt.Errorf("recipient %s is deferred: %w", strings.Join(a.deferred, ", "), a.deferral)
+	}
+	return others, open, nil
 }
