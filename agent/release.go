@@ -29,14 +29,18 @@ import (
 // would restore all of them. Release succeeds if there is nothing to remove.
 //
 // If the agent has crashed while it led, the other members are told that its lease is free. The host stops serving
-// groups, but stays in reserve for them.
+// groups, but stays in reserve for them. With vip.attach, the fence stays while another program has a VIP on this host.
 func Release(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, false) }
 
 // ReleaseAll is like Release, but the host also stops announcing and accepting the addresses of groups.
 func ReleaseAll(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, true) }
 
 func release(ctx context.Context, cfg configs.Config, all bool) error {
-	released := vip.Release(cfg.DataDir)
+	releaseVIPs := vip.Release
+	if cfg.VIP.Attach.On() && !all {
+		releaseVIPs = vip.ReleaseBehindFence
+	}
+	released := releaseVIPs(cfg.DataDir)
 	if released == nil && !vip.PermitMayRun() {
 		defer releaseLease(ctx, cfg)()
 	}

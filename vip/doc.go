@@ -19,9 +19,9 @@
 // A director that is also a real server has the VIPs on its loopback interface, and its fence admits
 // packets that another director has forwarded: see RealServer.
 //
-// The Keeper never takes over or removes an address that another program configured. The ownership
-// record, a file that is written before an address is added, lists the Keeper's addresses. The same holds
-// for the routes and rules of the VIPs, which carry a protocol number of their own.
+// The Keeper never takes over or removes an address that another program configured, except the owner's own entry
+// for a VIP: see makePlan. The ownership record, a file that is written before an address is added, lists the Keeper's
+// addresses. The routes and rules of the VIPs carry a protocol number of their own.
 //
 // # Structure
 //

@@ -65,6 +65,8 @@ type Keeper struct {
 	planned        time.Duration // when the scan began that plan is from
 	repaired       uint64
 	lastRepaired   netip.Addr
+	reclaimed      Address // see noteReclaimed
+	reclaimedUntil time.Duration
 	foreignCount   uint64
 	lastForeign    Foreign
 

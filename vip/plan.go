@@ -19,9 +19,11 @@ import (
 type policy struct {
 	allow    []netip.Prefix // empty: the subnets of the VIP's interface
 	recorded map[Address]bool
-	admitted []netip.Addr        // VIPs of the real server on this host, as the fence knows them: sorted
-	hops     map[netip.Addr]bool // next hops of the host's routes; nil: not read yet
-	foresees bool                // the plan is for Examine, which only warns of disabled IPv6
+	admitted []netip.Addr           // VIPs of the real server on this host, as the fence knows them: sorted
+	hops     map[netip.Addr]bool    // next hops of the host's routes; nil: not read yet
+	covered  map[netip.Addr]bool    // by the fence: these VIPs had started before another program added them
+	held     map[netip.Addr]Address // as of the last scan
+	foresees bool                   // the plan is for Examine, which only warns of disabled IPv6
 }
 
 // plan lists the changes that bring a host's addresses to the desired state.
@@ -30,11 +32,12 @@ type plan struct {
 	uplinks      []neighbor.Link // their interfaces
 	add          []Address
 	remove       []Address
-	readd        []Address // they have the wrong label, or come before an address of the host
+	readd        []Address             // they have the wrong label, or come before an address of the host
 	labels       map[netip.Addr]string // of the wanted VIPs
 	subnetRoutes []Address             // VIPs with a subnet that the host has no other address in
 	held         []Address             // wanted VIPs that the host has
 	ours         []Address             // addresses on the host that ipvs-ha added
+	reclaimed    []Address             // those of ours that another program has made permanent
 	foreign      map[netip.Addr]bool
 	expiring     []netip.Addr        // those of foreign with the lifetime of a VIP
 	served       map[netip.Addr]bool // VIPs on the loopback interface, for the real server on this host
@@ -50,6 +53,10 @@ func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.readd)+len
 
 // makePlan compares the addresses of the host with the VIPs. Only an owner wants them on the host.
 // A standby gets the same list of problems, so that an operator can fix them before a failover.
+//
+// Another program's copy of a started VIP on the VIP's interface is no obstacle, because the fence covers it. Cloud
+// images add one wherever the VIP goes, so a move would not help. If the copy has the VIP's own form, the kernel has
+// only one entry for both, which the owner treats as its own: otherwise the address would outlast the lease.
 func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	p := plan{foreign: map[netip.Addr]bool{}, served: map[netip.Addr]bool{}, labels: map[netip.Addr]string{}}
 	names := map[int]string{}
@@ -58,15 +65,27 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	}
 	present := make(map[Address]host.Address, len(h.Addresses)) // the addresses in p.ours
 	others := map[netip.Addr]Address{}
+	started, copied := make(map[Address]bool, len(all)), map[Address]bool{}
+	for _, v := range all {
+		started[v.withoutSubnet()] = r.covered[v.Addr()] && r.recorded[v.withoutSubnet()]
+	}
 	for _, ha := range h.Addresses {
 		a := Address{Prefix: ha.Prefix, Interface: names[ha.Index]}
 		if a == onLoopback(a.Addr()) && ha.Lifetime == host.Forever && r.servesLocally(a) { // an owner's VIP on lo has a lifetime
 			p.served[a.Addr()] = true
 			continue
 		}
-		if ours(a, ha, r.recorded) {
+		isOurs, usable := ours(a, ha, r.recorded), ha.Flags&unix.IFA_F_TENTATIVE == 0
+		if !isOurs && started[a] && usable && (owner || r.held[a.Addr()] == a) {
+			isOurs, p.reclaimed = true, append(p.reclaimed, a)
+		}
+		if isOurs {
 			present[a] = ha
 			p.ours = append(p.ours, a)
+			continue
+		}
+		if v := a.withoutSubnet(); started[v] && usable && (v == a || v.Addr().Is4()) { // IPv6 has one entry for each address
+			copied[v] = true
 			continue
 		}
 		others[ha.Prefix.Addr()] = a
@@ -93,6 +112,9 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 			}
 		}
 		have, held := present[a]
+		if copied[a] {
+			p.problems = append(p.problems, a.fault(fault.VIPCopied, alreadyOn(a.Interface)))
+		}
 		reason := obstacle(h, a, others, r)
 		if reason != "" {
 			p.problem(a, reason)
@@ -218,7 +240,7 @@ func obstacle(h host.Snapshot, a Address, others map[netip.Addr]Address, p polic
 		return "a route of this host uses the address as its next hop"
 	}
 	if o, ok := others[a.Addr()]; ok {
-		return fmt.Sprintf("already configured on interface %s of this host, not by ipvs-ha: remove it there, or from the VIPs", o.Interface)
+		return alreadyOn(o.Interface) + ": remove it there, or from the VIPs"
 	}
 	if !p.allows(h, l, a) {
 		if len(p.allow) > 0 {
@@ -239,6 +261,10 @@ func obstacle(h host.Snapshot, a Address, others map[netip.Addr]Address, p polic
 		return "interface " + a.Interface + " has no carrier"
 	}
 	return ""
+}
+
+func alreadyOn(name string) string {
+	return "already configured on interface " + name + " of this host, not by ipvs-ha"
 }
 
 // lacksIPv6 returns why l cannot have a because of its family, or "". Without it, only an owner would notice.

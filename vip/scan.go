@@ -41,7 +41,8 @@ func (k *Keeper) reconcile(r request, active bool) {
 	var refused []fault.Fault
 	if !stands {
 		all := withPrimaryNames(k.host, r.all)
-		k.plan = makePlan(k.host, all, active, policy{allow: k.allow, recorded: recorded, admitted: k.guard.admitted.VIPs, hops: hops})
+		k.plan = makePlan(k.host, all, active, policy{allow: k.allow, recorded: recorded, admitted: k.guard.admitted.VIPs, hops: hops, covered: k.guard.covered, held: k.held})
+		k.noteReclaimed()
 		k.plan.all, k.plan.uplinks, k.planned = all, linksFor(k.host, all), k.lastScan
 		k.routing.accepted, refused = planRouting(k.host, all, k.allow)
 	}
@@ -69,6 +70,19 @@ func (k *Keeper) reconcile(r request, active bool) {
 	k.failures.set(fault.VIPRoutes, cmp.Or(hopsErr, k.routing.err, conflictsErr))
 	if len(k.failures) == 0 {
 		k.nextScan = min(k.lastScan+maxScanInterval, k.now()+k.untilBeat(maxScanInterval))
+	}
+}
+
+// reclaimNote is how long the status mentions that another program had made a VIP permanent.
+const reclaimNote = 10 * time.Minute
+
+// noteReclaimed adds the last such VIP to the problems of the plan. The next renewal leaves no other trace.
+func (k *Keeper) noteReclaimed() {
+	if list := k.plan.reclaimed; len(list) > 0 {
+		k.reclaimed, k.reclaimedUntil, k.expires = list[0], k.now()+reclaimNote, 0
+	}
+	if k.now() < k.reclaimedUntil {
+		k.plan.problems = append(k.plan.problems, k.reclaimed.fault(fault.VIPReclaimed, "another program had made the address permanent; the agent has restored its lifetime"))
 	}
 }
 

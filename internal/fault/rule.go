@@ -83,6 +83,7 @@ const LeaveContainer = "an unprivileged container can hold VIPs, but cannot use 
 
 // Remedies that several codes share.
 const (
+	cloudHelpers  = "in a cloud, keep amazon-ec2-net-utils or nm-cloud-setup from adding it: see clouds.md"
 	lookAgain     = "check again in a moment"
 	repairTracked = "repair it, or correct vip.interface, sync.interface or track in the configuration"
 	startAgents   = "start the agent there, or repair the network"
@@ -119,6 +120,8 @@ var rules = map[Code]Rule{
 	VIPRouting:       {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
 	VIPServer:        {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
 	VIPAnswers:       {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
+	VIPCopied:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP, Remedy: "remove it there; " + cloudHelpers},
+	VIPReclaimed:     {Severity: Note, Scope: OfVIPs, Group: VIP, Remedy: cloudHelpers},
 	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself"},
 
 	Attaching:     {Severity: Note, Scope: OfVIPs, Remedy: lookAgain},

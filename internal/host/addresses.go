@@ -23,9 +23,9 @@ type Address struct {
 	Index    int           // of its link
 	Lifetime time.Duration // remaining valid lifetime in whole seconds, or Forever
 	Label    string
-	Flags    uint32 // IFA_F_*
-	Scope    uint8  // RT_SCOPE_*
-	Metric   uint32 // of the route to Prefix; only for requests
+	Flags    uint32     // IFA_F_*
+	Scope    uint8      // RT_SCOPE_*
+	Metric   uint32     // of the route to Prefix; only for requests
 	Peer     netip.Addr // IPv4 entries that differ in it may have the same address; only for requests
 }
 

@@ -166,7 +166,7 @@ func (c condition) vipFaults(all []fault.Fault) (list []api.Fault) {
 	}
 	faults = slices.DeleteFunc(faults, func(f fault.Fault) bool { return f.Code == fault.VIPWithoutLink })
 	for _, g := range grouped(faults, func(f fault.Fault) string { return f.Message }) {
-		blocks := !slices.Contains([]fault.Code{fault.VIPAnnouncements, fault.VIPAnswers, fault.VIPServer, fault.VIPRouting}, g.Code) // the host may have the VIPs anyway
+		blocks := !slices.Contains([]fault.Code{fault.VIPAnnouncements, fault.VIPAnswers, fault.VIPCopied, fault.VIPReclaimed, fault.VIPServer, fault.VIPRouting}, g.Code) // the host may have the VIPs anyway
 		list = append(list, c.listed(g, blocks && (idle || !c.active && lost >= wanted)))
 	}
 	if idle && len(list) == 0 {
