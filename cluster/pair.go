@@ -48,6 +48,8 @@ type PairState struct {
 	Starting bool
 	// RejectsBeacons means that the peer is not heard, but beacons with another secret arrive.
 	RejectsBeacons bool
+	// LacksAddress means that this host has lost its cluster address. The peer's beacons say the same of its host.
+	LacksAddress, PeerLacksAddress bool
 
 	Alone, PeerAlone bool // serves without a majority lease
 	PeerServes       bool // by its beacons, alone or not

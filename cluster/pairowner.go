@@ -244,7 +244,7 @@ func (p *pairOwner) state() (s PairState, serves bool) {
 	s.Others = p.others(now)
 	s.Rival, s.Starting = p.machine.Contested(now), now-p.began < pathPatience
 	status := p.paths.Status(now, pathPatience+p.length)
-	s.RejectsBeacons = status.OtherSecret
+	s.RejectsBeacons, s.LacksAddress, s.PeerLacksAddress = status.OtherSecret, status.LacksAddress, status.PeerLacksAddress
 	for _, path := range status.Paths {
 		if path.Name == beacon.NoGateway {
 			s.NoGateway = true

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -70,7 +71,7 @@ func (p *Port) Listen() error {
 	config.SetMultipathTCP(false) // no peer dials with it, and such a socket refuses the class in IPv6
 	l, err := config.Listen(context.Background(), "tcp", p.Address.String())
 	if err != nil {
-		return fmt.Errorf("cluster port: %w", err)
+		return fmt.Errorf("cluster port: %w", host.Explain(err, p.Address.Addr()))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,6 +8,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 )
 
+// RestoreAddress is the remedy for a node that has lost its cluster address.
+const RestoreAddress = "give the host that address again, and make it static; or correct cluster.address, and restart the agent"
+
 // A Lone is the half of a pair that serves alone.
 type Lone struct {
 	Node, Other string // names
@@ -34,6 +37,10 @@ func Alone(state cluster.State) *Lone {
 	case !p.HearsPeer:
 		l.Why = p.PeerName + " is not heard on any path"
 		l.Remedy = fmt.Sprintf("start the agent on %[1]s, or repair the network; if %[1]s is lost for good, run on %[2]s: ipvs-ha recover --dead %[1]s", p.PeerName, self)
+	case p.PeerLacksAddress:
+		l.Why, l.Remedy = p.PeerName+" has lost the address of its cluster.address", "on "+p.PeerName+", "+RestoreAddress
+	case p.LacksAddress:
+		l.Why, l.Remedy = self+" has lost the address of its cluster.address", "on "+self+", "+RestoreAddress
 	case !p.HeardByPeer:
 		l.Why = fmt.Sprintf("%s hears %s, but is not heard by it", self, p.PeerName)
 		if p.Alone && p.PeerAlone {

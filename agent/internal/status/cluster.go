@@ -54,6 +54,7 @@ func (v view) reported() (*api.Serving, []api.Fault) {
 			list = join(list, f)
 		}
 	}
+	list = v.blameAddress(list)
 	if v.onlyGroups() { // they need no active director
 		for i := range list {
 			if list[i].Severity == api.Outage {

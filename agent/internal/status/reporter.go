@@ -245,6 +245,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	status.Faults = append(status.Faults, pausedMove(state.Spared)...)
 	status.GatewayLost = slices.ContainsFunc(state.Isolated, func(i cluster.Isolation) bool { return i.NoGateway })
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
+	reportAddress(&status, state, r.cfg.Cluster.Address)
 	reportCopies(&status, state)
 	reportStretch(&status, state, boottime.Now())
 	r.pace.report(&status, r.cfg.Cluster.Timings())

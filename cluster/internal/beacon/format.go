@@ -60,10 +60,12 @@ type packet struct {
 	to      string  // the node that echo and heard are about; may be ""
 	echo    uint64  // its highest number that the sender knows
 	heard   pathSet // its paths that the sender hears
+
+	lacksAddress bool // the sender's host no longer has that address
 }
 
-func (p *packet) flags() [4]*bool {
-	return [...]*bool{&p.HearsPeer, &p.HearsGateway, &p.WasCutOff, &p.Alone}
+func (p *packet) flags() [5]*bool {
+	return [...]*bool{&p.HearsPeer, &p.HearsGateway, &p.WasCutOff, &p.Alone, &p.lacksAddress}
 }
 
 func (p *packet) texts() [5]*string {

@@ -51,6 +51,8 @@ type scanner struct {
 	own     netip.Addr // of the cluster port
 	kernel  host.Reader
 	changes host.Subscription
+
+	lacksOwn bool // by the last complete list
 }
 
 func openScanner(names []string, own netip.Addr) (*scanner, error) {
@@ -63,7 +65,7 @@ func openScanner(names []string, own netip.Addr) (*scanner, error) {
 		changes.Close()
 		return nil, err
 	}
-	return &scanner{names, own, kernel, changes}, nil
+	return &scanner{names: names, own: own, kernel: kernel, changes: changes}, nil
 }
 
 // relevantChanges drops the notifications about VIPs, and about routes other than default routes.
@@ -108,6 +110,9 @@ func (h *scanner) scan() ([]device, error) {
 	addresses, incomplete := h.kernel.Addresses()
 	if incomplete != nil && !errors.Is(incomplete, host.ErrInterrupted) {
 		return nil, fmt.Errorf("list the addresses: %w", incomplete)
+	}
+	if incomplete == nil {
+		h.lacksOwn = !host.Has(addresses, h.own)
 	}
 	devices := make([]device, len(h.names))
 	for i, name := range h.names {

@@ -74,6 +74,7 @@ type Paths struct {
 	peer                        *sender // nil: not heard yet
 	portErr                     error   // of the last beacon
 	wrongSecret                 time.Duration
+	lacksAddress                bool // this host has lost cfg.Address
 }
 
 // Open opens the sockets in the network namespace of the calling thread, and reads and writes its file. A missing
@@ -134,6 +135,7 @@ func (p *Paths) scan() error {
 	devices, err := p.host.scan()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.lacksAddress = p.host.lacksOwn
 	for i, d := range devices {
 		p.links[i].update(d)
 	}

@@ -73,7 +73,7 @@ func (p *Paths) receive(b []byte, isFrame bool, slot int) bool {
 		in.heard = pathSet{}
 	}
 	if news && in.Number == s.highest {
-		s.hears = in.heard
+		s.hears, s.lacksAddress = in.heard, in.lacksAddress
 	}
 	return news && s == p.peer
 }

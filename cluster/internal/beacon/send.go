@@ -12,7 +12,7 @@ func (p *Paths) Send(now time.Duration, m Message, viaGateway bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.number = max(p.number+1, m.Number)
-	out := packet{Message: m, address: p.address}
+	out := packet{Message: m, address: p.address, lacksAddress: p.lacksAddress}
 	out.From, out.Number = p.cfg.Self, p.number
 	contact := never
 	if s := p.peer; s != nil {

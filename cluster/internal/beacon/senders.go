@@ -39,6 +39,8 @@ type sender struct {
 	since, at time.Duration // the first and the last beacon of the latest contact
 	arrivals  map[arrival]sighting
 	hears     pathSet // the paths of this node that it hears, by its newest beacon
+
+	lacksAddress bool // by the same
 }
 
 // senders lets each beacon of other nodes count once.

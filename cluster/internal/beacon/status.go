@@ -11,6 +11,8 @@ type Status struct {
 	Paths []Path
 	// OtherSecret means that the peer is not heard, but beacons with another secret arrive.
 	OtherSecret bool
+	// LacksAddress means that this host has lost the address of its cluster port. The peer says the same of its host.
+	LacksAddress, PeerLacksAddress bool
 }
 
 // NoGateway is the name of the Path that stands for the gateways if there is none.
@@ -46,7 +48,7 @@ func (p *Paths) Status(now, within time.Duration) Status {
 	if !p.peerAddress.IsValid() {
 		port = problemNoAddress
 	}
-	status := Status{Paths: []Path{{Name: "cluster port", Problem: port}}, OtherSecret: v.otherSecret()}
+	status := Status{Paths: []Path{{Name: "cluster port", Problem: port}}, OtherSecret: v.otherSecret(), LacksAddress: p.lacksAddress, PeerLacksAddress: v.hearsPeer() && p.peer.lacksAddress}
 	var gateways []Path
 	for slot, l := range p.links {
 		if l.alias {
