@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -78,27 +77,6 @@ func refusal(r *http.Request, scope ipvs.Scope, err error) error {
 	return NewProblem(Refused, fmt.Sprintf("a change of only %s %s", scope, err))
 }
 
-// checkServer returns an error unless the caller of r may change every service with a destination that t
-// covers.
-func (rs *resources) checkServer(r *http.Request, t ipvs.Target) error {
-	scope := callerOf(r).Grant().Only
-	if len(scope) == 0 {
-		return nil
-	}
-	view, err := rs.agent.Table(r.Context(), false)
-	if err != nil {
-		return err
-	}
-	services := view.Table.Covered(t)
-	if len(services) == 0 && !scope.Has(t.Service) {
-		return forbidden(r, "may not drain or undrain "+t.String())
-	}
-	if other := slices.IndexFunc(services, func(k ipvs.ServiceKey) bool { return !scope.Has(k) }); other >= 0 {
-		return forbidden(r, fmt.Sprintf("may not change %s, which also has the server %s; name one service", services[other], t.Address))
-	}
-	return nil
-}
-
 // checkRevision returns an error unless the caller of r may change everything that the revision changed.
 func (rs *resources) checkRevision(r *http.Request, revision uint64) error {
 	scope := callerOf(r).Grant().Only
@@ -121,29 +99,6 @@ func (rs *resources) checkRevision(r *http.Request, revision uint64) error {
 		return forbidden(r, err.Error())
 	}
 	return nil
-}
-
-// visible returns d as the caller of r may see it. Health checks may contain passwords, for example in a header or
-// in the arguments of a command. Users without any rights see only the kinds of the checks.
-func visible(r *http.Request, d ipvs.Document) ipvs.Document {
-	if _, ok := callerOf(r).(reader); !ok {
-		return d
-	}
-	d.Checks = slices.Clone(d.Checks)
-	for i := range d.Checks {
-		c := &d.Checks[i]
-		switch {
-		case c.TCP != nil:
-			c.TCP = &ipvs.TCPCheck{}
-		case c.UDP != nil:
-			c.UDP = &ipvs.UDPCheck{}
-		case c.HTTP != nil:
-			c.HTTP = &ipvs.HTTPCheck{}
-		case c.Exec != nil:
-			c.Exec = &ipvs.ExecCheck{Run: c.Exec.Run}
-		}
-	}
-	return d
 }
 
 // Whoami is what the API knows about a caller.

@@ -126,6 +126,8 @@ type Write struct {
 	// has a destination. A removed VIP without services counts as one service.
 	AllowDeletes *int `json:"-"` // query parameter
 	Force        bool `json:"-"` // make the change in spite of a Warning that blocks it; query parameter
+	// Granted is all that the caller may change; empty: no limit. The Server sets it.
+	Granted ipvs.Scope `json:"-"`
 }
 
 // WriteResult is the result of a committed write.

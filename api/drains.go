@@ -58,12 +58,13 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 	if !d.Address.IsValid() {
 		return NewProblem(Malformed, "address is missing")
 	}
-	if err := rs.checkServer(r, d.Target()); err != nil {
+	services, err := rs.checkServer(r, d.Target())
+	if err != nil {
 		return err
 	}
 	op := operation{kind: EventServerDrained, did: "drained the server " + d.Target().String(), by: d.By, reason: d.Reason}
 	d.By, d.Reason = author(r, d.By), cmp.Or(d.Reason, r.URL.Query().Get("message"))
-	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.agent.DrainServer(ctx, d) })
+	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.drain(ctx, d, services) })
 }
 
 // DrainServer stops new connections to a real server. It returns when the active director sends
@@ -75,14 +76,19 @@ func (c *Client) DrainServer(ctx context.Context, d ipvs.Drain) (result DrainRes
 
 func (rs *resources) deleteDrain(w http.ResponseWriter, r *http.Request) error {
 	t, err := readTarget(r)
-	if err == nil {
-		err = rs.checkServer(r, t)
+	if err != nil {
+		return err
 	}
+	meant, stay, err := rs.drainsMeant(r, t)
 	if err != nil {
 		return err
 	}
 	op := operation{kind: EventServerUndrained, did: "undrained the server " + t.String()}
-	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.agent.UndrainServer(ctx, t) })
+	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) {
+		result, err := rs.undrain(ctx, meant)
+		result.Warnings = append(result.Warnings, stay...)
+		return result, err
+	})
 }
 
 // UndrainServer ends the drain with that target.

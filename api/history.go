@@ -82,13 +82,16 @@ func (rs *resources) getRevision(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	change.Before.Services, change.After.Services = orEmpty(change.Before.Services), orEmpty(change.After.Services)
-	change.Before, change.After = visible(r, change.Before), visible(r, change.After)
+	withhold(w, r, &change.Before.Checks, &change.After.Checks)
 	return writeLarge(w, r, func() any { return change })
 }
 
 // RevisionChange returns the change that produced a revision.
 func (c *Client) RevisionChange(ctx context.Context, revision uint64) (change TableChange, err error) {
-	_, err = c.do(ctx, http.MethodGet, revisionPath(revision), nil, nil, &change)
+	header, err := c.do(ctx, http.MethodGet, revisionPath(revision), nil, nil, &change)
+	if err == nil {
+		_, err = c.markOlder(ctx, header, &change.Before.Checks, &change.After.Checks)
+	}
 	return change, err
 }
 

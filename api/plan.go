@@ -22,6 +22,7 @@ type Proposal struct {
 	Rollback *uint64        `json:"rollback,omitempty"`
 	Drain    *ipvs.Drain    `json:"drain,omitempty"`
 	Only     ipvs.Scope     `json:"-"` // as in Write; query parameter
+	Granted  ipvs.Scope     `json:"-"` // as in Write
 }
 
 // Plan is what a change would do to traffic.
@@ -81,6 +82,10 @@ func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
 	if kinds != 1 {
 		return NewProblem(Malformed, "want exactly one of changes, replace, rollback and drain")
 	}
+	if err := refuseWithheld(p.Replace, p.Changes); err != nil {
+		return err
+	}
+	p.Granted = callerOf(r).Grant().Only
 	plan, err := planner.Plan(r.Context(), p)
 	switch {
 	case KindOf(err) == Forbidden:

@@ -37,10 +37,17 @@ func (rs *resources) getTable(w http.ResponseWriter, r *http.Request) error {
 		}
 		w.Header().Set(headerAge, age)
 	}
-	return writeLarge(w, r, func() any { return visible(r, view.Table.Document()) })
+	checks := view.Table.Checks()
+	withhold(w, r, &checks)
+	return writeLarge(w, r, func() any {
+		doc := view.Table.Document()
+		doc.Checks = checks
+		return doc
+	})
 }
 
-// Table returns the table. If stale is set, the agent returns its own copy at once.
+// Table returns the table. If stale is set, the agent returns its own copy at once. A user without rights gets
+// "(withheld)" in place of the values of health checks, and Write refuses such a table.
 func (c *Client) Table(ctx context.Context, stale bool) (TableView, error) {
 	path := "/v1/table"
 	if stale {
@@ -48,6 +55,16 @@ func (c *Client) Table(ctx context.Context, stale bool) (TableView, error) {
 	}
 	view := TableView{Stale: stale}
 	header, err := c.do(ctx, http.MethodGet, path, nil, nil, &view.Table)
+	if err != nil {
+		return TableView{}, err
+	}
+	checks := view.Table.Checks()
+	marked, err := c.markOlder(ctx, header, &checks)
+	if marked {
+		doc := view.Table.Document()
+		doc.Checks = checks
+		view.Table, err = doc.Table()
+	}
 	if err != nil {
 		return TableView{}, err
 	}
@@ -166,6 +183,10 @@ func (w *Write) conditions(r *http.Request) error {
 }
 
 func (rs *resources) write(w http.ResponseWriter, r *http.Request, write Write) error {
+	if err := refuseWithheld(write.Replace, write.Changes); err != nil {
+		return err
+	}
+	write.Granted = callerOf(r).Grant().Only
 	return commit(w, r, write, rs.agent.Write)
 }
 
@@ -227,6 +248,9 @@ func commit(w http.ResponseWriter, r *http.Request, write Write, do func(context
 func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	if w.ID == "" {
 		w.ID = NewID()
+	}
+	if err := refuseWithheld(w.Replace, w.Changes); err != nil { // an older agent would not
+		return WriteResult{}, err
 	}
 	if err := c.checkUnderstood(ctx, w); err != nil {
 		return WriteResult{}, err

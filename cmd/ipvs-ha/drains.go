@@ -90,6 +90,7 @@ func undrainServerCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				defer warn(cmd, result.Warnings)
 				return o.printResult(cmd, result, fmt.Sprintf("%s is not drained any more%s", target, inServices(target, result.Services)))
 			})
 		},

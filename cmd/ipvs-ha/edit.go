@@ -32,6 +32,7 @@ if the table has changed in the meantime, the command names the file that holds 
 			if err != nil {
 				return err
 			}
+			noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", view.Table.Checks(), notATable)
 			shown := view.Table.Document()
 			if len(args) > 0 {
 				if shown, err = documentOf(view.Table, args); err != nil {

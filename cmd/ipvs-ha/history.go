@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -37,7 +38,13 @@ the form of plan. After very large changes, the history is shorter.`,
 				return err
 			}
 			get := func(client *api.Client, ctx context.Context) (api.TableChange, error) {
-				return client.RevisionChange(ctx, revision)
+				change, err := client.RevisionChange(ctx, revision)
+				checks := change.After.Checks
+				if len(withheld.Names(checks)) == 0 {
+					checks = change.Before.Checks
+				}
+				noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", checks, "changes to them are not shown")
+				return change, err
 			}
 			return show(o, cmd, &f, get, printChange)
 		},

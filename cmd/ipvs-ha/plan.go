@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -36,7 +37,10 @@ The last line shows the current revision of the table. To apply exactly this pla
 nothing, pass that number to apply --if-revision.
 
 plan compares the file with the table, not with the kernels. Use status to see whether
-every kernel matches the table.`,
+every kernel matches the table.
+
+A user without rights cannot see the values of health checks. plan then compares all else,
+and says so on standard error.`,
 		Example: `  ipvs-ha plan -f table.yaml
   ipvs-ha get | sed s/wlc/mh/ | ipvs-ha plan -f -`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -54,11 +58,17 @@ every kernel matches the table.`,
 			if err != nil {
 				return err
 			}
+			hidden := withheld.Names(view.Table.Checks())
+			if err := withheld.Refuse(doc.Checks); err != nil && len(hidden) == 0 { // a reader may compare what get has printed
+				return err
+			}
+			doc.Checks = withheld.AsSeen(doc.Checks, view.Table.Checks())
+			noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", view.Table.Checks(), "plan cannot compare them")
 			want, err := only.Replace(view.Table, doc)
 			if err != nil {
 				return fmt.Errorf("a change of only %s %w", only, err)
 			}
-			p := plan{Revision: view.Revision, Difference: view.Table.Difference(want)}
+			p := plan{Revision: view.Revision, Difference: view.Table.Difference(want), Withheld: hidden}
 			p.Changed = p.Difference != ipvs.Difference{}
 			if p.Plan, err = o.foresee(cmd, api.Proposal{Replace: &doc, Only: only}, view.Table, want); err != nil {
 				return err
@@ -104,6 +114,7 @@ type plan struct {
 	Revision   uint64          `json:"revision"` // of the table now
 	Changed    bool            `json:"changed"`  // apply would change the table
 	Difference ipvs.Difference `json:"difference"`
+	Withheld   []string        `json:"withheld,omitempty"` // checks whose values the user may not see, and that were not compared
 	*api.TableChange
 	api.Plan
 }

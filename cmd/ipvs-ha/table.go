@@ -16,6 +16,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
 )
@@ -55,6 +57,9 @@ The default timeout is 5 s longer for each MiB of the file.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			doc, err := o.readTable(cmd, files)
 			if err != nil {
+				return err
+			}
+			if err := withheld.Refuse(doc.Checks); err != nil {
 				return err
 			}
 			if noVIPs {
@@ -203,7 +208,10 @@ age of the copy on standard error.
 -o ipvsadm prints services and destinations as commands for ipvsadm -R. Unlike ipvsadm
 -Sn, it includes the connection limits (-x and -y). Names, comments, timeouts, sync
 settings and VIPs have no equivalent there and are left out. -o name prints the key of
-each service.`,
+each service.
+
+A user without rights gets (withheld) in place of what the health checks send, expect and
+pass to commands. A note on standard error then says so, and apply refuses the output.`,
 		Example: `  ipvs-ha get > table.yaml
   ipvs-ha get web tcp://10.9.0.100:443
   ipvs-ha get -o ipvsadm`,
@@ -235,7 +243,9 @@ each service.`,
 					return ipvsadm.Write(out, ipvs.TableOf(doc.Services...))
 				case "yaml":
 					fmt.Fprintf(out, "# revision %d%s\n%s", view.Revision, only, drainsComment(ctx, client))
+					noteWithheld(out, "# ", doc.Checks, notATable)
 				}
+				noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", doc.Checks, notATable)
 				text, err := configs.FormatTable(doc, f.format)
 				if err == nil {
 					_, err = out.Write(text)
@@ -247,6 +257,16 @@ each service.`,
 	f.add(cmd, "yaml", "json", "name", "ipvsadm")
 	cmd.Flags().BoolVar(&stale, "stale", false, "print this node's own copy, without asking the leader")
 	return cmd
+}
+
+const notATable = "apply refuses this table"
+
+// noteWithheld prints a line that names the checks with marks, if there are any, and what follows from that.
+func noteWithheld(out io.Writer, prefix string, checks ipvs.Checks, effect string) {
+	if names := withheld.Names(checks); len(names) > 0 {
+		fmt.Fprintf(out, "%sthe values of health checks are withheld (%s), so %s; run as root or as a member of group %s\n",
+			prefix, shorten.SomeOf(names), effect, api.Group)
+	}
 }
 
 // documentOf returns the named services, without the settings of the table.

@@ -12,6 +12,7 @@ import (
 // The codes of warnings.
 const (
 	NoServer     = "no-server"     // a service loses its last healthy server
+	Drained      = "drained"       // a new destination is drained
 	NoVIP        = "no-vip"        // the address of a service is no VIP
 	MixedForward = "mixed-forward" // a service gets a second forwarding method
 	NoDirector   = "no-director"   // no director can take a VIP

@@ -133,13 +133,21 @@ func Names(list ipvs.Checks) (names []string) {
 	return names
 }
 
-// Refuse returns an *ipvs.FieldError for each check that has a mark, joined. Validation cannot refuse these: readers
-// validate what they get, and log entries keep their meaning.
-func Refuse(list ipvs.Checks) error {
-	var errs []error
+// Mistakes returns an error for each check that has a mark. Validation cannot refuse these: readers validate what they
+// get, and log entries keep their meaning.
+func Mistakes(list ipvs.Checks) (errs []*ipvs.FieldError) {
 	for _, name := range Names(list) {
 		errs = append(errs, &ipvs.FieldError{Path: "checks." + name, Reason: "has " + Mark +
 			" in place of its values, because a user without rights has read the table; read it again with: sudo ipvs-ha get"})
+	}
+	return errs
+}
+
+// Refuse joins the Mistakes.
+func Refuse(list ipvs.Checks) error {
+	var errs []error
+	for _, e := range Mistakes(list) {
+		errs = append(errs, e)
 	}
 	return errors.Join(errs...)
 }

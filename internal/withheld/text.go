@@ -132,13 +132,17 @@ func Arguments(command []string) []string {
 	return command[1:]
 }
 
-// Parameters is like Arguments, without the script of a shell, which holds the very messages that it prints.
+// Parameters is like Arguments, without what a command's useful messages have in common with it: the script of a shell,
+// and the paths of files.
 func Parameters(command []string) []string {
+	arguments := slices.Clone(Arguments(command))
 	if len(command) > 2 && strings.HasSuffix(command[0], "sh") && command[1] == "-c" {
-		return command[3:]
+		arguments = arguments[2:]
 	}
-	return Arguments(command)
+	return slices.DeleteFunc(arguments, filePath.MatchString)
 }
+
+var filePath = regexp.MustCompile(`^(/[\w.-]+){2,}$`)
 
 // OfURL returns the parts of a webhook's URL that may be secret.
 func OfURL(u *url.URL) []string {

@@ -38,6 +38,9 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		return api.Plan{}, err
 	}
 	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
+	if err := confine(w.Granted, before.Table(), after.Table(), plan); err != nil {
+		return plan, err
+	}
 	var blocks []string
 	for _, warning := range plan.Warnings {
 		if warning.Blocks && !w.Force {

@@ -49,7 +49,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if p.Rollback != nil { // the caller of any other change knows both tables
 		plan.Changes = impact.Lines(before.Table(), after.Table(), plan.VIPs)
 	}
-	return plan, nil
+	return plan, confine(p.Granted, before.Table(), after.Table(), plan)
 }
 
 // foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.

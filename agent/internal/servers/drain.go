@@ -3,6 +3,7 @@ package servers
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
@@ -27,12 +28,24 @@ func (i Inspector) Drains(context.Context) ([]api.DrainedServer, error) {
 
 // DrainServer implements api.Agent.
 func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResult, error) {
+	return i.DrainServerIn(ctx, d, []ipvs.ServiceKey{d.Service})
+}
+
+// DrainServerIn implements api.BatchDrainer.
+func (i Inspector) DrainServerIn(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (api.DrainResult, error) {
 	d.Since = time.Now().UTC().Truncate(time.Second)
 	plan, err := i.replica.Plan(ctx, api.Proposal{Drain: &d})
 	if err != nil {
 		return api.DrainResult{}, err
 	}
-	result, err := i.changeDrains(ctx, d.By, d.Target(), fsm.DrainServers{Add: []ipvs.Drain{d}})
+	var request fsm.DrainServers
+	var targets []ipvs.Target
+	for _, service := range services {
+		one := d
+		one.Service = service
+		request.Add, targets = append(request.Add, one), append(targets, one.Target())
+	}
+	result, err := i.changeDrains(ctx, d.By, targets, request)
 	if err == nil {
 		result.Warnings, result.Pending = plan.Warnings, i.awaitDrainApplied(ctx, d.Target())
 	}
@@ -41,16 +54,29 @@ func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResu
 
 // UndrainServer implements api.Agent.
 func (i Inspector) UndrainServer(ctx context.Context, t ipvs.Target) (api.DrainResult, error) {
-	return i.changeDrains(ctx, "", t, fsm.DrainServers{Remove: []ipvs.Target{t}})
+	return i.UndrainServers(ctx, []ipvs.Target{t})
 }
 
-func (i Inspector) changeDrains(ctx context.Context, by string, t ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
-	_, before := i.replica.State().Effective().Drains().Find(t)
+// UndrainServers implements api.BatchDrainer.
+func (i Inspector) UndrainServers(ctx context.Context, targets []ipvs.Target) (api.DrainResult, error) {
+	return i.changeDrains(ctx, "", targets, fsm.DrainServers{Remove: targets})
+}
+
+// changeDrains commits a request for targets, which differ only in their service.
+func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
+	before := i.replica.State().Effective().Drains()
 	_, _, err := i.replica.Propose(ctx, fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request})
 	if err != nil {
 		return api.DrainResult{}, err
 	}
-	return api.DrainResult{Changed: before != (len(request.Add) > 0), Services: i.replica.State().Table().Covered(t)}, nil
+	changed, named := false, map[ipvs.ServiceKey]bool{}
+	for _, t := range targets {
+		_, drained := before.Find(t)
+		changed, named[t.Service] = changed || drained != (len(request.Add) > 0), true
+	}
+	services := i.replica.State().Table().Covered(ipvs.Target{Address: targets[0].Address, Port: targets[0].Port})
+	services = slices.DeleteFunc(services, func(k ipvs.ServiceKey) bool { return !named[k] && !named[ipvs.ServiceKey{}] })
+	return api.DrainResult{Changed: changed, Services: services}, nil
 }
 
 // awaitDrainApplied waits until the directors send no new connections to t. If ctx ends first, it returns

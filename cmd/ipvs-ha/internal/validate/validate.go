@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -79,6 +80,9 @@ func table(files []configs.TableFile) Result {
 	if err == nil {
 		t, err = doc.Table()
 	}
+	if err == nil {
+		err = withheld.Refuse(doc.Checks)
+	}
 	r := result(Table, err, files...)
 	if r.Valid {
 		r.Table = t
@@ -103,6 +107,8 @@ func mistakes(err error) []Mistake {
 		}
 	} else if e, ok := errors.AsType[*source.Error](err); ok {
 		all = append(all, Mistake{File: e.File, Line: e.Line, Column: e.Column, Path: e.Path, Message: e.Reason})
+	} else if e, ok := errors.AsType[*ipvs.FieldError](err); ok {
+		all = append(all, Mistake{Path: e.Path, Message: e.Reason})
 	} else if err != nil {
 		all = append(all, Mistake{Message: err.Error()})
 	}

@@ -1,0 +1,74 @@
+package replica
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// confine refuses a change that touches only the services in granted, and still harms the others. The empty scope
+// allows everything.
+func confine(granted ipvs.Scope, before, after ipvs.Table, plan api.Plan) error {
+	if len(granted) == 0 {
+		return nil
+	}
+	if i := slices.IndexFunc(plan.Warnings, func(w api.Warning) bool { return w.Blocks && w.Code == impact.NodeAddress }); i >= 0 {
+		return api.NewProblem(api.Forbidden, "may not cut off a member, even with --force: "+plan.Warnings[i].Message)
+	}
+	if clash := nameClash(granted, before, after); clash != "" {
+		return api.NewProblem(api.Forbidden, clash+"; commands that use the name would fail, so choose another")
+	}
+	return nil
+}
+
+// nameClash describes a new name in granted that already stands for one service or one server outside, or returns "".
+func nameClash(granted ipvs.Scope, before, after ipvs.Table) string {
+	services, servers := map[string]bool{}, map[string][]netip.AddrPort{}
+	for have, want := range ipvs.Unshared(before, after) {
+		if want == nil {
+			continue
+		}
+		if have == nil {
+			have = &ipvs.Service{}
+		}
+		if want.Name != "" && want.Name != have.Name {
+			services[want.Name] = true
+		}
+		for _, d := range want.Destinations {
+			if old, _ := have.Destination(d.Addr); d.Name != "" && d.Name != old.Name {
+				servers[d.Name] = append(servers[d.Name], d.Addr)
+			}
+		}
+	}
+	if len(services)+len(servers) == 0 {
+		return ""
+	}
+	clashes := map[string]string{}
+	meanings := map[string]netip.AddrPort{}
+	for s := range before.Services() {
+		if services[s.Name] && !granted.Has(s.Key) {
+			return fmt.Sprintf("may not name a service %q, as %s is named", s.Name, s.Key)
+		}
+		for _, d := range s.Destinations {
+			switch first, known := meanings[d.Name]; {
+			case servers[d.Name] == nil:
+			case known && first != d.Addr: // commands already need the service with this name
+				delete(servers, d.Name)
+				delete(clashes, d.Name)
+			default:
+				meanings[d.Name] = d.Addr
+				if !granted.Has(s.Key) && slices.ContainsFunc(servers[d.Name], func(a netip.AddrPort) bool { return a != d.Addr }) {
+					clashes[d.Name] = fmt.Sprintf("may not name a server %q, as %s of %s is named", d.Name, d.Addr, s.Key)
+				}
+			}
+		}
+	}
+	for _, clash := range clashes {
+		return clash
+	}
+	return ""
+}

@@ -1,0 +1,114 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A drain without a service also holds in the services that get the server later. A caller who may change only some
+// services therefore gets one drain for each of them, and the same request ends these together.
+
+// BatchDrainer is an Agent that changes several drains of one server at once, all or none.
+type BatchDrainer interface {
+	// DrainServerIn is DrainServer for each of the services. d names none.
+	DrainServerIn(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (DrainResult, error)
+	// UndrainServers is UndrainServer for each of the targets.
+	UndrainServers(ctx context.Context, targets []ipvs.Target) (DrainResult, error)
+}
+
+// checkServer returns the services with a destination that t covers, or an error unless the caller of r may change
+// them all. It returns none for a caller without limits.
+func (rs *resources) checkServer(r *http.Request, t ipvs.Target) ([]ipvs.ServiceKey, error) {
+	scope := callerOf(r).Grant().Only
+	if len(scope) == 0 {
+		return nil, nil
+	}
+	view, err := rs.agent.Table(r.Context(), false)
+	if err != nil {
+		return nil, err
+	}
+	services := view.Table.Covered(t)
+	if len(services) == 0 && !scope.Has(t.Service) {
+		return nil, forbidden(r, "may not drain or undrain "+t.String())
+	}
+	if other := slices.IndexFunc(services, func(k ipvs.ServiceKey) bool { return !scope.Has(k) }); other >= 0 {
+		return nil, forbidden(r, fmt.Sprintf("may not change %s, which also has the server %s; name one service", services[other], t.Address))
+	}
+	return services, nil
+}
+
+// drain drains the server of d in the services from checkServer.
+func (rs *resources) drain(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (DrainResult, error) {
+	if len(services) == 1 {
+		d.Service = services[0]
+	}
+	if len(services) <= 1 {
+		return rs.agent.DrainServer(ctx, d)
+	}
+	if batch, ok := rs.agent.(BatchDrainer); ok {
+		return batch.DrainServerIn(ctx, d, services)
+	}
+	return DrainResult{}, errNoBatch
+}
+
+var errNoBatch = NewProblem(Refused, "this agent changes one drain at a time; name one service")
+
+// undrain ends the drains from drainsMeant.
+func (rs *resources) undrain(ctx context.Context, targets []ipvs.Target) (DrainResult, error) {
+	if len(targets) == 1 {
+		return rs.agent.UndrainServer(ctx, targets[0])
+	}
+	if batch, ok := rs.agent.(BatchDrainer); ok {
+		return batch.UndrainServers(ctx, targets)
+	}
+	return DrainResult{}, errNoBatch
+}
+
+// drainsMeant returns the drains that the request r to undrain t ends, and warns of those that still cover the server.
+func (rs *resources) drainsMeant(r *http.Request, t ipvs.Target) (meant []ipvs.Target, stay []Warning, err error) {
+	scope, none := callerOf(r).Grant().Only, ipvs.ServiceKey{}
+	if len(scope) == 0 && t.Service != none {
+		return []ipvs.Target{t}, nil, nil
+	}
+	if _, err := rs.agent.Table(r.Context(), false); err != nil { // Drains answers from this node's copy
+		return nil, nil, err
+	}
+	drains, err := rs.agent.Drains(r.Context())
+	if err != nil {
+		return nil, nil, err
+	}
+	exact := slices.ContainsFunc(drains, func(d DrainedServer) bool { return d.Drain.Target() == t })
+	if t.Service == none && (len(scope) > 0 || !exact) {
+		for _, one := range drains {
+			d := one.Drain
+			part := d.Service != none && scope.Has(d.Service) && strings.HasPrefix(d.By, token{}.Author(""))
+			own := d.Service == none && d.By == callerOf(r).Author("") // an older release has stored it for all services
+			if d.Address == t.Address && d.Port == t.Port && (part || own) {
+				meant = append(meant, d.Target())
+			}
+		}
+	}
+	if len(meant) == 0 {
+		if _, err := rs.checkServer(r, t); err != nil {
+			return nil, nil, err
+		}
+		meant = []ipvs.Target{t}
+	}
+	for _, one := range drains {
+		d := one.Drain
+		overlaps := d.Address == t.Address && (d.Port == 0 || t.Port == 0 || d.Port == t.Port) &&
+			(d.Service == none || d.Service == t.Service || t.Service == none && scope.Has(d.Service))
+		if overlaps && len(one.Services) > 0 && len(stay) < maxStaying && !slices.Contains(meant, d.Target()) {
+			stay = append(stay, Warning{Code: "drained", Message: fmt.Sprintf("another drain of %s stays; see: ipvs-ha destination drained", d.Target())})
+		}
+	}
+	return meant, stay, nil
+}
+
+// maxStaying is the number of other drains that an answer names.
+const maxStaying = 8
