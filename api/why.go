@@ -68,6 +68,7 @@ const (
 	CauseRoute      CauseCode = "route"          // the director's routes, or rp_filter, refuse the client's packets or the replies
 	CauseDirector   CauseCode = "director-fault" // the director has a fault that keeps clients out, such as a lost network or a dead program
 	CauseKubeProxy  CauseCode = "kube-proxy"     // kube-proxy deletes services from the director's kernel
+	CauseKeys       CauseCode = "odd-keys"       // the service has keys that do not work together
 )
 
 func (rs *resources) getWhy(w http.ResponseWriter, r *http.Request) error {

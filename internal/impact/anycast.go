@@ -123,6 +123,9 @@ const (
 	mhSlots   = 4093 // of a kernel with the default CONFIG_IP_VS_MH_TAB_INDEX
 	mhRunBits = 6    // the kernel scales the weights down to this many bits
 	mhWeight  = 20   // the largest that gives no warning
+
+	mhFull    = "with these weights, mh has no room for all servers, and some get no client"
+	mhSmaller = "use small weights such as 1 and 2, or equal ones"
 )
 
 // oddWeights describes the harm that the weights of an mh service do, or returns "". The kernel divides them by their
@@ -146,7 +149,7 @@ func oddWeights(s *ipvs.Service) string {
 	}
 	switch {
 	case round > mhSlots+top/divisor>>shift:
-		return "with these weights, mh has no room for all servers, and some get no client; use small weights such as 1 and 2, or equal ones"
+		return mhFull + "; " + mhSmaller
 	case top/divisor > mhWeight:
 		return fmt.Sprintf("large weights make mh uneven, and directors more likely to disagree (with 99 and 100, 18 of 100 servers get no client); use weights up to %d", mhWeight)
 	}

@@ -49,11 +49,15 @@ func Of(before, after State) api.Plan {
 			_, found := find(listed, want.Key.Addr)
 			unserved = !found && len(listed) > 0 // an empty list leaves all addresses to another program
 		}
+		for _, c := range newConflicts(old, next, have, want) {
+			w.add(want.Key, api.Warning{Code: c.Code, Message: c.Effect + "; " + c.Remedy})
+		}
 		if unserved {
 			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add, unless another program provides it"})
 		}
 	}
-	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 || !slices.Equal(before.Effective().Drains().List(), after.Effective().Drains().List()) {
+	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 || !old.Checks().Equal(next.Checks()) ||
+		!slices.Equal(before.Effective().Drains().List(), after.Effective().Drains().List()) {
 		for want := range next.Services() { // unchanged services may suffer too
 			compare(old.Service(want.Key), want)
 		}

@@ -26,6 +26,8 @@ const (
 	NoGateway    = "no-gateway"    // the next hop of a route does not answer
 	Diverts      = "diverts"       // a route or a rule catches the packets between the nodes
 	OddCheck     = "odd-check"     // a check is valid, but hardly does what was meant
+	OddKeys      = "odd-keys"      // valid keys of a service do not work together
+	FTP          = "ftp"           // a service on port 21 loses data connections
 	OddSync      = "odd-sync"      // sync.transport defeats another setting
 	NoAnycast    = "no-anycast"    // a director is not suited for an anycast address or service
 	OddAnycast   = "odd-anycast"   // a service works badly on several directors at once

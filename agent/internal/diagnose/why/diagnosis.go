@@ -119,7 +119,10 @@ func (d diagnosis) judge() api.WhyService {
 			d.judgeServers(f, s)
 		}
 		d.judgeSilence(f, s)
-		d.judgeFirewall(f, firewall.Closing) // last, because it does not explain silence
+		d.judgeFirewall(f, firewall.Closing) // after that, because it does not explain silence
+		for _, c := range impact.Conflicts(d.table, s) {
+			f.Causes = append(f.Causes, api.Cause{Code: api.CauseKeys, Message: c.Effect, Remedy: c.Remedy})
+		}
 	}
 	for i, c := range f.Causes {
 		f.Causes[i].Message = shorten.AndMore(c.Message, max(1, f.alike[c.Code]))
