@@ -485,7 +485,7 @@ services:
       - {address: "10.9.0.22:80"}
 `
 	c.must(table, "apply", "-f", "-")
-	next := strings.NewReplacer("path: /", "path: /healthz", "  old: {tcp: {}}\n", "", "[web]", "[ping, web]\n    health: {quorum: 2}",
+	next := strings.NewReplacer("path: /", "path: /healthz", "  old: {tcp: {}}\n", "", "[web]", "[ping, web]\n    health: {quorum: 1}",
 		`.22:80"`, `.22:80", checks: [], backup: true`).Replace(table)
 	out, _, code := c.run(next, "plan", "-f", "-", "--exit-code")
 	c.want("plan", `-  old: {tcp: {}}
@@ -495,7 +495,7 @@ services:
 -    checks: [web]
 -      - {address: "10.9.0.22:80", forward: droute, weight: 1}
 +    checks: [ping, web]
-+    health: {quorum: 2}
++    health: {quorum: 1}
 +      - {address: "10.9.0.22:80", forward: droute, weight: 1, checks: [], backup: true}
 # warning: new VIPs and the health of servers were not checked: the agent runs an older release
 # revision 1: settings changed, 0 services added, 1 changed, 0 deleted
