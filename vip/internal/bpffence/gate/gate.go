@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/bpfload"
 )
 
 // maxEntries bounds each map. The kernel allocates 16 bytes for each possible entry in advance.
@@ -77,6 +78,7 @@ func Load(admitted Labels) (_ *Gate, err error) {
 	if err := checkClock(); err != nil {
 		return nil, err
 	}
+	bpfload.RaiseLimit()
 	g := &Gate{}
 	defer func() {
 		if err != nil {
@@ -110,10 +112,9 @@ func load(name string, code asm.Instructions) (*ebpf.Program, error) {
 	return ebpf.NewProgram(&ebpf.ProgramSpec{Name: name, Type: ebpf.SchedCLS, License: "GPL", Instructions: code})
 }
 
-// explain replaces the library's guess about locked memory.
 func explain(err error) error {
 	if errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("the agent needs CAP_BPF and the system call bpf: %w", unix.EPERM)
+		return bpfload.Refusal("CAP_BPF and CAP_NET_ADMIN", unix.CAP_BPF, unix.CAP_NET_ADMIN)
 	}
 	return fmt.Errorf("the kernel refuses the BPF program, which needs Linux 5.8: %w", err)
 }
