@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
@@ -39,9 +40,10 @@ type relayer interface {
 // relay is the state of the relay on a former owner, or on one that is about to leave. It belongs to
 // Keeper.Run.
 type relay struct {
-	kernel relayer // set by Keeper.Run; nil: the fence is off, or the kernel cannot relay
-	now    func() time.Duration
-	log    *slog.Logger
+	kernel  relayer       // set by Keeper.Run; nil: the fence is off, or the kernel cannot relay
+	refused []fault.Fault // why it cannot
+	now     func() time.Duration
+	log     *slog.Logger
 
 	vips  []netip.Addr  // whose packets are relayed
 	until time.Duration // when the relay ends; 0 = there is none
@@ -117,12 +119,26 @@ func (r *relay) adopt() {
 		err = r.kernel.TryRelay()
 	}
 	if err != nil {
-		r.log.Debug("planned moves lose packets for a few milliseconds, because the kernel cannot relay them", "error", err)
 		r.kernel = nil
+		r.refuse(err)
 	}
 }
 
-var errNoRelay = errors.New("the fence is off, or the kernel cannot relay packets (it needs nftables with dup in the netdev family)")
+// refuse notes why the kernel takes no part in a relay.
+func (r *relay) refuse(err error) {
+	cause := err.Error()
+	switch {
+	case isForbidden(err):
+		cause = "the kernel refuses rules that write to packets, as newer ones do in an unprivileged container"
+	case isGone(err), fence.IsUnsupported(err):
+		cause = "the kernel lacks nftables with dup in the netdev family (module nft_dup_netdev)"
+	}
+	const effect = "planned moves lose packets for a few milliseconds, because this host cannot relay them"
+	r.log.Info(effect, "error", err)
+	r.refused = []fault.Fault{{Code: fault.VIPRelay, Message: effect + ": " + cause, Since: time.Now()}}
+}
+
+var errNoRelay = errors.New("the fence is off, or the kernel cannot relay packets")
 
 // Uplinks returns the interfaces through which this owner's VIPs are reached, each with one VIP.
 func (k *Keeper) Uplinks() []Uplink {
@@ -241,6 +257,9 @@ func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
 		return nil, errors.New("this host is prepared to own the VIPs for too short a time")
 	}
 	if err := k.relay.kernel.Receive(macs, linkLocal(k.host, r.all), left); err != nil {
+		if isForbidden(err) {
+			k.relay.refuse(err)
+		}
 		return nil, err
 	}
 	k.relay.receives = true

@@ -143,6 +143,12 @@ func (k *Keeper) publish() {
 	if k.choice != nil {
 		s.FenceKind, s.FenceReason = k.choice.inUse()
 	}
+	if err := k.failures[fault.VIPFence]; err != nil && !k.guard.built {
+		s.FenceReason = "not in place: " + err.Error()
+	}
+	if len(w.all) > 0 && len(k.relay.refused) > 0 {
+		s.Warnings = slices.Concat(k.warnings, k.relay.refused)
+	}
 	same := s.equal(before)
 
 	k.mu.Lock() // Set needs it, so nothing slow follows
@@ -180,7 +186,8 @@ func (k *Keeper) logFaults(list []fault.Fault, count int, now time.Time) {
 func (s Status) equal(o Status) bool {
 	return s.Owner == o.Owner && s.Opening == o.Opening && s.Prepared == o.Prepared && slices.Equal(s.Held, o.Held) && s.HeldCount == o.HeldCount && slices.Equal(s.Down, o.Down) && slices.Equal(s.Missing, o.Missing) && s.Fence == o.Fence &&
 		slices.Equal(s.Served, o.Served) && slices.Equal(s.Addresses, o.Addresses) && slices.Equal(s.MACs, o.MACs) &&
-		s.FenceKind == o.FenceKind && s.FenceLapses == o.FenceLapses && s.FenceRebuilt == o.FenceRebuilt && s.AddressesRepaired == o.AddressesRepaired &&
+		s.FenceKind == o.FenceKind && s.FenceReason == o.FenceReason && slices.Equal(s.Warnings, o.Warnings) &&
+		s.FenceLapses == o.FenceLapses && s.FenceRebuilt == o.FenceRebuilt && s.AddressesRepaired == o.AddressesRepaired &&
 		s.ForeignAnnouncements == o.ForeignAnnouncements && slices.Equal(s.Errors, o.Errors) && s.ErrorCount == o.ErrorCount
 }
 

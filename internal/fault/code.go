@@ -31,6 +31,7 @@ const (
 	VIPRouting       Code = "vip-routing"       // this host cannot have a route or rule of a VIP
 	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
 	VIPWaits         Code = "vip-waits"         // a new VIP has not started, because another program has the address on a director
+	VIPRelay         Code = "vip-relay"         // the kernel cannot relay packets in a planned move
 	VIPCopied        Code = "vip-copied"        // another program also has a VIP on its interface, behind the fence
 	VIPReclaimed     Code = "vip-reclaimed"     // another program has lately made the owner's VIP permanent
 	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for another interface's VIP

@@ -123,6 +123,7 @@ var rules = map[Code]Rule{
 	VIPCopied:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP, Remedy: "remove it there; " + cloudHelpers},
 	VIPReclaimed:     {Severity: Note, Scope: OfVIPs, Group: VIP, Remedy: cloudHelpers},
 	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself"},
+	VIPRelay:         {Severity: Note, Scope: OfVIPs},
 
 	Attaching:     {Severity: Note, Scope: OfVIPs, Remedy: lookAgain},
 	Attach:        {Severity: Attention, Scope: OfVIPs, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: repairAttach}, // providers throttle

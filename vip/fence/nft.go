@@ -74,6 +74,9 @@ func (f *NFT) Build(addrs []netip.Addr, r RealServer) error {
 	if IsUnsupported(err) || isGone(err) {
 		return fmt.Errorf("build the fence: requires nftables with nft_fib_inet, and Linux 5.4 or newer (vip.fence: off works without them): %w", err)
 	}
+	if errors.Is(err, os.ErrPermission) {
+		return fmt.Errorf("build the fence: requires CAP_NET_ADMIN, and a container or security module that allows nftables (vip.fence: off needs no rules): %w", err)
+	}
 	if err != nil {
 		return fmt.Errorf("build the fence: %w", err)
 	}

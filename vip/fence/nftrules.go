@@ -145,7 +145,7 @@ func addFence(c *nftables.Conn, addrs []netip.Addr, r RealServer) error {
 			return err
 		}
 	}
-	for _, ch := range []*nftables.Chain{lease, arpLease, solicit, advertisements, foreign} {
+	for _, ch := range []*nftables.Chain{lease, arpLease, ask, solicit, advertisements, foreign} {
 		c.AddChain(ch)
 	}
 	for _, ch := range fenceChains {

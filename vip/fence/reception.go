@@ -18,6 +18,8 @@ import (
 // it has the lease. Its fence admits them by their source, the hardware address of the former
 // director, and lets the replies pass. It still drops the packets that clients send to this host, and
 // ARP and neighbour discovery.
+//
+// Only Receive adds rules that write to packets. Newer kernels refuse those in a user namespace, and that must not cost the fence.
 var (
 	relays       = &nftables.Set{ID: 10, Table: inetTable, Name: "relays", KeyType: nftables.TypeEtherAddr, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
 	receiving    = &nftables.Set{ID: 11, Table: inetTable, Name: "receiving", KeyType: nftables.TypeNFProto, HasTimeout: true}
@@ -26,20 +28,23 @@ var (
 	relayed = rule(etherSource, nft.InSet(relays), nft.Accept)
 	// answered accepts the replies to relayed packets.
 	answered = rule(meta(expr.MetaKeyNFPROTO), nft.InSet(receiving), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), nft.Accept)
-	// asked makes the host ask for the hardware address of a client without naming the VIP: the
-	// sender of the ARP request is 0.0.0.0, as in a probe (RFC 5227). If the fence dropped the
-	// request, the kernel would retransmit it only after a second.
-	asked = rule(arpProtocol, nft.InSet(arpReceiving),
-		load(l3, 6, 2), equal([]byte{0, 1}), arpSender, nft.InSet(arpVIPs), []expr.Any{
-			&expr.Immediate{Register: nft.Register, Data: make([]byte, 4)},
-			&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: nft.Register, Base: l3, Offset: 14, Len: 4},
-		}, nft.Accept)
+	// asked sends ARP requests from a VIP to a chain that replaces their sender; see askAsProbe.
+	asked = rule(arpProtocol, nft.InSet(arpReceiving), load(l3, 6, 2), equal([]byte{0, 1}), arpSender, nft.InSet(arpVIPs), jump(ask))
+	ask   = &nftables.Chain{Table: arpTable, Name: "ask"}
 
 	// solicited does the same for IPv6. It sends neighbour solicitations from a VIP to a chain that
 	// replaces their source; see solicitFrom.
 	solicited = rule(icmpv6(rawip.NeighbourSolicitation), meta(expr.MetaKeyNFPROTO), nft.InSet(receiving), source6, nft.InSet(vips6), jump(solicit))
 	solicit   = &nftables.Chain{Table: inetTable, Name: "solicit"}
 )
+
+// askAsProbe makes the host ask for the hardware address of a client without naming the VIP: the sender of the ARP
+// request is 0.0.0.0, as in a probe (RFC 5227). If the fence dropped the request, the kernel would retransmit it
+// only after a second.
+var askAsProbe = rule([]expr.Any{
+	&expr.Immediate{Register: nft.Register, Data: make([]byte, 4)},
+	&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: nft.Register, Base: l3, Offset: 14, Len: 4},
+}, nft.Accept)
 
 // solicitFrom returns a rule that sets the source of solicitations on the interface with that index, and accepts them.
 func solicitFrom(index int, source netip.Addr) []expr.Any {
@@ -59,6 +64,7 @@ func solicitFrom(index int, source netip.Addr) []expr.Any {
 func (f *NFT) Receive(from []MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
 	err := f.nft.Commit(func(c *nftables.Conn) error {
 		stopReceiving(c)
+		nft.Chain{Chain: ask, Rules: [][]expr.Any{askAsProbe}}.Rewrite(c)
 		c.FlushChain(solicit)
 		for index, source := range linkLocal {
 			nft.AddRule(c, solicit, solicitFrom(index, source))

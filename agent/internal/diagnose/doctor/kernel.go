@@ -198,12 +198,12 @@ func (e *exam) fence(context.Context) (l findings) {
 		f := l.add(fault.VIPFence, "", format, args...)
 		f.Severity, f.Remedy = api.Note, remedy
 	}
-	const forBPF = "for the BPF fence, use Linux 5.8 or newer and give the agent CAP_BPF; or set vip.fence: nft"
+	const forBPF = "remove that cause, and restart the agent; or set vip.fence: nft"
 	switch own := e.own(); {
 	case want == configs.Off:
 		note("remove vip.fence from the configuration", "vip.fence is off: two directors may accept packets to a VIP for a few seconds")
-	case own != nil && own.FenceKind != "" && own.VIPCount+e.status.VIPCount > 0: // the agent has built one, and reports its faults
-		if want == configs.AutoFence && own.FenceKind == string(vip.NFT) {
+	case own != nil && own.FenceKind != "" && own.VIPCount+e.status.VIPCount > 0: // the agent has chosen one, and reports its faults
+		if want == configs.AutoFence && own.FenceKind == string(vip.NFT) && own.Fence != string(vip.FenceUnknown) {
 			note(forBPF, "the agent uses the nftables fence: %s", own.FenceReason)
 		}
 	case !may(unix.CAP_NET_ADMIN):
@@ -224,7 +224,7 @@ func (e *exam) fence(context.Context) (l findings) {
 		case withoutNFT != nil:
 			l.add(fault.VIPFence, "", "the nftables fence does not work here: %v", withoutNFT).Remedy = "use a kernel with nf_tables"
 		case withoutBPF != nil:
-			note(forBPF, "the agent will use the nftables fence: %v", withoutBPF)
+			note(forBPF, "the agent will try the nftables fence, because BPF does not work here: %v", withoutBPF)
 		}
 	}
 	return l
