@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
@@ -72,8 +73,8 @@ func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h neighbor.O
 		return b, err
 	}
 	opened = append(opened, routesNet.Close)
-	var changes [2]host.Subscription
-	for i, interest := range []host.Interest{linkChanges, routeChanges} {
+	var changes [3]host.Subscription
+	for i, interest := range []host.Interest{linkChanges, routeChanges, {Groups: host.LinkChanges}} {
 		if changes[i], err = host.Subscribe(interest); err != nil {
 			return b, fmt.Errorf("subscribe to interface and route changes: %w", err)
 		}
@@ -93,10 +94,16 @@ func openBackend(kind FenceKind, log *slog.Logger, scanSoon func(), h neighbor.O
 		return b, err
 	}
 	opened = append(opened, timer.Stop)
+	watchLinks := func(ctx context.Context, changed func()) {
+		var ports sync.WaitGroup
+		defer ports.Wait()
+		ports.Go(func() { changes[2].Run(ctx, f.bpf.FollowPorts) }) // a scan would be too late
+		changes[0].Run(ctx, changed)
+	}
 	b = backend{
 		alarm: alarm{timer.C, timer.Reset}, untilBeat: quiet.UntilBeat, glance: f.ruleset.glance,
 		fence: f, choice: f, network: keeperNet, routes: routesNet, routeWriter: writer, foreignRoutes: reader.Foreign,
-		announcer: neighbor.NewSockets(h), watchLinks: changes[0].Run, watchRoutes: changes[1].Run, endTranslated: endTranslated, close: closeAll,
+		announcer: neighbor.NewSockets(h), watchLinks: watchLinks, watchRoutes: changes[1].Run, endTranslated: endTranslated, close: closeAll,
 	}
 	if kind != noFence {
 		b.relays = relaying{&f.nft, f}

@@ -35,7 +35,7 @@ func TestKernelFormerWayIn(t *testing.T) {
 	b.own(time.Minute, v)
 	b.in(b.director, "ip link add guests type bridge; ip link add vnet0 type veth peer name guest")
 	b.awaitScan(v)
-	b.in(b.director, "ip link set vnet0 master guests; tc qdisc del dev vnet0 clsact")
+	b.in(b.director, "ip link set vnet0 master guests; tc qdisc del dev vnet0 clsact || true") // the agent may be faster
 	b.awaitScan(v)
 	b.in(b.director, "tc qdisc add dev vnet0 ingress")
 	b.awaitScan(v)

@@ -32,7 +32,7 @@ type Fence struct {
 	mu       sync.Mutex
 	server   fence.RealServer
 	sample   []netip.Addr // of the VIPs
-	bridges  []int        // whose ports need the programs
+	uplinks  []int        // see Tend
 	bypassed error        // the result of the last Tend
 
 	tending sync.Mutex // held by Tend
@@ -104,13 +104,9 @@ func (f *Fence) Tend(uplinks []int) error {
 	if f.retired {
 		return nil
 	}
-	// Only br_netfilter translates packets before they reach the bridge's own interface.
-	if _, err := host.Sysctl("net/bridge/bridge-nf-call-iptables"); errors.Is(err, os.ErrNotExist) {
-		uplinks = nil
-	}
 	f.mu.Lock()
 	r := f.server
-	f.bridges = uplinks
+	f.uplinks = uplinks
 	f.mu.Unlock()
 	if f.attach() != nil {
 		return nil // Check reports it
@@ -120,8 +116,13 @@ func (f *Fence) Tend(uplinks []int) error {
 
 func (f *Fence) attach() error {
 	f.mu.Lock()
-	bridges, vips := f.bridges, f.sample
+	uplinks, vips := f.uplinks, f.sample
 	f.mu.Unlock()
+	var bridges clsact.Bridges
+	// Only br_netfilter translates packets before they reach the bridge's own interface.
+	if _, err := host.Sysctl("net/bridge/bridge-nf-call-iptables"); !errors.Is(err, os.ErrNotExist) {
+		bridges = clsact.Bridges{Indexes: uplinks, Unknown: len(uplinks) == 0 && len(vips) > 0}
+	}
 	err := f.filters.Attach(clsact.Programs{Ingress: f.gate.Ingress, Egress: f.gate.Egress, Prepare: f.describe}, bridges)
 	if err == nil {
 		err = deliveredByMark(f.routes, vips)
@@ -131,6 +132,9 @@ func (f *Fence) attach() error {
 	f.bypassed = err
 	return err
 }
+
+// FollowPorts takes the programs off new ports, and attaches them to former ones. Any goroutine may call it.
+func (f *Fence) FollowPorts() { f.filters.FollowPorts() }
 
 // describe tells the programs about the interfaces.
 func (f *Fence) describe(links []vlink.Link) error {

@@ -1,7 +1,7 @@
 // Package clsact keeps two BPF programs first in line on the interfaces of this host, as tc filters. Unlike a
 // BPF link, such a filter outlives the process, and the next process replaces it in one step.
 //
-// The package leaves other filters alone. It adds the clsact qdisc where there is none, but never removes it: either
+// The package leaves other filters alone. It adds the clsact qdisc where there is none, and removes it only from ports: either
 // change makes the kernel drop the interface's outgoing packets for a moment.
 package clsact
 
@@ -37,10 +37,14 @@ const (
 type Filters struct {
 	watch watch
 
-	mu      sync.Mutex // held during requests
-	conn    *netlink.Handle
-	covered []netlink.Link // the ways in after the last Attach; nil: it failed
-	bridges []int          // of that call
+	mu        sync.Mutex // held during requests
+	conn      *netlink.Handle
+	raw       host.Conn      // for what the library cannot ask
+	covered   []netlink.Link // the ways in after the last Attach; nil: it failed
+	programs  Programs       // of that call
+	bridges   Bridges        // of that call
+	kinds     map[int]string // of the interfaces, as last read
+	inherited bool           // see inherit
 }
 
 // Open opens the sockets.
@@ -51,10 +55,14 @@ func Open() (*Filters, error) {
 	}
 	f := &Filters{conn: conn}
 	if err = conn.SetSocketTimeout(host.LockTimeout); err == nil {
+		err = f.raw.Open()
+	}
+	if err == nil {
 		err = f.watch.open()
 	}
 	if err != nil {
 		conn.Close()
+		f.raw.Close()
 		return nil, fmt.Errorf("open a netlink socket: %w", err)
 	}
 	return f, nil
@@ -63,6 +71,7 @@ func Open() (*Filters, error) {
 // Close closes the sockets. The filters stay.
 func (f *Filters) Close() {
 	f.conn.Close()
+	f.raw.Close()
 	f.watch.close()
 }
 
@@ -74,18 +83,18 @@ type Programs struct {
 }
 
 // Attach puts the programs on every interface where packets enter or leave the host's IP stack, and on the ports of
-// the bridges with these indexes. It returns an error if a packet could get around them. If nothing has changed since
+// these bridges. It leaves all other ports. It returns an error if a packet could get around them. If nothing has changed since
 // the last call, it only looks for tcx programs.
-func (f *Filters) Attach(p Programs, bridges []int) (err error) {
+func (f *Filters) Attach(p Programs, bridges Bridges) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	changed := f.watch.changes()
-	if f.covered == nil || !slices.Equal(bridges, f.bridges) {
+	if f.covered == nil || !bridges.equal(f.bridges) {
 		changed.all = true
 	}
 	if changed.all || len(changed.links) > 0 {
-		f.bridges = bridges
-		if f.covered, err = f.attachAll(p, changed); err != nil {
+		f.programs, f.bridges = p, bridges
+		if f.covered, err = f.attachAll(changed); err != nil {
 			return err
 		}
 	}
@@ -107,12 +116,27 @@ func (f *Filters) Lost() error { return f.watch.lost() }
 // Forget clears the error of Lost. The next Attach reads all filters.
 func (f *Filters) Forget() { f.watch.forget() }
 
-func (f *Filters) attachAll(p Programs, changed changes) ([]netlink.Link, error) {
+// read returns the interfaces and their ingress qdiscs.
+func (f *Filters) read() ([]netlink.Link, map[int]string, error) {
 	links, err := f.links()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	f.watch.know(links)
+	f.kinds = map[int]string{}
+	for _, l := range links {
+		f.kinds[l.Attrs().Index] = l.Type()
 	}
 	qdiscs, err := f.qdiscs()
+	if err == nil {
+		f.inherit(qdiscs)
+	}
+	return links, qdiscs, err
+}
+
+func (f *Filters) attachAll(changed changes) ([]netlink.Link, error) {
+	p := f.programs
+	links, qdiscs, err := f.read()
 	if err != nil {
 		return nil, err
 	}
@@ -123,10 +147,16 @@ func (f *Filters) attachAll(p Programs, changed changes) ([]netlink.Link, error)
 	for _, l := range f.covered {
 		done[l.Attrs().Index] = !changed.all && !changed.links[l.Attrs().Index]
 	}
-	var covered []netlink.Link
+	var covered, ports []netlink.Link
 	for _, l := range links {
 		index := l.Attrs().Index
-		wayIn := done[index]
+		wayIn, wasWayIn := done[index]
+		if f.isPort(l) {
+			if changed.all || wasWayIn || changed.links[index] && qdiscs[index] == "clsact" {
+				ports = append(ports, l)
+			}
+			continue
+		}
 		if !wayIn && (f.isWayIn(l) || changed.all) {
 			if wayIn, err = f.cover(l, qdiscs[index], p); err != nil {
 				return nil, fmt.Errorf("attach to %s: %w", l.Attrs().Name, err)
@@ -137,6 +167,11 @@ func (f *Filters) attachAll(p Programs, changed changes) ([]netlink.Link, error)
 		}
 	}
 	f.watch.keep(covered)
+	for _, l := range ports { // last, so that their masters have the programs
+		if err := f.leave(l); err != nil {
+			return nil, err
+		}
+	}
 	return covered, nil
 }
 
@@ -199,15 +234,6 @@ func (f *Filters) qdiscs() (map[int]string, error) {
 	return qdiscs, nil
 }
 
-// isWayIn reports whether l needs the programs. The packets of a port meet them on its bond or bridge.
-func (f *Filters) isWayIn(l netlink.Link) bool {
-	a := l.Attrs()
-	if _, inVRF := a.Slave.(*netlink.VrfSlave); a.MasterIndex == 0 || inVRF {
-		return true
-	}
-	return slices.Contains(f.bridges, a.MasterIndex) && l.Type() != "tuntap" // hypervisors manage the qdiscs of their guests
-}
-
 func (f *Filters) hasFilter(l netlink.Link) bool {
 	filters, err := f.conn.FilterList(l, netlink.HANDLE_MIN_INGRESS)
 	return err != nil || slices.ContainsFunc(filters, isOurs)
@@ -229,6 +255,7 @@ func (f *Filters) attach(l netlink.Link, qdisc string, p Programs) error {
 		} else if err != nil {
 			return fmt.Errorf("add the clsact qdisc: %w", err)
 		}
+		f.watch.own(l.Attrs().Index, true)
 	case "clsact":
 	default:
 		return fmt.Errorf("it has the qdisc %s, which leaves no room for clsact", qdisc)
@@ -289,21 +316,9 @@ func (f *Filters) Remove() error {
 	defer f.mu.Unlock()
 	f.covered = nil
 	f.watch.keep(nil)
-	links, err := f.links()
+	links, _, err := f.read()
 	for _, l := range links {
-		// The ingress filter goes last, because hasFilter looks for it.
-		err = errors.Join(err, f.remove(l, netlink.HANDLE_MIN_EGRESS), f.remove(l, netlink.HANDLE_MIN_INGRESS))
+		err = errors.Join(err, f.leave(l))
 	}
 	return err
-}
-
-func (f *Filters) remove(l netlink.Link, hook uint32) error {
-	filters, err := f.conn.FilterList(l, hook)
-	if err == nil && slices.ContainsFunc(filters, isOurs) {
-		err = f.conn.FilterDel(&netlink.BpfFilter{FilterAttrs: attributes(l, hook), Fd: -1})
-	}
-	if err != nil && !errors.Is(err, unix.ENODEV) {
-		return fmt.Errorf("remove the tc filter from %s: %w", l.Attrs().Name, err)
-	}
-	return nil
 }

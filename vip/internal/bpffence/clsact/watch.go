@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"slices"
 	"sync"
 	"syscall"
 
@@ -25,14 +24,17 @@ type watch struct {
 	fd      int
 	buffer  []byte
 	ways    map[int]*netlink.LinkAttrs // the interfaces that need the filters
+	masters map[int]uint32             // of the interfaces, as last read or notified
+	owned   map[int]bool               // the interfaces whose clsact qdisc is this package's
 	changed changes                    // since the last call of changes
 	missing error
 }
 
 // changes are the interfaces that have changed, or whose qdiscs or filters have.
 type changes struct {
-	links map[int]bool
-	all   bool // any of them may have
+	links  map[int]bool
+	all    bool // any of them may have
+	master bool // one has another master
 }
 
 func (w *watch) open() (err error) {
@@ -42,6 +44,7 @@ func (w *watch) open() (err error) {
 	if err = unix.Bind(w.fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: unix.RTMGRP_LINK | unix.RTMGRP_TC}); err != nil {
 		w.close()
 	}
+	w.owned = map[int]bool{}
 	w.buffer, w.ways, w.changed.links = make([]byte, 32<<10), map[int]*netlink.LinkAttrs{}, map[int]bool{}
 	return err
 }
@@ -78,6 +81,12 @@ func (w *watch) note(m syscall.NetlinkMessage) {
 	if !w.changed.all {
 		w.changed.links[index] = true
 	}
+	switch before, known := w.masters[index]; {
+	case m.Header.Type == unix.RTM_DELQDISC && parent == netlink.HANDLE_CLSACT, m.Header.Type == unix.RTM_DELLINK && m.Data[0] == unix.AF_UNSPEC:
+		delete(w.owned, index)
+	case m.Header.Type == unix.RTM_NEWLINK && m.Data[0] == unix.AF_UNSPEC && known && masterOf(m) != before:
+		w.masters[index], w.changed.master = masterOf(m), true
+	}
 	way := w.ways[index]
 	if way == nil {
 		return
@@ -85,8 +94,8 @@ func (w *watch) note(m syscall.NetlinkMessage) {
 	name := way.Name
 	switch m.Header.Type {
 	case unix.RTM_NEWLINK:
-		// A new port may not need the filters any more. Hypervisors replace its qdisc at once.
-		if m.Data[0] == unix.AF_UNSPEC && way.MasterIndex == 0 && hasMaster(m) {
+		// A new port may not need the filters any more, and another program may remove them first.
+		if m.Data[0] == unix.AF_UNSPEC && masterOf(m) != 0 && int(masterOf(m)) != way.MasterIndex {
 			delete(w.ways, index)
 		}
 	case unix.RTM_DELQDISC:
@@ -101,9 +110,45 @@ func (w *watch) note(m syscall.NetlinkMessage) {
 	}
 }
 
-func hasMaster(m syscall.NetlinkMessage) bool {
+// masterOf returns the index of an interface's master, or 0.
+func masterOf(m syscall.NetlinkMessage) uint32 {
 	attributes, _ := syscall.ParseNetlinkRouteAttr(&m)
-	return slices.ContainsFunc(attributes, func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == unix.IFLA_MASTER })
+	for _, a := range attributes {
+		if a.Attr.Type == unix.IFLA_MASTER && len(a.Value) == 4 {
+			return binary.NativeEndian.Uint32(a.Value)
+		}
+	}
+	return 0
+}
+
+// know notes the masters of the interfaces that were just read. A notification that has come since may name another.
+func (w *watch) know(links []netlink.Link) {
+	masters := map[int]uint32{}
+	for _, l := range links {
+		masters[l.Attrs().Index] = uint32(l.Attrs().MasterIndex)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.masters = masters
+}
+
+// rewired reports whether an interface has got another master since the last call of changes.
+func (w *watch) rewired() (master bool) {
+	w.locked(func() { master = w.changed.master })
+	return master
+}
+
+func (w *watch) own(index int, owned bool) {
+	w.locked(func() {
+		if delete(w.owned, index); owned {
+			w.owned[index] = true
+		}
+	})
+}
+
+func (w *watch) owns(index int) (owned bool) {
+	w.locked(func() { owned = w.owned[index] })
+	return owned
 }
 
 // changes returns the changes since the last call.
