@@ -160,3 +160,16 @@ func TestGroupAddressIsNoLeftover(t *testing.T) {
 		}
 	})
 }
+
+type unreadableFence struct{ packetFence }
+
+func (unreadableFence) Covered() ([]netip.Addr, error) { return nil, errRefused }
+
+func TestReleaseKeepsAFenceThatItCannotRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := killedOwner(t)
+		if err := release(t.TempDir(), backend{fence: unreadableFence{h}, network: h, routeWriter: &fakeRoutes{}}); err == nil || h.open("10.9.0.100") {
+			t.Errorf("%v, and the VIP passes: %v", err, h.open("10.9.0.100"))
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -58,9 +59,9 @@ func releaseAddresses(dataDir string, b backend) error {
 	recorded, warning, err := readRecord(dataDir)
 	serves := false
 	if err == nil {
-		var r RealServer
-		if r, err = b.fence.Admitted(); err == nil || fence.IsUnsupported(err) || isForbidden(err) {
-			covered, _ := b.fence.Covered() // none, if there is no fence to keep
+		r, unknown := b.fence.Admitted()
+		covered, unread := b.fence.Covered()
+		if err = cmp.Or(unlessNoFence(unknown), unlessNoFence(unread)); err == nil {
 			serves, err = removeOurs(policy{recorded: recorded, admitted: r.VIPs}, covered, b.network)
 		}
 		err = errors.Join(warning, err)
@@ -80,6 +81,14 @@ func releaseAddresses(dataDir string, b backend) error {
 		return nil // without the privilege to read a fence, this user cannot have built one
 	}
 	return errors.Join(shut, ended, err)
+}
+
+// unlessNoFence returns err, unless it means that there is no fence, or none that this user can have built.
+func unlessNoFence(err error) error {
+	if isGone(err) || fence.IsUnsupported(err) || isForbidden(err) {
+		return nil
+	}
+	return err
 }
 
 func isForbidden(err error) bool { return errors.Is(err, os.ErrPermission) }
