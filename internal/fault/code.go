@@ -69,6 +69,7 @@ const (
 	Notify             Code = "notify"               // a mail server or a webhook does not take this node's events
 	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
+	ServicesDeleted    Code = "services-deleted"     // another program has deleted services lately, and the agent has restored them
 )
 
 // Faults of the configuration file, from package agent.

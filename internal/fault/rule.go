@@ -160,6 +160,7 @@ var rules = map[Code]Rule{
 	Notify:             {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "repair the server, or correct mail or notify in the configuration"},
 	Firewall:           {Severity: Attention, Hinders: true},
 	KubeProxy:          {Severity: Attention, Hinders: true, Scope: OfServices},
+	ServicesDeleted:    {Severity: Note, Scope: OfServices},
 
 	ConfigInvalid:   {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
 	CheckerCommands: {Severity: Attention},

@@ -51,6 +51,9 @@ func (e *exam) firewall(open bool) (l findings) {
 	if err != nil {
 		l.unchecked("services", err.Error(), "")
 	}
+	if f := rules.Clears(); f != nil {
+		faults = append(faults, *f)
+	}
 	for _, f := range faults {
 		l.add(f.Code, f.Object, "%s", f.Message).Remedy = f.Remedy
 	}

@@ -17,6 +17,7 @@ const (
 	firewalld owner = "firewalld"
 	ufw       owner = "ufw"
 	docker    owner = "Docker's forward policy"
+	kube      owner = "kube-proxy"
 	iptables  owner = "iptables"
 	nftables  owner = "nftables"
 )
@@ -26,6 +27,8 @@ func ownerOf(at ruleset.Place, kind Kind) owner {
 	switch {
 	case at.Table == "firewalld":
 		return firewalld
+	case kind == Replies && (at.Chain == "KUBE-FORWARD" || at.Table == kubeTable):
+		return kube
 	case at.Family == "inet" || !slices.Contains([]string{"filter", "raw", "mangle", "security"}, at.Table) ||
 		!slices.Contains([]string{"PREROUTING", "INPUT", "FORWARD"}, at.Base):
 		return nftables
@@ -72,6 +75,9 @@ func (s selector) ufw() string {
 	return text + either(s.port != 0, fmt.Sprintf(" port %d", s.port), "")
 }
 
+// untrackReplies leaves out the answers to health checks, which need tracking.
+const untrackReplies = " -m addrtype ! --dst-type LOCAL -j CT --notrack"
+
 // remedy says how to let p pass the place that drops it.
 func remedy(o owner, kind Kind, p ruleset.Packet, at ruleset.Place) string {
 	s := selector{address: p.To.String(), port: p.ToPort, ipv6: p.IPv6, afterSYN: kind == Later || kind == Closing}
@@ -89,6 +95,8 @@ func remedy(o owner, kind Kind, p ruleset.Packet, at ruleset.Place) string {
 	switch {
 	case o == firewalld:
 		return s.firewalld(at)
+	case o == kube: // it puts its rules first when it starts, so no accept would last
+		return keep + command + " -t raw -I PREROUTING " + s.iptables() + untrackReplies
 	case o == docker:
 		return fmt.Sprintf(keep+"%s -I DOCKER-USER %s", command, accept)
 	case o == ufw && (s.afterSYN || s.protocol == "sctp"):
@@ -108,24 +116,35 @@ func (s selector) firewalld(at ruleset.Place) string {
 	port := either(s.port == 0, "1-65535", fmt.Sprint(s.port))
 	notrack := fmt.Sprintf("--direct --add-rule %s raw PREROUTING 0 %s", family, s.iptables())
 	var steps []string
-	switch zone, inZone := strings.CutPrefix(at.Chain, "filter_IN_"); {
-	case strings.HasSuffix(at.Chain, "_deny") || strings.HasSuffix(at.Chain, "_pre") || strings.HasPrefix(zone, "policy_"):
+	switch {
+	case strings.HasSuffix(at.Chain, "_deny") || strings.HasSuffix(at.Chain, "_pre") || strings.HasPrefix(at.Chain, "filter_IN_policy_"):
 		return "remove the rich rule or the policy that does so; see: firewall-cmd --list-all-zones; firewall-cmd --list-all-policies"
 	case s.afterSYN:
 		steps = []string{notrack + " -j CT --notrack"}
 	case s.reply:
 		rule := fmt.Sprintf("rule family=%s source address=%s", family, s.address) + either(s.protocol == "", "", " source-port port="+port+" protocol="+s.protocol)
 		steps = []string{
-			notrack + " -m addrtype ! --dst-type LOCAL -j CT --notrack", // the answers to health checks need tracking
+			notrack + untrackReplies,
 			"--new-policy ipvs",
 			"--policy ipvs --add-ingress-zone ANY",
 			"--policy ipvs --add-egress-zone ANY",
 			"--policy ipvs --add-rich-rule '" + rule + " accept'",
 		}
 	default:
-		steps = []string{either(inZone, "--zone "+word(strings.TrimSuffix(zone, "_post"))+" ", "") + "--add-port " + port + "/" + s.protocol}
+		steps = []string{zoneOption(at) + "--add-port " + port + "/" + s.protocol}
 	}
 	return "run: firewall-cmd --permanent " + strings.Join(steps, "; firewall-cmd --permanent ") + "; firewall-cmd --reload"
+}
+
+// zoneOption names the zone that rejects a packet. firewalld 1 does so in the zone's chain, and firewalld 2 after the
+// jump to it, in one chain for all zones.
+func zoneOption(at ruleset.Place) string {
+	for _, chain := range append([]string{at.Chain}, at.Earlier()...) {
+		if zone, ok := strings.CutPrefix(chain, "filter_IN_"); ok && !strings.HasPrefix(zone, "policy_") {
+			return "--zone " + word(strings.TrimSuffix(zone, "_post")) + " "
+		}
+	}
+	return ""
 }
 
 var plain = regexp.MustCompile(`^[\w./-]+$`)

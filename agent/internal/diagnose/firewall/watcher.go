@@ -43,6 +43,7 @@ type Watcher struct {
 	faults atomic.Pointer[faults]
 	// undecided is true while Run has not judged a service yet, or has found a fault only once.
 	undecided atomic.Bool
+	kubeTable atomic.Bool // the last reading found that of kube-proxy
 
 	mu     sync.Mutex
 	reader ruleset.Reader
@@ -64,7 +65,7 @@ func New(c Config) *Watcher {
 
 // Notices returns functions that each return a fault for status, or nil. They never wait for the firewall.
 func (w *Watcher) Notices() []func() *fault.Fault {
-	list := []func() *fault.Fault{w.KubeProxy}
+	list := []func() *fault.Fault{w.deleted}
 	for kind := range len(faults{}) {
 		list = append(list, func() *fault.Fault {
 			f := w.faults.Load()[kind]
@@ -85,6 +86,7 @@ func (w *Watcher) read() (*filter, error) {
 	if w.err != nil {
 		return nil, w.err
 	}
+	w.kubeTable.Store(w.rules.HasTable(kubeTable))
 	h := &filter{who: w.cfg.Who, rules: w.rules}
 	if !h.rules.Empty() {
 		tracked, _ := host.Sysctl("net/ipv4/vs/conntrack") // without its module, a sysctl has no effect

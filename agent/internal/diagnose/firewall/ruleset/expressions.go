@@ -68,7 +68,12 @@ func (l *loader) expression(t *table, name string, a attributes) (s step) {
 	switch name {
 	case "counter", "log", "last":
 		return passes
-	case "limit", "quota", "connlimit", "dynset", "exthdr", "numgen", "hash", "socket", "osf", "rt", "xfrm", "byteorder":
+	case "limit", "quota", "connlimit", "exthdr", "numgen", "hash", "socket", "osf", "rt", "xfrm", "byteorder":
+		return opaque
+	case "dynset":
+		if a.get(unix.NFTA_DYNSET_EXPR).text(unix.NFTA_EXPR_NAME) == "counter" && a.number(unix.NFTA_DYNSET_FLAGS) == 0 {
+			return passes
+		}
 		return opaque
 	case "notrack":
 		return notrack

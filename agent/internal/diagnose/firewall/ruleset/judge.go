@@ -2,6 +2,7 @@ package ruleset
 
 import (
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -37,6 +38,23 @@ type Place struct {
 // Reaches reports whether rules of the place's table lead to a chain of that name.
 func (p Place) Reaches(name string) bool {
 	return p.table != nil && p.table.chains[name] != nil
+}
+
+// Earlier returns the chains to which the rules before the place jump, the nearest first.
+func (p Place) Earlier() (names []string) {
+	if p.table == nil {
+		return nil
+	}
+	for _, r := range p.table.chains[p.Chain].rules {
+		if r.handle == p.Handle {
+			break
+		}
+		if r.to != nil {
+			names = append(names, r.to.name)
+		}
+	}
+	slices.Reverse(names)
+	return names
 }
 
 func (p Place) String() string {

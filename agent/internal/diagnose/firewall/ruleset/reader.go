@@ -81,6 +81,7 @@ func (l *loader) list(r *Ruleset) error {
 		name := a.text(unix.NFTA_TABLE_NAME)
 		if familyNames[family] != "" && !strings.HasPrefix(name, ownTables) && a.number(unix.NFTA_TABLE_FLAGS)&unix.NFT_TABLE_F_DORMANT == 0 {
 			tables[key{family, name}] = &table{family: family, name: name, chains: map[string]*chain{}, sets: map[string]*set{}}
+			r.tables = append(r.tables, name)
 		}
 		listed++
 		return listed < maxListed
@@ -134,7 +135,10 @@ func (l *loader) fill(c *chain) {
 			r.handle = binary.BigEndian.Uint64(handle)
 		}
 		for _, e := range a.get(unix.NFTA_RULE_EXPRESSIONS).all() {
-			r.steps = append(r.steps, l.expression(c.table, e.text(unix.NFTA_EXPR_NAME), e.get(unix.NFTA_EXPR_DATA)))
+			name, data := e.text(unix.NFTA_EXPR_NAME), e.get(unix.NFTA_EXPR_DATA)
+			if r.steps = append(r.steps, l.expression(c.table, name, data)); name == "immediate" {
+				r.to = l.verdict(c.table, data.get(unix.NFTA_IMMEDIATE_DATA).get(unix.NFTA_DATA_VERDICT)).to
+			}
 		}
 		c.rules = append(c.rules, r)
 	}

@@ -5,12 +5,20 @@
 // way ends in a drop. Only the hooks prerouting, input and forward of the families ip, ip6 and inet are looked at.
 package ruleset
 
-import "golang.org/x/sys/unix"
+import (
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
 
 // A Ruleset is what the kernel had at one time. It is immutable. The zero value accepts everything.
 type Ruleset struct {
-	bases []*chain // by hook, then by priority
+	bases  []*chain // by hook, then by priority
+	tables []string
 }
+
+// HasTable reports whether there is a table of that name.
+func (r *Ruleset) HasTable(name string) bool { return slices.Contains(r.tables, name) }
 
 // Empty reports whether no chain looks at packets.
 func (r *Ruleset) Empty() bool { return len(r.bases) == 0 }
@@ -40,6 +48,7 @@ type chain struct {
 type rule struct {
 	handle uint64
 	steps  []step
+	to     *chain // of its jump or goto, if any
 }
 
 // A step is one expression of a rule. It says whether the rule goes on.

@@ -13,7 +13,7 @@ func (x xtInfo) long(at int) uint32  { return binary.NativeEndian.Uint32(x[at:])
 // xtMatch translates a match of iptables.
 func xtMatch(name string, revision uint32, info []byte) step {
 	switch x := xtInfo(info); {
-	case name == "comment":
+	case name == "comment", name == "nfacct", name == "recent" && len(x) >= 10 && x[8] == 2 && x[9] == 0: // --set: they only take notes
 		return passes
 	case name == "tcp" && len(x) >= 12 && x[8] == 0: // without --tcp-option
 		return func(w *walk) truth {
@@ -106,7 +106,7 @@ func xtTarget(name string, info []byte) step {
 	switch name {
 	case "REJECT":
 		return gives(verdict{code: drop})
-	case "LOG", "NFLOG", "TRACE", "AUDIT", "TCPMSS", "CHECKSUM", "CLASSIFY", "DSCP", "TOS", "SET":
+	case "LOG", "NFLOG", "TRACE", "AUDIT", "TCPMSS", "CHECKSUM", "CLASSIFY", "DSCP", "TOS", "SET", "RATEEST", "IDLETIMER", "LED":
 		return passes
 	case "MARK", "CONNMARK", "HMARK":
 		return marks
