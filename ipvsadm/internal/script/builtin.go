@@ -25,7 +25,9 @@ func builtin(s *shell, name string, args words) (st status, ok bool) {
 	case "break", "continue":
 		leaveLoop(s, name, args)
 	case "set":
-		setOptions(s, args)
+		set(s, args)
+	case "shopt":
+		st = shopt(s, args)
 	case "shift":
 		st = shift(s, args)
 	case "unset":
@@ -118,31 +120,6 @@ func setArguments(s *shell, args words) {
 	s.frame.args = args
 }
 
-func setOptions(s *shell, args words) {
-	for i := 0; i < args.known; i++ {
-		arg := args.list[i]
-		if arg == "--" || !strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "+") {
-			if arg == "--" {
-				i++
-			}
-			setArguments(s, args.from(i))
-			s.frame.ofScript = false
-			return
-		}
-		errexit := strings.Contains(arg, "e")
-		if strings.HasSuffix(arg, "o") && i+1 < args.known {
-			i++
-			errexit = errexit || args.list[i] == "errexit"
-		}
-		if errexit {
-			s.errexit = arg[0] == '-'
-		}
-	}
-	if args.unknown != nil {
-		setArguments(s, words{unknown: args.unknown})
-	}
-}
-
 func shift(s *shell, args words) status {
 	n, have := count(s, args), s.arguments()
 	if n > have.known && have.unknown == nil {
@@ -197,7 +174,7 @@ func echo(s *shell, args words) {
 		escapes = escapes || strings.Contains(list[0], "e")
 	}
 	text := strings.Join(list, " ")
-	if escapes {
+	if escapes || s.option("xpg_echo").ok() && !slices.Contains(args.list, "-E") {
 		text, _, _ = expand.Format(nil, "%b", []string{text})
 	} else if strings.Contains(text, `\`) {
 		args.unknown = first(args.unknown, &cause{s.at, `the shell, because only some translate \ in echo without -e`})

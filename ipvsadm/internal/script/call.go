@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // call evaluates a simple command.
@@ -26,6 +28,9 @@ func call(s *shell, cmd *syntax.CallExpr) status {
 		name := a.Name.Value
 		defer s.vars.put(name, s.vars.byName[name])
 		assign(s, a, func() { s.vars.put(name, nil) })
+	}
+	if len(cmd.Args) > 0 && s.aliases[cmd.Args[0].Lit()] && !s.option("expand_aliases").failed() {
+		s.fail("the import does not evaluate aliases; make %s a function, or %s", short(cmd.Args[0].Lit()), importSaved)
 	}
 	if args.known > 0 && s.functions[args.list[0]] != nil {
 		return s.callFunction(args.list[0], args.from(1))
@@ -78,8 +83,14 @@ func program(s *shell, all words) status {
 		return restore(s)
 	case name == "which", name == "type", name == "hash", name == "command" && args.known > 0 && args.list[0] == "-v":
 		return which(s, name, args)
+	case s.waitsForever(name, args):
+		s.hang()
+		return status{}
 	case wraps:
 		inner := unwrap(name, args)
+		if name == "timeout" && inner.known > 0 && s.waitsForever(path.Base(inner.list[0]), inner.from(1)) {
+			return skip(s, name)
+		}
 		if s.depth++; s.depth > MaxDepth {
 			s.fail("commands are nested deeper than the limit of %d", MaxDepth)
 		}
@@ -103,6 +114,8 @@ var (
 	removal = regexp.MustCompile(`^(-[CDd]|--(clear|delete-|stop-daemon))`)
 	// startAsValue matches an argument that was made from the assumed argument of the script.
 	startAsValue = regexp.MustCompile(`(^|[:.=\[])start($|[:\]])`)
+	// cleanUp matches a command that removes what a script has set up.
+	cleanUp = regexp.MustCompile(`ipvsadm +(-[CDd]|--clear|--delete-)`)
 	// hidden matches a command that seems to run ipvsadm in a way that is not evaluated.
 	hidden = regexp.MustCompile(`ipvsadm-restore|ipvsadm["']? +-(-?[ACDERade]|-(clear|restore|set|start))|(^| )-[Aa] -[tu] [0-9\[]|^(xargs|parallel|alias) .*ipvsadm`)
 )
@@ -130,6 +143,7 @@ func ipvsadm(s *shell, args words) status {
 	case args.unknown != nil:
 		s.failUnknown("what this ipvsadm command does", args.unknown)
 	default:
+		s.changes++
 		s.changed = s.changed || !removal.MatchString(verb)
 	}
 	if s.started && slices.ContainsFunc(args.list, func(a string) bool { return strings.Contains(a, "start") && startAsValue.MatchString(a) }) {
@@ -154,7 +168,7 @@ func restore(s *shell) status {
 		s.failUnknown("which rules ipvsadm reads here", unknown)
 	}
 	s.spend(4*strings.Count(rules, "\n") + len(rules)/stepBytes)
-	s.changed = true
+	s.changed, s.changes = true, s.changes+1
 	return result(s.table.Restore(rules, func(n int) int {
 		if s.in.line == 0 {
 			return s.line(s.at)
@@ -183,6 +197,12 @@ func other(s *shell, name string, args words) status {
 		line += " " + string(s.in.text)
 	}
 	s.spend(4 + len(line)/8)
+	switch name {
+	case "alias":
+		alias(s, args)
+	case "trap": // the table is that of the running script
+		line = cleanUp.ReplaceAllString(line, "")
+	}
 	if name == "eval" || name != "logger" && !strings.HasPrefix(name, "log_") && hidden.MatchString(line) {
 		s.fail("%+q may change the table, but the import does not evaluate it; call ipvsadm directly, or %s", short(name), importSaved)
 	}
@@ -199,7 +219,11 @@ func other(s *shell, name string, args words) status {
 // skip notes a command whose output and status are unknown.
 func skip(s *shell, name string) status {
 	name = short(name)
-	s.note("not imported: %s", name)
+	if char := source.Hidden(name); char != "" {
+		s.note("not imported: %s; this name has %s", name, char)
+	} else {
+		s.note("not imported: %s", name)
+	}
 	s.write("", &cause{s.at, "the output of " + name})
 	return status{unknown: &cause{s.at, "the result of " + name}}
 }

@@ -30,7 +30,8 @@ type control struct {
 	depth     int
 	subshells int
 	testing   int // conditions around the current command, in which set -e does not apply
-	errexit   bool
+	options   options
+	hung      bool // the jump comes from a command that never ends, so it also leaves subshells
 }
 
 // doubt returns the innermost doubt, or nil if the current code runs for certain.
@@ -67,7 +68,7 @@ func (c *control) perhaps(why *cause, code func()) {
 			c.jump = returns
 		}
 		c.doubts = append(c.doubts, &doubt{cause: why, after: c.jump})
-		c.jump = noJump
+		c.jump, c.hung = noJump, false
 	}
 	c.settle(mark, noJump)
 }

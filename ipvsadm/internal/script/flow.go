@@ -33,20 +33,23 @@ func (s *shell) stmt(stmt *syntax.Stmt) (st status) {
 	if s.depth++; s.depth > MaxDepth {
 		s.fail("blocks, lists and function calls are nested deeper than the limit of %d", MaxDepth)
 	}
-	in, out := s.in, s.out
+	in, out, piped := s.in, s.out, s.piped == stmt
 	for _, r := range stmt.Redirs {
 		redirect(s, r)
 	}
 	switch {
 	case stmt.Background:
 		s.subshell(func() status { return s.command(stmt.Cmd) })
+		if s.jobs++; s.hung {
+			s.hungJobs, s.hung, s.jump = s.hungJobs+1, false, noJump
+		}
 	case stmt.Negated:
 		s.testing++
 		st = s.command(stmt.Cmd).not()
 		s.testing--
 	default:
 		st = s.command(stmt.Cmd)
-		if st.failed() && s.errexit && s.testing == 0 && s.jump == noJump && s.doubt() == nil && endsOnError(stmt.Cmd) {
+		if st.failed() && s.option("errexit").ok() && s.testing == 0 && !piped && s.jump == noJump && s.doubt() == nil && endsOnError(stmt.Cmd) {
 			s.at = stmt.Position
 			s.fail("this command fails on a host without services, and set -e ends the script; correct or remove it")
 		}
@@ -85,7 +88,7 @@ func (s *shell) command(cmd syntax.Command) (st status) {
 	case *syntax.ForClause:
 		return s.forLoop(cmd)
 	case *syntax.WhileClause:
-		return s.loop(cmd.Do, func() status {
+		return s.loop(cmd.Do, false, func(s *shell) status {
 			if cmd.Until {
 				return s.condition(cmd.Cond...).not()
 			}
@@ -116,14 +119,17 @@ func (s *shell) command(cmd syntax.Command) (st status) {
 // subshell evaluates code, and then undoes its changes to the shell.
 func (s *shell) subshell(code func() status) status {
 	s.spend(2 + len(s.functions)/4)
-	mark, frame, functions, errexit, loops := len(s.doubts), s.frame, s.functions, s.errexit, s.loops
+	mark, frame, functions, options, loops := len(s.doubts), s.frame, s.functions, s.options, s.loops
 	s.functions, s.frame.locals, s.loops = maps.Clone(functions), map[string]*variable{}, 0
 	s.subshells++
 	undo := s.vars.fork()
 	st := code()
 	undo()
 	s.subshells--
-	s.frame, s.functions, s.errexit, s.loops, s.jump = frame, functions, errexit, loops, noJump
+	s.frame, s.functions, s.options, s.loops, s.jump = frame, functions, options, loops, noJump
+	if s.hung {
+		s.jump = exits
+	}
 	if why := s.settle(mark, exits); why != nil {
 		return status{unknown: why}
 	}
@@ -141,14 +147,34 @@ func (s *shell) capture(stmts ...*syntax.Stmt) (*stream, status) {
 
 func (s *shell) binary(cmd *syntax.BinaryCmd) status {
 	if cmd.Op == syntax.Pipe || cmd.Op == syntax.PipeAll {
-		s.in, _ = s.capture(cmd.X)
-		return s.subshell(func() status { return s.stmt(cmd.Y) })
+		return s.pipe(cmd)
 	}
 	x := s.condition(cmd.X)
 	if s.jump != noJump {
 		return x
 	}
 	return s.combine(x, cmd.Op == syntax.AndStmt, func() status { return s.stmt(cmd.Y) })
+}
+
+func (s *shell) pipe(cmd *syntax.BinaryCmd) (last status) {
+	var before status
+	s.piped = cmd.X
+	s.in, before = s.capture(cmd.X)
+	s.piped = cmd.Y
+	switch inShell := s.option("lastpipe"); {
+	case inShell.unknown != nil:
+		s.failUnknown("whether the option lastpipe is set", inShell.unknown)
+	case inShell.ok():
+		last = s.stmt(cmd.Y)
+	default:
+		last = s.subshell(func() status { return s.stmt(cmd.Y) })
+	}
+	return s.either("pipefail", func(on bool) status {
+		if on && (last.ok() || last.unknown != nil && before.failed()) {
+			return before
+		}
+		return last
+	})
 }
 
 // combine returns the status of x && second, or of x || second.
@@ -215,7 +241,7 @@ func (s *shell) choose(cmd *syntax.CaseClause) (st status) {
 func (s *shell) forLoop(cmd *syntax.ForClause) status {
 	if c, ok := cmd.Loop.(*syntax.CStyleLoop); ok {
 		step := c.Init
-		return s.loop(cmd.Do, func() status {
+		return s.loop(cmd.Do, false, func(s *shell) status {
 			s.nonzero(step)
 			step = c.Post
 			return s.nonzero(c.Cond)
@@ -230,8 +256,8 @@ func (s *shell) forLoop(cmd *syntax.ForClause) status {
 		items = words{unknown: &cause{s.at, "the user's choice"}}
 	}
 	next := 0
-	return s.loop(cmd.Do, func() status {
-		if next < items.known && strings.ContainsAny(items.list[next], "*?") {
+	return s.loop(cmd.Do, true, func(s *shell) status {
+		if next < items.known && !s.option("noglob").ok() && strings.ContainsAny(items.list[next], "*?") {
 			items.known, items.unknown = next, &cause{cmd.ForPos, "the files that match " + short(items.list[next])}
 		}
 		switch {
@@ -248,8 +274,8 @@ func (s *shell) forLoop(cmd *syntax.ForClause) status {
 }
 
 // loop evaluates body while more succeeds. If the number of rounds is unknown, it evaluates rounds in doubt
-// until no more variables become unknown.
-func (s *shell) loop(body []*syntax.Stmt, more func() status) (st status) {
+// until no more variables become unknown. The loop over a list is finite.
+func (s *shell) loop(body []*syntax.Stmt, finite bool, more func(*shell) status) (st status) {
 	mark := len(s.doubts)
 	round := func() (again bool) {
 		inner := len(s.doubts)
@@ -265,15 +291,23 @@ func (s *shell) loop(body []*syntax.Stmt, more func() status) (st status) {
 		return again
 	}
 	s.loops++
-	for {
+	for at, changes, idle := s.at, s.changes, 0; ; idle++ {
 		s.spend(1)
-		next := more()
+		if changes != s.changes {
+			changes, idle = s.changes, 0
+		}
+		if idle == idleRounds && !finite && s.endless(body, more) {
+			s.at = at
+			s.hang()
+			break
+		}
+		next := more(s)
 		if next.ok() && s.doubt() != nil && len(s.doubts) > mark && s.doubt().after == breaks {
 			next.unknown = s.doubt().cause // as in while true; do ping && break; done
 		}
 		if next.unknown != nil && s.jump == noJump {
 			for before, now := -1, s.vars.known(); now != before; before, now = now, s.vars.known() {
-				s.perhaps(next.unknown, func() { round(); more() })
+				s.perhaps(next.unknown, func() { round(); more(s) })
 			}
 			st = next
 		}
@@ -300,6 +334,7 @@ type frame struct {
 	args     words
 	ofScript bool                 // args are the script's
 	locals   map[string]*variable // the hidden variables
+	options  options              // to restore at the end, after local -
 }
 
 func (s *shell) define(cmd *syntax.FuncDecl) {
@@ -321,6 +356,9 @@ func (s *shell) callFunction(name string, args words) (st status) {
 		st = s.stmt(f.body)
 		for name, v := range s.frame.locals {
 			s.vars.put(name, v)
+		}
+		if s.frame.options != nil {
+			s.options = s.frame.options
 		}
 		if s.frame, s.loops = outer, loops; s.jump == returns {
 			s.jump = noJump

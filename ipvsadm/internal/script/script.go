@@ -77,11 +77,22 @@ type shell struct {
 	in, out   *stream // out is nil if the script does not read it
 	last      status
 	changed   bool // a command has added something to the table
-	started   bool // the script has looked at its argument
+	changes   int  // commands that have changed the table, or tried to
+	jobs      int  // started in the background
+	hungJobs  int  // those that never end
+	aliases   map[string]bool
+	piped     *syntax.Stmt // the newest part of a pipeline; set -e looks only at the whole
+	started   bool         // the script has looked at its argument
 	shapes    map[syntax.Node]*shape
 }
 
-var errexitLine = regexp.MustCompile(`^#!.*sh +-[a-z]*e`)
+// The parser reads each index as arithmetic, which a key such as 192.0.2.1:80 or web-1 is not.
+const keyPart = `(?:[\w$.:/-]|\$\{\w+\}|\[[\w:.]+\])*`
+
+var (
+	hasKeys = regexp.MustCompile(`(declare|typeset|local|readonly)( +-\w+)* +-\w*A`)
+	bareKey = regexp.MustCompile(`(\$\{[#!]?\w+)\[(` + keyPart + `[.:-]` + keyPart + `)\]|\[(` + keyPart + `[.:-]` + keyPart + `)\](\+?=)`)
+)
 
 // Evaluate gives the ipvsadm commands of a script to table. It returns notes on what it assumed and on
 // the other commands. name is the file's name in notes and errors.
@@ -91,11 +102,14 @@ func Evaluate(text, name string, table Table) (notes []*source.Error, err error)
 	}
 	// Comments are often in another encoding, which the parser refuses.
 	text = strings.ToValidUTF8(strings.ReplaceAll(text, "\r\n", "\n"), "\ufffd")
-	s := &shell{report: newReport(name, text), table: table, functions: map[string][]function{}, shapes: map[syntax.Node]*shape{}}
+	if hasKeys.MatchString(text) {
+		text = bareKey.ReplaceAllString(text, `$1["$2$3"]$4`)
+	}
+	s := &shell{report: newReport(name, text), table: table, aliases: map[string]bool{}, functions: map[string][]function{}, shapes: map[syntax.Node]*shape{}}
 	s.vars = newVariables(&s.report)
 	s.frame = frame{args: words{list: []string{"start"}, known: 1}, ofScript: true}
 	s.in = &stream{unknown: &cause{what: "the script's standard input"}}
-	s.errexit = errexitLine.MatchString(text)
+	s.options = options{}
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
@@ -107,12 +121,13 @@ func Evaluate(text, name string, table Table) (notes []*source.Error, err error)
 	}()
 	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
 	if wrong, ok := errors.AsType[syntax.ParseError](err); ok {
-		return nil, s.message(wrong.Pos, "neither ipvsadm rules nor a valid shell script: "+wrong.Text)
+		return nil, s.message(wrong.Pos, "neither ipvsadm rules nor a valid shell script: "+source.Shorten(wrong.Text, source.MaxPath)+s.firstHidden())
 	} else if wrong, ok := errors.AsType[syntax.LangError](err); ok {
-		return nil, s.message(wrong.Pos, "the import cannot read this as bash ("+wrong.Feature+"); if it is the key of an array, put it in quotes")
+		return nil, s.message(wrong.Pos, "the import cannot read this as bash ("+wrong.Feature+"); if it is the key of an array, put it in quotes"+s.firstHidden())
 	} else if err != nil {
 		return nil, &source.Error{File: name, Reason: "not a script for sh or bash: " + err.Error()}
 	}
+	s.readInterpreter()
 	s.list(file.Stmts)
 	return s.finish(), nil
 }
@@ -156,10 +171,30 @@ func (r *report) message(at syntax.Pos, reason string) *source.Error {
 // fail ends the evaluation with an error at the current command.
 func (r *report) fail(format string, args ...any) {
 	err := r.message(r.at, fmt.Sprintf(format, args...))
-	if strings.Contains(err.Text, "\u00a0") {
-		err.Reason = "the line has a no-break space (U+00A0), which a shell does not take for a space; " + err.Reason
+	if char := hiddenIn(err.Text); char != "" {
+		err.Reason = "the line has " + char + "; " + err.Reason
+	} else {
+		err.Reason += r.firstHidden()
 	}
 	panic(abort{err})
+}
+
+// prose matches the parts of a line in which any character is harmless.
+var prose = regexp.MustCompile(`(^|\s)#.*|\b(echo|printf|logger) +("[^"]*"|'[^']*')`)
+
+// hiddenIn names a character of the line that a shell does not read as it looks, or returns "".
+func hiddenIn(line string) string {
+	return source.Hidden(prose.ReplaceAllStringFunc(line, func(text string) string { return strings.Repeat(" ", utf8.RuneCountInString(text)) }))
+}
+
+// firstHidden returns a hint at the first such character in the script, or "". The mistake often shows in a later line.
+func (r *report) firstHidden() string {
+	for i, start := range r.starts[:len(r.starts)-1] {
+		if char := hiddenIn(r.text[start:r.starts[i+1]]); char != "" {
+			return fmt.Sprintf("; line %d has %s", i+1, char)
+		}
+	}
+	return ""
 }
 
 // failUnknown ends the evaluation because c may affect the table.

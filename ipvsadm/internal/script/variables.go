@@ -257,6 +257,9 @@ func declare(s *shell, cmd *syntax.DeclClause) {
 			if flags += flag; !strings.HasPrefix(flag, "-") || strings.Trim(flag, "-aAgirxfp") != "" || len(flags) > 32 {
 				s.fail("the import does not evaluate this form of %s; %s", variant, importSaved)
 			}
+			if flag == "-" && s.frame.options == nil {
+				s.frame.options = s.options
+			}
 			continue
 		}
 		if strings.ContainsAny(flags, "fp") {

@@ -28,6 +28,7 @@ func (w words) from(n int) words {
 type shape struct {
 	nodes, bytes int
 	patterns     int            // operators that match a pattern
+	replaces     bool           // with ${name/pattern/text}
 	lists        bool           // it may visit all elements of an array
 	uses         map[string]int // of each name, except those that need no value
 	defaults     map[string]bool
@@ -79,6 +80,7 @@ func (sh *shape) parameter(p *syntax.ParamExp) {
 	}
 	if p.Repl != nil {
 		sh.patterns++
+		sh.replaces = true
 	}
 	if p.Exp == nil || p.Param == nil {
 		return
@@ -112,7 +114,10 @@ func (s *shell) expand(node syntax.Node, do func(*expand.Config) error) *cause {
 	e := &expansion{s: s, shape: s.shapeOf(node)}
 	s.spend(1 + e.shape.nodes/4 + e.shape.patterns*patternSteps)
 	e.reads(e.shape.bytes)
-	err := do(&expand.Config{Env: e, CmdSubst: e.substitute, ProcSubst: e.process})
+	if e.shape.replaces && !s.option("nocasematch").failed() {
+		e.unknown = &cause{s.at, "a replacement with the option nocasematch, which the import does not evaluate"}
+	}
+	err := do(&expand.Config{Env: e, CmdSubst: e.substitute, ProcSubst: e.process, NoUnset: s.option("nounset").ok()})
 	if err != nil && e.unknown == nil {
 		if s.doubt() == nil {
 			s.fail("cannot expand a word: %s", short(err.Error()))
@@ -229,9 +234,12 @@ func (e *expansion) substitute(w io.Writer, cmd *syntax.CmdSubst) error {
 		s.last = status{unknown: e.unknown}
 		return nil
 	}
-	s.testing++
+	testing := s.testing
+	if !s.option("inherit_errexit").ok() {
+		s.testing++
+	}
 	out, st := s.capture(cmd.Stmts...)
-	s.testing--
+	s.testing = testing
 	s.last, e.unknown = st, out.unknown
 	if len(cmd.Stmts) == 1 && cmd.Stmts[0].Cmd == nil {
 		e.unknowable(&cause{s.at, "the contents of another file"})
@@ -262,17 +270,41 @@ func (s *shell) arguments() words {
 // fields expands the words of a command.
 func (s *shell) fields(list ...*syntax.Word) (w words) {
 	for _, word := range list {
+		start := len(w.list)
 		if lit := word.Lit(); lit != "" && !strings.ContainsAny(lit, `\{~`) {
 			s.spend(1 + len(lit)/stepBytes)
 			w.list = append(w.list, lit)
 		} else {
 			w.unknown = first(w.unknown, s.expand(word, func(c *expand.Config) error { return s.appendFields(&w, c, word) }))
 		}
-		if w.unknown == nil {
+		if w.unknown = first(w.unknown, s.dropsPattern(word, w.list[start:])); w.unknown == nil {
 			w.known = len(w.list)
 		}
 	}
 	return w
+}
+
+var filePattern = regexp.MustCompile(`[*?]|\[.+\]`)
+
+// dropsPattern returns a cause if the shell removes or refuses a field of word unless files match it. An IPv6 address in
+// brackets is such a pattern.
+func (s *shell) dropsPattern(word *syntax.Word, fields []string) *cause {
+	if s.option("nullglob").failed() && s.option("failglob").failed() || s.option("noglob").ok() {
+		return nil
+	}
+	bare := slices.ContainsFunc(word.Parts, func(part syntax.WordPart) bool {
+		switch part := part.(type) {
+		case *syntax.Lit:
+			return strings.ContainsAny(part.Value, "*?[")
+		case *syntax.SglQuoted, *syntax.DblQuoted:
+			return false
+		}
+		return true
+	})
+	if i := slices.IndexFunc(fields, filePattern.MatchString); bare && i >= 0 {
+		return &cause{s.at, "the files that match " + short(fields[i]) + ", with nullglob or failglob"}
+	}
+	return nil
 }
 
 // appendFields expands braces itself, because alternatives take steps even if they are empty.
@@ -334,11 +366,19 @@ func (s *shell) match(value string, word *syntax.Word) status {
 	}); unknown != nil {
 		return status{unknown: unknown}
 	}
+	return s.either("nocasematch", func(folds bool) status { return s.matchPattern(value, glob, folds) })
+}
+
+func (s *shell) matchPattern(value, glob string, folds bool) status {
 	if !strings.ContainsAny(glob, `*?[\(`) {
-		return statusOf(glob == value)
+		return statusOf(glob == value || folds && strings.EqualFold(glob, value))
+	}
+	mode := pattern.EntireString | pattern.ExtendedOperators
+	if folds {
+		mode |= pattern.NoGlobCase
 	}
 	s.spend(patternSteps + product(len(glob), len(value)+64, 16))
-	if expr, err := pattern.Regexp(glob, pattern.EntireString|pattern.ExtendedOperators); err == nil {
+	if expr, err := pattern.Regexp(glob, mode); err == nil && !(folds && strings.Contains(glob, "[:")) { // bash folds no classes
 		if re, err := regexp.Compile(expr); err == nil {
 			return statusOf(re.MatchString(value))
 		}
