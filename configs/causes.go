@@ -2,12 +2,12 @@ package configs
 
 import (
 	"bytes"
-	"fmt"
 	"regexp"
 	"strings"
-	"unicode"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // otherFormats recognizes the files that are mistaken for a table or a configuration. In the advice, FILE
@@ -55,8 +55,10 @@ func (f *file) otherKind() string {
 }
 
 var (
-	ownKey      = regexp.MustCompile(`(?m)^(services|cluster):`)
-	placeholder = regexp.MustCompile(`\{\{[^{}]*\}\}|\{%.*?%\}|<%.*?%>|\$\{\w[^{}]*\}|\$[A-Z][A-Z0-9_]+`)
+	ownKey       = regexp.MustCompile(`(?m)^(services|cluster):`)
+	quoted       = regexp.MustCompile(`"(\\.|[^"\\])*"|'[^']*'`)
+	otherComment = regexp.MustCompile(`^(//|/\*|;|<!--)|[,{}\[\]"\d]\s*(//|/\*)|(true|false|null)\s+(//|/\*)|:\s+/\*.*\*/`)
+	placeholder  = regexp.MustCompile(`\{\{[^{}]*\}\}|\{%.*?%\}|<%.*?%>|\$\{\w[^{}]*\}|\$[A-Z][A-Z0-9_]+`)
 )
 
 // cause names what a line with a mistake has that is hard to see, or that was meant for another program. It
@@ -72,21 +74,8 @@ func cause(line string) string {
 	switch text := strings.TrimSpace(line); {
 	case strings.HasPrefix(text, "```"):
 		return "a fence of Markdown: remove the line"
-	case strings.HasPrefix(text, "//"), strings.HasPrefix(text, "/*"):
-		return "a comment of another language: begin it with #"
+	case otherComment.MatchString(quoted.ReplaceAllString(text, `""`)):
+		return "a comment of another language, which neither JSON nor YAML has: remove it, or begin it with #"
 	}
-	for i, r := range []rune(line) {
-		switch {
-		case r <= unicode.MaxASCII:
-		case unicode.Is(unicode.Zs, r):
-			return fmt.Sprintf("a no-break or other special space (%U) in column %d: replace it with a plain space", r, i+1)
-		case unicode.Is(unicode.Cf, r):
-			return fmt.Sprintf("an invisible character (%U) in column %d: remove it", r, i+1)
-		case strings.ContainsRune("“”„‘’", r):
-			return fmt.Sprintf(`a typographic quote in column %d: replace it with "`, i+1)
-		case strings.ContainsRune("–—−", r):
-			return fmt.Sprintf("a typographic dash in column %d: replace it with -", i+1)
-		}
-	}
-	return ""
+	return source.Hidden(line)
 }

@@ -105,11 +105,22 @@ func (f *file) failSyntax(err error) {
 		reason = "the line is indented with a tab, which YAML does not allow; use spaces"
 	case bracketsBefore.MatchString(before[max(0, len(before)-64):]) || bracketsAfter.MatchString(after):
 		reason += "; " + quotesHint
-	case cause(line) == "" && cause(f.line(at.Line-1)) != "": // the parser often notices it one line later
+	case cause(line) != "":
+	case cause(f.line(at.Line-1)) != "": // the parser often notices it one line later
 		reason += "; the line above has " + cause(f.line(at.Line-1))
+	default:
+		for n := at.Line - 2; n > max(at.Line-causeReach, 0); n-- {
+			if hidden := cause(f.line(n)); hidden != "" {
+				reason += fmt.Sprintf("; line %d has %s", n, hidden)
+				break
+			}
+		}
 	}
 	f.failAt(at, "", reason)
 }
+
+// causeReach is the number of lines above a syntax error in which its cause is sought.
+const causeReach = 100
 
 // cutAt splits line before a column.
 func cutAt(line string, column int) (before, after string) {

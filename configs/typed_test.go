@@ -118,7 +118,7 @@ track: [&a {file: /a, absent: on, fall: 4}, {<<: *a, file: /b}]`), "c")
 
 var hiddenCauses = []struct{ text, says string }{
 	{"services:\n- service: fwmark://1\n\tname: a\n", "t:3: the line is indented with a tab"},
-	{"services:\n\u00a0\u00a0- service: fwmark://1\n", "no-break or other special space (U+00A0) in column 1"},
+	{"services:\n\u00a0\u00a0- service: fwmark://1\n", "no-break space or other special space (U+00A0) in column 1"},
 	{"services:\n- service: fwmark://1\n  name:\u00a0a\n  vip: no\n", "(U+00A0) in column 8"},
 	{"services:\n- service: fwmark://1\u200b\n", "invisible character (U+200B) in column 22"},
 	{"services:\n- service: “fwmark://1”\n", "typographic quote in column 12"},

@@ -75,6 +75,7 @@ func (f *file) failAt(n *yaml.Node, path, reason string) {
 		f.hideURLs(e)
 		hidePassword(e)
 	}
+	e.Path, e.Reason = source.Shorten(e.Path, source.MaxPath), source.Shorten(e.Reason, source.MaxReason)
 	f.errs = append(f.errs, e)
 }
 

@@ -76,7 +76,10 @@ func (c *converter) syncDaemon(s *statement, in *instance) {
 		if len(c.router.instances) > 0 {
 			sync.ID = max(cmp.Or(in, c.router.instances[0]).id, 1)
 		}
-		c.notes.add(Todo, s.Line, s.Keyword(), "keepalived sends its connections with the sync id 0, which a cluster cannot have, so the table has the id %d. Before a takeover, run on the active keepalived host: ipvsadm --stop-daemon master; ipvsadm --start-daemon master --mcast-interface %s --syncid %[1]d%[3]s", sync.ID, shellQuote(s.Arg(1)), daemonFlags(sync))
+		flags := daemonFlags(sync)
+		c.router.restartSync = func() {
+			c.notes.add(Todo, s.Line, s.Keyword(), "keepalived sends its connections with the sync id 0, which a cluster cannot have, so the table has the id %d. Before a takeover, run on the active keepalived host: ipvsadm --stop-daemon master; ipvsadm --start-daemon master --mcast-interface %s --syncid %[1]d%[3]s", sync.ID, shellQuote(s.Arg(1)), flags)
+		}
 	}
 	c.router.sync = c.interfaceName(s, 1)
 	if sync.MaxLen != 0 && (ipvs.Sync{MaxLen: sync.MaxLen}).Validate() != nil {

@@ -38,7 +38,7 @@ type Import struct {
 func Read(data []byte, name string, o Options) (*Import, error) {
 	im, err := read(data, name, o)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %s", source.Escape(name), source.Escape(err.Error()))
+		return nil, fmt.Errorf("%s: %s", source.Escape(name), source.Escape(source.Shorten(err.Error(), source.MaxReason)))
 	}
 	return im, nil
 }
@@ -187,6 +187,9 @@ func (c *converter) finish() {
 
 // finishSync turns connection sync off if there are no connections, and notes that it is new otherwise.
 func (c *converter) finishSync() {
+	if c.router.restartSync != nil && len(c.doc.Services) > 0 && !c.doc.Sync.Disabled {
+		c.router.restartSync()
+	}
 	switch {
 	case len(c.doc.Services) == 0:
 		if c.router.sync != "" {

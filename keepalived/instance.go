@@ -23,6 +23,8 @@ type router struct {
 	peers     []string           // the other hosts' addresses
 	tracked   []string           // entries of "track", in YAML
 	failback  time.Duration      // cluster.failback
+
+	restartSync func() // adds the note about the sync id, if the table keeps connection sync; may be nil
 }
 
 type instance struct {

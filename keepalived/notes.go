@@ -56,6 +56,7 @@ type notes struct {
 const (
 	maxNotes  = 1000 // of a kind
 	maxPlaces = 1000 // of a note
+	maxNote   = 4000 // bytes
 )
 
 // full reports whether there is no room for another note of that kind.
@@ -64,7 +65,7 @@ func (n *notes) full(kind Kind) bool { return n.count[kind] > maxNotes }
 // Omit adds a note about a part of the file without which the result must not be used as it is.
 func (n *notes) Omit(l line, keyword, format string, args ...any) {
 	if n.omitted == nil {
-		n.omitted = errors.New(source.Escape(fmt.Sprintf("%s line %d: %s", l.File, l.Number, fmt.Sprintf(format, args...))))
+		n.omitted = errors.New(source.Escape(fmt.Sprintf("%s line %d: %s", l.File, l.Number, source.Shorten(fmt.Sprintf(format, args...), maxNote))))
 	}
 	n.add(Lost, l, keyword, format, args...)
 }
@@ -99,7 +100,7 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 	if n.count[kind] == maxNotes {
 		keyword, yaml, format, args = "", "", "there are more than %d notes of this kind; the others are left out", []any{maxNotes}
 	}
-	text := fmt.Sprintf(format, args...)
+	text, keyword := source.Shorten(fmt.Sprintf(format, args...), maxNote), source.Shorten(keyword, source.MaxPath)
 	key := strings.Join([]string{string(kind), keyword, text, yaml}, "\x00")
 	if note := n.known[key]; note != nil {
 		note.addPlace(Place{source.Escape(l.File), l.Number})
@@ -108,7 +109,7 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 	note := &Note{
 		Error: source.Error{
 			File: source.Escape(l.File), Line: l.Number, Column: 1,
-			Path: source.Escape(keyword), Reason: source.Escape(text), Text: source.EscapeLines(withoutPassword(l.Written)),
+			Path: source.Escape(keyword), Reason: source.Escape(text), Text: source.EscapeLines(source.Shorten(withoutPassword(l.Written), maxNote)),
 		},
 		Kind:  kind,
 		YAML:  source.EscapeLines(yaml),

@@ -43,9 +43,9 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(": ")
 	if e.Path != "" {
-		b.WriteString(Escape(e.Path) + ": ")
+		b.WriteString(Escape(Shorten(e.Path, MaxPath)) + ": ")
 	}
-	b.WriteString(Escape(e.Reason))
+	b.WriteString(Escape(Shorten(e.Reason, MaxReason)))
 	if e.Line > 0 {
 		text, column := excerpt(e.Text, e.Column)
 		fmt.Fprintf(&b, "\n    %s\n    %*s", text, column, "^")

@@ -199,6 +199,9 @@ func (r *reader) raw() (input, bool) {
 	default:
 		var comment string
 		l.text, comment = splitComment(text)
+		if char := source.Hidden(l.text); char != "" && !strings.ContainsAny(l.text, `"'`) {
+			r.notes.Ignored(l.Line, "", "keepalived does not read this line as it looks, because it has %s", char)
+		}
 		if comment != "" {
 			r.comment = append(r.comment, comment)
 		}
