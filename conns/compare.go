@@ -1,13 +1,30 @@
 package conns
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"math"
+)
 
 // staleAfter is the number of consecutive rounds in which the active director must lack an entry before a
 // standby expires it.
 const staleAfter = 3
 
+// heldAfter is the number of consecutive rounds after which a template with the wrong server counts as held: it does not
+// expire while this kernel has connections that it has scheduled.
+const heldAfter = 5
+
 // matched replaces the offset of an entry that both tables contain.
 const matched = -1
+
+// A Use says what a standby's host does with an entry of its kernel, which balances the packets of the host's own clients.
+type Use int
+
+// The uses of an entry.
+const (
+	Copy   Use = iota // nothing: the entry follows the active director's
+	Shared            // a template that its clients may share with others: it stays, but the active director chooses the server
+	Own               // its clients use the entry, which is neither replaced nor removed
+)
 
 // A comparison determines which of the active director's entries a standby's kernel lacks.
 type comparison struct {
@@ -15,10 +32,12 @@ type comparison struct {
 	age         uint32 // seconds since the active director began its snapshot, rounded up
 	interval    uint32 // seconds until the next round
 	// unknown counts the consecutive rounds in which the active director did not have an entry, although
-	// this kernel did.
+	// this kernel did, or in which it was replaced in vain.
 	unknown  map[key]int
 	onlyAdds bool // see Follower.OnlyAdds
 	partial  bool // active contains only the entries that the previous comparison found wrong
+	services services
+	use      func(*Connection) Use // nil = all entries are copies
 }
 
 // A finding is the result of a comparison.
@@ -26,6 +45,8 @@ type finding struct {
 	Counts
 	wrong   snapshot    // entries that this kernel lacks, or has with a different server
 	unknown map[key]int // for the next comparison
+
+	guessed, unlike int // of the entries that are not wrong; see Status
 }
 
 // run calls teach with each record that the standby's kernel must get, and stops at its first error.
@@ -50,9 +71,38 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 	if c.onlyAdds { // a copy must not outlive its original, or the directors would give it to each other for ever
 		add = func(r record) error { return expire(r, r.left()-c.age) }
 	}
+	// The kernel changes the mark and the method of no entry, but replaces one for an active record with another server.
+	replace := func(r record) error {
+		for _, port := range []byte{r[15] ^ 1, r[15]} { // its lower byte
+			buffer = append(buffer[:0], r...)
+			flags := r.flags() &^ (Inactive | methods.when(port != r[15])) // see services.fatal
+			binary.BigEndian.PutUint32(buffer[4:], uint32(flags))
+			buffer[15] = port
+			if err := teach(buffer); err != nil {
+				return err
+			}
+		}
+		return teach(r)
+	}
 	err = c.active.each(func(_ int, r record) error {
 		k := r.key()
 		offset, found := offsets[k]
+		if offset == matched { // the list in /proc repeats entries while others are added
+			return nil
+		}
+		if c.invalid(r) {
+			delete(offsets, k)
+			return nil
+		}
+		if c.services.fatal(r) {
+			if _, detached := c.services.examine(r); detached {
+				f.unlike++
+			}
+			if found && c.own.at(offset).bound() { // any other copy is removed
+				offsets[k] = matched
+			}
+			return nil
+		}
 		if !found {
 			if r.left() <= c.age { // it has expired in the meantime
 				return nil
@@ -61,26 +111,42 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 			f.wrong.addRecord(r)
 			return add(r)
 		}
-		if offset == matched { // the list in /proc repeats entries while others are added
-			return nil
-		}
 		own := c.own.at(offset)
 		if r.closing() && !own.sameServer(r) { // the client may have reused its port since the snapshot
 			return nil
 		}
 		offsets[k] = matched
-		switch {
-		case c.onlyAdds && (!own.sameServer(r) || own.closing() || r.closing() || r.left() <= own.left()+c.age):
-		case !own.sameServer(r):
+		carried := func() bool { return c.onlyAdds || c.useOf(own) == Own }
+		if !own.sameServer(r) {
+			if carried() {
+				f.unlike++
+				return nil
+			}
+			if r.template() {
+				if f.unknown[k] = min(c.unknown[k]+1, heldAfter); f.unknown[k] == heldAfter {
+					f.unlike++
+					return end(own)
+				}
+			}
 			f.Elsewhere++
 			f.wrong.addRecord(r)
 			if r.template() || r.flags()&Inactive != 0 {
 				return end(own)
 			}
 			return teach(r)
-		case own.flags()&unbound != 0 && !c.onlyAdds: // the kernel forwards it, but does not count it for its destination
+		}
+		if c.judge(&f, r, own) && !carried() {
+			if f.unknown[k] = 1; c.unknown[k] == 0 {
+				f.Elsewhere++
+				return replace(r)
+			}
+		}
+		switch {
+		case own.flags()&unbound != 0 && !carried(): // the kernel forwards it, but does not count it for its destination
 			return teach(r)
-		case own.left() < 3*c.interval && own.left()+c.interval < r.left():
+		case own.left() >= 3*c.interval || own.left()+c.interval >= r.left():
+		case (own.closing() || r.closing() || r.left() <= own.left()+c.age) && carried():
+		default:
 			f.Expiring++
 			return add(r)
 		}
@@ -101,6 +167,7 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 		case own.left() < 3*c.interval:
 		case c.unknown[k] < staleAfter-1:
 			f.unknown[k] = c.unknown[k] + 1
+		case c.useOf(own) != Copy: // it is asked about again after some rounds
 		default:
 			f.Stale++
 			if err := end(own); err != nil {
@@ -109,4 +176,40 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 		}
 	}
 	return f, nil
+}
+
+// judge counts the entry own if it is not known to be like the active director's r, which has the same server. It reports
+// whether a new copy may be better.
+func (c comparison) judge(f *finding, r, own record) (replace bool) {
+	ambiguous, detached := c.services.examine(r)
+	both := r.flags()&own.flags()&exact != 0
+	switch {
+	case r.closing():
+	case (r.flags()|own.flags())&guessed != 0 || ambiguous && !both: // an older release does not say that it guesses
+		f.guessed++
+	case r.flags()&(unbound|exact) == unbound|exact: // the original has no service
+	case r.template():
+		if detached {
+			f.unlike++
+		}
+	case r.flags()&methods != own.flags()&methods && c.services.owns(r), both && r.mark() != own.mark():
+		f.unlike++
+		return both
+	case detached:
+		f.unlike++
+	}
+	return false
+}
+
+// invalid reports whether r is a template that the kernel has given up, and only keeps until its connections end. All
+// those of a client have the same key.
+func (c comparison) invalid(r record) bool {
+	return r.template() && binary.BigEndian.Uint32(r[12:]) == math.MaxUint32 && !c.services.owns(r) // both ports
+}
+
+func (c comparison) useOf(r record) Use {
+	if c.use == nil {
+		return Copy
+	}
+	return c.use(new(r.connection()))
 }

@@ -29,6 +29,7 @@ const (
 	Template     Flag = 0x1000 // a persistence template
 	OnePacket    Flag = 0x2000 // such connections are not synchronised
 
+	copied      Flag = 0x20 // a backup daemon has made the entry
 	methods     Flag = 7
 	transmitted      = methods | NoOutput | Inactive | OutSeq | InSeq | NoClientPort | Template
 )
@@ -45,6 +46,9 @@ type Connection struct {
 	Timeout  uint32   // seconds that the entry lives without a packet; 0 = the protocol's default
 	Left     uint32   // seconds until it expires without another packet
 	Unbound  bool     // the kernel has not assigned the entry to a destination
+	Local    bool     // this kernel has made the entry for a packet; otherwise it is a copy
+	Exact    bool     // Mark and the forwarding method are the kernel's; otherwise they follow from the table
+	Guessed  bool     // the table allows another Mark or forwarding method too
 	In, Out  Sequence // of TCP, if Flags has InSeq or OutSeq
 	Engine   string   // persistence engine, at most 16 bytes; "" = none
 	Data     []byte   // of the persistence engine, at most 255 bytes

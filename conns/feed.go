@@ -10,12 +10,21 @@ import (
 // opens the connection to the daemon for the first message, because most rounds send none.
 type feed struct {
 	*messages
-	daemon Daemon // nil before the first message
+	services services
+	daemon   Daemon // nil before the first message
 }
 
 // newFeed returns a feed for the daemon d, which sends nothing after ctx has ended.
 func (f *Follower) newFeed(ctx context.Context, d ipvs.Daemon) *feed {
 	to := &feed{}
+	if f.Services != nil {
+		written, effective := f.Services()
+		if last := f.services.Load(); last != nil {
+			to.services = *last
+		}
+		to.services = services{to.services.written.of(written), to.services.effective.of(effective)}
+		f.services.Store(new(to.services))
+	}
 	to.messages = newMessages(d, func(message []byte) error {
 		if to.daemon == nil {
 			opened, err := f.Open(d)
@@ -35,6 +44,14 @@ func (f *Follower) newFeed(ctx context.Context, d ipvs.Daemon) *feed {
 		return to.daemon.Send(message)
 	})
 	return to
+}
+
+// offer adds a record of another kernel, unless it is fatal.
+func (f *feed) offer(r record) error {
+	if f.services.fatal(r) {
+		return nil
+	}
+	return f.add(r)
 }
 
 // finish returns when the daemon has read all records that were added.

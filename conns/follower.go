@@ -47,7 +47,7 @@ type Daemon interface {
 // the two tables in rounds, because the kernels' sync forgets some connections and
 // loses messages.
 //
-// Set the exported fields before Run, and do not change them later. The functions and Table are required.
+// Set the exported fields before Run, and do not change them later. Fetch, Table, Empty and Open are required.
 type Follower struct {
 	// Fetch opens the stream that the node with that id writes with [Write].
 	Fetch func(ctx context.Context, active string) (io.ReadCloser, error)
@@ -60,6 +60,11 @@ type Follower struct {
 	// OnlyAdds is for a kernel that carries connections itself. It gets the entries that it lacks, and longer
 	// timeouts, but none of its entries is replaced or removed.
 	OnlyAdds bool
+	// Services returns the operator's table, and the one that the kernels must have.
+	Services func() (written, effective ipvs.Table)
+	// Uses is called for each round. Its result says what this host does with an entry of its kernel, of which it gets the
+	// addresses, Protocol, Flags, Mark and Local. Without Uses, all entries are copies.
+	Uses func() func(*Connection) Use
 
 	mu      sync.Mutex
 	target  Target
@@ -67,9 +72,10 @@ type Follower struct {
 	changed notify.Change      // target has changed
 	hurried notify.Change      // records were lost
 
-	status  atomic.Pointer[Status]
-	unknown map[key]int // see comparison; only Run uses it
-	fetched bool        // a round has begun to read a table; only Run uses it
+	status   atomic.Pointer[Status]
+	services atomic.Pointer[services] // of the last feed
+	unknown  map[key]int              // see comparison; only Run uses it
+	fetched  bool                     // a round has begun to read a table; only Run uses it
 }
 
 // Set gives the Follower its newest target. After Set has returned, the kernel gets no more connections
@@ -164,8 +170,12 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	to := f.newFeed(ctx, target.Daemon)
 	told, err := f.fetch(ctx, target.Active, to)
 	proven := false
+	c := comparison{active: told, unknown: f.unknown, onlyAdds: f.OnlyAdds, services: to.services}
+	if f.Uses != nil {
+		c.use = f.Uses()
+	}
 	if err == nil {
-		proven, err = f.repair(ctx, to, &s, comparison{active: told, unknown: f.unknown, onlyAdds: f.OnlyAdds}, began)
+		proven, err = f.repair(ctx, to, &s, c, began)
 	}
 	err = errors.Join(err, to.close())
 	s.Failure = err
@@ -188,7 +198,7 @@ func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapsho
 	if err != nil {
 		return nil, fmt.Errorf("read the connections of the active director: %w", err)
 	}
-	arrived := to.add
+	arrived := to.offer
 	if f.fetched || f.OnlyAdds || !f.Empty() {
 		arrived = func(record) error { return nil }
 	}
@@ -223,8 +233,9 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 			return false, err
 		}
 		if !c.partial {
-			f.unknown, s.Told = found.unknown, c.active.count
+			f.unknown, s.Told, s.Guessed, s.Unlike = found.unknown, c.active.count, 0, 0
 		}
+		s.Guessed, s.Unlike = s.Guessed+found.guessed, s.Unlike+found.unlike
 		if s.Own = c.own.count; found.wrong.count == 0 {
 			return true, nil
 		}
@@ -237,7 +248,7 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 // Take gives the records of [Newest] to the backup daemon d, and returns when the daemon has read them.
 func (f *Follower) Take(ctx context.Context, d ipvs.Daemon, records []byte) error {
 	to, s := f.newFeed(ctx, d), snapshot{records: records}
-	err := s.each(func(_ int, r record) error { return to.add(r) })
+	err := s.each(func(_ int, r record) error { return to.offer(r) })
 	if err == nil {
 		err = to.finish(ctx)
 	}

@@ -22,39 +22,38 @@ type layout struct {
 	data, dataLen                       int // of the persistence engine
 
 	proxy, net, ipvs int // from a thread to its network namespace, and to the IPVS state of that namespace
+
+	list listPath
+}
+
+// A listPath leads from a thread to the bucket at which its open listFile stands.
+type listPath struct {
+	files, table, array        int // to the thread's open files
+	sequence, iterator, bucket int
+	missing                    error // why this kernel has no such path
 }
 
 // readLayout reads the layout from the kernel's type information (BTF).
 func readLayout() (*layout, error) {
 	types := btf.NewCache()
-	module, err := types.Module("ip_vs")
-	if err != nil {
-		return nil, fmt.Errorf("read the types of the ip_vs module: %w", err)
-	}
 	kernel, err := types.Kernel()
 	if err != nil {
-		return nil, fmt.Errorf("read the types of the kernel: %w", err)
+		return nil, fmt.Errorf("%w: %w", errTypes, err)
+	}
+	module, err := types.Module("ip_vs")
+	if _, builtIn := kernel.AnyTypeByName("ip_vs_conn_param"); err != nil && builtIn == nil {
+		module, err = kernel, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errTypes, err)
 	}
 	return layoutOf(module, kernel)
 }
 
 func layoutOf(module, kernel *btf.Spec) (*layout, error) {
-	var entry, thread, proxy, net *btf.Struct
-	for _, s := range []struct {
-		of   *btf.Spec
-		name string
-		to   **btf.Struct
-	}{{module, "ip_vs_conn", &entry}, {kernel, "task_struct", &thread}, {kernel, "nsproxy", &proxy}, {kernel, "net", &net}} {
-		if err := s.of.TypeByName(s.name, s.to); err != nil {
-			return nil, fmt.Errorf("find struct %s: %w", s.name, err)
-		}
-	}
-	l := &layout{size: int(entry.Size)}
-	for _, f := range []struct {
-		of   *btf.Struct
-		path string
-		to   *int
-	}{
+	const entry, thread = "ip_vs_conn", "task_struct"
+	l := &layout{}
+	size, err := findFields(module, []field{
 		{entry, "c_list.next", &l.next},
 		{entry, "ipvs", &l.namespace},
 		{entry, "af", &l.family},
@@ -76,24 +75,56 @@ func layoutOf(module, kernel *btf.Spec) (*layout, error) {
 		{entry, "out_seq", &l.out},
 		{entry, "pe_data", &l.data},
 		{entry, "pe_data_len", &l.dataLen},
-		{thread, "nsproxy", &l.proxy},
-		{proxy, "net_ns", &l.net},
-		{net, "ipvs", &l.ipvs},
-	} {
-		var in btf.Type = f.of
-		for name := range strings.SplitSeq(f.path, ".") {
-			member, offset, ok := findMember(in, name)
-			if !ok {
-				return nil, fmt.Errorf("struct %s has no field %s in this kernel", f.of.Name, f.path)
-			}
-			in = member
-			*f.to += offset
-		}
+	})
+	if err == nil {
+		_, err = findFields(kernel, []field{{thread, "nsproxy", &l.proxy}, {"nsproxy", "net_ns", &l.net}, {"net", "ipvs", &l.ipvs}})
+	}
+	if err != nil {
+		return nil, err
+	}
+	l.size = size
+	p := &l.list
+	if _, p.missing = findFields(module, []field{{"ip_vs_iter_state", "l", &p.bucket}}); p.missing == nil {
+		_, p.missing = findFields(kernel, []field{
+			{thread, "files", &p.files},
+			{"files_struct", "fdt", &p.table},
+			{"fdtable", "fd", &p.array},
+			{"file", "private_data", &p.sequence},
+			{"seq_file", "private", &p.iterator},
+		})
 	}
 	if l.next != 0 { // entries are linked by the addresses of this field
 		return nil, fmt.Errorf("struct ip_vs_conn has the field c_list at byte %d in this kernel, not at its beginning", l.next)
 	}
 	return l, nil
+}
+
+// A field is a member of a struct, and where its offset is stored.
+type field struct {
+	of, path string
+	to       *int
+}
+
+// findFields stores the offsets of fields, and returns the size of the last one's struct.
+func findFields(types *btf.Spec, fields []field) (size int, err error) {
+	var of *btf.Struct
+	for _, f := range fields {
+		if of == nil || of.Name != f.of {
+			if err := types.TypeByName(f.of, &of); err != nil {
+				return 0, fmt.Errorf("find struct %s: %w", f.of, err)
+			}
+		}
+		var in btf.Type = of
+		for name := range strings.SplitSeq(f.path, ".") {
+			member, offset, ok := findMember(in, name)
+			if !ok {
+				return 0, fmt.Errorf("struct %s has no field %s in this kernel", f.of, f.path)
+			}
+			in = member
+			*f.to += offset
+		}
+	}
+	return int(of.Size), nil
 }
 
 // findMember returns the type of a member of t, a struct or union, and its offset in bytes. The member may

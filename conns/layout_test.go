@@ -64,18 +64,33 @@ func TestLayout(t *testing.T) {
 }
 
 func TestSymbols(t *testing.T) {
-	const others = "ffffffff810000 T _text\nffffffffc0a000 r tcp_timeouts\t[nf_conntrack]\n"
-	const size, timeouts = "ffffffffc0b010 b ip_vs_conn_tab_size\t[ip_vs]\n", "ffffffffc0b020 r tcp_timeouts\t[ip_vs]\n"
-	s, err := symbolsIn(strings.NewReader(others + size + timeouts + "ffffffffc0b008 b ip_vs_conn_tab\t[ip_vs]\n"))
-	if want := (symbols{table: 0xffffffffc0b008, size: 0xffffffffc0b010, timeouts: 0xffffffffc0b020}); err != nil || s != want {
+	const others = "ffffffff810000 T _text\nffffffffc0b010 b ip_vs_conn_tab_size\t[ip_vs]\n"
+	if s, err := symbolIn(strings.NewReader(others + "ffffffffc0b008 b ip_vs_conn_tab\t[ip_vs]\n")); err != nil || s != 0xffffffffc0b008 {
 		t.Errorf("%x, %v", s, err)
 	}
-	for list, want := range map[string]string{
-		others + size + timeouts:                     "ip_vs_conn_tab ",
-		"0000000000000000 b ip_vs_conn_tab\t[ip_vs]": "CAP_SYSLOG",
-	} {
-		if _, err := symbolsIn(strings.NewReader(list)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
+	if s, err := symbolIn(strings.NewReader(others)); err != nil || s != 0 {
+		t.Errorf("without variables: %x, %v", s, err)
+	}
+	if _, err := symbolIn(strings.NewReader("0000000000000000 b ip_vs_conn_tab\t[ip_vs]")); err != errHidden {
+		t.Errorf("without addresses: %v", err)
+	}
+}
+
+// TestBeginning finds an array from each of its pages, for both allocators of the kernel.
+func TestBeginning(t *testing.T) {
+	for _, page := range []uint64{4 << 10, 16 << 10, 64 << 10} {
+		for _, size := range []uint64{2 << 10, 32 << 10, 1 << 20} {
+			const aligned = 0xffff8880_40000000
+			mapped := aligned + 3*page
+			guarded := func(a uint64) bool { return a != mapped-page && a != mapped+max(size, page) }
+			for offset := uint64(8); offset < size; offset += page / 2 {
+				if got := beginning(mapped+offset, size, page, guarded); got != mapped {
+					t.Fatalf("vmalloc, %d bytes in pages of %d, at %d: %x, want %x", size, page, offset, got, mapped)
+				}
+				if got := beginning(aligned+size+offset, size, page, func(a uint64) bool { return a >= aligned }); got != aligned+size {
+					t.Fatalf("kmalloc, %d bytes in pages of %d, at %d: %x", size, page, offset, got)
+				}
+			}
 		}
 	}
 }

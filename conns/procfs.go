@@ -2,53 +2,54 @@ package conns
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"io"
-	"net/netip"
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// listFile lists the entries in the network namespace of the calling thread.
-const listFile = "/proc/thread-self/net/ip_vs_conn"
+const (
+	// listFile lists the entries in the network namespace of the calling thread.
+	listFile = "/proc/thread-self/net/ip_vs_conn"
+	// originsFile is next to listFile. It has the origin of each entry in place of the data of its persistence engine.
+	originsFile = "ip_vs_conn_sync"
+)
 
 // A lister supplements the lines of listFile with data from the virtual service table. It cannot determine how
 // the kernel shifts TCP sequence numbers, nor whether it has assigned an entry to a destination. An entry
 // whose destination is new may be older than the destination, and counts as not assigned.
 type lister struct {
-	table ipvs.Table
-	known ipvs.Table                       // the services as of the last read
-	marks map[netip.AddrPort]*ipvs.Service // firewall-mark services by destination; the lowest mark wins
+	*owners
+	known  ipvs.Table        // the kernel's services as of the last read
+	local  map[identity]bool // the entries that are no copies, for a list without origins
+	doubts doubts
+	older  map[identity]bool // the result: the entries that doubts concern
 }
 
-func newLister(table, known ipvs.Table) *lister {
-	l := &lister{table, known, map[netip.AddrPort]*ipvs.Service{}}
-	for s := range table.Services() { // services with a mark come last, in the order of the marks
-		if s.Key.FWMark == 0 {
-			continue
-		}
-		for _, d := range s.Destinations {
-			if l.marks[d.Addr] == nil {
-				l.marks[d.Addr] = s
-			}
-		}
-	}
-	return l
-}
-
-// each calls the given function for every entry in list. The list has the format of listFile, and
+// each calls the given function for every entry in list. The list has the format of listFile or originsFile, and
 // starts with a header line.
 func (l *lister) each(list io.Reader, each func(*Connection) error) error {
 	var c Connection
 	lines := bufio.NewScanner(list)
 	lines.Scan()
+	origins := bytes.Contains(lines.Bytes(), []byte("Origin"))
 	for lines.Scan() {
-		p, err := ipvs.ParseConnection(lines.Text())
+		line, local := lines.Bytes(), false
+		if origins {
+			if i := bytes.LastIndex(line, []byte(" LOCAL ")); i >= 0 {
+				line, local = slices.Delete(line, i, i+len(" LOCAL")), true
+			} else if i := bytes.LastIndex(line, []byte(" SYNC ")); i >= 0 {
+				line = slices.Delete(line, i, i+len(" SYNC"))
+			}
+		}
+		p, err := ipvs.ParseConnection(string(line))
 		if err != nil {
 			return err
 		}
 		c = l.complete(p)
+		c.Local = local || l.local[c.identity()]
 		if err := each(&c); err != nil {
 			return err
 		}
@@ -76,36 +77,33 @@ func (l *lister) complete(p ipvs.Connection) Connection {
 			c.Flags |= Inactive
 		}
 	}
-	service, destination := l.owner(p)
-	if service != nil {
-		c.Mark = service.Key.FWMark
-		if c.Flags&Template != 0 {
-			c.Timeout = uint32(service.Persistence.Timeout)
-		}
-		c.Unbound = !l.knew(service, destination)
-	}
-	c.Flags |= Flag(destination.Forward) & methods
-	if destination.Forward != ipvs.Masq {
-		c.Flags |= NoOutput
-	}
+	l.attribute(&c)
 	return c
 }
 
-// owner returns the service that p belongs to, or nil, and its destination.
-func (l *lister) owner(p ipvs.Connection) (*ipvs.Service, ipvs.Destination) {
-	service := p.Service(l.table)
-	portless := netip.AddrPortFrom(p.Server.Addr(), 0)
-	if service == nil {
-		service = cmp.Or(l.marks[p.Server], l.marks[portless])
+// attribute gives c the mark and the forwarding method that follow from the table.
+func (l *lister) attribute(c *Connection) {
+	var room [4]owner
+	candidates := l.candidates(room[:0], c)
+	if len(candidates) == 0 {
+		return
 	}
-	if service == nil {
-		return nil, ipvs.Destination{}
+	first := candidates[0]
+	c.Mark, c.Unbound = first.service.Key.FWMark, !l.knew(first.service, first.Destination)
+	c.Flags |= Flag(first.Forward)&methods | NoOutput.when(first.Forward != ipvs.Masq)
+	if c.Flags&Template != 0 { // it forwards nothing, and its address names its service
+		c.Timeout = uint32(first.service.Persistence.Timeout)
+		return
 	}
-	destination, ok := service.Destination(p.Server)
-	if !ok {
-		destination, _ = service.Destination(portless)
+	several, mixed := differ(candidates)
+	if c.Guessed = several || mixed; several && first.Forward != ipvs.Tunnel && c.Protocol != uint8(ipvs.UDP) {
+		// The kernel forwards a copy that has no service, but would end one of the wrong service with that service's
+		// destination. A UDP flow must end when its server fails, and a tunnel needs its destination.
+		c.Mark = 0
 	}
-	return service, destination
+	if _, changed := l.doubts.changed[place{first.service.Key, first.Addr}]; changed || l.doubts.older[c.identity()] {
+		c.Guessed, l.older[c.identity()] = true, true
+	}
 }
 
 // knew reports whether the service had the destination at the last read.

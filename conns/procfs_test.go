@@ -28,6 +28,10 @@ SCTP 0A090033 A0C7 0A090066 0050 0A090017 0050 C-ECHOED         60
 UDP 2001:0db8:0000:0000:0000:0000:0000:0051 13C4 2001:0db8:0000:0000:0000:0000:0000:0100 13C4 2001:0db8:0000:0000:0000:0000:0000:0021 13C4 UDP             300 sip call-1
 `
 
+func newLister(table ipvs.Table) *lister {
+	return &lister{owners: (*owners)(nil).of(table), known: table, older: map[identity]bool{}}
+}
+
 func TestLister(t *testing.T) {
 	addr := netip.MustParseAddrPort
 	to := func(address string, forward ipvs.Forward) []ipvs.Destination {
@@ -55,7 +59,7 @@ func TestLister(t *testing.T) {
 		{Protocol: 17, State: 0, Flags: Inactive, Client: addr("[2001:db8::51]:5060"), Virtual: addr("[2001:db8::100]:5060"), Server: addr("[2001:db8::21]:5060"), Timeout: 300, Left: 300, Engine: "sip", Data: []byte("call-1")},
 	}
 	var got []Connection
-	err = newLister(table, table).each(strings.NewReader(list), func(c *Connection) error {
+	err = newLister(table).each(strings.NewReader(list), func(c *Connection) error {
 		got = append(got, *c)
 		return nil
 	})
@@ -64,10 +68,10 @@ func TestLister(t *testing.T) {
 	}
 
 	stop := errors.New("stop")
-	if err := newLister(table, table).each(strings.NewReader(list), func(*Connection) error { return stop }); err != stop {
+	if err := newLister(table).each(strings.NewReader(list), func(*Connection) error { return stop }); err != stop {
 		t.Errorf("the list does not end with the error of the callee: %v", err)
 	}
-	if err := newLister(table, table).each(strings.NewReader("\nTCP x"), func(*Connection) error { return nil }); err == nil {
+	if err := newLister(table).each(strings.NewReader("\nTCP x"), func(*Connection) error { return nil }); err == nil {
 		t.Error("a malformed line is no error")
 	}
 }

@@ -18,12 +18,10 @@ type cursor struct {
 	Bucket uint32 // the next bucket, from 0 to Size; the caller sets it
 	Filled uint32 // number of slots with an entry
 	Whole  uint32 // of those, the number from buckets before the last one
-	Size   uint32 // number of buckets of the hash table
-	Tick   uint32 // jiffies in 2 s
-	_      uint32
+	Size   uint32 // number of buckets of the hash table; the caller sets it
 	Node   uint64 // address of the next entry in the last bucket; 0 = that bucket is done
 	Now    uint64 // jiffies
-	Table  uint64 // address of the hash table
+	Table  uint64 // address of the hash table; the caller sets it
 	Own    uint64 // address of the IPVS part of the calling thread's network namespace
 }
 
@@ -35,7 +33,7 @@ func (l *layout) stride() int { return (l.size + maxData + 7) &^ 7 }
 //
 // All variables but the step counter are in the map. The verifier follows each step, and would see a
 // new state for each combination of register values.
-func (l *layout) instructions(slots *ebpf.Map, s symbols) asm.Instructions {
+func (l *layout) instructions(slots *ebpf.Map) asm.Instructions {
 	const value, step, slot = asm.R6, asm.R7, asm.R8 // calls clobber R0 to R5
 	var c cursor
 	const (
@@ -43,7 +41,6 @@ func (l *layout) instructions(slots *ebpf.Map, s symbols) asm.Instructions {
 		filled = int16(unsafe.Offsetof(c.Filled))
 		whole  = int16(unsafe.Offsetof(c.Whole))
 		size   = int16(unsafe.Offsetof(c.Size))
-		tick   = int16(unsafe.Offsetof(c.Tick))
 		node   = int16(unsafe.Offsetof(c.Node))
 		now    = int16(unsafe.Offsetof(c.Now))
 		table  = int16(unsafe.Offsetof(c.Table))
@@ -63,13 +60,7 @@ func (l *layout) instructions(slots *ebpf.Map, s symbols) asm.Instructions {
 			asm.LoadMapValue(value, slots.FD(), 0),
 			asm.FnJiffies64.Call(),
 			asm.StoreMem(value, now, asm.R0, asm.DWord),
-			asm.LoadImm(asm.R3, int64(s.table), asm.DWord),
 		},
-		fetch(table, asm.DWord),
-		asm.Instructions{asm.LoadImm(asm.R3, int64(s.size), asm.DWord)},
-		fetch(size, asm.Word),
-		asm.Instructions{asm.LoadImm(asm.R3, int64(s.timeouts), asm.DWord)},
-		fetch(tick, asm.Word),
 
 		// The network namespace is the current thread's nsproxy->net_ns.
 		asm.Instructions{

@@ -48,8 +48,11 @@ const (
 	// maxRecord is the size of the largest record, with its padding.
 	maxRecord = (fixed6 + 2 + sequencesLength + 2 + maxData + 2 + maxEngine + 2 + leftLength + 3) &^ 3
 
-	// unbound marks a record of this host's kernel. Other kernels ignore the flag.
+	// These flags carry the fields of a Connection with the same names. Kernels and older releases ignore them.
 	unbound Flag = 1 << 31
+	local   Flag = 1 << 30
+	exact   Flag = 1 << 29
+	guessed Flag = 1 << 28
 )
 
 // errRecord is matched by errors about malformed records.
@@ -66,9 +69,7 @@ func appendRecord(b []byte, c *Connection) []byte {
 	if client.Is6() {
 		kind = 1
 	}
-	if c.Unbound {
-		flags |= unbound
-	}
+	flags |= unbound.when(c.Unbound) | local.when(c.Local) | exact.when(c.Exact) | guessed.when(c.Guessed)
 	if c.Flags&Template != 0 && c.Timeout != 0 {
 		timeout = c.Timeout
 	}
@@ -105,6 +106,13 @@ func appendRecord(b []byte, c *Connection) []byte {
 	}
 	binary.BigEndian.PutUint16(b[begin+2:], uint16(len(b)-begin))
 	return pad(b)
+}
+
+func (f Flag) when(set bool) Flag {
+	if set {
+		return f
+	}
+	return 0
 }
 
 // pad appends zeros to b, so that the next record begins at a multiple of four bytes.
@@ -147,12 +155,16 @@ func (r record) fixed() int {
 
 func (r record) flags() Flag     { return Flag(binary.BigEndian.Uint32(r[4:])) }
 func (r record) template() bool  { return r.flags()&Template != 0 }
+func (r record) mark() uint32    { return binary.BigEndian.Uint32(r[16:]) }
 func (r record) timeout() uint32 { return binary.BigEndian.Uint32(r[20:]) }
 
 // closing reports whether r is a TCP connection that is not established. [Write] leaves out handshakes.
 func (r record) closing() bool {
 	return r[1] == unix.IPPROTO_TCP && r.flags()&(Inactive|Template) == Inactive
 }
+
+// bound reports whether the entry of r is known to have a destination.
+func (r record) bound() bool { return r.flags()&local != 0 || r.flags()&(exact|unbound) == exact }
 
 // sameServer reports whether r and other, which have the same key, have the same server.
 func (r record) sameServer(other record) bool {
@@ -161,12 +173,30 @@ func (r record) sameServer(other record) bool {
 	return bytes.Equal(r[14:16], other[14:16]) && bytes.Equal(r[address:end], other[address:end])
 }
 
+// connection returns the fields of r that say whose entry it is.
+func (r record) connection() Connection {
+	size := (r.fixed() - 24) / 3
+	at := func(i int) netip.AddrPort {
+		a, _ := netip.AddrFromSlice(r[24+size*i:][:size])
+		return netip.AddrPortFrom(a, binary.BigEndian.Uint16(r[10+2*i:]))
+	}
+	return Connection{Protocol: r[1], Flags: r.flags() & transmitted, Mark: r.mark(), Local: r.flags()&local != 0, Client: at(0), Virtual: at(1), Server: at(2)}
+}
+
+// option returns the value of an option, or nil.
+func (r record) option(kind byte) []byte {
+	for o := r[r.fixed():]; len(o) > 0; o = o[2+int(o[1]):] {
+		if o[0] == kind {
+			return o[2:][:o[1]]
+		}
+	}
+	return nil
+}
+
 // left returns the seconds until the entry expires without another packet.
 func (r record) left() uint32 {
-	for o := r[r.fixed():]; len(o) > 0; o = o[2+int(o[1]):] {
-		if o[0] == optionLeft {
-			return binary.BigEndian.Uint32(o[2:])
-		}
+	if o := r.option(optionLeft); o != nil {
+		return binary.BigEndian.Uint32(o)
 	}
 	return r.timeout()
 }
@@ -179,5 +209,6 @@ func (r record) appendKey(b []byte) []byte {
 	}
 	b = append(b, r[0], r[1], template)
 	b = append(b, r[10:14]...)
-	return append(b, r[24:24+(r.fixed()-24)*2/3]...)
+	b = append(b, r[24:24+(r.fixed()-24)*2/3]...)
+	return append(b, r.option(optionData)...) // a client has a template for each SIP call
 }

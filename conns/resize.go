@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"path"
 	"runtime"
 	"strconv"
 	"strings"
@@ -26,15 +25,15 @@ const (
 	resizePause = 10 * time.Millisecond
 )
 
-// readList returns the kernel's list of connections from net, a directory such as /proc/net. It reads the list again
+// readList returns the kernel's list of connections with that name from net, a directory such as /proc/net. It reads the list again
 // if a resize may have cut it short. If the kernel needs more CPU time than limit for one list, the error is
 // ErrTooLarge.
-func readList(ctx context.Context, net fs.FS, limit time.Duration) (*bytes.Buffer, error) {
+func readList(ctx context.Context, net fs.FS, name string, limit time.Duration) (*bytes.Buffer, error) {
 	runtime.LockOSThread() // patient counts the time of one thread
 	defer runtime.UnlockOSThread()
 	var lines bytes.Buffer
 	read := func() error {
-		f, err := net.Open(path.Base(listFile))
+		f, err := net.Open(name)
 		if err != nil {
 			return fmt.Errorf("list the kernel's connections: %w", err)
 		}

@@ -79,7 +79,7 @@ func TestListDuringResize(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				net := &scriptedNet{fixed: c.fixed, now: small, script: c.script}
-				lines, err := readList(t.Context(), net, math.MaxInt64)
+				lines, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64)
 				if net.reads != c.reads {
 					t.Errorf("read the list %d times, want %d", net.reads, c.reads)
 				}
@@ -105,7 +105,7 @@ func TestListDuringResizeEndsWithContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), resizePause/2)
 		defer cancel()
 		began, table := time.Now(), census{4096, 1000}
-		_, err := readList(ctx, &scriptedNet{now: table, script: []listing{{0, table}}}, math.MaxInt64)
+		_, err := readList(ctx, &scriptedNet{now: table, script: []listing{{0, table}}}, "ip_vs_conn", math.MaxInt64)
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != resizePause/2 {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
@@ -115,7 +115,7 @@ func TestListDuringResizeEndsWithContext(t *testing.T) {
 func TestListWithoutCensus(t *testing.T) {
 	for _, services := range []string{"", "IP Virtual Server version 2\n", "(size=16)\n  -> 0A090015:0050 Route 1 many 0\n"} {
 		net := fstest.MapFS{"ip_vs_status": {}, "ip_vs": {Data: []byte(services)}, "ip_vs_conn": {Data: []byte(list)}}
-		if _, err := readList(t.Context(), net, math.MaxInt64); err == nil || !strings.Contains(err.Error(), "/proc/net/ip_vs:") {
+		if _, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64); err == nil || !strings.Contains(err.Error(), "/proc/net/ip_vs:") {
 			t.Errorf("%q: %v", services, err)
 		}
 	}

@@ -9,6 +9,8 @@ type Status struct {
 	Proven  time.Duration // like Began, for the last round that left this kernel with every connection; 0 = none yet
 	Told    int           // connections of the active director in the last complete round
 	Own     int           // connections of this kernel in the last complete round
+	Guessed int           // of Told, those whose service or forwarding method one of the two readers does not know
+	Unlike  int           // of Told, those that this kernel does not hold with their original's service, forwarding method or server
 	Took    time.Duration // duration of the last round
 	Pause   time.Duration // between the last round and the next
 	Counts  Counts        // totals for all rounds since the agent started

@@ -8,48 +8,59 @@ import (
 	"io"
 	"os"
 	"strconv"
+
+	"golang.org/x/sys/unix"
 )
 
-// symbols holds the addresses of variables in the ip_vs module.
-type symbols struct {
-	table    uint64 // ip_vs_conn_tab, the address of the hash table
-	size     uint64 // ip_vs_conn_tab_size, its bucket count
-	timeouts uint64 // tcp_timeouts; the first one is 2 s
+var (
+	errHidden     = errors.New("/proc/kallsyms hides the kernel's addresses; this needs CAP_SYSLOG, and the sysctl kernel.kptr_restrict at 0 or 1")
+	errPrivileges = errors.New("the process needs CAP_BPF and CAP_PERFMON")
+	errTypes      = errors.New("the kernel does not describe the types of the ip_vs module; this needs CONFIG_DEBUG_INFO_BTF_MODULES")
+)
+
+// obstacle returns what would keep the BPF program from loading, as far as that is known without the cost of trying.
+func obstacle() error {
+	exists := func(name string) bool { _, err := os.Stat(name); return err == nil }
+	var sets [2]unix.CapUserData // 32 capabilities each
+	_ = unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+	may := func(c int) bool { return sets[c/32].Effective&(1<<(c%32)) != 0 }
+	restricted, _ := os.ReadFile("/proc/sys/kernel/kptr_restrict")
+	switch {
+	case !exists("/sys/kernel/btf/vmlinux"), exists("/sys/module/ip_vs/initstate") && !exists("/sys/kernel/btf/ip_vs"):
+		return errTypes
+	case !may(unix.CAP_SYS_ADMIN) && !(may(unix.CAP_BPF) && may(unix.CAP_PERFMON)):
+		return errPrivileges
+	case !may(unix.CAP_SYSLOG), bytes.HasPrefix(restricted, []byte("2")):
+		return errHidden
+	}
+	return nil
 }
 
-func readSymbols() (symbols, error) {
+func readSymbol() (uint64, error) {
 	f, err := os.Open("/proc/kallsyms")
 	if err != nil {
-		return symbols{}, err
+		return 0, err
 	}
 	defer f.Close()
-	return symbolsIn(f)
+	return symbolIn(f)
 }
 
-// symbolsIn finds the symbols in a list in the format of /proc/kallsyms: address, type, name, module.
-func symbolsIn(list io.Reader) (s symbols, err error) {
-	wanted := map[string]*uint64{"ip_vs_conn_tab": &s.table, "ip_vs_conn_tab_size": &s.size, "tcp_timeouts": &s.timeouts}
+// symbolIn returns the address of ip_vs_conn_tab, the variable that points to the hash table. The list has the format of
+// /proc/kallsyms: address, type, name, module. The result is 0 without CONFIG_KALLSYMS_ALL, when it has only functions.
+func symbolIn(list io.Reader) (uint64, error) {
 	lines := bufio.NewScanner(list)
-	for lines.Scan() && len(wanted) > 0 {
-		if !bytes.HasSuffix(lines.Bytes(), []byte("[ip_vs]")) { // other modules have a tcp_timeouts too
+	for lines.Scan() {
+		if !bytes.HasSuffix(lines.Bytes(), []byte(" ip_vs_conn_tab\t[ip_vs]")) {
 			continue
 		}
-		columns := bytes.Fields(lines.Bytes())
-		if len(columns) != 4 || wanted[string(columns[2])] == nil {
-			continue
-		}
-		address, err := strconv.ParseUint(string(columns[0]), 16, 64)
+		address, err := strconv.ParseUint(string(bytes.Fields(lines.Bytes())[0]), 16, 64)
 		if err != nil {
-			return s, fmt.Errorf("/proc/kallsyms: %w", err)
+			return 0, fmt.Errorf("/proc/kallsyms: %w", err)
 		}
 		if address == 0 {
-			return s, errors.New("/proc/kallsyms hides the kernel's addresses; this needs CAP_SYSLOG, and the sysctl kernel.kptr_restrict at 0 or 1")
+			return 0, errHidden
 		}
-		*wanted[string(columns[2])] = address
-		delete(wanted, string(columns[2]))
+		return address, nil
 	}
-	for name := range wanted {
-		err = fmt.Errorf("/proc/kallsyms has no %s for the ip_vs module", name)
-	}
-	return s, errors.Join(lines.Err(), err)
+	return 0, lines.Err()
 }

@@ -22,7 +22,7 @@ type Source int
 
 // The sources of a Table.
 const (
-	Auto Source = iota // the quickest one that works
+	Auto Source = iota // the list in /proc, unless it is too slow or leaves services in doubt
 	Proc               // only the list in /proc
 	BPF                // a BPF program for small tables too, if it works
 )
@@ -35,16 +35,21 @@ const quickly = 100 * time.Millisecond
 // 20,000 connections.
 const patience = 500 * time.Millisecond
 
+var errSetting = errors.New("the setting sync.reader is proc")
+
 // A Table reads the connection table of this host's kernel. It is safe for concurrent use.
 //
 // The kernel lists all connections in /proc. Before Linux 6.14, it takes four times as long for twice as
-// many. On those kernels, a BPF program walks the kernel's table instead.
+// many. It also has no marks and forwarding methods. Where either matters, a BPF program walks the kernel's table instead.
 type Table struct {
 	source   Source
 	services func() ipvs.Table
-	quick    bool         // the kernel lists any number of connections quickly
-	large    atomic.Bool  // the kernel exceeded the limit "quickly"
-	cost     atomic.Int64 // CPU time of the last complete read, in nanoseconds
+	quick    bool                   // the kernel lists any number of connections quickly
+	large    atomic.Bool            // the kernel exceeded the limit "quickly"
+	cost     atomic.Int64           // CPU time of the last complete read, in nanoseconds
+	owners   atomic.Pointer[owners] // of the last table
+	used     atomic.Pointer[usage]  // by the last read; nil = there was none
+	history  history
 
 	mu       sync.Mutex
 	loading  chan struct{} // closed when the BPF program is loaded or has failed to load; nil = it is not being loaded
@@ -52,7 +57,13 @@ type Table struct {
 	walk     *walk         // nil = not possible
 	why      error         // why walk is nil
 	verified bool          // the walk has found what the kernel lists
-	known    ipvs.Table    // the services as of the last read of the list
+	known    ipvs.Table    // the kernel's services as of the last read of the list
+}
+
+// A usage is a result of [Table.Used].
+type usage struct {
+	name string
+	why  error
 }
 
 // NewTable returns a Reader of this host's connection table. services returns the virtual service table,
@@ -60,6 +71,10 @@ type Table struct {
 func NewTable(source Source, services func() ipvs.Table) *Table {
 	return &Table{source: source, services: services, quick: listsQuickly()}
 }
+
+// Observe gives t the services that the kernel must have now, which lack the destinations that health checks have removed.
+// Without a call for each change, t misses that connections have an earlier forwarding method. It does not block.
+func (t *Table) Observe(effective ipvs.Table) { t.history.observe(effective, time.Now()) }
 
 // Each implements Reader.
 func (t *Table) Each(ctx context.Context, each func(*Connection) error) error {
@@ -82,10 +97,13 @@ func (t *Table) Cost() time.Duration {
 }
 
 func (t *Table) each(ctx context.Context, each func(*Connection) error) error {
-	if t.quick {
+	doubtful := t.doubtful()
+	if t.quick && !doubtful {
+		t.used.Store(&usage{name: "proc"})
 		return t.list(ctx, math.MaxInt64, each)
 	}
-	if t.source == Auto && !t.large.Load() {
+	if t.source == Auto && !doubtful && !t.large.Load() {
+		t.used.Store(&usage{"proc", obstacle()})
 		err := t.list(ctx, quickly, each)
 		if !errors.Is(err, ErrTooLarge) {
 			return err
@@ -94,7 +112,15 @@ func (t *Table) each(ctx context.Context, each func(*Connection) error) error {
 	}
 	w, why := t.choose(ctx)
 	if w != nil {
+		t.used.Store(&usage{name: "bpf"})
 		return w.each(ctx, each)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	t.used.Store(&usage{"proc", why})
+	if t.quick {
+		return t.list(ctx, math.MaxInt64, each)
 	}
 	err := t.list(ctx, patience, each)
 	if errors.Is(err, ErrTooLarge) {
@@ -103,19 +129,63 @@ func (t *Table) each(ctx context.Context, each func(*Connection) error) error {
 	return err
 }
 
+// currentOwners returns the owners of the newest table.
+func (t *Table) currentOwners() *owners {
+	o := t.owners.Load().of(t.services())
+	t.owners.Store(o)
+	return o
+}
+
+// doubtful reports whether the list in /proc may have entries whose service or forwarding method the table does not reveal.
+func (t *Table) doubtful() bool {
+	d := t.history.current()
+	return t.currentOwners().overlap || len(d.changed)+len(d.older) > 0
+}
+
 // list reads the kernel's list. If the kernel needs more CPU time than limit, list returns ErrTooLarge
 // without calling each.
 func (t *Table) list(ctx context.Context, limit time.Duration, each func(*Connection) error) error {
-	lines, err := readList(ctx, os.DirFS(path.Dir(listFile)), limit)
+	began, net := time.Now(), os.DirFS(path.Dir(listFile))
+	l := &lister{owners: t.currentOwners(), doubts: t.history.current(), older: map[identity]bool{}}
+	lines, err := readList(ctx, net, originsFile, limit)
+	if err == nil && l.engines {
+		l.local = map[identity]bool{}
+		err = (&lister{owners: &owners{}}).each(lines, func(c *Connection) error {
+			l.local[c.identity()] = l.local[c.identity()] || c.Local
+			return nil
+		})
+		if err == nil {
+			lines, err = readList(ctx, net, path.Base(listFile), limit)
+		}
+	}
 	if err != nil {
 		return err
 	}
-	services := t.services()
+	effective := t.history.effective(l.table)
 	t.mu.Lock()
-	known := t.known
-	t.known = services
+	l.known, t.known = t.known, effective
 	t.mu.Unlock()
-	return newLister(services, known).each(lines, each)
+	if err := l.each(lines, each); err != nil {
+		return err
+	}
+	t.history.listed(began, l.older)
+	return nil
+}
+
+// Used returns the reader of the last call of Each, "bpf" or "proc", and why a BPF program cannot read the table. The error
+// is nil if this kernel needs no such program, or if nothing is known against one. Used loads nothing, and does not block.
+func (t *Table) Used() (name string, why error) {
+	u := t.used.Load()
+	if u == nil {
+		u = &usage{name: "proc"}
+		if !t.quick && t.source == Proc {
+			u.why = errSetting
+		} else if !t.quick {
+			u.why = obstacle()
+		}
+		t.used.CompareAndSwap(nil, u)
+	}
+	return u.name, u.why
 }
 
 // Source returns how Each reads the table: "bpf", or "proc" and why a BPF program cannot do it. The error
@@ -148,11 +218,11 @@ func (t *Table) Close() error {
 // choose returns the walk, or why the table must be read from /proc. It tries to load the program only
 // once each time the ip_vs module is loaded.
 func (t *Table) choose(ctx context.Context) (*walk, error) {
-	if t.quick {
+	if t.quick && !t.doubtful() {
 		return nil, nil
 	}
 	if t.source == Proc {
-		return nil, errors.New("the setting sync.reader is proc")
+		return nil, errSetting
 	}
 	module, err := os.Stat("/sys/module/ip_vs")
 	if err != nil {

@@ -179,6 +179,9 @@ func TestKernelTable(t *testing.T) {
 	if diff := cmp.Diff(listed, read(t, list), same); diff != "" {
 		t.Errorf("list (-told +read)\n%s", diff)
 	}
+	for i := range told {
+		told[i].Exact = true
+	}
 	walk := newTable(t)
 	if diff := cmp.Diff(told, read(t, walk), same); diff != "" {
 		t.Errorf("walk (-told +read)\n%s", diff)

@@ -10,21 +10,26 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
-
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // A walk traverses the kernel's connection hash table. A BPF program copies the entries to a map.
 // The program is not attached to anything: only the walk runs it. The program writes to nothing but the map.
 type walk struct {
-	layout *layout
+	layout   *layout
+	variable uint64        // address of the pointer to the hash table; 0 = the kernel does not list it
+	table    atomic.Uint64 // address of the hash table; 0 = not known yet
+	buckets  uint32
+	second   uint64 // in jiffies
 
 	mu      sync.Mutex // held while the program runs and its results are read
 	program *ebpf.Program
+	peek    *ebpf.Program // reads one word, to find the hash table
 	slots   *ebpf.Map
 	memory  *ebpf.Memory // of slots
 }
@@ -36,18 +41,23 @@ func newWalk() (_ *walk, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := readSymbols()
-	if err != nil {
+	w := &walk{layout: l}
+	if w.variable, err = readSymbol(); err != nil {
 		return nil, err
 	}
-	w := &walk{layout: l}
+	if w.variable == 0 && l.list.missing != nil {
+		return nil, fmt.Errorf("this kernel needs CONFIG_KALLSYMS_ALL: /proc/kallsyms has no ip_vs_conn_tab, and %w", l.list.missing)
+	}
+	if w.buckets, w.second, err = dimensions(); err != nil {
+		return nil, err
+	}
 	defer func() {
 		if err == nil {
 			return
 		}
 		_ = w.close()
 		if errors.Is(err, unix.EPERM) {
-			err = fmt.Errorf("%w; the process needs CAP_BPF and CAP_PERFMON", err)
+			err = fmt.Errorf("%w; %w", err, errPrivileges)
 		}
 	}()
 	w.slots, err = ebpf.NewMap(&ebpf.MapSpec{
@@ -60,12 +70,14 @@ func newWalk() (_ *walk, err error) {
 	if w.memory, err = w.slots.Memory(); err != nil {
 		return nil, fmt.Errorf("create a BPF map: %w", err)
 	}
-	w.program, err = ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: "connections", Type: ebpf.RawTracepoint, Instructions: l.instructions(w.slots, s),
-		// The kernel lets no other program read its memory. The instructions may therefore also be used under the
+	load := func(instructions asm.Instructions) (*ebpf.Program, error) {
+		// The kernel lets no program with another license read its memory. The instructions may therefore also be used under the
 		// GNU General Public License.
-		License: "GPL",
-	})
+		return ebpf.NewProgram(&ebpf.ProgramSpec{Name: "connections", Type: ebpf.RawTracepoint, Instructions: instructions, License: "GPL"})
+	}
+	if w.peek, err = load(peekInstructions(w.slots)); err == nil {
+		w.program, err = load(l.instructions(w.slots))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("load a BPF program: %w", err)
 	}
@@ -75,12 +87,18 @@ func newWalk() (_ *walk, err error) {
 func (w *walk) close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return errors.Join(w.program.Close(), w.slots.Close())
+	return errors.Join(w.program.Close(), w.peek.Close(), w.slots.Close())
 }
 
 // each calls each for all entries in the network namespace of the calling thread.
 func (w *walk) each(ctx context.Context, each func(*Connection) error) error {
-	var c cursor
+	table, err := w.locate()
+	if err != nil {
+		return fmt.Errorf("find the kernel's connections: %w", err)
+	} else if table == 0 {
+		return nil
+	}
+	c := cursor{Table: table, Size: w.buckets}
 	var entry Connection
 	slots := make([]byte, steps*w.layout.stride())
 	for done := false; !done; done = c.Bucket == c.Size {
@@ -92,7 +110,7 @@ func (w *walk) each(ctx context.Context, each func(*Connection) error) error {
 			return fmt.Errorf("walk through the kernel's connections: %w", err)
 		}
 		for i := range n {
-			w.layout.read(&entry, slots[i*w.layout.stride():], &c)
+			w.layout.read(&entry, slots[i*w.layout.stride():], c.Now, w.second)
 			if err := each(&entry); err != nil {
 				return err
 			}
@@ -115,14 +133,9 @@ func (w *walk) verify(ctx context.Context) (bool, error) {
 	if err != nil && err != io.EOF {
 		return false, err
 	}
-	type identity struct {
-		protocol        uint8
-		client, virtual netip.AddrPort
-		template        Flag
-	}
-	of := func(c *Connection) identity { return identity{c.Protocol, c.Client, c.Virtual, c.Flags & Template} }
+	of := (*Connection).identity
 	listed := map[identity]Connection{}
-	err = newLister(ipvs.Table{}, ipvs.Table{}).each(bytes.NewReader(page[:n]), func(c *Connection) error {
+	err = (&lister{owners: &owners{}}).each(bytes.NewReader(page[:n]), func(c *Connection) error {
 		listed[of(c)] = *c
 		return nil
 	})
@@ -157,8 +170,8 @@ func (w *walk) verify(ctx context.Context) (bool, error) {
 // next fills slots with the entries of the next buckets, and returns how many there are.
 func (w *walk) next(c *cursor, slots []byte) (int, error) {
 	first := c.Bucket
-	*c = cursor{Bucket: first}
-	if err := w.run(c, slots); err != nil {
+	*c = cursor{Bucket: first, Table: c.Table, Size: c.Size}
+	if err := w.run(w.program, c, slots); err != nil {
 		return 0, err
 	}
 	if c.Node == 0 {
@@ -172,8 +185,8 @@ func (w *walk) next(c *cursor, slots []byte) (int, error) {
 	return int(c.Whole), nil
 }
 
-// run runs the program once.
-func (w *walk) run(c *cursor, slots []byte) error {
+// run runs a program once. If slots is not nil, it gets the filled ones.
+func (w *walk) run(program *ebpf.Program, c *cursor, slots []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	head := make([]byte, unsafe.Sizeof(*c))
@@ -184,24 +197,21 @@ func (w *walk) run(c *cursor, slots []byte) error {
 	if _, err := w.memory.WriteAt(head, 0); err != nil {
 		return err
 	}
-	if _, err := w.program.Run(&ebpf.RunOptions{}); err != nil {
+	if _, err := program.Run(&ebpf.RunOptions{}); err != nil {
 		return err
 	}
 	if _, err := w.memory.ReadAt(head, 0); err != nil {
 		return err
 	}
-	if _, err := binary.Decode(head, binary.NativeEndian, c); err != nil {
+	if _, err := binary.Decode(head, binary.NativeEndian, c); err != nil || slots == nil {
 		return err
-	}
-	if c.Size == 0 || c.Tick < 2 {
-		return errors.New("the variables of the ip_vs module are not readable")
 	}
 	_, err = w.memory.ReadAt(slots[:int(c.Filled)*w.layout.stride()], int64(len(head)))
 	return err
 }
 
 // read reads the entry in a slot. The result shares memory with the slot.
-func (l *layout) read(to *Connection, slot []byte, c *cursor) {
+func (l *layout) read(to *Connection, slot []byte, now, second uint64) {
 	short := func(at int) uint16 { return binary.NativeEndian.Uint16(slot[at:]) }
 	word := func(at int) uint32 { return binary.NativeEndian.Uint32(slot[at:]) }
 	long := func(at int) uint64 { return binary.NativeEndian.Uint64(slot[at:]) }
@@ -213,7 +223,6 @@ func (l *layout) read(to *Connection, slot []byte, c *cursor) {
 		return netip.AddrPortFrom(a, binary.BigEndian.Uint16(slot[port:]))
 	}
 	sequence := func(at int) Sequence { return Sequence{word(at), word(at + 4), word(at + 8)} }
-	second := uint64(c.Tick / 2)
 
 	*to = Connection{
 		Protocol: uint8(short(l.protocol)),
@@ -225,10 +234,12 @@ func (l *layout) read(to *Connection, slot []byte, c *cursor) {
 		Server:   address(l.serverFamily, l.server, l.serverPort),
 		Timeout:  uint32(long(l.timeout) / second),
 		Unbound:  long(l.destination) == 0,
+		Local:    Flag(word(l.flags))&copied == 0,
+		Exact:    true,
 		In:       sequence(l.in),
 		Out:      sequence(l.out),
 	}
-	if left := long(l.expires) - c.Now; int64(left) > 0 {
+	if left := long(l.expires) - now; int64(left) > 0 {
 		to.Left = uint32(left / second)
 	}
 	if n := int(slot[l.dataLen]); long(l.data) != 0 {

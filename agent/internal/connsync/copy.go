@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -24,11 +25,18 @@ func (s *Sync) openConnections() {
 	s.table = conns.NewTable(source, func() ipvs.Table { return s.replica.State().Table() })
 	open := func(b ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(b) }
 	leased := leased{table: func() ipvs.Table { return s.replica.State().Table() }, own: s.connections(false), ask: fetch(s.node, peers.ConnectionStream)}
+	services := func() (written, effective ipvs.Table) {
+		state := s.replica.State()
+		return state.Table(), state.Effective().Table()
+	}
+	if routes, err := host.OpenReader(); err == nil { // otherwise each look-up opens a socket
+		s.routes = routes
+	}
 	s.standby = &conns.Follower{
-		Fetch: leased.fetch, Table: leased, Open: open,
+		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.uses,
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
 	}
-	s.mesh.follower = &conns.Follower{Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true}
+	s.mesh.follower = &conns.Follower{Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true, Services: services}
 	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true) })
 	s.sender = livesync.NewSender(livesync.Config{
 		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed, Serves: func() bool { return s.role.Get().Serves },
@@ -43,6 +51,7 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 	if s.standby == nil {
 		return false
 	}
+	s.table.Observe(s.replica.State().Effective().Table())
 	s.source = s.copies(active, daemons)
 	s.standby.Set(s.source)
 	return s.source == conns.Target{}

@@ -3,6 +3,7 @@
 // The kernel's sync daemons, which the converge loop runs, carry most connections, helped by package livesync. This
 // package closes the gaps:
 //   - copy.go gives a standby the connections that the daemons have not delivered;
+//   - clients.go tells which entries belong to its own clients;
 //   - mesh.go does so for groups, which all directors carry, and warmth.go decides when one knows enough to serve them;
 //   - handover.go gives the newest ones to the next director in a planned move;
 //   - synced.go decides when a standby knows enough to be eligible;

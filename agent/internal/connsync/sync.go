@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -54,6 +55,7 @@ type Sync struct {
 	// These are nil if this host's kernel is a fake.
 	standby  *conns.Follower // copies the active director's connections
 	table    *conns.Table    // the connections of this host's kernel
+	routes   host.Reader
 	sender   *livesync.Sender
 	receiver *livesync.Receiver
 
@@ -102,6 +104,7 @@ func (s *Sync) Close() error {
 	if s.table == nil {
 		return nil
 	}
+	s.routes.Close()
 	return s.table.Close()
 }
 

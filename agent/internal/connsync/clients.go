@@ -1,0 +1,103 @@
+package connsync
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// elsewhere are addresses that no host has, so that only a default route leads to them (RFC 7600, RFC 6666).
+var elsewhere = []netip.Addr{netip.MustParseAddr("192.0.0.8"), netip.MustParseAddr("100::1")}
+
+// clients tells the entries of a standby's own clients from those that only mirror the active director. A standby's kernel
+// balances the packets of its programs, and those that it is told to deliver locally, so no other kernel may know of them.
+// In doubt an entry stays: it still has its timeout.
+type clients struct {
+	table     ipvs.Table
+	vips      map[netip.Addr]bool
+	addresses map[netip.Addr]bool // of this host
+	// behind reports whether a client's packets can arrive although another director has the VIPs.
+	behind func(client netip.Addr) bool
+}
+
+// use returns what this host does with an entry of its kernel.
+func (h *clients) use(c *conns.Connection) conns.Use {
+	client := c.Client.Addr()
+	switch {
+	case h.addresses[client]: // also with a copy, which a connection from before the service has found
+		return conns.Own
+	case c.Protocol == 0 && len(h.table.Groups()) > 0: // the mark may stand for an address that any director carries
+		return conns.Own
+	case c.Local && (c.Flags&conns.Template == 0 && !h.vips[c.Virtual.Addr()] || h.behind(client)):
+		return conns.Own
+	case c.Flags&conns.Template != 0 && (c.Local || h.covers(c)):
+		return conns.Shared
+	}
+	return conns.Copy
+}
+
+// covers reports whether the network of a template has an address of this host.
+func (h *clients) covers(c *conns.Connection) bool {
+	s := ipvs.Connection{Protocol: protocolNames[ipvs.Protocol(c.Protocol)], Virtual: c.Virtual}.Service(h.table)
+	if s == nil {
+		return false
+	}
+	for a := range h.addresses {
+		if s.Persistence.Client(a) == c.Client.Addr() {
+			return true
+		}
+	}
+	return false
+}
+
+var protocolNames = map[ipvs.Protocol]string{ipvs.TCP: "TCP", ipvs.UDP: "UDP", ipvs.SCTP: "SCTP"}
+
+// uses implements conns.Follower.Uses. Most rounds ask about no entry, and look nothing up.
+func (s *Sync) uses() (use func(*conns.Connection) conns.Use) {
+	look := sync.OnceValues(s.clients)
+	return func(c *conns.Connection) conns.Use {
+		h, err := look()
+		if err != nil {
+			s.log.Debug("keep an entry of the connection table until the next comparison", "error", err)
+			return conns.Own
+		}
+		return h.use(c)
+	}
+}
+
+// clients looks at the host.
+func (s *Sync) clients() (*clients, error) {
+	addresses, err := s.routes.Addresses()
+	if err != nil {
+		return nil, fmt.Errorf("list the addresses of this host: %w", err)
+	}
+	h := &clients{table: s.replica.State().Table(), vips: map[netip.Addr]bool{}, addresses: map[netip.Addr]bool{}}
+	for _, a := range addresses {
+		h.addresses[a.Prefix.Addr()] = true
+	}
+	for _, v := range h.table.VIPs() {
+		h.vips[v.Prefix.Addr()] = true
+	}
+	outside := map[int]bool{} // the links of the VIPs' clients
+	for _, name := range append(slices.Collect(maps.Values(s.cfg.VIP.Networks)), s.cfg.VIP.Interface) {
+		if link, err := s.routes.LinkNamed(name); err == nil {
+			outside[link.Index] = true
+		}
+	}
+	for _, a := range elsewhere {
+		if r, err := s.routes.RouteOf(host.Packet{To: a}); err == nil {
+			outside[r.Index] = true
+		}
+	}
+	h.behind = func(client netip.Addr) bool {
+		r, err := s.routes.RouteOf(host.Packet{To: client})
+		return err == nil && !client.IsUnspecified() && !outside[r.Index]
+	}
+	return h, nil
+}
