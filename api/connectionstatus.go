@@ -14,6 +14,13 @@ type ConnectionStatus struct {
 	Repaired Repaired `json:"repaired"`           // since the agent started
 	Dropped  uint64   `json:"dropped"`            // sync messages dropped because the backup daemon's socket was full, since the daemon started
 	Deaf     bool     `json:"deaf"`               // a standby: no messages from the active director's sync daemon arrive
+
+	// These count entries of Compared. They do not change Known: the kernel has them, but perhaps not as the original is.
+	Guessed int `json:"guessed,omitempty"` // a reader of either director does not know their service or forwarding method
+	Unlike  int `json:"unlike,omitempty"`  // the kernel cannot give them their original's service, forwarding method or server
+
+	Reader        string `json:"reader,omitempty"`         // of the connection table: "bpf" or "proc"; empty: an older release
+	ReaderProblem string `json:"reader_problem,omitempty"` // why the director cannot use "bpf", if it would need that for a large table or for marks
 }
 
 // A SyncPath is the way of a director's sync records to one other director.

@@ -1338,6 +1338,10 @@ components:
         repaired: {$ref: "#/components/schemas/Repaired"}
         dropped: {type: integer, description: "Sync messages for which the socket of the backup daemon had no room, since the daemon's start."}
         deaf: {type: boolean, description: "No messages of the active director's sync daemon reach this standby."}
+        guessed: {type: integer, description: "Compared entries whose service or forwarding method a reader of either director does not know. It does not change known."}
+        unlike: {type: integer, description: "Compared entries to which the kernel cannot give their original's service, forwarding method or server. It does not change known."}
+        reader: {type: string, description: "bpf or proc: how the director reads its connection table. Missing for older releases."}
+        reader_problem: {type: string, description: "Why the director cannot use bpf, if it would need that for a large table or for marks."}
     SyncPath:
       type: object
       description: The way of a director's sync records to one other director.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -32,6 +33,10 @@ differed from the active director's since the agent started:
   elsewhere  they led to a different real server
   expiring   the kernel was about to forget them
   stale      the active director no longer had them
+
+KNOWS does not say "all" while the service or the forwarding method of some copies is
+guessed, or is unlike the original's. That is a note, which --check ignores. READER is how a
+director reads its connections: from /proc while that suffices, otherwise with BPF.
 
 TRANSPORT is how new connections reach a standby: by multicast, or over the cluster port.
 DELAY is the longest time that this takes, as last measured. A failure of the active
@@ -147,12 +152,12 @@ func badness(p api.SyncPath) int64 {
 
 func (r syncReport) print(out io.Writer) error {
 	w := newColumns(out)
-	fmt.Fprintln(w, "NODE\tSTATE\tCONNECTIONS\tKNOWS\tREPAIRED\tTRANSPORT\tDELAY\tSYNC DAEMONS")
+	fmt.Fprintln(w, "NODE\tSTATE\tCONNECTIONS\tKNOWS\tREPAIRED\tTRANSPORT\tDELAY\tREADER\tSYNC DAEMONS")
 	for _, d := range r.Directors {
-		entries, knows, repaired := "-", "-", "-"
+		entries, knows, repaired, reader := "-", "-", "-", "-"
 		daemons := daemonsText(d.SyncDaemons)
 		if c := d.Connections; c != nil {
-			entries, repaired = fmt.Sprint(c.Entries), repairedText(c.Repaired)
+			entries, repaired, reader = fmt.Sprint(c.Entries), repairedText(c.Repaired), orDash(c.Reader)
 			if d.learns {
 				knows = knowsText(*c)
 			}
@@ -164,7 +169,7 @@ func (r syncReport) print(out io.Writer) error {
 		if d.Path.Dropped > 0 {
 			transport += fmt.Sprintf(", %d messages dropped", d.Path.Dropped)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.shown, entries, knows, repaired, transport, delayText(d.Path), orDash(daemons))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.shown, entries, knows, repaired, transport, delayText(d.Path), reader, orDash(daemons))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -175,15 +180,27 @@ func (r syncReport) print(out io.Writer) error {
 
 // knowsText says whether a standby knows the connections of the active director.
 func knowsText(c api.ConnectionStatus) string {
-	switch {
-	case !c.Known:
+	if !c.Known {
 		return "not proven"
-	case c.KnownMS == 0:
-		return "all"
-	case c.KnownMS < 60_000:
-		return fmt.Sprintf("all %d, %.1f s ago", c.Compared, float64(c.KnownMS)/1000)
 	}
-	return fmt.Sprintf("all %d, %s ago", c.Compared, api.Age(c.KnownMS/1000))
+	var parts []string
+	if c.Guessed > 0 {
+		parts = append(parts, fmt.Sprint(c.Guessed, " guessed"))
+	}
+	if c.Unlike > 0 {
+		parts = append(parts, fmt.Sprint(c.Unlike, " unlike"))
+	}
+	inexact, age := strings.Join(parts, ", "), api.Age(c.KnownMS/1000)
+	if c.KnownMS < 60_000 {
+		age = fmt.Sprintf("%.1f s", float64(c.KnownMS)/1000)
+	}
+	switch {
+	case c.KnownMS == 0:
+		return cmp.Or(inexact, "all")
+	case inexact != "":
+		return fmt.Sprintf("%d (%s), %s ago", c.Compared, inexact, age)
+	}
+	return fmt.Sprintf("all %d, %s ago", c.Compared, age)
 }
 
 func delayText(p api.SyncPath) string {
@@ -274,6 +291,20 @@ func syncFaults(s api.Status) (list []api.Fault) {
 		c := n.Connections
 		if c == nil {
 			continue
+		}
+		note := func(code, message, remedy string) {
+			list = joinFault(list, api.Fault{Code: code, Severity: api.Note, Nodes: []string{n.Name}, Message: message, Remedy: remedy})
+		}
+		if c.Guessed > 0 {
+			note("guessed", "the service or the forwarding method of some connections is a guess, so they may end after a failover",
+				"let each director use the reader bpf, which needs a current release")
+		}
+		if c.Unlike > 0 {
+			note("unlike", "its kernel cannot give some copies their original's service, forwarding method or server, so they may end after a failover",
+				`after a change of forward, wait for the older connections to end; otherwise see "Exact copies" in connections.md`)
+		}
+		if c.ReaderProblem != "" {
+			note("reader", c.ReaderProblem, "give the BPF reader what it lacks, if there are many connections or services with marks")
 		}
 		if c.Buckets > 0 && c.Entries > crowded*c.Buckets {
 			list = joinFault(list, api.Fault{

@@ -38,10 +38,10 @@ func synced() api.Status {
 func TestStatusSync(t *testing.T) {
 	c := newCLI(t)
 	c.agent.status = synced()
-	c.want("all well", `NODE  STATE    CONNECTIONS  KNOWS                 REPAIRED                   TRANSPORT  DELAY  SYNC DAEMONS
-d1    active   50000        -                     -                          -          -      master on eth0 id 7
-d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  multicast  52 ms  backup on eth0 id 7, 3 messages dropped
-d3    standby  50000        all 50001, 1 min ago  1 elsewhere, 2 stale       cluster    58 ms  backup on eth0 id 7
+	c.want("all well", `NODE  STATE    CONNECTIONS  KNOWS                 REPAIRED                   TRANSPORT  DELAY  READER  SYNC DAEMONS
+d1    active   50000        -                     -                          -          -      -       master on eth0 id 7
+d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  multicast  52 ms  -       backup on eth0 id 7, 3 messages dropped
+d3    standby  50000        all 50001, 1 min ago  1 elsewhere, 2 stale       cluster    58 ms  -       backup on eth0 id 7
 `, c.must("", "status", "sync"))
 	if out := c.must("", "status", "sync", "-o", "json"); !strings.Contains(out, `"known_ms": 1234`) || !strings.Contains(out, `"delay_ms": 58`) || !strings.Contains(out, `"faults": []`) {
 		t.Errorf("as JSON: %s", out)
@@ -52,10 +52,10 @@ d3    standby  50000        all 50001, 1 min ago  1 elsewhere, 2 stale       clu
 	s.Nodes[1].Connections.Deaf, s.Nodes[1].SyncDaemons[0].Interface = true, "eth1"
 	*s.Nodes[2].Connections = api.ConnectionStatus{Entries: 61, Problem: "d1 cannot read its connections", Remedy: "give it CAP_BPF"}
 	c.agent.status = s
-	c.want("with faults", `NODE  STATE    CONNECTIONS  KNOWS                 REPAIRED                   TRANSPORT  DELAY  SYNC DAEMONS
-d1    active   65537        -                     -                          -          -      master on eth0 id 7
-d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  -          -      backup on eth1 id 7, 3 messages dropped
-d3    standby  61           not proven            -                          -          -      backup on eth0 id 7
+	c.want("with faults", `NODE  STATE    CONNECTIONS  KNOWS                 REPAIRED                   TRANSPORT  DELAY  READER  SYNC DAEMONS
+d1    active   65537        -                     -                          -          -      -       master on eth0 id 7
+d2    standby  49998        all 50001, 1.2 s ago  12 missing, 3204 expiring  -          -      -       backup on eth1 id 7, 3 messages dropped
+d3    standby  61           not proven            -                          -          -      -       backup on eth0 id 7
 
 attention: d3: may lack connections: d1 cannot read its connections
   remedy: give it CAP_BPF
@@ -86,7 +86,7 @@ func TestStatusSyncPaths(t *testing.T) {
 		n := c.agent.status.Nodes
 		n[0].SyncPaths[0], n[1].Connections.Deaf = tt.path, tt.deaf
 		lines := strings.SplitAfterN(c.must("", "status", "sync"), "\n", 5)
-		if row := strings.Join(strings.Fields(lines[2]), " "); !strings.Contains(row, "expiring "+tt.row+" backup") {
+		if row := strings.Join(strings.Fields(lines[2]), " "); !strings.Contains(row, "expiring "+tt.row+" - backup") {
 			t.Errorf("%s: %s", tt.name, row)
 		}
 		c.want(tt.name, tt.faults, lines[4])

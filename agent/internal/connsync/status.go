@@ -68,6 +68,8 @@ type knowledge struct {
 	compared  conns.Status
 	merged    conns.Status // of groups; zero without any
 	reception reception
+	reader    string
+	noBPF     error // why reader must be the list in /proc
 }
 
 // knowledge gathers the input for the connection status. s.standby must not be nil.
@@ -77,6 +79,7 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 		now: boottime.Now(), since: max(s.started, r.Since), active: r.Active, table: s.replica.State().Table(),
 		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: s.received(),
 	}
+	f.reader, f.noBPF = s.table.Used()
 	if len(f.table.Groups()) > 0 {
 		f.merged = s.mesh.follower.Status()
 	}
@@ -134,8 +137,14 @@ func (f knowledge) status() *api.ConnectionStatus {
 	s.Repaired.Missing += f.merged.Counts.Missing
 	s.Repaired.Expiring += f.merged.Counts.Expiring
 	s.Problem, s.Remedy = f.problem()
+	s.Reader, s.Guessed, s.Unlike = f.reader, f.merged.Guessed, f.merged.Unlike
+	if f.noBPF != nil && synchronises(f.table) {
+		s.ReaderProblem = "reads its connections from /proc, which has no marks and forwarding methods, and before Linux 6.14 is too slow " +
+			"for more than about 20,000: " + strings.ReplaceAll(f.noBPF.Error(), "\n", "; ")
+	}
 	if !f.active && c.Began != 0 {
 		s.Entries, s.Compared = c.Own+f.merged.Own, c.Told+f.merged.Told
+		s.Guessed, s.Unlike = s.Guessed+c.Guessed, s.Unlike+c.Unlike
 		if c.Proven != 0 {
 			s.KnownMS = max((f.now - c.Proven).Milliseconds(), 1)
 		}

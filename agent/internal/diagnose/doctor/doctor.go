@@ -131,6 +131,9 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 	}
 	if e.status != nil {
 		cluster = append(cluster, e.lastingFaults(ctx, client, asked, areas)...)
+		if !e.witness() {
+			areas = append(areas, Area{"connections", e.connections()})
+		}
 		areas = append(areas, Area{"memory", memoryOf(os.DirFS("/"), e.agentProcess(ctx))})
 	}
 	areas = append(areas, Area{"cluster", cluster})
