@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+
+	input "github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // Kind is the machine-readable kind of a Problem.
@@ -53,6 +55,20 @@ type Problem struct {
 	Status int          `json:"status"`
 	Detail string       `json:"detail"`
 	Errors []FieldError `json:"errors,omitempty"` // one for each broken rule
+}
+
+// maxDetail is the most bytes of a Detail that are sent.
+const maxDetail = 64 << 10
+
+// MarshalJSON shortens texts that quote too much of a request.
+func (p *Problem) MarshalJSON() ([]byte, error) {
+	type plain Problem
+	short := plain(*p)
+	short.Detail, short.Errors = input.Shorten(p.Detail, maxDetail), nil
+	for _, e := range p.Errors {
+		short.Errors = append(short.Errors, FieldError{input.Shorten(e.Field, input.MaxPath), input.Shorten(e.Reason, input.MaxReason)})
+	}
+	return json.Marshal(short)
 }
 
 // FieldError names a field of the request and the rule that it breaks.

@@ -127,7 +127,7 @@ func saveBackup(path string, file []byte, b *fsm.Backup, force bool) error {
 
 // checkReplace returns why b must not replace the file at path.
 func checkReplace(path string, b *fsm.Backup) error {
-	file, err := readBackupFile(path, nil)
+	file, err := readBackupFile(path)
 	if err != nil {
 		return err
 	}
@@ -138,15 +138,12 @@ func checkReplace(path string, b *fsm.Backup) error {
 	return b.Replaces(earlier)
 }
 
-// readBackupFile reads the file at path, or in if path is -. It stops after the limit, which fsm.ReadBackup enforces.
-func readBackupFile(path string, in io.Reader) ([]byte, error) {
-	if path != "-" || in == nil {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		in = f
+// readBackupFile reads the file at path. It stops after the limit, which fsm.ReadBackup enforces.
+func readBackupFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
 	}
-	return io.ReadAll(io.LimitReader(in, fsm.MaxBackup+1))
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, fsm.MaxBackup+1))
 }

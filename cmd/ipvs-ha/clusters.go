@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"slices"
@@ -105,7 +104,7 @@ All commands then talk to this cluster, unless --cluster or --api names another.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text := args[0]
 			if text == "-" {
-				data, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), 64<<10))
+				data, err := readInput(cmd, "-", 64<<10)
 				if err != nil {
 					return fmt.Errorf("read the token: %w", err)
 				}

@@ -23,7 +23,7 @@ func importCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  requireSubcommand,
 	}
-	cmd.AddCommand(importKeepalivedCommand(), importIpvsadmCommand())
+	cmd.AddCommand(onlyReads(importKeepalivedCommand()), onlyReads(importIpvsadmCommand()))
 	return cmd
 }
 

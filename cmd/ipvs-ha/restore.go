@@ -81,13 +81,13 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 
 // openBackup reads and checks a backup file.
 func openBackup(cmd *cobra.Command, path string) ([]byte, *fsm.Backup, error) {
-	file, err := readBackupFile(path, cmd.InOrStdin())
+	file, err := readInput(cmd, path, fsm.MaxBackup+1)
 	if err != nil {
 		return nil, nil, err
 	}
-	b, err := fsm.ReadBackup(file)
-	if err == nil {
-		return file, b, nil
+	b, err := unlessInterrupted(cmd.Context(), func() (*fsm.Backup, error) { return fsm.ReadBackup(file) })
+	if err == nil || errors.Is(err, errInterrupted) {
+		return file, b, err
 	}
 	name, remedy := path, "; use another copy, or an earlier backup"
 	if path == "-" {

@@ -148,7 +148,7 @@ func (o *options) readTable(cmd *cobra.Command, files fileList) (ipvs.Document, 
 	if !cmd.Flags().Changed("timeout") {
 		o.timeout += time.Duration(size>>20) * timeoutPerMiB
 	}
-	return configs.ParseTables(parts...)
+	return unlessInterrupted(cmd.Context(), func() (ipvs.Document, error) { return configs.ParseTables(parts...) })
 }
 
 // readFiles returns the files of -f, and their size together.
@@ -170,16 +170,13 @@ func readFiles(cmd *cobra.Command, files fileList) (parts []configs.TableFile, s
 }
 
 func readFile(cmd *cobra.Command, file string) (data []byte, name string, err error) {
-	in, name := cmd.InOrStdin(), "standard input"
-	if file != "-" {
-		f, err := os.Open(file)
-		if err != nil {
-			return nil, "", err
-		}
-		defer f.Close()
-		in, name = f, file
+	if name = file; file == "-" {
+		name = "standard input"
 	}
-	data, err = io.ReadAll(io.LimitReader(in, ipvs.MaxDocument+1))
+	data, err = readInput(cmd, file, ipvs.MaxDocument+1)
+	if e, ok := errors.AsType[*os.PathError](err); ok && e.Op == "open" {
+		return nil, "", err
+	}
 	if fsm.IsBackup(data) {
 		return nil, "", fmt.Errorf("%s is a backup, not a table; to restore it, run: ipvs-ha restore %s", name, file)
 	}

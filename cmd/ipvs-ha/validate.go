@@ -64,7 +64,7 @@ Exit status:
 	choiceFlag(cmd.Flags(), &kind, "kind", "", "`kind` of all files: auto, table or config", validate.Auto, validate.Table, validate.Config)
 	cmd.Flags().BoolVar(&strict, "strict", false, "fail if there is a warning")
 	formatFlag(cmd.Flags(), &format, "text", "json")
-	return cmd
+	return onlyReads(cmd)
 }
 
 // printValidation prints the verdicts to standard output, and mistakes and warnings to standard error.
