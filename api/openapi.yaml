@@ -1094,7 +1094,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, no-server, mixed-forward, odd-check, odd-sync, no-anycast or odd-anycast. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast or odd-anycast. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:
