@@ -125,8 +125,9 @@ func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 		nft.RemoveTable(c, relayTable)
 		c.AddTable(relayTable)
 		for _, of := range []*relayFamily{relay4, relay6} {
-			of.moved.Timeout = d
-			for _, s := range []*nftables.Set{of.vips, of.all, of.moved} {
+			moved := *of.moved
+			moved.Timeout = d
+			for _, s := range []*nftables.Set{of.vips, of.all, &moved} {
 				if err := c.AddSet(s, nil); err != nil {
 					return err
 				}
