@@ -16,6 +16,8 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/bpfload"
 )
 
 // A walk traverses the kernel's connection hash table. A BPF program copies the entries to a map.
@@ -57,9 +59,10 @@ func newWalk() (_ *walk, err error) {
 		}
 		_ = w.close()
 		if errors.Is(err, unix.EPERM) {
-			err = fmt.Errorf("%w; %w", err, errPrivileges)
+			err = bpfload.Refusal("CAP_BPF and CAP_PERFMON", unix.CAP_BPF, unix.CAP_PERFMON)
 		}
 	}()
+	bpfload.RaiseLimit()
 	w.slots, err = ebpf.NewMap(&ebpf.MapSpec{
 		Name: "connections", Type: ebpf.Array, KeySize: 4, MaxEntries: 1, Flags: unix.BPF_F_MMAPABLE,
 		ValueSize: uint32(int(unsafe.Sizeof(cursor{})) + steps*l.stride()),
