@@ -27,7 +27,7 @@ func (l *lab) stepClock(by time.Duration) {
 	var now unix.Timespec
 	err := unix.ClockGettime(unix.CLOCK_REALTIME, &now)
 	if err == nil {
-		now.Sec += int64(by / time.Second)
+		now = unix.NsecToTimespec(now.Nano() + int64(by.Truncate(time.Second)))
 		err = unix.ClockSettime(unix.CLOCK_REALTIME, &now)
 	}
 	if err != nil {

@@ -179,7 +179,9 @@ func isClosed(c <-chan struct{}) bool {
 func (b *bench) setTick(us int64) {
 	b.t.Helper()
 	set := func(us int64) error {
-		_, err := unix.Adjtimex(&unix.Timex{Modes: unix.ADJ_TICK, Tick: us})
+		x := unix.Timex{Modes: unix.ADJ_TICK}
+		x.Tick = unix.NsecToTimespec(us).Nsec // a long, whose size depends on the processor
+		_, err := unix.Adjtimex(&x)
 		return err
 	}
 	b.t.Cleanup(func() { _ = set(10_000) })

@@ -16,6 +16,16 @@ echo "$HCLOUD_TOKEN $*" >>"$CALLS"
 [ "$ANSWER" != fail ] && printf '%s\n' "$ANSWER"
 `
 
+func TestExamplesWithoutTools(t *testing.T) {
+	for script, want := range map[string]string{"aws": "a snap cannot run", "hetzner": "there is no hcloud"} {
+		cmd := exec.Command("../../../packaging/attach/"+script, "verify", "42", "x")
+		cmd.Env = []string{"PATH=" + t.TempDir(), "IPVS_HA_VIP=192.0.2.1"}
+		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), want) {
+			t.Errorf("%s: %v: %s", script, err, out)
+		}
+	}
+}
+
 // TestExamples runs the packaged scripts with a PATH that has no real tool of a provider.
 func TestExamples(t *testing.T) {
 	dir := t.TempDir()

@@ -58,6 +58,8 @@ func Interfaces(cfg configs.Config) []api.Fault {
 		for _, a := range addresses[key] {
 			if a.IsValid() && !a.IsUnspecified() && !has(own, a) {
 				l.add(fault.NoAddress, key, "no interface of this host has the address %s", a)
+			} else if e := host.OtherVRF(a); e != nil && !a.IsLoopback() {
+				l.add(fault.NoAddress, key, "%v", e).Remedy = e.Remedy()
 			}
 		}
 	}
@@ -72,7 +74,7 @@ func (e *exam) interfaces(context.Context) findings {
 	if e.cfg == nil {
 		return withoutConfig()
 	}
-	return Interfaces(*e.cfg)
+	return append(Interfaces(*e.cfg), cloudHelpers(os.DirFS("/"), e.cfg.VIP)...)
 }
 
 func programsOf(cfg configs.Config) []string {
