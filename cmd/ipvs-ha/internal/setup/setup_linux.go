@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/hostnet"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -100,6 +101,9 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	node, err := s.node(ctx)
 	if err != nil {
 		return false, err
+	}
+	if e := host.OtherVRF(node.Address); e != nil {
+		return false, fmt.Errorf("this node's address %w; %s", e, e.Remedy())
 	}
 	node.Name = name
 	if node.Sync, err = s.syncInterface(ctx); err != nil {
