@@ -35,6 +35,7 @@ paths:
             ETag: {description: "The revision in quotes.", schema: {type: string}}
             Ipvs-Ha-Node: {description: "The node that answered.", schema: {type: string}}
             Ipvs-Ha-Alone: {description: "The half of a pair that serves alone. Missing otherwise.", schema: {type: string}}
+            Ipvs-Ha-Withheld: {description: "true if health checks have (withheld) in place of their values, as on read.sock. Writes refuse such checks.", schema: {type: string}}
             Ipvs-Ha-Age: {description: "For a stale table, the seconds since the node last heard from a leader, or 'never'.", schema: {type: string}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Table"}}
@@ -145,6 +146,8 @@ paths:
       responses:
         "200":
           description: The change.
+          headers:
+            Ipvs-Ha-Withheld: {description: "true if health checks have (withheld) in place of their values, as on read.sock. Writes refuse such checks.", schema: {type: string}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/TableChange"}}
         default: {$ref: "#/components/responses/problem"}
@@ -414,7 +417,7 @@ paths:
     post:
       operationId: drainServer
       summary: Stop new connections to a real server
-      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue.
+      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue. A token that is limited to some services gets one drain for each of them that has the server.
       parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
@@ -429,6 +432,7 @@ paths:
     delete:
       operationId: undrainServer
       summary: End a drain
+      description: Without a service, it also ends the drains that a limited token got for its services. A caller without limits first ends a drain for all services.
       parameters:
         - {$ref: "#/components/parameters/server"}
         - {$ref: "#/components/parameters/port"}
@@ -1094,7 +1098,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast or odd-anycast. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast or odd-anycast. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:
