@@ -37,7 +37,8 @@ on-lab    = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(on-kernel)
 with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=$$(PATH=$$PATH:/usr/sbin command -v keepalived) && export IPVS_HA_KEEPALIVED
 lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo --file $(CURDIR)/docs/health.md
 # The anycast tests take the routing daemons' configurations from the manual.
-routing-files = --file $(CURDIR)/docs/anycast.md --file $(CURDIR)/.guest/bird2 $(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr)
+routing-files = --file $(CURDIR)/docs/anycast.md --file $(CURDIR)/.guest/bird2 \
+	$(if $(DEBIAN),--file $(CURDIR)/.guest/routing-$(DEBIAN),$(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr))
 
 # A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
 export IPVS_HA_PACE = $(PACE)
@@ -45,6 +46,8 @@ export IPVS_HA_PACE = $(PACE)
 export IPVS_HA_KERNEL = $(KERNEL)
 # The directors' routing daemon, if not BIRD: make anycast-test ROUTING=frr RUN='TestAnycast$$'
 export IPVS_HA_ROUTING = $(ROUTING)
+# The release of Debian whose BIRD and FRR run, if not this machine's: make anycast-test DEBIAN=trixie
+export IPVS_HA_DEBIAN = $(DEBIAN)
 
 .NOTPARALLEL:
 .PHONY: help build package demo demo-anycast test quick lint browser unit readers package-test install-test ansible-test native oracle-test
@@ -169,7 +172,7 @@ e2e: build guest ## whole clusters with IPVS, in the guest
 
 anycast-test: build guest ## all tests of anycast in the guest, also those that make test leaves out
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ANYCAST=all $(call report,testname) \
-		e2e/guest/test --guest --timeout 900 $(lab-files) $(routing-files) -- ./e2e '-test.run=$(or $(RUN),^TestAnycast)'
+		e2e/guest/test --guest --timeout 1500 $(lab-files) $(routing-files) -- ./e2e '-test.run=$(or $(RUN),^TestAnycast)'
 
 doctor-test: build guest ## doctor with IPVS and tunnels, in the guest; make test runs its other cases
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_DOCTOR=all $(call report,testname) \
@@ -224,7 +227,7 @@ endef
 upgrade-test: build guest ## a rolling upgrade from the release FROM, under traffic and under overload; needs the git history
 	$(call build-release,$(FROM))
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
-		e2e/guest/test --native --tmpfs --timeout 600 -- ./e2e '-test.run=TestUpgradeUnderOverload$$'
+		e2e/guest/test --native --tmpfs --timeout 600 -- ./e2e '-test.run=TestUpgradeUnderOverload$$|TestAnycastUpgrade$$'
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
 		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$'
 

@@ -42,8 +42,10 @@ type anycastLab struct {
 	directors      []*node
 	router, client string
 	servers        []*backend
-	behind         map[int]*node // by the index of the router's interface
+	behind         map[int]*node     // by the index of the router's interface
+	routing        map[*node][]*node // the processes of each director's routing daemon
 	steered        bool
+	slowBFD        bool // a busy machine ends no session
 	oneOwner       bool // the directors can announce ownedVIPs
 }
 
@@ -51,7 +53,7 @@ type anycastLab struct {
 func newAnycastLab(t testing.TB, directors, servers int) *anycastLab {
 	t.Helper()
 	l := newLab(t)
-	a := &anycastLab{lab: l, router: l.prefix + "rt", client: l.prefix + "c", behind: map[int]*node{}}
+	a := &anycastLab{lab: l, router: l.prefix + "rt", client: l.prefix + "c", behind: map[int]*node{}, routing: map[*node][]*node{}}
 	l.namespace(a.router)
 	l.sysctl(a.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
 		"net.ipv4.fib_multipath_hash_policy=3", "net.ipv6.fib_multipath_hash_policy=3", // 1 would take the hash of the client's socket

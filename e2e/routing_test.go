@@ -21,18 +21,20 @@ protocol device {}
 protocol bfd { interface "*" { interval 100 ms; multiplier 3; }; }
 protocol kernel { ipv4 { export all; }; merge paths on; }
 protocol kernel { ipv6 { export all; }; merge paths on; }
-template bgp director { local as 65000; bfd on; passive on; error wait time 1, 1; }
+template bgp director { local as 65000; bfd on; passive on; error wait time 1, 1; debug { routes }; }
 `
 
 // manual returns the code blocks of docs/anycast.md that have this language.
-func (l *lab) manual(language string) (blocks []string) {
+func (l *lab) manual(language string) []string { return l.blocks("../docs/anycast.md", language) }
+
+func (l *lab) blocks(file, language string) (blocks []string) {
 	l.t.Helper()
-	for _, rest := range strings.Split(fileText(l.t, "../docs/anycast.md"), "```"+language+"\n")[1:] {
+	for _, rest := range strings.Split(fileText(l.t, file), "```"+language+"\n")[1:] {
 		block, _, _ := strings.Cut(rest, "```")
 		blocks = append(blocks, block)
 	}
 	if len(blocks) == 0 {
-		l.t.Fatalf("docs/anycast.md has no block of %s", language)
+		l.t.Fatalf("%s has no block of %s", file, language)
 	}
 	return blocks
 }
@@ -50,6 +52,20 @@ func (l *lab) unpacked(name string) string {
 	return path
 }
 
+// routingProgram returns the command line that starts a program of BIRD or FRR: that of the release IPVS_HA_DEBIAN, or
+// the one at this path of this machine's package.
+func (l *lab) routingProgram(path string) []string {
+	l.t.Helper()
+	if suite := os.Getenv("IPVS_HA_DEBIAN"); suite != "" {
+		dir := l.unpacked("routing-" + suite)
+		return []string{dir + "/ld-linux-x86-64.so.2", "--library-path", dir, filepath.Join(dir, filepath.Base(path))}
+	}
+	if strings.HasPrefix(path, "frr/") {
+		return []string{"env", "LD_LIBRARY_PATH=" + l.unpacked("frr/usr/lib/x86_64-linux-gnu/frr"), l.unpacked(path)}
+	}
+	return []string{l.unpacked(path)}
+}
+
 func (l *lab) write(name, text string) (path string) {
 	l.t.Helper()
 	path = filepath.Join(l.dir, name)
@@ -60,9 +76,10 @@ func (l *lab) write(name, text string) (path string) {
 }
 
 // daemon runs a routing daemon until the test ends. It has priority, because a late BFD packet withdraws a route.
-func (l *lab) daemon(ns string, cmd *exec.Cmd) {
+func (l *lab) daemon(ns string, command []string) *node {
 	l.t.Helper()
 	var output strings.Builder
+	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Stdout, cmd.Stderr = &output, &output
 	process := &node{lab: l, ns: ns, nice: -18, cmd: cmd}
 	process.run()
@@ -72,22 +89,28 @@ func (l *lab) daemon(ns string, cmd *exec.Cmd) {
 			l.t.Logf("routing daemon on %s:\n%s", ns, output.String())
 		}
 	})
+	return process
 }
 
-func (l *lab) startBIRD(ns, config string) {
+func (l *lab) startBIRD(ns, config string) []*node {
+	l.t.Helper()
+	return l.runBIRD(l.routingProgram("bird2/usr/sbin/bird"), ns, config)
+}
+
+func (l *lab) runBIRD(program []string, ns, config string) []*node {
 	l.t.Helper()
 	file := l.write(ns+".bird", "log stderr all;\n"+config)
-	l.daemon(ns, exec.Command(l.unpacked("bird2/usr/sbin/bird"), "-f", "-c", file, "-s", file+".ctl"))
+	return []*node{l.daemon(ns, append(program, "-f", "-c", file, "-s", file+".ctl"))}
 }
 
 // frrHost runs a command with the accounts and the directories without which FRR does not start. Other processes do not see them.
 const frrHost = `mount -o bind "$0/passwd" /etc/passwd; mount -o bind "$0/group" /etc/group
-	mount -t tmpfs frr /var; mkdir -p -m 777 /var/tmp /var/run/frr; exec "$@"`
+	mount -t tmpfs frr /var; mkdir -p -m 777 /var/tmp /var/run/frr /var/lib/frr; exec "$@"`
 
-func (l *lab) startFRR(ns, config string) {
+func (l *lab) startFRR(ns, config string) (processes []*node) {
 	l.t.Helper()
 	dir := filepath.Join(l.dir, ns+".frr")
-	if err := errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)); err != nil {
 		l.t.Fatal(err)
 	}
 	l.write(ns+".frr/passwd", "root:x:0:0::/:/bin/sh\nfrr:x:101:101::/:/bin/false\n")
@@ -95,17 +118,34 @@ func (l *lab) startFRR(ns, config string) {
 	bfd, bgp, _ := strings.Cut(config, "\nexit\n") // each daemon reads its own part
 	for _, d := range []struct{ name, config string }{{"zebra", ""}, {"bfdd", bfd + "\nexit\n"}, {"bgpd", bgp}} {
 		file := l.write(ns+".frr/"+d.name, d.config)
-		cmd := exec.Command("unshare", "-m", "sh", "-ec", frrHost, dir, l.unpacked("frr/usr/lib/frr/"+d.name),
-			"-f", file, "-i", file+".pid", "-z", dir+"/zserv", "--vty_socket", dir, "-P", "0", "--log", "stdout")
-		cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+l.unpacked("frr/usr/lib/x86_64-linux-gnu/frr"))
-		l.daemon(ns, cmd)
+		command := append([]string{"unshare", "-m", "sh", "-ec", frrHost, dir}, l.routingProgram("frr/usr/lib/frr/"+d.name)...)
+		processes = append(processes, l.daemon(ns, append(command,
+			"-f", file, "-i", file+".pid", "-z", dir+"/zserv", "--vty_socket", dir, "-P", "0", "--log", "stdout")))
 		l.await(d.name+" on "+ns, func() error { _, err := os.Stat(file + ".vty"); return err })
+	}
+	return processes
+}
+
+// startRouting starts the router's BIRD, and the directors' daemons.
+func (a *anycastLab) startRouting() {
+	a.t.Helper()
+	config := fmt.Sprintf("log %q { trace };", a.write("routes.log", "")) + routerConfig
+	if a.slowBFD { // the slower side counts
+		config = strings.Replace(config, "100 ms", "10 s", 1)
+	}
+	for i := range a.directors {
+		config += fmt.Sprintf("protocol bgp from director { neighbor 10.1.%d.2 as 65001; ipv4 { import all; export none; }; }\n", i+1)
+		config += fmt.Sprintf("protocol bgp from director { neighbor 2001:db8:%d::2 as 65001; ipv6 { import all; export none; }; }\n", i+1)
+	}
+	a.runBIRD([]string{a.unpacked("bird2/usr/sbin/bird")}, a.router, config) // with BIRD 3 here, some changes took a minute
+	for _, n := range a.directors {
+		a.restartRouting(n)
 	}
 }
 
-// startRouting starts the router's BIRD, and on each director the daemon that IPVS_HA_ROUTING names, with the
-// configuration of the manual.
-func (a *anycastLab) startRouting() {
+// restartRouting starts the daemon that IPVS_HA_ROUTING names on a director, instead of any that runs there. The first
+// director has the configuration of a release, and the others that of the manual.
+func (a *anycastLab) restartRouting(n *node) {
 	a.t.Helper()
 	language, start := "bird", a.startBIRD
 	switch chosen := os.Getenv("IPVS_HA_ROUTING"); chosen {
@@ -115,22 +155,21 @@ func (a *anycastLab) startRouting() {
 	default:
 		a.t.Fatalf("IPVS_HA_ROUTING=%s: must be bird or frr", chosen)
 	}
-	config := routerConfig
-	for i := range a.directors {
-		config += fmt.Sprintf("protocol bgp from director { neighbor 10.1.%d.2 as 65001; ipv4 { import all; export none; }; }\n", i+1)
-		config += fmt.Sprintf("protocol bgp from director { neighbor 2001:db8:%d::2 as 65001; ipv6 { import all; export none; }; }\n", i+1)
+	number, blocks := slices.Index(a.directors, n)+1, a.manual(language)
+	if number == 1 {
+		blocks = a.blocks("testdata/routing-be7b6915.txt", language)
 	}
-	a.startBIRD(a.router, config)
-	blocks := a.manual(language)
-	switch config = blocks[0]; {
+	config := blocks[0]
+	switch {
 	case a.oneOwner && language == "bird":
 		config = strings.Replace(config, strings.Replace(blocks[1], `, "vip0"`, "", 1), blocks[1], 1)
 	case a.oneOwner:
 		config += blocks[1]
 	}
-	for i, n := range a.directors {
-		start(n.ns, strings.NewReplacer("10.1.1.", fmt.Sprintf("10.1.%d.", i+1), "2001:db8:1::", fmt.Sprintf("2001:db8:%d::", i+1)).Replace(config))
+	for _, process := range a.routing[n] {
+		process.cleanup()
 	}
+	a.routing[n] = start(n.ns, strings.NewReplacer("10.1.1.", fmt.Sprintf("10.1.%d.", number), "2001:db8:1::", fmt.Sprintf("2001:db8:%d::", number)).Replace(config))
 }
 
 // nextHops returns the names of the directors to which the router sends an address, sorted.

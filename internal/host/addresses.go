@@ -26,7 +26,7 @@ type Address struct {
 	Flags    uint32     // IFA_F_*
 	Scope    uint8      // RT_SCOPE_*
 	Metric   uint32     // of the route to Prefix; only for requests
-	Peer     netip.Addr // IPv4 entries that differ in it may have the same address; only for requests
+	Peer     netip.Addr // IPv4 entries that differ in it may have the same address
 }
 
 // Addr converts an address of package net, which may keep IPv4 in 16 bytes. It returns the zero value for nil.
@@ -60,6 +60,9 @@ func (r Reader) Addresses() ([]Address, error) {
 		all = append(all, Address{
 			Prefix: netip.PrefixFrom(Addr(a.IP), bits), Index: a.LinkIndex, Lifetime: valid, Label: a.Label, Flags: uint32(a.Flags), Scope: uint8(a.Scope),
 		})
+		if a.Peer != nil {
+			all[len(all)-1].Peer = Addr(a.Peer.IP)
+		}
 	}
 	return all, err
 }

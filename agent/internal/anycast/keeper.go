@@ -125,18 +125,18 @@ func (k *Keeper) round() (busy bool) {
 // apply carries out p on h.
 func (k *Keeper) apply(h hostState, p plan) Status {
 	s := Status{On: map[netip.Addr]string{}, Faults: p.refused}
-	change := func(at place, err error, present bool) {
-		if err == nil {
-			h.places[at] = present
-			return
+	failed := map[step]bool{}
+	for _, next := range p.steps {
+		change := k.network.remove
+		if next.add {
+			change = k.network.add
 		}
-		s.Faults = append(s.Faults, faultOf(at.addr, err.Error(), "the agent needs CAP_NET_ADMIN and the module dummy, and for IPv6 the sysctl disable_ipv6 at 0"))
-	}
-	for _, at := range p.remove {
-		change(at, k.network.remove(at), false)
-	}
-	for _, at := range p.add {
-		change(at, k.network.add(at), true)
+		if err := change(next.place); err == nil {
+			h.places[next.place] = next.add
+		} else if !failed[next] {
+			failed[next] = true
+			s.Faults = append(s.Faults, faultOf(next.addr, err.Error(), "the agent needs CAP_NET_ADMIN and the module dummy, and for IPv6 the sysctl disable_ipv6 at 0"))
+		}
 	}
 	for _, on := range []string{Hidden, Reserve, Serve} {
 		for at, present := range h.places {

@@ -59,11 +59,8 @@ func TestPlan(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := makePlan(c.host, []Wish{c.wish}, allowed, !c.expired)
 			var steps []string
-			for _, at := range p.remove {
-				steps = append(steps, "-"+at.on)
-			}
-			for _, at := range p.add {
-				steps = append(steps, "+"+at.on)
+			for _, s := range p.steps {
+				steps = append(steps, map[bool]string{false: "-", true: "+"}[s.add]+s.on)
 			}
 			if got := strings.Join(steps, " "); got != c.want {
 				t.Errorf("%q, want %q", got, c.want)

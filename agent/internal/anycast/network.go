@@ -5,19 +5,11 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
-)
-
-const (
-	// lifetime is that of a served address. A dead agent syncs no connections, so its host must leave the route soon.
-	lifetime = 5 * time.Second
-	// lastResort is the metric of the other addresses. FRR exports only the best connected route for a prefix.
-	lastResort = 1000
 )
 
 // A network reads and changes the interfaces of a host.
@@ -36,7 +28,7 @@ type kernel struct {
 func (k *kernel) read() (hostState, error) {
 	var c host.Conn
 	defer c.Close()
-	h := hostState{places: map[place]bool{}, others: map[netip.Addr]bool{}}
+	h := hostState{places: map[place]bool{}, bare: map[place]bool{}, others: map[netip.Addr]bool{}}
 	links, err := host.Complete("interfaces", c.Links)
 	if err != nil {
 		return h, err
@@ -61,8 +53,14 @@ func (k *kernel) read() (hostState, error) {
 		switch {
 		case !a.Prefix.IsSingleIP():
 			h.subnets = append(h.subnets, subnet{a.Prefix.Masked(), on})
-		case slices.Contains(interfaces, on):
-			h.places[place{on, a.Prefix.Addr()}] = true
+		case !slices.Contains(interfaces, on):
+		case a.Prefix.Addr() == marker && a.Peer.IsValid():
+			if at := (place{on, a.Peer}); !h.places[at] {
+				h.places[at] = false
+			}
+		default:
+			at := place{on, a.Prefix.Addr()}
+			h.places[at], h.bare[at] = true, at.addr.Is4() && a.Flags&unix.IFA_F_SECONDARY == 0
 		}
 	}
 	return h, err
@@ -102,29 +100,30 @@ func (k *kernel) add(p place) (err error) {
 			return err
 		}
 	}
-	var c host.Conn
-	defer c.Close()
-	if errs := c.Apply(host.LockTimeout, k.address(p).Renew()); errs != nil {
-		return fmt.Errorf("add it to %s: %w", p.on, errs[0])
+	if err := send(adding(p, k.indexes[p.on]), unix.EEXIST); err != nil {
+		return fmt.Errorf("add it to %s: %w", p.on, err)
 	}
 	return nil
 }
 
 func (k *kernel) remove(p place) error {
-	var c host.Conn
-	defer c.Close()
-	if errs := c.Apply(host.LockTimeout, k.address(p).Remove()); errs != nil && !errors.Is(errs[0], unix.EADDRNOTAVAIL) { // it has just expired
-		return fmt.Errorf("remove it from %s: %w", p.on, errs[0])
+	if err := send(removing(p, k.indexes[p.on]), unix.EADDRNOTAVAIL, unix.ESRCH); err != nil { // it may just have expired
+		return fmt.Errorf("remove it from %s: %w", p.on, err)
 	}
 	return nil
 }
 
-func (k *kernel) address(p place) host.Address {
-	a := host.Address{Prefix: netip.PrefixFrom(p.addr, p.addr.BitLen()), Index: k.indexes[p.on], Lifetime: host.Forever, Metric: lastResort}
-	if p.on == Serve {
-		a.Lifetime, a.Metric = lifetime, 0
+// send makes the changes in one system call, so that a crash cannot part them. It returns the first error that is not
+// harmless.
+func send(changes []change, harmless ...error) error {
+	var c host.Conn
+	defer c.Close()
+	for _, err := range c.Apply(host.LockTimeout, changes...) {
+		if err != nil && !slices.ContainsFunc(harmless, func(e error) bool { return errors.Is(err, e) }) {
+			return err
+		}
 	}
-	return a
+	return nil
 }
 
 // Release removes the served addresses of an agent that is not running. With all, it removes the interfaces, so that

@@ -41,7 +41,8 @@ type place struct {
 
 // A hostState is what a Keeper has read from the kernel.
 type hostState struct {
-	places  map[place]bool
+	places  map[place]bool      // false: only the address's marker is left
+	bare    map[place]bool      // IPv4 addresses that are behind no marker
 	subnets []subnet            // of other interfaces
 	others  map[netip.Addr]bool // their addresses
 }
@@ -51,16 +52,31 @@ type subnet struct {
 	on     string
 }
 
-// A plan is the way from a host to the wishes. The removals come first, and the served copy of an address is always the
-// newest: when one of several copies goes, FRR 8.4 forgets the newest, whichever it was.
-type plan struct {
-	add, remove []place // add includes the served addresses that must be renewed
-	refused     []fault.Fault
+// A step adds or renews an address, or removes it.
+type step struct {
+	place
+	add bool
 }
 
-// makePlan returns the changes that h needs. Without serves, no address is served.
+// A plan is the way from a host to the wishes.
+type plan struct {
+	steps   []step
+	refused []fault.Fault
+}
+
+// makePlan returns the changes that h needs. Without serves, no address is served. The order of the steps matters to
+// FRR; see zebra.go.
 func makePlan(h hostState, wishes []Wish, allow []netip.Prefix, serves bool) (p plan) {
-	wanted := map[place]bool{}
+	planned := map[netip.Addr]bool{}
+	// keep removes the other copies of a. The served one goes first: routers should leave before the host stops accepting.
+	keep := func(a netip.Addr, on ...string) {
+		planned[a] = true
+		for _, name := range slices.Backward(interfaces) {
+			if _, found := h.places[place{name, a}]; found && !slices.Contains(on, name) {
+				p.steps = append(p.steps, step{place{name, a}, false})
+			}
+		}
+	}
 	for _, w := range wishes {
 		if reason, remedy := refuse(h, w.Addr, allow); reason != "" {
 			p.refused = append(p.refused, faultOf(w.Addr, "not announced: "+reason, remedy))
@@ -69,25 +85,27 @@ func makePlan(h hostState, wishes []Wish, allow []netip.Prefix, serves bool) (p 
 		if w.Waits && !h.places[place{Reserve, w.Addr}] && !h.places[place{Hidden, w.Addr}] {
 			continue
 		}
-		base := place{Hidden, w.Addr}
+		base, served, serve := place{Hidden, w.Addr}, place{Serve, w.Addr}, w.Serve && serves
 		if w.Reserve {
 			base.on = Reserve
 		}
-		if wanted[base] = true; !h.places[base] {
-			p.add = append(p.add, base)
+		if serve && h.places[base] {
+			keep(w.Addr, base.on, Serve)
+		} else {
+			keep(w.Addr, base.on)
 		}
-		if served := (place{Serve, w.Addr}); w.Serve && serves {
-			wanted[served] = h.places[base]
-			p.add = append(p.add, served)
+		if !h.places[base] {
+			p.steps = append(p.steps, step{base, true})
+		}
+		if serve {
+			p.steps = append(p.steps, serving(h, base, served)...)
 		}
 	}
 	for at := range h.places {
-		if !wanted[at] {
-			p.remove = append(p.remove, at)
+		if !planned[at.addr] {
+			keep(at.addr)
 		}
 	}
-	// The served ones first: the routers should leave before the host stops accepting.
-	slices.SortFunc(p.remove, func(a, b place) int { return slices.Index(interfaces, b.on) - slices.Index(interfaces, a.on) })
 	return p
 }
 
