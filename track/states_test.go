@@ -16,7 +16,7 @@ func TestStatesHideArguments(t *testing.T) {
 		want string
 	}{
 		{func() {}, "[{exec /bin/check false  the state of command /bin/check is unknown: it has no result yet}]"},
-		{func() { tracker.set(e, e.failure("exit status 1"), 0) }, "[{exec /bin/check false exec /bin/check fails: exit status 1 }]"},
+		{func() { tracker.set(e, e.failure("exit status 1"), 0) }, "[{exec /bin/check false command /bin/check fails: exit status 1 }]"},
 		{func() { tracker.set(e, "", 0) }, "[{exec /bin/check false  }]"},
 	} {
 		step.do()
