@@ -112,7 +112,10 @@ func (h *scanner) scan() ([]device, error) {
 		return nil, fmt.Errorf("list the addresses: %w", incomplete)
 	}
 	if incomplete == nil {
-		h.lacksOwn = !host.Has(addresses, h.own)
+		if h.lacksOwn = !host.Has(addresses, h.own); h.lacksOwn {
+			r, _ := h.kernel.RouteOf(host.Packet{To: h.own}) // a local route will do
+			h.lacksOwn = !r.Local
+		}
 	}
 	devices := make([]device, len(h.names))
 	for i, name := range h.names {
