@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
