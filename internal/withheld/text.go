@@ -28,24 +28,33 @@ const (
 )
 
 var (
-	word   = regexp.MustCompile(`[[:alnum:]]+`)
+	word   = regexp.MustCompile(`[[:alnum:]]+(?:\.[[:alnum:]]+)*`) // also an address or a version
+	option = regexp.MustCompile(`^--[a-z][a-z-]*(?:=|$)`)
+	common = regexp.MustCompile(`^(?:\d\d?|[a-z][a-z]?)$`)
 	quoted = regexp.MustCompile(quote)
 )
 
 // Mask returns text without what it has in common with the secrets. It compares short runs of bytes, so it also finds a
-// secret that was cut, split or quoted.
+// secret that was cut, split or quoted. Ordinary messages share such runs with the name of an option, so that counts only
+// in full. An argument such as 1, -a or up is no secret.
 func Mask(text string, secrets []string) string {
 	if len(secrets) == 0 {
 		return text
 	}
-	var forms, short []string
+	var forms, short, whole []string
 	for _, s := range secrets {
-		s = lower(s)
+		name := option.FindString(s)
+		if s = lower(s); name != "" {
+			whole = append(whole, s)
+		}
+		if words := word.FindAllString(s, -1); len(words) > 0 && s != name { // as in --pin=42
+			if last := words[len(words)-1]; !common.MatchString(last) || strings.HasSuffix(s, "="+last) {
+				short = append(short, last)
+			}
+		}
+		s = s[len(name):]
 		decoded, _ := url.QueryUnescape(s) // otherwise it is empty
 		forms = append(forms, s, decoded, url.QueryEscape(s), strconv.Quote(s), strconv.QuoteToASCII(s))
-		if words := word.FindAllString(s, -1); len(words) > 0 { // as in --pin=123
-			short = append(short, words[len(words)-1])
-		}
 	}
 	all, plain, hidden := lower(strings.Join(forms, "\x00")), lower(text), make([]bool, len(text))
 	hide := func(from, to int) {
@@ -56,6 +65,11 @@ func Mask(text string, secrets []string) string {
 	for i := 0; i+minRun <= len(plain); i++ {
 		if strings.Contains(all, plain[i:i+minRun]) {
 			hide(i, i+minRun)
+		}
+		for _, s := range whole {
+			if strings.HasPrefix(plain[i:], s) {
+				hide(i, i+len(s))
+			}
 		}
 	}
 	for _, at := range word.FindAllStringIndex(plain, -1) {

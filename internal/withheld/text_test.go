@@ -1,6 +1,7 @@
 package withheld
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -26,6 +27,20 @@ func TestMask(t *testing.T) {
 	}
 	if got, want := Quotes(`status 1: "status=on" and "cut status`, []string{"status=on"}), `status 1: "***" and "cut ***`; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestMaskLeavesOrdinaryMessages(t *testing.T) {
+	arguments := []string{"1", "up", "-a", "-t", "--fail", "--connect-timeout=1", "--password=x", "-p", "k9z"}
+	for text, want := range map[string]string{
+		"not a primary, and can't come up":                    "",
+		"Failed to connect to 127.0.0.1: Connection refused":  "",
+		"HTTP/1.1 401, wrong password":                        "",
+		"unknown: --fail --password=x, with x and with 'k9z'": "unknown: *** ***, with *** and with '***'",
+	} {
+		if got := Mask(text, arguments); got != cmp.Or(want, text) {
+			t.Errorf("%q: got %q", text, got)
+		}
 	}
 }
 
