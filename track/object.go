@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
 	"time"
 
@@ -165,6 +166,9 @@ func (o Object) ID() string {
 	return o.String()
 }
 
+// spacedPath matches what follows the first space in a path such as /opt/My Tools/check.
+var spacedPath = regexp.MustCompile(`^\w[\w .]*(/[\w.-]+)+$`)
+
 // Summary returns the key of o in a configuration, and a name by which hosts can compare it. The name
 // leaves out the host's own address, and arguments and queries, which may contain passwords.
 func (o Object) Summary(own netip.Addr) (kind, name string) {
@@ -194,7 +198,10 @@ func (o Object) summary(own netip.Addr) (kind, name string) {
 		return "http", address + path
 	case c.Exec != nil:
 		program, _, _ := strings.Cut(strings.TrimPrefix(c.Exec.Run, `["`), `"`)
-		program, _, _ = strings.Cut(program, " -") // arguments in the same item, by mistake
+		// Arguments may be in the same item by mistake. A directory with a space must keep its name from older releases.
+		if first, rest, _ := strings.Cut(program, " "); !spacedPath.MatchString(rest) {
+			program = first
+		}
 		return "exec", program
 	case o.Absent:
 		return "file", o.File + " (absent)"
