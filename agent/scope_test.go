@@ -86,6 +86,9 @@ func TestLimitedTokenStaysInItsScope(t *testing.T) {
 	if _, err := shop.Write(ctx, named); api.KindOf(err) != api.Forbidden || !strings.Contains(err.Error(), `may not name a service "web"`) {
 		t.Errorf("another team's name: %v", err)
 	}
+	if _, err := shop.Plan(ctx, api.Proposal{Changes: named.Changes}); api.KindOf(err) != api.Refused {
+		t.Errorf("the plan for another team's name: %v", err)
+	}
 	if _, err := addServer(shop, own, "10.9.0.23:80", "web1"); api.KindOf(err) != api.Forbidden {
 		t.Errorf("the name of another team's server: %v", err)
 	}
@@ -93,4 +96,7 @@ func TestLimitedTokenStaysInItsScope(t *testing.T) {
 	named.ID, named.Only = "", scope
 	must(admin.Write(ctx, named))
 	must(addServer(shop, named.Changes[0].Key, "10.9.0.23:80", "")) // a name that it has already is no obstacle
+	second := add(ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.67:443")), "rr")
+	second.Changes[0].Service.Name = "web"
+	must(shop.Write(ctx, second)) // nor is one that is ambiguous already
 }

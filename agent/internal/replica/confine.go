@@ -20,13 +20,17 @@ func confine(granted ipvs.Scope, before, after ipvs.Table, plan api.Plan) error 
 		return api.NewProblem(api.Forbidden, "may not cut off a member, even with --force: "+plan.Warnings[i].Message)
 	}
 	if clash := nameClash(granted, before, after); clash != "" {
-		return api.NewProblem(api.Forbidden, clash+"; commands that use the name would fail, so choose another")
+		return api.NewProblem(api.Forbidden, clash)
 	}
 	return nil
 }
 
 // nameClash describes a new name in granted that already stands for one service or one server outside, or returns "".
 func nameClash(granted ipvs.Scope, before, after ipvs.Table) string {
+	const harm = "; commands that use the name would fail, so choose another"
+	if len(granted) == 0 {
+		return ""
+	}
 	services, servers := map[string]bool{}, map[string][]netip.AddrPort{}
 	for have, want := range ipvs.Unshared(before, after) {
 		if want == nil {
@@ -48,10 +52,11 @@ func nameClash(granted ipvs.Scope, before, after ipvs.Table) string {
 		return ""
 	}
 	clashes := map[string]string{}
+	bearers := map[string][]ipvs.ServiceKey{}
 	meanings := map[string]netip.AddrPort{}
 	for s := range before.Services() {
-		if services[s.Name] && !granted.Has(s.Key) {
-			return fmt.Sprintf("may not name a service %q, as %s is named", s.Name, s.Key)
+		if services[s.Name] {
+			bearers[s.Name] = append(bearers[s.Name], s.Key)
 		}
 		for _, d := range s.Destinations {
 			switch first, known := meanings[d.Name]; {
@@ -67,8 +72,13 @@ func nameClash(granted ipvs.Scope, before, after ipvs.Table) string {
 			}
 		}
 	}
+	for name, keys := range bearers {
+		if len(keys) == 1 && !granted.Has(keys[0]) { // with more, commands already need the key
+			return fmt.Sprintf("may not name a service %q, as %s is named", name, keys[0]) + harm
+		}
+	}
 	for _, clash := range clashes {
-		return clash
+		return clash + harm
 	}
 	return ""
 }

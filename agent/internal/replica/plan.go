@@ -49,7 +49,11 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if p.Rollback != nil { // the caller of any other change knows both tables
 		plan.Changes = impact.Lines(before.Table(), after.Table(), plan.VIPs)
 	}
-	return plan, confine(p.Granted, before.Table(), after.Table(), plan)
+	if clash := nameClash(p.Granted, before.Table(), after.Table()); clash != "" {
+		// Clients take Forbidden for a caller who may not plan at all, and then plan by themselves.
+		return api.Plan{}, api.NewProblem(api.Refused, "a limited token "+clash)
+	}
+	return plan, nil
 }
 
 // foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.
