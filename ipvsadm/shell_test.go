@@ -77,9 +77,9 @@ func TestScriptsThatNeverEnd(t *testing.T) {
 func TestScriptRefusalsNameTheirCause(t *testing.T) {
 	for _, test := range [][2]string{
 		{"set -n\n" + add, "option noexec"},
-		{"#!/bin/bash -k\n" + add + " -s $x", "option keyword"},
-		{"set +B\n" + add, "option braceexpand"},
-		{"shopt -s compat31\n" + add, "option compat31"},
+		{"#!/bin/bash -t\n" + add, "option onecmd"},
+		{"set +B\nfor i in {1,2}; do ipvsadm -A -f $i; done", "option braceexpand"},
+		{"#!/bin/sh\nf() { " + add + "; }\nalias g=f\ng", "aliases"},
 		{"set -u; unset x\n" + add + "$x", "unbound variable"},
 		{"set -eo pipefail; false | true\n" + add, "set -e ends the script"},
 		{"set -e; shopt -s inherit_errexit; x=$(false; echo 1)\n" + add, "set -e ends the script"},

@@ -29,7 +29,7 @@ func call(s *shell, cmd *syntax.CallExpr) status {
 		defer s.vars.put(name, s.vars.byName[name])
 		assign(s, a, func() { s.vars.put(name, nil) })
 	}
-	if len(cmd.Args) > 0 && s.aliases[cmd.Args[0].Lit()] && !s.option("expand_aliases").failed() {
+	if len(cmd.Args) > 0 && s.hidesCommand(cmd.Args[0].Lit()) {
 		s.fail("the import does not evaluate aliases; make %s a function, or %s", short(cmd.Args[0].Lit()), importSaved)
 	}
 	if args.known > 0 && s.functions[args.list[0]] != nil {
@@ -200,6 +200,8 @@ func other(s *shell, name string, args words) status {
 	switch name {
 	case "alias":
 		alias(s, args)
+	case "kill", "pkill", "killall": // wait may now return
+		s.hungJobs = 0
 	case "trap": // the table is that of the running script
 		line = cleanUp.ReplaceAllString(line, "")
 	}

@@ -161,12 +161,13 @@ func (s *shell) pipe(cmd *syntax.BinaryCmd) (last status) {
 	s.piped = cmd.X
 	s.in, before = s.capture(cmd.X)
 	s.piped = cmd.Y
-	switch inShell := s.option("lastpipe"); {
-	case inShell.unknown != nil:
-		s.failUnknown("whether the option lastpipe is set", inShell.unknown)
-	case inShell.ok():
+	inShell := s.option("lastpipe")
+	if inShell.unknown != nil {
+		s.note("the import assumes that the option lastpipe is off")
+	}
+	if inShell.ok() {
 		last = s.stmt(cmd.Y)
-	default:
+	} else {
 		last = s.subshell(func() status { return s.stmt(cmd.Y) })
 	}
 	return s.either("pipefail", func(on bool) status {

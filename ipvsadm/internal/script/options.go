@@ -18,10 +18,10 @@ type option struct {
 // letters are the short options of set that can change the table.
 var letters = map[rune]string{'e': "errexit", 'f': "noglob", 'u': "nounset", 'n': "noexec", 't': "onecmd", 'k': "keyword", 'B': "braceexpand"}
 
-// refused holds the options that change what a script means and are not evaluated, with the value that does so.
-var refused = map[string]bool{
+// ignored holds the options that are not evaluated although they change what a few scripts mean, with the value that does so.
+var ignored = map[string]bool{
 	"noexec": true, "onecmd": true, "keyword": true, "localvar_inherit": true, "localvar_unset": true, "extdebug": true,
-	"braceexpand": false, "extquote": false, "patsub_replacement": false,
+	"extquote": false, "patsub_replacement": false,
 }
 
 // option succeeds if the option is on.
@@ -46,8 +46,15 @@ func (s *shell) either(name string, code func(on bool) status) status {
 }
 
 func (s *shell) setOption(name string, on bool) {
-	if value, found := refused[name]; found && value == on || on && strings.HasPrefix(name, "compat") {
-		s.fail("the import does not evaluate this change of the option %s; edit a copy of the script, or %s", short(name), importSaved)
+	ends := on && (name == "noexec" || name == "onecmd") && s.doubt() == nil
+	switch value, found := ignored[name]; {
+	case ends && !s.changed && s.subshells == 0:
+		s.fail("the option %s ends the script before it adds anything; remove it from a copy of the script", name)
+	case ends:
+		s.note("the import skips what follows the option %s", name)
+		s.jump = exits
+	case found && value == on, on && strings.HasPrefix(name, "compat"):
+		s.note("the import assumes that this change of the option %s does not affect the table", short(name))
 	}
 	s.spend(len(s.options) / 4)
 	s.options = maps.Clone(s.options)
@@ -85,14 +92,11 @@ func set(s *shell, args words) {
 }
 
 func shopt(s *shell, args words) status {
-	if args.unknown != nil {
-		s.failUnknown("which options this changes", args.unknown)
-	}
 	flags, names := "", args.list
 	for ; len(names) > 0 && strings.HasPrefix(names[0], "-"); names = names[1:] {
 		flags += names[0]
 	}
-	if !strings.ContainsAny(flags, "su") || len(names) == 0 {
+	if args.unknown != nil || !strings.ContainsAny(flags, "su") || len(names) == 0 {
 		return skip(s, "shopt")
 	}
 	for _, name := range names {
@@ -112,11 +116,27 @@ func (s *shell) readInterpreter() {
 	}
 }
 
-// alias notes the names that the shell would replace with another command.
+// alias notes the names that the shell would replace with another command, and their values.
 func alias(s *shell, args words) {
 	for _, arg := range args.list {
 		if name, value, found := strings.Cut(arg, "="); found && !strings.HasPrefix(value+" ", name+" ") {
-			s.aliases[name] = true
+			s.aliases[name] = value
 		}
 	}
+}
+
+// variableCommand matches a command whose name comes from an expansion.
+var variableCommand = regexp.MustCompile("(^|[;&|({]|sudo )\\s*\"?[$`]")
+
+// hidesCommand reports whether name is an alias that may run ipvsadm without naming it.
+func (s *shell) hidesCommand(name string) bool {
+	value, found := s.aliases[name]
+	if !found || s.option("expand_aliases").failed() {
+		return false
+	}
+	s.spend(4 + len(value)/8)
+	return variableCommand.MatchString(value) || slices.ContainsFunc(strings.Fields(value), func(word string) bool {
+		_, nested := s.aliases[word]
+		return nested || s.functions[word] != nil
+	})
 }

@@ -80,7 +80,7 @@ type shell struct {
 	changes   int  // commands that have changed the table, or tried to
 	jobs      int  // started in the background
 	hungJobs  int  // those that never end
-	aliases   map[string]bool
+	aliases   map[string]string
 	piped     *syntax.Stmt // the newest part of a pipeline; set -e looks only at the whole
 	started   bool         // the script has looked at its argument
 	shapes    map[syntax.Node]*shape
@@ -105,7 +105,7 @@ func Evaluate(text, name string, table Table) (notes []*source.Error, err error)
 	if hasKeys.MatchString(text) {
 		text = bareKey.ReplaceAllString(text, `$1["$2$3"]$4`)
 	}
-	s := &shell{report: newReport(name, text), table: table, aliases: map[string]bool{}, functions: map[string][]function{}, shapes: map[syntax.Node]*shape{}}
+	s := &shell{report: newReport(name, text), table: table, aliases: map[string]string{}, functions: map[string][]function{}, shapes: map[syntax.Node]*shape{}}
 	s.vars = newVariables(&s.report)
 	s.frame = frame{args: words{list: []string{"start"}, known: 1}, ofScript: true}
 	s.in = &stream{unknown: &cause{what: "the script's standard input"}}

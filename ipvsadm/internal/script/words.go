@@ -1,11 +1,13 @@
 package script
 
 import (
+	"errors"
 	"io"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/pattern"
@@ -28,7 +30,8 @@ func (w words) from(n int) words {
 type shape struct {
 	nodes, bytes int
 	patterns     int            // operators that match a pattern
-	replaces     bool           // with ${name/pattern/text}
+	replaces     bool           // with ${name/pattern/text}, and a pattern that may have letters
+	chooses      bool           // with an operator such as ${name:+text}
 	lists        bool           // it may visit all elements of an array
 	uses         map[string]int // of each name, except those that need no value
 	defaults     map[string]bool
@@ -80,8 +83,9 @@ func (sh *shape) parameter(p *syntax.ParamExp) {
 	}
 	if p.Repl != nil {
 		sh.patterns++
-		sh.replaces = true
+		sh.replaces = sh.replaces || p.Repl.Orig != nil && (p.Repl.Orig.Lit() == "" || strings.ContainsFunc(p.Repl.Orig.Lit(), unicode.IsLetter))
 	}
+	sh.chooses = sh.chooses || p.Exp != nil
 	if p.Exp == nil || p.Param == nil {
 		return
 	}
@@ -117,7 +121,10 @@ func (s *shell) expand(node syntax.Node, do func(*expand.Config) error) *cause {
 	if e.shape.replaces && !s.option("nocasematch").failed() {
 		e.unknown = &cause{s.at, "a replacement with the option nocasematch, which the import does not evaluate"}
 	}
-	err := do(&expand.Config{Env: e, CmdSubst: e.substitute, ProcSubst: e.process, NoUnset: s.option("nounset").ok()})
+	// Unlike bash, package expand also complains of an empty array, and of a text that an operator does not choose. In a
+	// subshell, the error would not end the script.
+	noUnset := s.option("nounset").ok() && !e.shape.lists && !e.shape.chooses && s.subshells == 0
+	err := do(&expand.Config{Env: e, CmdSubst: e.substitute, ProcSubst: e.process, NoUnset: noUnset})
 	if err != nil && e.unknown == nil {
 		if s.doubt() == nil {
 			s.fail("cannot expand a word: %s", short(err.Error()))
@@ -310,7 +317,9 @@ func (s *shell) dropsPattern(word *syntax.Word, fields []string) *cause {
 // appendFields expands braces itself, because alternatives take steps even if they are empty.
 func (s *shell) appendFields(w *words, c *expand.Config, word *syntax.Word) error {
 	split := &syntax.Word{Parts: slices.Clone(word.Parts)}
-	syntax.SplitBraces(split)
+	if o, changed := s.options["braceexpand"]; syntax.SplitBraces(split) && changed && !o.on {
+		return errors.New("the import does not evaluate braces without the option braceexpand")
+	}
 	sh := s.shapeOf(word)
 	for one, err := range expand.BracesSeq(c, split) {
 		if err != nil {
@@ -369,6 +378,9 @@ func (s *shell) match(value string, word *syntax.Word) status {
 	return s.either("nocasematch", func(folds bool) status { return s.matchPattern(value, glob, folds) })
 }
 
+// caseClass matches the classes that bash, unlike package pattern, does not fold.
+var caseClass = regexp.MustCompile(`\[:(upper|lower):\]`)
+
 func (s *shell) matchPattern(value, glob string, folds bool) status {
 	if !strings.ContainsAny(glob, `*?[\(`) {
 		return statusOf(glob == value || folds && strings.EqualFold(glob, value))
@@ -378,7 +390,7 @@ func (s *shell) matchPattern(value, glob string, folds bool) status {
 		mode |= pattern.NoGlobCase
 	}
 	s.spend(patternSteps + product(len(glob), len(value)+64, 16))
-	if expr, err := pattern.Regexp(glob, mode); err == nil && !(folds && strings.Contains(glob, "[:")) { // bash folds no classes
+	if expr, err := pattern.Regexp(glob, mode); err == nil && !(folds && caseClass.MatchString(glob)) {
 		if re, err := regexp.Compile(expr); err == nil {
 			return statusOf(re.MatchString(value))
 		}
