@@ -9,7 +9,10 @@ import (
 )
 
 // A Conflict describes valid keys of a service that do not work together. The rules follow net/netfilter/ipvs.
-type Conflict struct{ Code, Effect, Remedy string }
+type Conflict struct {
+	Code, Effect, Remedy string
+	Fails                bool // connections may fail now; otherwise they are only balanced badly, or suffer in a move
+}
 
 // Conflicts returns the conflicts of s, which is a service of t, or nil.
 func Conflicts(t ipvs.Table, s *ipvs.Service) []Conflict {
@@ -48,7 +51,7 @@ func newConflicts(old, next ipvs.Table, have, want *ipvs.Service) []Conflict {
 }
 
 // mhLowered does not concern a server that has always had weight 0, which has no slots.
-var mhLowered = Conflict{OddKeys, "mh refuses the clients of a server whose weight was lowered to 0", "add the flag mh-fallback, or drain the server instead"}
+var mhLowered = Conflict{OddKeys, "mh refuses the clients of a server whose weight was lowered to 0", "add the flag mh-fallback, or drain the server instead", true}
 
 type conflicts struct {
 	*ipvs.Service
@@ -61,7 +64,14 @@ type conflicts struct {
 
 func (c *conflicts) add(applies bool, effect, remedy string) {
 	if applies {
-		c.found = append(c.found, Conflict{OddKeys, effect, remedy})
+		c.found = append(c.found, Conflict{OddKeys, effect, remedy, false})
+	}
+}
+
+// fails is add for a conflict that makes connections fail.
+func (c *conflicts) fails(applies bool, effect, remedy string) {
+	if applies {
+		c.found = append(c.found, Conflict{OddKeys, effect, remedy, true})
 	}
 }
 
@@ -76,10 +86,10 @@ func limited(d ipvs.Destination) bool { return d.Upper > 0 }
 
 func (c *conflicts) forwarding() {
 	// The engine sip makes an entry for each packet from a server.
-	c.add(c.onePacket && c.Persistence.Engine == "" && c.any(masq),
+	c.fails(c.onePacket && c.Persistence.Engine == "" && c.any(masq),
 		"with one-packet and masq, clients get no answers over UDP, because the kernel keeps no entry by which to translate them",
 		"unless the traffic is one-way, remove the flag, or use droute or tunnel")
-	c.add(c.any(func(d ipvs.Destination) bool { return masq(d) && d.Addr.Addr().IsLoopback() }),
+	c.fails(c.any(func(d ipvs.Destination) bool { return masq(d) && d.Addr.Addr().IsLoopback() }),
 		"masq takes no packets from other hosts to a loopback address", "use droute for that server")
 	if !c.persistent || c.Key.Port != 0 {
 		return
@@ -87,7 +97,7 @@ func (c *conflicts) forwarding() {
 	// The templates of a mark and of port 0 have no server port.
 	const noPort = "give the destinations port 0, and their checks a port"
 	first, checked := c.Destinations[0].Addr.Port(), c.Checked() // a port that all share may be there for the checks
-	c.add(c.any(func(d ipvs.Destination) bool {
+	c.fails(c.any(func(d ipvs.Destination) bool {
 		return masq(d) && d.Addr.Port() != 0 && (!checked || d.Addr.Port() != first)
 	}), "with persistence for a mark or for port 0, masq does not translate ports", "use a service with one port, or "+noPort)
 	c.add(c.needsTemplates() && c.any(func(d ipvs.Destination) bool { return d.Addr.Port() != 0 }),
@@ -116,7 +126,7 @@ func (c *conflicts) ftp() {
 	default:
 		return
 	}
-	c.found = append(c.found, Conflict{FTP, effect, "use a persistent fwmark service for all ports of FTP; see docs/ftp.md"})
+	c.found = append(c.found, Conflict{FTP, effect, "use a persistent fwmark service for all ports of FTP; see docs/ftp.md", !c.persistent && !c.any(masq)})
 }
 
 func (c *conflicts) balancing() {
@@ -134,7 +144,7 @@ func (c *conflicts) balancing() {
 			return d.Weight > 0 && !d.Backup && int64(d.Weight)*int64(c.servers) != c.weight
 		}), c.Scheduler+" ignores the differences between the weights", "use wrr, wlc or mh, or equal weights")
 	}
-	c.add(c.uses("ovf") && !udp && !c.onePacket && c.servers > 0 && c.weight == int64(c.servers),
+	c.fails(c.uses("ovf") && !udp && !c.onePacket && c.servers > 0 && c.weight == int64(c.servers),
 		"ovf takes a weight as a limit of connections, so with weight 1 it refuses all but two for each server", "set each weight to the connections that the server can have")
 	c.add(c.onePacket && udp && c.any(limited), "with one-packet, there are no connections that upper could limit", "remove one of them")
 	c.add(c.onePacket && udp && several && c.persistent && c.Persistence.Engine == "",
@@ -156,13 +166,13 @@ func (c *conflicts) hashing() {
 	}
 	if c.Flags&(ipvs.SHFallback|ipvs.MHFallback) == 0 && (!c.uses("dh") || c.Key.FWMark != 0) {
 		if idle := c.servers > 0 && c.any(func(d ipvs.Destination) bool { return d.Weight == 0 }); c.uses("mh") {
-			c.add(idle, mhLowered.Effect, mhLowered.Remedy)
+			c.fails(idle, mhLowered.Effect, mhLowered.Remedy)
 		} else {
-			c.add(idle, c.Scheduler+" refuses the clients that it assigns to a server of weight 0", fallback+", or drain the server instead")
+			c.fails(idle, c.Scheduler+" refuses the clients that it assigns to a server of weight 0", fallback+", or drain the server instead")
 		}
-		c.add(c.servers > 1 && c.any(limited), c.Scheduler+" refuses the clients of a server that has reached upper, even if others have room", fallback)
+		c.fails(c.servers > 1 && c.any(limited), c.Scheduler+" refuses the clients of a server that has reached upper, even if others have room", fallback)
 	}
-	c.add(c.uses("dh") && c.Health.WhenDown == ipvs.WhenDownDrain,
+	c.fails(c.uses("dh") && c.Health.WhenDown == ipvs.WhenDownDrain,
 		"with when_down: drain, dh refuses the clients of a server that is down", "remove when_down")
 	c.add(c.uses("sh") && c.servers > 1 && c.weight > shSlots,
 		fmt.Sprintf("sh has %d slots, and each server takes as many as its weight, so the last servers get too few clients, or none", shSlots), "use smaller weights, or mh")
@@ -179,8 +189,8 @@ func (c *conflicts) health() {
 		c.add(c.Health != ipvs.Health{}, "health has no effect without checks", "add checks")
 	} else {
 		up := int64(c.Health.Quorum) + int64(c.Health.Hysteresis)
-		c.add(c.servers > 0 && up > c.weight, "the weights add up to less than health.quorum and hysteresis, so the service cannot come up", "lower these, or raise the weights")
-		c.add(c.Key.Protocol == ipvs.UDP && !c.onePacket && c.Health.WhenDown == ipvs.WhenDownDrain,
+		c.fails(c.servers > 0 && up > c.weight, "the weights add up to less than health.quorum and hysteresis, so the service cannot come up", "lower these, or raise the weights")
+		c.fails(c.Key.Protocol == ipvs.UDP && !c.onePacket && c.Health.WhenDown == ipvs.WhenDownDrain,
 			"with when_down: drain, UDP clients that keep sending stay with a server that is down", "remove when_down")
 	}
 	c.add(c.any(func(d ipvs.Destination) bool { return d.Backup }) && c.any(func(d ipvs.Destination) bool {

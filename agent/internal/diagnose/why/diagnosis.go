@@ -121,7 +121,11 @@ func (d diagnosis) judge() api.WhyService {
 		d.judgeSilence(f, s)
 		d.judgeFirewall(f, firewall.Closing) // after that, because it does not explain silence
 		for _, c := range impact.Conflicts(d.table, s) {
-			f.Causes = append(f.Causes, api.Cause{Code: api.CauseKeys, Message: c.Effect, Remedy: c.Remedy})
+			if c.Fails {
+				f.Causes = append(f.Causes, api.Cause{Code: api.CauseKeys, Message: c.Effect, Remedy: c.Remedy})
+			} else {
+				f.fact("%s; %s", c.Effect, c.Remedy)
+			}
 		}
 	}
 	for i, c := range f.Causes {
