@@ -100,7 +100,8 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 		k.expires = min(k.expires, k.now()+lifetime)
 	}
 	for i, a := range batch {
-		changes[i] = change{kind: kind, prefix: a.Prefix, index: k.host.Links[a.Interface].Index, lifetime: lifetime, label: k.plan.labels[a.Addr()]}
+		index := k.host.Links[a.Interface].Index
+		changes[i] = change{kind: kind, prefix: a.Prefix, index: index, lifetime: lifetime, label: k.plan.labels[a.Addr()], routed: k.routed[index]}
 	}
 	var results []error
 	k.hostCurrent = k.hostCurrent && (kind == renewAddress || kind == addSubnetRoute)

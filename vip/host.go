@@ -22,6 +22,21 @@ func subnetOf(h host.Snapshot, l host.Link, a netip.Addr) netip.Prefix {
 	return widest
 }
 
+// routedLinks returns the indexes of the interfaces whose VIPs a routing daemon may have to announce: those without ARP,
+// and those without an address of the host.
+func routedLinks(h host.Snapshot) map[int]bool {
+	routed, hasOwn := make(map[int]bool, len(h.Links)), map[int]bool{}
+	for _, a := range h.Addresses {
+		if a.Lifetime > maxAddressLifetime && !a.Prefix.Addr().IsLinkLocalUnicast() {
+			hasOwn[a.Index] = true
+		}
+	}
+	for _, l := range h.Links {
+		routed[l.Index] = l.NoARP || !hasOwn[l.Index]
+	}
+	return routed
+}
+
 // withPrimaryNames returns all without alternative interface names, which sysctls and nftables do not know.
 func withPrimaryNames(h host.Snapshot, all []Address) []Address {
 	all = slices.Clone(all)
@@ -77,6 +92,7 @@ type change struct {
 	lifetime time.Duration
 	label    string
 	standIn  bool // concerns a second entry for the same IPv4 address
+	routed   bool // the link is one of routedLinks
 }
 
 // network reads and changes the addresses of the host. Each call ends within a few seconds.

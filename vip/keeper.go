@@ -56,6 +56,7 @@ type Keeper struct {
 	releasedLease  time.Duration // end of the last lease that was released early; 0 = none
 	plan           plan          // result of the last scan
 	host           host.Snapshot // as of the last scan
+	routed         map[int]bool  // routedLinks of host
 	hostCurrent    bool          // the Keeper has not added or removed an address since that scan
 	failures       failures      // faults of the host, not of single addresses
 	logged         []fault.Fault // the faults in the log whose end has not been logged yet

@@ -102,9 +102,10 @@ func removeOurs(known policy, covered []netip.Addr, n network) (serves bool, err
 	}
 	p := makePlan(h, nil, false, known)
 	ours := p.remove
-	changes := make([]change, len(ours))
+	changes, routed := make([]change, len(ours)), routedLinks(h)
 	for i, a := range ours {
-		changes[i] = change{kind: removeAddress, prefix: a.Prefix, index: h.Links[a.Interface].Index}
+		index := h.Links[a.Interface].Index
+		changes[i] = change{kind: removeAddress, prefix: a.Prefix, index: index, routed: routed[index]}
 	}
 	var errs []error
 	for i, err := range n.Apply(changes) {

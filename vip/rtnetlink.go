@@ -61,12 +61,21 @@ func (n rtnetlink) Apply(changes []change) []error {
 	for i, c := range changes {
 		messages[i] = c.message()
 	}
-	return n.Conn.Apply(netlinkTimeout, messages...)
+	for _, c := range changes {
+		if c.kind == removeAddress && c.routed && c.prefix.Addr().Is6() {
+			messages = append(messages, c.prefixRouteRemoval())
+		}
+	}
+	errs := n.Conn.Apply(netlinkTimeout, messages...)
+	if errs == nil || errors.Join(errs[:len(changes)]...) == nil { // a route that stays expires
+		return nil
+	}
+	return errs[:len(changes)]
 }
 
 func (c change) message() netlink.Message {
 	a := host.Address{Prefix: c.prefix, Index: c.index, Lifetime: c.lifetime, Label: c.label}
-	if c.prefix.IsSingleIP() {
+	if c.prefix.IsSingleIP() && !c.routed { // FRR 10 has no connected route for an address with this flag
 		a.Flags = unix.IFA_F_NOPREFIXROUTE
 	}
 	if c.standIn {
@@ -81,6 +90,16 @@ func (c change) message() netlink.Message {
 		return a.Remove()
 	}
 	return a.Add()
+}
+
+// prefixRouteRemoval returns the request to remove the kernel's route for an IPv6 address. That route outlasts an
+// address with a lifetime, and would keep this host's packets from the next owner.
+func (c change) prefixRouteRemoval() netlink.Message {
+	header := []byte{unix.AF_INET6, 128, 0, 0, unix.RT_TABLE_MAIN, unix.RTPROT_KERNEL, 0, 0, 0, 0, 0, 0} // struct rtmsg
+	e := netlink.NewAttributeEncoder()
+	e.Bytes(unix.RTA_DST, c.prefix.Addr().AsSlice())
+	e.Uint32(unix.RTA_OIF, uint32(c.index))
+	return host.Request(unix.RTM_DELROUTE, 0, header, e)
 }
 
 // subnetRouteMetric ranks the route to a VIP's subnet behind any route that the host gets from an

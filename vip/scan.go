@@ -95,7 +95,7 @@ func (k *Keeper) readHost() bool {
 	k.hostCurrent = err == nil
 	if k.hostCurrent {
 		before := k.host
-		k.host = h
+		k.host, k.routed = h, routedLinks(h)
 		k.announceRewired(before)
 	}
 	return k.hostCurrent
