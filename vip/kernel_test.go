@@ -238,6 +238,7 @@ func (b *bench) inside(ns string, do func() error) {
 func inNamespace(ns string, do func() error) error {
 	done := make(chan error, 1)
 	go func() {
+		defer close(done)      // do may end the goroutine by failing the test
 		runtime.LockOSThread() // never unlocked, so that the thread ends with the goroutine
 		there, err := netns.GetFromName(ns)
 		if err == nil {

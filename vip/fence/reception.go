@@ -33,8 +33,8 @@ var (
 	ask   = &nftables.Chain{Table: arpTable, Name: "ask"}
 
 	// solicited does the same for IPv6. It sends neighbour solicitations from a VIP to a chain that
-	// replaces their source; see solicitFrom.
-	solicited = rule(icmpv6(rawip.NeighbourSolicitation), meta(expr.MetaKeyNFPROTO), nft.InSet(receiving), source6, nft.InSet(vips6), jump(solicit))
+	// replaces their source; see solicitFrom. The family comes last, or nft 1.1 cannot load a saved ruleset again.
+	solicited = rule(icmpv6(rawip.NeighbourSolicitation), source6, nft.InSet(vips6), meta(expr.MetaKeyNFPROTO), nft.InSet(receiving), jump(solicit))
 	solicit   = &nftables.Chain{Table: inetTable, Name: "solicit"}
 )
 
