@@ -62,13 +62,13 @@ func TestVIPFollowsTheLeader(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	l, p := vipLab(t, "")
+	former := p.awaitOwner(l, "nobody")
 	for _, n := range l.nodes {
 		has := strings.Contains(l.runIn(n.ns, "ip", "addr", "show", "eth0"), "10.9.0.100/32")
-		if owner := p.owner() == n.name; has != owner {
+		if owner := former == n.name; has != owner {
 			t.Errorf("%s has the address: %t, it is the owner: %t", n.name, has, owner)
 		}
 	}
-	former := p.awaitOwner(l, "nobody")
 	l.node(former).mustHA("transfer")
 	next := p.awaitOwner(l, former)
 	p.check("transfer")
