@@ -83,6 +83,7 @@ func TestOracleRoutes(t *testing.T) {
 		h.stop()
 	}
 	o.awaitOwner(1)
+	o.keepalived.hosts[0].sh("ip -6 route flush table all proto 18") // keepalived 2.3 leaves its IPv6 routes behind
 	agree(1)
 }
 
