@@ -47,7 +47,7 @@ hooks:
   fault: [DIR/fails, <hooks.fault>]
   stop: [DIR/fails, <hooks.stop>]
   servers: [{up: [DIR/fails, <hooks.servers.up>], down: [DIR/fails, <hooks.servers.down>], assume: nothing}]
-  services: [{up: [DIR/fails, <hooks.services.up>], down: [DIR/fails, <hooks.services.down>], assume: nothing}]
+  services: [{up: [DIR/fails, <hooks.services.up>], down: [DIR/passes, <hooks.services.down>], assume: nothing}]
   fifos: [{path: DIR/fifo, reader: [DIR/fails, <hooks.fifos.reader>], servers: true}]
 notify:
   - "http://u:<notify>@WEB/json/<notify>?key=<notify>"
@@ -203,6 +203,7 @@ func TestNoSecretInAnyOutput(t *testing.T) {
 		})
 	}
 	write("fails", "#!/bin/sh\necho \"bad option $*, value ${1#*=}\"; exit 1\n")
+	write("passes", "#!/bin/sh\n") // hooks of servers and services share a runner, which shows only its newest failure
 	write("journalctl", "#!/bin/sh\ncat "+dir+"/journal\n")
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	file := write("config.yaml", plant(secretConfig))
@@ -262,7 +263,7 @@ func TestNoSecretInAnyOutput(t *testing.T) {
 	tracked := []string{`/fails fails: exit status 1: "bad option ***`, "/alive fails: malformed HTTP response", "/missing ..."}
 	await("api.metrics", tracked...)
 	await("a local user", `does not match: \"***`, `bad option *** ***`, "events are not delivered: the server responded with 404", "reason one", "reason two")
-	await("log", "hooks.active: exit status 1", "hooks.servers[0]", "hooks.services[0]")
+	await("log", "hooks.active: exit status 1", "hooks.servers[0]")
 	for _, name := range []string{"webhook json", "webhook slack", "webhook api"} {
 		await(name, "/alive fails")
 	}
