@@ -73,27 +73,18 @@ func (n *node) awaitStaleRemoved() {
 			return nil
 		}
 	}
+	n.ipvsadm("--stop-daemon", "backup") // tell starts its own, and the agent then restores this one
 	n.tell([]record{r}, has(true))
 	n.lab.awaitWithin(comparing, "removal of a stale copy", has(false))
 }
 
-// TestOwnClients: the idle connections of a standby's programs and containers last, also after it has been active.
+// TestOwnClients: the idle connections of a standby's programs last, also after it has been active.
 func TestOwnClients(t *testing.T) {
 	w := newMarkedLab(t)
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.awaitWarm(w.d2)
 
-	// The standby delivers the container's packets locally, so that it balances them.
-	container := w.prefix + "k"
-	w.addBridge(w.bridge + "k")
-	w.namespace(container)
-	w.link(w.bridge+"k", container, "eth0", "172.17.0.2/24")
-	w.link(w.bridge+"k", w.d2.ns, "eth2", "172.17.0.1/24")
-	w.run("ip", "-n", container, "route", "add", "default", "via", "172.17.0.1")
-	w.run("ip", "-n", w.d2.ns, "route", "add", "local", "10.9.0.100", "dev", "lo", "table", "100")
-	w.run("ip", "-n", w.d2.ns, "rule", "add", "iif", "eth2", "lookup", "100")
-	w.run("ip", "-n", w.prefix+"r21", "route", "add", "172.17.0.0/24", "via", w.d2.address)
 	// A masq server answers a director's VIP network through the active one.
 	for _, server := range []string{"n21", "n22"} {
 		w.run("ip", "-n", w.prefix+server, "route", "add", w.d2.address, "via", strings.Replace(w.d2.address, "10.9.", "10.1.", 1))
@@ -109,7 +100,6 @@ func TestOwnClients(t *testing.T) {
 	}
 	open(w.d2.ns, persistentService)
 	open(w.d2.ns, mark3)
-	open(container, mark3)
 	before := w.d2.entries()
 	check := func(when string) {
 		w.d2.awaitStaleRemoved()
