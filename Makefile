@@ -121,7 +121,7 @@ $(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
 $(install)/debian.tar $(ansible)/debian.tar:
 	e2e/guest/install mmdebstrap:mmdebstrap
 	mkdir -p $(@D)
-	mmdebstrap --variant=minbase --include=systemd-sysv$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
+	mmdebstrap --variant=minbase --include=systemd-sysv,libkmod2$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
 # $(call build-deb,VERSION,DIRECTORY)
 build-deb = OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
 installed = IPVS_HA_PACKAGES=$(install) $(on-lab) -v -timeout 20m \
