@@ -20,6 +20,10 @@ const (
 	resizableFile = "ip_vs_status" // exists on those kernels, but only root may read it
 	servicesFile  = "ip_vs"
 
+	// readSize takes all that the kernel gives at once, which is a page. Each further read finds its place by counting
+	// the entries of all network namespaces, and skips as many as have expired meanwhile.
+	readSize = 64 << 10
+
 	listAttempts = 5
 	// resizePause follows the first incomplete list. Each further pause is four times as long.
 	resizePause = 10 * time.Millisecond
@@ -39,7 +43,7 @@ func readList(ctx context.Context, net fs.FS, name string, limit time.Duration) 
 		}
 		defer f.Close()
 		lines.Reset()
-		_, err = lines.ReadFrom(&patient{ctx, f, limit})
+		_, err = lines.ReadFrom(bufio.NewReaderSize(&patient{ctx, f, limit}, readSize))
 		return err
 	}
 	if _, err := fs.Stat(net, resizableFile); errors.Is(err, fs.ErrNotExist) {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -118,5 +120,39 @@ func TestListWithoutCensus(t *testing.T) {
 		if _, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64); err == nil || !strings.Contains(err.Error(), "/proc/net/ip_vs:") {
 			t.Errorf("%q: %v", services, err)
 		}
+	}
+}
+
+// expiringNet is a /proc/net whose list loses a line between two reads, as when an earlier entry expires.
+type expiringNet struct {
+	fs.File
+	lines []string
+}
+
+func (e *expiringNet) Open(name string) (fs.File, error) {
+	if name != originsFile {
+		return nil, fs.ErrNotExist
+	}
+	return e, nil
+}
+
+func (*expiringNet) Close() error { return nil }
+
+func (e *expiringNet) Read(b []byte) (n int, _ error) {
+	if len(e.lines) == 0 {
+		return 0, io.EOF
+	}
+	for ; len(e.lines) > 0 && n+len(e.lines[0]) <= len(b); e.lines = e.lines[1:] {
+		n += copy(b[n:], e.lines[0])
+	}
+	e.lines = e.lines[min(1, len(e.lines)):]
+	return n, nil
+}
+
+func TestPageOfTheListIsReadAtOnce(t *testing.T) {
+	page := slices.Repeat([]string{strings.Repeat("x", 127) + "\n"}, 32)
+	got, err := readList(t.Context(), &expiringNet{lines: page}, originsFile, math.MaxInt64)
+	if err != nil || got.Len() != 4096 {
+		t.Errorf("read %d of 4096 bytes: %v", got.Len(), err)
 	}
 }
