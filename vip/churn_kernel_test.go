@@ -17,7 +17,7 @@ func TestKernelInterfaceChurn(t *testing.T) {
 	b.in(b.director, `name=brief group=7; for round in $(seq 10); do
 		echo link add way group 7 type bridge; `+ports+`; echo link del group 7; done | ip -batch -`)
 	b.in(b.director, "ip link add last type bridge")
-	b.awaitScan(v)
+	b.awaitScan()
 	b.awaitAccepted(v.Addr())
 	if s := b.k.Status(); s.FenceKind != BPF || s.FenceRebuilt > 0 {
 		t.Errorf("%s, because %s; rebuilt %d times", s.FenceKind, s.FenceReason, s.FenceRebuilt)
@@ -34,11 +34,11 @@ func TestKernelFormerWayIn(t *testing.T) {
 	b.keep(Config{Fence: true, Kind: Auto})
 	b.own(time.Minute, v)
 	b.in(b.director, "ip link add guests type bridge; ip link add vnet0 type veth peer name guest")
-	b.awaitScan(v)
+	b.awaitScan()
 	b.in(b.director, "ip link set vnet0 master guests; tc qdisc del dev vnet0 clsact || true") // the agent may be faster
-	b.awaitScan(v)
+	b.awaitScan()
 	b.in(b.director, "tc qdisc add dev vnet0 ingress")
-	b.awaitScan(v)
+	b.awaitScan()
 	if s := b.k.Status(); s.FenceKind != BPF || s.FenceRebuilt > 0 {
 		t.Errorf("%s, because %s; rebuilt %d times", s.FenceKind, s.FenceReason, s.FenceRebuilt)
 	}

@@ -143,7 +143,7 @@ func TestKernelBPFLeavesNFTablesAlone(t *testing.T) {
 	b, v := newBench(t), address(vip4)
 	b.keep(Config{Fence: true, Kind: Auto})
 	b.own(time.Minute, v)
-	b.awaitScan(v)
+	b.awaitScan()
 	before := b.generation()
 	for until := time.Minute; until > 58*time.Second; until -= 100 * time.Millisecond { // a shorter lease is renewed at once
 		b.own(until, v)
@@ -174,7 +174,7 @@ func TestKernelDeletedFilters(t *testing.T) {
 			// Neither of these is a loss.
 			b.in(b.director, "tc filter add dev eth0 ingress priority 5 u32 match u32 0 0; tc filter del dev eth0 ingress priority 5")
 			b.in(b.director, "ip link add other type bridge")
-			b.awaitScan(v)
+			b.awaitScan()
 			b.in(b.director, "ip link del other; "+command)
 			b.status("rebuilt", func(s Status) bool { return s.FenceRebuilt > 0 && s.Fence == FenceOpen })
 			b.awaitAccepted(v.Addr())

@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -110,12 +111,21 @@ func (b *bench) awaitReached(what, ns string, to netip.Addr, at *net.UDPConn) {
 }
 
 // awaitScan waits until the keeper has handled the present state of the host, which includes new interfaces.
-func (b *bench) awaitScan(v Address) {
+func (b *bench) awaitScan() {
 	b.t.Helper()
-	for range 2 { // the second repair follows the first scan's upkeep of the fence
-		before := b.k.Status().AddressesRepaired
-		b.in(b.director, "ip addr del "+v.Prefix.String()+" dev "+v.Interface)
-		b.status("a scan", func(s Status) bool { return s.AddressesRepaired > before })
+	for range 2 { // the fence may learn of a change only during the first
+		asked := boottime.Now()
+		b.k.scanSoon()
+		b.await("a scan", func() error {
+			ctx, cancel := context.WithTimeout(b.t.Context(), patience)
+			defer cancel()
+			return b.k.call(ctx, func() error { // between two rounds
+				if b.k.planned <= asked {
+					return errors.New("none has read the host")
+				}
+				return nil
+			})
+		})
 	}
 }
 
@@ -159,7 +169,7 @@ func TestKernelEveryWayIn(t *testing.T) {
 		through := func(n int) {
 			b.in(b.client, fmt.Sprintf("ip route replace 10.9.0.100 via 10.7.%d.11; ip route replace 2001:db8::100 via 2001:db8:7:%[1]d::11", n))
 		}
-		b.awaitScan(all[0])
+		b.awaitScan()
 		for _, n := range present {
 			through(n)
 			for _, v := range all {
@@ -267,7 +277,7 @@ func TestKernelTranslated(t *testing.T) {
 				b.in(b.director, "tc qdisc add dev eth0 clsact; tc filter add dev eth0 ingress priority 2 u32 match u32 0 0 flowid 1:1") // another program's
 				stop := b.keepStoppable(fenced, all...)
 				b.own(time.Minute, all...)
-				b.awaitScan(all[0])
+				b.awaitScan()
 				for _, v := range all {
 					b.in(b.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev eth0 nud permanent", v.Addr(), b.mac))
 					b.awaitReached("the container of the owner", b.client, v.Addr(), container)

@@ -36,14 +36,14 @@ func TestKernelPortsLoseTheQdisc(t *testing.T) {
 		tc qdisc add dev theirs clsact`)
 	b.keep(Config{Fence: true, Kind: Auto})
 	b.own(time.Minute, v)
-	b.awaitScan(v)
+	b.awaitScan()
 	b.awaitTC("vnet0", fenced)
 	b.in(b.director, otherFilter+"; for l in shared theirs vnet0; do ip link set $l master guests; done")
 	for name, want := range map[string]string{"vnet0": "", "shared": "clsact u32", "theirs": "clsact", "alone": fenced, "guests": fenced} {
 		b.awaitTC(name, want)
 	}
 	b.in(b.director, "tc qdisc add dev vnet0 handle ffff: ingress")
-	b.awaitScan(v)
+	b.awaitScan()
 	b.in(b.director, "tc qdisc del dev vnet0 ingress; ip link set vnet0 nomaster")
 	b.awaitTC("vnet0", fenced)
 	if s := b.k.Status(); s.FenceKind != BPF || s.FenceRebuilt > 0 {
@@ -88,7 +88,7 @@ func TestKernelOtherMasters(t *testing.T) {
 		b.own(time.Minute, v)
 		b.awaitTC("member", fenced)
 		b.in(b.director, "ip link set member master top")
-		b.awaitScan(v)
+		b.awaitScan()
 		b.awaitTC("member", want)
 	}
 }
