@@ -3,20 +3,20 @@ package main
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/validate"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 func validateCommand() *cobra.Command {
 	var files fileList
 	var kind, format string
-	var strict bool
+	var strict, pedantic bool
 	cmd := &cobra.Command{
 		Use:   "validate -f FILE|-",
 		Short: "Check a table or a configuration, without an agent",
@@ -31,7 +31,7 @@ does. Nor does it know a node's interfaces, secret and commands: doctor does, on
 
 Exit status:
   0  all files are valid
-  1  a file is invalid or cannot be read; with --strict, also a warning
+  1  a file is invalid or cannot be read; with --strict or --pedantic, also a warning
   2  invalid command line`,
 		Example: `  ipvs-ha validate -f table.yaml
   ipvs-ha validate -f shop.yaml -f mail.yaml --strict
@@ -53,7 +53,9 @@ Exit status:
 				return err
 			case !report.Valid:
 				return errAttention
-			case strict && slices.ContainsFunc(report.Results, func(r validate.Result) bool { return len(r.Warnings) > 0 }):
+			case pedantic && report.Warns():
+				return errors.New("--pedantic: the table has warnings")
+			case strict && report.Warns(impact.OddKeys, impact.FTP): // these are newer than the flag, on which pipelines rely
 				return errors.New("--strict: the table has warnings")
 			}
 			return nil
@@ -62,7 +64,8 @@ Exit status:
 	fileFlag(cmd, &files)
 	cmd.Flag("file").Usage = "table or configuration `file` in YAML or JSON; - reads standard input; may be repeated"
 	choiceFlag(cmd.Flags(), &kind, "kind", "", "`kind` of all files: auto, table or config", validate.Auto, validate.Table, validate.Config)
-	cmd.Flags().BoolVar(&strict, "strict", false, "fail if there is a warning")
+	cmd.Flags().BoolVar(&strict, "strict", false, "fail if there is a warning, except about keys that do not work together")
+	cmd.Flags().BoolVar(&pedantic, "pedantic", false, "fail on any warning, also on those that later releases add")
 	formatFlag(cmd.Flags(), &format, "text", "json")
 	return onlyReads(cmd)
 }
