@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peekInstructions returns a program that copies the 8 bytes at the cursor's Table to its Node. It sets Filled if they
+// peekInstructions returns a program that copies the 8 bytes at the cursor's Table to its Node. It sets Failed if they
 // are not readable, and Own to the address of the calling thread.
 func peekInstructions(slots *ebpf.Map) asm.Instructions {
 	var c cursor
@@ -26,7 +26,7 @@ func peekInstructions(slots *ebpf.Map) asm.Instructions {
 		asm.Mov.Imm(asm.R2, 8),
 		asm.LoadMem(asm.R3, asm.R6, int16(unsafe.Offsetof(c.Table)), asm.DWord),
 		asm.FnProbeReadKernel.Call(),
-		asm.StoreMem(asm.R6, int16(unsafe.Offsetof(c.Filled)), asm.R0, asm.Word),
+		asm.StoreMem(asm.R6, int16(unsafe.Offsetof(c.Failed)), asm.R0, asm.DWord),
 		asm.Mov.Imm(asm.R0, 0),
 		asm.Return(),
 	}
@@ -42,7 +42,7 @@ func (w *walk) locate() (table uint64, err error) {
 		c := cursor{Table: address}
 		err = errors.Join(err, w.run(w.peek, &c, nil))
 		thread = c.Own
-		return c.Node, c.Filled == 0
+		return c.Node, c.Failed == 0
 	}
 	if w.variable != 0 {
 		if table, _ = peek(w.variable); table == 0 {

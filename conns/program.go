@@ -23,6 +23,7 @@ type cursor struct {
 	Now    uint64 // jiffies
 	Table  uint64 // address of the hash table; the caller sets it
 	Own    uint64 // address of the IPVS part of the calling thread's network namespace
+	Failed uint64 // see peekInstructions
 }
 
 // stride returns the size of a slot in bytes. A slot holds an entry and the data of its persistence engine.

@@ -10,6 +10,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 var (
@@ -21,9 +23,7 @@ var (
 // obstacle returns what would keep the BPF program from loading, as far as that is known without the cost of trying.
 func obstacle() error {
 	exists := func(name string) bool { _, err := os.Stat(name); return err == nil }
-	var sets [2]unix.CapUserData // 32 capabilities each
-	_ = unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
-	may := func(c int) bool { return sets[c/32].Effective&(1<<(c%32)) != 0 }
+	may := host.OwnCapabilities().Has
 	restricted, _ := os.ReadFile("/proc/sys/kernel/kptr_restrict")
 	switch {
 	case !exists("/sys/kernel/btf/vmlinux"), exists("/sys/module/ip_vs/initstate") && !exists("/sys/kernel/btf/ip_vs"):

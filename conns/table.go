@@ -12,8 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -69,7 +68,7 @@ type usage struct {
 // NewTable returns a Reader of this host's connection table. services returns the virtual service table,
 // which supplies what /proc leaves out: forwarding methods, firewall marks, and template timeouts.
 func NewTable(source Source, services func() ipvs.Table) *Table {
-	return &Table{source: source, services: services, quick: listsQuickly()}
+	return &Table{source: source, services: services, quick: host.Linux().AtLeast(6, 14)}
 }
 
 // Observe gives t the services that the kernel must have now, which lack the destinations that health checks have removed.
@@ -265,17 +264,6 @@ func (t *Table) load(module os.FileInfo) {
 	t.walk, t.why, t.module, t.verified = walk, why, module, false
 	close(t.loading)
 	t.loading = nil
-}
-
-// listsQuickly reports whether the kernel is Linux 6.14 or newer.
-func listsQuickly() bool {
-	var u unix.Utsname
-	var major, minor int
-	if err := unix.Uname(&u); err != nil {
-		return false
-	}
-	_, _ = fmt.Sscanf(unix.ByteSliceToString(u.Release[:]), "%d.%d", &major, &minor)
-	return major > 6 || major == 6 && minor >= 14
 }
 
 // patient is a reader that fails when its context ends or its reads have used up a budget of thread CPU

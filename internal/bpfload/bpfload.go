@@ -5,12 +5,14 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // RaiseLimit raises the limit of locked memory as far as this process may, if the kernel counts BPF objects against it.
 func RaiseLimit() {
 	var limit unix.Rlimit
-	if !countsLocked(release()) || unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}) == nil {
+	if !countsLocked(host.Linux()) || unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}) == nil {
 		return
 	}
 	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) == nil {
@@ -22,30 +24,23 @@ func RaiseLimit() {
 // Refusal returns the cause of an EPERM, which the library always puts down to locked memory. needs words the
 // capabilities, which are also given as numbers. The error matches EPERM.
 func Refusal(needs string, capabilities ...uint) error {
-	const initial = 0xEFFFFFFD // PROC_USER_INIT_INO
-	var namespace unix.Stat_t
-	var sets [2]unix.CapUserData
 	var limit unix.Rlimit
-	_ = unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
 	_ = unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit)
-	return process{
-		release: release(), locked: limit.Cur, capabilities: uint64(sets[1].Effective)<<32 | uint64(sets[0].Effective),
-		contained: unix.Stat("/proc/self/ns/user", &namespace) == nil && namespace.Ino != initial,
-	}.refusal(needs, capabilities)
+	return process{host.Linux(), limit.Cur, host.OwnCapabilities(), host.Unprivileged()}.refusal(needs, capabilities)
 }
 
 // A process is what decides whether the kernel loads BPF objects.
 type process struct {
-	release      string // of Linux
+	release      host.Release
 	locked       uint64 // RLIMIT_MEMLOCK
-	capabilities uint64
+	capabilities host.Capabilities
 	contained    bool // in a user namespace
 }
 
 func (p process) refusal(needs string, capabilities []uint) error {
 	capable := true
 	for _, c := range capabilities {
-		capable = capable && p.capabilities&(1<<c|1<<unix.CAP_SYS_ADMIN) != 0
+		capable = capable && (p.capabilities.Has(c) || p.capabilities.Has(unix.CAP_SYS_ADMIN))
 	}
 	switch {
 	case p.contained:
@@ -58,15 +53,5 @@ func (p process) refusal(needs string, capabilities []uint) error {
 	return fmt.Errorf("a seccomp filter or a security module denies the system call bpf: %w", unix.EPERM)
 }
 
-func release() string {
-	var name unix.Utsname
-	_ = unix.Uname(&name)
-	return unix.ByteSliceToString(name.Release[:])
-}
-
 // countsLocked reports whether that release of Linux counts BPF objects as locked memory, each map with its full size.
-func countsLocked(release string) bool {
-	var major, minor int
-	_, _ = fmt.Sscanf(release, "%d.%d", &major, &minor)
-	return major < 5 || major == 5 && minor < 11
-}
+func countsLocked(r host.Release) bool { return !r.AtLeast(5, 11) }
