@@ -65,7 +65,7 @@ Exit status:
 	cmd.Flag("file").Usage = "table or configuration `file` in YAML or JSON; - reads standard input; may be repeated"
 	choiceFlag(cmd.Flags(), &kind, "kind", "", "`kind` of all files: auto, table or config", validate.Auto, validate.Table, validate.Config)
 	cmd.Flags().BoolVar(&strict, "strict", false, "fail if there is a warning, except about keys that do not work together")
-	cmd.Flags().BoolVar(&pedantic, "pedantic", false, "fail on any warning, also on those that later releases add")
+	cmd.Flags().BoolVar(&pedantic, "pedantic", false, "fail if there is any warning")
 	formatFlag(cmd.Flags(), &format, "text", "json")
 	return onlyReads(cmd)
 }
