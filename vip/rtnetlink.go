@@ -95,34 +95,26 @@ func (c change) message() netlink.Message {
 // prefixRouteRemoval returns the request to remove the kernel's route for an IPv6 address. That route outlasts an
 // address with a lifetime, and would keep this host's packets from the next owner.
 func (c change) prefixRouteRemoval() netlink.Message {
-	header := []byte{unix.AF_INET6, 128, 0, 0, unix.RT_TABLE_MAIN, unix.RTPROT_KERNEL, 0, 0, 0, 0, 0, 0} // struct rtmsg
-	e := netlink.NewAttributeEncoder()
-	e.Bytes(unix.RTA_DST, c.prefix.Addr().AsSlice())
-	e.Uint32(unix.RTA_OIF, uint32(c.index))
-	return host.Request(unix.RTM_DELROUTE, 0, header, e)
+	route := host.LinkRoute{To: netip.PrefixFrom(c.prefix.Addr(), 128), Index: c.index, Table: unix.RT_TABLE_MAIN, Protocol: unix.RTPROT_KERNEL}
+	return route.Request(unix.RTM_DELROUTE, 0, nil)
 }
 
 // subnetRouteMetric ranks the route to a VIP's subnet behind any route that the host gets from an
 // address of its own. Those have metric 0 or 256.
 const subnetRouteMetric = 1 << 20
 
-// routeMessage returns the request for a route to the subnet of c: struct rtmsg and attributes.
+// routeMessage returns the request for a route to the subnet of c.
 func (c change) routeMessage() netlink.Message {
-	family, scope := byte(unix.AF_INET), byte(unix.RT_SCOPE_LINK)
-	if c.prefix.Addr().Is6() {
-		family, scope = unix.AF_INET6, unix.RT_SCOPE_UNIVERSE
-	}
-	header := []byte{family, byte(c.prefix.Bits()), 0, 0, unix.RT_TABLE_MAIN, unix.RTPROT_STATIC, scope, unix.RTN_UNICAST, 0, 0, 0, 0}
+	route := host.LinkRoute{To: c.prefix, Index: c.index, Table: unix.RT_TABLE_MAIN, Protocol: unix.RTPROT_STATIC, Type: unix.RTN_UNICAST}
 	e := netlink.NewAttributeEncoder()
-	e.Bytes(unix.RTA_DST, c.prefix.Masked().Addr().AsSlice())
-	e.Uint32(unix.RTA_OIF, uint32(c.index))
 	e.Uint32(unix.RTA_PRIORITY, subnetRouteMetric)
 	if c.prefix.Addr().Is4() {
+		route.Scope = unix.RT_SCOPE_LINK
 		e.Bytes(unix.RTA_PREFSRC, c.prefix.Addr().AsSlice()) // the kernel removes the route with this address
 	} else {
 		e.Uint32(unix.RTA_EXPIRES, uint32(c.lifetime/time.Second))
 	}
-	return host.Request(unix.RTM_NEWROUTE, netlink.Create|netlink.Replace, header, e)
+	return route.Request(unix.RTM_NEWROUTE, netlink.Create|netlink.Replace, e)
 }
 
 // HideLoopback implements network. The kernel uses the larger value of the interface and of "all".

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/mdlayher/netlink"
 	vlink "github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
@@ -63,4 +64,25 @@ func (r Reader) Marks() (marks []uint32) {
 		}
 	}
 	return marks
+}
+
+// A LinkRoute is a route without a gateway. Protocol, Scope and Type are those of struct rtmsg.
+type LinkRoute struct {
+	To                           netip.Prefix
+	Index                        int // of the link
+	Table, Protocol, Scope, Type byte
+}
+
+// Request returns a request about r. It adds its attributes to those in e, which may be nil.
+func (r LinkRoute) Request(kind netlink.HeaderType, flags netlink.HeaderFlags, e *netlink.AttributeEncoder) netlink.Message {
+	if e == nil {
+		e = netlink.NewAttributeEncoder()
+	}
+	e.Bytes(unix.RTA_DST, r.To.Masked().Addr().AsSlice())
+	e.Uint32(unix.RTA_OIF, uint32(r.Index))
+	family := byte(unix.AF_INET6)
+	if r.To.Addr().Is4() {
+		family = unix.AF_INET
+	}
+	return Request(kind, flags, []byte{family, byte(r.To.Bits()), 0, 0, r.Table, r.Protocol, r.Scope, r.Type, 0, 0, 0, 0}, e)
 }

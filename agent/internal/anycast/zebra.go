@@ -87,9 +87,8 @@ func markerOf(a host.Address) host.Address {
 
 // localRoute precedes the kernel's own route to a, which would give this host's clients the marker as their source.
 func localRoute(kind netlink.HeaderType, flags netlink.HeaderFlags, a host.Address) change {
-	e := netlink.NewAttributeEncoder()
-	e.Bytes(unix.RTA_DST, a.Prefix.Addr().AsSlice())
-	e.Uint32(unix.RTA_OIF, uint32(a.Index))
-	header := []byte{unix.AF_INET, 32, 0, 0, unix.RT_TABLE_LOCAL, unix.RTPROT_BOOT, unix.RT_SCOPE_HOST, unix.RTN_LOCAL, 0, 0, 0, 0} // struct rtmsg
-	return host.Request(kind, flags, header, e)
+	return host.LinkRoute{
+		To: netip.PrefixFrom(a.Prefix.Addr(), 32), Index: a.Index,
+		Table: unix.RT_TABLE_LOCAL, Protocol: unix.RTPROT_BOOT, Scope: unix.RT_SCOPE_HOST, Type: unix.RTN_LOCAL,
+	}.Request(kind, flags, nil)
 }
