@@ -92,8 +92,10 @@ func anycastOddities(t ipvs.Table, s *ipvs.Service) (texts []string) {
 	}
 	switch sync := t.Sync(); {
 	case mh:
-		if text := oddWeights(s); text != "" {
-			texts = append(texts, text)
+		if full, uneven := mhWeights(s); full {
+			texts = append(texts, mhFull+"; "+mhSmaller)
+		} else if uneven {
+			texts = append(texts, fmt.Sprintf("large weights make mh uneven, and directors more likely to disagree (with 99 and 100, 18 of 100 servers get no client); use weights up to %d", mhWeight))
 		}
 	case s.Flags&ipvs.OnePacket != 0: // it has no connections
 	case sync.Disabled:
@@ -128,9 +130,9 @@ const (
 	mhSmaller = "use small weights such as 1 and 2, or equal ones"
 )
 
-// oddWeights describes the harm that the weights of an mh service do, or returns "". The kernel divides them by their
-// greatest common divisor. Each server in turn then takes that many slots, until none is left.
-func oddWeights(s *ipvs.Service) string {
+// mhWeights reports whether the weights of an mh service leave servers without slots, and whether they are large. The kernel
+// divides them by their greatest common divisor. Each server in turn then takes that many slots, until none is left.
+func mhWeights(s *ipvs.Service) (full, uneven bool) {
 	var divisor, top int32
 	for _, d := range s.Destinations {
 		top = max(top, d.Weight)
@@ -139,7 +141,7 @@ func oddWeights(s *ipvs.Service) string {
 		}
 	}
 	if top == divisor {
-		return ""
+		return false, false
 	}
 	shift, round := max(0, bits.Len32(uint32(top/divisor))-mhRunBits), int32(0)
 	for _, d := range s.Destinations {
@@ -147,11 +149,5 @@ func oddWeights(s *ipvs.Service) string {
 			round += max(1, d.Weight/divisor>>shift)
 		}
 	}
-	switch {
-	case round > mhSlots+top/divisor>>shift:
-		return mhFull + "; " + mhSmaller
-	case top/divisor > mhWeight:
-		return fmt.Sprintf("large weights make mh uneven, and directors more likely to disagree (with 99 and 100, 18 of 100 servers get no client); use weights up to %d", mhWeight)
-	}
-	return ""
+	return round > mhSlots+top/divisor>>shift, top/divisor > mhWeight
 }

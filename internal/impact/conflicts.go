@@ -179,7 +179,10 @@ func (c *conflicts) hashing() {
 	if c.table.GroupOf(c.Key.Addr) != nil { // see anycastOddities
 		return
 	}
-	c.add(c.uses("mh") && oddWeights(c.Service) == mhFull+"; "+mhSmaller, mhFull, mhSmaller)
+	if c.uses("mh") {
+		full, _ := mhWeights(c.Service)
+		c.add(full, mhFull, mhSmaller)
+	}
 	c.add(c.persistent && c.Persistence.Engine == "" && c.Flags&(ipvs.SHPort|ipvs.MHPort) != 0,
 		"persistence sends all connections of a client to one server, so "+c.Scheduler+"-port does not spread them", "remove one of them")
 }
