@@ -292,19 +292,17 @@ func syncFaults(s api.Status) (list []api.Fault) {
 		if c == nil {
 			continue
 		}
-		note := func(code, message, remedy string) {
-			list = joinFault(list, api.Fault{Code: code, Severity: api.Note, Nodes: []string{n.Name}, Message: message, Remedy: remedy})
+		note := func(code fault.Code, message string) {
+			list = joinFault(list, api.Fault{Code: string(code), Severity: api.Note, Nodes: []string{n.Name}, Message: message, Remedy: code.Rule().Remedy})
 		}
 		if c.Guessed > 0 {
-			note("guessed", "the service or the forwarding method of some connections is a guess, so they may end after a failover",
-				"let each director use the reader bpf, which needs a current release")
+			note(fault.Guessed, "the service or the forwarding method of some connections is a guess, so they may end after a failover")
 		}
 		if c.Unlike > 0 {
-			note("unlike", "its kernel cannot give some copies their original's service, forwarding method or server, so they may end after a failover",
-				`after a change of forward, wait for the older connections to end; otherwise see "Exact copies" in connections.md`)
+			note(fault.Unlike, "its kernel cannot give some copies their original's service, forwarding method or server, so they may end after a failover")
 		}
 		if c.ReaderProblem != "" {
-			note("reader", c.ReaderProblem, "give the BPF reader what it lacks, if there are many connections or services with marks")
+			note(fault.Reader, c.ReaderProblem)
 		}
 		if c.Buckets > 0 && c.Entries > crowded*c.Buckets {
 			list = joinFault(list, api.Fault{

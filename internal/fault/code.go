@@ -16,6 +16,9 @@ const (
 	Record      Code = "record"       // a file in the data directory was damaged, and was replaced
 
 	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service of prompt sync
+	Reader       Code = "reader"         // the BPF program cannot read the connection table
+	Guessed      Code = "guessed"        // the service or the forwarding method of some copied connections is a guess
+	Unlike       Code = "unlike"         // the kernel cannot make some copies like their originals
 )
 
 // Virtual address faults, from package vip.

@@ -108,6 +108,9 @@ var rules = map[Code]Rule{
 	Record:      {Severity: Note},
 
 	NoPromptSync: {Severity: Note, Scope: OfServices, Remedy: "set sync: {prompt: false} in the table"},
+	Reader:       {Severity: Note, Remedy: "give the BPF reader what it lacks, if there are many connections or services with marks"},
+	Guessed:      {Severity: Note, Remedy: "let each director use the reader bpf, which needs a current release"},
+	Unlike:       {Severity: Note, Remedy: `after a change of forward, wait for the older connections to end; otherwise see "Exact copies" in connections.md`},
 
 	VIP:              {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
 	VIPLink:          {Severity: Attention, Scope: OfVIPs, Class: ClassLinkDown, Remedy: repairTracked},
