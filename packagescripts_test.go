@@ -129,6 +129,8 @@ func TestPackageScripts(t *testing.T) {
 			h := newScriptHost(t, agent)
 			h.write("unstoppable", "")
 			h.run("rpm/preun 0", "", "was not stopped")
+			h.write(agent, "activating")
+			h.run("rpm/preun 0", "", "was not stopped")
 		},
 	} {
 		t.Run(name, steps)
