@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -127,7 +126,7 @@ func saveBackup(path string, file []byte, b *fsm.Backup, force bool) error {
 
 // checkReplace returns why b must not replace the file at path.
 func checkReplace(path string, b *fsm.Backup) error {
-	file, err := readBackupFile(path)
+	file, err := readAtMost(path, fsm.MaxBackup+1) // ReadBackup enforces the limit
 	if err != nil {
 		return err
 	}
@@ -136,14 +135,4 @@ func checkReplace(path string, b *fsm.Backup) error {
 		return err
 	}
 	return b.Replaces(earlier)
-}
-
-// readBackupFile reads the file at path. It stops after the limit, which fsm.ReadBackup enforces.
-func readBackupFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, fsm.MaxBackup+1))
 }

@@ -32,17 +32,21 @@ func unlessInterrupted[T any](ctx context.Context, read func() (T, error)) (none
 // readInput returns at most limit bytes of a file, or of standard input if file is -.
 func readInput(cmd *cobra.Command, file string, limit int64) ([]byte, error) {
 	return unlessInterrupted(cmd.Context(), func() ([]byte, error) {
-		in := cmd.InOrStdin()
 		if file != "-" {
-			f, err := os.Open(file) // a named pipe blocks here
-			if err != nil {
-				return nil, err
-			}
-			defer f.Close()
-			in = f
+			return readAtMost(file, limit) // a named pipe blocks here
 		}
-		return io.ReadAll(io.LimitReader(in, limit))
+		return io.ReadAll(io.LimitReader(cmd.InOrStdin(), limit))
 	})
+}
+
+// readAtMost returns at most limit bytes of a file.
+func readAtMost(path string, limit int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, limit))
 }
 
 // onlyReads makes a signal end a command that reads files and changes nothing.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ func (s stalledInput) Read([]byte) (int, error) {
 func TestASignalEndsEveryReader(t *testing.T) {
 	for _, line := range []string{
 		"validate -f -", "apply -f -", "plan -f -", "check tcp 192.0.2.1:80 -f -", "import keepalived -", "import ipvsadm -",
-		"ipvsadm -R", "restore -", "login -",
+		"ipvsadm -R", "restore -", "login -", "setup --secret-file - --config " + filepath.Join(t.TempDir(), "config.yaml"),
 	} {
 		ctx, interrupt := context.WithCancel(t.Context())
 		var said strings.Builder

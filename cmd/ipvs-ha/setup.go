@@ -63,6 +63,9 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 			if serviceOnly {
 				write, err = s.WriteService, checkServiceFlags(cmd)
 			}
+			if err == nil && s.SecretFile != "" { // it may be a pipe
+				s.Secret, err = unlessInterrupted(cmd.Context(), func() (string, error) { return nodefiles.ReadSecret(s.SecretFile, s.In) })
+			}
 			if err != nil {
 				return err
 			}

@@ -45,7 +45,7 @@ type Setup struct {
 
 	Join       string // on the other nodes: all nodes
 	Secret     string
-	SecretFile string
+	SecretFile string // from which the caller has read Secret
 	Checksum   string // of Secret
 	IsWitness  bool
 
@@ -137,8 +137,6 @@ func (s *Setup) readSecret() (text string, err error) {
 		if text, err = nodefiles.ParseSecret(s.Secret); err != nil {
 			err = fmt.Errorf("the cluster's secret: %w", err)
 		}
-	case s.SecretFile != "":
-		text, err = nodefiles.ReadSecret(s.SecretFile, s.In)
 	default:
 		if text, err = nodefiles.ReadSecret(nodefiles.SecretFile(s.File), nil); errors.Is(err, os.ErrNotExist) {
 			text, err = secret.New(), nil
