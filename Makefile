@@ -35,6 +35,8 @@ on-kernel = IPVS_HA_REAL_KERNEL=required go test -count=1 -p 1 $(SELECT)
 on-lab    = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(on-kernel)
 # Comparisons with keepalived need its binary, in the guest too.
 with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=$$(PATH=$$PATH:/usr/sbin command -v keepalived) && export IPVS_HA_KEEPALIVED
+# keepalived 2.3 of Debian 13 does not start without the list of its build options.
+keepalived-files = --file $$IPVS_HA_KEEPALIVED $$(find /etc/keepalived -name '*.config-opts' -printf '--file %p' 2>/dev/null)
 lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo --file $(CURDIR)/docs/health.md
 # The anycast tests take the routing daemons' configurations from the manual.
 routing-files = --file $(CURDIR)/docs/anycast.md --file $(CURDIR)/.guest/bird2 \
@@ -168,7 +170,7 @@ precompile-race:
 
 e2e: build guest ## whole clusters with IPVS, in the guest
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call only,ipvs guest paced) $(call report,testname) \
-		e2e/guest/test --guest --timeout 2730 $(lab-files) $(routing-files) --file $$IPVS_HA_KEEPALIVED -- ./e2e \
+		e2e/guest/test --guest --timeout 2730 $(lab-files) $(routing-files) $(keepalived-files) -- ./e2e \
 		-test.timeout=45m $(select-in-test)
 
 anycast-test: build guest ## all tests of anycast in the guest, also those that make test leaves out

@@ -26,7 +26,7 @@ bench-failover: build ## ipvs-ha compared with keepalived, in half an hour at mo
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-failover RUNS=$(RUNS)$(if $(EVENT), EVENT=$(EVENT))' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
-		-exec "$(GUEST) --timeout 1800 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+		-exec "$(GUEST) --timeout 1800 $(lab-files) $(keepalived-files) --" ./e2e
 
 # A release that bench-native, bench-overload and bench-packets measure in the same run: OLD=be7b6915
 OLD ?=
@@ -63,7 +63,7 @@ bench-overload: build guest ## time without service under overload, for three no
 	$(with-keepalived) && failed=0 && \
 	$(if $(filter guest,$(PART)),,{ $(overload) -exec "$(GUEST) --native --tmpfs --timeout 3600 --" ./e2e || failed=1; } &&) \
 	$(if $(filter native,$(PART)),,{ IPVS_HA_PACE=0 $(overload) -exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 \
-		--file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --file $$IPVS_HA_KEEPALIVED --" ./e2e || failed=1; } &&) \
+		--file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) $(keepalived-files) --" ./e2e || failed=1; } &&) \
 	exit $$failed
 
 # FENCE: default or nft. VIPS: 1 or 1000. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
@@ -84,7 +84,7 @@ bench-vips: build ## moving 300 addresses, with ipvs-ha and with keepalived; pri
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-vips RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench BenchmarkManyVIPs -benchtime $(RUNS)x -timeout 20m \
-		-exec "$(GUEST) --timeout 1200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+		-exec "$(GUEST) --timeout 1200 $(lab-files) $(keepalived-files) --" ./e2e
 
 bench-order: guest ## what a planned move loses, by the order of the sync daemons
 	$(on-lab) -run '^$$' -bench BenchmarkOrderOfDaemons -benchtime 4x -timeout 15m -exec '$(GUEST) --timeout 900 $(lab-files) --' ./e2e
@@ -105,7 +105,7 @@ bench-sync: build guest ## which young connections survive, compared with keepal
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-sync$(call given,RUNS PART)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) \
 	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkSync/$(PART)' -benchtime 1x -timeout 1h \
-		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) $(keepalived-files) --" ./e2e
 
 # One number of directors: make bench-anycast PART=4
 bench-anycast: override PACE = 0
@@ -121,7 +121,7 @@ bench-agent: build guest ## whole agents: changes, a large table, memory, steady
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-agent$(if $(PART), PART=$(PART)) MINUTES=$(MINUTES)' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_MINUTES=$(MINUTES) $(on-lab) -v -run '^$$' -bench 'BenchmarkAgent$(if $(PART),/$(PART))' -benchtime 1x -timeout 20m \
-		-exec "$(GUEST) --mem 3072 --timeout 1200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+		-exec "$(GUEST) --mem 3072 --timeout 1200 $(lab-files) $(keepalived-files) --" ./e2e
 
 # Parts: exit, blocked, cut_off, return, schedulers, failover. The rest runs on this host, which should be
 # otherwise idle: 10,000 checks a second for MINUTES, in four parts. Rows of the table come last.
@@ -129,7 +129,7 @@ bench-health: build guest ## health checks compared with keepalived, and 10,000 
 	$(with-keepalived) && { \
 	IPVS_HA_BENCH_COMMAND='make bench-health$(if $(PART), PART=$(PART)) MINUTES=$(MINUTES)' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench 'BenchmarkHealth$(if $(PART),/$(PART))' -benchtime 1x -timeout 20m \
-		-exec "$(GUEST) --timeout 1200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e && \
+		-exec "$(GUEST) --timeout 1200 $(lab-files) $(keepalived-files) --" ./e2e && \
 	$(if $(PART),true,go test -p 1 $(isolated) -run '^$$' -bench 'BenchmarkPace|BenchmarkChecks' -benchtime $(MINUTES)m -timeout 1h ./health ./agent | grep -v level=); \
 	} | awk '/^[|]/ { rows = rows $$0 "\n"; next } { print; fflush() } END { printf "\n%s", rows }'
 
@@ -138,7 +138,7 @@ campaign: build ## every fault RUNS times, in about an hour; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make campaign RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_RUNS=$(RUNS) $(call only,campaign) $(on-lab) -v -parallel 4 -timeout 2h \
-		-exec "$(GUEST) --guest --timeout 7200 $(lab-files) --file $$IPVS_HA_KEEPALIVED --" ./e2e
+		-exec "$(GUEST) --guest --timeout 7200 $(lab-files) $(keepalived-files) --" ./e2e
 
 # One profile, 50 times: make campaign-native PROFILE=fast RUNS=50
 # One test: make campaign-native RUN=TestUnnoticedMoves RUNS=100
