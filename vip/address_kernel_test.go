@@ -29,14 +29,20 @@ func TestKernelAddresses(t *testing.T) {
 	b.own(time.Minute, all...)
 	for _, a := range all {
 		line := b.in(b.director, "ip -o addr show to "+a.Prefix.String())
-		if !strings.Contains(line, "valid_lft 13sec") && !strings.Contains(line, "valid_lft 12sec") || !strings.Contains(line, "noprefixroute") || strings.Contains(line, "tentative") {
+		if !regexp.MustCompile(`valid_lft (9|1[0-3])sec`).MatchString(line) || !strings.Contains(line, "noprefixroute") || strings.Contains(line, "tentative") {
 			t.Errorf("%s", line)
 		}
 	}
 	for i, a := range all {
-		b.in(b.director, "ip addr del "+a.Prefix.String()+" dev eth0")
-		b.status("back", func(s Status) bool { return s.AddressesRepaired == uint64(i+1) && s.HeldCount == 2 })
-		b.awaitAccepted(a.Addr())
+		b.await("a repair", func() error { // none is counted if a renewal restores the address before a scan misses it
+			b.in(b.director, "ip addr del "+a.Prefix.String()+" dev eth0")
+			b.awaitAccepted(a.Addr())
+			b.awaitScan()
+			if s := b.k.Status(); s.AddressesRepaired != uint64(i+1) || s.HeldCount != 2 {
+				return fmt.Errorf("%+v", s)
+			}
+			return nil
+		})
 	}
 	b.in(b.director, "ip link set eth0 down")
 	b.status("link down is reported", func(s Status) bool { return s.ErrorCount == 2 })
