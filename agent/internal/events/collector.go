@@ -95,7 +95,11 @@ func (c *Collector) memberEvents(ctx context.Context, m cluster.Member, ask Requ
 	if reply.NoContact(c.node.State(), m) {
 		return nil, reply.ErrNoContact
 	}
-	return peers.Call[[]api.Event](ctx, c.node, m.ID, peers.Events, ask)
+	list, err := peers.Call[[]api.Event](ctx, c.node, m.ID, peers.Events, ask)
+	for i, e := range list {
+		list[i].Cause = withoutArguments(e)
+	}
+	return list, err
 }
 
 // Record implements api.Recorder.

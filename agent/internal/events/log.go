@@ -109,7 +109,7 @@ func (e *Log) Add(event api.Event) {
 		event.Time = time.Now()
 	}
 	event.Time = event.Time.UTC().Truncate(time.Millisecond)
-	event.Cause = withheld.Older(event.Cause) // it may quote why another member has stepped down
+	event.Cause = withoutArguments(event) // it may quote why another member has stepped down
 	if len(event.Cause) > maxCause {
 		event.Cause = strings.ToValidUTF8(event.Cause[:maxCause], "")
 	}
@@ -136,6 +136,13 @@ func (e *Log) Add(event api.Event) {
 	e.log.Info("event", args...)
 }
 
+// withoutArguments returns the cause without the arguments and queries with which an older release names tracked objects.
+// The caller's reason stays whole: a bug report finds it in the cause by its text.
+func withoutArguments(e api.Event) string {
+	cause := strings.TrimSuffix(e.Cause, e.Reason)
+	return withheld.Older(cause) + e.Cause[len(cause):]
+}
+
 // remember appends an event to the list and drops the oldest events beyond its limits. The
 // caller holds e.mu.
 func (e *Log) remember(added api.Event) {
@@ -158,7 +165,7 @@ func (e *Log) restore(list []api.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, former := range list[max(0, len(list)-maxEvents):] {
-		former.Cause = withheld.Older(former.Cause)
+		former.Cause = withoutArguments(former)
 		e.remember(former)
 		e.number = max(e.number, api.EventNumber(former.ID))
 	}

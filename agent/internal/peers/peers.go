@@ -39,7 +39,10 @@ func Call[Result any](ctx context.Context, node Node, id, method string, request
 	if body, err = node.Call(ctx, id, method, body); err != nil {
 		return result, err
 	}
-	if err := json.Unmarshal(withheld.OlderJSON(body), &result); err != nil {
+	if method != Events { // their collector knows which part of a text is an operator's
+		body = withheld.OlderJSON(body)
+	}
+	if err := json.Unmarshal(body, &result); err != nil {
 		return *new(Result), fmt.Errorf("answer to %s: %w", method, err)
 	}
 	return result, nil
