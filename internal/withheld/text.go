@@ -115,11 +115,13 @@ func Quotes(message string, secrets []string) string {
 
 // Program returns the name of a command for people, given its first item. That may hold the arguments by mistake.
 func Program(path string) string {
-	if i := strings.IndexFunc(path, unicode.IsSpace); i >= 0 {
+	if i := strings.IndexFunc(path, endsProgram); i >= 0 {
 		return path[:i] + " ..."
 	}
 	return path
 }
+
+func endsProgram(r rune) bool { return unicode.IsSpace(r) || r == ',' }
 
 // Command returns the command that a configs.CommandName spells out. Any other name stands for itself.
 func Command(name string) (command []string) {
@@ -140,7 +142,7 @@ func Programs(commands map[string][]string) (names []string) {
 
 // Arguments returns all of a command that Program leaves out.
 func Arguments(command []string) []string {
-	if i := strings.IndexFunc(command[0], unicode.IsSpace); i >= 0 {
+	if i := strings.IndexFunc(command[0], endsProgram); i >= 0 {
 		return append([]string{command[0][i+1:]}, command[1:]...)
 	}
 	return command[1:]

@@ -44,6 +44,14 @@ func TestMaskLeavesOrdinaryMessages(t *testing.T) {
 	}
 }
 
+func TestArgumentsInTheFirstItem(t *testing.T) {
+	for _, first := range []string{"/bin/x --key=hunter", "/bin/x,--key=hunter"} {
+		if name, rest := Program(first), Arguments([]string{first}); name != "/bin/x ..." || len(rest) != 1 || rest[0] != "--key=hunter" {
+			t.Errorf("%s: the program is %q, the arguments are %q", first, name, rest)
+		}
+	}
+}
+
 func TestOlder(t *testing.T) {
 	for text, want := range map[string]string{
 		`took over from d1: command "/bin/x","-p","Pw \" 1" fails: exit status 1; more`:      `took over from d1: command "/bin/x" fails: exit status 1; more`,
