@@ -55,7 +55,8 @@ func TestKernelSilenceBehindARouter(t *testing.T) {
 	if trace := p.Once(t.Context(), check, work.Targets[0]); trace.Passing || trace.Presumed {
 		t.Errorf("a lost host: %+v", trace)
 	}
-	check.Mark = 7
+	check.Mark, check.Timeout = 7, ipvs.Duration(2*time.Second) // a single probe, which a busy machine must not delay too long
+	check.Interval = check.Timeout
 	if trace := p.Once(t.Context(), check, work.Targets[0]); !trace.Passing || !trace.Presumed {
 		t.Errorf("a path on which the host has never answered: %+v", trace)
 	}

@@ -300,8 +300,10 @@ func TestNoSecretInAnyOutput(t *testing.T) {
 	if !strings.Contains(out.get("mail"), "fails") {
 		t.Errorf("no mail names a fault:\n%s", out.get("mail"))
 	}
-	for name := range out.text {
-		if before, _, found := strings.Cut(out.get(name), marker); found {
+	out.mu.Lock() // a receiver may still be reading a post that the agent has given up
+	defer out.mu.Unlock()
+	for name, text := range out.text {
+		if before, _, found := strings.Cut(text, marker); found {
 			t.Errorf("%s has a secret after: %s", name, before[max(0, len(before)-300):])
 		}
 	}

@@ -1,15 +1,20 @@
 package servers
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
 	"strings"
 	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
@@ -101,6 +106,39 @@ func TestALostHostStaysLost(t *testing.T) {
 	c.expect("after a second restart", marked, true)
 	if all := c.d1.pinged.All(); len(all) != 1 {
 		t.Errorf("the memory exceeds the table: %v", all)
+	}
+}
+
+// steadyRole is a role that never changes.
+type steadyRole struct {
+	role.Reader
+	caughtUp bool
+}
+
+func (r steadyRole) Get() role.Role         { return role.Role{CaughtUp: r.caughtUp} }
+func (steadyRole) Changed() <-chan struct{} { return nil }
+
+func TestAHeardHostIsStoredAndLoadedAtTheStart(t *testing.T) {
+	c := newPingedCluster(t)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var group errgroup.Group
+	c.d1.role = steadyRole{caughtUp: true}
+	group.Go(func() error { return c.d1.keepPinged(ctx, pingedRecord{}) })
+	c.d1.pinged.Set(syslogHost, pinged.Answers)
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if _, err := os.Stat(c.d1.pingedPath); err == nil {
+			break
+		}
+	}
+	stop()
+
+	c.node = nodetest.New(nil) // without a table, so that nothing is probed
+	next := c.checker("d1", strings.TrimSuffix(c.d1.pingedPath, pingedFile))
+	next.role = steadyRole{}
+	next.Start(ctx, ctx, &group)
+	if _ = group.Wait(); !next.pinged.Of(syslogHost).Expected() {
+		t.Error("the host is forgotten after a restart")
 	}
 }
 

@@ -147,6 +147,9 @@ func TestNoSecretGetsOut(t *testing.T) {
 		// of earlier configurations
 		"iha1_PwToken", `Post "https://PwOld:PwOlder@old.example.com/PwOldPath": refused`, `output="login PwOutput failed"`,
 		fmt.Sprintf("commands=%q", configs.CommandName([]string{"/bin/old", "PwOldArgument"})),
+		`command "/bin/old","PwTracked" fails`, `cause="command \"/bin/old\",\"PwLogged\" fails"`,
+		// reasons: of the history, and of operations that only the journal still has
+		"undid PwMessage", "released the lease: ann asked for it: PwTransfer", `event=drained cause="ann drained d1: PwDrain"`,
 	}
 	for name := range cfg.Commands() {
 		lines = append(lines, fmt.Sprintf("%s\n%q", name, name))
