@@ -68,7 +68,7 @@ func (k *Keeper) apply(p plan, again bool) {
 		defer k.trackForeign()
 	}
 	k.failures.set(fault.VIPAddresses, fault.OneLine(slices.Concat(
-		k.applyAll(addAddress, p.add, lost), k.applyAll(readdAddress, p.readd, nil),
+		k.applyAll(removeAddress, p.displace, nil), k.applyAll(addAddress, p.add, lost), k.applyAll(readdAddress, p.readd, nil),
 		k.applyAll(removeAddress, p.remove, nil), k.applyAll(addSubnetRoute, p.subnetRoutes, nil),
 	)))
 	k.route()

@@ -86,3 +86,27 @@ func TestKernelReleaseBehindFence(t *testing.T) {
 	b.in(b.director, "ip addr add 10.9.0.100/24 dev eth0")
 	b.awaitAccepted(v.Addr())
 }
+
+// TestKernelUselessIPv6Copy gives a standby a copy beside which the kernel has no room for the VIP.
+func TestKernelUselessIPv6Copy(t *testing.T) {
+	t.Parallel()
+	for name, form := range map[string]string{"with a subnet": "/64 dev eth0 nodad", "tentative": "/128 dev eth0"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, v := newBench(t), address(vip6)
+			b.keep(Config{Fence: true})
+			b.standby(v)
+			b.in(b.director, "sysctl -qw net.ipv6.conf.eth0.accept_dad=1 net.ipv6.conf.eth0.dad_transmits=1000; ip addr add "+v.Addr().String()+form)
+			b.awaitScan()
+			if wantOnly(t, b.k, fault.VIPCopied); b.accepts(v.Addr()) {
+				t.Error("the standby accepts packets for the VIP")
+			}
+			b.own(time.Minute, v)
+			b.awaitAccepted(v.Addr())
+			b.standby(v)
+			if left := b.in(b.director, "ip -6 addr show to "+v.Addr().String()); left != "" {
+				t.Errorf("the former owner has %s", left)
+			}
+		})
+	}
+}

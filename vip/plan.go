@@ -32,6 +32,7 @@ type plan struct {
 	uplinks      []neighbor.Link // their interfaces
 	add          []Address
 	remove       []Address
+	displace     []Address             // copies of VIPs in add, which must go first
 	readd        []Address             // they have the wrong label, or come before an address of the host
 	labels       map[netip.Addr]string // of the wanted VIPs
 	subnetRoutes []Address             // VIPs with a subnet that the host has no other address in
@@ -56,7 +57,8 @@ func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.readd)+len
 //
 // Another program's copy of a started VIP on the VIP's interface is no obstacle, because the fence covers it. Cloud
 // images add one wherever the VIP goes, so a move would not help. If the copy has the VIP's own form, the kernel has
-// only one entry for both, which the owner treats as its own: otherwise the address would outlast the lease.
+// only one entry for both, which the owner treats as its own: otherwise the address would outlast the lease. IPv6
+// has only one entry in any case, so the owner replaces a copy that has a subnet or is not usable.
 func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	p := plan{foreign: map[netip.Addr]bool{}, served: map[netip.Addr]bool{}, labels: map[netip.Addr]string{}}
 	names := map[int]string{}
@@ -65,7 +67,7 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	}
 	present := make(map[Address]host.Address, len(h.Addresses)) // the addresses in p.ours
 	others := map[netip.Addr]Address{}
-	started, copied := make(map[Address]bool, len(all)), map[Address]bool{}
+	started, copied := make(map[Address]bool, len(all)), map[Address]Address{}
 	for _, v := range all {
 		started[v.withoutSubnet()] = r.covered[v.Addr()] && r.recorded[v.withoutSubnet()]
 	}
@@ -84,8 +86,8 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 			p.ours = append(p.ours, a)
 			continue
 		}
-		if v := a.withoutSubnet(); started[v] && usable && (v == a || v.Addr().Is4()) { // IPv6 has one entry for each address
-			copied[v] = true
+		if v := a.withoutSubnet(); started[v] {
+			copied[v] = a
 			continue
 		}
 		others[ha.Prefix.Addr()] = a
@@ -112,7 +114,8 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 			}
 		}
 		have, held := present[a]
-		if copied[a] {
+		other, isCopied := copied[a]
+		if isCopied {
 			p.problems = append(p.problems, a.fault(fault.VIPCopied, alreadyOn(a.Interface)))
 		}
 		reason := obstacle(h, a, others, r)
@@ -133,7 +136,9 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 		}
 		switch {
 		case !held:
-			p.add = append(p.add, a)
+			if p.add = append(p.add, a); isCopied && a.Addr().Is6() {
+				p.displace = append(p.displace, other)
+			}
 		case have.Label != p.labels[a.Addr()] || early[a.Addr()]:
 			p.readd = append(p.readd, a)
 		}
