@@ -165,7 +165,7 @@ func TestOddServers(t *testing.T) {
 
 // TestHAProxyAgrees checks the ratings that TestOddServers expects against a real haproxy.
 func TestHAProxyAgrees(t *testing.T) {
-	config := "global\nlog stdout format raw local0\nmax-spread-checks 100ms\n" +
+	config := "global\nnbthread 1\nmaxconn 100\nlog stdout format raw local0\nmax-spread-checks 100ms\n" +
 		"defaults\nlog global\noption log-health-checks\ntimeout connect 30s\ntimeout client 30s\ntimeout server 30s\n" +
 		fmt.Sprintf("frontend unused\nbind abns@ipvs-ha-test-%s\n", rand.Text())
 	waiting := map[string]oddServer{}
@@ -214,7 +214,7 @@ func haproxyCheck(c ipvs.Check, server netip.AddrPort) string {
 func startHAProxy(t *testing.T, config string) *bufio.Scanner {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "haproxy.cfg")
-	if err := os.WriteFile(path, []byte(config+"global\nnbthread 1\nmaxconn 100\n"), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

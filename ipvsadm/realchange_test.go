@@ -54,6 +54,7 @@ func TestRealRefusals(t *testing.T) {
 		m := model{ipvs.TableOf(service)}
 		errOut, status := m.run(args)
 		_, wantErr, want := real(t, args...)
+		wantErr = strings.Replace(wantErr, "-6 must follow -f", "-6 used before -f", 1) // Debian 13's ipvsadm words it anew
 		if want == 0 || errOut != wantErr || status != want {
 			t.Errorf("ipvsadm %q: exit %d, %q, want %d, %q", args, status, errOut, want, wantErr)
 		}
