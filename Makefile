@@ -232,7 +232,7 @@ upgrade-test: build guest ## a rolling upgrade from the release FROM, under traf
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
 		e2e/guest/test --native --tmpfs --timeout 600 -- ./e2e '-test.run=TestUpgradeUnderOverload$$|TestAnycastUpgrade$$'
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
-		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$'
+		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$|TestUpgradeGuessesMarks'
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

@@ -25,8 +25,6 @@ const mark3, mark7 = "10.9.0.100:83", "10.9.0.100:87"
 
 // newMarkedLab returns a warmLab with markedTable.
 func newMarkedLab(t *testing.T, options ...func(*node)) *warmLab {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	testenv.Given(t, "IPVS_HA_RUNS", "make campaign")
 	w := newWarmLab(t, options...)
 	w.serveOn(w.prefix+"r21", "83")
 	w.serveOn(w.prefix+"r21", "87")
@@ -80,6 +78,8 @@ func (n *node) awaitStaleRemoved() {
 
 // TestOwnClients: the idle connections of a standby's programs last, also after it has been active.
 func TestOwnClients(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	testenv.Given(t, "IPVS_HA_RUNS", "make campaign")
 	w := newMarkedLab(t)
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
@@ -124,6 +124,8 @@ func TestOwnClients(t *testing.T) {
 
 // TestCopiedMarks: a new standby gives each connection its original's service, or does not say all.
 func TestCopiedMarks(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	testenv.Given(t, "IPVS_HA_RUNS", "make campaign")
 	for reader, knows := range map[string]string{"auto": "all 3,", "proc": "3 (2 guessed),"} {
 		t.Run(reader, func(t *testing.T) {
 			w := newMarkedLab(t, func(n *node) { n.sync = ", reader: " + reader })
@@ -150,6 +152,24 @@ func TestCopiedMarks(t *testing.T) {
 				t.Error(why)
 			}
 		})
+	}
+}
+
+// TestUpgradeGuessesMarks: a standby does not say all of connections whose marks an older active director has guessed.
+func TestUpgradeGuessesMarks(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
+	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
+	w := newMarkedLab(t, func(n *node) { n.program = old })
+	kept := []session{{conn: w.open(w.client, mark3)}, {conn: w.open(w.client, "10.9.0.101:80")}}
+	time.Sleep(mature)
+	w.d2.program = ""
+	w.d2.start()
+	w.awaitVoters(w.d1, "d1", "d2", "w1")
+	w.d2.awaitKnows("2 (1 guessed)")
+	w.d2.mustHA("transfer", "d2")
+	w.awaitVIP(w.d2)
+	if lost, why := dead(kept); len(lost) > 0 {
+		t.Error(why)
 	}
 }
 
