@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -78,6 +79,9 @@ func OpenInjector(d ipvs.Daemon) (_ *Injector, err error) {
 		return nil, err
 	}
 	return i, control(i.out, func(fd int) error {
+		if err := host.BindAcrossVRFs(fd, index); err != nil {
+			return err
+		}
 		// With a time to live of 0, the kernel delivers the packets on this host only.
 		if d.Group.Is4() {
 			return errors.Join(

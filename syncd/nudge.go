@@ -47,11 +47,11 @@ type Nudger struct {
 
 // OpenNudger returns a Nudger for a running master daemon, as the kernel lists it. It needs CAP_NET_RAW.
 func OpenNudger(master ipvs.Daemon) (*Nudger, error) {
-	conn, err := net.DialIP("ip4:255", nil, &net.IPAddr{IP: ipvs.NudgeAddress.Addr().AsSlice()}) // IPPROTO_RAW: we write the IP header
+	conn, err := dialerAt(0, nil).Dial("ip4:255", ipvs.NudgeAddress.Addr().String()) // IPPROTO_RAW: we write the IP header
 	if err != nil {
 		return nil, fmt.Errorf("open a raw socket: %w", err)
 	}
-	n := &Nudger{conn: ipv4.NewPacketConn(conn), buffers: syncPorts(), text: make([]byte, 4<<10)}
+	n := &Nudger{conn: ipv4.NewPacketConn(conn.(*net.IPConn)), buffers: syncPorts(), text: make([]byte, 4<<10)}
 	n.counters, _ = os.Open("/proc/thread-self/net/ip_vs_stats_percpu")
 	records := (int(master.MaxLen)/record4 + 1) * min(n.buffers, maxBuffers)
 	for range (records + 1) / 2 {

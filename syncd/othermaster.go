@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -67,7 +68,7 @@ func joinGroup(d ipvs.Daemon) (*net.UDPConn, error) {
 	}
 	file := os.NewFile(uintptr(fd), "sync group")
 	defer file.Close() // the connection has a duplicate
-	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
+	if err := errors.Join(host.BindAcrossVRFs(fd, index), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)); err != nil {
 		return nil, err
 	}
 	if err := unix.Bind(fd, address); err != nil {

@@ -1,13 +1,17 @@
 package syncd
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"net"
+	"net/netip"
 	"strconv"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -27,9 +31,18 @@ func (Host) lostSource(master ipvs.Daemon) bool {
 	}
 	// Connecting sends nothing, but looks up the route as the daemon does.
 	from := &net.UDPAddr{IP: binary.NativeEndian.AppendUint32(nil, uint32(word))}
-	conn, err := net.DialUDP("udp4", from, &net.UDPAddr{IP: master.Group.AsSlice(), Port: int(master.Port)})
+	index, _ := Host{}.Index(master.Interface)
+	conn, err := dialerAt(index, from).Dial("udp4", netip.AddrPortFrom(master.Group, master.Port).String())
 	if err == nil {
 		_ = conn.Close() // unused
 	}
 	return errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENETUNREACH)
+}
+
+// dialerAt returns a dialer that reaches the link with that index, or the default VRF if it is 0, from any VRF.
+func dialerAt(index int, from net.Addr) *net.Dialer {
+	return &net.Dialer{LocalAddr: from, Control: func(_, _ string, c syscall.RawConn) (err error) {
+		failed := c.Control(func(fd uintptr) { err = host.BindAcrossVRFs(int(fd), index) })
+		return cmp.Or(failed, err)
+	}}
 }

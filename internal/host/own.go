@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 
 	vlink "github.com/vishvananda/netlink"
@@ -90,6 +91,15 @@ func VRFOf(index int) string {
 		return l.Attrs().Name
 	}
 	return ""
+}
+
+// BindAcrossVRFs binds a new socket to the link with that index, or to none if it is 0. It does so only if the link or this
+// process is in a VRF, which would otherwise keep the two apart.
+func BindAcrossVRFs(fd, index int) error {
+	if name, _ := unix.GetsockoptString(fd, unix.SOL_SOCKET, unix.SO_BINDTODEVICE); name == "" && (index == 0 || VRFOf(index) == "") {
+		return nil
+	}
+	return os.NewSyscallError("bind a socket across VRFs", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, index))
 }
 
 // processVRF returns the VRF to which "ip vrf exec" binds the sockets of this process.
