@@ -96,8 +96,8 @@ browser:
 # Its files are in memory, because a write that waits behind those of the compiler costs a leader its role.
 isolate  = $(shell unshare --net --mount true 2>/dev/null && echo '$(GUEST) --native --tmpfs --timeout 3600 --')
 isolated = $(if $(isolate),-exec '$(isolate)')
-# These packages start no goroutines, and the race detector would distort their tests of memory.
-READERS := ./configs ./ipvsadm ./keepalived
+# These packages start no goroutines. The race detector would slow them down, and distort their tests of memory.
+READERS := . ./configs ./ipvsadm ./keepalived ./cmd/ipvs-ha/internal/bundle
 raced    = $(filter-out $(shell go list $(READERS)),$(shell go list ./...))
 unit: browser ## all tests that need no privilege, with the race detector; not the readers and the simulation, which have no goroutines
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call report,pkgname) \
@@ -107,7 +107,7 @@ unit: browser ## all tests that need no privilege, with the race detector; not t
 quick: ## the tests that need neither root nor much time, in about a minute; skips those whose programs are missing
 	IPVS_HA_PROGRAMS= $(call report,pkgname) $(isolate) go test -json -short -vet=off $(SELECT) ./...
 
-readers: ## the readers of configurations, tables, and the files of ipvsadm and keepalived
+readers: ## the readers of configurations, tables, and the files of ipvsadm and keepalived; bug reports; the manual's links
 	$(call report,pkgname) go test -json -count=1 -vet=off -p 1 $(isolated) $(SELECT) $(READERS)
 
 package-test: build guest ## the files in the packages, the container image, and the dashboard with a real Prometheus

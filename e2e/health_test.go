@@ -67,7 +67,12 @@ func TestHealthChecks(t *testing.T) {
 	c, directors := startChecked(t)
 	owner := c.owner()
 	c.drain(c.servers[2], owner) // first, because a failure leaves half-open connections, which count for a minute
-	for i, f := range []failure{killedServer, hungServer, silentServer} {
+	failures := []failure{killedServer} // a server falls silent below
+	_, campaign := runs(t)
+	if campaign {
+		failures = append(failures, hungServer, silentServer)
+	}
+	for i, f := range failures {
 		server := c.servers[i]
 		struck := time.Now()
 		f.strike(server.backend)
@@ -79,7 +84,7 @@ func TestHealthChecks(t *testing.T) {
 		f.heal(server.backend)
 		c.awaitWeights(c.without(nil), c.nodes...)
 	}
-	if _, campaign := runs(t); campaign {
+	if campaign {
 		c.flap(c.servers[0], owner)
 		c.come.close() // the server must now pass for a minute
 		c.awaitWithin(2*patience, "return of the flapping server", func() error {
