@@ -1,10 +1,12 @@
 package vip
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 // wantOnly checks that the keeper has one fault, and that this leaves the director eligible.
@@ -96,6 +98,8 @@ func TestKernelUselessIPv6Copy(t *testing.T) {
 			b, v := newBench(t), address(vip6)
 			b.keep(Config{Fence: true})
 			b.standby(v)
+			b.awaitScan() // the fence covers the VIP
+			b.standby(v)
 			b.in(b.director, "sysctl -qw net.ipv6.conf.eth0.accept_dad=1 net.ipv6.conf.eth0.dad_transmits=1000; ip addr add "+v.Addr().String()+form)
 			b.awaitScan()
 			if wantOnly(t, b.k, fault.VIPCopied); b.accepts(v.Addr()) {
@@ -108,5 +112,20 @@ func TestKernelUselessIPv6Copy(t *testing.T) {
 				t.Errorf("the former owner has %s", left)
 			}
 		})
+	}
+}
+
+// TestOnlyIPv6AddressOfASubnetStays: the host would lose its route to the subnet.
+func TestOnlyIPv6AddressOfASubnetStays(t *testing.T) {
+	v := address(vip6)
+	started := policy{recorded: map[Address]bool{v: true}, covered: map[netip.Addr]bool{v.Addr(): true}, hops: map[netip.Addr]bool{}}
+	for own, displaced := range map[string]int{"2001:db8::11/64": 1, "2001:db8:7::11/64": 0} {
+		h := host.Snapshot{Links: map[string]host.Link{"eth0": {Name: "eth0", Index: 2, Up: true, Carrier: true}}}
+		for _, p := range []string{own, "2001:db8::100/64"} {
+			h.Addresses = append(h.Addresses, host.Address{Prefix: netip.MustParsePrefix(p), Index: 2, Lifetime: host.Forever})
+		}
+		if p := makePlan(h, []Address{v}, true, started); len(p.displace) != displaced || len(p.add) != displaced || len(p.problems) != 1 {
+			t.Errorf("beside %s: %+v", own, p)
+		}
 	}
 }

@@ -58,7 +58,7 @@ func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.readd)+len
 // Another program's copy of a started VIP on the VIP's interface is no obstacle, because the fence covers it. Cloud
 // images add one wherever the VIP goes, so a move would not help. If the copy has the VIP's own form, the kernel has
 // only one entry for both, which the owner treats as its own: otherwise the address would outlast the lease. IPv6
-// has only one entry in any case, so the owner replaces a copy that has a subnet or is not usable.
+// has only one entry in any case, so the owner replaces a copy that has a subnet or is not usable, unless the host needs it.
 func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	p := plan{foreign: map[netip.Addr]bool{}, served: map[netip.Addr]bool{}, labels: map[netip.Addr]string{}}
 	names := map[int]string{}
@@ -86,7 +86,7 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 			p.ours = append(p.ours, a)
 			continue
 		}
-		if v := a.withoutSubnet(); started[v] {
+		if v := a.withoutSubnet(); started[v] && (v == a || v.Addr().Is4() || !carriesSubnet(h, ha)) {
 			copied[v] = a
 			continue
 		}
@@ -165,6 +165,13 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	p.missing = slices.Compact(p.missing)
 	p.checkARPReplies(h, all)
 	return p
+}
+
+// carriesSubnet reports whether a is the only address of its subnet on its link, so that the host needs it.
+func carriesSubnet(h host.Snapshot, a host.Address) bool {
+	return !slices.ContainsFunc(h.Addresses, func(o host.Address) bool {
+		return o.Index == a.Index && o.Prefix != a.Prefix && o.Prefix.Masked() == a.Prefix.Masked()
+	})
 }
 
 // tooEarly returns the IPv4 VIPs that come before their interface's first address of the host, or before one with a

@@ -52,6 +52,7 @@ func (k *Keeper) reconcile(r request, active bool) {
 	covered := k.guard.ensure() && (stands || k.guard.cover(r, k.plan))
 	if !covered { // no address without a covering fence
 		k.plan.add = slices.DeleteFunc(k.plan.add, func(a Address) bool { return !k.owner || !k.guard.covered[a.Addr()] })
+		k.plan.displace = nil
 	}
 	if covered && r.version > 0 && r.server != nil && (!stands || len(r.server.VIPs) > 0) { // otherwise a real server carries on as before startup
 		k.serveLocally(r)
