@@ -66,7 +66,7 @@ func TestHealthChecks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	c, directors := startChecked(t)
 	owner := c.owner()
-	c.drain(c.servers[2], owner) // first, because a failure leaves half-open connections, which count for a minute
+	c.drain(c.servers[2], owner)        // first, because a failure leaves half-open connections, which count for a minute
 	failures := []failure{killedServer} // a server falls silent below
 	_, campaign := runs(t)
 	if campaign {

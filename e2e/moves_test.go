@@ -119,6 +119,7 @@ func TestRollingRestart(t *testing.T) {
 // with a backup daemon forwards no packets.
 func TestOrderOfARole(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	onlyInCampaign(t)
 	l, p := vipLab(t, "")
 	ctx, cancel := context.WithCancel(t.Context())
 	var watching sync.WaitGroup
@@ -128,11 +129,7 @@ func TestOrderOfARole(t *testing.T) {
 		watching.Go(func() { w.run(ctx) })
 		defer func() { cancel(); watching.Wait(); w.close() }()
 	}
-	moves := 2
-	if _, campaign := runs(t); campaign {
-		moves = 4
-	}
-	for i := range moves {
+	for i := range 4 {
 		former := p.awaitOwner(l, "nobody")
 		if i%2 == 0 {
 			l.node(former).mustHA("transfer")

@@ -339,6 +339,7 @@ func (o *opener) stop(count int) []session {
 // know slow connections. These survive a transfer and a failover.
 func TestWarmWithoutMulticast(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	onlyInCampaign(t)
 	t.Parallel()
 	c := newCluster(t, syncTable+"sync: {transport: multicast}\n", "wan")
 	for _, last := range []string{"21", "22"} {
