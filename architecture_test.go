@@ -21,7 +21,7 @@ var importRules = []struct{ packages, forbidden, except, why string }{
 	{`^/kernel$`, `hashicorp/(raft|memberlist)|^/cluster`, ``, "it is a library, independent of the cluster"},
 	{`^/cluster/(lease|internal/(pair|isolation|twin))$`, `hashicorp/|^net$|^/cluster$`, ``, "the simulations run the protocols without raft or a network"},
 	{`^/cluster(/|$)`, `^/(ipvs|fsm|api|configs)$`, ``, "the cluster does not know what it replicates"},
-	{`^/fsm$`, `^/`, `^/(ipvs|access)$`, "every member must apply an entry in the same way, whatever its host"},
+	{`^/fsm$`, `^/`, `^/(ipvs|access|internal/slot)$`, "every member must apply an entry in the same way, whatever its host"},
 	{`^/agent/internal/`, `^/agent$`, ``, "a part is tested without an agent"},
 }
 

@@ -22,6 +22,11 @@ type GroupStatus struct {
 	// Seconds is the time since the director began to serve the group; 0 if it does not serve it.
 	Seconds int64         `json:"seconds,omitempty"`
 	Traffic *GroupTraffic `json:"traffic,omitempty"` // nil: not known, as for a group without services
+
+	// Only a group with one owner has these. Its State is GroupServing or GroupWithdrawn.
+	OneOwner  bool     `json:"one_owner,omitempty"`
+	Eligible  bool     `json:"eligible,omitempty"`  // nothing speaks against this director as the owner
+	Obstacles []string `json:"obstacles,omitempty"` // what does
 }
 
 // GroupTraffic is what the services of a group receive on one director. Rates are averages over the last few seconds.
@@ -57,6 +62,7 @@ type GroupSummary struct {
 	VIPs      []netip.Addr `json:"vips"`                // the first MaxGroupVIPs
 	VIPCount  int          `json:"vip_count"`           // all of them
 	ServeOne  bool         `json:"serve_one,omitempty"` // only the active director is meant to serve
+	OneOwner  bool         `json:"one_owner,omitempty"` // it is no anycast group, and Serving should have one name
 	Serving   []string     `json:"serving"`
 	Reserve   []string     `json:"reserve"`
 	Withdrawn []string     `json:"withdrawn"`

@@ -20,6 +20,11 @@ type Owner interface {
 	// Fitness returns how fit this node is to be the owner. It is called many times a second,
 	// but never on a witness.
 	Fitness() Fitness
+	Holder
+}
+
+// A Holder uses one lease: the leader's, or that of a Group. For a Group, "elected" means chosen as its next owner.
+type Holder interface {
 	// Prepare tells the Owner that this node may get the lease soon: it is standing for election, or
 	// has been elected while its predecessor still has the lease.
 	Prepare()

@@ -57,6 +57,8 @@ type State struct {
 	DiskStalled time.Time
 	// Isolated lists the VIP interfaces that have lost their network. See Config.WatchNetworks.
 	Isolated []Isolation
+	// Groups has an entry for each result of Config.Groups.
+	Groups []GroupState
 }
 
 // A Member is a member of the cluster, or a node that is waiting to join.

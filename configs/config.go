@@ -163,6 +163,8 @@ type Tracked struct {
 	Primary bool // only a node on which the object passes may have the VIPs
 	Invert  bool // the object fails while its test passes; Check's rise and fall count the inverted results
 
+	Groups ipvs.GroupNames // the object counts only for these groups, of which default may be one; empty: for all
+
 	// Match says how Process is compared: "" or "name" for the whole name. With "pattern" it is a regular
 	// expression for a part of the name, and with "command_line" for a part of the command line.
 	Match string

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -24,6 +25,7 @@ type State struct {
 	stages    []stage           // the most recently used is the last; see makeRoom
 	history   []*Revision
 	tokens    []Token // by name
+	slots     *slot.Map
 }
 
 // Revision returns the log index of the last command that changed the operator's table, or

@@ -9,19 +9,36 @@ import (
 	"strings"
 )
 
-// A Group is a set of virtual addresses that routers send to several directors at once (anycast). They are not among
-// Table.VIPs, which the active director holds alone.
+// A Group is a set of virtual addresses with an owner of its own, or one that routers send to several directors at once
+// (anycast). They are not among Table.VIPs, which the active director holds.
 type Group struct {
 	Name       string
 	VIPs       []netip.Addr // sorted in a Table
-	Everywhere bool         // must be true: groups with a single owner do not exist yet
+	Everywhere bool         // anycast; otherwise the group has one owner
 	ServeOne   bool         // serve: one. Routers prefer the active director, and the others are in reserve
 	NoFallback bool         // fallback: none. A director that does not serve announces nothing
+
+	// Only a group with one owner has these.
+	Details  []VIP    // those of VIPs that have a subnet, a network, a label, routes or rules; sorted in a Table
+	Prefer   []string // names or cluster addresses of directors, the preferred one first
+	Failback Duration // after that long, the group returns to a director that comes earlier in Prefer; 0: never
+}
+
+// Detailed returns the addresses with their details. g must be from a Table. The caller may modify the result.
+func (g Group) Detailed() []VIP {
+	vips, details := make([]VIP, len(g.VIPs)), g.Details
+	for i, a := range g.VIPs {
+		if vips[i] = (VIP{Prefix: hostPrefix(a)}); len(details) > 0 && details[0].Prefix.Addr() == a {
+			vips[i], details = details[0], details[1:]
+		}
+	}
+	return vips
 }
 
 // Equal reports whether g and o are equal, including the order of their addresses.
 func (g Group) Equal(o Group) bool {
-	return g.Name == o.Name && slices.Equal(g.VIPs, o.VIPs) && g.Everywhere == o.Everywhere && g.ServeOne == o.ServeOne && g.NoFallback == o.NoFallback
+	return g.Name == o.Name && slices.Equal(g.VIPs, o.VIPs) && g.Everywhere == o.Everywhere && g.ServeOne == o.ServeOne && g.NoFallback == o.NoFallback &&
+		slices.Equal(g.Details, o.Details) && slices.Equal(g.Prefer, o.Prefer) && g.Failback == o.Failback
 }
 
 // Groups are the groups of a table, sorted by name. An address is in at most one. The document form is a mapping from names.
@@ -110,7 +127,7 @@ func (g Groups) of(a netip.Addr) *Group {
 	return nil
 }
 
-// Groups returns the groups. They must not be modified.
+// Groups returns the groups of both kinds. They must not be modified.
 func (t Table) Groups() Groups { return t.groups }
 
 // GroupOf returns the group that has the address, or nil. It must not be modified.
@@ -123,10 +140,46 @@ func (t Table) AllVIPs() []VIP {
 		return vips
 	}
 	for _, g := range t.groups {
-		for _, a := range g.VIPs {
-			vips = append(vips, VIP{Prefix: hostPrefix(a)})
-		}
+		vips = append(vips, g.Detailed()...)
 	}
 	slices.SortFunc(vips, VIP.compare)
+	return vips
+}
+
+// Anycast returns the groups that all directors serve. They must not be modified.
+func (t Table) Anycast() Groups { return t.groups.only(true) }
+
+// Owned returns the groups with one owner. They must not be modified.
+func (t Table) Owned() Groups { return t.groups.only(false) }
+
+func (g Groups) only(everywhere bool) Groups {
+	other := func(group Group) bool { return group.Everywhere != everywhere }
+	switch {
+	case !slices.ContainsFunc(g, other):
+		return g
+	case !slices.ContainsFunc(g, func(group Group) bool { return !other(group) }):
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(g), other)
+}
+
+// AnycastOf returns the anycast group that has the address, or nil. It must not be modified.
+func (t Table) AnycastOf(a netip.Addr) *Group {
+	if g := t.GroupOf(a); g != nil && g.Everywhere {
+		return g
+	}
+	return nil
+}
+
+// OwnedVIPs returns the addresses that have one owner: the result of VIPs, and the addresses of Owned. They are sorted,
+// IPv4 first. The caller may modify the result.
+func (t Table) OwnedVIPs() []VIP {
+	vips, owned := t.VIPs(), t.Owned()
+	for _, g := range owned {
+		vips = append(vips, g.Detailed()...)
+	}
+	if len(owned) > 0 {
+		slices.SortFunc(vips, VIP.compare)
+	}
 	return vips
 }

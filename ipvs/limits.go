@@ -8,6 +8,7 @@ const (
 	MaxServiceDestinations = 10_000    // of one service; changing a destination copies all destinations of its service
 	MaxVIPs                = 1024      // in VIPs.List; the number of addresses taken from services is not limited
 	MaxGroups              = 256       // groups of anycast addresses
+	MaxOwnedGroups         = 32        // groups with one owner
 	MaxGroupVIPs           = 1024      // addresses of all groups
 	MaxName                = 64        // bytes of a name
 	MaxComment             = 256       // bytes of a comment

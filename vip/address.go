@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -14,7 +15,8 @@ type Address struct {
 	// Prefix is the address. A prefix length below /32 or /128 names the subnet that the host
 	// reaches through Interface while it has the address.
 	Prefix    netip.Prefix
-	Interface string // name or alternative name
+	Interface string  // name or alternative name
+	Slot      slot.ID // whose lease the host needs to serve the address
 
 	// The host has these while it has the address. They must be valid: see ipvs.VIPs.Validate.
 	Label  string

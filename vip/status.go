@@ -63,6 +63,7 @@ type Status struct {
 	Errors     []fault.Fault
 	ErrorCount int           // all faults
 	Warnings   []fault.Fault // faults that do not prevent owning any VIP
+	Mark       uint64        // see Keeper.Place
 }
 
 // MayServe reports whether packets for VIPs may be accepted here.

@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -75,7 +76,7 @@ func (s *Sync) Stream(ctx context.Context, stream string, w io.Writer) error {
 	switch {
 	case s.table == nil:
 		return ErrNoConnections
-	case !ofGroups && s.role.Lease() <= boottime.Now():
+	case !ofGroups && s.role.Lease(slot.Default) <= boottime.Now():
 		return errors.New("this director is not the active one")
 	}
 	return conns.Write(ctx, w, s.connections(ofGroups))

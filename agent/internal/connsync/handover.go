@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -61,7 +62,7 @@ func (s *Sync) TakeOver(ctx context.Context, records []byte) error {
 	if s.standby == nil || daemon == (ipvs.Daemon{}) {
 		return errors.New("no backup daemon is running")
 	}
-	if s.role.Lease() > boottime.Now() {
+	if s.role.Lease(slot.Default) > boottime.Now() {
 		return errors.New("this director is already active")
 	}
 	return s.standby.Take(ctx, daemon, records)

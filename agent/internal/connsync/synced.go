@@ -7,6 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -80,7 +81,7 @@ func (s *Sync) proof() (proven, wait time.Duration) {
 func (s *Sync) Poll() (synced bool) {
 	now := boottime.Now()
 	proven, wait := s.proof()
-	return s.progress.update(now, s.hears(), s.role.Lease() > now, proven, wait)
+	return s.progress.update(now, s.hears(), s.role.Lease(slot.Default) > now, proven, wait)
 }
 
 // Needed reports whether a standby must know the connections of t before it is eligible.

@@ -8,6 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const drainedByOperator = "drained by the operator"
@@ -31,10 +32,10 @@ func (d *Director) ExpectDrain(_ context.Context, o origin.Origin) (struct{}, er
 // cause of a move from them. A last resort has the lowest preference.
 func (d *Director) explainedFitness() cluster.Fitness {
 	f, by, now := d.Fitness(), d.drainer.Load(), boottime.Now()
-	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && d.role.Lease() > now {
+	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && d.role.Lease(slot.Default) > now {
 		f.Reasons[i] = by.Did("drained it")
 	}
-	if d.isLastResort() || f.Failed != nil && d.role.Lease() <= now {
+	if d.isLastResort() || f.Failed != nil && d.role.Lease(slot.Default) <= now {
 		f.Preference = 0
 	}
 	return f

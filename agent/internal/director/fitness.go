@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -77,7 +78,7 @@ func (d *Director) eligibility(r role.Role) eligibility {
 	h := eligibility{
 		now:      time.Now(),
 		running:  now - d.started,
-		active:   d.role.Lease() > now,
+		active:   d.role.Lease(slot.Default) > now,
 		set:      state.Director(d.cfg.Node),
 		caughtUp: r.CaughtUp,
 		kernel:   d.loop.Status(),

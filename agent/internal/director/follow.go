@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -140,7 +141,7 @@ func (f *follower) update() roleState {
 		f.noteHold()
 	}
 	f.noteAlone(state)
-	if e, ok := f.stretch.look(state, f.role.Lease() > boottime.Now(), boottime.Now()); ok {
+	if e, ok := f.stretch.look(state, f.role.Lease(slot.Default) > boottime.Now(), boottime.Now()); ok {
 		f.events.Add(e)
 	}
 	f.next.Serves = f.announce(state) // after the VIPs, for which a failover waits
@@ -180,10 +181,10 @@ func (f *follower) leads(state cluster.State) bool {
 		return false
 	}
 	if state.IsLeader {
-		return f.given.Role == syncd.Active || f.role.Lease() != 0 || !state.Pair.PeerAlone && (!f.next.CaughtUp || eligible(fitness))
+		return f.given.Role == syncd.Active || f.role.Lease(slot.Default) != 0 || !state.Pair.PeerAlone && (!f.next.CaughtUp || eligible(fitness))
 	}
 	keeps := state.Holds || state.Outlives
-	return (keeps || state.Passes) && f.next.Active || keeps && f.role.Lease() != 0
+	return (keeps || state.Passes) && f.next.Active || keeps && f.role.Lease(slot.Default) != 0
 }
 
 // desired returns the state that this director's kernel must have in role.

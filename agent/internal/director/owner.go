@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -81,7 +82,7 @@ func (o *owner) AwaitReady(ctx context.Context) {
 
 // Hold implements cluster.Owner.
 func (o *owner) Hold(until time.Duration) {
-	before := o.role.SetLease(until)
+	before := o.role.SetLease(slot.Default, until)
 	if (until > 0) != (before > 0) {
 		o.leased()
 	}
@@ -169,7 +170,7 @@ func (o *owner) push() {
 	}
 	var until time.Duration
 	if r.Active {
-		until = o.role.Lease()
+		until = o.role.Lease(slot.Default)
 	}
 	o.path.Serve(r.VIPs, until)
 }
@@ -189,7 +190,7 @@ func (d *Director) ReceiveRelayed(ctx context.Context, body []byte) ([]byte, err
 		return nil, err
 	}
 	if !d.owner.receives.Load() {
-		if d.role.Lease() == 0 {
+		if d.role.Lease(slot.Default) == 0 {
 			d.path.Prepare(0)
 		}
 		return nil, errors.New("this node already has the lease, or no longer leads")

@@ -6,6 +6,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // noteAlone adds an event when this half of a pair starts or stops serving alone. The moment without a majority in a
@@ -20,7 +21,7 @@ func (f *follower) noteAlone(state cluster.State) {
 	switch {
 	case alone:
 		e = api.Event{Kind: events.Alone, Cause: reply.Alone(state).String() + "; changes are refused"}
-	case f.role.Lease() > boottime.Now():
+	case f.role.Lease(slot.Default) > boottime.Now():
 		e.Cause = "this node has a majority again; changes are accepted"
 	}
 	f.events.Add(e)

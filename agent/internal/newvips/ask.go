@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -80,7 +81,9 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	return len(start) < len(pending)
 }
 
-func (g *Gate) owns() bool { return g.c.Role.Get().Active && g.c.Role.Lease() > boottime.Now() }
+func (g *Gate) owns() bool {
+	return g.c.Role.Get().Active && g.c.Role.Lease(slot.Default) > boottime.Now()
+}
 
 // publish records the result of a round.
 func (g *Gate) publish(start []netip.Addr, before, after holders) {

@@ -25,6 +25,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -95,7 +96,7 @@ func inSite(t *testing.T, test func(*site)) {
 		s.Node = nodetest.New(s.handle)
 		s.Elect("d1", "d1")
 		s.role.Set(role.Role{Active: true})
-		s.role.SetLease(boottime.Now() + time.Hour)
+		s.role.SetLease(slot.Default, boottime.Now()+time.Hour)
 		s.start()
 		defer func() { s.stop() }()
 		s.list(old)
@@ -224,11 +225,11 @@ func TestSilentHolder(t *testing.T) {
 
 func TestStandbyDeclaresNobodyDead(t *testing.T) {
 	inSite(t, func(s *site) {
-		s.role.SetLease(0)
+		s.role.SetLease(slot.Default, 0)
 		s.list(old, fresh)
 		s.set(world{d2: io.EOF})
 		s.after(time.Minute, "10.9.0.100, 1 undecided")
-		s.role.SetLease(boottime.Now() + time.Hour)
+		s.role.SetLease(slot.Default, boottime.Now()+time.Hour)
 		s.after(lastPause, both)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // A Role is the part that a director plays in the cluster. It is immutable: the follow loop is the only goroutine
@@ -15,12 +16,14 @@ import (
 type Role struct {
 	CaughtUp bool               // with the leader, since the agent started: the converge loop has a table
 	Synced   bool               // this host's kernel knows the connections
-	Active   bool               // this host may own the VIPs while its lease is valid
+	Active   bool               // this is the active director: it leads, and does the work that one director does for all
+	Owns     slot.Set           // this host may own the VIPs of these slots, each while its lease is valid; Default only if Active
 	Serves   bool               // routers prefer this host for a group of anycast addresses
 	Prepared bool               // this node leads, and its sync daemons match the active role
 	Term     uint64             // raft's
 	Since    time.Duration      // since boot: when active or term last changed; 0 = before CaughtUp
 	VIPs     *ingress.Placement // the table's VIPs on this host; nil before CaughtUp
+	Slots    *slot.Map          // of the state that VIPs is from
 }
 
 // In returns r with the given values of active and term.
@@ -28,6 +31,7 @@ func (r Role) In(active bool, term uint64, now time.Duration) Role {
 	if r.Since == 0 || r.Active != active || r.Term != term {
 		r.Active, r.Term, r.Since = active, term, now
 	}
+	r.Owns = r.Owns.With(slot.Default, active)
 	return r
 }
 
@@ -37,8 +41,16 @@ type Reader interface {
 	Get() Role
 	// Changed returns a channel that is closed when the role changes. To miss no change, call it before Get.
 	Changed() <-chan struct{}
-	// Lease returns the end of this node's lease, since boot; 0 = no lease.
-	Lease() time.Duration
+	// Lease returns the end of this node's lease for a slot, since boot; 0 = no lease.
+	Lease(id slot.ID) time.Duration
+}
+
+// Owned returns the slots that this host may own, and has the lease of, at the time now.
+func Owned(r Reader, now time.Duration) (owned slot.Set) {
+	for id := range r.Get().Owns.All() {
+		owned = owned.With(id, r.Lease(id) > now)
+	}
+	return owned
 }
 
 // Current holds the newest role. The zero value holds the zero role. Any goroutine may read it.
@@ -46,9 +58,9 @@ type Current struct {
 	value   atomic.Pointer[Role]
 	changed notify.Change // Get returns a different value
 
-	// until is the end of this node's lease, since boot; 0 = no lease. It is not part of the
+	// until is the end of this node's lease for each slot, since boot; 0 = no lease. It is not part of the
 	// role, because a new expiry time must reach the keeper at once, even while the follow loop is busy.
-	until atomic.Int64
+	until [slot.Count]atomic.Int64
 }
 
 // Get implements Reader.
@@ -71,9 +83,9 @@ func (c *Current) Set(r Role) {
 func (c *Current) Changed() <-chan struct{} { return c.changed.Next() }
 
 // Lease implements Reader.
-func (c *Current) Lease() time.Duration { return time.Duration(c.until.Load()) }
+func (c *Current) Lease(id slot.ID) time.Duration { return time.Duration(c.until[id].Load()) }
 
 // SetLease publishes the end of the lease, and returns the previous one. Only the cluster's Owner calls it.
-func (c *Current) SetLease(until time.Duration) (before time.Duration) {
-	return time.Duration(c.until.Swap(int64(until)))
+func (c *Current) SetLease(id slot.ID, until time.Duration) (before time.Duration) {
+	return time.Duration(c.until[id].Swap(int64(until)))
 }
