@@ -30,6 +30,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/track"
@@ -115,7 +116,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
 		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.newVIPs.Fault, b.sweeper.Fault, b.connections.Fault, b.strays.Fault}, b.others.Notices()),
-		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
+		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: func(t cluster.Tenure) { b.tenure.Record(slot.Default, t) },
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.meter = traffic.New(traffic.Config{

@@ -8,12 +8,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // A witness is the cluster.Owner of a node that owns nothing. It may still lead, and records when it does.
 type witness struct{ tenure *roleevents.Watcher }
 
-func (w witness) Record(t cluster.Tenure) { w.tenure.Record(t) }
+func (w witness) Record(t cluster.Tenure) { w.tenure.Record(slot.Default, t) }
 
 func (witness) Fitness() cluster.Fitness              { return cluster.Fitness{} }
 func (witness) Prepare()                              {}

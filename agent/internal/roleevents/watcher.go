@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const (
@@ -70,7 +71,10 @@ func (w *Watcher) Predecessor() string {
 
 // Record receives the cluster's report of how this node became the leader, and how its leadership ended. It does
 // not block.
-func (w *Watcher) Record(t cluster.Tenure) {
+func (w *Watcher) Record(id slot.ID, t cluster.Tenure) {
+	if id != slot.Default {
+		return
+	}
 	select {
 	case w.tenures <- t:
 	default: // Run is blocked; the next tenure replaces this one
