@@ -46,13 +46,12 @@ func TestGroupsAreRefused(t *testing.T) {
 		many = append(many, fmt.Sprintf("g%d: {vips: [%s], everywhere: true}", i, long[i]))
 	}
 	for text, want := range map[string]string{
-		"[edge]":                      "groups: want a mapping such as {edge: {vips",
-		"{edge: }":                    "groups.edge: has no value; want a group such as",
-		"{edge: {vips: }}":            "groups.edge.vips: has no value; want a list of addresses",
-		"{edge: {vips: [192.0.2.6]}}": "groups.edge: needs everywhere: true",
-		"{edge: {everywhere: true}}":  "groups.edge.vips: needs at least one address",
-		"{edge: {prefer: [d1]}}":      "groups.edge.prefer: unknown key; want one of vips, everywhere, serve, fallback",
-		"{edge: {serve: two}}":        `groups.edge.serve: "two" is not one of [all one]`,
+		"[edge]":                     "groups: want a mapping such as {edge: {vips",
+		"{edge: }":                   "groups.edge: has no value; want a group such as",
+		"{edge: {vips: }}":           "groups.edge.vips: has no value; want a list of addresses",
+		"{edge: {everywhere: true}}": "groups.edge.vips: needs at least one address",
+		"{edge: {prefer: [d1]}}":     "groups.edge.prefer: unknown key; want one of vips, everywhere, serve, fallback",
+		"{edge: {serve: two}}":       `groups.edge.serve: "two" is not one of [all one]`,
 
 		"{edge: {vips: [192.0.2.6/24]}}":                              "groups.edge.vips[0]: an anycast address has no subnet; write 192.0.2.6",
 		"{edge: {vips: [127.0.0.1], everywhere: true}}":               "groups.edge.vips[0]: address 127.0.0.1 is a loopback address",

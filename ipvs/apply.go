@@ -243,8 +243,12 @@ func (e *editor) applyDestination(c Change) error {
 // not defined. before is the table before the changes.
 func (e *editor) checkReferences(before Table) error {
 	var errs []error
-	if len(e.table.groups) > 0 && !e.table.SameVIPs(before) {
-		errs = append(errs, e.table.groups.checkApart(e.table.vips))
+	if g, v := e.table.groups, e.table.vips; len(g) > 0 && (!g.Equal(before.groups) || !v.Equal(before.vips)) {
+		err := g.checkApart(v)
+		if err == nil {
+			err = g.checkRouting(v)
+		}
+		errs = append(errs, err)
 	}
 	check := func(s *Service) {
 		if err := s.checkReferences(e.table.checks); err != nil {

@@ -67,6 +67,9 @@ func (d Document) Table() (Table, error) {
 	if d.VIPs != nil {
 		f.addAll("", d.VIPs.Validate())
 		f.addAll("", groups.checkApart(*d.VIPs))
+		if f.errs == nil {
+			f.addAll("", d.Groups.checkRouting(*d.VIPs))
+		}
 	}
 	f.addAll("", d.Checks.Validate())
 	checks := d.Checks.normalize()

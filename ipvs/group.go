@@ -1,6 +1,7 @@
 package ipvs
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,15 +25,44 @@ type Group struct {
 	Failback Duration // after that long, the group returns to a director that comes earlier in Prefer; 0: never
 }
 
-// Detailed returns the addresses with their details. g must be from a Table. The caller may modify the result.
+// Add appends an address with its details. g must not share memory with a Table.
+func (g *Group) Add(v VIP) {
+	g.VIPs = append(g.VIPs, v.Prefix.Addr())
+	if !v.Plain() {
+		g.Details = append(g.Details, v)
+	}
+}
+
+// Detailed returns the addresses with their details, in the order of VIPs. The caller may modify the result.
 func (g Group) Detailed() []VIP {
-	vips, details := make([]VIP, len(g.VIPs)), g.Details
+	details := make(map[netip.Addr]VIP, len(g.Details))
+	for _, v := range g.Details {
+		details[v.Prefix.Addr()] = v
+	}
+	vips := make([]VIP, len(g.VIPs))
 	for i, a := range g.VIPs {
-		if vips[i] = (VIP{Prefix: hostPrefix(a)}); len(details) > 0 && details[0].Prefix.Addr() == a {
-			vips[i], details = details[0], details[1:]
-		}
+		vips[i] = cmp.Or(details[a], VIP{Prefix: hostPrefix(a)})
 	}
 	return vips
+}
+
+// Rank returns the place in Prefer of the director with that name and cluster address: len(Prefer) for the first, 1 for
+// the last, and 0 if it is not listed.
+func (g Group) Rank(name string, address netip.AddrPort) int {
+	i := slices.IndexFunc(g.Prefer, func(entry string) bool { return NamesDirector(entry, name, address) })
+	if i < 0 {
+		return 0
+	}
+	return len(g.Prefer) - i
+}
+
+// NamesDirector reports whether an entry of Group.Prefer means the director with that name and cluster address.
+func NamesDirector(entry, name string, address netip.AddrPort) bool {
+	if a, err := netip.ParseAddr(entry); err == nil && a == address.Addr() {
+		return true
+	}
+	withPort, err := netip.ParseAddrPort(entry)
+	return entry == name || err == nil && withPort == address
 }
 
 // Equal reports whether g and o are equal, including the order of their addresses.
@@ -50,17 +80,41 @@ func (g Groups) Equal(o Groups) bool {
 }
 
 type groupDocument struct {
-	VIPs       []netip.Addr `json:"vips"`
-	Everywhere bool         `json:"everywhere"`
-	Serve      *string      `json:"serve,omitempty"`
-	Fallback   *string      `json:"fallback,omitempty"`
+	VIPs       []groupVIP `json:"vips"`
+	Everywhere bool       `json:"everywhere"`
+	Serve      *string    `json:"serve,omitempty"`
+	Fallback   *string    `json:"fallback,omitempty"`
+	Prefer     []string   `json:"prefer,omitempty"`
+	Failback   Duration   `json:"failback,omitzero"`
+}
+
+// A groupVIP is written as an object only if it has details.
+type groupVIP VIP
+
+func (v groupVIP) MarshalJSON() ([]byte, error) {
+	if VIP(v).Plain() {
+		return json.Marshal(v.Prefix.Addr())
+	}
+	return json.Marshal(VIP(v))
+}
+
+func (v *groupVIP) UnmarshalJSON(b []byte) (err error) {
+	var text string
+	if json.Unmarshal(b, &text) != nil {
+		return (*VIP)(v).UnmarshalJSON(b)
+	}
+	v.Prefix, err = ParsePrefix(text)
+	return err
 }
 
 // MarshalJSON writes an object with the names as keys, in sorted order.
 func (g Groups) MarshalJSON() ([]byte, error) {
 	byName := make(map[string]groupDocument, len(g))
 	for _, group := range g {
-		doc := groupDocument{VIPs: group.VIPs, Everywhere: group.Everywhere}
+		doc := groupDocument{Everywhere: group.Everywhere, Prefer: group.Prefer, Failback: group.Failback}
+		for _, v := range group.Detailed() {
+			doc.VIPs = append(doc.VIPs, groupVIP(v))
+		}
 		if group.ServeOne {
 			doc.Serve = new("one")
 		}
@@ -80,7 +134,10 @@ func (g *Groups) UnmarshalJSON(b []byte) error {
 	}
 	list := make(Groups, 0, len(byName))
 	for _, name := range sortedKeys(byName) {
-		var doc groupDocument
+		var doc struct {
+			groupDocument
+			VIPs []json.RawMessage `json:"vips"` // so that an error can name the element
+		}
 		if err := strictJSON(byName[name], &doc); err != nil {
 			return fmt.Errorf("groups.%s: %w", name, err)
 		}
@@ -92,7 +149,18 @@ func (g *Groups) UnmarshalJSON(b []byte) error {
 		if err != nil {
 			return fmt.Errorf("groups.%s.fallback: %w", name, err)
 		}
-		list = append(list, Group{Name: name, VIPs: doc.VIPs, Everywhere: doc.Everywhere, ServeOne: one, NoFallback: none})
+		if !doc.Everywhere && (doc.Serve != nil || doc.Fallback != nil) {
+			return fmt.Errorf("groups.%s: %s", name, needsEverywhere)
+		}
+		group := Group{Name: name, Everywhere: doc.Everywhere, ServeOne: one, NoFallback: none, Prefer: doc.Prefer, Failback: doc.Failback}
+		for i, text := range doc.VIPs {
+			var v groupVIP
+			if err := v.UnmarshalJSON(text); err != nil {
+				return fmt.Errorf("groups.%s.vips[%d]: %w", name, i, err)
+			}
+			group.Add(VIP(v))
+		}
+		list = append(list, group)
 	}
 	*g = list
 	return nil
@@ -111,6 +179,8 @@ func (g Groups) normalize() Groups {
 	var sorted Groups
 	for _, group := range g {
 		group.VIPs = slices.SortedFunc(slices.Values(group.VIPs), netip.Addr.Compare)
+		group.Details = slices.SortedFunc(slices.Values(slices.DeleteFunc(slices.Clone(group.Details), VIP.Plain)), VIP.compare)
+		group.Prefer = append([]string(nil), group.Prefer...)
 		sorted = append(sorted, group)
 	}
 	slices.SortFunc(sorted, func(a, b Group) int { return strings.Compare(a.Name, b.Name) })

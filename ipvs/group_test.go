@@ -62,10 +62,10 @@ func TestChangesKeepTheRulesOfGroups(t *testing.T) {
 func TestGroupsInJSON(t *testing.T) {
 	for text, want := range map[string]string{
 		`[]`:                            "groups: must be an object",
-		`{"a": null}`:                   "groups.a: needs everywhere: true",
+		`{"a": null}`:                   "groups.a.vips: needs at least one address",
 		`{"a": {"serve": ""}}`:          `groups.a.serve: "" is neither all nor one`,
 		`{"a": {"fallback": "all"}}`:    `groups.a.fallback: "all" is neither best nor none`,
-		`{"a": {"prefer": []}}`:         `groups.a: json: unknown field "prefer"`,
+		`{"a": {"owner": []}}`:          `groups.a: json: unknown field "owner"`,
 		`{"a": {"vips": [""]}}`:         "groups.a.vips[0]: ",
 		`{"a": {"vips": ["1::1%lo"]}}`:  "groups.a.vips[0]: ",
 		`{"a": {"vips": ["0.0.0.0"]}}`:  "groups.a.vips[0]: ",

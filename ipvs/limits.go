@@ -9,6 +9,7 @@ const (
 	MaxVIPs                = 1024      // in VIPs.List; the number of addresses taken from services is not limited
 	MaxGroups              = 256       // groups of anycast addresses
 	MaxOwnedGroups         = 32        // groups with one owner
+	MaxPrefer              = 16        // directors that a group prefers
 	MaxGroupVIPs           = 1024      // addresses of all groups
 	MaxName                = 64        // bytes of a name
 	MaxComment             = 256       // bytes of a comment

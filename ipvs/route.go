@@ -81,11 +81,13 @@ func checkRoutingTable(table uint32) error {
 	return nil
 }
 
-func checkNextHop(via netip.Addr, v VIP, vips map[netip.Addr]int) error {
+func checkNextHop(via netip.Addr, v VIP, vips map[netip.Addr]string) error {
 	if err := cmp.Or(CheckUnicast(via), checkFamilyOf(v.Prefix.Addr(), via)); err != nil {
 		return err
 	}
-	if _, isVIP := vips[via]; isVIP || via.IsLoopback() {
+	if group, isVIP := vips[via]; group != "" {
+		return fmt.Errorf("%s is an address of group %s, which the same director may own: name a router", via, group)
+	} else if isVIP || via.IsLoopback() {
 		return fmt.Errorf("%s is an address of the active director itself: name a router", via)
 	}
 	if v.Prefix.Contains(via) && via.Is4() { // routers answer for the first address of an IPv6 subnet
@@ -94,8 +96,24 @@ func checkNextHop(via netip.Addr, v VIP, vips map[netip.Addr]int) error {
 	return nil
 }
 
-// validateRouting checks the routes and rules of valid VIPs. vips holds their addresses.
-func validateRouting(f *fields, list []VIP, vips map[netip.Addr]int) {
+// validateRouting checks the routes and rules of valid VIPs and groups together, because one director may own them all.
+func validateRouting(f *fields, outside VIPs, groups Groups) {
+	type entry struct {
+		VIP
+		list  string // the path
+		index int
+	}
+	var list []entry
+	vips := map[netip.Addr]string{} // the group of each address; "" for none
+	add := func(path, group string, members []VIP) {
+		for i, v := range members {
+			list, vips[v.Prefix.Addr()] = append(list, entry{v, path, i}), group
+		}
+	}
+	add("vips", "", outside.List)
+	for _, g := range groups.only(false) {
+		add("groups."+g.Name+".vips", g.Name, g.Detailed())
+	}
 	// Several VIPs may have the same entry, but entries for the same packets must agree.
 	type key struct {
 		from, to            netip.Prefix // from is zero for a route
@@ -115,21 +133,21 @@ func validateRouting(f *fields, list []VIP, vips map[netip.Addr]int) {
 		}
 	}
 	count := 0
-	for i, v := range list {
+	for _, v := range list {
 		vip, routes, rules := v.Prefix.Addr(), v.Routes.Items(), v.Rules.Items()
 		if count += len(routes) + len(rules); count > MaxRoutes {
-			f.addf("vips", "too many routes and rules, the limit is %d for all addresses together", MaxRoutes)
+			f.addf(v.list, "too many routes and rules, the limit is %d for all addresses together", MaxRoutes)
 			return
 		}
 		for n, r := range routes {
-			path := fmt.Sprintf("vips[%d].routes[%d]", i, n)
-			r.validate(f, path, v, vips)
+			path := fmt.Sprintf("%s[%d].routes[%d]", v.list, v.index, n)
+			r.validate(f, path, v.VIP, vips)
 			to, table, metric := r.Key(vip)
 			agree(path, key{to: to, table: table, rank: metric}, effect{via: r.Via, source: r.Source, network: v.Network},
 				"%s has the same destination, but another next hop, source or network: give one of them another metric or table")
 		}
 		for n, r := range rules {
-			path := fmt.Sprintf("vips[%d].rules[%d]", i, n)
+			path := fmt.Sprintf("%s[%d].rules[%d]", v.list, v.index, n)
 			r.validate(f, path, vip)
 			from, to, priority := r.Key(vip)
 			agree(path, key{from: from, to: to, fwmark: r.FWMark, rank: priority}, effect{table: r.Table},
@@ -138,7 +156,7 @@ func validateRouting(f *fields, list []VIP, vips map[netip.Addr]int) {
 	}
 }
 
-func (r Route) validate(f *fields, path string, v VIP, vips map[netip.Addr]int) {
+func (r Route) validate(f *fields, path string, v VIP, vips map[netip.Addr]string) {
 	to, err := parseSubnet(r.To, v.Prefix.Addr())
 	if r.To == "" {
 		err = errors.New("is missing; write default or a subnet")
@@ -149,9 +167,14 @@ func (r Route) validate(f *fields, path string, v VIP, vips map[netip.Addr]int) 
 	} else if err == nil && to.Bits() == 0 {
 		f.addf(path+".via", "is missing; a default route needs the address of a router")
 	}
-	if _, isVIP := vips[r.Source]; isVIP {
+	own := vips[v.Prefix.Addr()]
+	switch group, isVIP := vips[r.Source]; {
+	case !r.Source.IsValid():
+	case isVIP && group == own:
 		f.add(path+".source", checkFamilyOf(v.Prefix.Addr(), r.Source))
-	} else if r.Source.IsValid() {
+	case own != "":
+		f.addf(path+".source", "%s is not in group %s; only the group's own addresses are on every director that owns it", r.Source, own)
+	default:
 		f.addf(path+".source", "%s is not in vips; only a VIP is on every director that becomes active", r.Source)
 	}
 	f.add(path+".table", checkRoutingTable(r.Table))

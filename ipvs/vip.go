@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// VIP is a virtual address, which only the active director holds. It is comparable.
+// VIP is a virtual address, which only one director holds. It is comparable.
 type VIP struct {
 	Prefix  netip.Prefix `json:"address"`           // the unmasked address with the prefix length of its subnet
 	Network string       `json:"network,omitempty"` // each node maps the network to an interface; empty = the node's vip.interface
@@ -39,6 +39,9 @@ func (v *VIP) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
+// Plain reports whether v is only an address, without a subnet, a network, a label, routes or rules.
+func (v VIP) Plain() bool { return v == VIP{Prefix: hostPrefix(v.Prefix.Addr())} }
+
 func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
 // compare orders by address, IPv4 first.
@@ -66,6 +69,15 @@ func checkVIP(p netip.Prefix) error {
 		return fmt.Errorf("%s is the broadcast address of its subnet", p)
 	}
 	return nil
+}
+
+// validate checks all but the routes and rules, which depend on the other VIPs.
+func (v VIP) validate(f *fields, path string) {
+	f.add(path+".address", checkVIP(v.Prefix))
+	if v.Network != "" {
+		f.add(path+".network", CheckNetwork(v.Network))
+	}
+	f.add(path+".label", v.checkLabel())
 }
 
 func (v VIP) checkLabel() error {
@@ -160,11 +172,7 @@ func (v VIPs) Validate() error {
 	seen := make(map[netip.Addr]int, len(v.List))
 	for i, vip := range v.List {
 		path := fmt.Sprintf("vips[%d]", i)
-		f.add(path+".address", checkVIP(vip.Prefix))
-		if vip.Network != "" {
-			f.add(path+".network", CheckNetwork(vip.Network))
-		}
-		f.add(path+".label", vip.checkLabel())
+		vip.validate(&f, path)
 		addr := vip.Prefix.Addr()
 		if first, twice := seen[addr]; twice && addr.IsValid() {
 			f.addf(path+".address", "duplicate: %s is also vips[%d]", addr, first)
@@ -173,7 +181,7 @@ func (v VIPs) Validate() error {
 		seen[addr] = i
 	}
 	if f.errs == nil {
-		validateRouting(&f, v.List, seen)
+		validateRouting(&f, v, nil)
 	}
 	return f.err()
 }
