@@ -87,6 +87,12 @@ type Recoverer interface {
 	Recover(ctx context.Context, dead string, dryRun bool) error
 }
 
+// GroupTransferrer is an Agent that can move a group with one owner.
+type GroupTransferrer interface {
+	// TransferGroup makes node the owner of group, by name or id. An empty node selects the best other director.
+	TransferGroup(ctx context.Context, group, node string) error
+}
+
 // TableView is the table as one node returns it.
 type TableView struct {
 	Table    ipvs.Table
@@ -172,7 +178,7 @@ type Status struct {
 	Faults   []Fault      `json:"faults"`            // each cause once, most serious first
 	Nodes    []NodeStatus `json:"nodes"`
 	Warnings []string     `json:"warnings"` // the faults of the cluster as a whole, as text
-	// Groups lists the groups of anycast addresses. Serving and VIPCount do not cover them.
+	// Groups lists the groups of both kinds, but not the default group. Serving and VIPCount do not cover them.
 	Groups []GroupSummary `json:"groups,omitempty"`
 	// VIPs lists the first MaxStatusVIPs addresses, including those of groups. An older release sends none.
 	VIPs []VIPState `json:"vips,omitempty"`
@@ -180,7 +186,8 @@ type Status struct {
 	Judgement *Judgement `json:"judgement,omitempty"`
 }
 
-// NodeStatus is the state of one node.
+// NodeStatus is the state of one node. State, Serving, Eligible, Obstacles, Primary, Fence and Stretch concern the default
+// group; see For.
 type NodeStatus struct {
 	Name            string            `json:"name"`
 	Address         string            `json:"address,omitempty"` // HOST:PORT in the cluster; empty: an older release, or no member yet
@@ -236,6 +243,8 @@ type Tracked struct {
 	Primary bool   `json:"primary,omitempty"`
 	State   string `json:"state,omitempty"` // TrackedPassing, TrackedFailing or TrackedUnknown; empty: an older release
 	Cause   string `json:"cause,omitempty"` // why it does not pass
+
+	Groups ipvs.GroupNames `json:"groups,omitzero"` // it counts only for these, of which DefaultGroup may be one; empty: for all
 }
 
 // The states of a tracked object.
@@ -298,4 +307,6 @@ type Member struct {
 	Reachable bool   `json:"reachable"`
 	Waiting   string `json:"waiting,omitempty"` // why the node is not a member yet; empty for members
 	Version   string `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
+
+	Groups ipvs.GroupNames `json:"groups,omitzero"` // the groups with one owner that it has, as far as the answering node knows
 }

@@ -1,20 +1,26 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
-// What a director does for a group of anycast addresses.
+// What a director does for a group.
 const (
-	GroupServing   = "serving"   // routers prefer this director
-	GroupReserve   = "reserve"   // routers use it only if no director serves
-	GroupWithdrawn = "withdrawn" // it announces nothing
+	GroupServing   = "serving"   // it is the owner, or routers prefer it for an anycast group
+	GroupReserve   = "reserve"   // routers use it only if no director serves the anycast group
+	GroupWithdrawn = "withdrawn" // it is not the owner, or announces nothing
 )
 
-// GroupStatus is the state of a group of anycast addresses on one director.
+// DefaultGroup is the name of the VIPs outside groups. They belong to the active director, and no list of groups has them.
+const DefaultGroup = slot.DefaultName
+
+// GroupStatus is the state of a group on one director.
 type GroupStatus struct {
 	Name   string `json:"name"`
 	State  string `json:"state"`            // GroupServing, GroupReserve or GroupWithdrawn; of the best of its addresses
@@ -24,9 +30,20 @@ type GroupStatus struct {
 	Traffic *GroupTraffic `json:"traffic,omitempty"` // nil: not known, as for a group without services
 
 	// Only a group with one owner has these. Its State is GroupServing or GroupWithdrawn.
-	OneOwner  bool     `json:"one_owner,omitempty"`
-	Eligible  bool     `json:"eligible,omitempty"`  // nothing speaks against this director as the owner
-	Obstacles []string `json:"obstacles,omitempty"` // what does
+	OneOwner bool        `json:"one_owner,omitempty"`
+	Eligible bool        `json:"eligible,omitempty"` // nothing speaks against this director as the owner
+	Share    *GroupShare `json:"share,omitempty"`    // a pointer, because programs may compare values of GroupStatus
+}
+
+// GroupShare is a director's part in a group with one owner. Each field means for that group what the field of NodeStatus
+// means for the default group.
+type GroupShare struct {
+	Serving   *Serving `json:"serving,omitempty"`
+	Obstacles []string `json:"obstacles,omitempty"`
+	Primary   string   `json:"primary,omitempty"`
+	Fence     string   `json:"fence,omitempty"`
+	VIPCount  int      `json:"vip_count"`
+	Stretch   *Stretch `json:"stretch,omitempty"`
 }
 
 // GroupTraffic is what the services of a group receive on one director. Rates are averages over the last few seconds.
@@ -46,7 +63,44 @@ func (n NodeStatus) Group(name string) GroupStatus {
 	return GroupStatus{Name: name}
 }
 
-// ServesGroups reports whether routers prefer n for any group.
+// For returns n as if the named group, which has one owner or is DefaultGroup, were the only one: State, Serving,
+// Eligible, Obstacles, Primary, Fence, VIPCount, Stretch, Track and Faults are those for that group. VIPs still lists
+// the addresses of all groups. A director that does not report the group is a standby that is not eligible.
+func (n NodeStatus) For(group string) NodeStatus {
+	n.Track = slices.DeleteFunc(slices.Clone(n.Track), func(t Tracked) bool { return !t.Groups.IsZero() && !t.Groups.Has(group) })
+	n.Faults = slices.DeleteFunc(slices.Clone(n.Faults), func(f Fault) bool { return !f.Concerns(group) })
+	if group == DefaultGroup {
+		for _, g := range n.Groups {
+			if g.Share != nil {
+				n.VIPCount -= g.Share.VIPCount
+			}
+		}
+		return n
+	}
+	if n.Role != RoleDirector || n.State == StateUnreachable {
+		return n
+	}
+	g := n.Group(group)
+	s := cmp.Or(g.Share, &GroupShare{Obstacles: []string{"does not know the group yet"}})
+	n.Serving, n.Eligible, n.Obstacles, n.Primary = s.Serving, g.Eligible, s.Obstacles, s.Primary
+	n.State, n.Fence, n.VIPCount, n.Stretch = StateStandby, s.Fence, s.VIPCount, s.Stretch
+	if s.Serving != nil {
+		n.State = StateActive
+	}
+	return n
+}
+
+// OwnedGroups returns the names of the groups with one owner that n serves.
+func (n NodeStatus) OwnedGroups() (names []string) {
+	for _, g := range n.Groups {
+		if g.OneOwner && g.State == GroupServing {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// ServesGroups reports whether n serves any group, of either kind.
 func (n NodeStatus) ServesGroups() bool {
 	for _, g := range n.Groups {
 		if g.State == GroupServing {
@@ -56,7 +110,7 @@ func (n NodeStatus) ServesGroups() bool {
 	return false
 }
 
-// GroupSummary names the directors by what they do for a group of anycast addresses.
+// GroupSummary names the directors by what they do for a group.
 type GroupSummary struct {
 	Name      string       `json:"name"`
 	VIPs      []netip.Addr `json:"vips"`                // the first MaxGroupVIPs
@@ -67,6 +121,12 @@ type GroupSummary struct {
 	Reserve   []string     `json:"reserve"`
 	Withdrawn []string     `json:"withdrawn"`
 	Unknown   []string     `json:"unknown"` // they cannot be reached, or do not know the group yet
+
+	// Only a group with one owner has these.
+	Owner   *Serving     `json:"owner,omitempty"`   // nil: no director is serving it
+	Standby []string     `json:"standby,omitempty"` // the other directors that are eligible for it
+	Prefer  []string     `json:"prefer,omitempty"`  // from the table
+	Waiting []netip.Addr `json:"waiting,omitempty"` // those of VIPs that nobody serves, because they are changing groups
 }
 
 // MaxGroupVIPs is the maximum number of addresses in a GroupSummary.

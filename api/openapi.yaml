@@ -1181,7 +1181,7 @@ components:
         end_estimated: {type: boolean, description: "The node crashed and recorded no end. end is the latest possible time."}
     GroupSummary:
       type: object
-      description: The names of the directors, by what they do for a group of anycast addresses.
+      description: The names of the directors, by what they do for a group. The default group has no entry.
       required: [name, vips, vip_count, serving, reserve, withdrawn, unknown]
       properties:
         name: {type: string}
@@ -1192,6 +1192,11 @@ components:
         reserve: {type: array, items: {type: string}}
         withdrawn: {type: array, items: {type: string}}
         unknown: {type: array, items: {type: string}, description: "They cannot be reached, or do not know the group yet."}
+        one_owner: {type: boolean, description: "It is no anycast group, and serving should have one name. Only such a group has the next four fields."}
+        owner: {$ref: "#/components/schemas/Serving"}
+        standby: {type: array, items: {type: string}, description: "The other directors that are eligible for the group."}
+        prefer: {type: array, items: {type: string}, description: "The group's prefer in the table."}
+        waiting: {type: array, items: {type: string}, description: "Those of vips that nobody serves, because they are changing groups."}
     Serving:
       type: object
       description: The director that serves. It has the lease, and its kernel balances traffic. Missing when no director serves.
@@ -1236,6 +1241,7 @@ components:
         group: {type: string, description: "The group that it concerns."}
         more: {type: integer, description: "The number of further addresses or services with the same fault."}
         impact: {type: string, description: "What an outage means for clients, as text, such as NOBODY SERVES."}
+        groups: {type: array, items: {type: string}, description: "The only groups for which a director's fault counts; default may be one. Missing if it counts for all."}
         reason: {type: string, description: "The cause of an outage as a sentence, where nodes, object and message do not say enough."}
     Tracked:
       type: object
@@ -1246,16 +1252,31 @@ components:
         primary: {type: boolean, description: "The entry marks the primary."}
         state: {type: string, description: "passing, failing, or unknown: there is no current result. Missing for older releases."}
         cause: {type: string, description: "Why it does not pass."}
+        groups: {type: array, items: {type: string}, description: "It counts only for these groups, of which default may be one. Missing if it counts for all."}
     GroupStatus:
       type: object
-      description: The state of a group of anycast addresses on one director.
+      description: The state of a group on one director.
       required: [name, state]
       properties:
         name: {type: string}
-        state: {type: string, description: "serving: routers prefer this director. reserve: they use it only if no director serves. withdrawn: it announces nothing."}
+        state: {type: string, description: "serving: this director is the owner, or routers prefer it for an anycast group. reserve: they use it only if no director serves. withdrawn: it is not the owner, or announces nothing."}
         reason: {type: string, description: "Why the director does not serve all addresses of the group."}
         seconds: {type: integer, description: "Since the director began to serve the group. Missing if it does not serve it."}
         traffic: {$ref: "#/components/schemas/GroupTraffic"}
+        one_owner: {type: boolean, description: "It is no anycast group. Only such a group has the next two fields."}
+        eligible: {type: boolean, description: "Nothing speaks against this director as the owner."}
+        share: {$ref: "#/components/schemas/GroupShare"}
+    GroupShare:
+      type: object
+      description: A director's part in a group with one owner. Each field means for that group what the field of NodeStatus means for the default group.
+      required: [vip_count]
+      properties:
+        serving: {$ref: "#/components/schemas/Serving"}
+        obstacles: {type: array, items: {type: string}}
+        primary: {type: string}
+        fence: {type: string}
+        vip_count: {type: integer}
+        stretch: {$ref: "#/components/schemas/Stretch"}
     GroupTraffic:
       type: object
       description: What the services of a group receive on one director, averaged over the last few seconds. Missing if it is not known, as for a group without services.
@@ -1669,6 +1690,7 @@ components:
         reachable: {type: boolean}
         version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
         waiting: {type: string, description: "Why the node is not a member yet."}
+        groups: {type: array, items: {type: string}, description: "The groups with one owner that it has, as far as the answering node knows."}
     Problem:
       type: object
       description: RFC 9457.

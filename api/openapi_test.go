@@ -121,6 +121,7 @@ func TestOpenAPISchemas(t *testing.T) {
 		"DrainResult":      reflect.TypeFor[DrainResult](),
 		"Connections":      reflect.TypeFor[Connections](),
 		"GroupStatus":      reflect.TypeFor[GroupStatus](),
+		"GroupShare":       reflect.TypeFor[GroupShare](),
 		"Reloaded":         reflect.TypeFor[Reloaded](),
 		"Whoami":           reflect.TypeFor[Whoami](),
 		"Token":            reflect.TypeFor[access.Token](),

@@ -42,10 +42,16 @@ type Fault struct {
 	Group     string          `json:"group,omitempty"`
 	More      int             `json:"more,omitempty"` // further subjects with the same fault
 
+	// Groups names the only groups for which a director's fault counts; DefaultGroup may be one. Empty: it counts for all.
+	Groups ipvs.GroupNames `json:"groups,omitzero"`
+
 	// Only an outage has these texts, and none from an older release.
 	Impact string `json:"impact,omitempty"` // what it means for clients, such as NOBODY SERVES
 	Reason string `json:"reason,omitempty"` // Cause as a sentence; empty: use Cause
 }
+
+// Concerns reports whether a director's fault counts for the named group.
+func (f Fault) Concerns(group string) bool { return f.Groups.IsZero() || f.Groups.Has(group) }
 
 // Cause returns nodes, object and message as one line.
 func (f Fault) Cause() string {

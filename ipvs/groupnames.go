@@ -1,6 +1,7 @@
 package ipvs
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 )
@@ -29,4 +30,17 @@ func (n GroupNames) Has(name string) bool {
 		}
 	}
 	return false
+}
+
+// MarshalJSON returns the names as a list.
+func (n GroupNames) MarshalJSON() ([]byte, error) {
+	return json.Marshal(append([]string{}, n.List()...))
+}
+
+// UnmarshalJSON reads a list of names. It does not check them.
+func (n *GroupNames) UnmarshalJSON(data []byte) error {
+	var names []string
+	err := json.Unmarshal(data, &names)
+	*n = GroupNamesOf(names...)
+	return err
 }
