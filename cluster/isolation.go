@@ -272,7 +272,7 @@ func (w *networkWatch) save(memory isolation.Memory) {
 func (p *pairOwner) unheard() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.machine == nil {
+	if p.rules == nil {
 		return nil
 	}
 	return p.paths.Unheard(p.now(), pathPatience+p.length)

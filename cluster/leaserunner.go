@@ -20,6 +20,7 @@ type leaseRunner struct {
 	*base
 	transport *transport
 	pair      *pairOwner
+	owner     *pairSlot // in front of Config.Owner
 	promises  *promiseKeeper
 	datagram  func(to string, message []byte) bool // peer.Datagrams.Send; tests wrap it
 
@@ -42,7 +43,7 @@ type leaseRunner struct {
 }
 
 func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to string, message []byte) bool, notBefore time.Duration) *leaseRunner {
-	l := &leaseRunner{base: b, transport: t, pair: pair, datagram: datagram, asked: rand.Uint64()}
+	l := &leaseRunner{base: b, transport: t, pair: pair, owner: pair.leaders(), datagram: datagram, asked: rand.Uint64()}
 	l.promises = &promiseKeeper{base: b, lease: l, changed: notify.NewPing()}
 	l.machine = lease.New(lease.Config{
 		ID: b.id, Timing: b.cfg.Profile, Witness: b.cfg.Witness, Hold: b.cfg.Hold, NoSuccession: b.cfg.NoSuccession,
@@ -54,7 +55,7 @@ func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to str
 
 // gate implements lease.Config.Gate.
 func (l *leaseRunner) gate(length time.Duration, grant func() bool) (allowed bool) {
-	return l.pair.gate(length, func() (bool, time.Duration) {
+	return l.owner.gate(length, func() (bool, time.Duration) {
 		ok := grant()
 		return ok, l.machine.Bound(l.id)
 	})
@@ -75,7 +76,7 @@ func (l *leaseRunner) locked(f func(*lease.Machine)) (after []func()) {
 	l.judging.Unlock()
 	defer l.mu.Unlock()
 	l.machine.SetFitness(fitness)
-	l.pair.setFitness(fitness, l.machine.Told().Expected().Class) // beacons carry nothing but the class
+	l.owner.setFitness(fitness, l.machine.Told().Expected().Class, true) // beacons carry nothing but the class
 	return l.apply(f)
 }
 
@@ -91,7 +92,7 @@ func (l *leaseRunner) apply(f func(*lease.Machine)) (after []func()) {
 	l.entered = l.cfg.Now()
 	defer func() { l.entered = 0 }()
 	f(l.machine)
-	l.pair.setPromised(l.machine.Bound(l.id))
+	l.owner.setPromised(l.machine.Bound(l.id))
 	if next := l.repeatAsks(l.machine.Next()); next < l.planned {
 		l.plan(next)
 	}
@@ -189,7 +190,7 @@ func (l *leaseRunner) tellChange(before, now leaseView) {
 }
 
 // Hold implements lease.Node.
-func (l *leaseRunner) Hold(until time.Duration) { l.cfg.Owner.Hold(until) }
+func (l *leaseRunner) Hold(until time.Duration) { l.owner.Hold(until) }
 
 // Backed implements lease.Node.
 func (l *leaseRunner) Backed(took time.Duration) { l.cfg.OnGrant(took) }
@@ -202,8 +203,8 @@ func (l *leaseRunner) Prepare(term uint64, limit time.Duration) {
 	l.sending.Go(func() {
 		ctx, cancel := context.WithTimeout(l.work, limit)
 		defer cancel()
-		l.cfg.Owner.Prepare()
-		l.cfg.Owner.AwaitReady(ctx)
+		l.owner.Prepare()
+		l.owner.AwaitReady(ctx)
 		l.do(func(m *lease.Machine) { m.Prepared(term) })
 	})
 }
@@ -221,7 +222,7 @@ func (l *leaseRunner) Stand() {
 		} else {
 			l.log.Info("the leader's lease has expired; this node stands for election")
 			time.AfterFunc(l.cfg.Profile.Lease, l.cfg.OnChange)
-			l.cfg.Owner.Prepare()
+			l.owner.Prepare()
 		}
 		l.transport.toRaft(l.work, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: l.transport.header}, RespChan: make(chan raft.RPCResponse, 1)})
 	})
@@ -231,7 +232,7 @@ func (l *leaseRunner) Stand() {
 func (l *leaseRunner) Reconsider() { l.wakeLeader.Send() }
 
 // Tenure implements lease.Node.
-func (l *leaseRunner) Tenure(t lease.Tenure) { l.cfg.Owner.Record(t) }
+func (l *leaseRunner) Tenure(t lease.Tenure) { l.owner.Record(t) }
 
 // Name implements lease.Node.
 func (l *leaseRunner) Name(id string) string { return l.raft.name(id) }

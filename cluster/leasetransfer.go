@@ -92,7 +92,7 @@ func (l *leaseRunner) Leave(term uint64, until time.Duration) {
 		if t != nil && left > 0 {
 			ctx, cancel := context.WithTimeout(l.work, left)
 			defer cancel()
-			l.cfg.Owner.Leave(ctx, t.Target)
+			l.owner.Leave(ctx, t.Target)
 		}
 		l.do(func(m *lease.Machine) { m.Left(term) })
 	})
@@ -109,7 +109,7 @@ func (l *leaseRunner) Release(r lease.Release) {
 		next = t.Target
 	}
 	l.sending.Go(func() {
-		err := l.cfg.Owner.Release(l.work, next)
+		err := l.owner.Release(l.work, next)
 		if err != nil {
 			l.log.Warn("cannot release the lease early; it expires instead", "error", err)
 		}

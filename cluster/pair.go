@@ -51,7 +51,7 @@ type PairState struct {
 	// LacksAddress means that this host has lost its cluster address. The peer's beacons say the same of its host.
 	LacksAddress, PeerLacksAddress bool
 
-	Alone, PeerAlone bool // serves without a majority lease
+	Alone, PeerAlone bool // serves the VIPs outside groups without a majority lease; see also GroupState.Alone
 	PeerServes       bool // by its beacons, alone or not
 	HearsPeer        bool // on any path
 	HeardByPeer      bool
@@ -145,7 +145,7 @@ func (h *pairHalf) updatePair(answers map[string]hello) error {
 		return err
 	}
 	p, other := h.pairing(rec.Peer.ID, answers)
-	p.Majority = h.pair.hasMajority()
+	p.Majority = h.pair.hasMajority() && h.pair.owners().alone.Groups() == 0
 	next := rec.Peer
 	switch p.Peer() {
 	case "":

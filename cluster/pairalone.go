@@ -25,15 +25,15 @@ func (n *Node) Alone() error {
 	if !n.raft.paired.Load() {
 		return nil
 	}
-	s, _ := n.pair.state()
-	if !s.Alone && !s.PeerAlone {
+	s, o := n.pair.state()
+	if o.alone|o.peerAlone == 0 {
 		return nil
 	}
 	// After a planned move or the peer's return, one of two connected nodes serves alone for a moment.
 	if _, answers := n.book.lastAnswers()[s.Peer]; s.HeardByPeer && (answers || n.raft.leader().ID != "") {
 		return nil
 	}
-	if s.Alone {
+	if s.Alone || !s.PeerAlone && o.alone != 0 { // each half may serve some groups; both then name the one with the other VIPs
 		return &AloneError{Server: n.cfg.Node, Other: s.PeerName, Local: true}
 	}
 	return &AloneError{Server: s.PeerName, Other: n.cfg.Node}

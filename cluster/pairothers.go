@@ -61,15 +61,15 @@ type meeting struct {
 	relation pair.Relation
 }
 
-// meet passes the beacons to the rules, and ends a majority lease that they suspend.
+// meet passes the beacons to the rules, and ends the majority leases that they suspend.
 func (p *pairOwner) meet(now time.Duration, self pair.Self, heard []beacon.Message) (met []meeting) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.machine
-	m.Introduce(self)
-	for _, b := range heard {
+	p.rules.Introduce(self)
+	for i := range heard {
+		b := &heard[i]
 		from := b.Sender()
-		relation := m.Meet(now-m.Interval()/2, from, b.Beacon) // it arrived since the last tick
+		relation := p.rules.Meet(now-p.leaders().machine().Interval()/2, from, b.Beacon, &b.Shares) // it arrived since the last tick
 		if b.From == p.peer.ID {
 			p.peerAlone = b.Alone
 		}
@@ -77,9 +77,11 @@ func (p *pairOwner) meet(now time.Duration, self pair.Self, heard []beacon.Messa
 			met = append(met, meeting{from, relation})
 		}
 	}
-	if m.Suspended(now) && p.majority != 0 {
-		p.majority, p.permit = 0, m.Until()
-		p.push()
+	for s := range p.inUse() {
+		if p.suspended(now) && s.majority != 0 {
+			s.majority, s.permit = 0, s.machine().Until()
+			s.push()
+		}
 	}
 	return met
 }
@@ -103,7 +105,7 @@ func (r *pairRunner) follow(met []meeting) error {
 
 // others returns PairState.Others. The caller must hold mu.
 func (p *pairOwner) others(now time.Duration) (list []OtherDirector) {
-	for _, o := range p.machine.Others(now) {
+	for _, o := range p.leaders().machine().Others(now) {
 		d := OtherDirector{ID: o.ID, Name: o.Name, Address: o.Address, Serves: o.Serves, Conflict: o.Relation != pair.Stranger, Yields: o.Yields}
 		if o.ID == p.peer.ID {
 			d.Name = cmp.Or(d.Name, p.peer.Name)

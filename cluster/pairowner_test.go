@@ -13,10 +13,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-// half is a pairOwner with a clock of its own. It is also its Owner.
+// half is a pairSlot with a clock of its own. It is also its Owner.
 type half struct {
 	nobody
-	p       *pairOwner
+	p       *pairSlot
 	now     time.Duration
 	until   time.Duration
 	tenures []string
@@ -28,8 +28,8 @@ const halfLease = 300 * time.Millisecond
 
 func newHalf() *half {
 	h := &half{now: time.Hour}
-	h.p = &pairOwner{Owner: h, now: func() time.Duration { return h.now }, length: halfLease, peer: entry{ID: "b", Name: "d2"}}
-	h.p.machine = pair.New(halfLease, true, h.now, 0)
+	h.p = newPairOwner(h, func() time.Duration { return h.now }, halfLease, 0).leaders()
+	h.p.peer, h.p.rules, h.p.told = entry{ID: "b", Name: "d2"}, pair.NewSlots(pair.New(halfLease, true, h.now, 0)), 0
 	return h
 }
 
@@ -126,7 +126,7 @@ func TestNoGrantWhileTheFenceIsOpen(t *testing.T) {
 
 func TestEndsOfServingAlone(t *testing.T) {
 	for want, end := range map[string]func(*half){
-		"alone/barred":  func(h *half) { h.p.setFitness(Fitness{Barred: true}.Bounded(), lease.WitnessClass) },
+		"alone/barred":  func(h *half) { h.p.setFitness(Fitness{Barred: true}.Bounded(), lease.WitnessClass, true) },
 		"alone/stalled": func(h *half) { h.now += 2 * halfLease; h.run(1, nil) },
 		"alone/yielded": func(h *half) { h.run(halfLease+halfLease/6, &pair.Beacon{State: pair.Claiming, HearsGateway: true}) },
 	} {

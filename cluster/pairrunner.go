@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // pathPatience is how long a path may be silent, beyond one lease, before State names it.
@@ -77,7 +78,7 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 	return group.Wait()
 }
 
-// A pairRunner runs this node's pair.Machine. Only one goroutine uses it.
+// A pairRunner runs this node's pair.Slots. Only one goroutine uses it.
 type pairRunner struct {
 	*pairHalf
 	paths  *beacon.Paths
@@ -89,7 +90,10 @@ type pairRunner struct {
 }
 
 // pairView is what others must be told of when it changes.
-type pairView struct{ serves, alone, peerAlone, hears, deaf bool }
+type pairView struct {
+	pairOwners
+	hears, deaf bool
+}
 
 // setPeer begins the rules, or goes on with another peer. The zero entry ends them.
 func (r *pairRunner) setPeer(peer entry) {
@@ -103,22 +107,24 @@ func (r *pairRunner) setPeer(peer entry) {
 	p.mu.Lock()
 	now := p.now()
 	if peer.ID != r.peer.ID {
-		p.peerAlone, p.began = false, now
+		p.peerAlone, p.began = 0, now
 	}
 	if peer.ID == "" || r.peer.ID == "" {
-		p.machine, p.permit = nil, 0
+		p.rules = nil
 		if peer.ID != "" {
-			p.machine = pair.New(p.length, r.id < peer.ID, now, r.number)
-			leases := r.identity.Get().PairLeases
-			p.machine.Recall(leases.Longest)
-			p.machine.RecallPeer(leases.Peer)
+			m, leases := pair.New(p.length, r.id < peer.ID, now, r.number), r.identity.Get().PairLeases
+			m.Recall(leases.Longest)
+			m.RecallPeer(leases.Peer)
+			p.rules = pair.NewSlots(m)
 		}
-		if now >= p.majority {
-			p.end(now, Tenure{Fall: lease.Stopped})
-		} else if p.machine != nil {
-			p.machine.Majority(now, p.majority)
+		for s := range p.inUse() {
+			if s.permit = 0; now >= s.majority {
+				s.end(now, Tenure{Fall: lease.Stopped})
+			} else if p.rules != nil {
+				s.machine().Majority(now, s.majority)
+			}
+			s.push()
 		}
-		p.push()
 	}
 	p.peer, p.paths, r.peer = peer, r.paths, peer
 	p.mu.Unlock()
@@ -179,9 +185,12 @@ func (r *pairRunner) tell(view pairView) {
 	if view.deaf != before.deaf && r.cfg.Pair.PeerDeaf != nil {
 		r.cfg.Pair.PeerDeaf(view.deaf)
 	}
-	if view.alone && !before.alone {
+	if view.serves.Groups()&^before.serves != 0 || view.alone.Groups() != before.alone.Groups() {
+		r.lease.advanceSoon() // a director with a permit asks for the lease
+	}
+	if view.alone != 0 && before.alone == 0 {
 		r.log.Warn("this node serves alone", "peer", r.peer.Name, "hears_peer", view.hears)
-	} else if before.alone && !view.alone {
+	} else if before.alone != 0 && view.alone == 0 {
 		r.log.Info("this node no longer serves alone")
 	}
 	r.wakeLeader.Send()
@@ -192,52 +201,37 @@ func (r *pairRunner) tell(view pairView) {
 func (p *pairOwner) decide(now time.Duration, gateway, hasTable, carrier bool) (out beacon.Message, ask bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := p.machine
 	if gateway {
-		m.Gateway(now)
+		p.rules.Gateway(now)
 	}
-	m.Majority(now, p.majority)
-	m.Promised(p.promised)
-	class := uint8(min(p.told, lease.MaxClass))
-	// The class of a witness is that of a node that is barred, or stops.
-	if serves := m.Until() != 0; p.fitness.Class == lease.WitnessClass || !carrier || !serves && !hasTable {
-		class = pair.NotReady
+	for s := range p.inUse() {
+		s.machine().Majority(now, s.majority)
+		s.machine().Promised(s.promised)
 	}
-	out.Beacon = m.Tick(now, class, p.backed(now))
-	s := m.Sender()
+	out.Beacon, out.Shares = p.rules.Tick(now, func(id slot.ID) (uint8, bool) {
+		return p.slots[id].class(hasTable, carrier), p.slots[id].backed(now)
+	})
+	for s := range p.inUse() {
+		out.Alone = out.Alone.With(s.id, s.machine().Until() != 0 && now >= s.majority)
+	}
+	s := p.leaders().machine().Sender()
 	out.From, out.ClusterID, out.FormerID, out.Details = s.ID, s.Cluster, s.FormerID, s.Details
-	out.Alone = out.State == pair.Serving && now >= p.majority
-	return out, m.Ask(now)
+	return out, p.rules.Ask(now)
 }
 
-// extend passes the permit on, after its beacon was sent.
+// extend passes the permits on, after their beacon was sent.
 func (p *pairOwner) extend(term uint64) (view pairView, others []OtherDirector, announce bool, interval time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m, now, before := p.machine, p.now(), p.permit
-	m.Sent(now)
+	now, aside := p.now(), ""
 	others = p.others(now)
-	aside := slices.IndexFunc(others, func(o OtherDirector) bool { return o.Yields })
-	p.permit = m.Until()
-	serves := now < p.permit
-	switch {
-	case serves && !p.inTenure():
-		p.tenure = Tenure{Term: term, Rise: lease.Alone, Former: p.peer.Name, Leased: now}
-		p.Owner.Record(p.tenure)
-	case serves || before == 0 || now < p.majority:
-	case aside >= 0:
-		p.end(now, Tenure{Fall: lease.Yielded, Why: others[aside].Why})
-	case m.Own().Class == pair.NotReady:
-		p.end(now, Tenure{Fall: lease.Yielded, Why: "no VIP interface has a carrier, or the agent is shutting down"})
-	case m.Own().HearsPeer && (m.Peer().State != pair.Standby || m.Peer().Class < m.Own().Class):
-		p.end(now, Tenure{Fall: lease.Yielded, Heir: p.peer.Name})
-	default:
-		p.end(min(now, before), Tenure{Fall: lease.Stalled, Since: before - p.length})
+	if i := slices.IndexFunc(others, func(o OtherDirector) bool { return o.Yields }); i >= 0 {
+		aside = others[i].Why
 	}
-	// A lease that is being renewed lasts long enough, and each deadline wakes the Owner.
-	if p.permit != before && (!serves || !p.backed(now)) {
-		p.push()
+	for id := range p.rules.Used().All() {
+		p.slots[id].extendPermit(now, term, aside)
+		announce = p.rules.Of(id).Announce() || announce
 	}
-	view = pairView{serves: serves, alone: p.alone(now), peerAlone: p.peerServesAlone(now), hears: m.Own().HearsPeer, deaf: m.PeerIsDeaf()}
-	return view, others, m.Announce(), m.Interval()
+	m := p.leaders().machine()
+	return pairView{pairOwners: p.ownersAt(now), hears: m.Own().HearsPeer, deaf: m.PeerIsDeaf()}, others, announce, m.Interval()
 }

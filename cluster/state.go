@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // A State is the cluster as this node sees it at one moment.
@@ -117,8 +118,9 @@ func (n *Node) State() State {
 	}
 	state.Stretch, state.StretchObstacle = readLease(n.lease, (*lease.Machine).Stretch), n.stretchObstacle()
 	state.Active, state.ActiveName = state.Leader, state.LeaderName
-	var serves bool
-	state.Pair, serves = n.pair.state()
+	var halves pairOwners
+	state.Pair, halves = n.pair.state()
+	serves := halves.serves.Has(slot.Default)
 	n.networks.addTo(&state)
 	state.Pair.Wanted, state.Pair.Obstacle = n.cfg.Pair.Wanted, n.pairObstacle(n.book.lastAnswers())
 	if state.Holds = state.Holds || serves && !state.IsLeader && !state.Passes && !state.Outlives; state.Holds || state.Outlives {

@@ -40,16 +40,17 @@ func appendDetails(b []byte, d *pair.Details) []byte {
 	return appendTexts(append(b, d.Run.Hops, flags), detailTexts(d), maxDetailText)
 }
 
-// parseDetails returns the zero value unless b begins with complete details.
-func parseDetails(b []byte) (d pair.Details) {
+// parseDetails returns the zero values unless b begins with complete details.
+func parseDetails(b []byte) (d pair.Details, rest []byte) {
 	if len(b) < detailsSize {
-		return d
+		return d, nil
 	}
 	field := func(i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
 	d.Run.ID, d.Run.Began, d.Run.Moves, d.Echo, d.Clock, d.Index = field(0), int64(field(1)), field(2), field(3), int64(field(4)), field(5)
 	d.Run.Hops, d.Whole, d.Run.NewHost = b[48], b[49]&flagWhole != 0, b[49]&flagNewHost != 0
-	if _, ok := parseTexts(b[detailsSize:], detailTexts(&d), maxDetailText); !ok || !d.Known() {
-		return pair.Details{}
+	rest, ok := parseTexts(b[detailsSize:], detailTexts(&d), maxDetailText)
+	if !ok || !d.Known() {
+		return pair.Details{}, nil
 	}
-	return d
+	return d, rest
 }

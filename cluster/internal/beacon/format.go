@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // The format of a beacon. Numbers are big endian.
@@ -22,6 +23,7 @@ import (
 //	15 number, lease in nanoseconds, echo, and the heard slots of each kind, 8 bytes each
 //	63 From, ClusterID, FormerID, to and address, each after its length in 1 byte
 //	   the details; see appendDetails
+//	   the shares; see appendShares
 //	   fields of later releases, which this one skips
 //	   the first 16 bytes of an HMAC-SHA256 of all the above
 const (
@@ -64,8 +66,8 @@ type packet struct {
 	lacksAddress bool // the sender's host no longer has that address
 }
 
-func (p *packet) flags() [5]*bool {
-	return [...]*bool{&p.HearsPeer, &p.HearsGateway, &p.WasCutOff, &p.Alone, &p.lacksAddress}
+func (p *packet) flags(alone *bool) [5]*bool {
+	return [...]*bool{&p.HearsPeer, &p.HearsGateway, &p.WasCutOff, alone, &p.lacksAddress}
 }
 
 func (p *packet) texts() [5]*string {
@@ -107,7 +109,8 @@ func (c *codec) tag(key hash.Hash, body []byte) []byte {
 // encode overwrites b.
 func (c *codec) encode(b []byte, p *packet) []byte {
 	var flags byte
-	for i, set := range p.flags() {
+	alone := p.Alone.Has(slot.Default)
+	for i, set := range p.flags(&alone) {
 		if *set {
 			flags |= 1 << i
 		}
@@ -117,6 +120,7 @@ func (c *codec) encode(b []byte, p *packet) []byte {
 		b = binary.BigEndian.AppendUint64(b, v)
 	}
 	b = appendDetails(appendTexts(b, p.texts(), maxText), &p.Details)
+	b = appendShares(b, &p.Message)
 	binary.BigEndian.PutUint16(b[prefixSize:], uint16(len(b)+tagSize))
 	return append(b, c.tag(c.keys[0], b)...)
 }
@@ -143,12 +147,14 @@ func parse(b []byte) (packet, error) {
 	field := func(i int) uint64 { return binary.BigEndian.Uint64(b[15+8*i:]) }
 	p := packet{path: path{b[10], b[11]}, echo: field(2), heard: pathSet{field(3), field(4), field(5)}}
 	p.State, p.Class, p.Number, p.Lease = pair.State(b[12]), b[13], field(0), time.Duration(field(1))
-	for i, set := range p.flags() {
+	var alone bool
+	for i, set := range p.flags(&alone) {
 		*set = b[14]&(1<<i) != 0
 	}
+	p.Alone = p.Alone.With(slot.Default, alone)
 	rest, ok := parseTexts(b[fixedSize:], p.texts(), maxText)
-	p.Details = parseDetails(rest)
-	if !ok || p.From == "" || p.path.kind >= kinds || p.path.slot >= maxSlots || p.State > pair.Serving ||
+	p.Details, rest = parseDetails(rest)
+	if !ok || !parseShares(rest, &p.Message) || p.From == "" || p.path.kind >= kinds || p.path.slot >= maxSlots || p.State > pair.Serving ||
 		p.Lease < 0 || p.Lease > maxLease || max(p.Number, p.echo) > math.MaxInt64 {
 		return packet{}, errMalformed
 	}

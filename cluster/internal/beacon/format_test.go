@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 func keys(b ...byte) (all [][]byte) {
@@ -21,7 +22,7 @@ func keys(b ...byte) (all [][]byte) {
 var sample = packet{
 	Message: Message{
 		Beacon: pair.Beacon{Number: 7, State: pair.Serving, Class: 3, HearsPeer: true, WasCutOff: true, Lease: 300 * time.Millisecond},
-		From:   "a", ClusterID: "new", FormerID: "old", Alone: true,
+		From:   "a", ClusterID: "new", FormerID: "old", Alone: slot.Of(slot.Default),
 	},
 	path: path{byGateway, 63}, address: "10.9.0.11:7400", to: "b", echo: 9, heard: pathSet{1, 2, 4},
 }
@@ -69,6 +70,8 @@ func FuzzDecode(f *testing.F) {
 	good := c.encode(nil, &sample)
 	f.Add(good)
 	f.Add(good[:fixedSize])
+	shared := withShares(1, 32)
+	f.Add(c.encode(nil, &shared)[:len(c.encode(nil, &shared))-tagSize])
 	f.Add(c.encode(nil, &packet{Message: Message{From: string(make([]byte, maxText))}}))
 	f.Add(c.encode(nil, &packet{Message: Message{From: "a"}, path: path{kinds, maxSlots}}))
 	_, _, question := rawip.Question(netip.IPv4Unspecified(), netip.MustParseAddr("10.9.0.1"), []byte{2, 5: 0})

@@ -14,17 +14,19 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // Message is a beacon with its sender.
 type Message struct {
 	pair.Beacon
-	From      string // the node's id; Send sets it
-	ClusterID string // may be ""
-	FormerID  string // the cluster's id before its last recovery; may be ""
-	Alone     bool   // the sender serves without a majority lease
-	Address   string // of the sender's cluster port; Drain sets it
+	From      string   // the node's id; Send sets it
+	ClusterID string   // may be ""
+	FormerID  string   // the cluster's id before its last recovery; may be ""
+	Alone     slot.Set // what the sender serves without a majority lease
+	Address   string   // of the sender's cluster port; Drain sets it
 	Details   pair.Details
+	Shares    pair.Shares // sent only with Details
 }
 
 // Sender returns what m says about its sender.

@@ -34,6 +34,8 @@
 // throughout the last 4 L, beacons could pass within L/6 both ways, or one way from a director
 // whose gateway answers. Otherwise both may serve, until at most 4 L after the repair.
 //
+// Each slot has a Machine of its own, and the guarantee holds for each. See Slots.
+//
 // The gateway is asked at most every 250 ms. If L is shorter, it must have answered for that much
 // longer.
 //

@@ -53,6 +53,16 @@ func (m *Machine) Meet(now time.Duration, from Sender, b Beacon) Relation {
 	if from.ID == m.self.Peer {
 		m.Hear(now, b)
 	}
+	return m.heed(now, from, b, m.sideServes(now))
+}
+
+// sideServes reports whether this director or its partner serves.
+func (m *Machine) sideServes(now time.Duration) bool {
+	return m.own.State == Serving || m.self.Partner != "" && m.PeerServes(now)
+}
+
+// heed is the rest of Meet. serves says whether this director's side serves.
+func (m *Machine) heed(now time.Duration, from Sender, b Beacon, serves bool) Relation {
 	o := m.other(&from)
 	if b.Number <= o.Beacon.Number {
 		return Unproven
@@ -69,7 +79,7 @@ func (m *Machine) Meet(now time.Duration, from Sender, b Beacon) Relation {
 	}
 	if o.Relation == Rival && m.self.mutual(&from) {
 		m.contested = now + listedLeases*m.leases.own
-	} else if m.standsAside(now, o) {
+	} else if m.standsAside(o, serves) {
 		o.aside = now + asideLeases*max(m.Longest(), limited(b.Lease))
 		m.aside = max(m.aside, o.aside)
 	}
@@ -93,10 +103,10 @@ func (m *Machine) other(from *Sender) *Other {
 }
 
 // standsAside reports whether this director leaves the VIPs to o. It never does so for a side that cannot serve.
-func (m *Machine) standsAside(now time.Duration, o *Other) bool {
+func (m *Machine) standsAside(o *Other, serves bool) bool {
 	s, b := &m.self, &o.Beacon
 	able := b.State != Standby || b.HearsPeer && b.Class != NotReady
-	serves, other := m.own.State == Serving || s.Partner != "" && m.PeerServes(now), b.State == Serving
+	other := b.State == Serving
 	switch {
 	case o.Relation == Original || o.Relation == Successor:
 		return true

@@ -1,0 +1,118 @@
+package pair
+
+import (
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// A Share is the part of a Beacon that differs between slots.
+type Share struct {
+	State State
+	Class uint8
+}
+
+// Shares has the Share of each slot but the default one, whose Share is in the Beacon.
+type Shares struct {
+	Slots slot.Set // in the others, the sender is a standby that is not ready
+	Of    [slot.Count]Share
+}
+
+// in returns b as the machine of one slot hears it.
+func (s *Shares) in(b Beacon, id slot.ID) Beacon {
+	if s.Slots.Has(id) {
+		b.State, b.Class = s.Of[id].State, s.Of[id].Class
+	} else if id != slot.Default {
+		b.State, b.Class = Standby, NotReady
+	}
+	return b
+}
+
+// Slots is one director's Machine for each slot. They hear the same beacons and tick together, so their beacons differ
+// only in their Shares. The caller uses the methods of Slots where it has them, and otherwise those of each Machine.
+type Slots struct {
+	used     slot.Set
+	machines [slot.Count]*Machine
+}
+
+// NewSlots returns Slots with m, which is new, for the default slot.
+func NewSlots(m *Machine) *Slots {
+	return &Slots{used: slot.Of(slot.Default), machines: [slot.Count]*Machine{slot.Default: m}}
+}
+
+// Used returns the slots that have been passed to Of, or that the peer has named.
+func (s *Slots) Used() slot.Set { return s.used }
+
+// Of returns the machine of a slot. A new one is as if it had always run, with neither director ready.
+func (s *Slots) Of(id slot.ID) *Machine {
+	if !s.used.Has(id) {
+		m := *s.machines[slot.Default]
+		m.own.State, m.own.Class, m.peer.State, m.peer.Class = Standby, NotReady, Standby, NotReady
+		m.until, m.unsent, m.released, m.quiet, m.promised = never, never, never, never, never
+		m.challenged, m.rival, m.announce = false, false, false
+		s.used, s.machines[id] = s.used.With(id, true), &m
+	}
+	return s.machines[id]
+}
+
+func (s *Slots) each(f func(*Machine)) {
+	for id := range s.used.All() {
+		f(s.machines[id])
+	}
+}
+
+// Introduce is Machine.Introduce.
+func (s *Slots) Introduce(self Self) { s.each(func(m *Machine) { m.Introduce(self) }) }
+
+// Gateway is Machine.Gateway.
+func (s *Slots) Gateway(now time.Duration) { s.each(func(m *Machine) { m.Gateway(now) }) }
+
+// Recall is Machine.Recall.
+func (s *Slots) Recall(lease time.Duration) { s.each(func(m *Machine) { m.Recall(lease) }) }
+
+// Ask is Machine.Ask.
+func (s *Slots) Ask(now time.Duration) (ask bool) {
+	s.each(func(m *Machine) { ask = m.Ask(now) })
+	return ask
+}
+
+// Meet is Machine.Meet. Another cluster may number its groups differently, so rule 14 is about whole directors: one
+// that serves any slot serves, and one that stands aside does so in all.
+func (s *Slots) Meet(now time.Duration, from Sender, b Beacon, shares *Shares) Relation {
+	first, whole := s.machines[slot.Default], b
+	for id := range shares.Slots.All() {
+		whole.State, whole.Class = max(whole.State, shares.Of[id].State), min(whole.Class, shares.Of[id].Class)
+	}
+	if from.ID == first.self.Peer {
+		for id := range shares.Slots.All() {
+			s.Of(id) // before the first machine hears b
+		}
+		for id := range s.used.All() {
+			s.machines[id].Hear(now, shares.in(b, id))
+		}
+	}
+	serves := false
+	s.each(func(m *Machine) { serves = serves || m.sideServes(now) })
+	relation := first.heed(now, from, whole, serves)
+	s.each(func(m *Machine) { m.others, m.aside, m.contested = first.others, first.aside, first.contested })
+	return relation
+}
+
+// Tick calls Machine.Tick for each slot, with the arguments that judge returns.
+func (s *Slots) Tick(now time.Duration, judge func(slot.ID) (class uint8, backed bool)) (b Beacon, shares Shares) {
+	first := s.machines[slot.Default]
+	for id := range s.used.All() {
+		class, backed := judge(id)
+		if id == slot.Default {
+			b = first.Tick(now, class, backed)
+			continue
+		}
+		if first.Contested(now) && first.PeerServes(now) && first.Until() == 0 { // the two tables may differ
+			class = NotReady
+		}
+		if own := s.machines[id].Tick(now, class, backed); own.State != Standby || own.Class != NotReady {
+			shares.Slots, shares.Of[id] = shares.Slots.With(id, true), Share{own.State, own.Class}
+		}
+	}
+	return b, shares
+}
