@@ -1,0 +1,64 @@
+package grouplease
+
+import (
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// An Ask goes from each voting director to each voter, as often as a lease request and whenever it changes. Its slices
+// are shared, and must not be modified.
+type Ask struct {
+	Run    uint64        // identifies the sender's process
+	Sent   time.Duration // by the sender's clock; no two asks of a run have the same
+	Length time.Duration // of the promises that it asks for; at most timing.MaxLease
+	Usual  time.Duration // the sender's Timing.Lease; at most Length
+	Voters uint64        // a hash of the voters that the sender knows
+	Echo   uint64        // the receiver's newest Answer.Token
+
+	Wants slot.Set // the sender asks for these leases, or its fence may still be open for them
+	Holds slot.Set // those of Wants that it serves, or has served a moment ago
+	Shut  slot.Set // no earlier process of the sender has left a fence open for these
+
+	Words []Word // one for each of the sender's groups
+	Moves []Move // no slot is in two of them
+}
+
+// A Word is what a director says about itself and one group.
+type Word struct {
+	Slot slot.ID
+	// Fitness is damped. It has no Reasons, Settle or Fresh. Of Failed, only Class, Weights and Recent count.
+	Fitness lease.Fitness
+	Rank    int  // see Group
+	Able    bool // it could take the lease now: it has something to serve, is not barred, and a majority answers it
+	// Untried means that the director has just started, and knows of no owner yet. Fitness is then not damped, and
+	// counts only for choosing the first owner.
+	Untried bool
+}
+
+// A Move names the director that shall take over some of the sender's groups.
+type Move struct {
+	Slots slot.Set
+	Heir  string // id
+	Why   string // for the heir's Tenure; it may be cut short on the way
+}
+
+// An Answer says what a voter has promised for an Ask. An Ask may have several.
+type Answer struct {
+	Run    uint64        // of the Ask
+	Sent   time.Duration // of the Ask
+	Length time.Duration // of the promises; at most that of the Ask
+	// Token changes when the voter restarts, or hears another process of the director. An Ask that repeats it is
+	// therefore newer than all that the voter has promised before.
+	Token   uint64
+	Granted slot.Set
+	Busy    slot.Set // promised to another director, which serves them
+}
+
+// A Note limits what a restarted voter must assume about its earlier promises: those that were longer than Lease went
+// to these directors. The zero Note limits nothing.
+type Note struct {
+	Lease     time.Duration `json:"lease"`
+	Directors []string      `json:"directors"` // ids, sorted
+}
