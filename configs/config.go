@@ -213,6 +213,10 @@ type Hooks struct {
 
 	Servers, Services []HealthHook
 	FIFOs             []FIFO
+
+	// Groups has the hooks of groups with one owner, by name; see For. An entry has only Active, Standby, Fault, Then and
+	// KeepalivedArguments. The hooks outside of Groups follow the default group.
+	Groups map[string]Hooks
 }
 
 // API says where the agent serves its API.

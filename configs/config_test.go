@@ -21,6 +21,7 @@ import (
 var update = flag.Bool("update", false, "rewrite the generated part of docs/configuration.md")
 
 var compareAddr = cmp.Options{
+	cmp.Comparer(func(a, b ipvs.GroupNames) bool { return a == b }),
 	cmp.Comparer(func(a, b netip.Addr) bool { return a == b }),
 	cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b }),
 	cmp.Comparer(func(a, b netip.Prefix) bool { return a == b }),

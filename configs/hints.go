@@ -30,6 +30,7 @@ var examples = map[string]string{
 	"checks.ca":                        "{internal: /etc/ipvs-ha/ca.pem}",
 	"checks.certificates":              "{probe: {certificate: /etc/ipvs-ha/probe.pem, key: /etc/ipvs-ha/probe.key}}",
 	"hooks":                            "{active: [/usr/local/bin/announce, up]}",
+	"hooks.groups":                     "{web: {active: [/usr/local/bin/announce, up]}}",
 	"reconcile":                        "{interval: 10s}",
 	"timeouts":                         "{tcp: 15m}",
 	"groups":                           "{edge: {vips: [192.0.2.6], everywhere: true}}",

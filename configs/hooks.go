@@ -2,6 +2,7 @@ package configs
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -17,6 +19,7 @@ import (
 const (
 	MaxHookCommands  = 64     // of one of active, standby, fault and stop
 	MaxHealthHooks   = 10_000 // entries of servers, and of services
+	MaxHookGroups    = slot.Count - 1
 	MaxFIFOs         = 4
 	MaxFIFOInstances = 1024
 )
@@ -45,11 +48,12 @@ type FIFO struct {
 	Servers, Services *HealthHook // without commands; nil: no such lines
 }
 
-// An Instance is a name under which a FIFO gets the state of this director.
+// An Instance is a name under which a FIFO gets the state of this director. Group marks a sync group of keepalived.
 type Instance struct {
 	Name     string
 	Group    bool
-	Priority int // 1 to 255; 0 for a group
+	Priority int    // 1 to 255; 0 for a group
+	Follows  string // the group with one owner whose state it gets; empty: the default group
 }
 
 // commands reads a command, or a list of commands.
@@ -71,6 +75,44 @@ func (h *Hooks) commands(name string, first *[]string) reader {
 			h.Then[name] = all[1:]
 		}
 	}
+}
+
+// group reads an entry of hooks.groups.
+func (h *Hooks) group(name string) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		var g Hooks
+		before := len(f.errs)
+		f.keys(n, path, []key{
+			{name: "active", read: g.commands("active", &g.Active)},
+			{name: "standby", read: g.commands("standby", &g.Standby)},
+			{name: "fault", read: g.commands("fault", &g.Fault)},
+			{name: "keepalived_arguments", read: keepalivedArguments(&g.KeepalivedArguments)},
+		})
+		switch err := ipvs.CheckGroupName(name); {
+		case err != nil:
+			f.failAt(n, path, err.Error())
+		case name == slot.DefaultName:
+			f.failAt(n, path, "hooks.active, hooks.standby and hooks.fault follow the default group; move the commands there")
+		case len(h.Groups) == MaxHookGroups:
+			f.failAt(n, path, fmt.Sprintf("more than %d entries; a table has no more groups with one owner", MaxHookGroups))
+		case len(f.errs) == before && len(g.Commands()) == 0:
+			f.failAt(n, path, "needs active, standby or fault, such as {active: [/usr/local/bin/announce, up]}")
+		}
+		if h.Groups == nil {
+			h.Groups = map[string]Hooks{}
+		}
+		h.Groups[name] = g
+	}
+}
+
+// For returns the hooks for the role of this director in the group with that name, which may be default.
+func (h Hooks) For(group string) Hooks {
+	if group == slot.DefaultName {
+		return h
+	}
+	g := h.Groups[group]
+	g.Timeout, g.SkipStandby = h.Timeout, h.SkipStandby
+	return g
 }
 
 // limited reads a list of at most limit entries.
@@ -183,12 +225,13 @@ func fifoLines(to **HealthHook) reader {
 
 func instances(to *[]Instance) reader {
 	return limited(MaxFIFOInstances, func(f *file, path string, n *yaml.Node) {
-		var name, group string
+		var name, group, follows string
 		priority, before := 0, len(f.errs)
 		f.keys(n, path, []key{
 			{name: "name", read: text(&name, CheckInstanceName)},
 			{name: "group", read: text(&group, CheckInstanceName)},
 			{name: "priority", read: number(&priority, 1, 255)},
+			{name: "follows", read: text(&follows, ipvs.CheckGroupName)},
 		})
 		switch {
 		case len(f.errs) > before:
@@ -197,7 +240,10 @@ func instances(to *[]Instance) reader {
 		case name != "" && priority == 0:
 			priority = 100
 		}
-		*to = append(*to, Instance{Name: name + group, Group: group != "", Priority: priority})
+		if follows == slot.DefaultName {
+			follows = ""
+		}
+		*to = append(*to, Instance{Name: name + group, Group: group != "", Priority: priority, Follows: follows})
 	})
 }
 
@@ -221,6 +267,9 @@ func (h Hooks) Of(hook string) [][]string {
 // Commands returns the commands that are set.
 func (h Hooks) Commands() [][]string {
 	all := slices.Concat(h.Of("active"), h.Of("standby"), h.Of("fault"), h.Of("stop"))
+	for _, name := range slices.Sorted(maps.Keys(h.Groups)) {
+		all = append(all, h.Groups[name].Commands()...)
+	}
 	for _, one := range slices.Concat(h.Servers, h.Services) {
 		all = append(all, one.Up, one.Down)
 	}
@@ -232,7 +281,7 @@ func (h Hooks) Commands() [][]string {
 
 // AtStop reports whether a stopping agent may need the checker.
 func (h Hooks) AtStop() bool {
-	return len(h.Standby)+len(h.Stop) > 0 ||
+	return len(h.Standby)+len(h.Stop) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(h.Groups)), Hooks.AtStop) ||
 		slices.ContainsFunc(slices.Concat(h.Servers, h.Services), func(one HealthHook) bool { return one.DownAtStop }) ||
 		slices.ContainsFunc(h.FIFOs, func(p FIFO) bool { return len(p.Reader) > 0 })
 }

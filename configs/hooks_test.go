@@ -19,7 +19,7 @@ func TestHookForms(t *testing.T) {
 	}
 	h, p := c.Hooks, c.Hooks.FIFOs[0]
 	got := fmt.Sprintln(h.Commands(), h.SkipStandby, h.Servers, h.Services[0].Assume, p.Instances, p.Servers.Assume, p.Services == nil)
-	want := "[[/a x] [/b] [/c] [/d] [/e]] true [{tcp://10.9.0.100:80 10.9.0.21:0 [] [/c] up true}] down [{A false 100} {G true 0}] up true\n"
+	want := "[[/a x] [/b] [/c] [/d] [/e]] true [{tcp://10.9.0.100:80 10.9.0.21:0 [] [/c] up true}] down [{A false 100 } {G true 0 }] up true\n"
 	if got != want {
 		t.Errorf("%s, want %s", got, want)
 	}

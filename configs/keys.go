@@ -65,6 +65,7 @@ func (c *Config) keys() []key {
 		{"hooks.fault", c.Hooks.commands("fault", &c.Hooks.Fault), "none", "The command that runs when this director is standby and [lacks something that it needs](hooks.md#faults). When the fault ends, `hooks.standby` runs again."},
 		{"hooks.stop", c.Hooks.commands("stop", &c.Hooks.Stop), "none", "The command that runs when the agent stops, after `hooks.standby` if the director was active."},
 		{"hooks.standby_first", negated((*ipvs.Negated)(&c.Hooks.SkipStandby)), "true", "With `false`, only the hook of the new state runs, as with keepalived: `hooks.standby` does not run before `hooks.fault` and `hooks.stop`."},
+		{"hooks.groups", entries(c.Hooks.group), "{}", "[Commands for groups with one owner](hooks.md#hooks-for-groups), keyed by the group's name, such as `{web: {active: [/usr/local/bin/announce, up]}}`. An entry takes `active`, `standby`, `fault` and `keepalived_arguments`. At most 32."},
 		{"hooks.servers", healthHooks(&c.Hooks.Servers, true), "[]", "[Commands for real servers](hooks.md#hooks-for-servers-and-services) that go up or down, such as `[{down: [/usr/local/bin/page]}]`; at most 10,000 entries."},
 		{"hooks.services", healthHooks(&c.Hooks.Services, false), "[]", "The same for services that gain or lose their quorum."},
 		{"hooks.fifos", fifos(&c.Hooks.FIFOs), "[]", "[Named pipes](hooks.md#the-notify-fifo) that get a line in keepalived's format for each change; at most 4."},

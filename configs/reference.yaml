@@ -231,6 +231,9 @@ hooks:
   stop: [/usr/local/bin/announce, stop]
   # With false, standby does not run before fault and stop.
   standby_first: true
+  # Commands for groups with one owner, with the keys active, standby, fault and
+  # keepalived_arguments, such as {web: {active: [/usr/local/bin/announce, up]}}.
+  groups: {}
   # Commands for real servers that go up or down, such as
   # {service: "tcp://10.9.0.100:80", server: 10.9.0.21, up: [/bin/a], down: [/bin/b]}.
   # Without service or server, an entry is for all.

@@ -170,6 +170,12 @@ var configMeanings = map[string]string{
 	"fifos.servers":  "Whether the pipe gets lines for real servers: true, false, or a mapping with options.",
 	"fifos.services": "Whether the pipe gets lines for services: true, false, or a mapping with options.",
 
+	"NAME.active":               "The command that runs when this director has got the group's addresses, or a list of commands.",
+	"NAME.standby":              "The command that runs when this director has lost the group, and at startup, or a list of commands.",
+	"NAME.fault":                "The command that runs when this director does not own the group and lacks something that it needs for it, or a list of commands.",
+	"NAME.keepalived_arguments": "For keepalived notify scripts: the type and the name of the group's instance, such as [INSTANCE, VI_1].",
+
+	"instances.follows":  "The group with one owner whose state the lines show. Default: the default group.",
 	"instances":          "The names under which the pipe gets the state of this director.",
 	"instances.name":     "The name of a keepalived instance, such as VI_1.",
 	"instances.group":    "The name of a keepalived sync group, instead of name.",

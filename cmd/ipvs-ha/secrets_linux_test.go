@@ -46,6 +46,8 @@ hooks:
   standby: [DIR/fails, <hooks.standby>]
   fault: [DIR/fails, <hooks.fault>]
   stop: [DIR/fails, <hooks.stop>]
+  groups:
+    web: {active: [DIR/fails, <hooks.groups.NAME.active>], standby: [DIR/fails, <hooks.groups.NAME.standby>], fault: [DIR/fails, <hooks.groups.NAME.fault>]}
   servers: [{up: [DIR/fails, <hooks.servers.up>], down: [DIR/fails, <hooks.servers.down>], assume: nothing}]
   services: [{up: [DIR/fails, <hooks.services.up>], down: [DIR/passes, <hooks.services.down>], assume: nothing}]
   fifos: [{path: DIR/fifo, reader: [DIR/fails, <hooks.fifos.reader>], servers: true}]
@@ -76,7 +78,7 @@ services:
 var harmlessKeys = regexp.MustCompile(`^(` + strings.Join([]string{
 	`node|data_dir|sync\.(interface|group6?)|api\.(certificate|key|listen|metrics|socket)|cluster\.(address|join|name)`,
 	`checks\.(ca|socket|sources|certificates\.NAME\.(certificate|key))|vip\.(allow|interface|networks)`,
-	`hooks\.(keepalived_arguments|servers\.server|fifos\.(path|instances\.(group|name)))|mail\.(ca|from|helo|server|to|user)`,
+	`hooks\.((groups\.NAME\.)?keepalived_arguments|servers\.server|fifos\.(path|instances\.(follows|group|name)))|mail\.(ca|from|helo|server|to|user)`,
 	`track\.(file|gateway|interface|process|status|tcp|unit)`,
 	`checks\.NAME\.(address|network|source|dns\.(name|type)|exec\.run|grpc\.(host|service)|http\.(md5|method|status)|smtp\.helo)`,
 	`checks\.NAME\.(grpc\.|http\.)?tls\.(alpn|ca|cert|server_name)|groups\.NAME\.vips`,

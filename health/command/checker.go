@@ -57,10 +57,10 @@ type Checker struct {
 	commands  map[string][]string
 	log       *slog.Logger
 	running   chan struct{} // one element for each command
-	telling   chan struct{} // one element while a command of a hook runs
 	reporting chan struct{} // one element while a command for a server or a service runs
 	reading   chan struct{} // one element for each reader of a FIFO
 	attaching chan struct{} // one element for each command of vip.attach
+	telling   queues        // of the hooks for roles
 	holds     atomic.Int32
 	released  notify.Change // holds has decreased
 }
@@ -70,7 +70,7 @@ type Checker struct {
 func NewChecker(commands map[string][]string, log *slog.Logger) *Checker {
 	return &Checker{
 		commands: commands, log: log,
-		running: make(chan struct{}, MaxRunning), telling: make(chan struct{}, 1), attaching: make(chan struct{}, MaxAttaching),
+		running: make(chan struct{}, MaxRunning), attaching: make(chan struct{}, MaxAttaching),
 		reporting: make(chan struct{}, 1), reading: make(chan struct{}, maxReading),
 	}
 }
@@ -143,8 +143,10 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 		ctx, slots = r.Context(), c.reading
 	case q.sets("IPVS_HA_SERVICE"): // there may be thousands, which must not delay a role's hook
 		slots = c.reporting
-	case q.isHook(): // it waits until the previous one is dead, but not for health checks
-		slots = c.telling
+	case q.isHook(): // it waits until the previous one of its group is dead, but not for health checks
+		var leave func()
+		slots, leave = c.telling.enter(q.group())
+		defer leave()
 	case q.sets("IPVS_HA_VIP"): // a failover waits for it
 		slots = c.attaching
 	}

@@ -23,6 +23,16 @@ type request struct {
 // isHook reports whether the command is for a change of the director's state.
 func (q request) isHook() bool { return q.sets("IPVS_HA_STATE") }
 
+// group returns the group that a hook is for; "" is the default group.
+func (q request) group() string {
+	for _, variable := range q.Env {
+		if name, ok := strings.CutPrefix(variable, "IPVS_HA_GROUP="); ok {
+			return name
+		}
+	}
+	return ""
+}
+
 func (q request) sets(variable string) bool {
 	return slices.ContainsFunc(q.Env, func(v string) bool { return strings.HasPrefix(v, variable+"=") })
 }

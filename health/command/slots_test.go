@@ -20,6 +20,8 @@ func TestKindsOfHooksDoNotWaitForEachOther(t *testing.T) {
 		{"IPVS_HA_STATE=down", "IPVS_HA_SERVICE=tcp://10.9.0.100:80"},
 		{"IPVS_HA_FIFO=/run/fifo"},
 		{"IPVS_HA_STATE=active"},
+		{"IPVS_HA_STATE=active", "IPVS_HA_GROUP=a"},
+		{"IPVS_HA_STATE=active", "IPVS_HA_GROUP=b"},
 	} {
 		started := filepath.Join(t.TempDir(), "started")
 		running.Go(func() { _ = c.Tell(ctx, "sh", []string{`touch "$0"; sleep 100`, started}, env) })

@@ -25,8 +25,8 @@ var (
 		`vip\.(interface|networks\..+|allow\.\d+|fence|attach\.(timeout|(run|verify)\.0))`,
 		`track\.\d+\.(interface|gateway|process|unit|file|absent|tcp|status(\.\d+)?|match|min|max|primary|invert|`+timing+`|exec\.0)`,
 		`checks\.(socket|ca\..+|certificates\..+\.(certificate|key)|sources\..+|commands\.[^.]+\.0)`,
-		`hooks\.(timeout|standby_first|(active|standby|fault|stop)(\.0|\.\d+\.0))`,
-		`hooks\.(servers|services)\.\d+\.(service|server|assume|(up|down)\.0)|hooks\.fifos\.\d+\.(path|reader\.0)`,
+		`hooks\.(timeout|standby_first|(groups\.[^.]+\.)?(active|standby|fault|stop)(\.0|\.\d+\.0))`,
+		`hooks\.(servers|services)\.\d+\.(service|server|assume|(up|down)\.0)|hooks\.fifos\.\d+\.(path|reader\.0|instances\.\d+\.follows)`,
 		`notify\.\d+\.(url_file|format)|mail\.(server|events(\.\d+)?|tls|ca|password_file|timeout)`,
 		`api\.(socket|listen|certificate|key|metrics)`,
 	)
