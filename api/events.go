@@ -42,19 +42,20 @@ type SilentNode struct {
 type Event struct {
 	// ID is unique in the cluster, even after a restart. It ends with a number that increases with each event of a
 	// node.
-	ID      string    `json:"id"`
-	Time    time.Time `json:"time"` // by the node's clock, to the millisecond
-	Node    string    `json:"node"`
-	Kind    string    `json:"kind"`             // one word, such as active or standby; later versions may add kinds
-	Term    uint64    `json:"term,omitempty"`   // raft's term, for a role change
-	Cause   string    `json:"cause"`            // as text
-	By      string    `json:"by,omitempty"`     // the caller of an operation; Cause names it too
-	Reason  string    `json:"reason,omitempty"` // that the caller gave
-	To      string    `json:"to,omitempty"`     // the intended successor, if the node stepped down for a planned move
-	From    string    `json:"from,omitempty"`   // the moment from which the first step is counted
-	Steps   []Step    `json:"steps,omitempty"`
-	TotalMS int64     `json:"total_ms,omitempty"` // sum of the steps
-	Groups  []string  `json:"groups,omitempty"`   // of anycast addresses, for serving, reserve and withdrawn; the first 100
+	ID       string    `json:"id"`
+	Time     time.Time `json:"time"` // by the node's clock, to the millisecond
+	Node     string    `json:"node"`
+	Kind     string    `json:"kind"`             // one word, such as active or standby; later versions may add kinds
+	Term     uint64    `json:"term,omitempty"`   // raft's term, for a role change
+	Cause    string    `json:"cause"`            // as text
+	By       string    `json:"by,omitempty"`     // the caller of an operation; Cause names it too
+	Reason   string    `json:"reason,omitempty"` // that the caller gave
+	To       string    `json:"to,omitempty"`     // the intended successor, if the node stepped down for a planned move
+	From     string    `json:"from,omitempty"`   // the moment from which the first step is counted
+	Steps    []Step    `json:"steps,omitempty"`
+	TotalMS  int64     `json:"total_ms,omitempty"`  // sum of the steps
+	Groups   []string  `json:"groups,omitempty"`    // for serving, reserve and withdrawn; the first 100
+	OneOwner bool      `json:"one_owner,omitempty"` // each of Groups has one owner; otherwise they are anycast groups
 }
 
 // Step is one part of an event, such as the start of the sync daemon in a failover.

@@ -1165,7 +1165,7 @@ components:
       properties:
         now: {type: string, format: date-time}
         periods: {type: array, maxItems: 500, items: {$ref: "#/components/schemas/Period"}, description: "The role of the active director, oldest first, without a hole. Periods overlap if clocks differ, or if both halves of a pair served."}
-        groups: {type: array, maxItems: 500, items: {$ref: "#/components/schemas/Period"}, description: "When a director served a group of anycast addresses, oldest first."}
+        groups: {type: array, maxItems: 500, items: {$ref: "#/components/schemas/Period"}, description: "When a director served a group, oldest first. A group with one owner also has the periods in between, as in periods."}
         silent: {type: array, items: {$ref: "#/components/schemas/SilentNode"}}
     Period:
       type: object
@@ -1174,6 +1174,7 @@ components:
         state: {type: string, description: "serving; moving: between two directors in a planned move; nobody; or unknown: the events of a director that may have served are missing."}
         node: {type: string}
         group: {type: string}
+        one_owner: {type: boolean, description: "The group has one owner. Absent for an anycast group."}
         start: {type: string, format: date-time, description: "By the node's clock."}
         end: {type: string, format: date-time, description: "Missing if the period goes on."}
         cause: {type: string, description: "Of the start, as text."}
@@ -1670,7 +1671,8 @@ components:
         steps: {type: array, items: {$ref: "#/components/schemas/Step"}}
         total_ms: {type: integer, description: "The sum of the steps."}
         to: {type: string, description: "The intended successor, if the node stepped down for a planned move."}
-        groups: {type: array, maxItems: 100, items: {type: string}, description: "The groups of anycast addresses, for serving, reserve and withdrawn."}
+        groups: {type: array, maxItems: 100, items: {type: string}, description: "For serving, reserve and withdrawn. Groups that change together for the same cause share one event."}
+        one_owner: {type: boolean, description: "Each of groups has one owner. Absent for anycast groups."}
     Step:
       type: object
       required: [name, ms]

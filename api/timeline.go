@@ -39,6 +39,7 @@ type Period struct {
 	State    string    `json:"state"`
 	Node     string    `json:"node,omitempty"` // that served
 	Group    string    `json:"group,omitempty"`
+	OneOwner bool      `json:"one_owner,omitempty"` // Group is no anycast group
 	Start    time.Time `json:"start"`
 	End      time.Time `json:"end,omitzero"` // zero: it goes on
 	Cause    string    `json:"cause"`        // of the start, as text

@@ -41,8 +41,8 @@ const (
 	AddressRestored     = "address-restored"
 	ForeignAnnouncement = "foreign-announcement"
 
-	Serving   = "serving" // a group of anycast addresses
-	Reserve   = "reserve"
+	Serving   = "serving" // a group; Active and Standby are those of the default group
+	Reserve   = "reserve" // only an anycast group
 	Withdrawn = "withdrawn"
 
 	ServersDown = "servers-down" // only on the active director

@@ -1,6 +1,7 @@
 package roleevents
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,9 +11,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
-func riseCause(t cluster.Tenure) string {
+func riseCause(id slot.ID, t cluster.Tenure) string {
+	if id != slot.Default && t.Rise != lease.Alone { // a group has no election to explain
+		return servingCause(id, t)
+	}
 	switch t.Rise {
 	case lease.Succession:
 		return fmt.Sprintf("succeeded %s, whose lease ended; this node called the election", t.Former)
@@ -38,11 +43,13 @@ func riseCause(t cluster.Tenure) string {
 // reasonOf returns why the former leader handed over. An older release begins the reason with its own name.
 func reasonOf(t cluster.Tenure) string { return strings.TrimPrefix(t.Reason, t.Former+": ") }
 
-// servingCause returns in a few words why this node became the active director.
-func servingCause(t cluster.Tenure) string {
+// servingCause returns in a few words why this node became the owner of a slot.
+func servingCause(id slot.ID, t cluster.Tenure) string {
 	switch t.Rise {
 	case lease.Succession:
-		return fmt.Sprintf("succeeded %s, whose lease ended", t.Former)
+		if t.Former != "" {
+			return fmt.Sprintf("succeeded %s, whose lease ended", t.Former)
+		}
 	case lease.Handover:
 		cause := "took over from " + t.Former
 		if t.Reason != "" {
@@ -56,15 +63,21 @@ func servingCause(t cluster.Tenure) string {
 	case lease.Resumption:
 		return "its lease had expired and was granted again"
 	}
-	if t.Former == "" {
+	switch {
+	case id != slot.Default:
+		return "got the lease; no owner was known before"
+	case t.Former == "":
 		return "elected; no leader was known before"
 	}
 	return fmt.Sprintf("elected after the former leader, %s", t.Former)
 }
 
-func fallCause(t cluster.Tenure) string {
+func fallCause(id slot.ID, t cluster.Tenure) string {
 	switch t.Fall {
 	case lease.Given:
+		if t.Heir == "" && id != slot.Default {
+			return "released the lease: " + t.Why
+		}
 		return fmt.Sprintf("released the lease for a transfer to %s: %s", t.Heir, t.Why)
 	case lease.Unheard:
 		if len(t.Silent) == 0 {
@@ -86,6 +99,9 @@ func fallCause(t cluster.Tenure) string {
 		return fmt.Sprintf("yielded the VIPs to %s, which claims them or is fitter; the two have no majority", t.Heir)
 	case lease.Stopped:
 		return "shut down without a handover"
+	}
+	if id != slot.Default {
+		return cmp.Or(t.Why, "the lease has ended")
 	}
 	return "a later term began"
 }

@@ -10,9 +10,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
-// An observation is the state of this node's role.
+// An observation is the state of this node's role, and of the VIPs of one slot.
 type observation struct {
 	now   time.Duration // since boot
 	role  role.Role
@@ -20,9 +21,11 @@ type observation struct {
 	held  int  // number of VIPs on the host
 }
 
-// A roleWatch returns an event when this node has become active, and when it is standby again. It
+// A roleWatch returns an event when this node has become the owner of a slot, and when that has ended. It
 // follows one tenure at a time.
 type roleWatch struct {
+	id      slot.ID
+	group   string // in the slot, if that has something to serve; otherwise no event is returned
 	witness bool
 	keeps   bool // this node takes VIPs
 
@@ -55,18 +58,56 @@ func (w *roleWatch) tell(t cluster.Tenure, now time.Duration) (told []api.Event)
 	w.tenure, w.phase, w.dueLate = t, rising, now+changeLimit
 	if t.Ended != 0 {
 		w.phase, w.shut, w.gone = falling, 0, 0
+		if w.group == "" { // its end has been told, or its beginning has not
+			w.phase = resting
+		}
+	}
+	return told
+}
+
+// follow notes which group is in the slot. A group that leaves it is withdrawn at once, because the lease may go on for
+// the next one.
+func (w *roleWatch) follow(s observation) (told []api.Event) {
+	slots, group := s.role.Slots, ""
+	if slots.Usable().Has(w.id) {
+		group = slots.Name(w.id)
+	}
+	if group == w.group {
+		return nil
+	}
+	holds := w.tenure.Leased != 0 && w.tenure.Ended == 0
+	if w.group != "" {
+		if w.phase == rising {
+			told = w.finish(s.now)
+		}
+		if holds || w.phase == falling {
+			cause := "no longer a group with one owner in the table"
+			if _, exists := slots.Named(w.group); exists {
+				cause = "no address is left that is not changing groups"
+			}
+			told = append(told, w.ofGroup(api.Event{Kind: events.Withdrawn, Time: time.Now(), Cause: cause}))
+		}
+	}
+	if w.group, w.phase = group, resting; holds {
+		w.phase, w.ready, w.up, w.dueLate = rising, 0, 0, s.now+changeLimit
 	}
 	return told
 }
 
 // look records the steps that are done, and returns the event of a complete phase.
 func (w *roleWatch) look(s observation) []api.Event {
-	done := false
+	told, done := w.follow(s), false
 	switch w.phase {
 	case resting:
-		return nil
+		return told
 	case rising:
-		if w.ready == 0 && s.role.Active && (s.role.Term >= w.tenure.Term || w.tenure.Rise == lease.Alone) { // a lone director has no term of its own
+		switch {
+		case w.ready != 0:
+		case w.id != slot.Default:
+			if s.role.Owns.Has(w.id) {
+				w.ready = s.now
+			}
+		case s.role.Active && (s.role.Term >= w.tenure.Term || w.tenure.Rise == lease.Alone): // a lone director has no term of its own
 			w.ready = s.role.Since
 		}
 		if w.up == 0 && s.owner {
@@ -83,14 +124,14 @@ func (w *roleWatch) look(s observation) []api.Event {
 		done = !w.keeps || w.gone != 0
 	}
 	if done || s.now >= w.dueLate {
-		return w.finish(s.now)
+		told = append(told, w.finish(s.now)...)
 	}
-	return nil
+	return told
 }
 
 // wait returns the time until look must be called again, if nothing changes in the meantime.
 func (w *roleWatch) wait(now time.Duration) time.Duration {
-	if w.phase == resting {
+	if w.phase == resting || w.group == "" {
 		return time.Hour
 	}
 	return max(w.dueLate-now, 0)
@@ -98,15 +139,22 @@ func (w *roleWatch) wait(now time.Duration) time.Duration {
 
 // finish returns the event that reports the current phase, listing the steps completed so far.
 func (w *roleWatch) finish(now time.Duration) []api.Event {
+	if w.group == "" {
+		return nil
+	}
 	t := w.tenure
 	event := api.Event{Term: t.Term}
 	switch w.phase {
 	case rising:
-		event.Kind, event.Cause = events.Active, riseCause(t)
+		event.Kind, event.Cause = events.Active, riseCause(w.id, t)
 		if w.witness {
 			event.Kind = events.Leader
 		}
-		from := mark{"elected", t.Elected}
+		from, stood, ready := mark{"elected", t.Elected}, "stood for election", w.ready
+		if w.id != slot.Default { // it has no election, and the sync daemons do not change for it
+			event.Kind, event.Time = events.Serving, time.Now()
+			from, stood, ready, t.Elected = mark{"lease granted", t.Leased}, "asked for the lease", 0, 0
+		}
 		switch {
 		case t.Rise == lease.Alone:
 			from, t.Leased = mark{"claim won", t.Leased}, 0
@@ -115,21 +163,23 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		case t.Freed != 0 && (t.Stood == 0 || t.Freed <= t.Stood):
 			from = mark{"lease ended", t.Freed}
 		case t.Stood != 0:
-			from = mark{"stood for election", t.Stood}
+			from = mark{stood, t.Stood}
 		}
 		event.From = from.name
-		steps := []mark{{"lease ended", t.Freed}, {"stood for election", t.Stood}, {"elected", t.Elected}, {"lease granted", t.Leased}, {"daemons ready", w.ready}, {"VIPs up", w.up}}
+		steps := []mark{{"lease ended", t.Freed}, {stood, t.Stood}, {"elected", t.Elected}, {"lease granted", t.Leased}, {"daemons ready", ready}, {"VIPs up", w.up}}
 		event.Steps, event.TotalMS = stepsSince(from, steps)
 		if w.keeps && w.up == 0 {
 			event.Cause += "; the VIPs are not up yet, see status"
 		}
 	case falling:
-		event.Kind, event.Cause = events.Standby, fallCause(t)
+		event.Kind, event.Cause = events.Standby, fallCause(w.id, t)
 		if t.Fall == lease.Given {
 			event.To = t.Heir
 		}
 		if w.witness {
 			event.Kind = events.Follower
+		} else if w.id != slot.Default {
+			event.Kind = events.Withdrawn
 		}
 		event.Time = time.Now().Add(t.Ended - now)
 		from := mark{"lease ended", t.Ended}
@@ -141,7 +191,15 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		return nil
 	}
 	w.phase = resting
-	return []api.Event{event}
+	return []api.Event{w.ofGroup(event)}
+}
+
+// ofGroup names the group in e, unless that is the default group.
+func (w *roleWatch) ofGroup(e api.Event) api.Event {
+	if w.id != slot.Default {
+		e.Term, e.Groups, e.OneOwner = 0, []string{w.group}, true
+	}
+	return e
 }
 
 // A mark is a step and the time since boot when it was done; 0: not done.

@@ -1,10 +1,9 @@
-// Package roleevents explains why this node got or lost the lease, and how long each step took. It turns that, and what
+// Package roleevents explains why this node got or lost a lease, and how long each step took. It turns that, and what
 // other programs do to the VIPs, into events. It only observes: nothing waits for it.
 package roleevents
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -33,17 +32,22 @@ type Watcher struct {
 	path    ingress.Path
 	role    role.Reader
 
-	tenures chan cluster.Tenure // from the cluster
-	// tenure is the newest tenure; nil = none. Only Run writes it. It is not part of the role, because a witness
+	tenures chan slotTenure // from the cluster
+	// tenure is the newest tenure of each slot; nil = none. Only Run writes it. It is not part of the role, because a witness
 	// has tenures too, and because each tenure must become an event.
-	tenure atomic.Pointer[cluster.Tenure]
-	// gotVIPs is the last time since boot at which this host went from no VIP to some. Only Run writes it.
-	gotVIPs atomic.Int64
+	tenure [slot.Count]atomic.Pointer[cluster.Tenure]
+	// gotVIPs is the last time since boot at which this host went from no VIP of a slot to some. Only Run writes it.
+	gotVIPs [slot.Count]atomic.Int64
+}
+
+type slotTenure struct {
+	id slot.ID
+	cluster.Tenure
 }
 
 // OfDirector returns the Watcher of a director.
 func OfDirector(e *events.Log, r role.Reader, path ingress.Path) *Watcher {
-	return &Watcher{events: e, role: r, path: path, tenures: make(chan cluster.Tenure, 64)}
+	return &Watcher{events: e, role: r, path: path, tenures: make(chan slotTenure, 8*slot.Count)}
 }
 
 // OfWitness returns the Watcher of a witness, which may lead but has neither a role nor VIPs.
@@ -53,30 +57,26 @@ func OfWitness(e *events.Log) *Watcher {
 	return w
 }
 
-// Serving reports how long this node has served without a break, and why. Both are zero if that is not known.
-func (w *Watcher) Serving() (lasted time.Duration, cause string) {
-	if t := w.tenure.Load(); t != nil && t.Ended == 0 {
-		return boottime.Now() - max(t.Leased, time.Duration(w.gotVIPs.Load())), servingCause(*t)
+// Serving reports how long this node has served a slot without a break, and why. Both are zero if that is not known.
+func (w *Watcher) Serving(id slot.ID) (lasted time.Duration, cause string) {
+	if t := w.tenure[id].Load(); t != nil && t.Ended == 0 {
+		return boottime.Now() - max(t.Leased, time.Duration(w.gotVIPs[id].Load())), servingCause(id, *t)
 	}
 	return 0, ""
 }
 
-// Predecessor returns the director that handed over to this serving node, or "".
-func (w *Watcher) Predecessor() string {
-	if t := w.tenure.Load(); t != nil && t.Ended == 0 && t.Rise == lease.Handover {
+// Predecessor returns the director that handed over a slot which this node serves, or "".
+func (w *Watcher) Predecessor(id slot.ID) string {
+	if t := w.tenure[id].Load(); t != nil && t.Ended == 0 && t.Rise == lease.Handover {
 		return t.Former
 	}
 	return ""
 }
 
-// Record receives the cluster's report of how this node became the leader, and how its leadership ended. It does
-// not block.
+// Record receives the cluster's report of how this node got the lease of a slot, and how that ended. It does not block.
 func (w *Watcher) Record(id slot.ID, t cluster.Tenure) {
-	if id != slot.Default {
-		return
-	}
 	select {
-	case w.tenures <- t:
+	case w.tenures <- slotTenure{id, t}:
 	default: // Run is blocked; the next tenure replaces this one
 	}
 }
@@ -84,31 +84,44 @@ func (w *Watcher) Record(id slot.ID, t cluster.Tenure) {
 // Run adds events until ended is closed, which is after the handover of a node that is shutting down.
 func (w *Watcher) Run(ctx context.Context, ended <-chan struct{}) error {
 	w.events.Add(api.Event{Kind: events.Started, Cause: w.events.StartCause()})
-	roles := roleWatch{witness: w.witness, keeps: w.path.TakesVIPs()}
-	var vips vipWatch
-	held := 0
+	var (
+		roles [slot.Count]roleWatch
+		held  slot.Set
+		vips  vipWatch
+	)
+	for id := range roles {
+		roles[id] = roleWatch{id: slot.ID(id), witness: w.witness, keeps: w.path.TakesVIPs()}
+	}
+	out := batch{add: w.events.Add}
+	tell := func(t slotTenure) {
+		w.tenure[t.id].Store(&t.Tenure)
+		now := boottime.Now()
+		out.take(now, roles[t.id].tell(t.Tenure, now))
+	}
 	stopping := ctx.Done()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		decided, r := w.role.Changed(), w.role.Get()
 		changed, s := w.path.Changed(), w.path.Status()
-		now := boottime.Now()
-		if held == 0 && s.HeldCount > 0 {
-			w.gotVIPs.Store(int64(now))
+		now, wait := boottime.Now(), time.Hour
+		for id := range slot.ID(slot.Count) {
+			if !r.Slots.InUse().Has(id) && roles[id].group == "" {
+				continue
+			}
+			own := s.Slot(id)
+			if !held.Has(id) && own.HeldCount > 0 {
+				w.gotVIPs[id].Store(int64(now))
+			}
+			held = held.With(id, own.HeldCount > 0)
+			out.take(now, roles[id].look(observation{now: now, role: r, owner: own.Owner, held: own.HeldCount}))
+			wait = min(wait, roles[id].wait(now))
 		}
-		held = s.HeldCount
-		seen := observation{now: now, role: r, owner: s.Owner, held: s.HeldCount}
-		for _, e := range slices.Concat(roles.look(seen), vips.look(now, s)) {
-			w.events.Add(e)
-		}
-		timer.Reset(min(roles.wait(now), vips.wait(now)))
+		out.take(now, vips.look(now, s))
+		timer.Reset(min(wait, vips.wait(now), out.release(now)))
 		select {
 		case t := <-w.tenures:
-			w.tenure.Store(&t)
-			for _, e := range roles.tell(t, boottime.Now()) {
-				w.events.Add(e)
-			}
+			tell(t)
 		case <-stopping:
 			stopping = nil
 			w.events.Add(api.Event{Kind: events.Stopping, Cause: stopCause(ctx)})
@@ -117,13 +130,13 @@ func (w *Watcher) Run(ctx context.Context, ended <-chan struct{}) error {
 				w.events.Add(api.Event{Kind: events.Stopping, Cause: stopCause(ctx)})
 			}
 			for len(w.tenures) > 0 {
-				for _, e := range roles.tell(<-w.tenures, boottime.Now()) {
-					w.events.Add(e)
-				}
+				tell(<-w.tenures)
 			}
-			for _, e := range roles.finish(boottime.Now()) {
-				w.events.Add(e)
+			now = boottime.Now()
+			for id := range roles {
+				out.take(now, roles[id].finish(now))
 			}
+			out.flush()
 			return nil
 		case <-changed:
 		case <-decided:

@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
@@ -218,9 +219,9 @@ func (r *Reporter) Own() api.NodeStatus {
 		status.Errors = append(status.Errors, api.ObjectError{Object: "cluster", Message: state.Waiting})
 	}
 	if r.director != nil && r.director.Report(&status, state) {
-		lasted, cause := r.tenure.Serving()
+		lasted, cause := r.tenure.Serving(slot.Default)
 		// The drain would read as if it still held. It may end just before the last VIP is up.
-		if former := r.tenure.Predecessor(); r.past.drainEnded(former, boottime.Now()-lasted-time.Second) {
+		if former := r.tenure.Predecessor(slot.Default); r.past.drainEnded(former, boottime.Now()-lasted-time.Second) {
 			cause = "took over from " + former + " for planned work, which has ended"
 		}
 		status.Serving = &api.Serving{Node: r.cfg.Node, Seconds: int64(lasted / time.Second), Cause: cause}
