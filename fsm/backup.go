@@ -59,6 +59,11 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 		last := saved.history[len(saved.history)-1]
 		origin.Unconfirmed, saved.table, saved.revision = s.revision, last.Table, last.Number
 	}
+	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
+	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
+	if saved.level == levelOwners && !saved.hadOwners() {
+		saved.level = levelExtended
+	}
 	var packed bytes.Buffer
 	zip := gzip.NewWriter(&packed)
 	if err := errors.Join(json.NewEncoder(zip).Encode(origin), writeSnapshot(zip, saved), zip.Close()); err != nil {
@@ -133,6 +138,9 @@ func (b *Backup) unpack(packed []byte) error {
 			return fmt.Errorf("revision %d is out of order, or not confirmed", r.Number)
 		}
 	}
+	if s.level < levelOwners && s.hadOwners() {
+		return fmt.Errorf("level %d has no groups with one owner", s.level)
+	}
 	for _, t := range s.tokens {
 		if err := t.check(); err != nil {
 			return fmt.Errorf("token %q: %w", t.Name, err)
@@ -195,6 +203,11 @@ func (b *Backup) Unrelated(s State) bool {
 
 // Directors returns the settings that differ from the defaults, sorted by name. They must not be modified.
 func (s State) Directors() []Director { return s.directors }
+
+// hadOwners reports whether the table, or one in the history, has a group with one owner.
+func (s State) hadOwners() bool {
+	return slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return hasOwners(r.Table.Groups()) })
+}
 
 // revisions returns the history or, if none is kept, the current table alone.
 func (s State) revisions() []*Revision {

@@ -116,7 +116,8 @@ func (d *digester) of(s State) Digest {
 		History   [][2]uint64   `json:"history,omitempty"`
 		Tokens    []Token       `json:"tokens,omitempty"`
 		Ahead     uint64        `json:"ahead,omitempty"`
-	}{d.objects.String(), s.table.Settings(), s.revision, s.level, s.term, s.directors, s.effective.Drains().List(), history, s.tokens, s.ahead})
+		Slots     storedSlots   `json:"slots,omitzero"`
+	}{d.objects.String(), s.table.Settings(), s.revision, s.level, s.term, s.directors, s.effective.Drains().List(), history, s.tokens, s.ahead, s.storedSlots()})
 	progress := uint64(s.level + len(s.answers))
 	if len(s.answers) == maxAnswers {
 		progress += s.answers[0].result.Index

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/ipvs-ha/ipvs-ha/ipvs"
+import (
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
 
 // Edit is a Request that applies changes to the operator's table, in order.
 type Edit []ipvs.Change
@@ -13,6 +17,9 @@ func (e Edit) check(Command) error {
 }
 
 func (e Edit) level() int {
+	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Groups != nil && hasOwners(*c.Groups) }) {
+		return levelOwners
+	}
 	for _, c := range e {
 		if extendsSync(c.Sync) || extendsVIPs(c.VIPs) || c.Groups != nil || c.Op == ipvs.SetGroups || c.Checks != nil && extendsChecks(*c.Checks) {
 			return levelExtended

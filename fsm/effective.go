@@ -19,6 +19,7 @@ func (s State) withTable(table ipvs.Table) State {
 	if table.Same(s.table) {
 		return s
 	}
+	before := s
 	s.table, s.effective, s.revision = table, s.effective.WithTable(table), s.index+s.ahead
-	return s
+	return s.withSlots(before)
 }

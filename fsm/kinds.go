@@ -8,7 +8,7 @@ import (
 )
 
 // Request is the task of a command: an Edit, a Replace, a Rollback, a Confirm, a Configure, a
-// DrainServers, a ChangeTokens, a Report or a Raise. Each kind of request has a file of its own and
+// DrainServers, a ChangeTokens, a Report, a Placed or a Raise. Each kind of request has a file of its own and
 // a row in kinds.
 type Request interface {
 	// check returns an error if c is invalid in every state. c.Request is the receiver.
@@ -35,11 +35,12 @@ var kinds = []kind{
 	row[ChangeTokens](kind{name: "the tokens", field: func(e *envelope) *json.RawMessage { return &e.Tokens }, digest: 7, remembered: true}),
 	row[restore](kind{name: "the restore", field: func(e *envelope) *json.RawMessage { return &e.Restore }, digest: 8, remembered: true, replaces: true, staged: true}),
 	row[Report](kind{name: "the verdicts", field: func(e *envelope) *json.RawMessage { return &e.Report }}),
+	row[Placed](kind{name: "the end of a wait", field: func(e *envelope) *json.RawMessage { return &e.Placed }}),
 	row[Raise](kind{name: "the level", field: func(e *envelope) *json.RawMessage { return &e.Level }}),
 }
 
 // sections lists what a snapshot holds after the table and the answers, in this order.
-var sections = []section{levelSection, directorsSection, stagesSection, verdictsSection, drainsSection, historySection, tokensSection}
+var sections = []section{levelSection, directorsSection, stagesSection, verdictsSection, drainsSection, historySection, tokensSection, slotsSection}
 
 // kind describes one kind of request.
 type kind struct {
@@ -101,6 +102,7 @@ type envelope struct {
 	Confirmed  json.RawMessage `json:"confirmed,omitempty"` // a Confirm
 	Tokens     json.RawMessage `json:"tokens,omitempty"`
 	Restore    json.RawMessage `json:"restore,omitempty"`
+	Placed     json.RawMessage `json:"placed,omitempty"`
 
 	Time    time.Time    `json:"time,omitzero"`
 	Node    string       `json:"node,omitempty"`

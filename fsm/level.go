@@ -12,7 +12,7 @@ import (
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelExtended
+const MaxLevel = levelOwners
 
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
@@ -23,9 +23,11 @@ const (
 	levelHistory = 2
 	// levelTokens allows API tokens, and changes that are limited to a part of the table.
 	levelTokens = 3
-	// levelExtended allows restores, groups, the routes, rules and labels of VIPs, and further fields of
+	// levelExtended allows restores, anycast groups, the routes, rules and labels of VIPs, and further fields of
 	// checks and sync. Only a request that uses one of them may need it: other clusters can still downgrade.
 	levelExtended = 4
+	// levelOwners allows groups with one owner. Nothing else may need it.
+	levelOwners = 5
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower
@@ -105,6 +107,11 @@ func usesChecks(s *ipvs.Service) bool {
 }
 
 func hasChecks(d ipvs.Destination) bool { return d.Checks != "" || d.Backup }
+
+// hasOwners reports whether a group needs levelOwners.
+func hasOwners(groups ipvs.Groups) bool {
+	return slices.ContainsFunc(groups, func(g ipvs.Group) bool { return !g.Everywhere })
+}
 
 // extendsChecks reports whether a definition has a field of levelExtended.
 func extendsChecks(checks ipvs.Checks) bool {

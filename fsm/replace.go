@@ -14,6 +14,9 @@ type Replace ipvs.Document
 func (r Replace) check(Command) error { return nil }
 
 func (r Replace) level() int {
+	if hasOwners(r.Groups) {
+		return levelOwners
+	}
 	if extendsSync(r.Sync) || extendsVIPs(r.VIPs) || len(r.Groups) > 0 || extendsChecks(r.Checks) {
 		return levelExtended
 	}

@@ -50,6 +50,8 @@ type snapshotHead struct {
 	History   int        `json:"history,omitempty"`  // revisions
 	Tokens    int        `json:"tokens,omitempty"`
 	Ahead     uint64     `json:"ahead,omitempty"` // see State.Revision
+
+	Slots storedSlots `json:"slots,omitzero"`
 }
 
 type snapshotAnswer struct {

@@ -24,8 +24,8 @@ type State struct {
 	answers   []answer          // to the last maxAnswers remembered commands, oldest first; see remember
 	stages    []stage           // the most recently used is the last; see makeRoom
 	history   []*Revision
-	tokens    []Token // by name
-	slots     *slot.Map
+	tokens    []Token   // by name
+	slots     *slot.Map // see withSlots
 }
 
 // Revision returns the log index of the last command that changed the operator's table, or
@@ -76,7 +76,11 @@ func (s State) after(c Command, result *Result) (State, error) {
 			return s, reject(Conflict, fmt.Errorf("the table has revision %d, not %d: read the table again and repeat the edit", s.revision, *c.IfRevision))
 		}
 	}
-	return c.Request.apply(s, c, result)
+	next, err := c.Request.apply(s, c, result)
+	if err := next.checkWaiting(s, c.Request); err != nil {
+		return s, err
+	}
+	return next, err
 }
 
 // apply returns the state after the log entry data at index, and the answer. known holds
