@@ -37,7 +37,7 @@ func TestTableDocument(t *testing.T) {
 		"vips[].":          vipKeys(&ipvs.VIP{}),
 		"vips[].routes[].": routeKeys(&ipvs.Route{}),
 		"vips[].rules[].":  ruleKeys(&ipvs.Rule{}),
-		"groups.NAME.":     groupKeys(&ipvs.Group{}, new(string), new(string)),
+		"groups.NAME.":     groupKeys(&ipvs.Group{}, nil, new(string), new(string)),
 		"timeouts.":        timeoutKeys(&ipvs.Timeouts{}),
 		"checks.NAME.":     checkKeys(&ipvs.Check{}),
 		".tcp.":            tcpKeys(&ipvs.TCPCheck{}),

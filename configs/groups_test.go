@@ -50,10 +50,10 @@ func TestGroupsAreRefused(t *testing.T) {
 		"{edge: }":                   "groups.edge: has no value; want a group such as",
 		"{edge: {vips: }}":           "groups.edge.vips: has no value; want a list of addresses",
 		"{edge: {everywhere: true}}": "groups.edge.vips: needs at least one address",
-		"{edge: {prefer: [d1]}}":     "groups.edge.prefer: unknown key; want one of vips, everywhere, serve, fallback",
+		"{edge: {owner: d1}}":        "groups.edge.owner: unknown key; want one of vips, everywhere, serve, fallback",
 		"{edge: {serve: two}}":       `groups.edge.serve: "two" is not one of [all one]`,
 
-		"{edge: {vips: [192.0.2.6/24]}}":                              "groups.edge.vips[0]: an anycast address has no subnet; write 192.0.2.6",
+		"{edge: {vips: [192.0.2.6/24], everywhere: true}}":            "groups.edge.vips[0]: an anycast address has no subnet, network, label, routes or rules; write 192.0.2.6",
 		"{edge: {vips: [127.0.0.1], everywhere: true}}":               "groups.edge.vips[0]: address 127.0.0.1 is a loopback address",
 		"{Edge: {vips: [192.0.2.6], everywhere: true}}":               `"Edge" is not a name`,
 		"{default: {vips: [192.0.2.6], everywhere: true}}":            "the name default is reserved",

@@ -86,14 +86,18 @@ func writeVIPs(b *bytes.Buffer, v ipvs.VIPs) {
 		b.WriteString("vips:\n")
 	}
 	for _, vip := range v.List {
-		var p pairs
-		p.add("address", strconv.Quote(vip.Prefix.String()))
-		p.optional("network", vip.Network != "", strconv.Quote(vip.Network))
-		p.optional("label", vip.Label != "", strconv.Quote(vip.Label))
-		p.optional("routes", !vip.Routes.IsZero(), inlineEach(vip.Routes.Items(), routePairs))
-		p.optional("rules", !vip.Rules.IsZero(), inlineEach(vip.Rules.Items(), rulePairs))
-		fmt.Fprintf(b, "  - %s\n", inline(p))
+		fmt.Fprintf(b, "  - %s\n", inline(vipPairs(vip)))
 	}
+}
+
+func vipPairs(vip ipvs.VIP) pairs {
+	var p pairs
+	p.add("address", strconv.Quote(vip.Prefix.String()))
+	p.optional("network", vip.Network != "", strconv.Quote(vip.Network))
+	p.optional("label", vip.Label != "", strconv.Quote(vip.Label))
+	p.optional("routes", !vip.Routes.IsZero(), inlineEach(vip.Routes.Items(), routePairs))
+	p.optional("rules", !vip.Rules.IsZero(), inlineEach(vip.Rules.Items(), rulePairs))
+	return p
 }
 
 func inlineEach[T any](items []T, pairsOf func(T) pairs) string {
