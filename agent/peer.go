@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
@@ -21,6 +22,13 @@ func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]by
 			loop = a.balancer.loop
 		}
 		return a.replica.Applied(ctx, body, loop)
+	case peers.Placed:
+		return peers.Answer(ctx, method, body, func(ctx context.Context, q replica.PlacedRequest) (struct{}, error) {
+			if a.balancer == nil {
+				return struct{}{}, a.replica.Placed(ctx, q, nil)
+			}
+			return struct{}{}, a.replica.Placed(ctx, q, awaitPlaced(a.balancer.director))
+		})
 	case peers.Status:
 		status := a.reporter.Own()
 		if a.balancer != nil {
@@ -95,4 +103,13 @@ func (a *Agent) stream(ctx context.Context, _, method string, w io.Writer) error
 		return connsync.ErrNoConnections
 	}
 	return a.balancer.connections.Stream(ctx, method, w)
+}
+
+func awaitPlaced(director any) func(context.Context, uint64) error {
+	if d, ok := director.(interface {
+		AwaitPlaced(context.Context, uint64) error
+	}); ok {
+		return d.AwaitPlaced
+	}
+	return nil
 }

@@ -15,6 +15,7 @@ const (
 	Drainer     = "drainer"     // origin.Origin -> nothing; to the active director, before it is drained
 	Examine     = "examine"     // impact.Question -> impact.Answer: could the director take these VIPs?
 	NewVIPs     = "new-vips"    // newvips.Question -> newvips.Answer: have these VIPs started, or does another program have them?
+	Placed      = "placed"      // replica.PlacedRequest -> nothing, once the director has let go of the addresses that change groups
 	TakeOver    = "take-over"   // connections -> nothing; to the node that gets the lease next
 	Receive     = "receive"     // []vip.Uplink of the owner of the VIPs -> []vip.Uplink; to the node that gets the lease next
 

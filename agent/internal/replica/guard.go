@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
@@ -13,15 +14,15 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// guard returns what c, the command of w, does to traffic, or refuses it. It runs before the proposal, because it asks
-// the directors, and because log entries must keep the meaning that they have in older releases.
-func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Plan, error) {
+// guard returns what c, the command of w, does to traffic, and the addresses that will wait, or refuses it. It runs
+// before the proposal, because it asks the directors, and because log entries must keep the meaning that they have in older releases.
+func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Plan, []netip.Addr, error) {
 	before := r.machine.State()
 	after, err := before.Preview(c)
 	// Most writes are edits that leave the VIPs alone. They need not ask the leader.
 	if err != nil || len(w.Changes) == 0 || !before.Table().SameVIPs(after.Table()) {
 		if behind := r.awaitCommitted(ctx); behind != nil && !errors.Is(err, ipvs.ErrInvalid) {
-			return api.Plan{}, reply.Problem(behind)
+			return api.Plan{}, nil, reply.Problem(behind)
 		}
 		if now := r.machine.State(); now.Index() != before.Index() {
 			before = now
@@ -29,17 +30,20 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		}
 	}
 	if before.Answered(c.ID) { // a retry gets the first result
-		return api.Plan{}, nil
+		return api.Plan{}, nil, nil
 	}
 	if err != nil {
-		return api.Plan{}, reply.Problem(err)
+		return api.Plan{}, nil, reply.Problem(err)
 	}
 	if err := r.admitGroups(ctx, after); err != nil {
-		return api.Plan{}, err
+		return api.Plan{}, nil, err
+	}
+	if silent := r.checkDirectors(ctx, before, after); silent != "" {
+		return api.Plan{}, nil, api.NewProblem(api.Refused, "nothing was changed: "+silent)
 	}
 	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
 	if err := confine(w.Granted, before.Table(), after.Table(), plan); err != nil {
-		return plan, err
+		return plan, nil, err
 	}
 	var blocks []string
 	for _, warning := range plan.Warnings {
@@ -48,7 +52,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		}
 	}
 	if len(blocks) > 0 {
-		return plan, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
+		return plan, nil, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
 	}
 	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 {
 		err = limitVIPs(w, before.Table(), after.Table())
@@ -56,7 +60,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	if err == nil && w.Rollback != nil {
 		err = reply.Problem(before.CheckRollback(*w.Rollback, w.AllowDeletes))
 	}
-	return plan, err
+	return plan, after.Regrouped(before), err
 }
 
 // limitVIPs applies the limit on deletions to a write that removes VIPs. fsm counts only services, and only in a new

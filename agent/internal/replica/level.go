@@ -44,7 +44,11 @@ func (r *Replica) checkMembers(ctx context.Context, level int, what string) erro
 // admitGroups refuses a state with groups while a member is too old for them. It comes before the directors are asked,
 // because an older one would ignore the question, and so seem to agree.
 func (r *Replica) admitGroups(ctx context.Context, s fsm.State) error {
-	return r.checkMembers(ctx, fsm.Command{Request: fsm.Replace{Groups: s.Table().Groups()}}.Level(), "groups, which")
+	what := "groups, which"
+	if len(s.Table().Owned()) > 0 {
+		what = "groups with one owner, which"
+	}
+	return r.checkMembers(ctx, fsm.Command{Request: fsm.Replace{Groups: s.Table().Groups()}}.Level(), what)
 }
 
 // settleLimit enforces the limit of lost services here, and leaves it out of c, while a member may run

@@ -65,12 +65,16 @@ func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool
 	return plan
 }
 
-func (r *Replica) askDirectors(ctx context.Context, q impact.Question) []impact.Member {
-	limit := examineTimeout
+// askLimit returns how long a write may wait for the answers of the directors.
+func askLimit(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/3) // the write needs the rest
+		return min(examineTimeout, time.Until(deadline)/3) // the write needs the rest
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	return examineTimeout
+}
+
+func (r *Replica) askDirectors(ctx context.Context, q impact.Question) []impact.Member {
+	ctx, cancel := context.WithTimeout(ctx, askLimit(ctx))
 	defer cancel()
 	members := r.node.State().Members
 	answers := make([]impact.Member, len(members))

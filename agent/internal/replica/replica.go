@@ -56,7 +56,8 @@ type Replica struct {
 	setWhole context.CancelFunc
 	started  time.Time
 	changes  changeHistory
-	indexes  peers.Shared[uint64] // of the leader
+	indexes  peers.Shared[uint64]      // of the leader
+	awaited  atomic.Pointer[[]silence] // EndWaits writes it
 }
 
 // New returns a Replica.

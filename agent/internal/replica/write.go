@@ -41,7 +41,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 		}
 		command.Limit = &limit
 	}
-	plan, err := r.guard(ctx, w, command)
+	plan, moved, err := r.guard(ctx, w, command)
 	if err != nil {
 		return api.WriteResult{}, err
 	}
@@ -67,6 +67,9 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	written.Pending = r.awaitKernels(ctx, w.Wait, appliedRequest{
 		Index: index, Revision: result.Revision, Services: touched(w.Changes),
 	})
+	if w.Wait != api.WaitNone {
+		written.Pending = append(written.Pending, r.awaitServed(ctx, moved)...)
+	}
 	if i := slices.IndexFunc(plan.Warnings, func(w api.Warning) bool { return unfulfilled[w.Code] != "" }); i >= 0 && w.Wait != api.WaitNone {
 		written.Pending = append(written.Pending, api.PendingNode{Node: r.name, Reason: unfulfilled[plan.Warnings[i].Code]})
 	}
