@@ -37,7 +37,8 @@ type comparison struct {
 	onlyAdds bool // see Follower.OnlyAdds
 	partial  bool // active contains only the entries that the previous comparison found wrong
 	services services
-	use      func(*Connection) Use // nil = all entries are copies
+	use      func(*Connection) Use  // nil = all entries are copies
+	original func(*Connection) bool // see Follower.Originals; nil = none
 }
 
 // A finding is the result of a comparison.
@@ -116,7 +117,7 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 			return nil
 		}
 		offsets[k] = matched
-		carried := func() bool { return c.onlyAdds || c.useOf(own) == Own }
+		carried := func() bool { return c.carries(own) }
 		if !own.sameServer(r) {
 			if carried() {
 				f.unlike++
@@ -205,6 +206,14 @@ func (c comparison) judge(f *finding, r, own record) (replace bool) {
 // those of a client have the same key.
 func (c comparison) invalid(r record) bool {
 	return r.template() && binary.BigEndian.Uint32(r[12:]) == math.MaxUint32 && !c.services.owns(r) // both ports
+}
+
+// carries reports whether this kernel's entry may be in use, and must stay as it is.
+func (c comparison) carries(own record) bool {
+	if c.onlyAdds {
+		return c.original == nil || !c.original(new(own.connection()))
+	}
+	return c.useOf(own) == Own
 }
 
 func (c comparison) useOf(r record) Use {

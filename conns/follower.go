@@ -25,6 +25,8 @@ const (
 	idleShare = 80
 	// hurry divides the pause after lost messages. Directors that lose some all the time are overloaded already.
 	hurry = 10
+	// maxParked is more than the members of a cluster. Only those that have left can exceed it.
+	maxParked = 64
 )
 
 // A Target says where a [Follower] copies connections from, and how it reaches its kernel.
@@ -60,6 +62,9 @@ type Follower struct {
 	// OnlyAdds is for a kernel that carries connections itself. It gets the entries that it lacks, and longer
 	// timeouts, but none of its entries is replaced or removed.
 	OnlyAdds bool
+	// Originals limits OnlyAdds, and is called for each round. Its result gets what that of Uses gets, and reports whether
+	// the node with that id has the original of an entry, which then replaces a copy that differs.
+	Originals func(id string) func(*Connection) bool
 	// Services returns the operator's table, and the one that the kernels must have.
 	Services func() (written, effective ipvs.Table)
 	// Uses is called for each round. Its result says what this host does with an entry of its kernel, of which it gets the
@@ -75,6 +80,7 @@ type Follower struct {
 	status   atomic.Pointer[Status]
 	services atomic.Pointer[services] // of the last feed
 	unknown  map[key]int              // see comparison; only Run uses it
+	parked   map[string]map[key]int   // unknown of other targets, for Originals; only Run uses it
 	fetched  bool                     // a round has begun to read a table; only Run uses it
 }
 
@@ -163,7 +169,7 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 		retry = min(2*s.Pause, maxPause)
 	}
 	if s.Active != target.Active {
-		s, f.unknown = Status{Counts: s.Counts}, nil
+		s, f.unknown = Status{Counts: s.Counts}, f.exchange(s.Active, target.Active)
 	}
 	s.Active = target.Active
 	began := boottime.Now()
@@ -173,6 +179,9 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	c := comparison{active: told, unknown: f.unknown, onlyAdds: f.OnlyAdds, services: to.services}
 	if f.Uses != nil {
 		c.use = f.Uses()
+	}
+	if f.Originals != nil {
+		c.original = f.Originals(target.Active)
 	}
 	if err == nil {
 		proven, err = f.repair(ctx, to, &s, c, began)
@@ -189,6 +198,18 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	}
 	s.Took = boottime.Now() - began
 	return s
+}
+
+// exchange returns the value of unknown for the next target. A Follower with Originals visits its targets in turn.
+func (f *Follower) exchange(last, next string) map[key]int {
+	if f.Originals == nil {
+		return nil
+	}
+	if f.parked == nil || len(f.parked) > maxParked {
+		f.parked = map[string]map[key]int{}
+	}
+	f.parked[last] = f.unknown
+	return f.parked[next]
 }
 
 // fetch reads the table of the active director. In the first round, an empty kernel gets the connections
@@ -247,8 +268,19 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 
 // Take gives the records of [Newest] to the backup daemon d, and returns when the daemon has read them.
 func (f *Follower) Take(ctx context.Context, d ipvs.Daemon, records []byte) error {
+	return f.TakeOnly(ctx, d, records, func(*Connection) bool { return true })
+}
+
+// TakeOnly is like Take, but leaves out the entries that are not wanted. wanted gets what the result of Uses gets.
+func (f *Follower) TakeOnly(ctx context.Context, d ipvs.Daemon, records []byte, wanted func(*Connection) bool) error {
 	to, s := f.newFeed(ctx, d), snapshot{records: records}
-	err := s.each(func(_ int, r record) error { return to.offer(r) })
+	var c Connection
+	err := s.each(func(_ int, r record) error {
+		if c = r.connection(); !wanted(&c) {
+			return nil
+		}
+		return to.offer(r)
+	})
 	if err == nil {
 		err = to.finish(ctx)
 	}

@@ -81,7 +81,7 @@ func (s *Sync) clients() (*clients, error) {
 	for _, a := range addresses {
 		h.addresses[a.Prefix.Addr()] = true
 	}
-	for _, v := range h.table.VIPs() {
+	for _, v := range h.table.OwnedVIPs() {
 		h.vips[v.Prefix.Addr()] = true
 	}
 	outside := map[int]bool{} // the links of the VIPs' clients

@@ -37,7 +37,9 @@ func (s *Sync) openConnections() {
 		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.uses,
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
 	}
-	s.mesh.follower = &conns.Follower{Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true, Services: services}
+	s.mesh.follower = &conns.Follower{
+		Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true, Originals: s.original, Services: services,
+	}
 	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true) })
 	s.sender = livesync.NewSender(livesync.Config{
 		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed, Serves: func() bool { return s.role.Get().Serves },
@@ -53,6 +55,9 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 		return false
 	}
 	s.table.Observe(s.replica.State().Effective().Table())
+	if t := s.replica.State().Table(); len(t.Groups()) == 0 && (s.progress.synced || !s.Needed(t)) {
+		s.mesh.whole = boottime.Now()
+	}
 	s.source = s.copies(active, daemons)
 	s.standby.Set(s.source)
 	return s.source == conns.Target{}
@@ -79,7 +84,8 @@ func (s *Sync) Stream(ctx context.Context, stream string, w io.Writer) error {
 	case !ofGroups && s.role.Lease(slot.Default) <= boottime.Now():
 		return errors.New("this director is not the active one")
 	}
-	return conns.Write(ctx, w, s.connections(ofGroups))
+	o := s.owners(s.node.State())
+	return conns.Write(ctx, w, only{s.connections(ofGroups), func(c *conns.Connection) bool { return o.tells(c.Virtual.Addr()) }})
 }
 
 // connections returns a Reader of this kernel's connections to the addresses of groups, or of all others.
@@ -95,6 +101,22 @@ func (p part) Each(ctx context.Context, each func(*conns.Connection) error) erro
 	table := p.replica.State().Table()
 	return p.table.Each(ctx, func(c *conns.Connection) error {
 		if c.Virtual == ipvs.NudgeAddress || (table.GroupOf(c.Virtual.Addr()) != nil) != p.ofGroups {
+			return nil
+		}
+		return each(c)
+	})
+}
+
+// only is a Reader of those connections that are wanted.
+type only struct {
+	all    conns.Reader
+	wanted func(*conns.Connection) bool
+}
+
+// Each implements conns.Reader.
+func (o only) Each(ctx context.Context, each func(*conns.Connection) error) error {
+	return o.all.Each(ctx, func(c *conns.Connection) error {
+		if !o.wanted(c) {
 			return nil
 		}
 		return each(c)

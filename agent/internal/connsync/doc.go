@@ -5,6 +5,7 @@
 //   - copy.go gives a standby the connections that the daemons have not delivered;
 //   - clients.go tells which entries belong to its own clients;
 //   - mesh.go does so for groups, which all directors carry, and warmth.go decides when one knows enough to serve them;
+//   - owners.go tells who has the originals of the groups with one owner;
 //   - handover.go gives the newest ones to the next director in a planned move;
 //   - synced.go decides when a standby knows enough to be eligible;
 //   - guard.go is the only writer of the nftables table that says which hosts may send sync messages;

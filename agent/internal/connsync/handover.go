@@ -1,14 +1,16 @@
 package connsync
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/conns"
-	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -17,26 +19,89 @@ import (
 // their last packet. The master daemon of the kernel then sends a connection after up to 3 s.
 const newest = 5
 
-// HandOver gives the node with the id next, which is about to become active, the connections that it does not know
-// yet. It takes at most limit, and reports whether next lacks none.
+// heirs are the directors to which slots are moving. Slots that move together share the work.
+type heirs struct {
+	mu   sync.Mutex
+	byID map[string]*heir
+}
+
+type heir struct {
+	callers         int
+	slots           atomic.Uint64 // a slot.Set
+	handOver, flush peers.Shared[bool]
+}
+
+// join returns the heir with that id. The caller must call leave.
+func (h *heirs) join(id string) (one *heir, leave func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.byID == nil {
+		h.byID = map[string]*heir{}
+	}
+	one = cmp.Or(h.byID[id], &heir{})
+	h.byID[id] = one
+	one.callers++
+	return one, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if one.callers--; one.callers == 0 {
+			delete(h.byID, id)
+		}
+	}
+}
+
+// handOver returns the result of a call of give that began after this call did, and whose slots include id.
+func (h *heirs) handOver(ctx context.Context, id slot.ID, next string, give func(slot.Set) bool) bool {
+	one, leave := h.join(next)
+	defer leave()
+	one.slots.Or(uint64(slot.Of(id)))
+	given, _ := one.handOver.Ask(ctx, "", func() (bool, error) { return ctx.Err() == nil && give(slot.Set(one.slots.Load())), nil })
+	return given
+}
+
+// HandOver is HandOverSlot for slot.Default.
 func (s *Sync) HandOver(ctx context.Context, next string, limit time.Duration) (complete bool) {
+	return s.HandOverSlot(ctx, slot.Default, next, limit)
+}
+
+// HandOverSlot gives the node with the id next, which is about to own a slot, the connections of that slot that it does
+// not know yet. It takes at most limit, and reports whether next lacks none.
+func (s *Sync) HandOverSlot(ctx context.Context, id slot.ID, next string, limit time.Duration) (complete bool) {
 	if s.table == nil || !synchronises(s.replica.State().Table()) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if !s.sender.CanFlush(next) {
-		return s.give(ctx, next, s.connections(false), limit)
+	return s.heirs.handOver(ctx, id, next, func(slots slot.Set) bool {
+		moving := only{s.table, inSlots(s.replica.State().Table(), s.replica.State().Slots(), slots)}
+		if !s.sender.CanFlush(next) {
+			return s.give(ctx, next, moving, limit)
+		}
+		// The handshakes come first, because the daemon sends those that complete meanwhile.
+		given := s.give(ctx, next, conns.Opening(moving), limit/2)
+		return s.Flush(ctx, next) && given
+	})
+}
+
+// inSlots returns a function that reports whether an entry belongs to one of the slots.
+func inSlots(t ipvs.Table, m *slot.Map, slots slot.Set) func(*conns.Connection) bool {
+	return func(c *conns.Connection) bool {
+		a := c.Virtual.Addr()
+		// The template of a firewall mark has no address, and may be for any slot.
+		return c.Protocol == 0 || c.Virtual != ipvs.NudgeAddress && t.AnycastOf(a) == nil && slots.Has(m.Home(a))
 	}
-	// The handshakes come first, because the daemon sends those that complete meanwhile.
-	given := s.give(ctx, next, conns.Opening(s.connections(false)), limit/2)
-	return s.Flush(ctx, next) && given
 }
 
 // Flush makes the master daemon send what it holds, and reports whether the node with the id next has confirmed
 // that before ctx ended.
 func (s *Sync) Flush(ctx context.Context, next string) bool {
-	return s.sender != nil && s.sender.Flush(ctx, next)
+	if s.sender == nil {
+		return false
+	}
+	one, leave := s.heirs.join(next)
+	defer leave()
+	confirmed, _ := one.flush.Ask(ctx, "", func() (bool, error) { return s.sender.Flush(ctx, next), nil })
+	return confirmed
 }
 
 // give sends the newest connections in table to next, if reading them takes less than limit. It reports whether
@@ -55,15 +120,17 @@ func (s *Sync) give(ctx context.Context, next string, table conns.Reader, limit 
 	return complete && err == nil
 }
 
-// TakeOver gives this host's kernel the connections that the former active director hands over. The backup daemon
-// is still running at that time; see syncd.FlushTime.
+// TakeOver gives this host's kernel the connections that the former owner hands over, except those of slots that are
+// here already: its own are newer. The backup daemon is still running at that time; see syncd.FlushTime.
 func (s *Sync) TakeOver(ctx context.Context, records []byte) error {
 	daemon := s.backup()
 	if s.standby == nil || daemon == (ipvs.Daemon{}) {
 		return errors.New("no backup daemon is running")
 	}
-	if s.role.Lease(slot.Default) > boottime.Now() {
+	state := s.replica.State()
+	awaited := state.Slots().InUse() &^ s.leases()
+	if awaited == 0 {
 		return errors.New("this director is already active")
 	}
-	return s.standby.Take(ctx, daemon, records)
+	return s.standby.TakeOnly(ctx, daemon, records, inSlots(state.Table(), state.Slots(), awaited))
 }

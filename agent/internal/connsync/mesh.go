@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -14,32 +15,63 @@ import (
 const meshPoll = 250 * time.Millisecond
 
 // A mesh keeps the connections of groups, which every director may carry. It compares with one other director after
-// the other, and only adds.
+// the other, and removes nothing.
 type mesh struct {
 	follower *conns.Follower
 
-	touched time.Duration          // when Warm was last told of a leader; Warm writes it
-	cold    atomic.Int64           // when the director was last out of touch, since boot; Warm writes it
-	warmth  atomic.Pointer[warmth] // without its map; mergeConnections writes it
-	lost    atomic.Bool            // sync messages, since the last comparison began
+	// These are times since boot, and belong to the goroutine that calls Follow and Warm.
+	touched   time.Duration // the last call of Warm
+	received  time.Duration // the last call that found a backup daemon, or needed none
+	whole     time.Duration // when the table last had no groups, and this kernel lacked no connection
+	inherited time.Duration // the value of cold at which the groups appeared in such a kernel
+
+	cold   atomic.Int64             // when the director was last out of touch, since boot; Warm writes it
+	warmth atomic.Pointer[warmth]   // without its map; mergeConnections writes it
+	proven [slot.Count]atomic.Int64 // when this kernel last had all connections of a slot; mergeConnections writes it
+	lost   atomic.Bool              // sync messages, since the last comparison began
 }
 
 // Warm reports whether this kernel knows the connections of the groups, and otherwise what it waits for. A director that
 // is out of touch with the leader, or whose agent did not run for maxGap, may have missed some, and starts over. Only the
 // goroutine that calls Poll may call Warm, at least every PollInterval while the table has groups.
 func (s *Sync) Warm(inTouch bool) (warm bool, waits string) {
-	m, now := &s.mesh, boottime.Now()
+	m, now, table := &s.mesh, boottime.Now(), s.replica.State().Table()
+	if s.table == nil {
+		return true, ""
+	}
+	owned, needed := len(table.Anycast()) == 0, s.Needed(table)
+	if !needed || s.backup() != (ipvs.Daemon{}) {
+		m.received = now
+	}
+	if owned { // their leases need no leader, and neither do their records
+		inTouch = now-max(m.received, m.whole) <= maxGap && (!needed || inTouch || s.hearsOwners())
+	}
 	if !inTouch || now-m.touched > maxGap {
 		m.cold.Store(int64(now))
+		// The first groups get the owners that they prefer, and not those that finish a needless comparison first.
+		if inTouch && (!needed || now-m.whole <= maxGap) {
+			m.inherited = now
+		}
 	}
 	m.touched = now
-	if s.table == nil {
+	if owned && int64(m.inherited) == m.cold.Load() {
 		return true, ""
 	}
 	if w := m.warmth.Load(); w != nil && int64(w.began) == m.cold.Load() {
 		return w.warm, w.waits
 	}
 	return false, "connection sync is starting"
+}
+
+// hearsOwners reports whether each group with one owner is here, or with a director whose records arrive.
+func (s *Sync) hearsOwners() bool {
+	o, senders := s.owners(s.node.State()), s.receiver.Senders()
+	for id := range o.others {
+		if !senders[id].Works {
+			return false
+		}
+	}
+	return o.unknown == 0
 }
 
 // mergeConnections is the loop of the mesh.
@@ -56,10 +88,11 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 				w = warmth{began: cold}
 			}
 			var partners []partner
-			if synchronises(table) {
-				partners = s.partners()
-			}
 			now, was := boottime.Now(), w.warm
+			if synchronises(table) {
+				partners = s.partners(len(table.Anycast()) > 0)
+			}
+			m.prove(s.leases(), now)
 			next := w.step(now, partners)
 			m.warmth.Store(&warmth{began: w.began, warm: w.warm, waits: w.waits})
 			due := now-ended >= pause || now-ended >= pause/10 && m.lost.Load()
@@ -68,9 +101,16 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 			}
 			if daemon := s.backup(); next != "" && daemon != (ipvs.Daemon{}) && (due || !w.failing) {
 				m.lost.Store(false)
+				owned := s.owners(s.node.State()).others[next]
 				status := m.follower.Round(ctx, conns.Target{Active: next, Daemon: daemon})
+				owned &= s.owners(s.node.State()).others[next]
 				last, ended, pause = next, boottime.Now(), status.Pause
-				if proven := status.Failure == nil && status.Proven >= now; !w.warm {
+				proven := status.Failure == nil && status.Proven >= now
+				if proven {
+					m.prove(owned, now)
+					w.covered |= owned
+				}
+				if !w.warm {
 					if w.note(next, proven, status.Failure != nil); proven {
 						continue
 					}
@@ -87,14 +127,47 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 	}
 }
 
-// partners lists the other directors that are reachable, or linked.
-func (s *Sync) partners() (list []partner) {
-	senders := s.receiver.Senders()
-	for _, m := range s.node.State().Members {
+func (m *mesh) prove(slots slot.Set, at time.Duration) {
+	for id := range slots.All() {
+		m.proven[id].Store(int64(at))
+	}
+}
+
+// partners lists the other directors that are reachable, or linked. Without anycast, only voters carry connections.
+func (s *Sync) partners(anycast bool) (list []partner) {
+	state, senders := s.node.State(), s.receiver.Senders()
+	o := s.owners(state)
+	for _, m := range state.Members {
 		from, heard := senders[m.ID]
-		if !m.Local && !m.Witness && m.Waiting == "" && (m.Reachable || heard) {
-			list = append(list, partner{id: m.ID, name: m.Name, serves: from.Serves, linked: from.Works && s.sender.Works(m.ID)})
+		owns := o.others[m.ID]
+		if !m.Local && !m.Witness && m.Waiting == "" && (m.Reachable || heard) && (anycast || m.Voter || owns != 0) {
+			list = append(list, partner{
+				id: m.ID, name: m.Name, serves: from.Serves, linked: from.Works && s.sender.Works(m.ID),
+				owns: owns, mayTell: m.Voter && o.unknown != 0,
+			})
 		}
 	}
 	return list
+}
+
+// original implements conns.Follower.Originals: only the owner of a group chooses the servers of its connections. It
+// looks at the lease for each entry, because the group may move here during a comparison.
+func (s *Sync) original(partner string) func(*conns.Connection) bool {
+	o, use := s.owners(s.node.State()), s.uses()
+	return func(c *conns.Connection) bool {
+		id := o.slots.Home(c.Virtual.Addr())
+		return o.others[partner].Has(id) && s.role.Lease(id) <= boottime.Now() && use(c) != conns.Own
+	}
+}
+
+// oldestProof returns the group of another owner whose connections this kernel was proven to have longest ago, and when
+// that was. The name is "" if there is none.
+func (s *Sync) oldestProof() (group string, proven time.Duration) {
+	o := s.owners(s.node.State())
+	for id := range o.elsewhere().All() {
+		if at := time.Duration(s.mesh.proven[id].Load()); group == "" || at < proven {
+			group, proven = o.slots.Name(id), at
+		}
+	}
+	return group, proven
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -48,10 +49,16 @@ func (s *Sync) carries(r role.Role) bool {
 	return r.Active || len(s.replica.State().Table().Groups()) > 0
 }
 
-// Fault returns why this director's records do not reach another director, or nil.
+// Fault returns why this director's records do not reach another director, or why it can receive none, or nil.
 func (s *Sync) Fault() *fault.Fault {
 	if s.sender == nil || !s.carries(s.role.Get()) {
 		return nil
+	}
+	if t := s.replica.State().Table(); len(t.Owned()) > 0 && s.Needed(t) && s.backup() == (ipvs.Daemon{}) && host.BackupOnly() {
+		return &fault.Fault{
+			Code: fault.Sysctl, Object: "sysctl net.ipv4.vs.backup_only", Remedy: "run: sysctl -w net.ipv4.vs.backup_only=0",
+			Message: "this director receives no connections, because it would then forward no packets for its groups",
+		}
 	}
 	return s.sender.Fault()
 }
@@ -66,7 +73,10 @@ type knowledge struct {
 	daemon    bool // a sync daemon runs
 	entries   int  // of the kernel's connection table at the last scan
 	compared  conns.Status
-	merged    conns.Status // of groups; zero without any
+	merged    conns.Status  // of groups; zero without any
+	group     string        // with another owner, and the oldest proof; "" = none
+	proven    time.Duration // for that group; 0 = never
+	partners  int           // a comparison with its owner waits for those with the others
 	reception reception
 	reader    string
 	noBPF     error // why reader must be the list in /proc
@@ -83,6 +93,13 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 	if len(f.table.Groups()) > 0 {
 		f.merged = s.mesh.follower.Status()
 	}
+	if len(f.table.Owned()) > 0 {
+		f.group, f.proven = s.oldestProof()
+		f.partners = len(s.partners(len(f.table.Anycast()) > 0))
+		if f.daemon = s.backup() != (ipvs.Daemon{}); len(f.table.Anycast()) == 0 && f.knowsGroups() {
+			f.merged.Failure = nil // of a comparison with a director that owns nothing, or is gone
+		}
+	}
 	for key, t := range loop.Traffic {
 		if key.Addr != ipvs.NudgeAddress.Addr() {
 			f.entries += int(t.Entries)
@@ -91,10 +108,22 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 	return f
 }
 
-// known reports whether this kernel is proven to know all connections of the active director.
+// known reports whether this kernel is proven to know all connections of the active director and of the groups.
 func (f knowledge) known() bool {
-	c := f.compared
-	return f.table.Len() == 0 || f.merged.Failure == nil && (f.active || c.Proven != 0 && f.now-c.Proven <= proofGrace+3*(c.Took+c.Pause))
+	return f.table.Len() == 0 || f.merged.Failure == nil && f.knowsGroups() && f.knowsActive()
+}
+
+func (f knowledge) knowsActive() bool {
+	return f.active || f.valid(f.compared.Proven, f.compared, 1) || len(f.table.Owned()) > 0 && synchronises(f.table) && onlyGroups(f.table)
+}
+
+func (f knowledge) knowsGroups() bool {
+	return f.group == "" || f.valid(f.proven, f.merged, max(f.partners, 1))
+}
+
+// valid reports whether a proof still counts, if each of that many comparisons like last renews it.
+func (f knowledge) valid(proven time.Duration, last conns.Status, every int) bool {
+	return proven != 0 && f.now-proven <= proofGrace+3*time.Duration(every)*(last.Took+last.Pause)
 }
 
 // problem returns why this kernel is not proven to know the connections, and what an operator can do.
@@ -110,6 +139,8 @@ func (f knowledge) problem() (message, remedy string) {
 		return "the sync daemon is not running", "see: ipvs-ha status"
 	case c.Failure != nil, f.merged.Failure != nil:
 		return strings.ReplaceAll(cmp.Or(c.Failure, f.merged.Failure).Error(), "\n", "; "), "" // the error includes the remedy
+	case !f.knowsGroups():
+		return "the connections of group " + f.group + " have not been compared with those of its owner lately", "check again in a moment"
 	case c.Began == 0:
 		return "the connections have not been compared with those of the active director yet", "check again in a moment"
 	}
@@ -119,12 +150,15 @@ func (f knowledge) problem() (message, remedy string) {
 // fault returns the fault of a standby that has gone too long without proof that it knows the connections, or nil
 // if there is none. A missing sync daemon or active director is a separate fault.
 func (f knowledge) fault() *fault.Fault {
-	lasted := f.now - max(f.since, f.compared.Proven)
-	if f.known() || f.table.Sync().Disabled || !f.daemon || f.compared.Active == "" || lasted < unprovenAfter {
+	whose, proven, followed := "the active director", f.compared.Proven, f.compared.Active != ""
+	if !f.knowsGroups() {
+		whose, proven, followed = "the owner of group "+f.group, f.proven, true
+	}
+	if f.known() || f.table.Sync().Disabled || !f.daemon || !followed || f.now-max(f.since, proven) < unprovenAfter {
 		return nil
 	}
 	message, remedy := f.problem()
-	return &fault.Fault{Code: fault.Unproven, Message: "may lack connections that the active director has: " + message, Remedy: remedy}
+	return &fault.Fault{Code: fault.Unproven, Message: "may lack connections that " + whose + " has: " + message, Remedy: remedy}
 }
 
 // status returns the connection status.

@@ -60,6 +60,7 @@ type Sync struct {
 	receiver *livesync.Receiver
 
 	mesh     mesh
+	heirs    heirs
 	source   conns.Target // where this director copies connections from; Follow writes it
 	progress progress     // whether the kernel knows the connections; Poll writes it
 

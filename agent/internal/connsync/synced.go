@@ -61,7 +61,8 @@ func (s *Sync) hears() bool {
 	}
 	name := syncd.Interface(table, s.cfg.Sync.Interface)
 	down := slices.ContainsFunc(s.tracker.Faults(), func(f fault.Fault) bool { return name != "" && f.Interface == name })
-	return !down && len(s.loop.Status().Daemons) > 0 && s.node.State().Active != ""
+	runs := len(s.loop.Status().Daemons) > 0 && (len(table.Owned()) == 0 || s.backup() != (ipvs.Daemon{})) // a master always runs there
+	return !down && runs && s.node.State().Active != ""
 }
 
 // proof returns the boot time at which this kernel was last proven to know all connections, and how

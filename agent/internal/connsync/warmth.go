@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // linkTime is how long a director waits for the links of another that is reachable, but has not said that it serves.
@@ -13,9 +15,14 @@ const linkTime = 5 * time.Second
 // A partner is another reachable director, as sync sees it.
 type partner struct {
 	id, name string
-	serves   bool // a group, by its own word
-	linked   bool // records travel in both directions
+	serves   bool     // an anycast group, by its own word
+	linked   bool     // records travel in both directions
+	owns     slot.Set // groups with one owner
+	mayTell  bool     // the connections of such a group, whose owner is not known
 }
+
+// useful reports whether p is worth a comparison. An owner is without a link too: nobody else gives its connections.
+func (p partner) useful() bool { return p.linked || p.owns != 0 }
 
 // warmth decides when a director may begin to serve groups: the records of all serving directors arrive, its own reach
 // them, and a comparison that began after that has finished. It does no I/O and reads no clock. Times are since boot.
@@ -23,6 +30,7 @@ type warmth struct {
 	began    time.Duration   // when the director last had to start over
 	linked   time.Duration   // since when the links have worked; 0 = they do not
 	compared map[string]bool // since then, by id
+	covered  slot.Set        // since then, with their owners
 	failing  bool            // the last comparison has failed
 	warm     bool
 	waits    string // why not
@@ -40,14 +48,13 @@ func (w *warmth) step(now time.Duration, partners []partner) (compare string) {
 		}
 	}
 	if w.linked == 0 {
-		w.linked, w.compared, w.failing = now, map[string]bool{}, false
+		w.linked, w.compared, w.covered, w.failing = now, map[string]bool{}, 0, false
 	}
-	// A serving director knows all connections. Without one, each reserve may have some of its own.
+	// A serving director knows all connections of anycast groups. Without one, each reserve may have some of its own.
+	served := slices.ContainsFunc(partners, func(p partner) bool { return p.serves && w.compared[p.id] })
 	var lacking []partner
 	for _, p := range partners {
-		if p.serves && w.compared[p.id] {
-			w.warm = true
-		} else if p.linked && !w.compared[p.id] {
+		if p.owns&^w.covered != 0 || p.linked && !w.compared[p.id] && (!served || p.mayTell) {
 			lacking = append(lacking, p)
 		}
 	}
@@ -55,7 +62,7 @@ func (w *warmth) step(now time.Duration, partners []partner) (compare string) {
 	if w.failing {
 		patience = warmUp
 	}
-	if w.warm = w.warm || len(lacking) == 0 || now-w.linked >= patience; w.warm {
+	if w.warm = len(lacking) == 0 || now-w.linked >= patience; w.warm {
 		w.waits = ""
 		return ""
 	}
@@ -69,12 +76,12 @@ func (w *warmth) note(id string, proven, failed bool) {
 	w.compared[id], w.failing = proven, failed
 }
 
-// after returns the linked partner that follows the one with that id, or "" if there is none.
+// after returns the useful partner that follows the one with that id, or "" if there is none.
 func after(partners []partner, id string) string {
-	linked := slices.DeleteFunc(slices.Clone(partners), func(p partner) bool { return !p.linked })
-	if len(linked) == 0 {
+	useful := slices.DeleteFunc(slices.Clone(partners), func(p partner) bool { return !p.useful() })
+	if len(useful) == 0 {
 		return ""
 	}
-	slices.SortFunc(linked, func(a, b partner) int { return cmp.Compare(a.id, b.id) })
-	return linked[max(slices.IndexFunc(linked, func(p partner) bool { return p.id > id }), 0)].id
+	slices.SortFunc(useful, func(a, b partner) int { return cmp.Compare(a.id, b.id) })
+	return useful[max(slices.IndexFunc(useful, func(p partner) bool { return p.id > id }), 0)].id
 }
