@@ -29,7 +29,7 @@ type lastWeights struct {
 
 // forget notes that the last weights of a service are unknown.
 func (w *lastWeights) forget(k ipvs.ServiceKey) {
-	if w.tables.table.GroupOf(k.Addr) == nil {
+	if w.tables.table.AnycastOf(k.Addr) == nil {
 		return
 	}
 	if w.stale == nil {
@@ -40,7 +40,7 @@ func (w *lastWeights) forget(k ipvs.ServiceKey) {
 
 // shared returns the service in the kernel if all directors must make the same choices for it, otherwise nil.
 func (w weighed) shared(k ipvs.ServiceKey) *ipvs.Service {
-	if s := w.table.Service(k); s != nil && s.Scheduler == "mh" && w.table.GroupOf(k.Addr) != nil {
+	if s := w.table.Service(k); s != nil && s.Scheduler == "mh" && w.table.AnycastOf(k.Addr) != nil {
 		return s
 	}
 	return nil
@@ -100,7 +100,7 @@ func (w *lastWeights) changesTo(next weighed) (changes []ipvs.Change) {
 
 // setLastWeights sets the last weights for d, whose table the loop has just applied.
 func (l *Loop) setLastWeights(ctx context.Context, d Desired) {
-	if !l.applied.known || len(d.Table.Groups()) == 0 {
+	if !l.applied.known || len(d.Table.Anycast()) == 0 {
 		l.weights = lastWeights{}
 		return
 	}

@@ -32,7 +32,7 @@ type needs struct {
 // needsOf returns the needs of table. It takes time proportional to the changes since the last call.
 func (l *Loop) needsOf(table ipvs.Table) needs {
 	l.anycast.Follow(table)
-	return needs{usesIPVS(table), table.Checked(), usesIPVS(table) && len(table.Groups()) > 0, l.anycast.Hashed()}
+	return needs{usesIPVS(table), table.Checked(), usesIPVS(table) && len(table.Anycast()) > 0, l.anycast.Hashed()}
 }
 
 // tunings are the sysctls that the loop sets, grouped by purpose. The loop writes the sysctls

@@ -8,7 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// TCP is the set of a table's TCP services whose addresses are in a group. The zero value belongs to the empty table.
+// TCP is the set of a table's TCP services whose addresses are in an anycast group. The zero value belongs to the empty table.
 type TCP struct {
 	table ipvs.Table
 	mh    map[ipvs.ServiceKey]bool // each service, and whether its scheduler is mh
@@ -18,15 +18,15 @@ type TCP struct {
 // Follow makes s the set of t, and reports whether services have entered or left it. It visits only the services that
 // have changed, unless the groups have.
 func (s *TCP) Follow(t ipvs.Table) (changed bool) {
-	if !s.table.Groups().Equal(t.Groups()) {
+	if !s.table.Anycast().Equal(t.Anycast()) {
 		changed = len(s.mh) > 0
 		*s = TCP{mh: map[ipvs.ServiceKey]bool{}}
 	}
-	if len(t.Groups()) == 0 {
+	if len(t.Anycast()) == 0 {
 		return changed
 	}
 	member := func(one *ipvs.Service) bool {
-		return one != nil && one.Key.Protocol == ipvs.TCP && t.GroupOf(one.Key.Addr) != nil
+		return one != nil && one.Key.Protocol == ipvs.TCP && t.AnycastOf(one.Key.Addr) != nil
 	}
 	for before, after := range ipvs.Unshared(s.table, t) {
 		was, is := member(before), member(after)

@@ -65,7 +65,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 func (k *Keeper) update(table ipvs.Table) {
 	changed := k.services.Follow(table)
 	wanted := k.services.Stateful() && !table.Sync().Disabled // without sync no record will come
-	groups := len(table.Groups()) > 0
+	groups := len(table.Anycast()) > 0
 	if k.written && wanted == k.wanted && !(wanted && changed) && (!groups || k.guard.Check(strayTable) == nil) {
 		return
 	}
