@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -69,76 +70,118 @@ func New(c Config) *Sweeper { return &Sweeper{cfg: c, host: linux{}} }
 // Fault returns why connections could not be ended, or nil.
 func (s *Sweeper) Fault() *fault.Fault { return s.fault.Load() }
 
-// Run sweeps once after each loss of the VIPs, and at the start, because the previous run may have crashed. ctx ends
+// Run sweeps once after each loss of a slot, and at the start, because the previous run may have crashed. ctx ends
 // when the path gives up the VIPs.
 func (s *Sweeper) Run(ctx context.Context) error {
 	var (
-		swept bool
-		lost  time.Time
+		swept slot.Set
+		slots *slot.Map
+		lost  [slot.Count]time.Time // zero = there is nothing to sweep
 		due   <-chan time.Time
 	)
 	for {
-		changed, decided, status := s.cfg.Path.Changed(), s.cfg.Role.Changed(), s.cfg.Path.Status()
+		changed, decided, status, r := s.cfg.Path.Changed(), s.cfg.Role.Changed(), s.cfg.Path.Status(), s.cfg.Role.Get()
+		if r.Slots != slots { // an address may have left with another slot
+			swept, slots = 0, r.Slots
+		}
 		if ctx.Err() != nil { // status may no longer list the real server's VIPs
-			if !swept {
-				s.finish(ctx)
-			}
+			s.finish(ctx, slots.InUse()&^swept)
 			return nil
 		}
 		s.served = status.Served
-		if !away(status) {
-			swept, due = false, nil
+		gone := away(status, slots.InUse())
+		swept &= gone
+		pending := gone &^ swept
+		for id := range slot.ID(slot.Count) {
+			if !pending.Has(id) || r.VIPs == nil {
+				lost[id] = time.Time{}
+			} else if lost[id].IsZero() {
+				if lost[id] = time.Now(); due == nil || s.Fault() != nil {
+					due = time.After(pause)
+				}
+			}
+		}
+		if pending == 0 {
+			due = nil
 			s.fault.Store(nil)
-		} else if !swept && due == nil && s.cfg.Role.Get().VIPs != nil {
-			lost, due = time.Now(), time.After(pause)
 		}
 		select {
 		case <-ctx.Done():
 		case <-changed:
 		case <-decided:
 		case <-due:
-			if swept = s.try(ctx, time.Since(lost) >= givenUp); s.Fault() != nil {
+			lostFor := func(d time.Duration) (set slot.Set) {
+				for id := range pending.All() {
+					set = set.With(id, time.Since(lost[id]) >= d)
+				}
+				return set
+			}
+			swept |= s.try(ctx, lostFor(pause), lostFor(givenUp))
+			if due = time.After(pause); s.Fault() != nil {
 				due = time.After(retryPause)
-			} else if !swept {
-				due = time.After(pause)
 			}
 		}
 	}
 }
 
 // finish sweeps after the handover of a stopping agent.
-func (s *Sweeper) finish(ctx context.Context) {
+func (s *Sweeper) finish(ctx context.Context, pending slot.Set) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLook)
 	defer cancel()
-	for ctx.Err() == nil && len(s.otherMACs()) > 0 && s.Fault() == nil && !s.try(ctx, false) {
-		time.Sleep(lastLook / 10)
+	for pending != 0 && ctx.Err() == nil && len(s.otherMACs()) > 0 && s.Fault() == nil {
+		if pending &^= s.try(ctx, pending, 0); pending != 0 {
+			time.Sleep(lastLook / 10)
+		}
 	}
 }
 
-func away(s vip.Status) bool { return !s.MayServe() && s.HeldCount == 0 }
+// away returns those of the slots that are not on this host.
+func away(s vip.Status, slots slot.Set) slot.Set {
+	for id := range slots.All() {
+		one := s.Slot(id)
+		slots = slots.With(id, !one.MayServe() && one.HeldCount == 0)
+	}
+	return slots
+}
 
-// try sweeps if the VIPs have moved or are given up. It reports whether nothing is left to do.
-func (s *Sweeper) try(ctx context.Context, givenUp bool) bool {
-	var placed []vip.Address
+// try sweeps those of the slots that have moved or are given up. It returns those for which nothing is left to do.
+func (s *Sweeper) try(ctx context.Context, slots, givenUp slot.Set) (done slot.Set) {
+	placed := map[slot.ID][]vip.Address{}
 	if p := s.cfg.Role.Get().VIPs; p != nil {
-		placed = p.Addresses
+		for _, a := range p.Addresses {
+			placed[a.Slot] = append(placed[a.Slot], a)
+		}
 	}
-	vips := addresses{}
-	for _, a := range placed {
-		vips[a.Prefix.Addr()] = true
+	vipsOf := func(slots slot.Set) addresses {
+		vips := addresses{}
+		for id := range slots.All() {
+			for _, a := range placed[id] {
+				vips[a.Prefix.Addr()] = true
+			}
+		}
+		for _, a := range s.served {
+			delete(vips, a)
+		}
+		return vips
 	}
-	for _, a := range s.served {
-		delete(vips, a)
-	}
-	if len(vips) == 0 || s.host.clean(vips) {
+	if vips := vipsOf(slots); len(vips) == 0 || s.host.clean(vips) {
 		s.fault.Store(nil)
-		return true
+		return slots
 	}
-	stillAway := func() bool { return away(s.cfg.Path.Status()) }
-	if !givenUp && !s.moved(ctx, placed) || !stillAway() {
-		return false
+	var proven slot.Set
+	for id := range slots.All() {
+		if len(vipsOf(slot.Of(id))) == 0 {
+			done |= slot.Of(id)
+		} else if givenUp.Has(id) || s.moved(ctx, placed[id]) {
+			proven |= slot.Of(id)
+		}
 	}
-	sockets, flows, err := s.host.sweep(vips, s.cfg.Table(), stillAway)
+	s.asked++
+	if proven = away(s.cfg.Path.Status(), proven); proven == 0 {
+		return done
+	}
+	stillAway := func() bool { return away(s.cfg.Path.Status(), proven) == proven }
+	sockets, flows, err := s.host.sweep(vipsOf(proven), s.cfg.Table(), stillAway)
 	if sockets+flows > 0 {
 		s.cfg.Logger.Info("ended the connections of VIPs that have left this host", "sockets", sockets, "conntrack", flows)
 	}
@@ -149,14 +192,16 @@ func (s *Sweeper) try(ctx context.Context, givenUp bool) bool {
 		s.cfg.Logger.Warn(what, "error", err)
 		s.fault.Store(&fault.Fault{Code: fault.Stranded, Message: what + ": " + err.Error(), Since: time.Now()})
 	}
-	return err == nil
+	if err != nil || !stillAway() { // a slot that returns ends the sweep of all
+		return done
+	}
+	return done | proven
 }
 
-// moved reports whether another member answers for a VIP. One lease covers them all. A router with proxy ARP may
+// moved reports whether another member answers for a VIP of a slot. One lease covers them all. A router with proxy ARP may
 // answer too, which proves nothing.
 func (s *Sweeper) moved(ctx context.Context, placed []vip.Address) bool {
 	rival, err := s.cfg.Path.Rival(ctx, placed[s.asked%len(placed)])
-	s.asked++
 	if err != nil {
 		s.cfg.Logger.Debug("cannot look for the new owner of the VIPs", "error", err)
 	}
