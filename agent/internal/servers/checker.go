@@ -45,7 +45,7 @@ func paceOf(active bool, t ipvs.Table) int {
 //
 // The active director applies its verdicts to its own kernel at once. It also reports them to the
 // cluster's log. The other directors apply the reported verdicts, and the next active director
-// starts with them.
+// starts with them. The owner of a group that hears no active director uses its own; see deputy.go.
 type Checker struct {
 	name    string // of this node
 	node    peers.Node
@@ -55,7 +55,7 @@ type Checker struct {
 	prober  *health.Prober
 	events  *events.Log
 
-	verdicts  atomic.Pointer[ipvs.Verdicts] // of the active director; nil = this node is not active; run writes it
+	verdicts  atomic.Pointer[ipvs.Verdicts] // nil = this node follows the log; run writes it
 	changed   notify.Change                 // of verdicts, blind, cutOff and short.reason
 	compared  notify.Change                 // secondOpinion has a new answer
 	questions chan []health.Target          // size 1: for other directors; see secondOpinion
@@ -65,6 +65,7 @@ type Checker struct {
 	blind     atomic.Bool                   // other directors reach servers that this one cannot; secondOpinion writes it
 	cutOff    atomic.Pointer[fault.Fault]   // only this director cannot reach some servers; nil = unknown; secondOpinion writes it
 	short     shortfall
+	deputy    deputy
 
 	pinged     *pinged.Memory
 	pingedPath string        // empty without a data directory
@@ -111,7 +112,7 @@ func (c *Checker) Start(ctx, host context.Context, group *errgroup.Group) {
 // SetNamed replaces the files and addresses that checks refer to by name.
 func (c *Checker) SetNamed(n health.Named) { c.prober.SetNamed(n) }
 
-// Verdicts returns this director's own verdicts, or nil if it is not active. The pointer changes only with them.
+// Verdicts returns this director's own verdicts, or nil if it follows those in the log. The pointer changes only with them.
 func (c *Checker) Verdicts() *ipvs.Verdicts { return c.verdicts.Load() }
 
 // CutOff returns a fault if only this director cannot reach some servers, otherwise nil.
@@ -122,13 +123,13 @@ func (c *Checker) Changed() <-chan struct{} { return c.changed.Next() }
 
 // Faults returns the faults of the real servers and their checks, unless they were found in the other role.
 func (c *Checker) Faults(active bool) []fault.Fault {
-	if s := c.newest.Load(); s != nil && s.active == active {
+	if s := c.newest.Load(); s != nil && (s.active && !s.deputy) == active {
 		return s.faults
 	}
 	return nil
 }
 
-// Effective returns the table with the verdicts that this director follows: its own if it is active, otherwise
+// Effective returns the table with the verdicts that this director follows: its own if it has any, otherwise
 // those in the log.
 func (c *Checker) Effective(state fsm.State) ipvs.Effective {
 	e := state.Effective()
@@ -142,31 +143,38 @@ func (c *Checker) Effective(state fsm.State) ipvs.Effective {
 func (c *Checker) run(ctx context.Context) error {
 	var j judge.Judge
 	var last uint64 // number of the newest result that j has
-	var active bool
+	var judged, asked bool
 	var work health.Work
 	due := time.NewTimer(0)
 	defer due.Stop()
 	for {
 		changed, role, results := c.replica.Changed(), c.role.Changed(), c.prober.Changed()
+		var again <-chan time.Time
 		if r := c.role.Get(); r.CaughtUp {
 			now, state := time.Now(), c.replica.State()
 			j.SetTable(state.Table(), state.Effective().Drains(), now)
 			var news []health.Result
 			news, last = c.prober.Results(last)
 			j.Update(news, now)
-			if r.Active && !active { // after Update: a standby's results are too old to replace those in the log
+			owned := state.Slots().InUse().Groups() != 0
+			if c.deputy.update(owned && !r.Active && leaderless(c.node.State()), c.role, now) {
+				again = time.After(deputyPoll)
+			}
+			// Any director may own a group, or be the next to, so each must find out whether it is cut off.
+			judges, asks := r.Active || c.deputy.judges.Load(), r.Active || owned
+			if judges && !judged || asks && !asked { // after Update: a standby's results are too old to replace those in the log
 				former := state.Effective().Verdicts()
 				j.Adopt(former, now)
 				c.adopted = &former
 				work.Again++
 			}
-			active = r.Active
-			work.Checks, work.Targets, work.Pace = state.Table().Checks(), j.Targets(), paceOf(active, state.Table())
+			judged, asked = judges, asks
+			work.Checks, work.Targets, work.Pace = state.Table().Checks(), j.Targets(), paceOf(judges, state.Table())
 			work.Undamped = j.Undamped()
 			c.prober.Set(work)
 			j.Advance(now)
-			c.publish(active, j.Verdicts())
-			if question := j.Question(now); active && question != nil {
+			c.publish(judges, j.Verdicts())
+			if question := j.Question(now); asks && question != nil {
 				select {
 				case c.questions <- question:
 				default: // the last one has not been answered yet
@@ -185,6 +193,7 @@ func (c *Checker) run(ctx context.Context) error {
 		case <-role:
 		case <-results:
 		case <-due.C:
+		case <-again:
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Followed returns the operator's table, and the verdicts that this director follows: its own if it is active,
+// Followed returns the operator's table, and the verdicts that this director follows: its own if active is true,
 // otherwise those in the log. ok is false until the table is current.
 func (c *Checker) Followed() (table ipvs.Table, verdicts ipvs.Verdicts, active, ok bool) {
 	ok = c.role.Get().CaughtUp

@@ -23,10 +23,13 @@ func NewInspector(node peers.Node, r *replica.Replica, checker *Checker) Inspect
 	return Inspector{node: node, replica: r, checker: checker}
 }
 
-// Health implements api.Agent. It asks the active director.
+// Health implements api.Agent. It asks the active director, unless this one judges in its place.
 func (i Inspector) Health(ctx context.Context, query api.HealthQuery) (h api.HealthReport, err error) {
 	if query.Service != nil && i.replica.State().Table().Service(*query.Service) == nil {
 		return h, api.NewProblem(api.NotFound, fmt.Sprintf("no virtual service %s", *query.Service))
+	}
+	if i.checker != nil && i.checker.deputy.judges.Load() {
+		return i.checker.Health(ctx, query)
 	}
 	err = peers.AskActive(ctx, i.node, peers.Health, query, &h)
 	return h, err

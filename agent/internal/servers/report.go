@@ -24,6 +24,9 @@ const reportTimeout = 5 * time.Second
 // from their own probes which servers are dead.
 func (c *Checker) reported() *ipvs.Verdicts {
 	own := c.verdicts.Load()
+	if c.deputy.judges.Load() {
+		return nil
+	}
 	if own != nil && c.blind.Load() {
 		return &ipvs.Verdicts{}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// All directors of a group follow one verdict, so one that cannot reach a healthy server loses the connections that it
+// All directors of an anycast group follow one verdict, so one that cannot reach a healthy server loses the connections that it
 // sends there. It then stops serving the addresses that use that server. At most half of the directors do so, because the rest must carry the traffic.
 
 // shortfallInterval is the time between two decisions, and limits the wait for other directors' answers.
@@ -69,7 +69,7 @@ func (c *Checker) watchShortfall(ctx context.Context) error {
 			c.short.reason.Store(&reason)
 			c.changed.Tell()
 		}
-		if len(missed) == 0 && len(c.replica.State().Table().Groups()) == 0 {
+		if len(missed) == 0 && len(c.replica.State().Table().Anycast()) == 0 {
 			select {
 			case <-ctx.Done():
 			case <-changed:
@@ -89,7 +89,7 @@ func asideFor(t ipvs.Table, missed []netip.AddrPort) map[netip.Addr]string {
 		isMissed[server] = true
 	}
 	for s := range t.Services() {
-		if t.GroupOf(s.Key.Addr) != nil && slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return isMissed[d.Addr] }) {
+		if t.AnycastOf(s.Key.Addr) != nil && slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return isMissed[d.Addr] }) {
 			addresses[s.Key.Addr] = reason
 		}
 	}

@@ -15,6 +15,7 @@ import (
 // immutable once it is published.
 type survey struct {
 	active   bool           // this director's results decide who gets connections
+	deputy   bool           // and it is not the active director
 	adopted  *ipvs.Verdicts // the verdicts at the start of the current active role
 	table    ipvs.Table
 	drains   ipvs.Drains
@@ -22,7 +23,7 @@ type survey struct {
 	down     map[netip.AddrPort]downServer
 	faults   []fault.Fault // for status
 
-	downInGroups map[netip.AddrPort]downServer // like down, but only from the services of groups
+	downInGroups map[netip.AddrPort]downServer // like down, but only from the services of anycast groups
 }
 
 // A downServer is a real server that fails its checks. Servers without a weight do not count.
@@ -77,7 +78,7 @@ func (s *survey) add(k ipvs.ServiceKey, servers []judge.Server, listed bool) {
 		}
 		one.listed = one.listed && listed
 		s.down[server.Address] = one
-		if _, found := s.downInGroups[server.Address]; !found && s.table.GroupOf(k.Addr) != nil {
+		if _, found := s.downInGroups[server.Address]; !found && s.table.AnycastOf(k.Addr) != nil {
 			s.downInGroups[server.Address] = downServer{service: k, server: server}
 		}
 	}

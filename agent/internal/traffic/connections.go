@@ -6,8 +6,11 @@ import (
 	"os"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
@@ -26,10 +29,15 @@ func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (counts serve
 	if m.sampler.counter == nil {
 		return counts, errors.New("this node has no kernel that counts connections")
 	}
-	table := m.replica.State().Table()
+	state := m.replica.State()
+	table := state.Table()
+	counts.Groups, counts.Owns = map[slot.ID]api.Connections{}, role.Owned(m.role, boottime.Now()).Groups()
 	for _, key := range table.Covered(t) {
+		id := state.Slots().Home(key.Addr)
 		c := &counts.Ordinary
-		if table.Spread(key) {
+		if id != slot.Default {
+			c = new(counts.Groups[id])
+		} else if table.Spread(key) {
 			c = &counts.Spread
 		}
 		entries, err := m.sampler.counter.Destinations(ctx, key)
@@ -46,6 +54,9 @@ func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (counts serve
 					c.Receiving++
 				}
 			}
+		}
+		if id != slot.Default {
+			counts.Groups[id] = *c
 		}
 	}
 	return counts, nil

@@ -69,7 +69,7 @@ func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.Serv
 			return api.ServicesReport{}, err
 		}
 		l.traffic, report.Time = m.all(ctx, state.Table())
-		l.others = askOthers(ctx, m.node, state.Table(), Question{})
+		l.others = askOthers(ctx, m.node, state.Table(), state.Slots(), m.owns(), Question{})
 		l.others.qualify(&report)
 		l.list(state.Table(), query, &report)
 		return report, nil
@@ -78,7 +78,7 @@ func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.Serv
 	if err != nil {
 		return api.ServicesReport{}, err
 	}
-	l.others = askOthers(ctx, m.node, state.Table(), Question{Service: &key})
+	l.others = askOthers(ctx, m.node, state.Table(), state.Slots(), m.owns(), Question{Service: &key})
 	one, read, err := m.describe(ctx, state.Table().Service(key), l)
 	if err != nil {
 		return api.ServicesReport{}, err
@@ -102,7 +102,7 @@ func (m *Meter) describe(ctx context.Context, s *ipvs.Service, l load) (api.Serv
 	l.counts = map[ipvs.ServiceKey]api.ServerCounts{s.Key: health.Count.States}
 	one := l.state(s)
 	for _, h := range health.Servers {
-		e := ofDestination(entries[h.Address]).plus(l.others.destinations[h.Address], l.others.synced)
+		e := l.others.with(s.Key, ofDestination(entries[h.Address]), l.others.destinations[h.Address])
 		d := api.DestinationState{
 			Address: h.Address, Name: h.Name, State: h.State, Reason: h.Cause(), Since: h.Since, Backup: h.Backup, Weight: h.Weight, Serving: h.Serving,
 			Active: e.Active, Inactive: e.Inactive,

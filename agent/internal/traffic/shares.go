@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -30,6 +33,7 @@ type Share struct {
 	Age          time.Duration           `json:"age,omitempty"` // of the counters
 	Services     []part[ipvs.ServiceKey] `json:"services,omitempty"`
 	Destinations []part[netip.AddrPort]  `json:"destinations,omitempty"`
+	Owns         slot.Set                `json:"owns,omitempty"` // the groups with one owner that are there
 }
 
 // A part is the traffic of one service or destination. The names are short, because a table may be large.
@@ -69,6 +73,7 @@ func (f figures) plus(o figures, synced bool) figures {
 // OwnTraffic serves peers.OwnTraffic.
 func (m *Meter) OwnTraffic(ctx context.Context, q Question) (share Share, err error) {
 	var read time.Time
+	share.Owns = m.owns()
 	if q.Service != nil {
 		var entries map[netip.AddrPort]ipvs.DestinationEntry
 		entries, read = m.sampler.one(ctx, *q.Service)
@@ -92,36 +97,66 @@ func (m *Meter) OwnTraffic(ctx context.Context, q Question) (share Share, err er
 	return share, nil
 }
 
+// owns returns the groups with one owner that are on this host.
+func (m *Meter) owns() slot.Set { return role.Owned(m.role, boottime.Now()).Groups() }
+
 // others is the groups' traffic on all other directors together.
 type others struct {
 	synced       bool // all directors have entries for all connections
+	slots        *slot.Map
+	owned        slot.Set // by one of them
 	services     map[ipvs.ServiceKey]figures
 	destinations map[netip.AddrPort]figures
 	age          time.Duration // of the oldest counters
 	unknown      []string      // directors that did not answer
 }
 
-// askOthers collects the shares of the other directors. Without groups it asks nobody.
-func askOthers(ctx context.Context, node peers.Node, t ipvs.Table, q Question) (o others) {
+// with returns the traffic of a service or of one of its destinations, given that of this kernel and that of the others. The
+// kernel of a standby has only copies, and what it gets as a real server.
+func (o others) with(key ipvs.ServiceKey, own, theirs figures) figures {
+	if o.owned.Has(o.slots.Home(key.Addr)) {
+		return theirs
+	}
+	return own.plus(theirs, o.synced)
+}
+
+// askOthers collects the shares of the other directors. here are the groups on this host. Without groups it asks nobody.
+func askOthers(ctx context.Context, node peers.Node, t ipvs.Table, slots *slot.Map, here slot.Set, q Question) (o others) {
 	if len(t.Groups()) == 0 || q.Service != nil && !t.Spread(*q.Service) {
 		return o
 	}
-	o = others{synced: !t.Sync().Disabled, services: map[ipvs.ServiceKey]figures{}, destinations: map[netip.AddrPort]figures{}}
+	o = others{synced: !t.Sync().Disabled, slots: slots, services: map[ipvs.ServiceKey]figures{}, destinations: map[netip.AddrPort]figures{}}
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	directors := slices.DeleteFunc(peers.Directors(node.State()), func(m cluster.Member) bool { return m.Local })
+	anycast := len(t.Anycast()) > 0
 	for _, r := range peers.AskAll[Share](ctx, node, directors, peers.OwnTraffic, q) {
 		if r.Err != nil {
 			o.unknown = append(o.unknown, r.Node)
 			continue
 		}
-		o.age = max(o.age, r.Result.Age)
+		owns := r.Result.Owns &^ here
+		if owns == 0 && !anycast {
+			continue
+		}
+		carries := func(key ipvs.ServiceKey) bool {
+			id := slots.Home(key.Addr)
+			return id == slot.Default || owns.Has(id)
+		}
+		o.age, o.owned = max(o.age, r.Result.Age), o.owned|owns
 		for _, p := range r.Result.Services {
-			o.services[p.Key] = o.services[p.Key].plus(p.figures, o.synced)
+			if carries(p.Key) {
+				o.services[p.Key] = o.services[p.Key].plus(p.figures, o.synced)
+			}
 		}
 		for _, p := range r.Result.Destinations {
-			o.destinations[p.Key] = o.destinations[p.Key].plus(p.figures, o.synced)
+			if q.Service != nil && carries(*q.Service) {
+				o.destinations[p.Key] = o.destinations[p.Key].plus(p.figures, o.synced)
+			}
 		}
+	}
+	if !anycast && slots.Usable().Groups()&^(here|o.owned) == 0 { // the silent ones carry nothing
+		o.unknown = nil
 	}
 	return o
 }

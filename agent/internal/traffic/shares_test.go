@@ -31,7 +31,7 @@ func TestSharesAddUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := load{
-			effective: ipvs.Effective{}.WithTable(table), others: askOthers(t.Context(), node, table, Question{}),
+			effective: ipvs.Effective{}.WithTable(table), others: askOthers(t.Context(), node, table, nil, 0, Question{}),
 			traffic: ipvs.Traffic{key: {Rates: ipvs.Rates{Connections: 2, InBytes: 200}, Destinations: []ipvs.DestinationTraffic{{ActiveConnections: 18}}}},
 		}
 		got := l.state(table.Service(key))
