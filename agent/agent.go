@@ -19,7 +19,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
-	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // stalledTimeout is how long an agent with a stalled disk waits for its parts to stop. In that time the keeper
@@ -40,20 +39,6 @@ type Options struct {
 	// Kernel and VIPs replace this host's kernel and keeper in tests.
 	Kernel reconcile.Kernel
 	VIPs   Keeper
-}
-
-// Keeper is the part of *vip.Keeper that an agent uses.
-type Keeper interface {
-	Run(ctx context.Context) error
-	Set(all []vip.Address, until time.Duration)
-	SetRealServer(r vip.RealServer)
-	Prepare(soon time.Duration)
-	Uplinks() []vip.Uplink
-	Relay(ctx context.Context, to []vip.Uplink) error
-	Receive(ctx context.Context, from []vip.Uplink) ([]vip.Uplink, error)
-	Status() vip.Status
-	Changed() <-chan struct{}
-	Resigned() <-chan struct{}
 }
 
 // Run runs a node until ctx ends, and then returns nil. It returns an error if a part

@@ -19,7 +19,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
@@ -59,7 +58,7 @@ type balancer struct {
 }
 
 // openBalancer opens this host's kernel, reads what a previous run recorded, and builds each part from earlier ones.
-func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, node peers.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter) (*balancer, error) {
+func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, node *cluster.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter) (*balancer, error) {
 	cfg := *settings.Get()
 	k, err := openKernel(ctx, opts)
 	if err != nil {
@@ -116,7 +115,8 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
 		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.newVIPs.Fault, b.sweeper.Fault, b.connections.Fault, b.strays.Fault}, b.others.Notices()),
-		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: func(t cluster.Tenure) { b.tenure.Record(slot.Default, t) },
+		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
+		GroupsChanged: node.GroupsChanged,
 	})
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.meter = traffic.New(traffic.Config{
@@ -152,5 +152,7 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	if b.kernel.onHost() {
 		group.Go(func() error { return b.others.Run(ctx) })
 	}
-	group.Go(func() error { return b.hooks.Run(ctx, recording, b.director.Standing) })
+	group.Go(func() error {
+		return b.hooks.Run(ctx, recording, func() (string, int) { return b.director.Standing(slot.Default) })
+	})
 }

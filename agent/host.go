@@ -66,7 +66,7 @@ func (k hostKernel) onHost() bool { return k.client != nil }
 // interface for VIPs, or if the agent does not use this host's kernel.
 func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node, prompter *vip.Prompter) (ingress.Path, error) {
 	if opts.VIPs != nil {
-		return ingress.NewLayer2(cfg.VIP, opts.VIPs, node, opts.Logger), nil
+		return ingress.NewLayer2(cfg.VIP, withSlots(opts.VIPs), node, opts.Logger), nil
 	}
 	if cfg.VIP.Interface == "" || !k.onHost() {
 		return ingress.None{Unconfigured: cfg.VIP.Interface == "" && !k.inMemory, Trial: opts.Dev || !k.onHost()}, nil

@@ -13,7 +13,7 @@ func vipNames(state func() fsm.State) func() []string {
 		table := state().Table()
 		if !table.SameVIPs(last) {
 			names = nil
-			for _, v := range table.VIPs() {
+			for _, v := range table.OwnedVIPs() {
 				names = append(names, v.Prefix.Addr().String())
 			}
 		}

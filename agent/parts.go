@@ -111,6 +111,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.OnWrite = func(took time.Duration) { a.recorder.Disk(took); a.pace.Wrote(took) }
 	if cfg.Role == configs.Director {
 		settings.Sync = func(ctx context.Context, from string, conn net.Conn) { a.balancer.connections.Serve(ctx, from, conn) }
+		settings.Groups = func() []cluster.Group { return a.balancer.director.LeasedGroups() }
 		settings.Warm = func() bool { return a.balancer.director.KnowsConnections() }
 		settings.Claim = func() cluster.Claim { return a.balancer.claim() }
 		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }

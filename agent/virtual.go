@@ -18,7 +18,7 @@ func isVirtual(current func() ipvs.Table) func(netip.Addr) bool {
 		mu.Lock()
 		defer mu.Unlock()
 		if t := current(); !t.SameVIPs(listed) {
-			listed, vips = t, t.VIPs()
+			listed, vips = t, t.OwnedVIPs()
 		}
 		return slices.ContainsFunc(vips, func(v ipvs.VIP) bool { return v.Prefix.Addr() == a })
 	}

@@ -148,6 +148,7 @@ var configMeanings = map[string]string{
 	"track.file":           "The absolute path of a file that must exist.",
 	"track.absent":         "true: the file must not exist instead.",
 	"track.primary":        "true: only a node on which this entry passes may have the VIPs.",
+	"track.groups":         "The entry counts only for these groups of the table. The VIPs outside groups are the group default.",
 	"track.invert":         "true: the entry fails while its test passes.",
 	"track.match":          "What process is: the whole name, a pattern for a part of it, or a pattern for the command line. Default: name.",
 	"track.min":            "The lowest number of processes, or number in the file, that passes.",

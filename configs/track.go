@@ -46,6 +46,7 @@ func (c *Config) tracked(i int) reader {
 			{name: "file", read: text(&t.File, checkPath)},
 			{name: "absent", read: boolean(&t.Absent)},
 			{name: "primary", read: boolean(&t.Primary)},
+			{name: "groups", read: t.groups()},
 			{name: "invert", read: boolean(&t.Invert)},
 			{name: "match", read: taking(among(processMatches...), text(&t.Match, checkMatch))},
 			{name: "min", read: number(&t.Min, math.MinInt32, math.MaxInt32)},
@@ -64,6 +65,19 @@ func (c *Config) tracked(i int) reader {
 			t.check(f, path, n)
 		}
 		c.Track = append(c.Track, t)
+	}
+}
+
+// groups reads the names of the groups for which t counts.
+func (t *Tracked) groups() reader {
+	return func(f *file, path string, n *yaml.Node) {
+		var names []string
+		list(func(int) reader {
+			return scalar(func(s string) error { names = append(names, s); return ipvs.CheckGroupName(s) })
+		})(f, path, n)
+		if t.Groups = ipvs.GroupNamesOf(names...); n.Kind == yaml.SequenceNode && !f.probes(n) && (len(names) == 0 || len(names) > ipvs.MaxOwnedGroups+1) {
+			f.failAt(n, path, fmt.Sprintf("want 1 to %d names; without the key, the entry counts for all groups", ipvs.MaxOwnedGroups+1))
+		}
 	}
 }
 

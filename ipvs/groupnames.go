@@ -19,6 +19,9 @@ func GroupNamesOf(names ...string) GroupNames {
 // IsZero reports whether n is empty.
 func (n GroupNames) IsZero() bool { return n.text == "" }
 
+// Equal reports whether n and o have the same names.
+func (n GroupNames) Equal(o GroupNames) bool { return n == o }
+
 // List returns the sorted names, or nil.
 func (n GroupNames) List() []string { return slices.Collect(strings.FieldsSeq(n.text)) }
 

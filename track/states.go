@@ -1,11 +1,16 @@
 package track
 
-import "net/netip"
+import (
+	"net/netip"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
 
 // State is the state of one object.
 type State struct {
 	Kind, Name string // see Object.Summary
 	Primary    bool
+	Groups     ipvs.GroupNames
 	Failing    string // why, by the last result; empty: it passed, or there was none
 	Unknown    string // why there is no current result; empty: there is one
 }
@@ -16,7 +21,7 @@ func (t *Tracker) States(own netip.Addr) []State {
 	defer t.mu.Unlock()
 	list := make([]State, len(t.entries))
 	for i, e := range t.entries {
-		s := State{Primary: e.Primary, Failing: e.failing.Message, Unknown: e.unknown.Message}
+		s := State{Primary: e.Primary, Groups: e.Groups, Failing: e.failing.Message, Unknown: e.unknown.Message}
 		s.Kind, s.Name = e.Summary(own)
 		list[i] = s
 	}

@@ -64,7 +64,7 @@ func New(c Config) *Tracker {
 func newEntry(o Object) *entry {
 	e := &entry{
 		Object:  o,
-		failing: fault.Fault{Code: o.code(), Subject: fault.Subject{Interface: o.Interface, Tracked: o.ID()}, Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
+		failing: fault.Fault{Code: o.code(), Subject: fault.Subject{Interface: o.Interface, Tracked: o.ID(), Groups: o.Groups}, Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
 	}
 	e.failing.Delay = o.lag() + time.Duration(max(o.Check.Fall-1, 0))*time.Duration(cmp.Or(o.Check.Retry, o.Check.Interval))
 	e.failing.Linger = time.Duration(o.Check.Rise+1) * o.lag() // a failing probe may be under way

@@ -19,6 +19,7 @@ type Subject struct {
 	Service   ipvs.ServiceKey // a service, or that of Server
 	Server    netip.AddrPort  // a destination
 	Tracked   string          // an entry of "track"; only to be compared
+	Groups    ipvs.GroupNames // for which that entry counts; empty: all
 }
 
 // Fault describes what is wrong with one object. Programs decide by Code and Subject, never by the texts.

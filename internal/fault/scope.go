@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -17,8 +18,8 @@ type Scope int
 const (
 	OfHost     Scope = iota // every address
 	OfActive                // none, but the work of the active director, wherever the addresses are
-	OfVIPs                  // the ordinary VIPs
-	OfGroups                // the addresses of groups
+	OfVIPs                  // the ordinary VIPs, and those of groups with one owner
+	OfGroups                // anycast addresses
 	OfServices              // the addresses that have services
 )
 
@@ -63,8 +64,21 @@ func usesOf(t ipvs.Table) uses {
 	return u
 }
 
+// Names returns the names of the groups of both kinds.
+func (l *Layout) Names() (names []string) {
+	if l != nil {
+		for _, g := range l.table.Groups() {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
 // address returns the only address that s can concern, or the zero value.
 func (s Subject) address() netip.Addr { return cmp.Or(s.Address, s.Service.Addr) }
+
+// CountsFor reports whether s is limited to no other groups than the one with that name.
+func (s Subject) CountsFor(group string) bool { return s.Groups.IsZero() || s.Groups.Has(group) }
 
 // Balances reports whether a, an address of a group, may have services.
 func (l *Layout) Balances(a netip.Addr) bool {
@@ -74,17 +88,20 @@ func (l *Layout) Balances(a netip.Addr) bool {
 // Ordinary reports whether f concerns an address that is in no group.
 func (l *Layout) Ordinary(f Fault) bool {
 	switch scope := f.Code.Rule().Scope; {
-	case scope != OfServices:
-		return scope == OfHost || scope == OfVIPs
-	case l == nil:
+	case scope == OfActive || scope == OfGroups || !f.CountsFor(slot.DefaultName):
+		return false
+	case scope == OfHost || l == nil:
 		return true
+	case scope == OfVIPs:
+		g := l.table.GroupOf(f.Address)
+		return g == nil || g.Everywhere
 	case f.address().IsValid():
 		return l.table.GroupOf(f.address()) == nil
 	}
 	return l.uses().ungrouped
 }
 
-// Grouped yields the addresses of groups that f concerns, each with its group.
+// Grouped yields the anycast addresses that f concerns, each with its group.
 func (l *Layout) Grouped(f Fault) iter.Seq2[*ipvs.Group, netip.Addr] {
 	return func(yield func(*ipvs.Group, netip.Addr) bool) {
 		scope := f.Code.Rule().Scope
@@ -92,21 +109,49 @@ func (l *Layout) Grouped(f Fault) iter.Seq2[*ipvs.Group, netip.Addr] {
 			return
 		}
 		if a := f.address(); a.IsValid() && scope != OfHost {
-			if g := l.table.GroupOf(a); g != nil {
+			if g := l.table.AnycastOf(a); g != nil {
 				yield(g, a)
 			}
 			return
 		}
 		groups := l.table.Groups()
 		for i := range groups {
+			if !groups[i].Everywhere || !f.CountsFor(groups[i].Name) {
+				continue
+			}
 			for _, a := range groups[i].VIPs {
-				spared := scope == OfServices && (!l.Balances(a) || f.Service.FWMark != 0 && f.Service.Family != ipvs.FamilyOf(a))
-				if !spared && !yield(&groups[i], a) {
+				if (scope != OfServices || l.hinders(f, a)) && !yield(&groups[i], a) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// hinders reports whether f, a fault of services without an address, concerns a, an address of a group.
+func (l *Layout) hinders(f Fault, a netip.Addr) bool {
+	return l.Balances(a) && (f.Service.FWMark == 0 || f.Service.Family == ipvs.FamilyOf(a))
+}
+
+// Concerns reports whether f speaks against owning the group with that name, which may be slot.DefaultName.
+func (l *Layout) Concerns(f Fault, group string) bool {
+	if group == slot.DefaultName {
+		return l.Active(f)
+	}
+	scope := f.Code.Rule().Scope
+	if scope == OfGroups || !f.CountsFor(group) {
+		return false
+	}
+	if scope == OfHost || scope == OfVIPs && !f.Address.IsValid() || l == nil {
+		return true
+	}
+	if a := f.address(); a.IsValid() {
+		g := l.table.GroupOf(a)
+		return g != nil && g.Name == group
+	}
+	groups := l.table.Groups()
+	i, found := slices.BinarySearchFunc(groups, group, func(g ipvs.Group, name string) int { return cmp.Compare(g.Name, name) })
+	return found && slices.ContainsFunc(groups[i].VIPs, func(a netip.Addr) bool { return l.hinders(f, a) })
 }
 
 // Active reports whether f speaks against being the active director, whom the ordinary VIPs and the groups with

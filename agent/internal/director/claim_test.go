@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
@@ -37,11 +36,11 @@ func TestWhichHandicapsAreShared(t *testing.T) {
 }
 
 func TestOnlyAStandbyIsALastResort(t *testing.T) {
-	d := &Director{role: &role.Current{}, attach: func() []fault.Fault { return []fault.Fault{{Code: fault.AttachFailedBefore}} }}
-	if !d.isLastResort() {
+	h := eligibility{attach: []fault.Fault{{Code: fault.AttachFailedBefore}}}
+	if !h.isLastResort() {
 		t.Error("the standby keeps its preference")
 	}
-	if d.role.Set(role.Role{Active: true}); d.isLastResort() {
+	if h.active = true; h.isLastResort() {
 		t.Error("a failback could end the attempt that an operator has asked for")
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -61,43 +62,46 @@ type Config struct {
 	Attach  func() []fault.Fault  // the faults of vip.attach; may be nil
 
 	// The Director drives these.
-	Role        *role.Current
-	Loop        *reconcile.Loop
-	Path        ingress.Path
-	NewVIPs     *newvips.Gate // nil = no VIP waits
-	Announcer   Announcer     // nil = this host announces no groups
-	Connections Connections
-	Events      *events.Log
-	Record      func(cluster.Tenure) // see cluster.Owner
+	Role          *role.Current
+	Loop          *reconcile.Loop
+	Path          ingress.Path
+	NewVIPs       *newvips.Gate // nil = no VIP waits
+	Announcer     Announcer     // nil = this host announces no groups
+	Connections   Connections
+	Events        *events.Log
+	Record        func(slot.ID, cluster.Tenure) // see cluster.Holder
+	GroupsChanged func()                        // called when LeasedGroups has a new result; must not block
 }
 
 // A Director is the part of an agent that balances traffic: it makes this host's kernel and VIPs
 // follow the replicated table and the role of this node. A witness has none.
 type Director struct {
-	cfg         configs.Config                // as at the start
-	settings    *notify.Value[configs.Config] // for what a reload changes
-	inMemory    bool
-	node        peers.Node
-	replica     *replica.Replica
-	servers     Servers
-	tracker     *track.Tracker
-	notices     []func() *fault.Fault
-	attach      func() []fault.Fault
-	role        *role.Current // Run writes it
-	loop        *reconcile.Loop
-	path        ingress.Path
-	newVIPs     *newvips.Gate
-	announcer   Announcer
-	connections Connections
-	events      *events.Log
+	cfg           configs.Config                // as at the start
+	settings      *notify.Value[configs.Config] // for what a reload changes
+	inMemory      bool
+	node          peers.Node
+	replica       *replica.Replica
+	servers       Servers
+	tracker       *track.Tracker
+	notices       []func() *fault.Fault
+	attach        func() []fault.Fault
+	role          *role.Current // Run writes it
+	loop          *reconcile.Loop
+	path          ingress.Path
+	newVIPs       *newvips.Gate
+	announcer     Announcer
+	connections   Connections
+	events        *events.Log
+	groupsChanged func()
 
-	owner   *owner
-	tried   sharedTrial
+	owners  [slot.Count]*owner
+	tried   [slot.Count]sharedTrial
 	wake    notify.Change // makes Run look again
 	started time.Duration // when the agent started, as time since boot
 
 	isolated atomic.Pointer[isolationFaults]  // Run writes it; see noteIsolation
 	groups   atomic.Pointer[[]publishedGroup] // Run writes it
+	leased   atomic.Pointer[[]cluster.Group]  // without their fitness; Run writes it
 	layout   atomic.Pointer[fault.Layout]     // the last one in use; see eligibility
 	drainer  atomic.Pointer[drainer]          // nil: none so far
 	leaving  atomic.Bool                      // see LeaveGroups
@@ -108,16 +112,21 @@ func New(c Config) *Director {
 	d := &Director{
 		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, newVIPs: c.NewVIPs, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
+		groupsChanged: c.GroupsChanged,
 	}
-	d.owner = &owner{
-		path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,
-		fitness: d.explainedFitness, record: c.Record, handOver: c.Connections.HandOver, flush: c.Connections.Flush, leased: d.wake.Tell,
+	for i := range d.owners {
+		id := slot.ID(i)
+		d.owners[id] = &owner{
+			slot: id, path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,
+			fitness: func() cluster.Fitness { return d.explainedFitness(d.share(d.hostState(d.role.Get()), id)) },
+			record:  c.Record, handOver: c.Connections.HandOver, flush: c.Connections.Flush, leased: d.wake.Tell,
+		}
 	}
 	return d
 }
 
-// Owner returns the part of d that the cluster tells about the lease.
-func (d *Director) Owner() cluster.Owner { return d.owner }
+// Owner returns the part of d that the cluster tells about the leader's lease.
+func (d *Director) Owner() cluster.Owner { return d.owners[slot.Default] }
 
 // AwaitBackup waits, for a limited time, until a former active director runs its backup
 // daemon, which starts after the VIPs are gone. With a backup daemon, the kernel learns of

@@ -8,7 +8,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const drainedByOperator = "drained by the operator"
@@ -28,14 +27,14 @@ func (d *Director) ExpectDrain(_ context.Context, o origin.Origin) (struct{}, er
 	return struct{}{}, nil
 }
 
-// explainedFitness is Fitness with the drainer's name in the reasons of an active director. The cluster takes the
+// explainedFitness is triedFitness with the drainer's name in the reasons of an owner. The cluster takes the
 // cause of a move from them. A last resort has the lowest preference.
-func (d *Director) explainedFitness() cluster.Fitness {
-	f, by, now := d.Fitness(), d.drainer.Load(), boottime.Now()
-	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && d.role.Lease(slot.Default) > now {
+func (d *Director) explainedFitness(h eligibility) cluster.Fitness {
+	f, by, now := d.triedFitness(h), d.drainer.Load(), d.started+h.running
+	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && h.active {
 		f.Reasons[i] = by.Did("drained it")
 	}
-	if d.isLastResort() || f.Failed != nil && d.role.Lease(slot.Default) <= now {
+	if h.isLastResort() || f.Failed != nil && !h.active {
 		f.Preference = 0
 	}
 	return f

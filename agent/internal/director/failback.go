@@ -48,8 +48,8 @@ func failedToAttach(f fault.Fault) bool {
 	return f.Code == fault.AttachFailed || f.Code == fault.AttachFailedBefore
 }
 
-// isLastResort reports whether this director is a standby whose last attempt to attach a VIP has failed. The cluster
-// then sees it with the lowest preference, which members of all releases understand.
-func (d *Director) isLastResort() bool {
-	return d.attach != nil && !d.role.Get().Active && slices.ContainsFunc(d.attach(), failedToAttach)
+// isLastResort reports whether this director is a standby whose last attempt to attach a VIP of the slot has failed. The
+// cluster then sees it with the lowest preference, which members of all releases understand.
+func (h eligibility) isLastResort() bool {
+	return !h.active && slices.ContainsFunc(h.attach, func(f fault.Fault) bool { return failedToAttach(f) && h.concerns(f) })
 }

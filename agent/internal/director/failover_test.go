@@ -21,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -32,7 +33,7 @@ import (
 // A routedPath is a Path that knows nothing of links or fences. It announces a route to each VIP.
 type routedPath struct {
 	ingress.None
-	routes atomic.Int32
+	vips, routes atomic.Int32
 }
 
 func (*routedPath) TakesVIPs() bool { return true }
@@ -45,11 +46,14 @@ func (*routedPath) Place(t ipvs.Table, _ *ingress.Placement) *ingress.Placement 
 	return p
 }
 
-func (r *routedPath) Serve(p *ingress.Placement, until time.Duration) {
+func (r *routedPath) Set(p *ingress.Placement) { r.vips.Store(int32(len(p.Addresses))) }
+
+func (r *routedPath) Serve(_ slot.ID, until time.Duration) {
 	if until == 0 {
-		p = &ingress.Placement{}
+		r.routes.Store(0)
+	} else {
+		r.routes.Store(r.vips.Load())
 	}
-	r.routes.Store(int32(len(p.Addresses)))
 }
 
 func (r *routedPath) Status() vip.Status {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -14,28 +15,34 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// eligibility is the input for the eligibility of a director.
+// eligibility is the input for the eligibility of a director as the owner of one slot.
 type eligibility struct {
-	now      time.Time
-	running  time.Duration // since the agent started
-	active   bool          // this node has the lease
-	set      fsm.Director
-	caughtUp bool // with the leader, since the agent started
-	synced   bool // the kernel knows the connections
-	kernel   reconcile.Status
-	vips     vip.Status    // zero when this node takes no VIPs
-	unmapped []fault.Fault // VIPs without an interface on this node
-	lacking  int           // VIPs that the active director does not have
-	tracked  []fault.Fault
-	attach   []fault.Fault // of vip.attach
-	anycast  []fault.Fault // of the addresses of groups
-	layout   *fault.Layout
-	primary  bool         // the VIPs follow a primary
-	replica  *fault.Fault // nil: none
+	slot      slot.ID
+	slots     *slot.Map
+	placed    *ingress.Placement // nil before the table is known
+	now       time.Time
+	running   time.Duration // since the agent started
+	active    bool          // this node has the slot's lease
+	set       fsm.Director
+	caughtUp  bool     // with the leader, since the agent started
+	synced    bool     // the kernel knows the slot's connections
+	knows     slot.Set // the slots for which that is so
+	kernel    reconcile.Status
+	vips      vip.Status    // zero when this node takes no VIPs
+	unmapped  []fault.Fault // VIPs without an interface on this node
+	lacking   int           // VIPs of the slot that its owner does not have
+	tracked   []fault.Fault // of all slots
+	attach    []fault.Fault // of vip.attach
+	anycast   []fault.Fault // of anycast addresses
+	layout    *fault.Layout
+	primary   bool              // the slot's VIPs follow a primary
+	primaries []ipvs.GroupNames // the groups that do, by check; an empty one stands for all
+	replica   *fault.Fault      // nil: none
 }
 
 // KnowsConnections reports whether a planned move to this director would lose no connection. Unlike Fitness,
@@ -51,10 +58,10 @@ func (d *Director) KnowsConnections() bool {
 	return r.Synced // this director cannot compare connections
 }
 
-// Standing returns why this director lacks something that it needs, or "", and its preference. A result
+// Standing returns why this director lacks something that it needs for a slot, or "", and its preference. A result
 // that has been missing for a short time, as at every start, is no such lack.
-func (d *Director) Standing() (lacks string, preference int) {
-	return d.eligibility(d.role.Get()).standing()
+func (d *Director) Standing(id slot.ID) (lacks string, preference int) {
+	return d.share(d.hostState(d.role.Get()), id).standing()
 }
 
 func (h eligibility) standing() (lacks string, preference int) {
@@ -72,13 +79,30 @@ func (h eligibility) standing() (lacks string, preference int) {
 // eligible reports whether nothing speaks against a director with fitness f.
 func eligible(f cluster.Fitness) bool { return f.Class == 0 && !f.Barred }
 
-// eligibility gathers the input for the eligibility of this director in role r.
-func (d *Director) eligibility(r role.Role) eligibility {
-	state, now := d.replica.State(), boottime.Now()
+// eligibility gathers the input for the eligibility of this director, in role r, as the active one.
+func (d *Director) eligibility(r role.Role) eligibility { return d.share(d.hostState(r), slot.Default) }
+
+// share completes the result of hostState for a slot.
+func (d *Director) share(h eligibility, id slot.ID) eligibility {
+	h.slot, h.active, h.synced = id, d.role.Lease(id) > d.started+h.running, h.knows.Has(id)
+	if h.active {
+		h.lacking = max(h.placed.Count(id)-h.vips.Slot(id).HeldCount, 0)
+	}
+	h.primary = followsPrimary(h.primaries, h.group())
+	return h
+}
+
+// group returns the name of the slot's group.
+func (h eligibility) group() string { return h.slots.Name(h.slot) }
+
+// hostState gathers the input that all slots share.
+func (d *Director) hostState(r role.Role) eligibility {
+	state := d.replica.State()
 	h := eligibility{
 		now:      time.Now(),
-		running:  now - d.started,
-		active:   d.role.Lease(slot.Default) > now,
+		running:  boottime.Now() - d.started,
+		slots:    r.Slots,
+		placed:   r.VIPs,
 		set:      state.Director(d.cfg.Node),
 		caughtUp: r.CaughtUp,
 		kernel:   d.loop.Status(),
@@ -101,12 +125,13 @@ func (d *Director) eligibility(r role.Role) eligibility {
 	if d.attach != nil {
 		h.attach = d.attach()
 	}
-	h.synced = !d.connections.Needed(state.Table()) || r.Synced
+	needless := !d.connections.Needed(state.Table())
+	if needless || r.Warm {
+		h.knows = r.Slots.InUse()
+	}
+	h.knows = h.knows.With(slot.Default, needless || r.Synced)
 	if m := r.VIPs; m != nil && m.Unfit {
 		h.unmapped = m.Refused
-	}
-	if m := r.VIPs; m != nil && h.active {
-		h.lacking = max(len(m.Addresses)-h.vips.HeldCount, 0)
 	}
 	return h
 }
@@ -166,12 +191,18 @@ func (h eligibility) vipFaults() []fault.Fault {
 	return list
 }
 
-// activeFaults returns those of faults that concern the addresses or the work of the active director.
+// activeFaults returns those of faults that concern the slot.
 func (h eligibility) activeFaults() []fault.Fault {
-	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.layout.Active(f) })
+	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.concerns(f) })
 }
 
-// fitness returns how well this director could serve as the active one.
+// concerns reports whether f concerns the addresses of the slot, or the work of their owner.
+func (h *eligibility) concerns(f fault.Fault) bool {
+	ofLink := f.Code.Rule().Scope == fault.OfVIPs && !f.Address.IsValid()
+	return h.layout.Concerns(f, h.slots.Name(h.slot)) && !(ofLink && h.placed.Spares(h.slot, f.Interface))
+}
+
+// fitness returns how well this director could serve the slot.
 func (h eligibility) fitness() cluster.Fitness { return h.fitnessWith(h.activeFaults()) }
 
 // fitnessWith combines the classes of faults, and gives the reasons of the most serious first.
@@ -240,14 +271,25 @@ func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
 	return 1
 }
 
-// bar returns the fault that forbids this director to serve, or nil. A missing result comes first.
-func (h eligibility) bar() (found *fault.Fault) {
-	for i, f := range h.tracked {
-		if f.Code.Rule().Bars && (found == nil || f.Code == fault.PrimaryUnknown) {
-			found = &h.tracked[i]
+// bars returns the faults that forbid this director to serve some group. Missing results come first.
+func (h eligibility) bars() (list []fault.Fault) {
+	for _, f := range h.tracked {
+		if f.Code == fault.PrimaryUnknown {
+			list = slices.Insert(list, 0, f)
+		} else if f.Code.Rule().Bars {
+			list = append(list, f)
 		}
 	}
-	return found
+	return list
+}
+
+// bar returns the fault that forbids this director to serve the slot, or nil.
+func (h eligibility) bar() *fault.Fault {
+	list := h.bars()
+	if i := slices.IndexFunc(list, func(f fault.Fault) bool { return f.CountsFor(h.group()) }); i >= 0 {
+		return &list[i]
+	}
+	return nil
 }
 
 // sentence describes f in one line.

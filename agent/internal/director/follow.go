@@ -6,7 +6,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
@@ -81,10 +80,10 @@ func (d *Director) Run(ctx context.Context) error {
 // A follower is the state of the follow loop.
 type follower struct {
 	*Director
-	next   role.Role          // the newest role, which Run publishes
-	given  reconcile.Desired  // the last value given to the converge loop
-	placed *ingress.Placement // the VIPs of given, including new ones that have not started
-	real   realServer         // the VIPs for which this director is also a real server
+	next   role.Role         // the newest role, which Run publishes
+	given  reconcile.Desired // the last value given to the converge loop
+	placed placement
+	real   realServer // the VIPs for which this director is also a real server
 	group  groupState
 	holds  bool // this node keeps the lease without a quorum, and is not half of a pair
 	alone  bool // this half of a pair serves alone
@@ -123,18 +122,21 @@ func (f *follower) update() roleState {
 			f.number, f.dueBy = asked, time.Now().Add(wait)
 			f.due.Reset(wait)
 		}
-		if !f.next.CaughtUp || !d.Table.SameVIPs(f.given.Table) {
-			f.placed = f.path.Place(d.Table, f.placed)
-		}
 		f.given, f.next.CaughtUp = d, true
 		f.group.give(d, asked)
 	}
-	f.next.VIPs = f.newVIPs.Filter(f.placed, replicated)
+	owned, moved := f.next.Owns, f.place(replicated)
 	s.daemons, s.overdue = f.loop.Status().Seen >= f.number, !time.Now().Before(f.dueBy)
 	f.next = f.next.In(s.mayOwn(), state.Term, boottime.Now())
+	f.next.Owns = f.next.Slots.InUse().With(slot.Default, f.next.Active) // groups wait for no daemon: all directors run both
 	f.next.Prepared = s.leads && s.daemons
 	f.role.Set(f.next)
-	f.owner.push()
+	for id := range (owned ^ f.next.Owns).All() {
+		f.owners[id].push()
+	}
+	if moved {
+		f.offerGroups()
+	}
 	f.waits = f.connections.Follow(state.Active, s.role())
 	if holds := state.Holds && state.Pair.Peer == ""; holds != f.holds {
 		f.holds = holds
@@ -144,7 +146,7 @@ func (f *follower) update() roleState {
 	if e, ok := f.stretch.look(state, f.role.Lease(slot.Default) > boottime.Now(), boottime.Now()); ok {
 		f.events.Add(e)
 	}
-	f.next.Serves = f.announce(state) // after the VIPs, for which a failover waits
+	f.next.Serves, f.next.Warm = f.announce(state) // after the VIPs, for which a failover waits
 	f.role.Set(f.next)
 	return s
 }

@@ -34,7 +34,7 @@ type Announcer interface {
 	Changed() <-chan struct{}
 }
 
-// groupState is the follow loop's memory of the groups.
+// groupState is the follow loop's memory of the anycast groups.
 type groupState struct {
 	groups     ipvs.Groups // of the last table given to the converge loop
 	revision   uint64      // of the first table with these groups
@@ -45,8 +45,8 @@ type groupState struct {
 
 // give notes a value that the converge loop has got.
 func (s *groupState) give(d reconcile.Desired, number uint64) {
-	if !d.Table.Groups().Equal(s.groups) {
-		s.groups, s.revision, s.number, s.programmed = d.Table.Groups(), d.Revision, number, false
+	if groups := d.Table.Anycast(); !groups.Equal(s.groups) {
+		s.groups, s.revision, s.number, s.programmed = groups, d.Revision, number, false
 	}
 }
 
@@ -58,20 +58,28 @@ func (s *groupState) waits(k reconcile.Status) bool {
 	return !s.programmed
 }
 
-// announce brings the announcer up to date, and reports whether this director serves a group.
-func (f *follower) announce(state cluster.State) (serves bool) {
+// announce brings the announcer up to date, and reports whether this director serves an anycast group, and whether its
+// kernel knows the connections of the groups of both kinds.
+func (f *follower) announce(state cluster.State) (serves, warm bool) {
+	touch := max(minTouch, 2*f.cfg.Cluster.Timings().Election)
+	inTouch := state.Holds || state.LeaderAge >= 0 && state.LeaderAge < touch
+	var cold string
+	if len(f.given.Table.Groups()) > 0 {
+		if warm, cold = f.connections.Warm(inTouch); !warm {
+			cold = cmp.Or(cold, "connection sync is starting")
+		}
+	}
 	if f.announcer == nil {
-		return false
+		return false, warm
 	}
 	groups := f.group.groups
 	if len(groups) == 0 {
 		f.group.handover = nil
 		f.announcer.Set(nil, 0)
 		f.publishGroups(nil)
-		return false
+		return false, warm
 	}
-	touch := max(minTouch, 2*f.cfg.Cluster.Timings().Election)
-	o := f.offer(state.Holds || state.LeaderAge >= 0 && state.LeaderAge < touch)
+	o := f.offer(inTouch, cold)
 	wishes, handover, due := o.wishes(groups, f.group.handover, boottime.Now())
 	if f.group.handover = handover; due != 0 {
 		time.AfterFunc(due, f.wake.Tell)
@@ -83,18 +91,15 @@ func (f *follower) announce(state cluster.State) (serves bool) {
 	}
 	f.announcer.Set(wishes, boottime.Now()+minTouch) // in case this loop hangs
 	f.publishGroups(list)
-	return host.Serves()
+	return host.Serves(), warm
 }
 
 // offer gathers the input for the wishes.
-func (f *follower) offer(inTouch bool) offer {
+func (f *follower) offer(inTouch bool, cold string) offer {
 	h := f.eligibility(f.next)
 	o := offer{
 		layout: h.layout, obstacles: h.groupObstacles(), aside: f.servers.StandsAside(),
-		active: f.next.Active, stopping: f.leaving.Load(), isolated: !inTouch, waits: f.group.waits(h.kernel),
-	}
-	if warm, waits := f.connections.Warm(inTouch); !warm {
-		o.cold = cmp.Or(waits, "connection sync is starting")
+		active: f.next.Active, stopping: f.leaving.Load(), isolated: !inTouch, waits: f.group.waits(h.kernel), cold: cold,
 	}
 	f.servers.SetAble(o.able())
 	if slices.ContainsFunc(f.group.groups, func(g ipvs.Group) bool { return g.NoFallback }) {

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // Objection returns an error if this director serves, and would have a new fault with the track of next. tried
@@ -15,15 +17,25 @@ import (
 func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 	r := d.role.Get()
 	now := d.eligibility(r)
-	groups := slices.ContainsFunc(d.publishedGroups(), func(g publishedGroup) bool { return g.State == api.GroupServing })
-	if !groups && (!r.Active || now.bar() != nil) {
-		return nil
+	var served []string
+	for _, g := range d.publishedGroups() {
+		if g.State == api.GroupServing {
+			served = append(served, g.Name)
+		}
 	}
-	then := eligibility{now: now.now, tracked: slices.Clone(tried)}
+	for id := range role.Owned(d.role, d.started+now.running).With(slot.Default, r.Active && now.bar() == nil).All() {
+		served = append(served, r.Slots.Name(id))
+	}
+	then := eligibility{now: now.now, layout: now.layout, tracked: slices.Clone(tried)}
 	d.applyPrimary(&then, &next)
 	var fresh []string
 	for _, f := range then.tracked {
-		if !slices.ContainsFunc(now.tracked, func(o fault.Fault) bool { return o.Code == f.Code && o.Subject == f.Subject }) {
+		isNew := func(group string) bool {
+			return f.CountsFor(group) && !slices.ContainsFunc(now.tracked, func(o fault.Fault) bool {
+				return o.Code == f.Code && o.Tracked == f.Tracked && o.Interface == f.Interface && o.CountsFor(group)
+			})
+		}
+		if slices.ContainsFunc(served, isNew) {
 			fresh = append(fresh, sentence(f))
 		}
 	}

@@ -54,8 +54,8 @@ func (h eligibility) groupObstacles() map[netip.Addr]obstacle {
 			}
 		}
 	}
-	if bar := h.bar(); bar != nil {
-		add(*bar, fault.ClassNotServing)
+	for _, f := range h.bars() {
+		add(f, fault.ClassNotServing)
 	}
 	for _, f := range h.faults() {
 		if class := f.Class(h.now, h.active); class != 0 && f.Code != fault.Anycast { // the announcer must keep trying

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
@@ -27,14 +28,15 @@ const (
 	maxLinger = 250 * time.Millisecond
 )
 
-// An owner implements cluster.Owner. It owns the VIPs while this node has the lease and its role
-// allows it.
+// An owner implements cluster.Owner. It owns the VIPs of one slot while this node has their lease and its
+// role allows it.
 type owner struct {
+	slot    slot.ID
 	path    ingress.Path
 	role    *role.Current
 	length  time.Duration
 	fitness func() cluster.Fitness
-	record  func(cluster.Tenure)
+	record  func(slot.ID, cluster.Tenure)
 	// handOver gives the connections that the next owner does not know yet to the node with that
 	// id, and reports whether it gave all of them within limit.
 	handOver func(ctx context.Context, next string, limit time.Duration) bool
@@ -59,7 +61,7 @@ func (o *owner) Fitness() cluster.Fitness { return o.fitness() }
 // a lease, the path removes them after the duration of one lease.
 func (o *owner) Prepare() {
 	if !o.fitness().Barred {
-		o.path.Prepare(boottime.Now() + o.length)
+		o.path.Prepare(o.slot, boottime.Now()+o.length)
 	}
 }
 
@@ -68,7 +70,7 @@ func (o *owner) Prepare() {
 func (o *owner) AwaitReady(ctx context.Context) {
 	for {
 		changed, owning := o.role.Changed(), o.path.Changed()
-		if o.role.Get().Prepared && o.path.Prepared() {
+		if o.role.Get().Ready(o.slot) && o.path.Prepared(o.slot) {
 			return
 		}
 		select {
@@ -82,12 +84,12 @@ func (o *owner) AwaitReady(ctx context.Context) {
 
 // Hold implements cluster.Owner.
 func (o *owner) Hold(until time.Duration) {
-	before := o.role.SetLease(slot.Default, until)
+	before := o.role.SetLease(o.slot, until)
 	if (until > 0) != (before > 0) {
 		o.leased()
 	}
 	if o.receives.Swap(false) && until == 0 { // another node was elected before this one had the lease
-		o.path.Prepare(0)
+		o.path.Prepare(o.slot, 0)
 	}
 	o.push()
 }
@@ -97,26 +99,35 @@ func (o *owner) Hold(until time.Duration) {
 // serves them until Release. If the next owner cannot receive relayed packets, Leave does nothing.
 func (o *owner) Leave(ctx context.Context, next string) {
 	o.handedOver.Store(false)
-	if !o.path.Relay(ctx, next) {
+	if !o.path.Relay(ctx, o.slot, next) {
 		return
 	}
 	end, _ := ctx.Deadline()
 	limit := min(time.Until(end)*3/4, maxHandOver) // a busy host must still relay all packets before its lease ends
-	lingered, resigned := time.After(min(limit, maxLinger)), o.path.Resigned()
+	lingered := time.After(min(limit, maxLinger))
 	o.handedOver.Store(true)
 	if o.handOver(ctx, next, limit) {
 		return
 	}
 	// The table is too large to find the handshakes in progress, or next cannot confirm a flush. New TCP connections
 	// already go to the next owner, so waiting lets the handshakes finish.
-	select {
-	case <-lingered:
-	case <-resigned:
-	case <-ctx.Done():
-	}
+	o.linger(ctx, lingered)
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(end)/2, maxLinger))
 	defer cancel()
 	o.flush(ctx, next)
+}
+
+// linger returns at the time that end gives, or when this host stops serving.
+func (o *owner) linger(ctx context.Context, end <-chan time.Time) {
+	for resigned := o.path.Resigned(); o.path.Status().Slot(o.slot).MayServe(); resigned = o.path.Resigned() {
+		select {
+		case <-resigned: // perhaps from another slot
+		case <-end:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // Release implements cluster.Owner. It waits until this host stops accepting packets for the VIPs. Then it gives
@@ -140,8 +151,8 @@ func (o *owner) resign(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	for {
-		resigned, changed, s := o.path.Resigned(), o.path.Changed(), o.path.Status()
-		if !s.MayServe() && (s.Fence == vip.FenceShut || s.HeldCount == 0) {
+		resigned, changed, s := o.path.Resigned(), o.path.Changed(), o.path.Status().Slot(o.slot)
+		if !s.MayServe() && (s.Shut || s.HeldCount == 0) {
 			return nil
 		}
 		if s.MayServe() {
@@ -157,9 +168,9 @@ func (o *owner) resign(ctx context.Context) error {
 }
 
 // Record implements cluster.Owner.
-func (o *owner) Record(t cluster.Tenure) { o.record(t) }
+func (o *owner) Record(t cluster.Tenure) { o.record(o.slot, t) }
 
-// push passes the VIPs of the role to the path, with the time until which this node owns them.
+// push tells the path until when this node owns the VIPs.
 // It blocks only while the kernel shortens a permit.
 func (o *owner) push() {
 	o.pushing.Lock()
@@ -169,29 +180,39 @@ func (o *owner) push() {
 		return
 	}
 	var until time.Duration
-	if r.Active {
-		until = o.role.Lease(slot.Default)
+	if r.Owns.Has(o.slot) {
+		until = o.role.Lease(o.slot)
 	}
-	o.path.Serve(r.VIPs, until)
+	o.path.Serve(o.slot, until)
 }
 
 // ReceiveRelayed makes this host admit the packets that the owner of the VIPs relays to it.
 func (d *Director) ReceiveRelayed(ctx context.Context, body []byte) ([]byte, error) {
-	if f := d.Fitness(); f.Barred {
+	return peers.Answer(ctx, peers.Receive, body, func(ctx context.Context, from []vip.Uplink) ([]vip.Uplink, error) {
+		id := slot.Default
+		if len(from) > 0 {
+			id = d.role.Get().Slots.Home(from[0].VIP)
+		}
+		return d.owners[id].receive(ctx, from)
+	})
+}
+
+func (o *owner) receive(ctx context.Context, from []vip.Uplink) ([]vip.Uplink, error) {
+	if f := o.fitness(); f.Barred {
 		return nil, errors.New(f.Why())
 	}
-	if !d.role.Get().Prepared {
+	if !o.role.Get().Ready(o.slot) {
 		return nil, errors.New("the sync daemons are not ready")
 	}
-	d.owner.receives.Store(true)
-	d.path.Prepare(boottime.Now() + d.owner.length) // it may take most of a lease before this node gets its own
-	own, err := d.path.Receive(ctx, body)
+	o.receives.Store(true)
+	o.path.Prepare(o.slot, boottime.Now()+o.length) // it may take most of a lease before this node gets its own
+	own, err := o.path.Receive(ctx, o.slot, from)
 	if err != nil {
 		return nil, err
 	}
-	if !d.owner.receives.Load() {
-		if d.role.Lease(slot.Default) == 0 {
-			d.path.Prepare(0)
+	if !o.receives.Load() {
+		if o.role.Lease(o.slot) == 0 {
+			o.path.Prepare(o.slot, 0)
 		}
 		return nil, errors.New("this node already has the lease, or no longer leads")
 	}

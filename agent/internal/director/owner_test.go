@@ -11,27 +11,27 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // A fakePath records what it is told, and does nothing.
 type fakePath struct {
 	ingress.None
-	all      []vip.Address
+	serves   bool
 	until    time.Duration
 	prepared bool
 	relay    func() bool
 	changed  notify.Change
 }
 
-func (p *fakePath) TakesVIPs() bool                    { return true }
-func (p *fakePath) Prepared() bool                     { return p.prepared }
-func (p *fakePath) Relay(context.Context, string) bool { return p.relay() }
-func (p *fakePath) Changed() <-chan struct{}           { return p.changed.Next() }
+func (p *fakePath) TakesVIPs() bool                             { return true }
+func (p *fakePath) Prepared(slot.ID) bool                       { return p.prepared }
+func (p *fakePath) Relay(context.Context, slot.ID, string) bool { return p.relay() }
+func (p *fakePath) Changed() <-chan struct{}                    { return p.changed.Next() }
 
-func (p *fakePath) Serve(vips *ingress.Placement, until time.Duration) {
-	p.all, p.until = vips.Addresses, until
-}
+func (p *fakePath) Serve(_ slot.ID, until time.Duration) { p.until = until }
+func (p *fakePath) Status() vip.Status                   { return vip.Status{Owner: p.serves} }
 
 // TestOwnerPushesTheLease checks that the path gets the VIPs with the end of the lease only in
 // the active role, and gets the end of the lease at once.
@@ -46,10 +46,10 @@ func TestOwnerPushesTheLease(t *testing.T) {
 	vips := &ingress.Placement{Addresses: []vip.Address{{Interface: "eth0"}}}
 	o.role.Set(role.Role{VIPs: vips})
 	o.push()
-	if len(k.all) != 1 || k.until != 0 {
-		t.Errorf("a standby's path gets %v until %s", k.all, k.until)
+	if k.until != 0 {
+		t.Errorf("a standby's path gets a lease until %s", k.until)
 	}
-	o.role.Set(role.Role{VIPs: vips, Active: true})
+	o.role.Set(role.Role{VIPs: vips, Owns: slot.Of(slot.Default)})
 	o.push()
 	if k.until != time.Second {
 		t.Errorf("the active director's path gets a lease until %s", k.until)
@@ -131,7 +131,7 @@ func TestOwnerLingers(t *testing.T) {
 			var flushed time.Time
 			o := &owner{
 				flush:    func(context.Context, string) bool { flushed = time.Now(); return true },
-				path:     &fakePath{relay: func() bool { return true }},
+				path:     &fakePath{serves: true, relay: func() bool { return true }},
 				handOver: func(context.Context, string, time.Duration) bool { return complete },
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)

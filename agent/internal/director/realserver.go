@@ -62,7 +62,7 @@ func (r *realServer) update(t ipvs.Table, own []netip.Addr) {
 	r.vips = slices.SortedFunc(maps.Keys(r.uses), netip.Addr.Compare)
 	if r.uses[netip.Addr{}] > 0 {
 		r.vips = nil
-		for _, v := range t.VIPs() { // the marked packets may be for any of them
+		for _, v := range t.OwnedVIPs() { // the marked packets may be for any of them
 			r.vips = append(r.vips, v.Prefix.Addr())
 		}
 	}

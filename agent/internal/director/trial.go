@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -146,28 +147,30 @@ type sharedTrial struct {
 	fresh  bool
 }
 
-// Fitness returns the eligibility of this director, and what it knows from its last tenure. The cluster calls it many
-// times a second.
-func (d *Director) Fitness() cluster.Fitness {
-	r, s := d.role.Get(), &d.tried
-	h := d.eligibility(r)
+// Fitness returns the fitness of this director as the active one.
+func (d *Director) Fitness() cluster.Fitness { return d.triedFitness(d.eligibility(d.role.Get())) }
+
+// triedFitness returns the fitness for the slot of h, and what this director knows from its last tenure there. The
+// cluster calls it many times a second.
+func (d *Director) triedFitness(h eligibility) cluster.Fitness {
+	s := &d.tried[h.slot]
 	faults := h.activeFaults()
 	f := h.fitnessWith(faults)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !h.now.Before(s.at) { // otherwise another caller has overtaken this one
-		if r.VIPs != s.vips && len(s.trial.failed) > 0 && dropsVIP(s.vips, r.VIPs) { // that one may have been the cause
+		if h.placed != s.vips && len(s.trial.failed) > 0 && dropsVIP(s.vips, h.placed, h.slot) { // that one may have been the cause
 			s.trial.forget()
 		}
-		s.at, s.vips = h.now, r.VIPs
+		s.at, s.vips = h.now, h.placed
 		s.failed, s.fresh = s.trial.judge(h, faults)
 	}
 	f.Failed, f.Fresh = s.failed, s.fresh
 	return f
 }
 
-// dropsVIP reports whether an address of before is missing or different in after.
-func dropsVIP(before, after *ingress.Placement) bool {
+// dropsVIP reports whether an address that before has in a slot is missing or different in after.
+func dropsVIP(before, after *ingress.Placement, id slot.ID) bool {
 	if before == nil || after == nil {
 		return false
 	}
@@ -175,5 +178,5 @@ func dropsVIP(before, after *ingress.Placement) bool {
 	for _, a := range after.Addresses {
 		kept[a] = true
 	}
-	return slices.ContainsFunc(before.Addresses, func(a vip.Address) bool { return !kept[a] })
+	return slices.ContainsFunc(before.Addresses, func(a vip.Address) bool { return a.Slot == id && !kept[a] })
 }

@@ -164,7 +164,7 @@ func TestAFaultThatAStandbySeesIsNotRemembered(t *testing.T) {
 func TestDropsVIP(t *testing.T) {
 	a, b := vip.Address{Prefix: netip.MustParsePrefix("10.9.0.1/32")}, vip.Address{Prefix: netip.MustParsePrefix("10.9.0.2/32")}
 	one, both := &ingress.Placement{Addresses: []vip.Address{a}}, &ingress.Placement{Addresses: []vip.Address{a, b}}
-	if dropsVIP(one, both) || !dropsVIP(both, one) || dropsVIP(nil, one) {
+	if dropsVIP(one, both, 0) || !dropsVIP(both, one, 0) || dropsVIP(both, one, 1) || dropsVIP(nil, one, 0) {
 		t.Error("only a removed VIP counts")
 	}
 }

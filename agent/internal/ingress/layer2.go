@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -18,12 +19,13 @@ import (
 // Keeper is the part of *vip.Keeper that Layer2 uses.
 type Keeper interface {
 	Run(ctx context.Context) error
-	Set(all []vip.Address, until time.Duration)
+	Place(all []vip.Address, mark uint64)
+	Hold(id slot.ID, until time.Duration)
 	SetRealServer(r vip.RealServer)
-	Prepare(soon time.Duration)
-	Uplinks() []vip.Uplink
-	Relay(ctx context.Context, to []vip.Uplink) error
-	Receive(ctx context.Context, from []vip.Uplink) ([]vip.Uplink, error)
+	PrepareSlot(id slot.ID, until time.Duration)
+	SlotUplinks(id slot.ID) []vip.Uplink
+	RelaySlot(ctx context.Context, id slot.ID, to []vip.Uplink) error
+	ReceiveSlot(ctx context.Context, id slot.ID, from []vip.Uplink) ([]vip.Uplink, error)
 	Status() vip.Status
 	Changed() <-chan struct{}
 	Resigned() <-chan struct{}
@@ -52,7 +54,7 @@ func (l *Layer2) TakesVIPs() bool { return true }
 // Place finds the interface of each virtual address.
 func (l *Layer2) Place(t ipvs.Table, last *Placement) *Placement {
 	p := Placement{Unfit: true}
-	for _, v := range t.VIPs() {
+	for _, v := range t.OwnedVIPs() {
 		name := l.cfg.Interface
 		if v.Network != "" {
 			name = l.cfg.Networks[v.Network]
@@ -71,8 +73,11 @@ func (l *Layer2) Place(t ipvs.Table, last *Placement) *Placement {
 	return p.dated(last)
 }
 
+// Set implements Path.
+func (l *Layer2) Set(p *Placement) { l.keeper.Place(p.Addresses, p.Mark) }
+
 // Serve implements Path.
-func (l *Layer2) Serve(p *Placement, until time.Duration) { l.keeper.Set(p.Addresses, until) }
+func (l *Layer2) Serve(id slot.ID, until time.Duration) { l.keeper.Hold(id, until) }
 
 // ServeLocally implements Path.
 func (l *Layer2) ServeLocally(vips []netip.Addr, members []cluster.Member) {
@@ -84,11 +89,11 @@ func (l *Layer2) ServeLocally(vips []netip.Addr, members []cluster.Member) {
 }
 
 // Prepare implements Path.
-func (l *Layer2) Prepare(until time.Duration) { l.keeper.Prepare(until) }
+func (l *Layer2) Prepare(id slot.ID, until time.Duration) { l.keeper.PrepareSlot(id, until) }
 
 // Prepared implements Path.
-func (l *Layer2) Prepared() bool {
-	s := l.keeper.Status()
+func (l *Layer2) Prepared(id slot.ID) bool {
+	s := l.keeper.Status().Slot(id)
 	return !l.fenced() || s.Prepared || s.MayServe()
 }
 

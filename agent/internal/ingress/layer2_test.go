@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
@@ -25,17 +27,18 @@ type fakeKeeper struct {
 	own, others []vip.Uplink
 }
 
-func (k *fakeKeeper) Set(all []vip.Address, until time.Duration) { k.all, k.until = all, until }
-func (k *fakeKeeper) SetRealServer(r vip.RealServer)             { k.real = r }
-func (k *fakeKeeper) Status() vip.Status                         { return k.status }
-func (k *fakeKeeper) Uplinks() []vip.Uplink                      { return k.own }
+func (k *fakeKeeper) Place(all []vip.Address, _ uint64)   { k.all = all }
+func (k *fakeKeeper) Hold(_ slot.ID, until time.Duration) { k.until = until }
+func (k *fakeKeeper) SetRealServer(r vip.RealServer)      { k.real = r }
+func (k *fakeKeeper) Status() vip.Status                  { return k.status }
+func (k *fakeKeeper) SlotUplinks(slot.ID) []vip.Uplink    { return k.own }
 
-func (k *fakeKeeper) Relay(_ context.Context, to []vip.Uplink) error {
+func (k *fakeKeeper) RelaySlot(_ context.Context, _ slot.ID, to []vip.Uplink) error {
 	k.others = to
 	return nil
 }
 
-func (k *fakeKeeper) Receive(_ context.Context, from []vip.Uplink) ([]vip.Uplink, error) {
+func (k *fakeKeeper) ReceiveSlot(_ context.Context, _ slot.ID, from []vip.Uplink) ([]vip.Uplink, error) {
 	k.others = from
 	return k.own, nil
 }
@@ -58,7 +61,8 @@ func TestPlaceAndServe(t *testing.T) {
 	k := &fakeKeeper{}
 	path := NewLayer2(fenced, k, nil, discard)
 	p := path.Place(table, nil)
-	path.Serve(p, time.Second)
+	path.Set(p)
+	path.Serve(slot.Default, time.Second)
 	if len(k.all) != 2 || k.all[0].Interface != "eth0" || k.all[1].Interface != "eth1" || k.until != time.Second {
 		t.Errorf("the keeper has %v until %s", k.all, k.until)
 	}
@@ -82,7 +86,7 @@ func TestPrepared(t *testing.T) {
 		{"owner", fenced, vip.Status{Owner: true}, true},
 		{"no fence", configs.VIP{}, vip.Status{}, true},
 	} {
-		if got := NewLayer2(tt.cfg, &fakeKeeper{status: tt.status}, nil, discard).Prepared(); got != tt.want {
+		if got := NewLayer2(tt.cfg, &fakeKeeper{status: tt.status}, nil, discard).Prepared(slot.Default); got != tt.want {
 			t.Errorf("%s: prepared: %t", tt.name, got)
 		}
 	}
@@ -93,15 +97,19 @@ func TestPrepared(t *testing.T) {
 func TestRelay(t *testing.T) {
 	from, to := &fakeKeeper{own: []vip.Uplink{{MAC: fence.MAC{2, 1}}}}, &fakeKeeper{own: []vip.Uplink{{MAC: fence.MAC{2, 2}}}}
 	paths := map[string]Path{"d2": NewLayer2(fenced, to, nil, discard), "d3": None{}}
-	node := nodetest.New(func(id, _ string, body []byte) ([]byte, error) { return paths[id].Receive(t.Context(), body) })
-	if NewLayer2(configs.VIP{}, from, node, discard).Relay(t.Context(), "d2") || from.others != nil {
+	node := nodetest.New(func(id, _ string, body []byte) ([]byte, error) {
+		return peers.Answer(t.Context(), peers.Receive, body, func(ctx context.Context, from []vip.Uplink) ([]vip.Uplink, error) {
+			return paths[id].Receive(ctx, slot.Default, from)
+		})
+	})
+	if NewLayer2(configs.VIP{}, from, node, discard).Relay(t.Context(), slot.Default, "d2") || from.others != nil {
 		t.Error("relays without a fence")
 	}
 	path := NewLayer2(fenced, from, node, discard)
-	if path.Relay(t.Context(), "d3") || from.others != nil {
+	if path.Relay(t.Context(), slot.Default, "d3") || from.others != nil {
 		t.Error("relays to a director that takes no VIPs")
 	}
-	if !path.Relay(t.Context(), "d2") || !slices.Equal(from.others, to.own) || !slices.Equal(to.others, from.own) {
+	if !path.Relay(t.Context(), slot.Default, "d2") || !slices.Equal(from.others, to.own) || !slices.Equal(to.others, from.own) {
 		t.Errorf("relays to %v, which receives from %v", from.others, to.others)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -24,8 +25,8 @@ type None struct {
 // Place places no address.
 func (n None) Place(t ipvs.Table, last *Placement) *Placement {
 	// With vips: auto, another program may own the addresses of the services.
-	p := Placement{Unfit: t.ListsVIPs()}
-	if vips := t.VIPs(); len(vips) > 0 && n.Unconfigured {
+	p := Placement{Unfit: t.ListsVIPs() || len(t.Owned()) > 0}
+	if vips := t.OwnedVIPs(); len(vips) > 0 && n.Unconfigured {
 		p.Refused = []fault.Fault{{Code: fault.NoVIPInterface, Object: "vips", Message: fmt.Sprintf(
 			"this node's configuration has no vip.interface: it takes none of the table's %d virtual addresses", len(vips))}}
 	}
@@ -33,7 +34,7 @@ func (n None) Place(t ipvs.Table, last *Placement) *Placement {
 }
 
 // Receive refuses.
-func (None) Receive(context.Context, []byte) ([]byte, error) {
+func (None) Receive(context.Context, slot.ID, []vip.Uplink) ([]vip.Uplink, error) {
 	return nil, errors.New("this director takes no VIPs")
 }
 
@@ -41,11 +42,12 @@ func (None) Receive(context.Context, []byte) ([]byte, error) {
 
 func (None) Run(context.Context) error                              { return nil }
 func (None) TakesVIPs() bool                                        { return false }
-func (None) Serve(*Placement, time.Duration)                        {}
+func (None) Set(*Placement)                                         {}
+func (None) Serve(slot.ID, time.Duration)                           {}
 func (None) ServeLocally([]netip.Addr, []cluster.Member)            {}
-func (None) Prepare(time.Duration)                                  {}
-func (None) Prepared() bool                                         { return true }
-func (None) Relay(context.Context, string) bool                     { return false }
+func (None) Prepare(slot.ID, time.Duration)                         {}
+func (None) Prepared(slot.ID) bool                                  { return true }
+func (None) Relay(context.Context, slot.ID, string) bool            { return false }
 func (None) Status() vip.Status                                     { return vip.Status{} }
 func (None) Changed() <-chan struct{}                               { return nil }
 func (None) Resigned() <-chan struct{}                              { return nil }

@@ -4,33 +4,30 @@ import (
 	"context"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// Relay makes this host, which owns the VIPs, relay new connections to the node with the id next,
+// Relay makes this host, which owns the VIPs of a slot, relay new connections to the node with the id next,
 // which is about to get the lease. After this host has left the VIPs, it relays all packets to them
 // for a while. Nothing is relayed unless the next node confirms that it admits relayed packets. An
 // older release, or a node that is not prepared, refuses. Relay reports whether it succeeded.
-func (l *Layer2) Relay(ctx context.Context, next string) bool {
-	if !l.fenced() {
+func (l *Layer2) Relay(ctx context.Context, id slot.ID, next string) bool {
+	own := l.keeper.SlotUplinks(id) // the receiver tells the slot by their addresses
+	if !l.fenced() || len(own) == 0 && id != slot.Default {
 		return false
 	}
-	err := l.relayTo(ctx, next)
+	to, err := peers.Call[[]vip.Uplink](ctx, l.node, next, peers.Receive, own)
+	if err == nil {
+		err = l.keeper.RelaySlot(ctx, id, to)
+	}
 	if err != nil {
 		l.log.Debug("packets to the VIPs are lost for a few milliseconds, because this host does not relay them", "error", err)
 	}
 	return err == nil
 }
 
-func (l *Layer2) relayTo(ctx context.Context, next string) error {
-	to, err := peers.Call[[]vip.Uplink](ctx, l.node, next, peers.Receive, l.keeper.Uplinks())
-	if err != nil {
-		return err
-	}
-	return l.keeper.Relay(ctx, to)
-}
-
 // Receive implements Path.
-func (l *Layer2) Receive(ctx context.Context, request []byte) ([]byte, error) {
-	return peers.Answer(ctx, peers.Receive, request, l.keeper.Receive)
+func (l *Layer2) Receive(ctx context.Context, id slot.ID, from []vip.Uplink) ([]vip.Uplink, error) {
+	return l.keeper.ReceiveSlot(ctx, id, from)
 }

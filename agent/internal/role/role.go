@@ -15,7 +15,8 @@ import (
 // that decides it, and publishes a new value after each change.
 type Role struct {
 	CaughtUp bool               // with the leader, since the agent started: the converge loop has a table
-	Synced   bool               // this host's kernel knows the connections
+	Synced   bool               // this host's kernel knows the connections of the active director
+	Warm     bool               // it knows those of the groups
 	Active   bool               // this is the active director: it leads, and does the work that one director does for all
 	Owns     slot.Set           // this host may own the VIPs of these slots, each while its lease is valid; Default only if Active
 	Serves   bool               // routers prefer this host for a group of anycast addresses
@@ -26,12 +27,14 @@ type Role struct {
 	Slots    *slot.Map          // of the state that VIPs is from
 }
 
+// Ready reports whether only the lease and the VIPs are missing for this host to serve a slot.
+func (r Role) Ready(id slot.ID) bool { return r.Owns.With(slot.Default, r.Prepared).Has(id) }
+
 // In returns r with the given values of active and term.
 func (r Role) In(active bool, term uint64, now time.Duration) Role {
 	if r.Since == 0 || r.Active != active || r.Term != term {
 		r.Active, r.Term, r.Since = active, term, now
 	}
-	r.Owns = r.Owns.With(slot.Default, active)
 	return r
 }
 
