@@ -2,6 +2,9 @@
 // this host has a permit. The ruleset also drops ARP and neighbour discovery messages that would
 // announce the addresses. The kernel ends a permit on time by itself, so the fence shuts even if
 // this process is dead or stopped. A Relay, in a table of its own, passes packets on to another host.
+//
+// Each address is in a slot, and each slot has its own permit and relay. Methods that name no slot mean the default one,
+// unless they say otherwise.
 package fence
 
 import (
@@ -13,6 +16,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // MinPermit is the shortest permit: two kernel ticks. Some kernels treat a timeout below one
@@ -41,6 +45,18 @@ func (None) Build([]netip.Addr, RealServer) error {
 	}
 	return nil
 }
+
+// BuildSlots does the same as Build.
+func (n None) BuildSlots(Slots, RealServer) error { return n.Build(nil, RealServer{}) }
+
+// Cover does nothing.
+func (None) Cover(Slots) error { return nil }
+
+// PermitSlots does nothing.
+func (None) PermitSlots(...Permit) error { return nil }
+
+// ShutSlots does nothing.
+func (None) ShutSlots(slot.Set) error { return nil }
 
 // Covered returns nothing.
 func (None) Covered() ([]netip.Addr, error) { return nil, nil }

@@ -10,25 +10,21 @@ import (
 	"time"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // NFT is the fence in nftables, in the network namespace of the calling thread. The zero value is
 // ready to use, by one goroutine at a time. Each call ends within a few seconds. Errors match
 // os.ErrNotExist if the fence is missing or incomplete.
 type NFT struct {
-	nft      nft.Client
-	content  *content // nil: another process built the fence, if anybody
-	owner    bool     // Permit was called, and neither Shut nor Build since
-	receives bool     // Receive was called, and Shut has not been called since
-}
-
-// content is what the sets of a fence hold.
-type content struct {
-	covered []netip.Addr
-	server  RealServer
+	nft        nft.Client
+	content    *content // nil: another process built the fence, if anybody
+	grants     grants
+	opening    opening                // in the kernel
+	unsure     bool                   // the last change of opening failed, and the kernel may have made it all the same
+	receptions [slot.Count]*reception // since the slot was last shut
 }
 
 // Close closes the sockets. The next call opens new ones.
@@ -59,14 +55,14 @@ func hasSet(c *nftables.Conn, want *nftables.Set) (bool, error) {
 
 // Build replaces the fence with a new one that is shut, covers exactly these addresses and admits the
 // packets that r describes, in one transaction.
-func (f *NFT) Build(addrs []netip.Addr, r RealServer) error {
-	build := func(c *nftables.Conn) error {
-		for _, t := range fenceTables {
-			nft.RemoveTable(c, t)
-			c.AddTable(t)
-		}
-		return addFence(c, addrs, r)
-	}
+func (f *NFT) Build(addrs []netip.Addr, r RealServer) error { return f.BuildSlots(inDefault(addrs), r) }
+
+// BuildSlots is Build for addresses in any slots.
+func (f *NFT) BuildSlots(vips Slots, r RealServer) error {
+	next := newContent(vips, r)
+	build := func(c *nftables.Conn) error { return addFence(c, next) }
+	f.grants = grants{}
+	f.doubt() // until it has succeeded
 	err := f.nft.Commit(build)
 	if errors.Is(err, os.ErrDeadlineExceeded) { // the kernel made it wait, and its reply is lost; a stopping agent has no later chance
 		err = f.nft.Commit(build)
@@ -80,7 +76,7 @@ func (f *NFT) Build(addrs []netip.Addr, r RealServer) error {
 	if err != nil {
 		return fmt.Errorf("build the fence: %w", err)
 	}
-	f.content, f.owner = &content{slices.Clone(addrs), r}, false
+	*f = NFT{nft: f.nft, content: next}
 	return nil
 }
 
@@ -95,7 +91,8 @@ func (f *NFT) known() (*content, error) {
 		if err != nil {
 			return nil, err
 		}
-		f.content = &content{addrs, r}
+		f.content = newContent(inDefault(addrs), r)
+		f.content.stale = true
 	}
 	return f.content, nil
 }
@@ -106,73 +103,70 @@ func (f *NFT) Change(cover, uncover []netip.Addr) error {
 	if err != nil {
 		return fmt.Errorf("change the addresses of the fence: %w", err)
 	}
-	next := map[netip.Addr]bool{}
-	for _, a := range now.covered {
-		next[a] = true
-	}
+	next := maps.Clone(now.vips)
 	for _, a := range uncover {
 		delete(next, a)
 	}
-	for _, a := range cover {
-		next[a] = true
+	maps.Copy(next, inDefault(cover))
+	return f.Cover(next)
+}
+
+// Cover makes the fence cover exactly these addresses, in one transaction. The slots keep their permits, and go on
+// admitting relayed packets.
+func (f *NFT) Cover(vips Slots) error {
+	was, err := f.known()
+	switch {
+	case err != nil, maps.Equal(was.vips, vips):
+	case was.grouped() || vips.Used().Groups() != 0:
+		err = f.replace(newContent(vips, was.server))
+	default:
+		err = f.amend(newContent(vips, was.server))
 	}
-	covered := slices.Collect(maps.Keys(next))
-	err = f.nft.Commit(func(c *nftables.Conn) error {
-		if err := vipKeys(uncover).Remove(c); err != nil {
-			return err
-		}
-		if err := vipKeys(cover).Add(c, 0); err != nil {
-			return err
-		}
-		c.FlushChain(advertisements)
-		return addAdvertisements(c, covered)
-	})
 	if err != nil {
 		return fmt.Errorf("change the addresses of the fence: %w", err)
 	}
-	now.covered = covered
 	return nil
 }
 
-// Permit replaces the permit. Packets pass until the wall clock reaches end, and for at most d from
-// now; d limits the permit if the clock is set back. If d is below MinPermit, the error matches
-// os.ErrInvalid.
-func (f *NFT) Permit(end time.Time, d time.Duration) error {
-	if d < MinPermit {
-		return fmt.Errorf("permit for %s: %w", d, os.ErrInvalid)
-	}
+// amend changes the addresses of a fence without groups.
+func (f *NFT) amend(next *content) error {
 	err := f.nft.Commit(func(c *nftables.Conn) error {
-		err := permitUntil(c, end, d)
-		if !f.owner {
-			setRouting(c, true)
+		chains, anonymous := next.chains()
+		err := errors.Join(vipKeys(f.content.vips.without(next.vips)).Remove(c), vipKeys(next.vips.without(f.content.vips)).Add(c, 0), anonymous.add(c))
+		chains[len(chains)-1].Rewrite(c)
+		return err
+	})
+	if err == nil {
+		f.content.vips = next.vips
+	}
+	return err
+}
+
+// replace builds the fence again, as open as it was. Older kernels cannot remove a chain together with the map that leads to it,
+// except with the whole table.
+func (f *NFT) replace(next *content) error {
+	now := time.Now()
+	open := f.grants.opening(next, now)
+	err := f.nft.Commit(func(c *nftables.Conn) error {
+		err := errors.Join(addFence(c, next), open.write(c, next, &opening{}, 0, now))
+		for id, r := range f.receptions {
+			err = errors.Join(err, r.add(c, next.door(slot.ID(id)), now))
 		}
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("open the fence: %w", err)
+		f.doubt()
+		return err
 	}
-	f.owner = true
+	f.content, f.opening, f.unsure = next, open, false
 	return nil
 }
 
-// Shut ends the permit, and admits no relayed packets.
-func (f *NFT) Shut() error {
-	err := f.nft.Commit(func(c *nftables.Conn) error {
-		revokePermits(c)
-		if f.owner {
-			setRouting(c, false)
-		}
-		if f.receives { // the fence of an older release lacks these sets
-			stopReceiving(c)
-		}
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("shut the fence: %w", err)
+// doubt notes that the kernel may have replaced the fence, although the transaction failed.
+func (f *NFT) doubt() {
+	if f.unsure = true; f.content != nil {
+		f.content.stale = true
 	}
-	f.owner, f.receives = false, false
-	f.nft.Forget() // the transaction changes the generation only if there was a permit, which may have expired
-	return nil
 }
 
 // Remove removes the fence. It returns nil if there is none.
@@ -180,7 +174,7 @@ func (f *NFT) Remove() error {
 	if err := f.nft.Remove(fenceTables...); err != nil {
 		return fmt.Errorf("remove the fence: %w", err)
 	}
-	f.content = nil
+	*f = NFT{nft: f.nft}
 	f.nft.Forget()
 	return nil
 }
@@ -195,9 +189,9 @@ func (f *NFT) Check() error {
 	return f.nft.Verify(func() nft.Layout {
 		l := now.server.layout()
 		l.Tables = fenceTables
-		maps.Copy(l.Contents, vipKeys(now.covered))
-		chunks := (len(l.Contents[vips6]) + nft.MaxElements - 1) / nft.MaxElements
-		l.Chains = slices.Concat(l.Chains, fenceChains, routing(f.owner), permitChains(time.Time{}), []nft.Chain{{Chain: advertisements, Rules: make([][]expr.Any, chunks)}})
+		maps.Copy(l.Contents, vipKeys(now.covered()))
+		chains, _ := now.chains()
+		l.Chains = slices.Concat(l.Chains, chains, routing(f.opening.owner()), mainDoor.permitChains(time.Time{}))
 		return l
 	})
 }

@@ -26,19 +26,14 @@ var (
 	// A set belongs to one table, so ARP needs a set of its own.
 	arpVIPs = &nftables.Set{ID: 3, Table: arpTable, Name: "vips4", KeyType: nftables.TypeIPAddr, KeyByteOrder: binaryutil.BigEndian}
 
-	permit    = &nftables.Set{ID: 4, Table: inetTable, Name: "permit", KeyType: nftables.TypeNFProto, HasTimeout: true}
-	arpPermit = &nftables.Set{ID: 5, Table: arpTable, Name: "permit", KeyType: nftables.TypeEtherType, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
+	sets = []*nftables.Set{vips4, vips6, arpVIPs, tunnels}
 
-	sets = []*nftables.Set{vips4, vips6, arpVIPs, tunnels, permit, arpPermit, relays, receiving, arpReceiving}
-
-	lease          = &nftables.Chain{Table: inetTable, Name: "lease"}
-	arpLease       = &nftables.Chain{Table: arpTable, Name: "lease"}
 	prerouting     = nft.BaseChain(inetTable, "prerouting", nftables.ChainHookPrerouting, beforeAll)
 	unpermitted    = &nftables.Chain{Table: inetTable, Name: "unpermitted"}
 	foreign        = &nftables.Chain{Table: inetTable, Name: "foreign"} // see routing
 	toVIP          = &nftables.Chain{Table: inetTable, Name: "to-vip"}
 	routed         = &nftables.Chain{Table: inetTable, Name: "routed"}
-	advertisements = &nftables.Chain{Table: inetTable, Name: "advertisements"} // see addAdvertisements
+	advertisements = &nftables.Chain{Table: inetTable, Name: "advertisements"} // drops neighbour advertisements by their target
 )
 
 const (
@@ -50,55 +45,59 @@ const (
 	routedTag = AdmittedTag + 1
 )
 
-// fenceChains are the chains whose rules never change. On the owner, a forwarded packet meets only the
+// fenceChains returns the chains that no permit changes. On the owner, a forwarded packet meets only the
 // permit and the first rule of output. No rule uses connection tracking, because that would switch it on for
 // all packets.
-var fenceChains = []nft.Chain{
-	{Chain: toVIP, Rules: [][]expr.Any{
-		relayed,
-		// Packets for the real server on this host: see RealServer.
-		rule(marked(ForwardedMark), nft.Accept),
-		admit(ipv4, destination4, nft.InSet(served4), etherSource, nft.InSet(directors)),
-		admit(ipv6, destination6, nft.InSet(served6), etherSource, nft.InSet(directors)),
-		admit(ipv4, destination4, nft.InSet(served4), meta(expr.MetaKeyIIFTYPE), nft.InSet(tunnels)),
-		admit(ipv6, destination6, nft.InSet(served6), meta(expr.MetaKeyIIFTYPE), nft.InSet(tunnels)),
-		// With br_netfilter, frames that only cross a bridge come here too.
-		rule(meta(expr.MetaKeyPKTTYPE), equal([]byte{unix.PACKET_OTHERHOST}), nft.Accept),
-		// Neighbour solicitations to a multicast group pass, but not the replies.
-		rule(isLocal(expr.CmpOpEq), nft.Drop),
-		jump(foreign),
-	}},
-	{Chain: unpermitted, Rules: [][]expr.Any{
-		rule(family(ipv4), destination4, nft.InSet(vips4), jump(toVIP)),
-		rule(family(ipv6), destination6, nft.InSet(vips6), jump(toVIP)),
-	}},
-	// A packet whose destination is no longer the VIP was translated, as for a container's port.
-	{Chain: routed, Rules: [][]expr.Any{
-		drop(ipv4, destination4, notInSet(vips4)),
-		drop(ipv6, destination6, notInSet(vips6)),
-		tag(0),
-	}},
-	{Chain: nft.BaseChain(inetTable, "output", nftables.ChainHookOutput, beforeAll), Rules: [][]expr.Any{
-		// IPVS sends its packets through this hook. Only they have a link layer header already.
-		rule(load(l2, 12, 2), compare(expr.CmpOpNeq, []byte{0, 0}), pass),
-		jump(lease),
-		answered,
-		solicited,
-		// Replies from the real server.
-		rule(family(ipv4), source4, nft.InSet(served4), nft.Accept),
-		rule(family(ipv6), source6, nft.InSet(served6), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), nft.Accept),
-		// Packets from a VIP. These include neighbour solicitations, from which neighbours
-		// would learn the sender.
-		drop(ipv4, source4, nft.InSet(vips4)),
-		drop(ipv6, source6, nft.InSet(vips6)),
-		rule(icmpv6(rawip.NeighbourAdvertisement), jump(advertisements)),
-	}},
-	{Chain: nft.BaseChain(arpTable, "output", nftables.ChainHookRef(1), beforeAll), Rules: [][]expr.Any{ // NF_ARP_OUT
-		jump(arpLease),
-		asked,
-		// ARP requests and replies with a VIP as the sender.
-		rule(arpSender, nft.InSet(arpVIPs), nft.Drop),
-	}},
+func fenceChains(via lookups) []nft.Chain {
+	return []nft.Chain{
+		{Chain: toVIP, Rules: [][]expr.Any{
+			mainDoor.relayed(),
+			// Packets for the real server on this host: see RealServer.
+			rule(marked(ForwardedMark), nft.Accept),
+			admit(ipv4, destination4, nft.InSet(served4), etherSource, nft.InSet(directors)),
+			admit(ipv6, destination6, nft.InSet(served6), etherSource, nft.InSet(directors)),
+			admit(ipv4, destination4, nft.InSet(served4), meta(expr.MetaKeyIIFTYPE), nft.InSet(tunnels)),
+			admit(ipv6, destination6, nft.InSet(served6), meta(expr.MetaKeyIIFTYPE), nft.InSet(tunnels)),
+			// With br_netfilter, frames that only cross a bridge come here too.
+			rule(meta(expr.MetaKeyPKTTYPE), equal([]byte{unix.PACKET_OTHERHOST}), nft.Accept),
+			// Neighbour solicitations to a multicast group pass, but not the replies.
+			rule(isLocal(expr.CmpOpEq), nft.Drop),
+			jump(foreign),
+		}},
+		{Chain: unpermitted, Rules: slices.Concat(via.arriving, [][]expr.Any{
+			rule(family(ipv4), destination4, nft.InSet(vips4), jump(toVIP)),
+			rule(family(ipv6), destination6, nft.InSet(vips6), jump(toVIP)),
+		})},
+		// A packet whose destination is no longer the VIP was translated, as for a container's port.
+		{Chain: routed, Rules: [][]expr.Any{
+			drop(ipv4, destination4, notInSet(vips4)),
+			drop(ipv6, destination6, notInSet(vips6)),
+			tag(0),
+		}},
+		{Chain: nft.BaseChain(inetTable, "output", nftables.ChainHookOutput, beforeAll), Rules: slices.Concat([][]expr.Any{
+			// IPVS sends its packets through this hook. Only they have a link layer header already.
+			rule(load(l2, 12, 2), compare(expr.CmpOpNeq, []byte{0, 0}), pass),
+			jump(mainDoor.lease),
+			mainDoor.answered(),
+			mainDoor.solicited(),
+		}, via.leaving, [][]expr.Any{
+			// Replies from the real server.
+			rule(family(ipv4), source4, nft.InSet(served4), nft.Accept),
+			rule(family(ipv6), source6, nft.InSet(served6), protocol(expr.CmpOpNeq, unix.IPPROTO_ICMPV6), nft.Accept),
+			// Packets from a VIP. These include neighbour solicitations, from which neighbours
+			// would learn the sender.
+			drop(ipv4, source4, nft.InSet(vips4)),
+			drop(ipv6, source6, nft.InSet(vips6)),
+			rule(icmpv6(rawip.NeighbourAdvertisement), jump(advertisements)),
+		})},
+		{Chain: nft.BaseChain(arpTable, "output", nftables.ChainHookRef(1), beforeAll), Rules: slices.Concat([][]expr.Any{ // NF_ARP_OUT
+			jump(mainDoor.arpLease),
+			mainDoor.asked(),
+		}, via.arp, [][]expr.Any{
+			// ARP requests and replies with a VIP as the sender.
+			rule(arpSender, nft.InSet(arpVIPs), nft.Drop),
+		})},
+	}
 }
 
 // isLocal asks whether the destination is an address of this host. It ignores the packet's mark.
@@ -119,7 +118,7 @@ var diversions = []nft.Chain{
 }
 
 // routing returns the chains for packets to a VIP that is not on this host. A standby routes them to the owner, unless
-// they are diverted. An owner saves the hooks for that, and so drops them all if its permit runs out.
+// they are diverted. An owner of every VIP saves the hooks for that, and so drops them all if its permit runs out.
 func routing(owner bool) []nft.Chain {
 	if owner {
 		return []nft.Chain{{Chain: foreign, Rules: [][]expr.Any{nft.Drop}}}
@@ -138,32 +137,39 @@ func setRouting(c *nftables.Conn, owner bool) {
 	}
 }
 
-// addFence adds a shut fence to the empty tables.
-func addFence(c *nftables.Conn, addrs []netip.Addr, r RealServer) error {
-	for _, s := range slices.Concat(sets, serverSets) {
+// addFence replaces the tables with a shut fence.
+func addFence(c *nftables.Conn, with *content) error {
+	for _, t := range fenceTables {
+		nft.RemoveTable(c, t)
+		c.AddTable(t)
+	}
+	named := slices.Concat(sets, mainDoor.sets(), serverSets)
+	empty := []*nftables.Chain{mainDoor.lease, mainDoor.arpLease, ask, solicit, advertisements, foreign} // rules and maps name them
+	for id := range with.doors().All() {
+		named, empty = append(named, doors[id].sets()...), append(empty, doors[id].entry, doors[id].arpEntry)
+	}
+	for _, s := range named {
 		if err := c.AddSet(s, nil); err != nil {
 			return err
 		}
 	}
-	for _, ch := range []*nftables.Chain{lease, arpLease, ask, solicit, advertisements, foreign} {
+	for _, ch := range empty {
 		c.AddChain(ch)
 	}
-	for _, ch := range fenceChains {
-		ch.Add(c)
+	chains, anonymous := with.chains()
+	if err := anonymous.add(c); err != nil {
+		return err
 	}
-	for _, ch := range slices.Concat(routing(false), permitChains(time.Unix(0, 0))) { // a kernel that cannot end a permit on time fails here
+	for _, ch := range slices.Concat(chains, routing(false), mainDoor.permitChains(time.Unix(0, 0))) { // a kernel that cannot end a permit on time fails here
 		ch.Add(c)
 	}
 	if err := nft.AddKeys(c, tunnels, tunnelTypes, 0); err != nil {
 		return err
 	}
-	if err := r.add(c); err != nil {
+	if err := with.server.add(c); err != nil {
 		return err
 	}
-	if err := vipKeys(addrs).Add(c, 0); err != nil {
-		return err
-	}
-	return addAdvertisements(c, addrs)
+	return vipKeys(with.covered()).Add(c, 0)
 }
 
 // vipKeys returns the set elements that cover addrs.
@@ -171,22 +177,4 @@ func vipKeys(addrs []netip.Addr) nft.Contents {
 	keys := addressKeys(addrs, vips4, vips6)
 	keys[arpVIPs] = keys[vips4]
 	return keys
-}
-
-// addAdvertisements adds rules that drop neighbour advertisements for addrs, by their target. They
-// have anonymous sets, because nft cannot read a rule that looks for this field in a set of addresses.
-func addAdvertisements(c *nftables.Conn, addrs []netip.Addr) error {
-	const firstID = 100
-	target := nftables.TypeInteger
-	target.Bytes = 16
-	id := uint32(firstID)
-	for chunk := range slices.Chunk(vipKeys(addrs)[vips6], nft.MaxElements) {
-		id++
-		s := &nftables.Set{ID: id, Table: inetTable, Name: "__set%d", KeyType: target, Anonymous: true, Constant: true}
-		if err := c.AddSet(s, nft.Elements(chunk, 0)); err != nil {
-			return err
-		}
-		nft.AddRule(c, advertisements, rule(load(l4, 8, 16), []expr.Any{&expr.Lookup{SourceRegister: nft.Register, SetName: s.Name, SetID: s.ID}}, nft.Drop))
-	}
-	return nil
 }

@@ -155,14 +155,14 @@ func (f *NFT) Accompany(r RealServer) error {
 	if len(r.VIPs) == 0 {
 		return f.Remove()
 	}
-	if f.content == nil || len(f.content.covered) > 0 || !r.Equal(f.content.server) {
+	if f.content == nil || len(f.content.vips) > 0 || !r.Equal(f.content.server) {
 		f.nft.Forget()
 	}
-	f.content = &content{server: r}
+	f.content = newContent(nil, r)
 	err := f.nft.Verify(func() nft.Layout {
 		l := r.layout()
 		l.Tables, l.Absent = []*nftables.Table{inetTable}, []*nftables.Table{arpTable}
-		l.Chains = append(l.Chains, nft.Chain{Chain: lease})
+		l.Chains = append(l.Chains, nft.Chain{Chain: mainDoor.lease})
 		return l
 	})
 	if err != nil {
@@ -171,7 +171,7 @@ func (f *NFT) Accompany(r RealServer) error {
 				nft.RemoveTable(c, t)
 			}
 			c.AddTable(inetTable)
-			c.AddChain(lease) // empty, unless a saved fence was loaded
+			c.AddChain(mainDoor.lease) // empty, unless a saved fence was loaded
 			for _, s := range serverSets {
 				if err := c.AddSet(s, nil); err != nil {
 					return err

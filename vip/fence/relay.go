@@ -13,13 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // A Relay passes packets for VIPs on to the director that takes the VIPs over. The packets leave by
 // the interface on which they arrive, before this host's own stack and IPVS see them. So each packet
 // is handled either by this director or by the next one.
 //
-// The relay has a table of its own, in the netdev family. All its elements have a timeout, so the
+// The relay of each slot has a table of its own, in the netdev family. All its elements have a timeout, so the
 // kernel ends the relay even if this process is dead.
 type Relay struct {
 	VIPs  []netip.Addr
@@ -38,20 +39,26 @@ type Port struct {
 // not relay further new connections before the fence is shut.
 const maxMoved = 1 << 16
 
-var (
-	relayTable = &nftables.Table{Name: TableName + "-relay", Family: nftables.TableFamilyNetdev}
+// relayTable returns the table of a slot's relay.
+func relayTable(id slot.ID) *nftables.Table {
+	t := &nftables.Table{Name: TableName + "-relay", Family: nftables.TableFamilyNetdev}
+	if id != slot.Default {
+		t.Name += fmt.Sprint("-", id)
+	}
+	return t
+}
 
-	relay4 = &relayFamily{
-		etherType: unix.ETH_P_IP, source: source4, destination: destination4, port: unix.NFT_REG32_01,
-		vips: timedSet(relayTable, 20, "vips4", nftables.TypeIPAddr), all: timedSet(relayTable, 21, "all4", nftables.TypeIPAddr),
-		moved: movedSet(22, "moved4", nftables.TypeIPAddr),
-	}
-	relay6 = &relayFamily{
-		etherType: unix.ETH_P_IPV6, source: source6, destination: destination6, port: unix.NFT_REG32_04,
-		vips: timedSet(relayTable, 23, "vips6", nftables.TypeIP6Addr), all: timedSet(relayTable, 24, "all6", nftables.TypeIP6Addr),
-		moved: movedSet(25, "moved6", nftables.TypeIP6Addr),
-	}
-)
+func relayFamilies(t *nftables.Table) (v4, v6 *relayFamily) {
+	return &relayFamily{
+			etherType: unix.ETH_P_IP, source: source4, destination: destination4, port: unix.NFT_REG32_01,
+			vips: timedSet(t, 20, "vips4", nftables.TypeIPAddr), all: timedSet(t, 21, "all4", nftables.TypeIPAddr),
+			moved: movedSet(t, 22, "moved4", nftables.TypeIPAddr),
+		}, &relayFamily{
+			etherType: unix.ETH_P_IPV6, source: source6, destination: destination6, port: unix.NFT_REG32_04,
+			vips: timedSet(t, 23, "vips6", nftables.TypeIP6Addr), all: timedSet(t, 24, "all6", nftables.TypeIP6Addr),
+			moved: movedSet(t, 25, "moved6", nftables.TypeIP6Addr),
+		}
+}
 
 // A relayFamily has the sets of a relay for IPv4 or IPv6.
 type relayFamily struct {
@@ -68,14 +75,14 @@ func timedSet(t *nftables.Table, id uint32, name string, of nftables.SetDatatype
 	return &nftables.Set{ID: id, Table: t, Name: name, KeyType: of, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
 }
 
-func movedSet(id uint32, name string, address nftables.SetDatatype) *nftables.Set {
-	s := timedSet(relayTable, id, name, nftables.MustConcatSetType(address, nftables.TypeInetService))
+func movedSet(t *nftables.Table, id uint32, name string, address nftables.SetDatatype) *nftables.Set {
+	s := timedSet(t, id, name, nftables.MustConcatSetType(address, nftables.TypeInetService))
 	s.Concatenation, s.Dynamic, s.Size = true, true, maxMoved
 	return s
 }
 
 // rules returns the rules of one family for packets that arrive at p.
-func (r *relayFamily) rules(p Port) [][]expr.Any {
+func (r *relayFamily) rules(id slot.ID, p Port) [][]expr.Any {
 	family := nft.MetaIs(expr.MetaKeyPROTOCOL, byte(r.etherType>>8), byte(r.etherType))
 	// client loads the address and the port of a client. It is the source of a packet to a VIP, and
 	// the destination of a reply from a real server behind NAT.
@@ -83,13 +90,18 @@ func (r *relayFamily) rules(p Port) [][]expr.Any {
 		return rule(address, []expr.Any{&expr.Payload{DestRegister: r.port, Base: l4, Offset: port, Len: 2}})
 	}
 	move := []expr.Any{&expr.Dynset{SrcRegKey: nft.Register, SetID: r.moved.ID, SetName: r.moved.Name, Operation: unix.NFT_DYNSET_OP_UPDATE}}
+	reply := rule(client(r.destination, 2), nft.InSet(r.moved))
+	if id != slot.Default {
+		// The next director may relay another slot to this host, and know the same client. The reply must not go round.
+		reply = rule(reply, load(l2, 6, 6), compare(expr.CmpOpNeq, p.Next[:]))
+	}
 	return [][]expr.Any{
 		rule(family, r.destination, nft.InSet(r.vips), newConnection, client(r.source, 0), move),
 		rule(family, r.destination, nft.InSet(r.all), protocol(expr.CmpOpEq, unix.IPPROTO_UDP), client(r.source, 0), move),
 		rule(family, r.destination, nft.InSet(r.all), p.send()),
 		rule(family, r.destination, nft.InSet(r.vips), protocol(expr.CmpOpEq, unix.IPPROTO_TCP), client(r.source, 0), nft.InSet(r.moved), p.send()),
-		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_TCP), client(r.destination, 2), nft.InSet(r.moved), p.send()),
-		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_UDP), client(r.destination, 2), nft.InSet(r.moved), p.send()),
+		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_TCP), reply, p.send()),
+		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_UDP), reply, p.send()),
 	}
 }
 
@@ -109,37 +121,41 @@ func (p Port) send() []expr.Any {
 }
 
 // TryRelay returns nil if the kernel can relay packets. It makes the kernel load the modules for that,
-// so that the first planned move does not wait for them. It removes an earlier relay.
+// so that the first planned move does not wait for them. It removes an earlier relay of the default slot.
 func (f *NFT) TryRelay() error {
 	err := f.RelayNew(Relay{Ports: []Port{{Interface: "lo", Index: 1}}}, time.Second)
 	if err != nil {
 		return err
 	}
-	return f.EndRelay()
+	return f.EndRelays(slot.Of(slot.Default))
 }
 
 // RelayNew replaces the relay, in one transaction. For the duration d, it sends new TCP connections to the
 // next director. All other packets stay here.
-func (f *NFT) RelayNew(r Relay, d time.Duration) error {
+func (f *NFT) RelayNew(r Relay, d time.Duration) error { return f.RelayNewOf(slot.Default, r, d) }
+
+// RelayNewOf is RelayNew for a slot. It leaves the relays of other slots alone.
+func (f *NFT) RelayNewOf(id slot.ID, r Relay, d time.Duration) error {
+	table := relayTable(id)
+	relay4, relay6 := relayFamilies(table)
 	err := f.nft.Commit(func(c *nftables.Conn) error {
-		nft.RemoveTable(c, relayTable)
-		c.AddTable(relayTable)
+		nft.RemoveTable(c, table)
+		c.AddTable(table)
 		for _, of := range []*relayFamily{relay4, relay6} {
-			moved := *of.moved
-			moved.Timeout = d
-			for _, s := range []*nftables.Set{of.vips, of.all, &moved} {
+			of.moved.Timeout = d
+			for _, s := range []*nftables.Set{of.vips, of.all, of.moved} {
 				if err := c.AddSet(s, nil); err != nil {
 					return err
 				}
 			}
 		}
 		for _, p := range r.Ports {
-			ch := nft.BaseChain(relayTable, p.Interface, nftables.ChainHookIngress, beforeAll)
+			ch := nft.BaseChain(table, p.Interface, nftables.ChainHookIngress, beforeAll)
 			ch.Device = p.Interface
 			// An interface in promiscuous mode also receives packets for other hosts. The packet's type does
 			// not tell, because the BPF fence changes it.
 			others := rule(load(l2, 0, 6), compare(expr.CmpOpNeq, p.MAC[:]), pass)
-			nft.Chain{Chain: ch, Rules: slices.Concat([][]expr.Any{others}, relay4.rules(p), relay6.rules(p))}.Add(c)
+			nft.Chain{Chain: ch, Rules: slices.Concat([][]expr.Any{others}, relay4.rules(id, p), relay6.rules(id, p))}.Add(c)
 		}
 		return addressKeys(r.VIPs, relay4.vips, relay6.vips).Add(c, d)
 	})
@@ -151,6 +167,12 @@ func (f *NFT) RelayNew(r Relay, d time.Duration) error {
 
 // RelayAll makes the relay send all packets to the VIPs to the next director, for the duration d.
 func (f *NFT) RelayAll(vips []netip.Addr, d time.Duration) error {
+	return f.RelayAllOf(slot.Default, vips, d)
+}
+
+// RelayAllOf is RelayAll for a slot.
+func (f *NFT) RelayAllOf(id slot.ID, vips []netip.Addr, d time.Duration) error {
+	relay4, relay6 := relayFamilies(relayTable(id))
 	err := f.nft.Commit(func(c *nftables.Conn) error {
 		return addressKeys(vips, relay4.all, relay6.all).Add(c, d)
 	})
@@ -160,10 +182,18 @@ func (f *NFT) RelayAll(vips []netip.Addr, d time.Duration) error {
 	return nil
 }
 
-// EndRelay removes the relay. It returns nil if there is none.
-func (f *NFT) EndRelay() error {
+// EndRelay removes the relays of all slots. It returns nil if there is none.
+func (f *NFT) EndRelay() error { return f.EndRelays(everySlot) }
+
+// EndRelays removes the relays of some slots, in one transaction.
+func (f *NFT) EndRelays(ids slot.Set) error {
+	if ids == 0 {
+		return nil
+	}
 	err := f.nft.Commit(func(c *nftables.Conn) error {
-		nft.RemoveTable(c, relayTable)
+		for id := range ids.All() {
+			nft.RemoveTable(c, relayTable(id))
+		}
 		return nil
 	})
 	if err != nil && !IsUnsupported(err) {
@@ -172,20 +202,38 @@ func (f *NFT) EndRelay() error {
 	return nil
 }
 
-// RelayEnds returns how much longer the relay of this process or of an earlier one will last; 0 = it has
-// ended. exists is false if there is no relay.
+// RelayEnds returns how much longer the relays of this process or of an earlier one will last; 0 = they have
+// ended. exists is false if no slot has a relay.
 func (f *NFT) RelayEnds() (left time.Duration, exists bool, err error) {
-	exists, err = f.nft.Read(relayTable, func(c *nftables.Conn) error {
-		for _, s := range []*nftables.Set{relay4.vips, relay4.all, relay6.vips, relay6.all} {
-			elements, err := c.GetSetElements(s)
-			if err != nil && !errors.Is(err, unix.ENOENT) {
-				return fmt.Errorf("read set %s: %w", s.Name, err)
+	relays, err := f.RelaysLeft()
+	for _, d := range relays {
+		left = max(left, d)
+	}
+	return left, len(relays) > 0, err
+}
+
+// RelaysLeft does the same as RelayEnds for each slot that has a relay.
+func (f *NFT) RelaysLeft() (map[slot.ID]time.Duration, error) {
+	left := map[slot.ID]time.Duration{}
+	for id := range everySlot.All() {
+		table := relayTable(id)
+		_, err := f.nft.Read(table, func(c *nftables.Conn) error {
+			left[id] = 0
+			relay4, relay6 := relayFamilies(table)
+			for _, s := range []*nftables.Set{relay4.vips, relay4.all, relay6.vips, relay6.all} {
+				elements, err := c.GetSetElements(s)
+				if err != nil && !errors.Is(err, unix.ENOENT) {
+					return fmt.Errorf("read set %s: %w", s.Name, err)
+				}
+				for _, e := range elements {
+					left[id] = max(left[id], e.Expires)
+				}
 			}
-			for _, e := range elements {
-				left = max(left, e.Expires)
-			}
+			return nil
+		})
+		if err != nil {
+			return left, err
 		}
-		return nil
-	})
-	return left, exists, err
+	}
+	return left, nil
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence/clsact"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence/gate"
@@ -26,7 +27,7 @@ type Fence struct {
 	filters *clsact.Filters
 	routes  host.Reader
 	gate    *gate.Gate // nil before the first Build
-	covered map[netip.Addr]bool
+	covered fence.Slots
 	built   bool // Build has succeeded once
 
 	mu       sync.Mutex
@@ -61,6 +62,8 @@ func Open() (*Fence, error) {
 	return &Fence{filters: filters, routes: routes}, nil
 }
 
+const everySlot = ^slot.Set(0)
+
 var labels = gate.Labels{Mark: fence.ForwardedMark, Priority: fence.AdmittedTag}
 
 // Try returns why this process cannot load the programs, or nil.
@@ -72,15 +75,24 @@ func Try() error {
 	return err
 }
 
-// Build replaces the programs of an earlier process, or its nftables fence. One of the two is shut at all times.
-func (f *Fence) Build(addrs []netip.Addr, r fence.RealServer) (err error) {
+// Build is BuildSlots for slot.Default.
+func (f *Fence) Build(addrs []netip.Addr, r fence.RealServer) error {
+	vips := fence.Slots{}
+	for _, a := range addrs {
+		vips[a] = slot.Default
+	}
+	return f.BuildSlots(vips, r)
+}
+
+// BuildSlots replaces the programs of an earlier process, or its nftables fence. One of the two is shut at all times.
+func (f *Fence) BuildSlots(vips fence.Slots, r fence.RealServer) (err error) {
 	if f.gate == nil {
 		if f.gate, err = gate.Load(labels); err != nil {
 			return err
 		}
 	}
-	f.covered = map[netip.Addr]bool{}
-	if err := errors.Join(f.Change(addrs, nil), f.Admit(r)); err != nil {
+	f.covered = maps.Clone(vips)
+	if err := f.Admit(r); err != nil {
 		return err
 	}
 	f.filters.Forget()
@@ -93,7 +105,7 @@ func (f *Fence) Build(addrs []netip.Addr, r fence.RealServer) (err error) {
 		}
 		f.built = true
 	}
-	f.gate.Shut()
+	f.gate.Shut(everySlot)
 	return nil
 }
 
@@ -168,8 +180,17 @@ func (f *Fence) Change(cover, uncover []netip.Addr) error {
 		delete(f.covered, a)
 	}
 	for _, a := range cover {
-		f.covered[a] = false
+		f.covered[a] = slot.Default
 	}
+	return f.Admit(f.server)
+}
+
+// Cover makes the fence cover exactly these addresses. The slots keep their permits.
+func (f *Fence) Cover(vips fence.Slots) error {
+	if f.gate == nil {
+		return errNoPrograms
+	}
+	f.covered = maps.Clone(vips)
 	return f.Admit(f.server)
 }
 
@@ -178,9 +199,12 @@ func (f *Fence) Admit(r fence.RealServer) error {
 	f.mu.Lock()
 	f.server, f.sample = r, sample(slices.SortedFunc(maps.Keys(f.covered), netip.Addr.Compare))
 	f.mu.Unlock()
-	vips := maps.Clone(f.covered)
+	vips := map[netip.Addr]gate.VIP{}
+	for a, id := range f.covered {
+		vips[a] = gate.VIP{Slot: id}
+	}
 	for _, a := range r.VIPs {
-		vips[a] = true
+		vips[a] = gate.VIP{Slot: f.covered[a], Served: true}
 	}
 	if err := errors.Join(f.gate.Admit(rawMACs(r.Directors)), f.gate.Cover(vips)); err != nil {
 		return fmt.Errorf("change the addresses of the fence: %w", err)
@@ -190,22 +214,37 @@ func (f *Fence) Admit(r fence.RealServer) error {
 
 // Permit stores a permit until end, and for at most d. After Build, any goroutine may call it. It never fails.
 func (f *Fence) Permit(end time.Time, d time.Duration) error {
-	f.gate.Permit(end, d)
+	return f.PermitSlots(fence.Permit{End: end, Lasts: d})
+}
+
+// PermitSlots stores the permits. After BuildSlots, any goroutine may call it. It never fails.
+func (f *Fence) PermitSlots(permits ...fence.Permit) error {
+	for _, p := range permits {
+		f.gate.Permit(p.Slot, p.End, p.Lasts)
+	}
 	return nil
 }
 
-// Shut fails if a filter is missing, because packets then pass all the same.
-func (f *Fence) Shut() error {
+// Shut is ShutSlots for all slots.
+func (f *Fence) Shut() error { return f.ShutSlots(everySlot) }
+
+// ShutSlots fails if a filter is missing, because packets then pass all the same.
+func (f *Fence) ShutSlots(ids slot.Set) error {
 	if f.gate == nil {
 		return errNoPrograms
 	}
-	f.gate.Shut()
+	f.gate.Shut(ids)
 	return f.Check()
 }
 
-// Receive admits the packets that the former director relays, for the duration d.
+// Receive is ReceiveSlot for slot.Default.
 func (f *Fence) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
-	if err := f.gate.Receive(rawMACs(from), linkLocal, d); err != nil {
+	return f.ReceiveSlot(slot.Default, from, linkLocal, d)
+}
+
+// ReceiveSlot admits the packets that the former owner of a slot relays, for the duration d.
+func (f *Fence) ReceiveSlot(id slot.ID, from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
+	if err := f.gate.Receive(id, rawMACs(from), linkLocal, d); err != nil {
 		return fmt.Errorf("admit packets that the former director relays: %w", err)
 	}
 	return nil

@@ -38,6 +38,7 @@ const (
 	address = -16 // a key of vips
 	word    = -24 // 8 bytes for other keys and fields
 	route   = -88 // struct bpf_fib_lookup
+	now     = -96 // see keepTime
 )
 
 // Offsets in the headers.
@@ -64,6 +65,7 @@ const (
 )
 
 const (
+	allOffset       = uint32(unsafe.Offsetof(deadlines{}.all))
 	permitOffset    = uint32(unsafe.Offsetof(deadlines{}.permit))
 	receivingOffset = uint32(unsafe.Offsetof(deadlines{}.receiving))
 )
@@ -120,12 +122,27 @@ func zero(place int16, size int) (c code) {
 	return c
 }
 
-// ifBefore jumps until the deadline at offset.
-func (g *Gate) ifBefore(offset uint32, to string) code {
+// ifAllOpen jumps while this host owns every VIP. Otherwise it leaves the time in R0.
+func (g *Gate) ifAllOpen(to string) code {
 	return code{
 		asm.FnKtimeGetBootNs.Call(),
-		asm.LoadMapValue(asm.R1, g.array.FD(), offset),
+		asm.LoadMapValue(asm.R1, g.array.FD(), allOffset),
 		asm.LoadMem(asm.R1, asm.R1, 0, asm.DWord),
+		asm.JSLT.Reg(asm.R0, asm.R1, to),
+	}
+}
+
+// keepTime saves the time in r for ifBefore, because the clock is the dearest part of the programs.
+func keepTime(r asm.Register) code { return code{asm.StoreMem(asm.RFP, now, r, asm.DWord)} }
+
+// ifBefore jumps until the deadline that the array at offset has for the slot in vipBits.
+func (g *Gate) ifBefore(offset uint32, to string) code {
+	return code{
+		asm.Mov.Reg(asm.R0, vipBits), asm.And.Imm(asm.R0, slotBits), asm.LSh.Imm(asm.R0, 3),
+		asm.LoadMapValue(asm.R1, g.array.FD(), offset),
+		asm.Add.Reg(asm.R1, asm.R0),
+		asm.LoadMem(asm.R1, asm.R1, 0, asm.DWord),
+		asm.LoadMem(asm.R0, asm.RFP, now, asm.DWord),
 		asm.JSLT.Reg(asm.R0, asm.R1, to),
 	}
 }
@@ -192,6 +209,11 @@ func lookUp(m *ebpf.Map, place int32, missing string) code {
 // lookUpVIP loads vipBits for address, or jumps if that is no VIP.
 func (g *Gate) lookUpVIP(missing string) code {
 	return join(lookUp(g.vips.m, address, missing), code{asm.LoadMem(vipBits, asm.R0, 0, asm.Word)})
+}
+
+// lookUpShutVIP does the same, and also jumps while the VIP's slot has a permit.
+func (g *Gate) lookUpShutVIP(other string) code {
+	return join(g.lookUpVIP(other), g.ifBefore(permitOffset, other))
 }
 
 // lookUpInterface does the same as lookUp for the packet's interface.

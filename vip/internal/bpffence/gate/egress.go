@@ -24,13 +24,14 @@ func (g *Gate) egress() code {
 
 		ifField(skbArrivedOn, asm.JEq, 0, "own"),
 		untag("pass"),
-		g.ifBefore(permitOffset, "pass"),
+		g.ifAllOpen("pass"),
 		readDestination("forwarded", "pass"),
 		g.lookUpVIP("drop"),
 		jump("pass"),
 
 		label("own"),
-		g.ifBefore(permitOffset, "pass"),
+		g.ifAllOpen("pass"),
+		keepTime(asm.R0),
 		// Containers send through VLAN and macvlan interfaces above this one, and may be real servers. If
 		// such an interface is the host's, it has the program too.
 		ifField(skbVLANPresent, asm.JNE, 0, "pass"),
@@ -46,7 +47,7 @@ func (g *Gate) egress() code {
 		ifField(skbProtocol, asm.JEq, network(unix.ETH_P_ARP), "ARP"),
 		ifField(skbProtocol, asm.JNE, network(unix.ETH_P_IP), "pass"),
 		read4(source4),
-		g.lookUpVIP("pass"),
+		g.lookUpShutVIP("pass"),
 		label("reply"), // from the real server, or to a relayed packet
 		ifBit(vipBits, served, "pass"),
 		g.ifBefore(receivingOffset, "pass"),
@@ -56,18 +57,18 @@ func (g *Gate) egress() code {
 		readByte(nextHeader),
 		code{asm.JEq.Imm(asm.R0, unix.IPPROTO_ICMPV6, "ICMPv6")},
 		read6(source6),
-		g.lookUpVIP("pass"),
+		g.lookUpShutVIP("pass"),
 		jump("reply"),
 
 		label("ICMPv6"),
 		readByte(icmpType),
 		code{asm.Mov.Reg(scratch, asm.R0), asm.JNE.Imm(scratch, neighbourAdvertisement, "by source")},
 		read6(icmpTarget),
-		g.lookUpVIP("by source"),
+		g.lookUpShutVIP("by source"),
 		jump("drop"),
 		label("by source"),
 		read6(source6),
-		g.lookUpVIP("pass"),
+		g.lookUpShutVIP("pass"),
 		code{asm.JNE.Imm(scratch, neighbourSolicitation, "drop")},
 		g.unlessReceiving("solicit", "drop"),
 		g.solicitFromOwnAddress("drop"),
@@ -75,7 +76,7 @@ func (g *Gate) egress() code {
 
 		label("ARP"),
 		read4(arpSender),
-		g.lookUpVIP("pass"),
+		g.lookUpShutVIP("pass"),
 		readByte(arpOperation+1),
 		code{asm.JNE.Imm(asm.R0, arpRequest, "drop")},
 		g.unlessReceiving("ask", "drop"),

@@ -4,12 +4,15 @@
 package gate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/netip"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -20,29 +23,33 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/bpfload"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // maxEntries bounds each map. The kernel allocates 16 bytes for each possible entry in advance.
 const maxEntries = 1 << 16
 
-// A Gate is a pair of programs. SetLinks and Permit may run at the same time as the other methods; apart from that, a Gate
+// A Gate is a pair of programs. SetLinks, Permit and Shut may run at the same time as the other methods; apart from that, a Gate
 // is for one goroutine.
 type Gate struct {
 	Ingress, Egress *ebpf.Program
 
 	memory    []byte
+	storing   sync.Mutex // of the permits and used; never held while something waits
+	used      slot.Set   // at least the slots in vips
 	deadlines *deadlines // in memory
 	array     *ebpf.Map  // of the deadlines
 	vips      table[[16]byte, uint32]
-	senders   table[[8]byte, uint32] // by hardware address
+	senders   table[[8]byte, uint64] // by hardware address
 	links     table[uint32, Link]    // by interface index
 	sources   table[uint32, [16]byte]
 }
 
 // deadlines are nanoseconds of CLOCK_BOOTTIME.
 type deadlines struct {
-	permit    atomic.Int64
-	receiving atomic.Int64 // of the packets that the former owner relays
+	all       atomic.Int64 // the earliest permit of the used slots, so that the owner of every VIP reads no packet
+	permit    [slotBits + 1]atomic.Int64
+	receiving [slotBits + 1]atomic.Int64 // of the packets that the former owner relays
 }
 
 // A Kind says where the packets of an interface come from.
@@ -62,13 +69,23 @@ type Link struct {
 	MAC  [6]byte
 }
 
-// The bits in the values of vips and senders.
+// The bits in the values of vips.
 const (
-	served = 1 << iota // this host is a real server for the VIP
-
-	director // the sender forwards packets to the real server
-	former   // the sender relays packets in a planned move
+	slotBits = 1<<6 - 1
+	served   = 1 << 6 // this host is a real server for the VIP
 )
+
+// The bits in the values of senders.
+const (
+	director = 1 // the sender forwards packets to the real server
+	former   = 2 // shifted left by a slot: the sender relays its packets in a planned move
+)
+
+// A VIP is what the programs know about an address.
+type VIP struct {
+	Slot   slot.ID
+	Served bool // this host is a real server for it
+}
 
 // Labels are what a Gate puts on the packets that it admits for a real server on this host.
 type Labels struct{ Mark, Priority uint32 }
@@ -142,55 +159,86 @@ func (g *Gate) Close() {
 	}
 }
 
-// Permit lets packets pass until end, and for at most d from now.
-func (g *Gate) Permit(end time.Time, d time.Duration) {
+// Permit lets the packets of a slot pass until end, and for at most d from now.
+func (g *Gate) Permit(id slot.ID, end time.Time, d time.Duration) {
+	if id >= slot.Count {
+		return
+	}
 	now := boottime.Slewed() // read first, so that a delay shortens the permit
 	// Only the wall clock counts a suspend, and only the monotonic clock cannot be set back.
-	g.deadlines.permit.Store(int64(now + min(d, time.Until(end), time.Until(end.Round(0)))))
+	until := int64(now + min(d, time.Until(end), time.Until(end.Round(0))))
+	g.store(func() { g.deadlines.permit[id].Store(until) })
 }
 
-// Shut ends the permit, and admits no relayed packets.
-func (g *Gate) Shut() {
-	g.deadlines.permit.Store(0)
-	g.deadlines.receiving.Store(0)
+// Shut ends the permits of some slots, and admits no relayed packets for them.
+func (g *Gate) Shut(ids slot.Set) {
+	g.store(func() {
+		for id := range ids.All() {
+			g.deadlines.permit[id].Store(0)
+			g.deadlines.receiving[id].Store(0)
+		}
+	})
 }
 
-// Cover sets the VIPs. For those that are true, this host is a real server.
-func (g *Gate) Cover(vips map[netip.Addr]bool) error {
+// store calls change, and then updates the deadline for all packets. Without the lock, a caller could store one that it
+// had computed before another caller shut a slot.
+func (g *Gate) store(change func()) {
+	g.storing.Lock()
+	defer g.storing.Unlock()
+	change()
+	all := int64(math.MaxInt64)
+	for id := range cmp.Or(g.used, slot.Of(slot.Default)).All() {
+		all = min(all, g.deadlines.permit[id].Load())
+	}
+	g.deadlines.all.Store(all)
+}
+
+// Cover sets the VIPs.
+func (g *Gate) Cover(vips map[netip.Addr]VIP) error {
 	if len(vips) > maxEntries {
 		return fmt.Errorf("%d VIPs are more than the BPF fence's limit of %d", len(vips), maxEntries)
 	}
+	var used slot.Set
 	want := make(map[[16]byte]uint32, len(vips))
-	for a, isServed := range vips {
-		want[a.As16()] = 0
-		if isServed {
-			want[a.As16()] = served
+	for a, v := range vips {
+		id := min(v.Slot, slot.Waiting)
+		used, want[a.As16()] = used.With(id, true), uint32(id)
+		if v.Served {
+			want[a.As16()] |= served
 		}
 	}
-	return g.vips.set(want)
+	g.store(func() { g.used |= used }) // the map has both the old and the new slots for a while
+	if err := g.vips.set(want); err != nil {
+		return err
+	}
+	g.store(func() { g.used = used })
+	return nil
 }
 
 // Admit sets the directors whose packets reach the real server on this host.
 func (g *Gate) Admit(directors [][6]byte) error { return g.setSenders(director, directors) }
 
-// Receive admits the packets that the former owner relays, for the duration d. Until then, this host asks for
+// Receive admits the packets that the former owner of a slot relays, for the duration d. Until then, this host asks for
 // its IPv6 neighbours from the addresses in linkLocal, by interface index.
-func (g *Gate) Receive(from [][6]byte, linkLocal map[int]netip.Addr, d time.Duration) error {
+func (g *Gate) Receive(id slot.ID, from [][6]byte, linkLocal map[int]netip.Addr, d time.Duration) error {
+	if id >= slot.Count {
+		return errors.New("their addresses are changing groups")
+	}
 	end := boottime.Slewed() + d
 	sources := map[uint32][16]byte{}
 	for index, a := range linkLocal {
 		sources[uint32(index)] = a.As16()
 	}
-	if err := errors.Join(g.setSenders(former, from), g.sources.set(sources)); err != nil {
+	if err := errors.Join(g.setSenders(former<<id, from), g.sources.set(sources)); err != nil {
 		return err
 	}
-	g.deadlines.receiving.Store(int64(end))
+	g.deadlines.receiving[id].Store(int64(end))
 	return nil
 }
 
 // setSenders gives the bit to exactly these senders.
-func (g *Gate) setSenders(bit uint32, macs [][6]byte) error {
-	want := map[[8]byte]uint32{}
+func (g *Gate) setSenders(bit uint64, macs [][6]byte) error {
+	want := map[[8]byte]uint64{}
 	for key, bits := range g.senders.has {
 		if bits&^bit != 0 {
 			want[key] = bits &^ bit

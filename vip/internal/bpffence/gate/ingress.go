@@ -5,7 +5,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forVIP is the tag of a packet that arrived for a VIP while the gate was shut. If its destination is
+// forVIP is the tag of a packet that arrived for a VIP while its slot was shut. If its destination is
 // another one later, it was translated, as for a container's port, and must not go on. The tag is the packet's
 // hash: the host's rules use the mark, forwarding resets the priority, and other filters reset tc_index.
 const forVIP = 0x69707673
@@ -24,16 +24,17 @@ func untag(to string) code {
 func (g *Gate) ingress(admitted Labels) code {
 	return join(
 		code{asm.Mov.Reg(packet, asm.R1)},
-		g.ifBefore(permitOffset, "fast"),
-		code{asm.Mov.Reg(asm.R1, packet)},
+		g.ifAllOpen("fast"),
+		code{asm.Mov.Reg(asm.R1, packet), asm.Mov.Reg(asm.R2, asm.R0)},
 		slowPath(),
+		keepTime(asm.R2),
 
 		readDestination("first", "pass"),
 		code{asm.JEq.Imm(asm.R0, 0, "read")},
 		gather(),
 		readDestination("again", "pass"),
 		label("read"),
-		g.lookUpVIP("other"),
+		g.lookUpShutVIP("other"),
 
 		code{asm.Mov.Imm(kind, int32(Other))},
 		lookUpInterface(g.links.m, "known"),
@@ -42,8 +43,9 @@ func (g *Gate) ingress(admitted Labels) code {
 		ifKind(asm.JNE, Ethernet, "no sender"),
 		readEtherSource(),
 		lookUp(g.senders.m, word, "foreign"),
-		code{asm.LoadMem(scratch, asm.R0, 0, asm.Word)},
-		unlessBit(scratch, former, "not relayed"),
+		code{asm.LoadMem(scratch, asm.R0, 0, asm.DWord)},
+		code{asm.Mov.Reg(asm.R1, vipBits), asm.And.Imm(asm.R1, slotBits), asm.Mov.Reg(asm.R2, scratch), asm.RSh.Reg(asm.R2, asm.R1)},
+		unlessBit(asm.R2, former, "not relayed"),
 		g.ifBefore(receivingOffset, "take"),
 		label("not relayed"),
 		unlessBit(scratch, director, "foreign"),
