@@ -149,7 +149,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, m := range c.metrics {
 		to <- m.Desc
 	}
-	for _, d := range []*prometheus.Desc{beaconPath, syncTransport, syncDelay, syncDropped, syncBroken, groupServing, groupAnnounced, groupPackets, groupConnections} {
+	for _, d := range []*prometheus.Desc{beaconPath, syncTransport, syncDelay, syncDropped, syncBroken, groupServing, groupOneOwner, groupAnnounced, groupPackets, groupConnections} {
 		to <- d
 	}
 }

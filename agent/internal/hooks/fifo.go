@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
@@ -47,7 +46,7 @@ func (h *Hooks) runFIFOs(ctx, recording context.Context, standing Standing) {
 	for on := h.host; ctx.Err() == nil; {
 		added, changed := h.events.Added(), h.settings.Changed()
 		on.adopt()
-		known.read(h.events)
+		known.advance(h.events, "")
 		var next []*fifo
 		for _, f := range *h.fifos.Load() {
 			if slices.ContainsFunc(on.cfg.Hooks.FIFOs, func(p configs.FIFO) bool { return p.Path == f.path }) {
@@ -60,7 +59,7 @@ func (h *Hooks) runFIFOs(ctx, recording context.Context, standing Standing) {
 		for _, p := range on.cfg.Hooks.FIFOs {
 			if !slices.ContainsFunc(next, func(f *fifo) bool { return f.path == p.Path }) {
 				wanted, remove := context.WithCancel(ctx)
-				f := &fifo{host: on, FIFO: p, path: p.Path, servers: h.servers, roles: known, remove: remove, ended: make(chan struct{})}
+				f := &fifo{host: on, FIFO: p, path: p.Path, servers: h.servers, roles: known.clone(), remove: remove, ended: make(chan struct{})}
 				go func() { defer close(f.ended); f.run(wanted, ctx, recording, standing) }()
 				next = append(next, f)
 			}
@@ -183,17 +182,17 @@ func listOf(rule *configs.HealthHook) []configs.HealthHook {
 
 // update writes the lines that are due, those for the role first.
 func (f *fifo) update(ctx context.Context, standing Standing) {
-	f.read(f.events)
+	f.advance(f.events, "")
 	fits := true
-	if len(f.Instances) > 0 && f.role.Kind != "" {
-		state := "MASTER"
-		if f.role.Kind != events.Active {
-			state = "BACKUP"
-			if lacks, _ := standing(); lacks != "" {
-				state = "FAULT"
+	if f.start.Kind != "" {
+		states := map[string]string{} // by group
+		for _, one := range f.Instances {
+			if group := followed(one); states[group] == "" {
+				states[group] = f.stateIn(group, standing)
 			}
 		}
-		fits = ctx.Err() != nil || f.tellRole(state) // the handover of a stopping agent is no state of its own
+		// The handover of a stopping agent is no state of its own.
+		fits = ctx.Err() != nil || f.tellRoles(func(group string) string { return states[group] })
 	}
 	if fits && f.watch != nil && f.watch.refresh() {
 		f.watch.round(ctx, func(c change) delivery {
@@ -214,10 +213,21 @@ func (f *fifo) update(ctx context.Context, standing Standing) {
 	}
 }
 
-// tellRole returns false if the pipe is full.
-func (f *fifo) tellRole(state string) bool {
+// stateIn returns keepalived's name for the state of this director in a group.
+func (f *fifo) stateIn(group string, standing Standing) string {
+	if f.owns(group) {
+		return "MASTER"
+	}
+	if lacks, _ := f.standingIn(group, standing); lacks != "" {
+		return "FAULT"
+	}
+	return "BACKUP"
+}
+
+// tellRoles returns false if the pipe is full.
+func (f *fifo) tellRoles(stateIn func(group string) string) bool {
 	for _, one := range f.Instances {
-		kind := "INSTANCE"
+		kind, state := "INSTANCE", stateIn(followed(one))
 		if one.Group {
 			kind = "GROUP"
 		}
@@ -237,7 +247,7 @@ func (f *fifo) finish() {
 		last = f.watch.last()
 	}
 	for end := time.Now().Add(readerGrace); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		fits := f.tellRole("STOP")
+		fits := f.tellRoles(func(string) string { return "STOP" })
 		for fits && len(last) > 0 && f.pipe.write(last[0].line()) {
 			last = last[1:]
 		}

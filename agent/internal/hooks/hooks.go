@@ -1,8 +1,9 @@
 // Package hooks tells the operator's commands and FIFOs when this director's state changes, and when real servers and
 // services go up or down. It follows both in the background, so no failover waits for it.
 //
-// Each of these has a goroutine of its own, so none delays another: the commands for the role (role.go), those for
-// servers and services (health.go), and each FIFO (fifo.go). Each compares what it has told with the newest state.
+// Each of these has a goroutine of its own, so none delays another: the commands for the role in each group (role.go
+// and groups.go), those for servers and services (health.go), and each FIFO (fifo.go). Each compares what it has told
+// with the newest state.
 package hooks
 
 import (
@@ -16,11 +17,13 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const (
@@ -36,13 +39,15 @@ type checker interface {
 	Hold(ctx context.Context)
 }
 
-// A Standing returns what this director lacks, "" for nothing, and its preference.
-type Standing func() (lacks string, preference int)
+// A Standing returns what this director lacks for a slot, "" for nothing, and its preference.
+type Standing func(slot.ID) (lacks string, preference int)
 
 // Hooks are all hooks of one director.
 type Hooks struct {
 	host
-	role    *roleRunner
+	role    *roleRunner                   // of the default group
+	groups  atomic.Pointer[[]*roleRunner] // of the others; runGroups writes it
+	unknown notice                        // of groups that the table lacks
 	health  *healthRunner
 	servers Servers
 	fifos   atomic.Pointer[[]*fifo] // runFIFOs writes it
@@ -55,6 +60,17 @@ type host struct {
 	events   *events.Log
 	log      *slog.Logger
 	checker  checker
+	current  role.Reader
+}
+
+// standingIn returns what this director lacks for a group, and its preference. It lacks nothing for a group that the
+// table does not have.
+func (h host) standingIn(group string, standing Standing) (lacks string, preference int) {
+	id, found := h.current.Get().Slots.Named(group)
+	if lacks, preference = standing(id); !found {
+		lacks = ""
+	}
+	return lacks, preference
 }
 
 // adopt makes h follow the newest settings, and returns the hooks that it has followed so far.
@@ -65,20 +81,29 @@ func (h *host) adopt() (former configs.Hooks, changed bool) {
 }
 
 // New returns the Hooks that the newest settings describe. They ask the checker process to run the commands.
-func New(settings *notify.Value[configs.Config], e *events.Log, servers Servers, log *slog.Logger) *Hooks {
+func New(settings *notify.Value[configs.Config], e *events.Log, current role.Reader, servers Servers, log *slog.Logger) *Hooks {
 	cfg := settings.Get()
-	return newHooks(host{settings, cfg, e, log, command.NewClient(cfg.Checks.Socket, health.ErrNoResult)}, servers)
+	return newHooks(host{settings, cfg, e, log, command.NewClient(cfg.Checks.Socket, health.ErrNoResult), current}, servers)
 }
 
 func newHooks(on host, servers Servers) *Hooks {
-	h := &Hooks{host: on, role: &roleRunner{host: on}, health: newHealthRunner(on, servers), servers: servers}
+	h := &Hooks{host: on, role: &roleRunner{host: on, group: slot.DefaultName}, health: newHealthRunner(on, servers), servers: servers}
 	h.fifos.Store(&[]*fifo{})
+	h.groups.Store(&[]*roleRunner{})
 	return h
 }
 
 // Notices returns functions that each return a problem of the hooks, or nil.
 func (h *Hooks) Notices() []func() *fault.Fault {
-	list := []func() *fault.Fault{h.role.fault.Load, h.health.failure.Load, h.health.unmatched.Load, h.health.backlog}
+	list := []func() *fault.Fault{h.role.fault.Load, h.health.failure.Load, h.health.unmatched.Load, h.health.backlog, h.unknown.Load}
+	for i := range configs.MaxHookGroups {
+		list = append(list, func() *fault.Fault {
+			if runners := *h.groups.Load(); i < len(runners) {
+				return runners[i].fault.Load()
+			}
+			return nil
+		})
+	}
 	for i := range 2 * configs.MaxFIFOs {
 		list = append(list, func() *fault.Fault {
 			switch fifos := *h.fifos.Load(); {
@@ -100,7 +125,11 @@ func (h *Hooks) StopTime() time.Duration {
 	if len(c.Commands())+len(c.FIFOs) == 0 {
 		return 0
 	}
-	last := max(2, len(c.Of(onStandby))+len(c.Of(onStop)))
+	undoing := len(c.Of(onStandby))
+	for _, g := range c.Groups {
+		undoing = max(undoing, len(g.Of(onStandby)))
+	}
+	last := max(2, undoing+len(c.Of(onStop)))
 	return outdatedGrace + checkerPatience + time.Duration(last)*c.Timeout
 }
 
@@ -115,7 +144,14 @@ func (h *Hooks) Run(ctx, recording context.Context, standing Standing) error {
 		}
 	})()
 	var all sync.WaitGroup
-	all.Go(func() { h.role.run(ctx, recording, life, standing) })
+	undone := make(chan struct{})
+	all.Go(func() { defer close(undone); h.runGroups(ctx, recording, life, standing) })
+	all.Go(func() {
+		h.role.position = h.events.Former()
+		h.role.run(ctx, recording, life, standing)
+		<-undone
+		h.role.last(life, call{hook: onStop, event: h.role.stop})
+	})
 	all.Go(func() { h.health.run(ctx, recording, life) })
 	all.Go(func() { h.runFIFOs(ctx, recording, standing) })
 	all.Wait()

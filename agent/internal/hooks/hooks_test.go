@@ -16,10 +16,12 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // commands is a fake checker. It records which commands have started, such as "active e1".
@@ -44,7 +46,7 @@ func (c *commands) Tell(ctx context.Context, name string, args, env []string) er
 		}
 	}
 	for _, variable := range env {
-		if key, value, _ := strings.Cut(variable, "="); key == "IPVS_HA_SERVICE" || key == "IPVS_HA_SERVER" {
+		if key, value, _ := strings.Cut(variable, "="); key == "IPVS_HA_SERVICE" || key == "IPVS_HA_SERVER" || key == "IPVS_HA_GROUP" {
 			line = append(line, value)
 		}
 	}
@@ -80,7 +82,9 @@ type hookHost struct {
 	events   *events.Log
 	servers  fakeServers
 	hooks    *Hooks
-	lacks    atomic.Value // string
+	role     role.Current
+	lacksFor atomic.Uint64 // slot.Set; empty: all
+	lacks    atomic.Value  // string
 	stop     func()
 }
 
@@ -97,10 +101,16 @@ func (h *hookHost) start() {
 	log := slog.New(slog.DiscardHandler)
 	h.events = events.NewLog("d1", nil, log)
 	settings := notify.NewValue(h.cfg)
-	h.hooks = newHooks(host{settings, settings.Get(), h.events, log, &h.commands}, &h.servers)
+	h.hooks = newHooks(host{settings, settings.Get(), h.events, log, &h.commands, &h.role}, &h.servers)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- h.hooks.Run(ctx, ctx, func() (string, int) { return h.lacks.Load().(string), 70 }) }()
+	standing := func(id slot.ID) (string, int) {
+		if only := slot.Set(h.lacksFor.Load()); only != 0 && !only.Has(id) {
+			return "", 70
+		}
+		return h.lacks.Load().(string), 70
+	}
+	go func() { done <- h.hooks.Run(ctx, ctx, standing) }()
 	h.stop = func() {
 		h.add(events.Stopping, "end")
 		cancel()

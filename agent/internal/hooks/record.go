@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const recordFile = "hooks"
@@ -29,9 +31,12 @@ type record struct {
 	log    *slog.Logger
 }
 
-// openRecord reads what a previous run of the agent left in the data directory.
-func openRecord(dir string, log *slog.Logger) record {
+// openRecord reads what a previous run of the agent left in the data directory for a group.
+func openRecord(dir, group string, log *slog.Logger) record {
 	r := record{path: filepath.Join(dir, recordFile), stored: true, log: log}
+	if group != slot.DefaultName {
+		r.path += "-" + group
+	}
 	if id, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
 		r.boot = strings.TrimSpace(string(id))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // The hooks, named as in the configuration and in IPVS_HA_STATE.
@@ -27,26 +28,23 @@ const (
 	checkerPatience = 3 * time.Second
 )
 
-// A roleRunner runs the commands for the state of this director.
+// A roleRunner runs the commands for the state of this director in one group.
 //
 // One command runs at a time, and only the newest state counts. The standby command undoes the active one. It is
 // therefore due from the moment at which the active command may have started, and comes before those for a fault
 // and a stop, unless hooks.standby_first is false.
 type roleRunner struct {
 	host
+	group string
 	fault notice
 
 	standing Standing
 	roles
+	role    api.Event // the newest change of the role in the group
 	record  record
-	failed  string   // the hook that caused fault
-	partial progress // of the last call, if it has not finished
-}
-
-// roles follows the role of this director in its events.
-type roles struct {
-	position   int       // in the events
-	role, stop api.Event // the newest role change, and the event Stopping
+	failed  string        // the hook that caused fault
+	partial progress      // of the last call, if it has not finished
+	waited  time.Duration // for the checker, since the agent began to stop
 }
 
 // progress keeps the commands that have finished from running again when a call is repeated for another command.
@@ -68,32 +66,38 @@ type call struct {
 	lacks string
 }
 
-// run runs the commands. life ends when the time for the last ones is up.
+// run runs the commands, except for those of the hook stop. life ends when the time for the last ones is up. run returns
+// early when a reload removes the group's entry.
 func (r *roleRunner) run(ctx, recording, life context.Context, standing Standing) {
-	r.standing, r.position, r.record = standing, r.events.Former(), openRecord(r.cfg.DataDir, r.log)
+	r.standing, r.record = standing, openRecord(r.cfg.DataDir, r.group, r.log)
 	r.follow(ctx, recording, life)
-	if r.reload(); !r.idle() {
+	if recording.Err() == nil {
+		r.record.set(handled{})
+	} else if r.reload(); !r.idle() {
 		r.finish(life)
 	}
 }
 
+// hooks returns those of the group.
+func (r *roleRunner) hooks() configs.Hooks { return r.cfg.Hooks.For(r.group) }
+
 // idle reports whether no role has a command.
 func (r *roleRunner) idle() bool {
-	h := r.cfg.Hooks
+	h := r.hooks()
 	return len(h.Active)+len(h.Standby)+len(h.Fault)+len(h.Stop) == 0
 }
 
 // reload adopts the newest settings. The state that was told stays, so new commands wait for the next change.
 func (r *roleRunner) reload() {
 	if r.idle() { // only in memory: a start with new commands runs standby
-		r.read(r.events)
+		r.read()
 		r.record.handled = handled{Event: r.role.ID, State: onStandby}
-		if r.role.Kind == events.Active {
+		if r.owns(r.group) {
 			r.record.State = onActive
 		}
 	}
 	former, changed := r.adopt()
-	if changed && !slices.EqualFunc(former.Of(r.failed), r.cfg.Hooks.Of(r.failed), slices.Equal) {
+	if changed && !slices.EqualFunc(former.For(r.group).Of(r.failed), r.hooks().Of(r.failed), slices.Equal) {
 		r.fault.Store(nil) // it is about commands that are gone
 	}
 }
@@ -105,6 +109,9 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 	for failures := 0; recording.Err() == nil; {
 		added, changed := r.events.Added(), r.settings.Changed()
 		r.reload()
+		if _, listed := r.cfg.Hooks.Groups[r.group]; !listed && r.group != slot.DefaultName {
+			return
+		}
 		var again <-chan time.Time
 		if c, due := r.next(ctx.Err() != nil); due && !r.idle() {
 			limit := brief
@@ -117,8 +124,8 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 			}
 			again = time.After(time.Second << min(failures, 2))
 			failures++
-		} else if r.followsFaults() && !r.idle() {
-			again = time.After(poll)
+		} else if r.followsFaults() && !r.idle() && !r.owns(r.group) {
+			again = time.After(time.Until(time.Now().Truncate(poll).Add(poll))) // all groups share one wake-up
 		}
 		select {
 		case <-recording.Done():
@@ -129,67 +136,60 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 	}
 }
 
-// finish runs the last commands. The host has no VIPs by now, whatever the last event says.
+// finish undoes the active command. The host has no VIPs by now, whatever the last event says.
 func (r *roleRunner) finish(ctx context.Context) {
-	r.read(r.events)
-	calls := []call{{hook: onStop, event: r.stop}}
-	if r.cfg.Hooks.SkipStandby {
+	r.read()
+	if r.hooks().SkipStandby {
 		r.record.set(handled{}) // the next start is a change, even without a command for stop
 	} else if r.record.State != onStandby && r.record.State != onFault {
-		calls = []call{r.standby(), calls[0]}
+		r.last(ctx, r.standby())
 	}
-	patience := checkerPatience
-	for _, c := range calls {
-		for len(r.cfg.Hooks.Of(c.hook)) > 0 && !r.perform(ctx, c) {
-			if patience <= 0 || ctx.Err() != nil {
-				r.log.Error("the agent stops although a hook has not run; keep the checker running until the agent has stopped", "hook", c.hook)
-				break
-			}
-			time.Sleep(time.Second)
-			patience -= time.Second
+}
+
+// last runs a hook of a stopping agent.
+func (r *roleRunner) last(ctx context.Context, c call) {
+	for len(r.hooks().Of(c.hook)) > 0 && !r.perform(ctx, c) {
+		if r.waited >= checkerPatience || ctx.Err() != nil {
+			r.log.Error("the agent stops although a hook has not run; keep the checker running until the agent has stopped", "hook", c.hook)
+			return
 		}
+		time.Sleep(time.Second)
+		r.waited += time.Second
 	}
 }
 
 // read reads the new events.
-func (r *roles) read(log *events.Log) {
-	var list []api.Event
-	list, r.position = log.Since(r.position)
-	for _, e := range list {
-		switch e.Kind {
-		case events.Started, events.Active, events.Standby:
-			r.role = e
-		case events.Stopping:
-			r.stop = e
-		}
+func (r *roleRunner) read() {
+	if changed, found := r.advance(r.events, r.group); found {
+		r.role = changed
 	}
 }
 
 // followsFaults reports whether the commands can tell a fault from standby.
 func (r *roleRunner) followsFaults() bool {
-	return r.cfg.Hooks.SkipStandby || len(r.cfg.Hooks.Fault)+len(r.cfg.Hooks.KeepalivedArguments) > 0
+	return r.hooks().SkipStandby || len(r.hooks().Fault)+len(r.hooks().KeepalivedArguments) > 0
 }
 
 func (r *roleRunner) standby() call {
 	c := call{hook: onStandby, event: r.role}
 	if r.followsFaults() {
-		c.lacks, _ = r.standing()
+		c.lacks, _ = r.standingIn(r.group, r.standing)
 	}
 	return c
 }
 
 // next returns the call that brings the commands closer to the state of this director.
 func (r *roleRunner) next(stopping bool) (c call, due bool) {
-	r.read(r.events)
+	r.read()
 	told := r.record.handled
-	switch r.role.Kind {
-	case "":
+	switch {
+	case r.role.Kind == "":
 		return call{}, false
-	case events.Active:
+	case r.owns(r.group):
 		return call{hook: onActive, event: r.role}, told.Event != r.role.ID && !stopping
 	}
 	c = r.standby()
-	skip, undone := r.cfg.Hooks.SkipStandby, told.State == onStandby || told.State == onFault
+	skip, undone := r.hooks().SkipStandby, told.State == onStandby || told.State == onFault
 	switch {
 	case !undone && (!skip || !stopping && c.lacks == ""):
 		return c, true
@@ -200,7 +200,7 @@ func (r *roleRunner) next(stopping bool) (c call, due bool) {
 		return c, told.Faulty
 	}
 	c.event.Cause = c.lacks
-	if len(r.cfg.Hooks.Fault) == 0 && len(r.cfg.Hooks.KeepalivedArguments) > 0 {
+	if len(r.hooks().Fault) == 0 && len(r.hooks().KeepalivedArguments) > 0 {
 		return c, !told.Faulty
 	}
 	c.hook = onFault
@@ -218,13 +218,17 @@ func (r *roleRunner) perform(ctx context.Context, c call) bool {
 		r.partial = progress{c, map[step]error{}}
 	}
 	var failure error
-	commands, finished := r.cfg.Hooks.Of(c.hook), true
+	env := []string{"IPVS_HA_STATE=" + c.hook, "IPVS_HA_EVENT=" + c.event.ID, "IPVS_HA_CAUSE=" + c.event.Cause}
+	if r.group != slot.DefaultName {
+		env = append(env, "IPVS_HA_GROUP="+r.group)
+	}
+	commands, finished := r.hooks().Of(c.hook), true
 	for i, command := range commands {
 		at := step{i, configs.CommandName(command)}
 		err, ended := r.partial.ended[at]
 		if !ended {
 			began := time.Now()
-			err = r.execute(ctx, command, r.arguments(c), "IPVS_HA_STATE="+c.hook, "IPVS_HA_EVENT="+c.event.ID, "IPVS_HA_CAUSE="+c.event.Cause)
+			err = r.execute(ctx, command, r.arguments(c), env...)
 			if err == nil {
 				r.log.Info("ran the role change command", "state", c.hook, "event", c.event.ID, "took", time.Since(began).Round(time.Millisecond))
 			}
@@ -258,12 +262,15 @@ func (r *roleRunner) note(hook string, err error) {
 		return
 	}
 	r.failed = hook
+	if r.group != slot.DefaultName {
+		hook = "groups." + r.group + "." + hook
+	}
 	r.fault.set(r.log, fmt.Sprintf("hooks.%s: %v", hook, err))
 }
 
 // arguments returns the additional arguments of a command, as keepalived passes them.
 func (r *roleRunner) arguments(c call) []string {
-	if len(r.cfg.Hooks.KeepalivedArguments) == 0 {
+	if len(r.hooks().KeepalivedArguments) == 0 {
 		return nil
 	}
 	state := "BACKUP"
@@ -275,6 +282,6 @@ func (r *roleRunner) arguments(c call) []string {
 	case c.lacks != "":
 		state = "FAULT"
 	}
-	_, preference := r.standing()
-	return append(slices.Clone(r.cfg.Hooks.KeepalivedArguments), state, strconv.Itoa(preference))
+	_, preference := r.standingIn(r.group, r.standing)
+	return append(slices.Clone(r.hooks().KeepalivedArguments), state, strconv.Itoa(preference))
 }
