@@ -29,7 +29,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/track"
@@ -94,7 +93,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Name: cfg.Node, DataDir: cfg.DataDir, Node: node, Replica: r, Role: current, Events: e,
 		Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "health"),
 	})
-	b.hooks = hooks.New(settings, e, b.checker, log.With("part", "hooks"))
+	b.hooks = hooks.New(settings, e, current, b.checker, log.With("part", "hooks"))
 	b.connections = connsync.New(connsync.Config{
 		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
 	})
@@ -152,7 +151,5 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	if b.kernel.onHost() {
 		group.Go(func() error { return b.others.Run(ctx) })
 	}
-	group.Go(func() error {
-		return b.hooks.Run(ctx, recording, func() (string, int) { return b.director.Standing(slot.Default) })
-	})
+	group.Go(func() error { return b.hooks.Run(ctx, recording, b.director.Standing) })
 }

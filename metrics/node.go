@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -30,14 +31,18 @@ func series[T int | uint64 | float64 | bool](kind prometheus.ValueType, name, he
 		case uint64:
 			return float64(v)
 		case bool:
-			if v {
-				return 1
-			}
-			return 0
+			return number(v)
 		default:
 			return v.(float64)
 		}
 	}}
+}
+
+func number(holds bool) float64 {
+	if holds {
+		return 1
+	}
+	return 0
 }
 
 // Metric types.
@@ -61,7 +66,7 @@ func ofNode() []metric {
 		series(gauge, "table_services", "Virtual services in the table.", func(s *Sample) int { return s.Table.Len() }),
 		series(gauge, "table_destinations", "Destinations in the table.", func(s *Sample) int { return s.Table.Destinations() }),
 		series(gauge, "table_vips", "Virtual addresses in the table, outside groups. The active director has all of them; see ipvs_ha_vips.", func(s *Sample) int { return len(s.Table.VIPs()) }),
-		series(gauge, "table_groups", "Groups of anycast addresses in the table.", func(s *Sample) int { return len(s.Table.Groups()) }),
+		series(gauge, "table_groups", "Groups of anycast addresses in the table.", func(s *Sample) int { return len(s.Table.Anycast()) }),
 	}
 }
 
@@ -108,7 +113,7 @@ func ofDirector() []metric {
 			return float64(s.Director.Kernel.LastFull.UnixMilli()) / 1000
 		}),
 
-		series(gauge, "vips", "Virtual addresses on this host.", func(s *Sample) int { return s.Director.VIPs.HeldCount }),
+		series(gauge, "vips", "Virtual addresses on this host, outside groups.", func(s *Sample) int { return s.Director.VIPs.Slot(slot.Default).HeldCount }),
 		series(counter, "vip_repairs_total", "Virtual addresses that another program removed and the agent restored.", func(s *Sample) uint64 { return s.Director.VIPs.AddressesRepaired }),
 		series(counter, "vip_conflicts_total", "Announcements of this director's virtual addresses by other hosts.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
 		series(counter, "fence_repairs_total", "Times that another program removed a part of the fence and the agent restored it.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
@@ -149,7 +154,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, m := range c.metrics {
 		to <- m.Desc
 	}
-	for _, d := range []*prometheus.Desc{beaconPath, syncTransport, syncDelay, syncDropped, syncBroken, groupServing, groupOneOwner, groupAnnounced, groupPackets, groupConnections} {
+	for _, d := range []*prometheus.Desc{beaconPath, syncTransport, syncDelay, syncDropped, syncBroken, groupServing, groupOneOwner, groupEligible, groupPrimary, groupVIPs, groupAnnounced, groupPackets, groupConnections} {
 		to <- d
 	}
 }
@@ -163,10 +168,6 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	collectGroups(to, &s)
 	collectSyncPaths(to, s.Status.SyncPaths)
 	for _, path := range s.Cluster.Pair.Paths {
-		up := 0.0
-		if path.Problem == "" {
-			up = 1
-		}
-		to <- prometheus.MustNewConstMetric(beaconPath, gauge, up, strings.ToValidUTF8(path.Name, "?"))
+		to <- prometheus.MustNewConstMetric(beaconPath, gauge, number(path.Problem == ""), strings.ToValidUTF8(path.Name, "?"))
 	}
 }
