@@ -42,6 +42,9 @@ var actions = []action{
 	{"programs-die", 3, true, with("track"), programsDie},
 	{"switchover", 5, true, with("primary"), on((*host).director, (*run).promote)},
 	{"narrow-allow", 3, false, with("group"), on(func(h *host) bool { return h.director() && h.running() }, narrowAllow)},
+	{"group-fails", 4, false, with("owners"), on(func(h *host) bool { return h.director() && !h.failsGroup }, func(r *run, h *host) { r.failGroup(h, true) })},
+	{"transfer-group", 4, false, with("owners"), on((*host).director, transferGroup)},
+	{"regroup", 4, false, with("owners"), regroup},
 
 	{"drain", 4, true, nil, on((*host).director, func(r *run, h *host) { r.setDrained(h, "drain", yes) })},
 	{"undrain", 1, false, nil, on((*host).director, func(r *run, h *host) { r.setDrained(h, "undrain", no) })},
@@ -230,6 +233,9 @@ func (r *run) repair() {
 		if h.ns != nil && !h.witness && h.program == nil {
 			r.note("the program on %s is back", h)
 			r.startProgram(h)
+		}
+		if h.failsGroup {
+			r.failGroup(h, false)
 		}
 		if h.barred {
 			r.bar(h, false)

@@ -6,6 +6,7 @@
 // status says (the view).
 //
 //	features_test.go  what a cluster may use; each feature has its settings and its own rule
+//	owners_test.go    the feature of groups with one owner
 //	actions_test.go   faults and commands that may come in any order
 //	stories_test.go   procedures of several steps, about pairs, members and VIPs
 //	model_test.go     what follows from the actions so far

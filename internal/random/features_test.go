@@ -51,6 +51,7 @@ var features = []feature{
 	{name: "group", odds: 0.5, prepare: addGroup, look: routeGroup, check: groupAnnounced},
 	{name: "hooks", odds: 0.35, choose: needChecker, director: addHooks, check: hooksRan},
 	{name: "cloud", odds: 0.25, choose: needChecker, prepare: addCloud, director: attachToCloud, look: routeCloud},
+	{name: "owners", odds: 0.6, prepare: addOwners, director: trackForGroup, look: visitOwners, check: groupsOwned},
 	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, check: connectionsLive},
 }
 
@@ -206,12 +207,14 @@ func attachToCloud(r *run, h *host) {
 
 // routeCloud makes the client ignore ARP, and follow the cloud.
 func routeCloud(r *run, _ *view) {
-	at, _ := os.ReadFile(filepath.Join(r.dir, "cloud", mainVIP))
-	mac := frontMAC(0)
-	for _, h := range r.where(func(h *host) bool { return h.name == strings.TrimSpace(string(at)) }) {
-		mac = frontMAC(h.number)
+	for _, vip := range r.eye.watched() {
+		at, _ := os.ReadFile(filepath.Join(r.dir, "cloud", vip))
+		mac := frontMAC(0)
+		for _, h := range r.where(func(h *host) bool { return h.name == strings.TrimSpace(string(at)) }) {
+			mac = frontMAC(h.number)
+		}
+		r.must(r.client.NeighSet(&netlink.Neigh{
+			LinkIndex: r.link(r.client, "eth0").Attrs().Index, State: netlink.NUD_PERMANENT, IP: net.ParseIP(vip), HardwareAddr: mac,
+		}))
 	}
-	r.must(r.client.NeighSet(&netlink.Neigh{
-		LinkIndex: r.link(r.client, "eth0").Attrs().Index, State: netlink.NUD_PERMANENT, IP: net.ParseIP(mainVIP), HardwareAddr: mac,
-	}))
 }

@@ -60,7 +60,7 @@ func holdConnections(r *run) {
 		r.await(h.name+" knows the held connections", time.Second, func() bool { return r.held.knownTo(h) })
 		h.cold = false
 	}
-	history, _ := r.eye.seen()
+	history, _ := r.eye.seen(mainVIP)
 	r.held.owners = len(history)
 }
 
@@ -87,7 +87,7 @@ func echo(conn net.Conn) error {
 
 func connectionsLive(r *run, v *view) error {
 	// A director that has booted may be the last resort before it can learn the connections.
-	if history, _ := r.eye.seen(); slices.ContainsFunc(history[max(0, r.held.owners-1):], func(h *host) bool { return h.cold }) {
+	if history, _ := r.eye.seen(mainVIP); slices.ContainsFunc(history[max(0, r.held.owners-1):], func(h *host) bool { return h.cold }) {
 		r.held.close()
 	}
 	if v.answer == "" || v.owner() == nil {

@@ -28,16 +28,17 @@ const (
 
 // condition is what the actions have done to a host.
 type condition struct {
-	standing  standing
-	drained   fact
-	paused    bool
-	unplugged bool
-	frontLost bool // its switch port has left the clients' network, but has a carrier
-	denied    bool // the cloud refuses its requests
-	barred    bool // its vip.allow lacks the group
-	spare     bool // it has given up its vote
-	settled   bool // its agent has seen the whole network work
-	cold      bool // it has booted since the held connections were opened
+	standing   standing
+	drained    fact
+	paused     bool
+	unplugged  bool
+	frontLost  bool // its switch port has left the clients' network, but has a carrier
+	denied     bool // the cloud refuses its requests
+	barred     bool // its vip.allow lacks the group
+	failsGroup bool // what only the group a tracks has failed
+	spare      bool // it has given up its vote
+	settled    bool // its agent has seen the whole network work
+	cold       bool // it has booted since the held connections were opened
 }
 
 // situation is what the actions have done to the cluster as a whole.
@@ -125,7 +126,7 @@ func (r *run) mustServe() bool {
 
 // faulty reports whether anything is wrong with a host.
 func (r *run) faulty(h *host) bool {
-	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || !h.witness && h.program == nil)
+	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || h.failsGroup || !h.witness && h.program == nil)
 }
 
 // intact reports whether the cluster has no fault. Directors may be drained.

@@ -185,8 +185,11 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 	}
 	broken := make([]streak, len(all))
 	began, calmSince := r.watch.read(), time.Now()
-	before, _ := r.eye.seen()
-	moves, printed := 0, false
+	before, moves, printed := map[string]int{}, map[string]int{}, false
+	for _, vip := range r.eye.watched() {
+		history, _ := r.eye.seen(vip)
+		before[vip] = len(history)
+	}
 	var latest error
 	for views := 1; ; views++ {
 		ask := (*host).verdict
@@ -208,18 +211,20 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 				r.fail("broken for %s: %v", rule.limit, latest)
 			}
 		}
-		if history, _ := r.eye.seen(); r.watch.stopped() || r.contactLost() {
-			before, moves = history, 0
-		} else if len(history)-len(before) > moves {
-			moves, good, latest = len(history)-len(before), false, fmt.Errorf("the owners were %v", history[len(before):])
-			// Each director may try, and a failback may follow.
-			if moves > 2*len(r.where((*host).director))+3 {
-				r.fail("the VIPs move without end: %v", latest)
+		for _, vip := range r.eye.watched() {
+			if history, _ := r.eye.seen(vip); r.watch.stopped() || r.contactLost() {
+				before[vip], moves[vip] = len(history), 0
+			} else if since := history[before[vip]:]; len(since) > moves[vip] {
+				moves[vip], good, latest = len(since), false, fmt.Errorf("the owners of %s were %v", vip, since)
+				// Each director may try, and a failback may follow.
+				if len(since) > 2*len(r.where((*host).director))+3 {
+					r.fail("the VIPs move without end: %v", latest)
+				}
 			}
 		}
 		switch {
 		case good && printed && time.Since(calmSince) >= hold:
-			r.note("judged: owners %v, dark %v", v.owners, v.dark)
+			r.note("judged: owners %v %v, dark %v", v.owners, v.ownersOf, v.dark)
 			r.settle(v)
 			return
 		case !good:
@@ -249,7 +254,7 @@ func (r *run) settle(v *view) {
 
 // checkSafety fails for what must not happen even once. Every wait calls it.
 func (r *run) checkSafety() {
-	if _, overlap := r.eye.seen(); overlap != "" {
+	if _, overlap := r.eye.seen(mainVIP); overlap != "" {
 		r.fail("two owners: %s", overlap)
 	}
 	for _, h := range r.hosts {

@@ -19,9 +19,11 @@ import (
 // A view is one look at the cluster from outside.
 type view struct {
 	owners   []*host
-	answer   string   // the host whose program has answered the client on the main VIP
-	dark     []string // the VIPs from which the client gets nothing
-	partial  bool     // only some of the routes to the group work
+	answer   string             // the host whose program has answered the client on the main VIP
+	dark     []string           // the VIPs from which the client gets nothing
+	partial  bool               // something that status may call an outage leaves the client served
+	ownersOf map[string][]*host // by address, for groups with one owner
+	answers  map[string]string  // like answer, for the same addresses
 	verdicts map[*host]verdict
 }
 
@@ -47,6 +49,12 @@ type status struct {
 	Leader string
 	Faults []struct{ Code, Severity, Message string }
 	Nodes  []nodeStatus
+	Groups []groupStatus
+}
+
+type groupStatus struct {
+	Name    string
+	Serving []string
 }
 
 type nodeStatus struct {
@@ -131,7 +139,7 @@ func (r *run) look(ask func(*host) verdict) *view {
 		})
 	}
 	defer asking.Wait()
-	v.owners = r.eye.owners()
+	v.owners = r.eye.owners(mainVIP)
 	for _, f := range r.features {
 		if f.look != nil {
 			f.look(r, v)
@@ -181,7 +189,7 @@ func (h *host) addresses(device string) (list []string) {
 
 func (h *host) has(device, address string) bool { return slices.Contains(h.addresses(device), address) }
 
-// vips returns the addresses on eth0 that are not the host's own.
+// vips returns the addresses on eth0 that are not the host's own, and not in ownedVIPs.
 func (h *host) vips() []string {
-	return slices.DeleteFunc(h.addresses("eth0"), func(a string) bool { return a == frontAddress(h.number) })
+	return slices.DeleteFunc(h.addresses("eth0"), func(a string) bool { return a == frontAddress(h.number) || slices.Contains(ownedVIPs, a) })
 }
