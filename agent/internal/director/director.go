@@ -43,7 +43,7 @@ type Connections interface {
 	Poll() (synced bool)
 	Needed(t ipvs.Table) bool
 	Warm(inTouch bool) (warm bool, waits string)
-	HandOver(ctx context.Context, next string, limit time.Duration) (complete bool)
+	HandOverSlot(ctx context.Context, id slot.ID, next string, limit time.Duration) (complete bool)
 	Flush(ctx context.Context, next string) (confirmed bool)
 	Report(r role.Role) connsync.Report
 }
@@ -119,7 +119,7 @@ func New(c Config) *Director {
 		d.owners[id] = &owner{
 			slot: id, path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,
 			fitness: func() cluster.Fitness { return d.explainedFitness(d.share(d.hostState(d.role.Get()), id)) },
-			record:  c.Record, handOver: c.Connections.HandOver, flush: c.Connections.Flush, leased: d.wake.Tell,
+			record:  c.Record, handOver: c.Connections.HandOverSlot, flush: c.Connections.Flush, leased: d.wake.Tell,
 		}
 	}
 	return d

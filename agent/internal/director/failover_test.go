@@ -3,6 +3,7 @@ package director
 import (
 	"context"
 	"errors"
+	"io"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -69,17 +71,25 @@ func (c *fakeConnections) Follow(active string, _ syncd.Role) bool {
 	return false
 }
 
-func (*fakeConnections) Warm(bool) (bool, string)                             { return true, "" }
-func (*fakeConnections) Poll() bool                                           { return true }
-func (*fakeConnections) Needed(ipvs.Table) bool                               { return true }
-func (*fakeConnections) Flush(context.Context, string) bool                   { return true }
-func (*fakeConnections) HandOver(context.Context, string, time.Duration) bool { return true }
-func (*fakeConnections) Report(role.Role) connsync.Report                     { return connsync.Report{} }
+func (*fakeConnections) Warm(bool) (bool, string)           { return true, "" }
+func (*fakeConnections) Poll() bool                         { return true }
+func (*fakeConnections) Needed(ipvs.Table) bool             { return true }
+func (*fakeConnections) Flush(context.Context, string) bool { return true }
+func (*fakeConnections) HandOverSlot(context.Context, slot.ID, string, time.Duration) bool {
+	return true
+}
+
+func (*fakeConnections) Report(role.Role) connsync.Report { return connsync.Report{} }
 
 // startStandby runs a director with one VIP until the test ends. d2 leads, and d3 serves.
 func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connections Connections) (*Director, *nodetest.Node) {
 	t.Helper()
-	node, dir := nodetest.New(nil), t.TempDir()
+	dir, node := t.TempDir(), nodetest.New(func(_, method string, _ []byte) ([]byte, error) {
+		if method == peers.Placed {
+			return []byte("{}"), nil
+		}
+		return nil, io.EOF
+	})
 	table := ipvs.Document{Services: []ipvs.Service{{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")), Scheduler: "rr"}}}
 	node.Elect("d2", "d3")
 	if _, err := node.Replica.Write(t.Context(), api.Write{ID: "a", Replace: &table, Wait: api.WaitNone}); err != nil {
@@ -92,7 +102,7 @@ func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connectio
 	d := New(Config{
 		Settings: notify.NewValue(configs.Dev(dir)), Node: node, Replica: node.Replica,
 		Servers: &servers.Checker{}, Tracker: track.New(track.Config{}),
-		Role: &role.Current{}, Loop: loop, Path: path, Connections: connections,
+		Role: &role.Current{}, Loop: loop, Path: path, Connections: connections, GroupsChanged: func() {},
 	})
 	var group errgroup.Group
 	group.Go(func() error { return loop.Run(t.Context()) })

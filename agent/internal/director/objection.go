@@ -48,10 +48,18 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 // WouldBar reports whether other serves, and would be barred by the entries of next with "primary: true" because
 // it lacks one; see followPrimary.
 func WouldBar(next configs.Config, other api.NodeStatus) bool {
-	if other.Name == next.Node || other.Serving == nil || other.Track == nil || slices.ContainsFunc(other.Track, func(t api.Tracked) bool { return t.Primary }) {
+	if other.Name == next.Node || other.Track == nil {
 		return false
 	}
+	served := other.OwnedGroups()
+	if other.Serving != nil {
+		served = append(served, slot.DefaultName)
+	}
+	served = slices.DeleteFunc(served, func(group string) bool {
+		return slices.ContainsFunc(other.For(group).Track, func(t api.Tracked) bool { return t.Primary })
+	})
 	return slices.ContainsFunc(next.Track, func(t configs.Tracked) bool {
-		return t.Primary && !slices.ContainsFunc(other.Track, func(o api.Tracked) bool { return o.Kind+" "+o.Name == checkName(next, t) })
+		return t.Primary && slices.ContainsFunc(served, fault.Subject{Groups: t.Groups}.CountsFor) &&
+			!slices.ContainsFunc(other.Track, func(o api.Tracked) bool { return o.Kind+" "+o.Name == checkName(next, t) })
 	})
 }

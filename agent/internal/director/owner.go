@@ -39,7 +39,7 @@ type owner struct {
 	record  func(slot.ID, cluster.Tenure)
 	// handOver gives the connections that the next owner does not know yet to the node with that
 	// id, and reports whether it gave all of them within limit.
-	handOver func(ctx context.Context, next string, limit time.Duration) bool
+	handOver func(ctx context.Context, id slot.ID, next string, limit time.Duration) bool
 	// flush gives that node the connections that have been established since.
 	flush  func(ctx context.Context, next string) bool
 	leased func() // called when this node has acquired or lost a lease; must not block
@@ -106,7 +106,7 @@ func (o *owner) Leave(ctx context.Context, next string) {
 	limit := min(time.Until(end)*3/4, maxHandOver) // a busy host must still relay all packets before its lease ends
 	lingered := time.After(min(limit, maxLinger))
 	o.handedOver.Store(true)
-	if o.handOver(ctx, next, limit) {
+	if o.handOver(ctx, o.slot, next, limit) {
 		return
 	}
 	// The table is too large to find the handshakes in progress, or next cannot confirm a flush. New TCP connections
@@ -141,7 +141,7 @@ func (o *owner) Release(ctx context.Context, next string) error {
 		return err
 	}
 	if next != "" && !o.handedOver.Load() {
-		o.handOver(ctx, next, o.length/3) // nobody is serving in the meantime
+		o.handOver(ctx, o.slot, next, o.length/3) // nobody is serving in the meantime
 	}
 	return nil
 }

@@ -100,8 +100,11 @@ func TestOwnerHandsOverOnce(t *testing.T) {
 	for relays, want := range map[bool]string{true: "relay hand-over left", false: "relay left hand-over"} {
 		var steps []string
 		o := &owner{
-			path:     &fakePath{relay: func() bool { steps = append(steps, "relay"); return relays }},
-			handOver: func(context.Context, string, time.Duration) bool { steps = append(steps, "hand-over"); return true },
+			path: &fakePath{relay: func() bool { steps = append(steps, "relay"); return relays }},
+			handOver: func(context.Context, slot.ID, string, time.Duration) bool {
+				steps = append(steps, "hand-over")
+				return true
+			},
 		}
 		for range 2 { // moves
 			steps = nil
@@ -132,7 +135,7 @@ func TestOwnerLingers(t *testing.T) {
 			o := &owner{
 				flush:    func(context.Context, string) bool { flushed = time.Now(); return true },
 				path:     &fakePath{serves: true, relay: func() bool { return true }},
-				handOver: func(context.Context, string, time.Duration) bool { return complete },
+				handOver: func(context.Context, slot.ID, string, time.Duration) bool { return complete },
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			defer cancel()
