@@ -50,14 +50,14 @@ func relayTable(id slot.ID) *nftables.Table {
 
 func relayFamilies(t *nftables.Table) (v4, v6 *relayFamily) {
 	return &relayFamily{
-			etherType: unix.ETH_P_IP, source: source4, destination: destination4, port: unix.NFT_REG32_01,
-			vips: timedSet(t, 20, "vips4", nftables.TypeIPAddr), all: timedSet(t, 21, "all4", nftables.TypeIPAddr),
-			moved: movedSet(t, 22, "moved4", nftables.TypeIPAddr),
-		}, &relayFamily{
-			etherType: unix.ETH_P_IPV6, source: source6, destination: destination6, port: unix.NFT_REG32_04,
-			vips: timedSet(t, 23, "vips6", nftables.TypeIP6Addr), all: timedSet(t, 24, "all6", nftables.TypeIP6Addr),
-			moved: movedSet(t, 25, "moved6", nftables.TypeIP6Addr),
-		}
+		etherType: unix.ETH_P_IP, source: source4, destination: destination4, port: unix.NFT_REG32_01,
+		vips: timedSet(t, 20, "vips4", nftables.TypeIPAddr), all: timedSet(t, 21, "all4", nftables.TypeIPAddr),
+		moved: movedSet(t, 22, "moved4", nftables.TypeIPAddr),
+	}, &relayFamily{
+		etherType: unix.ETH_P_IPV6, source: source6, destination: destination6, port: unix.NFT_REG32_04,
+		vips: timedSet(t, 23, "vips6", nftables.TypeIP6Addr), all: timedSet(t, 24, "all6", nftables.TypeIP6Addr),
+		moved: movedSet(t, 25, "moved6", nftables.TypeIP6Addr),
+	}
 }
 
 // A relayFamily has the sets of a relay for IPv4 or IPv6.

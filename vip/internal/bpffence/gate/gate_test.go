@@ -1,0 +1,30 @@
+package gate
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// TestShortcutUnderRaces renews one slot while another opens and shuts.
+func TestShortcutUnderRaces(t *testing.T) {
+	g, end := &Gate{deadlines: &deadlines{}, used: slot.Of(1, 2)}, time.Now().Add(time.Hour)
+	var renewals sync.WaitGroup
+	defer renewals.Wait()
+	renewals.Go(func() {
+		for range 100_000 {
+			g.Permit(2, end, time.Hour)
+		}
+	})
+	g.Permit(2, end, time.Hour)
+	for range 100_000 {
+		if g.Permit(1, end, time.Hour); g.deadlines.all.Load() == 0 {
+			t.Fatal("the owner of every slot has no shortcut")
+		}
+		if g.Shut(slot.Of(1)); g.deadlines.all.Load() != 0 {
+			t.Fatal("the shortcut passes the packets of a shut slot")
+		}
+	}
+}
