@@ -10,16 +10,18 @@ import (
 
 // TestShortcutUnderRaces renews one slot while another opens and shuts.
 func TestShortcutUnderRaces(t *testing.T) {
-	g, end := &Gate{deadlines: &deadlines{}, used: slot.Of(1, 2)}, time.Now().Add(time.Hour)
+	g, end := &Gate{deadlines: &deadlines{}, used: 1<<slot.Count - 1}, time.Now().Add(time.Hour)
+	for id := range g.used.All() {
+		g.Permit(id, end, time.Hour)
+	}
 	var renewals sync.WaitGroup
-	defer renewals.Wait()
+	t.Cleanup(renewals.Wait)
 	renewals.Go(func() {
-		for range 100_000 {
+		for t.Context().Err() == nil {
 			g.Permit(2, end, time.Hour)
 		}
 	})
-	g.Permit(2, end, time.Hour)
-	for range 100_000 {
+	for range 300_000 {
 		if g.Permit(1, end, time.Hour); g.deadlines.all.Load() == 0 {
 			t.Fatal("the owner of every slot has no shortcut")
 		}
