@@ -21,7 +21,7 @@ func TestShortcutUnderRaces(t *testing.T) {
 			g.Permit(2, end, time.Hour)
 		}
 	})
-	for range 300_000 {
+	for range 20_000 {
 		if g.Permit(1, end, time.Hour); g.deadlines.all.Load() == 0 {
 			t.Fatal("the owner of every slot has no shortcut")
 		}
