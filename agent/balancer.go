@@ -37,6 +37,7 @@ import (
 
 // A balancer holds the parts that a director has and a witness lacks.
 type balancer struct {
+	settings    *notify.Value[configs.Config]
 	kernel      hostKernel
 	loop        *reconcile.Loop
 	path        ingress.Path
@@ -63,7 +64,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	if err != nil {
 		return nil, err
 	}
-	b, log := &balancer{kernel: k}, opts.Logger
+	b, log := &balancer{settings: settings, kernel: k}, opts.Logger
 	b.loop, err = reconcile.New(reconcile.Config{
 		Kernel:        k.ipvs,
 		Sysctls:       k.sysctls(cfg),

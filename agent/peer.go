@@ -9,6 +9,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
@@ -27,7 +29,7 @@ func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]by
 			if a.balancer == nil {
 				return struct{}{}, a.replica.Placed(ctx, q, nil)
 			}
-			return struct{}{}, a.replica.Placed(ctx, q, awaitPlaced(a.balancer.director))
+			return struct{}{}, a.replica.Placed(ctx, q, a.balancer.director.AwaitPlaced)
 		})
 	case peers.Status:
 		status := a.reporter.Own()
@@ -91,6 +93,9 @@ func (b *balancer) examine(ctx context.Context, q impact.Question) (impact.Answe
 	if err == nil && b.announcer != nil {
 		err = b.announcer.Examine(q.Anycast, answer)
 	}
+	if cfg := b.settings.Get(); err == nil && !q.Owned.IsZero() {
+		q.Owned.Examine(impact.Settings{BackupOnly: b.kernel.onHost() && host.BackupOnly(), Holds: cfg.Cluster.OnQuorumLoss == configs.Hold, Sources: cfg.Checks.Sources}, answer)
+	}
 	return answer, err
 }
 
@@ -103,13 +108,4 @@ func (a *Agent) stream(ctx context.Context, _, method string, w io.Writer) error
 		return connsync.ErrNoConnections
 	}
 	return a.balancer.connections.Stream(ctx, method, w)
-}
-
-func awaitPlaced(director any) func(context.Context, uint64) error {
-	if d, ok := director.(interface {
-		AwaitPlaced(context.Context, uint64) error
-	}); ok {
-		return d.AwaitPlaced
-	}
-	return nil
 }

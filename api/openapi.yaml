@@ -821,16 +821,25 @@ components:
         backup: {type: boolean, default: false, description: "Serves only while the service is below its quorum, or no other destination is healthy."}
     Groups:
       type: object
-      description: The groups of anycast addresses, by their names. They have at most 1024 addresses in all. An address is in one group at most, and then not in vips.
-      maxProperties: 256
+      description: The groups by their names, at most 32 with one owner and 256 anycast groups. They have at most 1024 addresses in all. An address is in one group at most, and then not in vips.
+      maxProperties: 288
       additionalProperties: {$ref: "#/components/schemas/Group"}
     Group:
       type: object
       additionalProperties: false
-      required: [vips, everywhere]
+      required: [vips]
       properties:
-        vips: {type: array, minItems: 1, items: {type: string}, description: "Addresses without a prefix length."}
-        everywhere: {type: boolean, description: "Must be true: every director announces the addresses."}
+        vips:
+          type: array
+          minItems: 1
+          description: Addresses. Only in a group with one owner can they have a prefix length, or be objects.
+          items:
+            oneOf:
+              - {type: string}
+              - {$ref: "#/components/schemas/VIP"}
+        everywhere: {type: boolean, default: false, description: "With true, every director announces the addresses (anycast), and serve and fallback apply. Otherwise the group has one owner, and prefer and failback apply."}
+        prefer: {type: array, maxItems: 16, items: {type: string}, description: "Directors by name or cluster address. Of those that are equally fit, the first gets a group that has no owner."}
+        failback: {type: string, description: "From 1s to 24h. The group returns to a director that comes earlier in prefer, once that has been eligible for so long. Missing means never."}
         serve: {type: string, enum: [all, one], default: all, description: "With one, routers prefer the active director, and the others are in reserve."}
         fallback: {type: string, enum: [best, none], default: best, description: "With none, a director that does not serve announces nothing."}
     CheckName: {type: string, pattern: "^[a-z0-9._-]{1,64}$", description: "The name of a health check. tcp and ping need no definition."}
@@ -1086,6 +1095,7 @@ components:
         removed: {type: array, items: {type: string}}
         grouped: {type: array, items: {type: string}, description: "They move from the active director to an anycast group."}
         ungrouped: {type: array, items: {type: string}, description: "They move from an anycast group to the active director."}
+        regrouped: {type: array, items: {type: string}, description: "They stay in the table, and enter or leave a group with one owner."}
         groups: {type: array, items: {$ref: "#/components/schemas/GroupChange"}, description: "The groups that differ, sorted by name."}
     GroupChange:
       type: object
@@ -1098,7 +1108,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast or odd-anycast. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member or silent. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:

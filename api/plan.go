@@ -41,11 +41,12 @@ type VIPChange struct {
 
 	Grouped   []netip.Addr `json:"grouped,omitempty"`   // they move from the active director to an anycast group
 	Ungrouped []netip.Addr `json:"ungrouped,omitempty"` // they move the other way
+	Regrouped []netip.Addr `json:"regrouped,omitempty"` // they stay in the table, and enter or leave a group with one owner
 
 	Groups []GroupChange `json:"groups,omitempty"` // sorted by name
 }
 
-// GroupChange is what a change does to a group of anycast addresses.
+// GroupChange is what a change does to a group of either kind.
 type GroupChange struct {
 	Name   string `json:"name"`
 	Change string `json:"change"` // as text: "added", "removed", or "changed" with the details

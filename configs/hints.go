@@ -12,7 +12,9 @@ var required = map[string]string{
 	"groups":                            "omit the key if there are no groups",
 	"groups.NAME":                       "want a group such as {vips: [192.0.2.6], everywhere: true}",
 	"groups.NAME.vips":                  "want a list of addresses such as [192.0.2.6]",
-	"groups.NAME.everywhere":            "want true",
+	"groups.NAME.everywhere":            "want true or false",
+	"groups.NAME.prefer":                "want a list of directors such as [d1, d2]",
+	"groups.NAME.failback":              "want a time such as 30s, or off",
 	"checks.TABLE":                      "omit the key if there are no definitions",
 	"checks.NAME":                       "want a check such as {http: {path: /healthz}}",
 	"checks.NAME.KIND":                  "write {} for the defaults",
@@ -56,13 +58,18 @@ var (
 )
 
 // groupInPath matches the path of a group, or of one of its keys.
-var groupInPath = regexp.MustCompile(`^groups\..*?(\.vips|\.everywhere|\.serve|\.fallback)?$`)
+var groupInPath = regexp.MustCompile(`^groups\..*?(\.vips|\.everywhere|\.serve|\.fallback|\.prefer|\.failback)?$`)
+
+// groupOfVIP matches what precedes the path of a group's VIP, which has the keys of any other.
+var groupOfVIP = regexp.MustCompile(`^groups\..*\.(vips\[)`)
 
 // anywhere strips list indexes and the names of checks and groups from path, so that it can be looked up in the
 // "required" and "examples" maps.
 func (f *file) anywhere(path string) string {
 	switch {
 	case !f.isTable: // "checks" has other keys there
+	case groupOfVIP.MatchString(path):
+		path = groupOfVIP.ReplaceAllString(path, "$1")
 	case groupInPath.MatchString(path):
 		return groupInPath.ReplaceAllString(path, "groups.NAME$1")
 	case path == "checks":

@@ -28,7 +28,7 @@ var tableMeanings = map[string]string{
 	"routes.via":     "The next hop. Without it, the destination is on the link.",
 	"routes.metric":  "Of several routes to one destination, the kernel uses that with the lowest metric.",
 	"routes.table":   "The routing table: main, or a number. Default: main.",
-	"routes.source":  "The source address of connections that the director opens. It must be a VIP.",
+	"routes.source":  "The source address of connections that the director opens. It must be a VIP of the same group.",
 	"vips.rules":     "Policy rules that move with the address. Each needs from, to or fwmark.",
 	"rules.from":     "The source of the packets: a subnet or an address. Default: all.",
 	"rules.to":       "The destination of the packets: a subnet or an address. Default: all.",
@@ -36,9 +36,11 @@ var tableMeanings = map[string]string{
 	"rules.table":    "The routing table for these packets: main, or a number.",
 	"rules.priority": "The kernel tries lower numbers first. Default: 32000.",
 
-	"groups":           "Groups of anycast addresses, by name.",
-	"groups.NAME.vips": "The addresses of the group, without a length.",
-	"everywhere":       "Must be true: every director announces the addresses through its routing daemon.",
+	"groups":           "Groups of addresses that move by themselves, by name. A group has one owner, unless it has everywhere: true.",
+	"groups.NAME.vips": "The addresses of the group. In a group with one owner, they may have all that the table's vips have.",
+	"everywhere":       "true makes it an anycast group: every director announces the addresses through its routing daemon. Default: false.",
+	"NAME.prefer":      "Directors by name or cluster address. Of those that are equally fit, the first gets a group that has no owner.",
+	"NAME.failback":    "A time from 1s to 24h: the group returns to a director that comes earlier in prefer, once that has been eligible for so long. Default: off.",
 	"serve":            "all: routers spread the traffic over the directors. one: they prefer the active director. Default: all.",
 	"fallback":         "best: a director that does not serve stays in reserve. none: it announces nothing. Default: best.",
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/vipedit"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -105,10 +106,15 @@ refused, unless you add --force.
 By default, the addresses of the services are the VIPs. Another VIP turns them into a list,
 which keeps them all. From then on, the address of a new service needs vip add too.
 
-For routes and rules, and for the settings of a group, use ipvs-ha edit.`,
+--group puts the address into a group. A new group is an anycast group, unless you add
+--one-owner: it then has one owner, which need not be the active director. An existing group
+keeps its kind.
+
+For routes and rules, and for the settings of an anycast group, use ipvs-ha edit.`,
 		Example: `  ipvs-ha vip add 10.9.0.100
   ipvs-ha vip add 10.1.0.1/24 --network inside -m "gateway of the real servers"
-  ipvs-ha vip add 192.0.2.6 192.0.2.7 --group edge`,
+  ipvs-ha vip add 192.0.2.6 192.0.2.7 --group edge
+  ipvs-ha vip add 10.9.0.101 --group web --one-owner --prefer d2,d1 --failback 30s`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("interface") {
@@ -120,14 +126,17 @@ For routes and rules, and for the settings of a group, use ipvs-ha edit.`,
 				}
 				return nil
 			}
+			r := vipedit.Request{Network: given("network"), Label: given("label"), Group: given("group")}
+			if err := readOwnerFlags(cmd, &r); err != nil {
+				return usagef("vip add: %w", err)
+			}
 			var requests []vipedit.Request
 			for _, arg := range args {
 				p, err := ipvs.ParsePrefix(arg)
 				if err != nil {
 					return usagef("vip add: %w", err)
 				}
-				r := vipedit.Request{Address: p.Addr(), Network: given("network"), Label: given("label"), Group: given("group")}
-				if strings.Contains(arg, "/") {
+				if r.Address, r.Bits = p.Addr(), 0; strings.Contains(arg, "/") {
 					r.Bits = p.Bits()
 				}
 				alone := ipvs.VIP{Prefix: p, Network: cmd.Flag("network").Value.String(), Label: cmd.Flag("label").Value.String()}
@@ -142,11 +151,39 @@ For routes and rules, and for the settings of a group, use ipvs-ha edit.`,
 	}
 	cmd.Flags().String("network", "", "put the VIP on the interface that has this `name` in the directors' vip.networks (default: vip.interface)")
 	cmd.Flags().String("label", "", "`label` of an IPv4 address, such as eth0:web")
-	cmd.Flags().String("group", "", "put the address into the anycast group with this `name`, which is created if necessary; empty: into none")
+	cmd.Flags().String("group", "", "put the address into this `group`, which is created if necessary; empty: into none")
+	cmd.Flags().Bool("one-owner", false, "create the group with one owner, not as an anycast group")
+	cmd.Flags().StringSlice("prefer", nil, "the `directors` that a group with one owner prefers, the best first, separated by commas; empty: none")
+	cmd.Flags().String("failback", "", "a group with one owner returns to a preferred director after this `duration`; off: never")
 	cmd.Flags().String("interface", "", "")
 	cmd.Flag("interface").Hidden = true // exists to explain --network
 	changeFlags(cmd, o)
 	return cmd
+}
+
+// readOwnerFlags adds the flags for a group with one owner to r, which has the group.
+func readOwnerFlags(cmd *cobra.Command, r *vipedit.Request) error {
+	flags := cmd.Flags()
+	for _, name := range []string{"one-owner", "prefer", "failback"} {
+		if flags.Changed(name) && (r.Group == nil || *r.Group == "") {
+			return fmt.Errorf("--%s needs --group with the name of the group", name)
+		}
+	}
+	r.OneOwner, _ = flags.GetBool("one-owner")
+	if directors, _ := flags.GetStringSlice("prefer"); flags.Changed("prefer") {
+		for i, name := range directors {
+			directors[i] = strings.ToLower(strings.TrimSpace(name))
+		}
+		r.Prefer = &directors
+	}
+	if text, _ := flags.GetString("failback"); flags.Changed("failback") {
+		if r.Failback = new(ipvs.Duration); !strings.EqualFold(text, "off") {
+			if err := typed.Unmarshal(r.Failback, text); err != nil {
+				return fmt.Errorf("--failback: %w", err)
+			}
+		}
+	}
+	return nil
 }
 
 func deleteVIPsCommand(o *options) *cobra.Command {
@@ -154,7 +191,7 @@ func deleteVIPsCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete VIP...",
 		Short: "Delete VIPs",
-		Long: `Delete VIPs, with their routes and rules. An anycast group goes with its last address.
+		Long: `Delete VIPs, with their routes and rules. A group goes with its last address.
 
 A VIP that has services is refused, unless --allow-deletes covers them. The services then
 stay in the table, but no director takes their address.`,
@@ -228,10 +265,10 @@ func describeVIPs(before, after ipvs.Table) string {
 		parts = append(parts, impact.Describe(c))
 	}
 	had := map[netip.Addr]ipvs.VIP{}
-	for _, v := range before.VIPs() {
+	for _, v := range before.OwnedVIPs() {
 		had[v.Prefix.Addr()] = v
 	}
-	for _, v := range after.VIPs() {
+	for _, v := range after.OwnedVIPs() {
 		if old, found := had[v.Prefix.Addr()]; found && old != v {
 			parts = append(parts, fmt.Sprintf("VIP %s: %s", v.Prefix.Addr(), impact.ChangedFields(old, v)))
 		}

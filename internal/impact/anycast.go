@@ -11,11 +11,11 @@ import (
 
 // oddAnycast warns of the services that work badly on several directors at once in next, but did not in old.
 func oddAnycast(old, next ipvs.Table) []api.Warning {
-	if len(next.Groups()) == 0 {
+	if len(next.Anycast()) == 0 {
 		return nil
 	}
 	since := old
-	if old.Sync() != next.Sync() || !old.Groups().Equal(next.Groups()) {
+	if old.Sync() != next.Sync() || !old.Anycast().Equal(next.Anycast()) {
 		since = ipvs.Table{} // unchanged services may suffer too
 	}
 	var w warnings
@@ -31,9 +31,9 @@ func oddAnycast(old, next ipvs.Table) []api.Warning {
 				w.add(want.Key, api.Warning{Code: OddAnycast, Message: text})
 			}
 		}
-		fresh := have == nil || old.GroupOf(want.Key.Addr) == nil
-		rescheduled = rescheduled || next.GroupOf(want.Key.Addr) != nil && (fresh || have.Scheduler != want.Scheduler)
-		if translatesMark(want) && (!translatesMark(have) || len(old.Groups()) == 0) {
+		fresh := have == nil || old.AnycastOf(want.Key.Addr) == nil
+		rescheduled = rescheduled || next.AnycastOf(want.Key.Addr) != nil && (fresh || have.Scheduler != want.Scheduler)
+		if translatesMark(want) && (!translatesMark(have) || len(old.Anycast()) == 0) {
 			marked = append(marked, want.Key)
 		}
 	}
@@ -45,7 +45,7 @@ func oddAnycast(old, next ipvs.Table) []api.Warning {
 			}
 		}
 	}
-	if len(marked) > 0 && len(next.VIPs()) == 0 { // the table does not say which packets get the mark
+	if len(marked) > 0 && len(next.OwnedVIPs()) == 0 { // the table does not say which packets get the mark
 		for _, key := range marked {
 			w.add(key, api.Warning{Code: OddAnycast, Message: "masq cannot work if the marked packets are for an anycast address, because replies may reach a director that does not know the connection; use tunnel or droute"})
 		}
@@ -62,7 +62,7 @@ func unhashed(t ipvs.Table) (keys []ipvs.ServiceKey) {
 	hashed := false
 	for s := range t.Services() {
 		switch {
-		case s.Key.Protocol != ipvs.TCP || t.GroupOf(s.Key.Addr) == nil:
+		case s.Key.Protocol != ipvs.TCP || t.AnycastOf(s.Key.Addr) == nil:
 		case s.Scheduler == "mh":
 			hashed = true
 		default:
@@ -77,12 +77,12 @@ func unhashed(t ipvs.Table) (keys []ipvs.ServiceKey) {
 
 // anycastOddities returns what speaks against s in its group. s may be nil, or in no group.
 func anycastOddities(t ipvs.Table, s *ipvs.Service) (texts []string) {
-	if s == nil || t.GroupOf(s.Key.Addr) == nil {
+	if s == nil || t.AnycastOf(s.Key.Addr) == nil {
 		return nil
 	}
 	mh := s.Scheduler == "mh"
 	switch {
-	case t.GroupOf(s.Key.Addr).ServeOne: // one director makes all choices
+	case t.AnycastOf(s.Key.Addr).ServeOne: // one director makes all choices
 	case s.Persistence.Timeout > 0 && (!mh || s.Flags&ipvs.MHPort != 0):
 		texts = append(texts, "persistence may split a client between servers, because its connections reach different directors; use mh without mh-port, or routers that hash only addresses")
 	case s.Scheduler == "sh" || s.Scheduler == "dh" || s.Scheduler == "fo" && tied(s):

@@ -17,17 +17,13 @@ var (
 	widenedByte = regexp.MustCompile(`(?s)[\x80-\x9f]|[\x00-\x08].*[\xa0-\xff]|[\xa0-\xff].*[\x00-\x08]`)
 )
 
-type checkName string
-
-func (n checkName) String() string { return string(n) }
-
 // oddChecks warns of slips in new and changed checks. Validation cannot refuse them: stored tables may have them.
 func oddChecks(old, next ipvs.Checks) []api.Warning {
 	var w warnings
 	for _, c := range next {
 		if have, _ := old.Find(c.Name); !have.Equal(c) {
 			if text := oddity(c); text != "" {
-				w.add(checkName(c.Name), api.Warning{Code: OddCheck, Message: text})
+				w.add(name(c.Name), api.Warning{Code: OddCheck, Message: text})
 			}
 		}
 	}

@@ -176,7 +176,7 @@ func (c *conflicts) hashing() {
 		"with when_down: drain, dh refuses the clients of a server that is down", "remove when_down")
 	c.add(c.uses("sh") && c.servers > 1 && c.weight > shSlots,
 		fmt.Sprintf("sh has %d slots, and each server takes as many as its weight, so the last servers get too few clients, or none", shSlots), "use smaller weights, or mh")
-	if c.table.GroupOf(c.Key.Addr) != nil { // see anycastOddities
+	if c.table.AnycastOf(c.Key.Addr) != nil { // see anycastOddities
 		return
 	}
 	if c.uses("mh") {

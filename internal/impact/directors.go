@@ -21,21 +21,22 @@ type Question struct {
 	Kept    []ipvs.VIP `json:"kept,omitempty"`
 
 	Anycast AnycastQuestion `json:"anycast,omitzero"`
+	Owned   OwnedQuestion   `json:"owned,omitzero"`
 
 	listed    bool         // the table lists its VIPs
 	omitted   []ipvs.VIP   // added or changed, but beyond maxExamined
 	routed    []netip.Addr // those of Changed whose traffic depends on routes or rules so far
-	ungrouped []netip.Addr // those of Added that are in a group so far
+	ungrouped []netip.Addr // those of Added that are in an anycast group so far
 }
 
 // Ask returns the question about the VIPs that a change adds or alters and, if all is set, about the others too.
 func Ask(before, after ipvs.Table, all bool) Question {
-	q := Question{listed: after.ListsVIPs(), Anycast: askAnycast(before, after, all)}
+	q := Question{listed: after.ListsVIPs(), Anycast: askAnycast(before, after, all), Owned: askOwned(before, after, all)}
 	if !all && before.SameVIPs(after) {
 		return q
 	}
-	had := before.VIPs()
-	for _, v := range after.VIPs() {
+	had := before.OwnedVIPs()
+	for _, v := range after.OwnedVIPs() {
 		switch i, found := find(had, v.Prefix.Addr()); {
 		case found && (ipvs.VIPs{List: had[i : i+1]}).Equal(ipvs.VIPs{List: []ipvs.VIP{v}}):
 			if all {
@@ -50,7 +51,7 @@ func Ask(before, after ipvs.Table, all bool) Question {
 			}
 		default:
 			q.Added = append(q.Added, v)
-			if before.GroupOf(v.Prefix.Addr()) != nil {
+			if before.AnycastOf(v.Prefix.Addr()) != nil {
 				q.ungrouped = append(q.ungrouped, v.Prefix.Addr())
 			}
 		}
@@ -61,10 +62,10 @@ func Ask(before, after ipvs.Table, all bool) Question {
 
 // Empty reports whether there is nothing to ask.
 func (q Question) Empty() bool {
-	return len(q.VIPs())+len(q.Anycast.VIPs())+len(q.Anycast.Servers) == 0
+	return len(q.VIPs())+len(q.Anycast.VIPs())+len(q.Anycast.Servers)+len(q.Owned.VIPs) == 0
 }
 
-// VIPs returns the VIPs of q that are in no group, the kept ones last.
+// VIPs returns the VIPs of q that have one owner, the kept ones last.
 func (q Question) VIPs() []ipvs.VIP { return slices.Concat(q.Added, q.Changed, q.Kept) }
 
 // An Answer has the findings of one director. It can take the VIPs that are missing.
@@ -86,12 +87,19 @@ type Finding struct {
 
 	Unsuited bool `json:"unsuited,omitempty"` // with Obstacle: anycast would do harm on this director
 	Server   bool `json:"server,omitempty"`   // the director has the address, which is among AnycastQuestion.Servers
+
+	// See OwnedQuestion and Settings.
+	BackupOnly bool   `json:"backup_only,omitempty"`
+	Holds      bool   `json:"holds,omitempty"`
+	Source     string `json:"source,omitempty"` // the name under which health checks use the address
 }
 
 // A Member is a node of the cluster with its answer. A witness has neither Answer nor Silent.
 type Member struct {
 	Name    string
 	Address netip.Addr // of its cluster port
+	Port    uint16
+	Witness bool
 	Answer  Answer
 	Silent  string // why a director has given no answer
 }
@@ -110,9 +118,10 @@ func (q Question) Judge(members []Member) []api.Warning {
 			t = count(a, withoutGroup(a, members))
 		}
 		// With auto, a service may well be on an address that something else provides.
-		wanted := q.listed || ungrouped || t.abstaining < len(t.unable)
+		listed := q.listed || slices.Contains(q.Owned.VIPs, a)
+		wanted := listed || ungrouped || t.abstaining < len(t.unable)
 		switch {
-		case fresh && t.owner != "" && (t.able > 0 || q.listed):
+		case fresh && t.owner != "" && (t.able > 0 || listed):
 			warn(NodeAddress, true, ownAddress, t.owner)
 		case t.able == 0 && len(t.unable) > 0 && len(t.present) == 0 && wanted && (fresh || len(t.silent) == 0):
 			warn(NoDirector, fresh, "no director can take the address (%s)", t.unable)
@@ -154,7 +163,7 @@ func (q Question) Judge(members []Member) []api.Warning {
 		w.add(v.Prefix.Addr(), api.Warning{Code: Unchecked, Message: fmt.Sprintf("not checked, because the limit is %d for one change; see ipvs-ha status", maxExamined)})
 	}
 	q.Anycast.judge(&w, members)
-	return append(w.list("VIP"), q.Anycast.judgeServers(members)...)
+	return slices.Concat(w.list("VIP"), q.Anycast.judgeServers(members), q.Owned.judge(members))
 }
 
 const ownAddress = "this is the own address of %s, which would be cut off; choose a free address"

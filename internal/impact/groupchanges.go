@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -37,6 +38,15 @@ func groupChanges(before, after ipvs.Groups) (list []api.GroupChange) {
 // groupDetails names the new values of a group's keys, and the addresses that it gains and loses.
 func groupDetails(was, is ipvs.Group) string {
 	var parts []string
+	if was.Everywhere != is.Everywhere {
+		parts = append(parts, fmt.Sprint("everywhere: ", is.Everywhere))
+	}
+	if !slices.Equal(was.Prefer, is.Prefer) {
+		parts = append(parts, "prefer: ["+strings.Join(is.Prefer, ", ")+"]")
+	}
+	if was.Failback != is.Failback {
+		parts = append(parts, "failback: "+map[bool]string{false: is.Failback.String(), true: "off"}[is.Failback == 0])
+	}
 	if was.ServeOne != is.ServeOne {
 		parts = append(parts, map[bool]string{false: "serve: all", true: "serve: one"}[is.ServeOne])
 	}
@@ -48,6 +58,16 @@ func groupDetails(was, is ipvs.Group) string {
 	}
 	if lost := without(was.VIPs, is.VIPs); len(lost) > 0 {
 		parts = append(parts, "loses "+named("VIP", lost))
+	}
+	var altered []netip.Addr
+	had := was.Detailed()
+	for _, v := range is.Detailed() {
+		if i, found := find(had, v.Prefix.Addr()); found && had[i] != v {
+			altered = append(altered, v.Prefix.Addr())
+		}
+	}
+	if len(altered) > 0 {
+		parts = append(parts, "settings of "+named("VIP", altered))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -22,21 +22,21 @@ type AnycastQuestion struct {
 	// Servers are real servers that are new in a service of a group, sorted. None may be the director itself.
 	Servers []netip.Addr `json:"servers,omitempty"`
 
-	held    []netip.Addr // those of Added that the active director holds so far
+	held    []netip.Addr // those of Added that have one owner so far
 	omitted int          // servers beyond maxServers
 }
 
-// askAnycast is Ask for the groups. It visits all services only if the groups have changed.
+// askAnycast is Ask for the anycast groups. It visits all services only if the groups have changed.
 func askAnycast(before, after ipvs.Table, all bool) (q AnycastQuestion) {
-	if len(after.Groups()) == 0 {
+	if len(after.Anycast()) == 0 {
 		return q
 	}
-	regrouped := !before.Groups().Equal(after.Groups())
+	regrouped := !before.Anycast().Equal(after.Anycast())
 	if regrouped || all {
-		had := before.VIPs()
-		for _, g := range after.Groups() {
+		had := before.OwnedVIPs()
+		for _, g := range after.Anycast() {
 			for _, a := range g.VIPs {
-				if before.GroupOf(a) == nil {
+				if before.AnycastOf(a) == nil {
 					q.Added = append(q.Added, a)
 				} else if all {
 					q.Kept = append(q.Kept, a)
@@ -73,15 +73,15 @@ func askAnycast(before, after ipvs.Table, all bool) (q AnycastQuestion) {
 func changedAnycast(before, after ipvs.Table) iter.Seq2[*ipvs.Service, *ipvs.Service] {
 	return func(yield func(have, want *ipvs.Service) bool) {
 		since := before
-		if !before.Groups().Equal(after.Groups()) {
+		if !before.Anycast().Equal(after.Anycast()) {
 			since = ipvs.Table{}
 		}
 		for _, want := range ipvs.Unshared(since, after) {
-			if want == nil || after.GroupOf(want.Key.Addr) == nil {
+			if want == nil || after.AnycastOf(want.Key.Addr) == nil {
 				continue
 			}
 			var have *ipvs.Service
-			if before.GroupOf(want.Key.Addr) != nil {
+			if before.AnycastOf(want.Key.Addr) != nil {
 				have = before.Service(want.Key)
 			}
 			if !yield(have, want) {

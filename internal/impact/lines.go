@@ -105,11 +105,13 @@ func (l *lines) settings(before, after ipvs.Table) {
 		l.say("vips: a list -> auto")
 	case is && !was:
 		l.say("vips: auto -> a list")
-	case is && !before.SameVIPs(after):
-		had := before.VIPs()
-		for _, v := range after.VIPs() {
-			if i, ok := find(had, v.Prefix.Addr()); ok && had[i] != v {
-				l.add(func() string { return fmt.Sprintf("VIP %s: %s", v.Prefix.Addr(), ChangedFields(had[i], v)) })
+	}
+	if !before.SameVIPs(after) {
+		had := before.OwnedVIPs()
+		for _, v := range after.OwnedVIPs() {
+			a := v.Prefix.Addr()
+			if i, ok := find(had, a); ok && had[i] != v && (before.ListsVIPs() == after.ListsVIPs() || after.GroupOf(a) != nil) {
+				l.add(func() string { return fmt.Sprintf("VIP %s: %s", a, ChangedFields(had[i], v)) })
 			}
 		}
 	}

@@ -73,6 +73,7 @@ func Of(before, after State) api.Plan {
 	plan.Warnings = append(plan.Warnings, addedDrained(old, next, after.Effective().Drains())...)
 	plan.Warnings = append(plan.Warnings, oddSync(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddAnycast(old, next)...)
+	plan.Warnings = append(plan.Warnings, oddReplies(old, next)...)
 	return plan
 }
 

@@ -21,10 +21,14 @@ func VIPs(before, after ipvs.Table) *api.VIPChange {
 	c := api.VIPChange{Added: missing(has, had), Removed: missing(had, has), Groups: groupChanges(before.Groups(), after.Groups())}
 	for _, v := range has {
 		a := v.Prefix.Addr()
-		was, is := before.GroupOf(a) != nil, after.GroupOf(a) != nil
-		if _, stays := find(had, a); stays && is && !was {
+		_, stays := find(had, a)
+		switch was, is := before.GroupOf(a), after.GroupOf(a); {
+		case !stays:
+		case ownerOf(before, a) != ownerOf(after, a):
+			c.Regrouped = append(c.Regrouped, a)
+		case was == nil && is != nil:
 			c.Grouped = append(c.Grouped, a)
-		} else if was && !is {
+		case was != nil && is == nil:
 			c.Ungrouped = append(c.Ungrouped, a)
 		}
 	}
@@ -65,6 +69,9 @@ func Describe(c *api.VIPChange) string {
 	}
 	if c != nil && len(c.Ungrouped) > 0 {
 		parts = append(parts, named("VIP", c.Ungrouped)+" moved from an anycast group to the active director")
+	}
+	if c != nil && len(c.Regrouped) > 0 {
+		parts = append(parts, named("VIP", c.Regrouped)+" moved to another group")
 	}
 	return strings.Join(parts, ", ")
 }

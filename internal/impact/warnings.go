@@ -31,6 +31,10 @@ const (
 	OddSync      = "odd-sync"      // sync.transport defeats another setting
 	NoAnycast    = "no-anycast"    // a director is not suited for an anycast address or service
 	OddAnycast   = "odd-anycast"   // a service works badly on several directors at once
+	NoGroup      = "no-group"      // a director's settings rule out a group with one owner
+	OddGroup     = "odd-group"     // a group with one owner works badly with a setting, or with another group
+	NoMember     = "no-member"     // a name is not that of a director
+	Silent       = "silent"        // a director does not answer, so no address can change groups
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
 )
 
@@ -41,6 +45,11 @@ const (
 	maxNamed  = 8  // objects in one text
 	maxCauses = 20 // warnings with the same code
 )
+
+// A name is the object of a warning about a check or a group.
+type name string
+
+func (n name) String() string { return string(n) }
 
 // warnings gathers one warning for each cause, with all its objects.
 type warnings struct {

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -81,9 +81,8 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	return len(start) < len(pending)
 }
 
-func (g *Gate) owns() bool {
-	return g.c.Role.Get().Active && g.c.Role.Lease(slot.Default) > boottime.Now()
-}
+// owns reports whether this director has a lease, of whichever group. It is then not the one that is cut off.
+func (g *Gate) owns() bool { return role.Owned(g.c.Role, boottime.Now()) != 0 }
 
 // publish records the result of a round.
 func (g *Gate) publish(start []netip.Addr, before, after holders) {

@@ -88,12 +88,12 @@ func (g *Gate) Filter(placed *ingress.Placement, state fsm.State) *ingress.Place
 	before, first := len(g.started), g.placed == nil
 	forgetRemoved(g.started, g.revision, state)
 	if len(g.started) != before || first || !state.Table().SameVIPs(g.state.Table()) {
-		for _, group := range g.state.Table().Groups() { // an address that leaves a group is in service
+		for _, group := range g.state.Table().Anycast() { // an address that leaves such a group is in service
 			maps.Copy(g.started, setOf(group.VIPs))
 		}
-		has := addressesOf(state.Table().VIPs())
+		has := addressesOf(state.Table().OwnedVIPs())
 		maps.DeleteFunc(g.started, func(a netip.Addr, _ bool) bool { return !has[a] })
-		if !maps.Equal(has, addressesOf(g.state.Table().VIPs())) || len(g.started) < before {
+		if !maps.Equal(has, addressesOf(g.state.Table().OwnedVIPs())) || len(g.started) < before {
 			g.mark = state.Revision()
 		}
 		g.passed = nil

@@ -95,7 +95,7 @@ func inSite(t *testing.T, test func(*site)) {
 		s := &site{t: t, dir: t.TempDir()}
 		s.Node = nodetest.New(s.handle)
 		s.Elect("d1", "d1")
-		s.role.Set(role.Role{Active: true})
+		s.role.Set(role.Role{Active: true, Owns: slot.Of(slot.Default)})
 		s.role.SetLease(slot.Default, boottime.Now()+time.Hour)
 		s.start()
 		defer func() { s.stop() }()

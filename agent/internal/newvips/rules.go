@@ -40,7 +40,7 @@ type finding struct {
 // stay silent. Nobody writes to a published value.
 type holders map[netip.Addr]map[string]time.Time
 
-// judge returns which of the pending VIPs start, and why others wait. Only the owner starts a VIP without the word of
+// judge returns which of the pending VIPs start, and why others wait. Only an owner starts a VIP without the word of
 // every director: a standby that is cut off must not conclude that a holder is dead, and later tell the others.
 func judge(pending []netip.Addr, findings []finding, before holders, owner bool, now time.Time) (start []netip.Addr, after holders) {
 	started, after, complete := map[netip.Addr]bool{}, holders{}, true

@@ -64,7 +64,7 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 	if err != nil {
 		return plan, reply.Problem(err)
 	}
-	traffic := a.replica.foresee(ctx, before, after, true)
+	traffic := a.replica.rehearse(ctx, before, after, true)
 	plan.VIPs, plan.Warnings = traffic.VIPs, append(traffic.Warnings, plan.Warnings...)
 	return plan, nil
 }
@@ -113,7 +113,7 @@ func (a Archive) open(ctx context.Context, restore api.Restore) (b *fsm.Backup, 
 	plan.Restored = api.Restored{Backup: impact.OfBackup(b), Changes: impact.OfRestore(now, b.State, restore.KeepTokens)}
 	for _, d := range b.State.Directors() {
 		if !slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name == d.Node }) {
-			plan.Warnings = append(plan.Warnings, api.Warning{Code: "no-member", Message: fmt.Sprintf(
+			plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.NoMember, Message: fmt.Sprintf(
 				"the backup has a preference or a drain for %s, which is no member; it applies when a node of that name joins", d.Node)})
 		}
 	}

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,7 +45,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if err := r.admitGroups(ctx, after); err != nil {
 		return api.Plan{}, err
 	}
-	plan := r.foresee(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
+	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
 	plan.Alone = alone
 	if p.Rollback != nil { // the caller of any other change knows both tables
 		plan.Changes = impact.Lines(before.Table(), after.Table(), plan.VIPs)
@@ -54,6 +55,17 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 		return api.Plan{}, api.NewProblem(api.Refused, "a limited token "+clash)
 	}
 	return plan, nil
+}
+
+// rehearse is foresee for a change that is not made. It also warns if a silent director would make guard refuse it.
+func (r *Replica) rehearse(ctx context.Context, before, after fsm.State, all bool) api.Plan {
+	silence := make(chan string, 1)
+	go func() { silence <- r.checkDirectors(ctx, before, after) }()
+	plan := r.foresee(ctx, before, after, all)
+	if text := <-silence; text != "" {
+		plan.Warnings = slices.Insert(plan.Warnings, 0, api.Warning{Code: impact.Silent, Message: "the change will be refused: " + text})
+	}
+	return plan
 }
 
 // foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.
@@ -81,7 +93,7 @@ func (r *Replica) askDirectors(ctx context.Context, q impact.Question) []impact.
 	var wg sync.WaitGroup
 	for i, m := range members {
 		address, _ := netip.ParseAddrPort(m.Address) // an unknown address equals no VIP
-		answers[i] = impact.Member{Name: m.Name, Address: address.Addr()}
+		answers[i] = impact.Member{Name: m.Name, Address: address.Addr(), Port: address.Port(), Witness: m.Witness}
 		if !m.Witness && m.Waiting == "" {
 			wg.Go(func() { answers[i].Answer, answers[i].Silent = r.askDirector(ctx, m, q) })
 		}

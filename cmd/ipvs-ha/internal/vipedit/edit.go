@@ -16,6 +16,11 @@ type Request struct {
 	Network *string // empty: the nodes' vip.interface
 	Label   *string
 	Group   *string // empty: the active director holds the address
+
+	// These concern Group, which must be set.
+	OneOwner bool // a new group has one owner, and an existing one must have
+	Prefer   *[]string
+	Failback *ipvs.Duration
 }
 
 // Add returns the changes that give t these VIPs. It keeps all other VIPs, including those that follow from services.
@@ -29,14 +34,14 @@ func Add(t ipvs.Table, requests ...Request) ([]ipvs.Change, error) {
 		set(&v.Network, r.Network)
 		set(&v.Label, r.Label)
 		set(&group, r.Group)
-		if err := d.put(v, group); err != nil {
+		if err := d.put(v, group, r); err != nil {
 			return nil, fmt.Errorf("VIP %s: %w", r.Address, err)
 		}
 	}
 	return d.changes(t)
 }
 
-func set(to, value *string) {
+func set[T any](to, value *T) {
 	if value != nil {
 		*to = *value
 	}
@@ -60,43 +65,56 @@ type draft struct {
 func draftOf(t ipvs.Table) *draft {
 	d := &draft{list: t.VIPs(), groups: slices.Clone(t.Groups())}
 	for i := range d.groups {
-		d.groups[i].VIPs = slices.Clone(d.groups[i].VIPs)
+		g := &d.groups[i]
+		g.VIPs, g.Details = slices.Clone(g.VIPs), slices.Clone(g.Details)
 	}
 	return d
 }
 
-func bare(a netip.Addr) ipvs.VIP { return ipvs.VIP{Prefix: netip.PrefixFrom(a, a.BitLen())} }
+func byAddress(a, b ipvs.VIP) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) }
 
 // take removes an address, and returns the settings and the group that it had.
 func (d *draft) take(a netip.Addr) (v ipvs.VIP, group string) {
-	v = bare(a)
+	v.Prefix = netip.PrefixFrom(a, a.BitLen())
 	if i := slices.IndexFunc(d.list, func(v ipvs.VIP) bool { return v.Prefix.Addr() == a }); i >= 0 {
 		v = d.list[i]
 		d.list = slices.Delete(d.list, i, i+1)
 	}
 	for i, g := range d.groups {
 		if at := slices.Index(g.VIPs, a); at >= 0 {
-			group, d.groups[i].VIPs = g.Name, slices.Delete(g.VIPs, at, at+1)
+			v, group = g.Detailed()[at], g.Name
+			d.groups[i].VIPs = slices.Delete(g.VIPs, at, at+1)
+			d.groups[i].Details = slices.DeleteFunc(g.Details, func(o ipvs.VIP) bool { return o == v })
 		}
 	}
 	return v, group
 }
 
 // put adds v to a group, which it creates if necessary, or to the list.
-func (d *draft) put(v ipvs.VIP, group string) error {
+func (d *draft) put(v ipvs.VIP, group string, r Request) error {
 	if group == "" {
 		d.list = append(d.list, v)
 		return nil
 	}
-	if v != bare(v.Prefix.Addr()) {
-		return fmt.Errorf("an address of the anycast group %s cannot have a prefix length, network, label, routes or rules", group)
-	}
 	i := slices.IndexFunc(d.groups, func(g ipvs.Group) bool { return g.Name == group })
 	if i < 0 {
-		i, d.groups = len(d.groups), append(d.groups, ipvs.Group{Name: group, Everywhere: true})
+		i, d.groups = len(d.groups), append(d.groups, ipvs.Group{Name: group, Everywhere: !r.OneOwner})
 	}
-	d.groups[i].VIPs = append(d.groups[i].VIPs, v.Prefix.Addr())
-	slices.SortFunc(d.groups[i].VIPs, netip.Addr.Compare)
+	g := &d.groups[i]
+	switch {
+	case !g.Everywhere:
+	case r.OneOwner:
+		return fmt.Errorf("%s is an anycast group, and keeps its kind; leave out --one-owner, or choose another name, or change the group with ipvs-ha edit", group)
+	case r.Prefer != nil || r.Failback != nil:
+		return fmt.Errorf("--prefer and --failback are not for the anycast group %s; to create a group with one owner, add --one-owner", group)
+	case !v.Plain():
+		return fmt.Errorf("an address of the anycast group %s cannot have a prefix length, network, label, routes or rules", group)
+	}
+	set(&g.Prefer, r.Prefer)
+	set(&g.Failback, r.Failback)
+	g.Add(v)
+	slices.SortFunc(g.VIPs, netip.Addr.Compare)
+	slices.SortFunc(g.Details, byAddress)
 	return nil
 }
 
@@ -111,7 +129,7 @@ func (d *draft) changes(t ipvs.Table) ([]ipvs.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(d.list, func(a, b ipvs.VIP) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
+	slices.SortFunc(d.list, byAddress)
 	// A list that loses its last address becomes auto again: an empty one would leave the addresses of future
 	// services to another load balancer.
 	emptied := len(d.list) == 0 && len(t.VIPs()) > 0
