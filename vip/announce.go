@@ -5,28 +5,46 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
+
+// An announcement says where and for which slot an owner announces a VIP.
+type announcement struct {
+	host.Link
+	slot slot.ID
+}
+
+// planAnnouncements makes the schedule have exactly the VIPs that this host has and owns. New ones are due at now.
+func (k *Keeper) planAnnouncements(now time.Duration) {
+	for a := range k.schedule.frames {
+		if _, held := k.held[a]; !held || !k.owns(a) {
+			k.schedule.stop(a)
+		}
+	}
+	for a := range k.held {
+		if k.schedule.frames[a] == nil && k.owns(a) {
+			k.schedule.restart(a, now)
+		}
+	}
+}
 
 // trackForeign selects the addresses whose announcements by other hosts count: the VIPs of an
 // owner.
 func (k *Keeper) trackForeign() {
-	if err := k.announcer.Receive(k.owner); err != nil {
+	if err := k.announcer.Receive(k.owned != 0); err != nil {
 		k.failures.set(fault.VIPAnnouncements, err)
 	}
-	var announced map[netip.Addr]host.Link
-	if k.owner {
-		announced = make(map[netip.Addr]host.Link, len(k.held))
-		for a, on := range k.held {
-			announced[a] = k.host.Links[on.Interface]
-		}
+	k.planAnnouncements(k.now())
+	var announced map[netip.Addr]announcement
+	if k.owned != 0 {
+		announced = make(map[netip.Addr]announcement, len(k.held))
 		for a := range k.schedule.frames {
-			if _, ok := k.held[a]; !ok {
-				k.schedule.stop(a)
-			}
+			announced[a] = announcement{k.host.Links[k.held[a].Interface], k.slotOf(a)}
 		}
 	}
 	k.mu.Lock()
@@ -39,11 +57,11 @@ func (k *Keeper) trackForeign() {
 
 // announceRewired announces the VIPs again whose interface is wired differently than before.
 func (k *Keeper) announceRewired(before host.Snapshot) {
-	if !k.owner {
-		return
-	}
 	rewired := map[string]bool{}
 	for a, on := range k.held {
+		if !k.owns(a) {
+			continue
+		}
 		name := on.Interface
 		if _, known := rewired[name]; !known {
 			l := k.host.Links[name]
@@ -64,7 +82,9 @@ func (k *Keeper) announceRewired(before host.Snapshot) {
 func (k *Keeper) defend() {
 	if k.prompter.again.Swap(false) {
 		for a := range k.held {
-			k.schedule.restart(a, k.now())
+			if k.owns(a) {
+				k.schedule.restart(a, k.now())
+			}
 		}
 	}
 	k.mu.Lock()
@@ -79,7 +99,7 @@ func (k *Keeper) defend() {
 	k.foreignCount += count
 	now := k.now()
 	for a, mac := range foreign {
-		if _, ok := k.held[a]; ok {
+		if _, ok := k.held[a]; ok && k.owns(a) {
 			if k.prompter.answerAll.Load() {
 				k.schedule.restart(a, now)
 			} else {
@@ -109,10 +129,14 @@ func (k *Keeper) announce(done <-chan struct{}) {
 			return
 		default:
 		}
+		if _, held := k.held[t.a]; !held || !k.owns(t.a) {
+			k.schedule.stop(t.a)
+			continue
+		}
 		k.nextBurst = max(k.nextBurst, now) + burstPause/maxBurst
 		if l := k.host.Links[k.held[t.a].Interface]; l.Carrier {
 			// In a full queue each frame waits, and the renewal of the permit must not.
-			if at := k.now(); at >= k.guard.permitEnd || at >= now+burstPause {
+			if at := k.now(); at >= k.guard.permits[k.slotOf(t.a)].end || at >= now+burstPause {
 				return
 			}
 			if err := k.announcer.Announce(l, t.a, t.framesSent > 0); err != nil {

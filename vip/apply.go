@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
@@ -23,7 +24,7 @@ func (g *guard) addressesToRecord(all []Address, p plan) map[Address]bool {
 		record[onLoopback(a)] = true
 	}
 	for _, a := range slices.Concat(all, p.ours) {
-		if g.covered[a.Addr()] {
+		if g.covers(a.Addr()) {
 			record[a.withoutSubnet()] = true
 		}
 	}
@@ -41,23 +42,84 @@ func linksFor(h host.Snapshot, all []Address) []neighbor.Link {
 }
 
 // observe takes the addresses that a scan has found, and returns those that the owner has lost.
-func (s *ownerState) observe(p plan) (lost map[netip.Addr]bool) {
-	lost, held := map[netip.Addr]bool{}, map[netip.Addr]Address{}
+func (k *Keeper) observe(p plan) (lost map[netip.Addr]bool) {
+	lost, held, heldFor := map[netip.Addr]bool{}, map[netip.Addr]Address{}, map[netip.Addr]slot.ID{}
 	if len(p.ours) == 0 {
-		s.expires = host.Forever
+		k.expires = host.Forever
 	}
 	for _, a := range p.ours {
-		if held[a.Addr()] = a; s.held[a.Addr()] != a {
-			s.expires = 0 // an earlier process has added it
+		if held[a.Addr()] = a; k.held[a.Addr()] != a {
+			k.expires = 0 // an earlier process has added it
+		}
+		id, known := k.heldFor[a.Addr()]
+		if heldFor[a.Addr()] = id; !known {
+			heldFor[a.Addr()] = slot.Waiting
+		}
+	}
+	for _, a := range p.held {
+		if id := k.slotOf(a.Addr()); k.scanned.Has(id) {
+			heldFor[a.Addr()] = id
 		}
 	}
 	for _, a := range p.add {
-		if _, had := s.held[a.Addr()]; had && s.owner {
+		if _, had := k.held[a.Addr()]; had && k.owns(a.Addr()) {
 			lost[a.Addr()] = true
 		}
 	}
-	s.held, s.heldList = held, nil
+	k.held, k.heldFor, k.heldList = held, heldFor, nil
 	return lost
+}
+
+// heldOutside returns the addresses that the host has for other slots than these.
+func (k *Keeper) heldOutside(ids slot.Set) (list []Address) {
+	for a, on := range k.held {
+		if !ids.Has(k.heldFor[a]) {
+			list = append(list, on)
+		}
+	}
+	slices.SortFunc(list, Address.compare)
+	return list
+}
+
+// removeOutside removes those addresses.
+func (k *Keeper) removeOutside(ids slot.Set) {
+	list := k.heldOutside(ids)
+	k.handOverSubnets(list)
+	for batch := range slices.Chunk(list, maxBatch) {
+		k.applyBatch(removeAddress, batch, nil)
+		k.keepServing()
+	}
+}
+
+// subnetRoutes returns the VIPs that give their subnets a route. A subnet has only one, and in IPv4 the last VIP is
+// its source. So VIPs behind a shut fence give way to those that this host owns.
+func (k *Keeper) subnetRoutes() []Address {
+	subnet := func(a Address) Address { return Address{Prefix: a.Prefix.Masked(), Interface: a.Interface} }
+	served := map[Address]bool{}
+	for _, a := range k.plan.subnetRoutes {
+		if _, held := k.held[a.Addr()]; held && k.owns(a.Addr()) {
+			served[subnet(a)] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(k.plan.subnetRoutes), func(a Address) bool { return served[subnet(a)] && !k.owns(a.Addr()) })
+}
+
+// handOverSubnets makes a VIP that stays the source of each subnet route that the kernel would remove with an address that leaves.
+func (k *Keeper) handOverSubnets(leaving []Address) {
+	if len(leaving) == 0 {
+		return
+	}
+	taken := map[netip.Prefix]bool{}
+	heirs := slices.DeleteFunc(k.subnetRoutes(), func(a Address) bool {
+		if _, held := k.held[a.Addr()]; !held || !(k.owned | k.ready).Has(k.slotOf(a.Addr())) || a.Addr().Is6() || taken[a.Prefix.Masked()] {
+			return true
+		}
+		taken[a.Prefix.Masked()] = true
+		return !slices.ContainsFunc(leaving, func(l Address) bool { return a.Prefix.Contains(l.Addr()) })
+	})
+	for batch := range slices.Chunk(heirs, maxBatch) {
+		k.applyBatch(addSubnetRoute, batch, nil) // the next scan tries again, and reports an error
+	}
 }
 
 // apply adds and removes addresses and routes. If the plan was applied before, only routes can be missing.
@@ -67,37 +129,56 @@ func (k *Keeper) apply(p plan, again bool) {
 		lost = k.observe(p)
 		defer k.trackForeign()
 	}
-	k.failures.set(fault.VIPAddresses, fault.OneLine(slices.Concat(
-		k.applyAll(removeAddress, p.displace, nil), k.applyAll(addAddress, p.add, lost), k.applyAll(readdAddress, p.readd, nil),
-		k.applyAll(removeAddress, p.remove, nil), k.applyAll(addSubnetRoute, p.subnetRoutes, nil),
-	)))
+	errs := slices.Concat(k.applyAll(removeAddress, p.displace, nil), k.applyAll(addAddress, p.add, lost), k.applyAll(readdAddress, p.readd, nil))
+	k.handOverSubnets(p.remove)
+	errs = append(errs, k.applyAll(removeAddress, p.remove, nil)...)
+	k.failures.set(fault.VIPAddresses, fault.OneLine(append(errs, k.applyAll(addSubnetRoute, k.subnetRoutes(), nil)...)))
 	k.route()
 }
 
 // applyAll makes one kind of change to addresses. Hundreds of them take longer than a short lease, so it renews
-// the owner's permit after each batch.
+// the owner's permits after each batch. It leaves out the addresses of slots that have ended in the meantime.
 func (k *Keeper) applyAll(kind changeKind, addresses []Address, lost map[netip.Addr]bool) (errs []error) {
 	for batch := range slices.Chunk(addresses, maxBatch) {
-		if kind != removeAddress && k.now() >= k.newestRequest().end() {
-			k.expires = 0 // the next round removes the addresses, or renews them all
-			break
+		if kind != removeAddress {
+			all := len(batch)
+			if batch = k.stillWanted(batch); len(batch) < all && kind != addSubnetRoute {
+				k.expires = 0 // the next round removes the addresses, or renews them all
+			}
+		}
+		if len(batch) == 0 {
+			continue
 		}
 		errs = append(errs, k.applyBatch(kind, batch, lost)...)
-		if k.owner && !k.keepServing() {
-			k.demote()
-		}
-		if !k.owner && k.ready { // the lease arrived during this batch
-			k.promote()
-		}
+		k.keepServing()
+		k.promote(k.ready) // a lease may have arrived during this batch
 	}
 	return errs
 }
 
+// stillWanted returns those of the addresses whose slots have not ended. If no fence stops the packets of such slots, it
+// first removes their addresses, which cannot wait for the changes of other slots.
+func (k *Keeper) stillWanted(batch []Address) []Address {
+	leased, expected := k.requested()
+	active := k.scanned & (leased | expected)
+	if active != k.scanned && active != 0 && !k.guard.dependable() {
+		k.demote(k.scanned &^ active)
+		k.scanned, k.ready, k.planned = active, k.ready&active, -maxPlanAge
+		k.removeOutside(active | slot.Of(slot.Waiting))
+	}
+	return slices.DeleteFunc(slices.Clone(batch), func(a Address) bool { return !active.Has(k.slotOf(a.Addr())) })
+}
+
 // applyBatch makes one kind of change to a batch of addresses.
 func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Addr]bool) []error {
-	changes, lifetime := make([]change, len(batch)), k.newestRequest().lifetime(k.now())
+	r := k.newestRequest()
+	changes, lifetime := make([]change, len(batch)), r.lifetime(k.now())
 	if kind != removeAddress && kind != addSubnetRoute {
 		k.expires = min(k.expires, k.now()+lifetime)
+		for _, a := range batch {
+			id := k.slotOf(a.Addr())
+			k.heldFor[a.Addr()], k.adding = id, k.adding.With(id, kind != renewAddress)
+		}
 	}
 	for i, a := range batch {
 		index := k.host.Links[a.Interface].Index
@@ -105,7 +186,6 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 	}
 	var results []error
 	k.hostCurrent = k.hostCurrent && (kind == renewAddress || kind == addSubnetRoute)
-	k.adding = kind == addAddress || kind == readdAddress
 	k.runBlocking(func() {
 		if kind == readdAddress {
 			results = readd(k.network, changes)
@@ -113,7 +193,7 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 			results = k.network.Apply(changes)
 		}
 	})
-	k.adding = false
+	k.adding = 0
 	if kind == addAddress || kind == removeAddress {
 		k.heldList = nil
 	}
@@ -129,18 +209,22 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 			continue
 		case err != nil && !(kind == removeAddress && isGone(err)):
 			errs = append(errs, changeError(kind, a, err))
+			if !there {
+				delete(k.heldFor, a.Addr())
+			}
 			continue
 		case kind == removeAddress:
 			if k.held[a.Addr()] == a { // the host has the address in no other form
 				delete(k.held, a.Addr())
+				delete(k.heldFor, a.Addr())
 			}
 			continue
 		}
 		k.held[a.Addr()] = a
-		if kind == addAddress && a.Addr().Is6() {
-			k.newestIPv6 = a.Addr()
+		if id := k.heldFor[a.Addr()]; kind == addAddress && a.Addr().Is6() {
+			k.newestIPv6[id] = a.Addr()
 		}
-		if kind == addAddress && k.owner {
+		if kind == addAddress && k.owns(a.Addr()) {
 			k.schedule.restart(a.Addr(), k.now())
 		}
 		if kind == addAddress && lost[a.Addr()] {

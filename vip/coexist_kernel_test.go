@@ -285,7 +285,7 @@ func TestKernelCapabilities(t *testing.T) {
 				return err
 			}
 			defer f.Close()
-			err = f.Build([]netip.Addr{address(vip4).Addr()}, RealServer{})
+			err = f.BuildSlots(fence.Slots{address(vip4).Addr(): 0}, RealServer{})
 			if f.kind != want || want == NFT && !strings.Contains(f.reason, "CAP_BPF") {
 				t.Errorf("%s, because %s; want %s", f.kind, f.reason, want)
 			}
@@ -308,7 +308,7 @@ func TestKernelChangeOfFence(t *testing.T) {
 					return err
 				}
 				defer f.Close()
-				return f.Build([]netip.Addr{v.Addr()}, RealServer{})
+				return f.BuildSlots(fence.Slots{v.Addr(): 0}, RealServer{})
 			})
 			b.in(b.director, "ip addr add 10.9.0.100/32 dev eth0 valid_lft 5 preferred_lft 5")
 			b.keep(Config{Fence: change[1] != noFence, Kind: change[1]})

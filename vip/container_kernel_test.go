@@ -2,7 +2,6 @@ package vip
 
 import (
 	"errors"
-	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // TestKernelUserNamespace builds the default fence as root of an unprivileged container.
@@ -39,8 +39,8 @@ func TestKernelUserNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	err = f.Build([]netip.Addr{address(vip4).Addr(), address(vip6).Addr()}, RealServer{})
-	if err := errors.Join(err, f.Permit(time.Now().Add(time.Minute), time.Minute), f.Check(), f.Shut()); err != nil {
+	err = f.BuildSlots(fence.Slots{address(vip4).Addr(): 0, address(vip6).Addr(): 0}, RealServer{})
+	if err := errors.Join(err, f.PermitSlots(fence.Permit{End: time.Now().Add(time.Minute), Lasts: time.Minute}), f.Check(), f.Shut()); err != nil {
 		t.Fatal(err)
 	}
 	if f.kind != NFT || !strings.Contains(f.reason, "user namespace") {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // wantOnly checks that the keeper has one fault, and that this leaves the director eligible.
@@ -118,13 +119,13 @@ func TestKernelUselessIPv6Copy(t *testing.T) {
 // TestOnlyIPv6AddressOfASubnetStays: the host would lose its route to the subnet.
 func TestOnlyIPv6AddressOfASubnetStays(t *testing.T) {
 	v := address(vip6)
-	started := policy{recorded: map[Address]bool{v: true}, covered: map[netip.Addr]bool{v.Addr(): true}, hops: map[netip.Addr]bool{}}
+	started := policy{recorded: map[Address]bool{v: true}, covered: fence.Slots{v.Addr(): 0}, hops: map[netip.Addr]bool{}}
 	for own, displaced := range map[string]int{"2001:db8::11/64": 1, "2001:db8:7::11/64": 0} {
 		h := host.Snapshot{Links: map[string]host.Link{"eth0": {Name: "eth0", Index: 2, Up: true, Carrier: true}}}
 		for _, p := range []string{own, "2001:db8::100/64"} {
 			h.Addresses = append(h.Addresses, host.Address{Prefix: netip.MustParsePrefix(p), Index: 2, Lifetime: host.Forever})
 		}
-		if p := makePlan(h, []Address{v}, true, started); len(p.displace) != displaced || len(p.add) != displaced || len(p.problems) != 1 {
+		if p := makePlan(h, []Address{v}, allSlots, started); len(p.displace) != displaced || len(p.add) != displaced || len(p.problems) != 1 {
 			t.Errorf("beside %s: %+v", own, p)
 		}
 	}

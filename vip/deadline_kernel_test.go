@@ -36,7 +36,7 @@ func TestKernelStallInALongLease(t *testing.T) {
 			b.k.Set(all, until)
 			b.await("the renewals", func() error {
 				return b.k.call(t.Context(), func() error {
-					if b.k.guard.granted != until || b.k.expires < until {
+					if b.k.guard.permits[0].granted != until || b.k.expires < until {
 						return errRefused
 					}
 					return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
@@ -17,10 +18,10 @@ func (h *fakeHost) permitStore() permitStore {
 	if !h.stores {
 		return nil
 	}
-	return func(end time.Time, d time.Duration) {
+	return func(p fence.Permit) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.permit, h.permitEnd = time.Now().Add(d), end
+		h.grant(p)
 	}
 }
 
@@ -35,7 +36,7 @@ func (h *fakeHost) slow(op string, d time.Duration) {
 func (h *fakeHost) permitLeft() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return max(time.Until(h.permit), 0)
+	return max(time.Until(h.permits[0].timeout), 0)
 }
 
 func storing(h *fakeHost, _ string) { h.stores = true }

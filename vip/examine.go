@@ -114,7 +114,7 @@ func prospects(h host.Snapshot, all []Address, r policy) []Prospect {
 	for _, a := range all {
 		r.recorded[a.withoutSubnet()] = true
 	}
-	p := makePlan(h, all, false, r)
+	p := makePlan(h, all, 0, r)
 	obstacles := bySubject(p.problems)
 	list := make([]Prospect, len(all))
 	for i, a := range all {

@@ -20,6 +20,8 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
@@ -41,23 +43,22 @@ type fakeHost struct {
 	scans     int  // reads of the interfaces and addresses
 	checks    int  // of the fence
 	glances   int
-	fenceless bool                // the fence is switched off in the configuration
-	covered   map[netip.Addr]bool // nil: no fence
+	fenceless bool        // the fence is switched off in the configuration
+	covered   fence.Slots // nil: no fence
 	admitted  RealServer
-	hidden    map[string]bool // interfaces that hide the addresses of lo
-	permit    time.Time       // end of the permit's timeout
-	permitEnd time.Time       // end of the permit by the wall clock
-	stepped   time.Duration   // how far the wall clock was stepped
+	hidden    map[string]bool                                    // interfaces that hide the addresses of lo
+	permits   [slot.Waiting + 1]struct{ timeout, end time.Time } // end is by the wall clock
+	stepped   time.Duration                                      // how far the wall clock was stepped
 	ops       []string
 	refuse    map[string]error         // errors by the first word of an operation
 	delay     map[string]time.Duration // delays by the first word of an operation
 	changed   func()
 	reroute   func()
 	heard     neighbor.OnAnnouncement
-	receiving bool      // reception is on
-	permitted func()    // called before a permit is granted; may be nil
-	relays    relayer   // nil: the kernel cannot relay
-	delivers  time.Time // packets to new addresses are lost until then
+	receiving bool          // reception is on
+	permitted func(slot.ID) // called before a permit is granted; may be nil
+	relays    relayer       // nil: the kernel cannot relay
+	delivers  time.Time     // packets to new addresses are lost until then
 }
 
 func newHost() *fakeHost {
@@ -253,65 +254,85 @@ func (h *fakeHost) Admit(r RealServer) error {
 	return nil
 }
 
-func (h *fakeHost) Build(addrs []netip.Addr, r RealServer) error {
+func (h *fakeHost) BuildSlots(vips fence.Slots, r RealServer) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	addrs = slices.SortedFunc(slices.Values(addrs), netip.Addr.Compare)
-	if err := h.do("build %v", addrs); err != nil {
+	if err := h.do("build %v", slices.SortedFunc(maps.Keys(vips), netip.Addr.Compare)); err != nil {
 		return err
 	}
-	h.covered, h.permit, h.admitted = map[netip.Addr]bool{}, time.Time{}, r
-	for _, a := range addrs {
-		h.covered[a] = true
-	}
+	h.covered, h.admitted = maps.Collect(maps.All(vips)), r
+	clear(h.permits[:])
 	return nil
 }
 
-func (h *fakeHost) Change(cover, uncover []netip.Addr) error {
+func (h *fakeHost) Cover(vips fence.Slots) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.covered == nil {
 		return os.ErrNotExist
 	}
-	slices.SortFunc(cover, netip.Addr.Compare)
-	if err := h.do("cover %v not %v", cover, uncover); err != nil {
+	only := func(in, notIn fence.Slots) []netip.Addr {
+		return slices.DeleteFunc(slices.SortedFunc(maps.Keys(in), netip.Addr.Compare), func(a netip.Addr) bool { _, ok := notIn[a]; return ok })
+	}
+	op := "move"
+	if more, less := only(vips, h.covered), only(h.covered, vips); len(more)+len(less) > 0 {
+		op = fmt.Sprintf("cover %v not %v", more, less)
+	}
+	if err := h.do("%s", op); err != nil {
 		return err
 	}
-	for _, a := range cover {
-		h.covered[a] = true
-	}
-	for _, a := range uncover {
-		delete(h.covered, a)
-	}
+	h.covered = maps.Collect(maps.All(vips))
 	return nil
 }
 
-func (h *fakeHost) Permit(end time.Time, d time.Duration) error {
-	if h.permitted != nil {
-		h.permitted()
+// ofSlots names the slots in an operation, unless it concerns only the default one.
+func ofSlots(ids slot.Set) string {
+	if ids.Groups() == 0 || ids == allSlots {
+		return ""
+	}
+	return fmt.Sprintf(" for %v", slices.Collect(ids.All()))
+}
+
+func (h *fakeHost) PermitSlots(permits ...fence.Permit) error {
+	var ids slot.Set
+	for _, p := range permits {
+		if ids |= slot.Of(p.Slot); h.permitted != nil {
+			h.permitted(p.Slot)
+		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err := h.do("permit %s", d); err != nil {
+	if err := h.do("permit %s%s", permits[0].Lasts, ofSlots(ids)); err != nil {
 		return err
 	}
 	if h.covered == nil {
 		return os.ErrNotExist
 	}
-	h.permit, h.permitEnd = time.Now().Add(d), end
+	for _, p := range permits {
+		h.grant(p)
+	}
 	return nil
 }
 
-func (h *fakeHost) Shut() error {
+// grant replaces a permit. The caller holds mu.
+func (h *fakeHost) grant(p fence.Permit) {
+	h.permits[p.Slot].timeout, h.permits[p.Slot].end = time.Now().Add(p.Lasts), p.End
+}
+
+func (h *fakeHost) Shut() error { return h.ShutSlots(allSlots) }
+
+func (h *fakeHost) ShutSlots(ids slot.Set) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err := h.do("shut"); err != nil {
+	if err := h.do("shut%s", ofSlots(ids)); err != nil {
 		return err
 	}
 	if h.covered == nil {
 		return os.ErrNotExist
 	}
-	h.permit = time.Time{}
+	for id := range ids.All() {
+		h.permits[id].timeout = time.Time{}
+	}
 	return nil
 }
 
@@ -376,7 +397,8 @@ func (h *fakeHost) Announce(_ host.Link, a netip.Addr, _ bool) error {
 func (h *fakeHost) open(a string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return !h.covered[netip.MustParseAddr(a)] || time.Now().Before(h.permit) && h.clock().Before(h.permitEnd)
+	id, covered := h.covered[netip.MustParseAddr(a)]
+	return !covered || time.Now().Before(h.permits[id].timeout) && h.clock().Before(h.permits[id].end)
 }
 
 // step sets the wall clock.
@@ -453,8 +475,8 @@ func (h *fakeHost) keeper(t *testing.T, dir string) (k *Keeper, stop func()) {
 			watchRoutes: func(ctx context.Context, read func()) { h.reroute = read; <-ctx.Done() },
 		}, nil
 	}
-	h.permitted = func() {
-		if !k.Status().MayServe() {
+	h.permitted = func(id slot.ID) {
+		if !k.Status().Slot(id).MayServe() {
 			t.Error("a permit is granted while the status says that this host does not serve")
 		}
 	}

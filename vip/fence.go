@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
@@ -35,21 +36,18 @@ type guard struct {
 	failures failures // of the Keeper
 
 	onDistrust func()      // called when the next scan must rebuild the fence
-	onBuild    func() bool // called after a fence was built; renews an owner's permit and reports whether that succeeded
+	onBuild    func() bool // called after a fence was built; renews an owner's permits and reports whether that succeeded
 
-	built           bool                // as far as the guard knows, the fence is complete
-	state           Fence               // to publish
-	covered         map[netip.Addr]bool // addresses in the sets of the fence
+	built           bool     // as far as the guard knows, the fence is complete
+	replaced        bool     // the fence of the previous process is gone
+	open            slot.Set // they have got a permit, and were not shut since
+	unknown         slot.Set // the kernel has refused a change for them
+	permits         [slot.Count]permit
+	placement       placement           // the newest that Run has seen
+	covered         fence.Slots         // addresses in the fence, each in its slot of the placement
 	leftovers       map[netip.Addr]bool // those that the previous process may have left on the host
-	waits           bool                // a leftover is covered although it is no VIP now, so the fence must stay shut
 	leftoversEnd    time.Duration       // the addresses of the previous process have expired by then
 	admitted        fence.RealServer    // for the real server on this host
-	permitEnd       time.Duration       // when the permit ends; 0 = no permit
-	permitLease     time.Duration       // end of the lease that the permit was granted for
-	granted         time.Duration       // the same, but never reset
-	renewAt         time.Duration       // the permit is not renewed before this time; see renewalPause
-	renewFor        time.Duration       // unless the lease ends later than this
-	checked         time.Duration       // when the owner last checked the fence before the end of a lease
 	distrustedUntil time.Duration       // the fence is unreliable until then: see distrustTime
 	rebuilt         uint64              // how many times another program removed the fence, or a part of it
 	lapses          uint64              // how many times a permit ended although the lease went on
@@ -64,10 +62,12 @@ func (g *guard) adopt(recorded map[Address]bool) {
 		g.failures.set(fault.VIPFence, err)
 		return
 	}
-	for _, a := range addrs {
-		g.covered[a] = true
+	g.leftovers, g.leftoversEnd = map[netip.Addr]bool{}, g.now()+maxAddressLifetime+lifetimeMargin
+	covered := fence.Slots{}
+	for _, a := range slices.AppendSeq(addrs, maps.Keys(g.covered)) {
+		covered[a], g.leftovers[a] = g.placement.of(a), true
 	}
-	g.leftovers, g.leftoversEnd = maps.Clone(g.covered), g.now()+maxAddressLifetime+lifetimeMargin
+	g.covered = covered
 	if err == nil { // connections to the real server on this host continue
 		if g.admitted, err = g.fence.Admitted(); err != nil {
 			g.failures.set(fault.VIPFence, err)
@@ -75,28 +75,34 @@ func (g *guard) adopt(recorded map[Address]bool) {
 		}
 	}
 	for _, a := range g.admitted.VIPs { // they are on lo for good, and a BPF fence does not tell that it covers them
-		g.covered[a] = true
+		covered[a] = g.placement.of(a)
 	}
 	for a := range recorded {
-		g.covered[a.Addr()] = true
+		covered[a.Addr()] = g.placement.of(a.Addr())
 	}
 	g.build()
 }
 
-// reliable checks the fence and reports whether it is complete and likely to stay so.
-func (g *guard) reliable() bool {
+// complete checks the fence and reports whether no part is missing.
+func (g *guard) complete() bool {
 	err := g.fence.Check()
 	if isGone(err) {
 		g.lost(err)
 	}
-	return err == nil && !g.distrusted()
+	return err == nil
 }
+
+// reliable checks the fence and reports whether it is complete and likely to stay so.
+func (g *guard) reliable() bool { return g.complete() && !g.distrusted() }
 
 // distrusted reports whether another program has removed the fence recently.
 func (g *guard) distrusted() bool { return g.now() < g.distrustedUntil }
 
 // trusted reports whether the fence is complete as far as the guard knows, and likely to stay so.
 func (g *guard) trusted() bool { return g.built && !g.distrusted() }
+
+// dependable reports whether the fence stops the packets of an address that stays on the host.
+func (g *guard) dependable() bool { return g.enabled && g.trusted() }
 
 // lost records that another program removed the fence.
 func (g *guard) lost(err error) {
@@ -107,94 +113,109 @@ func (g *guard) lost(err error) {
 // distrust ends ownership without touching the fence, because removing the addresses is faster
 // than rebuilding it. The next scan rebuilds the fence.
 func (g *guard) distrust() {
-	g.deadline.close()
-	g.built, g.permitEnd = false, 0
+	g.deadline.close(allSlots)
+	g.built, g.open, g.unknown = false, 0, allSlots
+	for i := range g.permits {
+		g.permits[i].end = 0
+	}
 	g.onDistrust()
-	g.setState(FenceUnknown)
 }
 
-// permit grants a permit for the lease that ends at until, and reports whether it is valid.
-func (g *guard) permit(until time.Duration) bool {
+// permit grants permits for the leases of these slots, in one transaction, and returns the slots with a valid one.
+func (g *guard) permit(ids slot.Set, r *request) (valid slot.Set) {
 	var store permitStore
 	if f, ok := g.fence.(storingFence); ok {
 		store = f.permitStore()
 	}
-	if store == nil {
-		until = g.deadline.begin(until)
-	}
-	wall := g.deadline.wall() // read before now, so that a delay between the two shortens the permit
+	wall := g.deadline.wall() // read before now, so that a delay between the two shortens the permits
 	now := g.now()
-	lasts, pause := permitLength(until-now), renewalPause(until-now)
-	g.permitLease, g.renewAt, g.renewFor = until, now+pause, until+pause
-	switch {
-	case lasts < fence.MinPermit:
-		// The rest of the lease is too short for a permit. The previous permit may stay unless it could
-		// outlive the lease.
-		if g.permitEnd == 0 || g.granted > until {
-			g.shut()
+	var batch []fence.Permit
+	for id := range ids.All() {
+		p, until := &g.permits[id], r.leases[id].end
+		if store == nil {
+			until = g.deadline.begin(id, until)
 		}
-		return false
-	case store != nil:
-		if g.deadline.open(store); !g.catchUp() {
-			return false
+		lasts, pause := permitLength(until-now), renewalPause(until-now)
+		p.lease, p.renewAt, p.renewFor = until, now+pause, until+pause
+		switch {
+		case lasts < fence.MinPermit: // the previous permit stays, unless renewPermits finds that it could outlive the lease
+			ids = ids.With(id, false)
+		case store != nil:
+			g.deadline.open(id, store)
+		default:
+			batch = append(batch, fence.Permit{Slot: id, End: wall.Add(lasts), Lasts: lasts})
 		}
-	default:
-		if err := g.fence.Permit(wall.Add(lasts), lasts); err != nil {
-			if isGone(err) { // the next check counts the loss
-				g.distrustedUntil = g.now() + distrustTime
-			}
-			g.renewAt = 0
-			g.fail(err)
-			return false
-		}
-		g.deadline.done(until)
-		g.permitEnd, g.granted = now+lasts, until
 	}
-	g.setState(FenceOpen)
-	g.failures.set(fault.VIPFence, nil)
-	return g.now() < g.permitEnd // the permit may have expired during the kernel call
+	if store != nil {
+		ids &= g.catchUp()
+	}
+	if ids == 0 || store == nil && !g.send(ids, batch, now) {
+		return 0
+	}
+	g.open |= ids
+	g.know(ids)
+	now = g.now() // a permit may have expired during the kernel call
+	for id := range ids.All() {
+		valid = valid.With(id, now < g.permits[id].end)
+	}
+	return valid
 }
 
-// catchUp learns of the permits that Set has stored, and reports whether Set stores them.
-func (g *guard) catchUp() bool {
-	end, lease, ok := g.deadline.stored()
-	if ok {
-		g.permitEnd, g.granted = end, lease
+// send gives the kernel the permits of these slots, which count from now, and reports whether it took them.
+func (g *guard) send(ids slot.Set, batch []fence.Permit, now time.Duration) bool {
+	err := g.fence.PermitSlots(batch...)
+	for _, sent := range batch {
+		if p := &g.permits[sent.Slot]; err != nil {
+			p.renewAt = 0
+		} else {
+			g.deadline.done(sent.Slot, p.lease)
+			p.end, p.granted = now+sent.Lasts, p.lease
+		}
 	}
-	return ok
+	if isGone(err) { // the next check counts the loss
+		g.distrustedUntil = g.now() + distrustTime
+	}
+	if err != nil {
+		g.fail(ids, err)
+	}
+	return err == nil
 }
 
-// withdraw shuts a trusted fence. Any other fence is rebuilt after the removal of the addresses, because
-// the kernel is slow to refuse a transaction on a missing table.
-func (g *guard) withdraw() {
+// catchUp learns of the permits that Hold has stored, and returns the slots for which it stores them.
+func (g *guard) catchUp() slot.Set { return g.deadline.stored(&g.permits) }
+
+// withdraw shuts these slots of a trusted fence. Any other fence is rebuilt after the removal of the addresses, because
+// the kernel is slow to refuse a transaction on a missing table. That would interrupt the other slots, though.
+func (g *guard) withdraw(ids slot.Set) {
 	switch {
-	case g.trusted():
-		g.shut()
+	case ids == 0:
+	case g.trusted(), g.built && g.open&^ids != 0 && g.complete():
+		g.shut(ids)
 	case g.built:
 		g.distrust()
 	}
 }
 
-// shut ends the permit.
-func (g *guard) shut() {
-	g.deadline.close()
-	err := g.fence.Shut()
-	if isGone(err) {
+// shut ends the permits of these slots.
+func (g *guard) shut(ids slot.Set) {
+	g.deadline.close(ids)
+	switch err := g.fence.ShutSlots(ids); {
+	case isGone(err):
 		g.lost(err)
-		return
+	case err != nil:
+		g.fail(ids, err)
+	default:
+		g.noteShut(ids)
 	}
-	if err != nil {
-		g.fail(err)
-		return
-	}
-	g.noteShut()
 }
 
-func (g *guard) noteShut() {
-	g.permitEnd = 0
-	g.deadline.done(0)
-	g.setState(FenceShut)
-	g.failures.set(fault.VIPFence, nil)
+func (g *guard) noteShut(ids slot.Set) {
+	for id := range ids.All() {
+		g.permits[id].end = 0
+		g.deadline.done(id, 0)
+	}
+	g.open &^= ids
+	g.know(ids)
 }
 
 // ensure rebuilds the fence if a part is missing and reports whether the fence is complete.
@@ -204,7 +225,7 @@ func (g *guard) ensure() bool {
 	}
 	err := g.fence.Check()
 	if err != nil && !isGone(err) {
-		g.fail(err)
+		g.fail(slot.Of(slot.Default)|g.placement.inUse|g.open, err)
 		return false
 	}
 	if err == nil {
@@ -220,20 +241,53 @@ func (g *guard) countLoss(err error) {
 	g.log.Warn("another program removed the fence or a part of it; rebuilding it", "error", err)
 }
 
-// build replaces the fence with a new one, which is shut, and renews an owner's permit.
+// build replaces the fence with a new one, which is shut, and renews an owner's permits.
 func (g *guard) build() bool {
-	err := g.fence.Build(slices.Collect(maps.Keys(g.covered)), g.admitted)
+	err := g.fence.BuildSlots(g.covered, g.admitted)
 	g.built = err == nil
 	if err != nil {
-		g.deadline.close() // a permit means nothing without a fence
-		g.fail(err)
+		g.deadline.close(allSlots) // a permit means nothing without a fence
+		g.fail(allSlots, err)
 		return false
 	}
-	if g.deadline.close() { // Set may have stored a permit since Build ended the last one
+	if g.deadline.close(allSlots) { // Hold may have stored a permit since the build ended the last one
 		_ = g.fence.Shut() // that cannot fail; the next check reports a missing filter
 	}
-	g.noteShut()
+	g.replaced = true
+	g.noteShut(allSlots)
 	return g.onBuild()
+}
+
+// place moves the covered addresses to their slots in p. If the kernel refuses that, the next fence has them there.
+func (g *guard) place(p placement) {
+	g.placement = p
+	next := make(fence.Slots, len(g.covered))
+	for a := range g.covered {
+		next[a] = p.of(a)
+	}
+	if g.built {
+		g.change(next)
+	}
+	g.covered = next
+}
+
+// change makes the fence cover exactly these addresses, and reports whether it does.
+func (g *guard) change(next fence.Slots) bool {
+	if maps.Equal(next, g.covered) {
+		return true
+	}
+	if err := g.fence.Cover(next); err != nil {
+		g.built = false // the covered addresses are unknown
+		g.fail(allSlots, err)
+		return false
+	}
+	g.covered = next
+	return true
+}
+
+func (g *guard) covers(a netip.Addr) bool {
+	_, ok := g.covered[a]
+	return ok
 }
 
 // cover makes a complete fence cover every VIP and reports whether it does. It leaves out an address
@@ -243,53 +297,24 @@ func (g *guard) cover(r request, p plan) bool {
 	if r.version == 0 {
 		return true
 	}
-	keep := map[netip.Addr]bool{}
-	var more, less []netip.Addr
-	for _, a := range p.ours {
-		keep[a.Addr()] = true
-	}
-	for a := range p.served {
-		keep[a] = true
-	}
+	next := make(fence.Slots, len(r.all))
+	keep := func(a netip.Addr) { next[a] = g.placement.of(a) }
 	for _, a := range r.all {
-		addr := a.Addr()
-		if !keep[addr] && !g.covered[addr] && !p.foreign[addr] {
-			more = append(more, addr)
+		if g.covers(a.Addr()) || !p.foreign[a.Addr()] {
+			keep(a.Addr())
 		}
-		keep[addr] = true
 	}
 	for _, a := range p.ours {
-		if !g.covered[a.Addr()] {
-			more = append(more, a.Addr())
-		}
+		keep(a.Addr())
 	}
 	// Without the ownership record, a VIP of the previous process looks foreign until it expires.
 	maps.DeleteFunc(g.leftovers, func(a netip.Addr, _ bool) bool { return g.now() >= g.leftoversEnd || !slices.Contains(p.expiring, a) })
-	g.waits = false
 	for a := range g.covered {
-		switch {
-		case keep[a]:
-		case g.leftovers[a]:
-			g.waits = true
-		default:
-			less = append(less, a)
+		if p.served[a] || g.leftovers[a] {
+			keep(a)
 		}
 	}
-	if len(more)+len(less) == 0 {
-		return true
-	}
-	if err := g.fence.Change(more, less); err != nil {
-		g.built = false // the covered addresses are unknown
-		g.fail(err)
-		return false
-	}
-	for _, a := range more {
-		g.covered[a] = true
-	}
-	for _, a := range less {
-		delete(g.covered, a)
-	}
-	return true
+	return g.change(next)
 }
 
 // admit makes the fence admit the packets that r describes, and reports whether it succeeded.
@@ -299,7 +324,7 @@ func (g *guard) admit(r fence.RealServer) bool {
 	}
 	if err := g.fence.Admit(r); err != nil {
 		g.built = false // the admitted packets are unknown
-		g.fail(err)
+		g.fail(allSlots, err)
 		return false
 	}
 	g.admitted = r
@@ -324,16 +349,36 @@ func (g *guard) keepUp(choice fenceChoice, uplinks []neighbor.Link, run func(fun
 	}
 }
 
-// setState sets the state to publish. With the fence switched off in the configuration, the
-// state is FenceOff once the fence is known to be gone.
-func (g *guard) setState(f Fence) {
-	if !g.enabled && f != FenceUnknown {
-		f = FenceOff
+// state returns the state of a slot. With the fence switched off in the configuration, it is FenceOff once the fence
+// is known to be gone.
+func (g *guard) state(id slot.ID) Fence {
+	switch {
+	case g.unknown.Has(id):
+		return FenceUnknown
+	case !g.enabled:
+		return FenceOff
+	case g.open.Has(id):
+		return FenceOpen
 	}
-	g.state = f
+	return FenceShut
 }
 
-func (g *guard) fail(err error) {
-	g.setState(FenceUnknown)
+// shutSlots returns the slots in the state FenceShut.
+func (g *guard) shutSlots() slot.Set {
+	if !g.enabled {
+		return 0
+	}
+	return allSlots &^ (g.open | g.unknown)
+}
+
+// know notes that the kernel has taken a change for these slots.
+func (g *guard) know(ids slot.Set) {
+	if g.unknown &^= ids; g.unknown == 0 {
+		g.failures.set(fault.VIPFence, nil)
+	}
+}
+
+func (g *guard) fail(ids slot.Set, err error) {
+	g.unknown |= ids
 	g.failures.set(fault.VIPFence, err)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence"
 )
@@ -39,10 +40,11 @@ func (k FenceKind) Try() error {
 
 // mechanism is the part of a packetFence that depends on its kind.
 type mechanism interface {
-	Build(addrs []netip.Addr, r fence.RealServer) error
+	BuildSlots(vips fence.Slots, r fence.RealServer) error
 	Admit(r fence.RealServer) error
-	Change(cover, uncover []netip.Addr) error
-	Permit(end time.Time, d time.Duration) error
+	Cover(vips fence.Slots) error
+	PermitSlots(permits ...fence.Permit) error
+	ShutSlots(ids slot.Set) error
 	Shut() error
 	Check() error
 }
@@ -82,9 +84,9 @@ func (f *fences) use(kind FenceKind, reason string) {
 	f.mechanism = map[FenceKind]mechanism{BPF: f.bpf, NFT: &f.nft, noFence: fence.None{}}[kind]
 }
 
-func (f *fences) Build(addrs []netip.Addr, r RealServer) error {
+func (f *fences) BuildSlots(vips fence.Slots, r RealServer) error {
 	if f.kind == BPF {
-		err := f.bpf.Build(addrs, r)
+		err := f.bpf.BuildSlots(vips, r)
 		if err == nil {
 			return nil
 		}
@@ -95,7 +97,7 @@ func (f *fences) Build(addrs []netip.Addr, r RealServer) error {
 		f.bpf.Retire()
 		f.use(NFT, "BPF does not work here: "+err.Error())
 	}
-	if err := f.mechanism.Build(addrs, r); err != nil {
+	if err := f.mechanism.BuildSlots(vips, r); err != nil {
 		return err
 	}
 	return f.removeBPF()
@@ -119,7 +121,7 @@ func (f *fences) permitStore() permitStore {
 	if !f.usesBPF() {
 		return nil
 	}
-	return func(end time.Time, d time.Duration) { _ = f.bpf.Permit(end, d) }
+	return func(p fence.Permit) { _ = f.bpf.PermitSlots(p) }
 }
 
 // Covered cannot read the maps of an earlier process, which would need CAP_SYS_ADMIN. It returns the addresses
@@ -205,11 +207,11 @@ type relaying struct {
 	fences *fences
 }
 
-func (r relaying) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
+func (r relaying) ReceiveSlot(id slot.ID, from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
 	if r.fences.usesBPF() {
-		return r.fences.bpf.Receive(from, linkLocal, d)
+		return r.fences.bpf.ReceiveSlot(id, from, linkLocal, d)
 	}
-	return r.NFT.Receive(from, linkLocal, d)
+	return r.NFT.ReceiveSlot(id, from, linkLocal, d)
 }
 
 // A rulesetWatch notices that another program has changed nftables beside the BPF fence. It may have loaded a saved

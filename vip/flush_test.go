@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // TestFlushDuringAMove checks that both hosts of a planned move remove their addresses first if their
@@ -49,7 +51,7 @@ func TestFlushBeforeAPermit(t *testing.T) {
 		own(h, k, 300*time.Millisecond, addresses(vip4)...)
 		time.Sleep(100 * time.Millisecond)
 		h.take()
-		h.permitted, h.delay["permit"] = h.flush, 200*time.Millisecond
+		h.permitted, h.delay["permit"] = func(slot.ID) { h.flush() }, 200*time.Millisecond
 		k.Set(addresses(vip4), h.now()+300*time.Millisecond)
 		time.Sleep(200 * time.Millisecond)
 		if ops := h.take("announce", "permit"); slices.Index(ops, "remove "+vip4) != 0 {

@@ -15,6 +15,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
@@ -30,7 +32,8 @@ type Config struct {
 	Prompter *Prompter // nil = none
 }
 
-// Keeper makes this host answer for the VIPs until a deadline. Run is the only writer of the fence,
+// Keeper makes this host answer for the VIPs of each slot until that slot's deadline.
+// The methods without a slot concern slot.Default. Run is the only writer of the fence,
 // of the VIPs on this host and of their announcements. The other methods are safe for concurrent
 // use. Only Relay and Receive block, until Run has carried them out, and Set if the lease shrinks.
 type Keeper struct {
@@ -53,17 +56,19 @@ type Keeper struct {
 	guard          guard // of the fence
 	relay          relay // to the next owner
 	routing        routing
-	releasedLease  time.Duration // end of the last lease that was released early; 0 = none
-	plan           plan          // result of the last scan
-	host           host.Snapshot // as of the last scan
-	routed         map[int]bool  // routedLinks of host
-	hostCurrent    bool          // the Keeper has not added or removed an address since that scan
-	failures       failures      // faults of the host, not of single addresses
-	logged         []fault.Fault // the faults in the log whose end has not been logged yet
-	scannedVersion uint64        // request.version at the last scan
-	nextScan       time.Duration // when the next scan is due
-	lastScan       time.Duration // when the last scan began
-	planned        time.Duration // when the scan began that plan is from
+	released       [slot.Count]time.Duration // end of the last lease that was released early; 0 = none
+	confirmed      uint64                    // request.version that Status.Mark may stand for
+	inheritedEnd   time.Duration             // the permits and addresses of the previous process have ended by then
+	plan           plan                      // result of the last scan
+	host           host.Snapshot             // as of the last scan
+	routed         map[int]bool              // routedLinks of host
+	hostCurrent    bool                      // the Keeper has not added or removed an address since that scan
+	failures       failures                  // faults of the host, not of single addresses
+	logged         []fault.Fault             // the faults in the log whose end has not been logged yet
+	scannedVersion uint64                    // request.version at the last scan
+	nextScan       time.Duration             // when the next scan is due
+	lastScan       time.Duration             // when the last scan began
+	planned        time.Duration             // when the scan began that plan is from
 	repaired       uint64
 	lastRepaired   netip.Addr
 	reclaimed      Address // see noteReclaimed
@@ -75,29 +80,14 @@ type Keeper struct {
 	request     request
 	hostChanged bool // interfaces or addresses may have changed since the last scan
 	foreign     map[netip.Addr]net.HardwareAddr
-	foreignSeen uint64                   // foreign announcements since the last round
-	announced   map[netip.Addr]host.Link // VIPs that this host announces; replaced, never modified
-	quietUntil  time.Duration            // until then a renewal of the lease does not wake Run; 0 = it does
-	quietLease  time.Duration            // unless the lease ends later than this
+	foreignSeen uint64                      // foreign announcements since the last round
+	announced   map[netip.Addr]announcement // VIPs that this host announces; replaced, never modified
+	quiet       [slot.Count]quietSpell
 	rest        rest
 	status      Status
 	changed     notify.Change // of status
-	resigned    notify.Change // Status.MayServe became false
+	resigned    notify.Change // MayServe of a slot became false
 }
-
-// request holds the newest arguments of Set and Prepare.
-type request struct {
-	all          []Address
-	version      uint64 // of all; 0 = Set has not been called
-	leaseEnd     time.Duration
-	leaseSince   time.Duration // this host has had a lease without a break since then
-	early        time.Duration // see earlyRelease
-	prepareUntil time.Duration // see Prepare
-	server       *RealServer   // nil = SetRealServer has not been called
-}
-
-// end returns when this host must have removed its VIPs.
-func (r request) end() time.Duration { return max(r.leaseEnd, r.prepareUntil) }
 
 // New reads the ownership record and returns a Keeper. It changes nothing on the host. A damaged
 // record is not an error: New renames the file, logs the damage and reports it in Status.Warnings.
@@ -128,9 +118,10 @@ func New(c Config) (*Keeper, error) {
 	k.open = func(h neighbor.OnAnnouncement) (backend, error) { return openBackend(kind, c.Logger, k.scanSoon, h) }
 	k.guard = guard{
 		enabled: c.Fence, now: c.Now, deadline: &deadline{now: c.Now, wall: time.Now}, log: c.Logger, failures: k.failures,
-		onDistrust: func() { k.nextScan = k.now() }, onBuild: k.restorePermit,
-		state: FenceUnknown, covered: map[netip.Addr]bool{},
+		onDistrust: func() { k.nextScan = k.now() }, onBuild: k.restorePermits,
+		unknown: allSlots, covered: fence.Slots{},
 	}
+	k.heldFor, k.inheritedEnd = map[netip.Addr]slot.ID{}, c.Now()+maxAddressLifetime+lifetimeMargin
 	k.prompter = cmp.Or(c.Prompter, &Prompter{})
 	k.prompter.wake.Store(&k.wake)
 	k.relay = relay{now: c.Now, log: c.Logger}
@@ -142,88 +133,6 @@ func New(c Config) (*Keeper, error) {
 		k.status.Warnings = k.warnings
 	}
 	return k, nil
-}
-
-// Set takes the VIPs of the cluster and the end of this host's lease, as time since boot. The host
-// is the owner of the VIPs until then. Zero, or a time in the past, means that it is not the owner.
-// The newest values win. To renew the lease, call Set again before it ends.
-//
-// With the BPF fence, Set itself renews the owner's permit. If until is earlier than before but not zero, Set
-// returns when no packet can pass after until any more: with nftables, that takes a transaction.
-func (k *Keeper) Set(all []Address, until time.Duration) {
-	k.mu.Lock()
-	tableChanged := k.request.version == 0 || !slices.Equal(all, k.request.all)
-	if tableChanged {
-		k.request.all = slices.Clone(all)
-		k.request.version++
-	}
-	changed := tableChanged || until != k.request.leaseEnd
-	if until == 0 && k.request.leaseEnd != 0 {
-		k.request.prepareUntil = 0 // the lease that Prepare expected has come and gone
-	}
-	var quiet bool // Run need not wake
-	var glance func()
-	if changed {
-		now, renewed := k.now(), !tableChanged && until > k.request.leaseEnd
-		quiet = renewed && until <= k.quietLease && now < k.quietUntil
-		if until != k.request.leaseEnd {
-			if now >= k.request.leaseEnd {
-				k.request.leaseSince = now
-			}
-			k.request.leaseEnd, k.request.early = until, min(earlyRelease, (until-now)/2)
-			if k.guard.deadline.set(until) && renewed && k.rest.extend(k.request, now) {
-				quiet, glance = true, k.rest.glance
-			}
-		}
-	}
-	k.mu.Unlock()
-	if changed && !quiet { // a standby calls Set many times a second with the same values
-		k.wake.Send()
-	}
-	if glance != nil {
-		glance()
-	}
-	if until != 0 {
-		k.guard.deadline.await(until)
-	}
-}
-
-// SetRealServer says for which VIPs this host is also a real server. The newest value wins.
-func (k *Keeper) SetRealServer(r RealServer) {
-	k.mu.Lock()
-	changed := k.request.server == nil || !r.Equal(*k.request.server)
-	if changed {
-		k.request.server = &r
-		k.hostChanged = true // requests a scan
-	}
-	k.mu.Unlock()
-	if changed {
-		k.wake.Send()
-	}
-}
-
-// Prepare tells the Keeper that this host may become the owner before until, a time since boot. The
-// Keeper adds the VIPs in advance, behind the shut fence, because adding hundreds of addresses takes
-// a while. Without a reliable fence Prepare has no effect. The newest value wins.
-func (k *Keeper) Prepare(until time.Duration) {
-	if !k.guard.enabled {
-		return
-	}
-	k.mu.Lock()
-	k.request.prepareUntil = until
-	k.mu.Unlock()
-	k.wake.Send()
-}
-
-// newestRequest returns the newest request, without a lease that Run has released early.
-func (k *Keeper) newestRequest() request {
-	k.mu.Lock()
-	r := k.request
-	k.mu.Unlock()
-	if r.leaseEnd == k.releasedLease {
-		r.leaseEnd = 0
-	}
-	return r
 }
 
 // scanSoon requests a scan of the host.
@@ -289,23 +198,21 @@ func (k *Keeper) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for first := true; ; first = false {
-		next := k.round()
+		k.round()
 		if first { // after the fence was built
 			k.relay.adopt()
 		}
+		now, chore := k.now(), k.nextChore()
+		next := max(min(chore, k.nextPermitTask())-now, time.Millisecond)
 		// The alarm is later than a timer in a busy process. That matters if this process must enforce the lease.
 		var alarm <-chan struct{}
-		if k.owner && k.guard.catchUp() && k.guard.trusted() && k.relay.until == 0 {
+		if k.owned&^k.relay.running != 0 && k.guard.catchUp() == k.owned && k.guard.trusted() {
 			timer.Stop()
 			alarm = b.alarm.fired
 			b.alarm.reset(next)
-			until := k.nextScan
-			if at, ok := k.nextAnnouncement(); ok {
-				until = min(until, at)
-			}
 			k.mu.Lock()
 			if !k.hostChanged {
-				k.rest = rest{b.alarm, until, k.expires - lifetimeMargin, b.glance}
+				k.rest = rest{alarm: b.alarm, owned: k.owned, relayed: k.relay.running, at: now + next, until: chore, longest: k.expires - lifetimeMargin, glance: b.glance}
 			}
 			k.mu.Unlock()
 		} else {
@@ -323,6 +230,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 		k.rest = rest{}
 		k.mu.Unlock()
 		if o.do != nil {
+			select {
+			case <-k.wake: // the order may depend on an earlier call, as Receive does on Prepare
+				k.round()
+			default:
+			}
 			o.run()
 		}
 		if ctx.Err() != nil {

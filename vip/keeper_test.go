@@ -305,7 +305,7 @@ func TestPermitEndsWithTheLease(t *testing.T) {
 					time.Sleep(10 * lease)
 					h.mu.Lock()
 					defer h.mu.Unlock()
-					if late := h.permitEnd.Sub(until.Round(0)); late > 0 {
+					if late := h.permits[0].end.Sub(until.Round(0)); late > 0 {
 						t.Errorf("the fence stays open until %v after the lease", late)
 					}
 					if _, there := h.addresses[all[0]]; there {
@@ -694,7 +694,7 @@ func TestHundredsAndAShortLease(t *testing.T) {
 				k.Set(all, h.now()+100*time.Millisecond)
 				time.Sleep(20 * time.Millisecond)
 				h.mu.Lock()
-				stopped = stopped || !time.Now().Before(h.permit)
+				stopped = stopped || !time.Now().Before(h.permits[0].timeout)
 				h.mu.Unlock()
 			}
 		}()

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // fatalFence stops the process, in effect, after it has granted one more permit.
@@ -28,12 +29,12 @@ type fatalFence struct {
 	end   chan struct{}             // closed by the test to end its goroutines
 }
 
-func (f *fatalFence) Permit(end time.Time, d time.Duration) error {
+func (f *fatalFence) PermitSlots(permits ...fence.Permit) error {
 	if !f.armed.Load() {
-		return f.packetFence.Permit(end, d)
+		return f.packetFence.PermitSlots(permits...)
 	}
 	close(f.begun)
-	f.last(func() error { return f.packetFence.Permit(end, d) })
+	f.last(func() error { return f.packetFence.PermitSlots(permits...) })
 	close(f.given)
 	<-f.end
 	return nil

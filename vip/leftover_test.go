@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // killedOwner leaves vip4 on the host, behind a shut fence.
@@ -98,7 +99,7 @@ func realServerWithoutARecord(t *testing.T) (*fakeHost, *Keeper, func()) {
 	if !h.has("10.9.0.100/32@lo") {
 		t.Fatal("no real server")
 	}
-	h.covered = map[netip.Addr]bool{} // with a BPF fence, Covered finds only addresses that expire
+	h.covered = fence.Slots{} // with a BPF fence, Covered finds only addresses that expire
 	h.take()
 	k, stop = h.keeper(t, t.TempDir())
 	k.SetRealServer(r)

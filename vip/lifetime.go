@@ -21,26 +21,27 @@ const (
 	maxAddressLifetime = timing.MaxLease + 2*lifetimeMargin
 )
 
-// lifetime returns the lifetime for addresses that are added or renewed at now.
-func (r request) lifetime(now time.Duration) time.Duration {
+// lifetime returns the lifetime for addresses that are added or renewed at now. It is the same for all slots, so that one
+// renewal serves them all.
+func (r *request) lifetime(now time.Duration) time.Duration {
 	needed := r.end() - now + 2*lifetimeMargin
 	return min(max((needed+time.Second-1).Truncate(time.Second), addressLifetime), maxAddressLifetime)
 }
 
 // renewalDue reports whether the addresses could expire too soon after the end of r.
-func (s *ownerState) renewalDue(r request, now time.Duration) bool {
+func (s *ownerState) renewalDue(r *request, now time.Duration) bool {
 	return len(s.held) > 0 && min(r.end(), now+timing.MaxLease)+lifetimeMargin >= s.expires
 }
 
 // renewAddresses renews the lifetimes of the VIPs and of their subnet routes if that is due. A failure is tried again
 // only after a scan, which limits the attempts.
 func (k *Keeper) renewAddresses(scanned bool) {
-	if !k.renewalDue(k.newestRequest(), k.now()) || !scanned && k.failures[fault.VIPAddresses] != nil {
+	if r := k.newestRequest(); !k.renewalDue(&r, k.now()) || !scanned && k.failures[fault.VIPAddresses] != nil {
 		return
 	}
 	wanted := slices.DeleteFunc(slices.Concat(k.plan.held, k.plan.add), func(a Address) bool { return k.held[a.Addr()] != a })
 	k.expires = host.Forever // each batch lowers it
-	errs := slices.Concat(k.applyAll(renewAddress, wanted, nil), k.applyAll(addSubnetRoute, k.plan.subnetRoutes, nil))
+	errs := slices.Concat(k.applyAll(renewAddress, wanted, nil), k.applyAll(addSubnetRoute, k.subnetRoutes(), nil))
 	if len(errs) > 0 {
 		k.failures.set(fault.VIPAddresses, fault.OneLine(errs))
 		k.expires, k.nextScan = 0, min(k.nextScan, k.now()+scanRetry)

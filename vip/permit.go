@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -34,37 +35,69 @@ func renewalPause(left time.Duration) time.Duration {
 	return min(left/4, permitInterval)
 }
 
-// keepServing renews the owner's permit and reports whether this host is still the owner. Shortly
-// before an unrenewed lease ends, it checks that the fence is in place. Without a
-// fence the kernel would not stop packets, so keepServing releases the lease early.
-func (k *Keeper) keepServing() bool {
+// A permit is what Run knows of the permit of a slot.
+type permit struct {
+	end      time.Duration // 0 = there is none
+	lease    time.Duration // end of the lease that it was granted for
+	granted  time.Duration // the same, but never reset
+	renewAt  time.Duration // it is not renewed before this time; see renewalPause
+	renewFor time.Duration // unless the lease ends later than this
+	checked  time.Duration // when the owner last checked the fence before the end of a lease
+}
+
+// keepServing renews the permits of the slots that this host owns, and gives up those that it may not serve any more.
+func (k *Keeper) keepServing() {
+	if k.owned == 0 {
+		return
+	}
+	if leased, _ := k.requested(); k.owned&^leased != 0 { // first, because another host may be waiting
+		k.demote(k.owned &^ leased)
+	}
 	k.guard.catchUp()
-	r := k.newestRequest()
-	until := r.leaseEnd
-	if now := k.now(); now < until && now >= k.guard.nextCheck(r) {
-		k.guard.checked = now
-		if (k.guard.distrusted() || !k.guard.reliable()) && k.newestRequest().leaseEnd == until {
+	k.checkBeforeTheEnd()
+	k.renewPermits()
+}
+
+// checkBeforeTheEnd checks that the fence is in place shortly before an unrenewed lease ends. Without a
+// fence the kernel would not stop packets, so it then releases the lease early.
+func (k *Keeper) checkBeforeTheEnd() {
+	g, r, now := &k.guard, k.newestRequest(), k.now()
+	var ending, released slot.Set
+	for id := range k.owned.All() {
+		l := r.leases[id]
+		ending = ending.With(id, now < l.end && now >= g.permits[id].nextCheck(l))
+	}
+	if ending == 0 {
+		return
+	}
+	unreliable := g.distrusted() || !g.reliable()
+	newest := k.newestRequest()
+	for id := range ending.All() {
+		p, until := &g.permits[id], r.leases[id].end
+		p.checked = now
+		if unreliable && newest.leases[id].end == until {
 			k.log.Warn("releasing the lease early: the fence cannot be relied on", "before", until-now)
-			k.releasedLease = until
-			k.guard.distrust()
-			return false
-		}
-		if until-now <= lastPermit && until-k.guard.permitEnd > lastPermit/timing.Slew {
-			k.guard.permitLease, k.guard.renewAt = 0, 0 // forces a new permit, which lasts for the rest of the lease
+			k.released[id], released = until, released|slot.Of(id)
+		} else if until-now <= lastPermit && until-p.end > lastPermit/timing.Slew {
+			p.lease, p.renewAt = 0, 0 // forces a new permit, which lasts for the rest of the lease
 		}
 	}
-	return k.renewPermit()
+	if released == k.owned { // otherwise the other slots would lose packets to a new fence
+		g.distrust()
+	}
+	k.demote(released)
 }
 
-// restorePermit gives the owner a permit again after the fence was rebuilt.
-func (k *Keeper) restorePermit() bool {
-	return !k.owner || k.guard.permit(k.newestRequest().leaseEnd)
+// restorePermits gives the owner its permits again after the fence was rebuilt.
+func (k *Keeper) restorePermits() bool {
+	r := k.newestRequest()
+	return k.owned == 0 || k.guard.permit(k.owned, &r) != 0
 }
 
-// nextCheck returns when the owner checks the fence if the lease of r is not renewed.
-func (g *guard) nextCheck(r request) time.Duration {
-	next := max(r.leaseEnd-r.early, g.checked+earlyCheckInterval)
-	if last := r.leaseEnd - min(lastPermit, r.early); g.checked < last {
+// nextCheck returns when the owner checks the fence if l is not renewed.
+func (p *permit) nextCheck(l lease) time.Duration {
+	next := max(l.end-l.early, p.checked+earlyCheckInterval)
+	if last := l.end - min(lastPermit, l.early); p.checked < last {
 		return min(next, last)
 	}
 	return next
@@ -72,48 +105,77 @@ func (g *guard) nextCheck(r request) time.Duration {
 
 // nextRefresh returns when the permit of a long lease is renewed although the lease was not. It would otherwise end
 // before lastPermit.
-func (g *guard) nextRefresh() time.Duration {
-	gap := g.granted - g.permitEnd
-	if g.permitEnd == 0 || g.renewAt == 0 || gap <= lastPermit*3/4 {
+func (p *permit) nextRefresh() time.Duration {
+	gap := p.granted - p.end
+	if p.end == 0 || p.renewAt == 0 || gap <= lastPermit*3/4 {
 		return host.Forever
 	}
-	return g.permitEnd - gap/3
+	return p.end - gap/3
 }
 
-// permitDue returns the latest time to renew the permit for a lease that ends at until. The first Set
+// latestRenewal returns the latest time to renew the permit for a lease that ends at until. The first Hold
 // after renewAt usually wakes the Keeper earlier, so that a timer does not have to wake the process. The
-// time is 0 if the lease was not renewed since the last permit.
-func (g *guard) permitDue(until time.Duration) time.Duration {
-	if g.renewAt == 0 || until == g.permitLease && g.renewAt <= g.now() {
-		return 0
+// time is host.Forever if the lease was not renewed since the last permit.
+func (p *permit) latestRenewal(until, now time.Duration) time.Duration {
+	if p.renewAt == 0 || until == p.lease && p.renewAt <= now {
+		return host.Forever
 	}
-	return g.renewAt + (g.permitLease-g.renewAt)/3
+	return p.renewAt + (p.lease-p.renewAt)/3
 }
 
-// renewPermit extends or shortens the permit if that is due, and reports whether a permit is valid. If the kernel
+// due reports whether the permit must be replaced, for a lease that ends at until.
+func (p *permit) due(until, now time.Duration) bool {
+	return p.end == 0 || until < p.granted || now >= p.nextRefresh() || until != p.lease && (now >= p.renewAt || until > p.renewFor)
+}
+
+// nextPermitTask returns when the owner has to renew a permit, or to check the fence.
+func (k *Keeper) nextPermitTask() time.Duration {
+	at, r, now := host.Forever, k.newestRequest(), k.now()
+	for id := range k.owned.All() {
+		p, l := &k.guard.permits[id], r.leases[id]
+		if at = min(at, p.end); l.end > now {
+			at = min(at, p.nextCheck(l), p.nextRefresh(), p.latestRenewal(l.end, now))
+		}
+	}
+	return at
+}
+
+// renewPermits extends or shortens the permits that are due, and gives up the slots without a valid one. If the kernel
 // refuses a renewal, the previous permit stays valid until its end.
-func (k *Keeper) renewPermit() bool {
+func (k *Keeper) renewPermits() {
 	g := &k.guard
 	g.catchUp()
-	until, ends, granted := k.newestRequest().leaseEnd, g.permitEnd, g.granted
-	if until < granted || k.now() >= g.nextRefresh() || until != g.permitLease && (k.now() >= g.renewAt || until > g.renewFor) {
+	r, now, before := k.newestRequest(), k.now(), g.permits
+	var due, lost slot.Set
+	for id := range k.owned.All() {
+		due = due.With(id, before[id].due(r.leases[id].end, now))
+	}
+	if due != 0 {
 		complete := g.ensure()
-		if g.catchUp() { // the check may have taken long
-			ends, granted = g.permitEnd, g.granted
+		g.deadline.stored(&before) // the check may have taken long
+		if r = k.newestRequest(); complete {
+			for id := range k.owned.All() { // those that would be due next share the transaction
+				due = due.With(id, due.Has(id) || r.leases[id].end != g.permits[id].lease)
+			}
+			g.permit(due, &r)
 		}
-		if until = k.newestRequest().leaseEnd; complete {
-			g.permit(until)
+	}
+	stored := g.catchUp()
+	newest, now := k.newestRequest(), k.now()
+	lapse := time.Duration(-1)
+	for id := range k.owned.All() {
+		p, l, until := &g.permits[id], newest.leases[id], r.leases[id].end
+		if ends := before[id].end; ends != 0 && now >= ends && l.since < ends && l.end > before[id].granted {
+			lapse = max(lapse, min(now, l.end)-ends)
+		}
+		outlasts := !stored.Has(id) && p.granted > until // the kernel has refused to shorten it
+		if now >= min(p.end, l.end) || outlasts {
+			k.released[id], lost = until, lost|slot.Of(id)
 		}
 	}
-	outlasts := !g.catchUp() && g.granted > until // the kernel has refused to shorten it
-	if r, now := k.newestRequest(), k.now(); ends != 0 && now >= ends && r.leaseSince < ends && r.leaseEnd > granted {
-		g.lapses++
-		g.lapse = min(now, r.leaseEnd) - ends
-		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", g.lapse)
+	if lapse >= 0 {
+		g.lapses, g.lapse = g.lapses+1, lapse
+		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", lapse)
 	}
-	if k.now() < g.permitEnd && !outlasts {
-		return true
-	}
-	k.releasedLease = until
-	return false
+	k.demote(lost)
 }

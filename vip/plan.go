@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
@@ -21,7 +22,7 @@ type policy struct {
 	recorded map[Address]bool
 	admitted []netip.Addr           // VIPs of the real server on this host, as the fence knows them: sorted
 	hops     map[netip.Addr]bool    // next hops of the host's routes; nil: not read yet
-	covered  map[netip.Addr]bool    // by the fence: these VIPs had started before another program added them
+	covered  fence.Slots            // by the fence: these VIPs had started before another program added them
 	held     map[netip.Addr]Address // as of the last scan
 	foresees bool                   // the plan is for Examine, which only warns of disabled IPv6
 }
@@ -52,14 +53,14 @@ type plan struct {
 // settled reports whether the host's addresses are as they should be.
 func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.readd)+len(p.problems) == 0 }
 
-// makePlan compares the addresses of the host with the VIPs. Only an owner wants them on the host.
+// makePlan compares the addresses of the host with the VIPs. Only those of the active slots are wanted there.
 // A standby gets the same list of problems, so that an operator can fix them before a failover.
 //
 // Another program's copy of a started VIP on the VIP's interface is no obstacle, because the fence covers it. Cloud
 // images add one wherever the VIP goes, so a move would not help. If the copy has the VIP's own form, the kernel has
 // only one entry for both, which the owner treats as its own: otherwise the address would outlast the lease. IPv6
 // has only one entry in any case, so the owner replaces a copy that has a subnet or is not usable, unless the host needs it.
-func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
+func makePlan(h host.Snapshot, all []Address, active slot.Set, r policy) plan {
 	p := plan{foreign: map[netip.Addr]bool{}, served: map[netip.Addr]bool{}, labels: map[netip.Addr]string{}}
 	names := map[int]string{}
 	for _, l := range h.Links {
@@ -68,8 +69,10 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 	present := make(map[Address]host.Address, len(h.Addresses)) // the addresses in p.ours
 	others := map[netip.Addr]Address{}
 	started, copied := make(map[Address]bool, len(all)), map[Address]Address{}
-	for _, v := range all {
-		started[v.withoutSubnet()] = r.covered[v.Addr()] && r.recorded[v.withoutSubnet()]
+	wants := make(map[netip.Addr]bool, len(all))
+	for _, v := range slices.Backward(all) { // the first of two entries counts
+		_, covered := r.covered[v.Addr()]
+		started[v.withoutSubnet()], wants[v.Addr()] = covered && r.recorded[v.withoutSubnet()], active.Has(v.Slot)
 	}
 	for _, ha := range h.Addresses {
 		a := Address{Prefix: ha.Prefix, Interface: names[ha.Index]}
@@ -78,7 +81,7 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 			continue
 		}
 		isOurs, usable := ours(a, ha, r.recorded), ha.Flags&unix.IFA_F_TENTATIVE == 0
-		if !isOurs && started[a] && usable && (owner || r.held[a.Addr()] == a) {
+		if !isOurs && started[a] && usable && (wants[a.Addr()] || r.held[a.Addr()] == a) {
 			isOurs, p.reclaimed = true, append(p.reclaimed, a)
 		}
 		if isOurs {
@@ -127,7 +130,7 @@ func makePlan(h host.Snapshot, all []Address, owner bool, r policy) plan {
 				continue
 			}
 		}
-		if !owner {
+		if !wants[a.Addr()] {
 			continue
 		}
 		wanted[a] = true

@@ -2,12 +2,12 @@ package vip
 
 import (
 	"errors"
-	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // awaitTC waits until an interface has exactly these of the qdisc clsact, the fence's filters and a filter u32.
@@ -63,7 +63,7 @@ func TestKernelPortsOfAnEarlierProcess(t *testing.T) {
 				return err
 			}
 			defer f.Close()
-			return f.Build([]netip.Addr{v.Addr()}, RealServer{})
+			return f.BuildSlots(fence.Slots{v.Addr(): 0}, RealServer{})
 		})
 		b.in(b.director, otherFilter+`; tc filter del dev stopped ingress; tc filter del dev stopped egress
 			for l in crashed stopped shared; do ip link set $l master guests; done`)

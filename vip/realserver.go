@@ -39,7 +39,7 @@ func (k *Keeper) serveLocally(r request) {
 	home := map[string]bool{} // interfaces of these VIPs
 	for _, a := range r.all {
 		_, served := slices.BinarySearchFunc(r.server.VIPs, a.Addr(), netip.Addr.Compare)
-		if served && k.guard.enabled && k.guard.covered[a.Addr()] && a.Interface != loopback { // there only the owner has it
+		if served && k.guard.enabled && k.guard.covers(a.Addr()) && a.Interface != loopback { // there only the owner has it
 			vips = append(vips, a.Addr())
 			home[a.Interface] = true
 		}

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -30,14 +32,14 @@ type Uplink struct {
 // the methods.
 type relayer interface {
 	TryRelay() error
-	RelayNew(r fence.Relay, d time.Duration) error
-	RelayAll(vips []netip.Addr, d time.Duration) error
-	RelayEnds() (left time.Duration, exists bool, err error)
-	EndRelay() error
-	Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error
+	RelayNewOf(id slot.ID, r fence.Relay, d time.Duration) error
+	RelayAllOf(id slot.ID, vips []netip.Addr, d time.Duration) error
+	RelaysLeft() (map[slot.ID]time.Duration, error)
+	EndRelays(ids slot.Set) error
+	ReceiveSlot(id slot.ID, from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error
 }
 
-// relay is the state of the relay on a former owner, or on one that is about to leave. It belongs to
+// relay is the state of the relays on a former owner, or on one that is about to leave. It belongs to
 // Keeper.Run.
 type relay struct {
 	kernel  relayer       // set by Keeper.Run; nil: the fence is off, or the kernel cannot relay
@@ -45,74 +47,104 @@ type relay struct {
 	now     func() time.Duration
 	log     *slog.Logger
 
+	running  slot.Set // they have a relay
+	of       [slot.Count]slotRelay
+	receives slot.Set // this host admits their relayed packets, and is not their owner yet
+}
+
+// A slotRelay is the relay of one slot.
+type slotRelay struct {
 	vips  []netip.Addr  // whose packets are relayed
-	until time.Duration // when the relay ends; 0 = there is none
+	until time.Duration // when the relay ends
 	all   bool          // all packets are relayed, not only new connections
 	lease time.Duration // end of the lease when the relay began; not used if all
-
-	receives bool // this host admits relayed packets, and is not the owner yet
 }
 
 // begin makes the kernel relay new connections for relayTime. The caller then sets lease.
-func (r *relay) begin(to fence.Relay) error {
+func (r *relay) begin(id slot.ID, to fence.Relay) error {
 	now := r.now()
-	if err := r.kernel.RelayNew(to, relayTime); err != nil {
-		r.until, r.all = now, true // the kernel may have built the relay all the same: tend removes it
+	r.running |= slot.Of(id)
+	if err := r.kernel.RelayNewOf(id, to, relayTime); err != nil {
+		r.of[id] = slotRelay{until: now, all: true} // the kernel may have built the relay all the same: tendRelays removes it
 		return err
 	}
 	r.log.Debug("relaying new connections to the next owner of the VIPs", "addresses", len(to.VIPs))
-	r.vips, r.until, r.all = to.VIPs, now+relayTime, false
+	r.of[id] = slotRelay{vips: to.VIPs, until: now + relayTime}
 	return nil
 }
 
-// relayAll makes a host that is giving up the VIPs relay all their packets, if it is already relaying
-// new connections. It must run before the fence is shut.
-func (r *relay) relayAll() {
-	if r.until == 0 || r.all {
-		return
+// relayAll makes a host that is giving up these slots relay all their packets, where it is already relaying
+// new connections. It must run before they are shut.
+func (r *relay) relayAll(ids slot.Set) {
+	for id := range (ids & r.running).All() {
+		s, now := &r.of[id], r.now()
+		if s.all {
+			continue
+		}
+		s.all = true
+		if err := r.kernel.RelayAllOf(id, s.vips, relayTime); err != nil {
+			r.log.Debug("packets are lost until the neighbours know the next owner of the VIPs", "error", err)
+		} else {
+			s.until = now + relayTime
+		}
 	}
-	now := r.now()
-	r.all = true
-	if err := r.kernel.RelayAll(r.vips, relayTime); err != nil {
-		r.log.Debug("packets are lost until the neighbours know the next owner of the VIPs", "error", err)
-		return
-	}
-	r.until = now + relayTime
 }
 
-// end ends the relay, if there is one.
-func (r *relay) end() error {
-	if r.until == 0 {
+// end ends the relays of these slots, if there are any.
+func (r *relay) end(ids slot.Set) error {
+	if ids &= r.running; ids == 0 {
 		return nil
 	}
-	if err := r.kernel.EndRelay(); err != nil {
+	if err := r.kernel.EndRelays(ids); err != nil {
 		return err
 	}
-	r.until, r.vips = 0, nil
+	r.running &^= ids
 	return nil
 }
 
-// tend ends a relay that has expired, or that began for a move that has failed: this host is the
-// owner, and has renewed its lease since. The lease ends at leaseEnd.
-func (r *relay) tend(owner bool, leaseEnd time.Duration) {
-	if r.until == 0 || r.now() < r.until && !(owner && (r.all || leaseEnd != r.lease)) {
+// nextEnd returns when the next relay expires.
+func (r *relay) nextEnd() time.Duration {
+	at := host.Forever
+	for id := range r.running.All() {
+		at = min(at, r.of[id].until)
+	}
+	return at
+}
+
+// tendRelays ends each relay that has expired, or that began for a move that has failed: this host is the
+// owner, and has renewed its lease since. It also ends one that has an address which this host now takes for another slot.
+func (k *Keeper) tendRelays() {
+	r := &k.relay
+	if r.running == 0 {
 		return
 	}
-	if err := r.end(); err != nil {
+	newest, now := k.newestRequest(), k.now()
+	var over slot.Set
+	for id := range r.running.All() {
+		s, others := &r.of[id], (k.owned|r.receives).With(id, false)
+		until := newest.leases[id].end // it may have been withdrawn during this round
+		over = over.With(id, now >= s.until || k.owned.Has(id) && now < until && (s.all || until != s.lease) ||
+			others != 0 && slices.ContainsFunc(s.vips, func(a netip.Addr) bool { return others.Has(k.slotOf(a)) }))
+	}
+	if err := r.end(over); err != nil {
 		r.log.Debug("the kernel ends the relay by itself", "error", err)
-		r.until = r.now() + relayTime // tries again
+		for id := range over.All() {
+			r.of[id].until = r.now() + relayTime // tries again
+		}
 	}
 }
 
-// adopt lets the relay of an earlier process continue. If there is none, it determines whether the kernel
+// adopt lets the relays of an earlier process continue. If there are none, it determines whether the kernel
 // can relay.
 func (r *relay) adopt() {
 	if r.kernel == nil {
 		return
 	}
-	left, exists, err := r.kernel.RelayEnds()
-	if exists && err == nil {
-		r.until, r.all = r.now()+max(left, time.Millisecond), true
+	relays, err := r.kernel.RelaysLeft()
+	if len(relays) > 0 && err == nil {
+		for id, left := range relays {
+			r.running, r.of[id] = r.running|slot.Of(id), slotRelay{until: r.now() + max(left, time.Millisecond), all: true}
+		}
 		return
 	}
 	if err == nil {
@@ -141,13 +173,16 @@ func (r *relay) refuse(err error) {
 var errNoRelay = errors.New("the fence is off, or the kernel cannot relay packets")
 
 // Uplinks returns the interfaces through which this owner's VIPs are reached, each with one VIP.
-func (k *Keeper) Uplinks() []Uplink {
+func (k *Keeper) Uplinks() []Uplink { return k.SlotUplinks(slot.Default) }
+
+// SlotUplinks is Uplinks for a slot.
+func (k *Keeper) SlotUplinks(id slot.ID) []Uplink {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var list []Uplink
 	seen := map[int]bool{}
 	for _, a := range slices.SortedFunc(maps.Keys(k.announced), netip.Addr.Compare) {
-		if l := k.announced[a]; !seen[l.Index] && len(l.MAC) == len(fence.MAC{}) {
+		if l := k.announced[a]; l.slot == id && !seen[l.Index] && len(l.MAC) == len(fence.MAC{}) {
 			seen[l.Index] = true
 			list = append(list, Uplink{VIP: a, MAC: fence.MAC(l.MAC)})
 		}
@@ -160,7 +195,12 @@ func (k *Keeper) Uplinks() []Uplink {
 // all packets to the next director for relayTime, or until it is the owner again. Relay returns nil
 // as soon as new connections are relayed.
 func (k *Keeper) Relay(ctx context.Context, to []Uplink) error {
-	return k.call(ctx, func() error { return k.relayNew(to) })
+	return k.RelaySlot(ctx, slot.Default, to)
+}
+
+// RelaySlot is Relay for a slot. The relays of different slots are independent.
+func (k *Keeper) RelaySlot(ctx context.Context, id slot.ID, to []Uplink) error {
+	return k.call(ctx, func() error { return k.relayNew(id, to) })
 }
 
 // Receive makes the fence of this host, which is prepared, admit packets that the owner relays. The
@@ -168,14 +208,22 @@ func (k *Keeper) Relay(ctx context.Context, to []Uplink) error {
 // the same uplinks. The fence admits the packets until the time given to Prepare, or until
 // Prepare(0). Receive waits for a quarter of that time at most until the kernel uses new IPv6 VIPs.
 func (k *Keeper) Receive(ctx context.Context, from []Uplink) ([]Uplink, error) {
+	return k.ReceiveSlot(ctx, slot.Default, from)
+}
+
+// ReceiveSlot is Receive for a slot.
+func (k *Keeper) ReceiveSlot(ctx context.Context, id slot.ID, from []Uplink) ([]Uplink, error) {
+	if id >= slot.Count {
+		return nil, errNotPrepared
+	}
 	now := k.now()
 	k.mu.Lock()
-	giveUp := now + (k.request.prepareUntil-now)/4
+	giveUp := now + (k.request.leases[id].prepareUntil-now)/4
 	k.mu.Unlock()
 	for {
 		var own []Uplink
 		err := k.call(ctx, func() (err error) {
-			own, err = k.receive(from)
+			own, err = k.receive(id, from)
 			return err
 		})
 		if err == nil {
@@ -188,34 +236,34 @@ func (k *Keeper) Receive(ctx context.Context, from []Uplink) ([]Uplink, error) {
 	}
 }
 
-func (k *Keeper) relayNew(to []Uplink) error {
+func (k *Keeper) relayNew(id slot.ID, to []Uplink) error {
 	switch {
 	case k.relay.kernel == nil:
 		return errNoRelay
-	case !k.owner:
+	case !k.owned.Has(id):
 		return errors.New("this host is not the owner of the VIPs")
 	case len(k.guard.admitted.VIPs) > 0:
 		return errRealServer
 	}
 	ports := map[string]fence.Port{}
 	for _, u := range to {
-		if l, ok := uplink(k.host, k.held[u.VIP]); ok {
+		if l, ok := uplink(k.host, k.held[u.VIP]); ok && k.slotOf(u.VIP) == id {
 			ports[l.Name] = fence.Port{Interface: l.Name, Index: l.Index, MAC: fence.MAC(l.MAC), Next: u.MAC}
 		}
 	}
 	var vips []netip.Addr
 	for a, on := range k.held {
-		if _, ok := ports[on.Interface]; ok {
+		if _, ok := ports[on.Interface]; ok && k.slotOf(a) == id {
 			vips = append(vips, a)
 		}
 	}
 	if len(vips) == 0 {
 		return errors.New("the next director has no VIP on an interface of this host")
 	}
-	if err := k.relay.begin(fence.Relay{VIPs: vips, Ports: slices.Collect(maps.Values(ports))}); err != nil {
+	if err := k.relay.begin(id, fence.Relay{VIPs: vips, Ports: slices.Collect(maps.Values(ports))}); err != nil {
 		return err
 	}
-	k.relay.lease = k.newestRequest().leaseEnd
+	k.relay.of[id].lease = k.newestRequest().leases[id].end
 	k.publish() // a renewal of the lease must wake Run
 	return nil
 }
@@ -226,43 +274,45 @@ var errRealServer = errors.New("a director is also a real server")
 
 var errNotDelivered = errors.New("the kernel does not take packets to the IPv6 VIPs yet")
 
-func (k *Keeper) receive(from []Uplink) ([]Uplink, error) {
+var errNotPrepared = errors.New("this host is not prepared to own the VIPs")
+
+func (k *Keeper) receive(id slot.ID, from []Uplink) ([]Uplink, error) {
 	r := k.newestRequest()
 	switch {
 	case k.relay.kernel == nil:
 		return nil, errNoRelay
 	case len(k.guard.admitted.VIPs) > 0:
 		return nil, errRealServer
-	case !k.prepared(r) || k.guard.state != FenceShut || !k.guard.reliable():
-		return nil, errors.New("this host is not prepared to own the VIPs")
+	case !(k.waiting() & k.guard.shutSlots()).Has(id) || !k.guard.reliable():
+		return nil, errNotPrepared
 	}
-	if a, held := k.held[k.newestIPv6]; held && !k.network.Delivers(a.Addr(), k.host.Links[a.Interface].Index) {
+	if a, held := k.held[k.newestIPv6[id]]; held && !k.network.Delivers(a.Addr(), k.host.Links[a.Interface].Index) {
 		return nil, errNotDelivered
 	}
-	if err := k.relay.end(); err != nil { // two hosts never relay packets to each other
+	if err := k.relay.end(slot.Of(id)); err != nil { // two hosts never relay the same packets to each other
 		return nil, err
 	}
 	var own []Uplink
 	var macs []fence.MAC
 	for _, u := range from {
-		if l, ok := uplink(k.host, k.held[u.VIP]); ok {
+		if l, ok := uplink(k.host, k.held[u.VIP]); ok && k.slotOf(u.VIP) == id {
 			own, macs = append(own, Uplink{VIP: u.VIP, MAC: fence.MAC(l.MAC)}), append(macs, u.MAC)
 		}
 	}
-	left := r.prepareUntil - k.now()
+	left := r.leases[id].prepareUntil - k.now()
 	switch {
 	case len(own) == 0:
 		return nil, errors.New("this host has none of the VIPs")
 	case left < fence.MinPermit: // the kernel might admit the packets forever
 		return nil, errors.New("this host is prepared to own the VIPs for too short a time")
 	}
-	if err := k.relay.kernel.Receive(macs, linkLocal(k.host, r.all), left); err != nil {
+	if err := k.relay.kernel.ReceiveSlot(id, macs, linkLocal(k.host, r.all), left); err != nil {
 		if isForbidden(err) {
 			k.relay.refuse(err)
 		}
 		return nil, err
 	}
-	k.relay.receives = true
+	k.relay.receives |= slot.Of(id)
 	return own, nil
 }
 

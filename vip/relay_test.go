@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -24,20 +25,23 @@ func (r fakeRelay) log(format string, args ...any) error {
 }
 
 func (r fakeRelay) TryRelay() error { return nil }
-func (r fakeRelay) RelayNew(to fence.Relay, d time.Duration) error {
-	return r.log("relay-new %v by %s to %v", to.VIPs, to.Ports[0].Interface, to.Ports[0].Next[5])
+func (r fakeRelay) RelayNewOf(id slot.ID, to fence.Relay, _ time.Duration) error {
+	return r.log("relay-new %v by %s to %v%s", to.VIPs, to.Ports[0].Interface, to.Ports[0].Next[5], ofSlots(slot.Of(id)))
 }
 
-func (r fakeRelay) RelayAll(vips []netip.Addr, d time.Duration) error {
-	return r.log("relay-all %v", vips)
+func (r fakeRelay) RelayAllOf(id slot.ID, vips []netip.Addr, _ time.Duration) error {
+	return r.log("relay-all %v%s", vips, ofSlots(slot.Of(id)))
 }
-func (r fakeRelay) EndRelay() error { return r.log("relay-end") }
-func (r fakeRelay) RelayEnds() (time.Duration, bool, error) {
-	return time.Second, r.runs, nil
+func (r fakeRelay) EndRelays(ids slot.Set) error { return r.log("relay-end%s", ofSlots(ids)) }
+func (r fakeRelay) RelaysLeft() (map[slot.ID]time.Duration, error) {
+	if !r.runs {
+		return nil, nil
+	}
+	return map[slot.ID]time.Duration{slot.Default: time.Second}, nil
 }
 
-func (r fakeRelay) Receive(from []fence.MAC, _ map[int]netip.Addr, d time.Duration) error {
-	return r.log("receive from %v for %s", from[0][5], d)
+func (r fakeRelay) ReceiveSlot(id slot.ID, from []fence.MAC, _ map[int]netip.Addr, d time.Duration) error {
+	return r.log("receive from %v for %s%s", from[0][5], d, ofSlots(slot.Of(id)))
 }
 
 // relaying starts a keeper on a host whose kernel can relay.

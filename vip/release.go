@@ -100,7 +100,7 @@ func removeOurs(known policy, covered []netip.Addr, n network) (serves bool, err
 	if err != nil {
 		return false, err
 	}
-	p := makePlan(h, nil, false, known)
+	p := makePlan(h, nil, 0, known)
 	ours := p.remove
 	changes, routed := make([]change, len(ours)), routedLinks(h)
 	for i, a := range ours {

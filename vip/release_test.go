@@ -2,7 +2,6 @@ package vip
 
 import (
 	"errors"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"golang.org/x/sys/unix"
 )
 
@@ -24,7 +24,7 @@ func released(t *testing.T, all ...Address) (h *fakeHost, dir string) {
 	for _, a := range all {
 		h.addresses[a] = time.Now().Add(addressLifetime)
 	}
-	if err := h.Build(nil, RealServer{}); err != nil {
+	if err := h.BuildSlots(nil, RealServer{}); err != nil {
 		t.Fatal(err)
 	}
 	h.ops = nil
@@ -97,7 +97,7 @@ func TestReleaseWithoutNFTables(t *testing.T) {
 // it was a director before.
 func TestReleaseWithoutPrivileges(t *testing.T) {
 	h, dir := newHost(), t.TempDir()
-	h.covered = map[netip.Addr]bool{}
+	h.covered = fence.Slots{}
 	h.refuse["shut"], h.refuse["unfence"] = os.NewSyscallError("send", unix.EPERM), unix.EPERM
 	p := backend{fence: h, network: h, routeWriter: &fakeRoutes{}}
 	if err := release(dir, p); err != nil {

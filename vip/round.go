@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const (
@@ -27,45 +29,72 @@ const (
 	removalGrace = 5 * time.Millisecond
 )
 
-// ownerState belongs to the owner of the VIPs, or to a host that is preparing to become one.
+// ownerState belongs to the owner of slots, or to a host that is preparing to become one. Such slots are active.
 type ownerState struct {
-	scannedActive bool // the last scan was for an owner or a prepared host
-	ready         bool // after that scan the fence may be opened
-	owner         bool // the fence was opened and the lease has not ended
-	adding        bool // the kernel is adding addresses that held still lacks
-	held          map[netip.Addr]Address
-	heldList      []netip.Addr  // the keys of held, sorted; nil after a change
-	expires       time.Duration // no address in held expires before this time
-	newestIPv6    netip.Addr    // the IPv6 VIP that was added last
-	schedule      schedule
-	nextBurst     time.Duration // no announcement is sent before this time
+	scanned    slot.Set               // the active slots of the last scan
+	ready      slot.Set               // after that scan they may be opened
+	filled     slot.Set               // and it has finished adding their addresses
+	owned      slot.Set               // they were opened, and their leases have not ended
+	adding     slot.Set               // the kernel is adding addresses of theirs that held still lacks
+	held       map[netip.Addr]Address // nil before the first scan
+	heldFor    map[netip.Addr]slot.ID // the slot for which each is on the host, or is being added; slot.Waiting = unknown
+	heldList   []netip.Addr           // the keys of held, sorted; nil after a change of held or heldFor
+	heldCounts [slot.Count]int        // by heldFor, as of heldList
+	expires    time.Duration          // no address in held expires before this time
+	newestIPv6 [slot.Count]netip.Addr // the IPv6 VIP that was added last
+	schedule   schedule
+	nextBurst  time.Duration // no announcement is sent before this time
 }
 
-// round does everything that is due and returns the time until the next round.
-func (k *Keeper) round() time.Duration {
+// round does everything that is due. It renews the permits first, because the other steps may take a while.
+//
+// A host that expects a lease adds the VIPs in advance. The previous owner may still be serving, so the fence is
+// checked before the addresses are added, afterwards, and in each round.
+func (k *Keeper) round() {
 	if !k.guard.built && len(k.held) == 0 {
 		recorded, _ := k.recorder.current()
 		k.guard.adopt(recorded)
 	}
+	shut := k.guard.shutSlots()
+	k.keepServing()
 	r := k.newestRequest()
-	switch now := k.now(); {
-	case now < r.leaseEnd:
-		k.serve(r)
-	case now < r.prepareUntil && k.guard.state == FenceShut:
-		k.prepare(r)
-	default:
-		k.standby(r)
+	leased, expected := r.at(k.now())
+	k.demote(allSlots &^ leased)
+	k.advance(k.ready & leased)
+	if expected &= shut; expected != 0 && !k.guard.reliable() {
+		expected = 0
 	}
-	k.relay.tend(k.owner, r.leaseEnd)
+	scanned := k.arrange(r, leased|expected)
+	if k.owned != 0 {
+		k.defend()
+		k.announce(nil)
+	}
+	if k.owned != 0 || scanned && k.ready != 0 {
+		k.renewAddresses(scanned)
+	}
+	if expected &^= k.owned; expected&^k.ready != 0 || expected != 0 && scanned && !k.guard.reliable() {
+		k.arrange(r, leased|k.owned)
+	}
+	k.tendRelays()
+	k.confirm()
 	k.publish()
-	return k.untilNextRound()
+}
+
+// advance takes the newest placement, and opens those of the slots that have a lease. It publishes the result at once,
+// because the next step may take a long time.
+func (k *Keeper) advance(ready slot.Set) {
+	k.place()
+	tried := k.promote(ready)
+	if k.confirmWithoutScan(); tried || k.newestMark() != k.status.Mark {
+		k.publish()
+	}
 }
 
 // shutdown is the last round.
 func (k *Keeper) shutdown() {
-	r := k.newestRequest()
-	r.leaseEnd, r.prepareUntil, k.nextScan, k.hostCurrent = 0, 0, 0, false // forces a scan, which finds addresses that k.held lacks
-	k.standby(r)
+	k.nextScan, k.hostCurrent = 0, false // forces a scan, which finds addresses that k.held lacks
+	k.demote(allSlots)
+	k.arrange(k.newestRequest(), 0)
 	k.publish()
 	if len(k.held) > 0 {
 		k.log.Error("VIPs are left on this host; they expire", "count", len(k.held), "within", maxAddressLifetime)
@@ -77,144 +106,128 @@ func (k *Keeper) shutdown() {
 	}
 }
 
-// serve makes this host the owner, or keeps it the owner. It renews the permit first, because the
-// other steps may take a while.
-func (k *Keeper) serve(r request) {
-	if k.owner && !k.keepServing() {
-		k.standby(r)
-		return
+// arrange gives the host the addresses of the active slots, and no others. It reports whether that took a scan. The
+// other slots must have been demoted. If the host has not changed since the last scan, their known addresses are
+// removed without a new scan, which takes longer than the removal. The scan follows a moment later, or at once if
+// there is no fence.
+func (k *Keeper) arrange(r request, active slot.Set) bool {
+	k.guard.withdraw(k.relay.receives &^ active)
+	k.relay.receives &= active
+	k.ready &= active
+	ended := k.scanned&^active != 0
+	current := ended && !k.scanRequested()
+	if current || !k.guard.built {
+		k.removeOutside(active)
 	}
-	if !k.owner && k.ready {
-		k.promote()
-		k.publish() // the scan below may take a long time
+	if current && k.guard.built && k.guard.enabled {
+		k.route()
+		k.scanned, k.planned = k.scanned&active, -maxPlanAge
+		k.nextScan = min(k.nextScan, k.now()+minScanInterval)
 	}
-	// A renewal would hide a change that another program has made to an address, so the scan comes first.
-	scanned := k.scanDue(r, true) || k.scanRequested() && k.renewalDue(r, k.now()) && k.failures[fault.VIPAddresses] == nil
-	if scanned {
-		k.reconcile(r, true)
+	now := k.now()
+	leased, _ := r.at(now)
+	due := active != k.scanned || r.version != k.scannedVersion || now >= k.nextScan || now >= k.nextRequestedScan() ||
+		(ended || active == 0) && len(k.heldOutside(active)) > 0 ||
+		// A renewal would hide a change that another program has made to an address, so the scan comes first.
+		leased&active != 0 && k.scanRequested() && k.renewalDue(&r, now) && k.failures[fault.VIPAddresses] == nil
+	if due {
+		k.reconcile(r, active)
 	}
-	if k.owner {
-		k.defend()
-		k.announce(nil)
-		k.renewAddresses(scanned)
-	}
+	return due
 }
 
-// prepare adds the VIPs before this host has the lease. The previous owner may still be serving, so
-// prepare checks the fence before it adds addresses, afterwards, and in each round.
-func (k *Keeper) prepare(r request) {
-	k.demote()
-	reliable := k.guard.reliable()
-	if reliable && k.scanDue(r, true) {
-		if k.reconcile(r, true); k.ready {
-			k.renewAddresses(true)
-		}
-		reliable = k.owner || k.guard.reliable()
+// promote opens those of the slots that have a lease, and reports whether there were any. Missing addresses are added
+// afterwards: each serves as soon as it is there, and packets for the others do not reach this host.
+func (k *Keeper) promote(ids slot.Set) bool {
+	if ids &^= k.owned; ids == 0 {
+		return false
 	}
-	if !reliable || !k.ready {
-		k.ready = false
-		k.standby(r)
-	}
-}
-
-// promote opens the fence. Missing addresses are added afterwards: each serves as soon as it is
-// there, and packets for the others do not reach this host.
-func (k *Keeper) promote() {
-	began := k.now()
-	if began >= k.newestRequest().leaseEnd {
-		return
+	g, began := &k.guard, k.now()
+	leased, _ := k.requested()
+	if ids &= leased; ids == 0 {
+		return false
 	}
 	// Publish Opening before the permit. If the lease is withdrawn after this point, the agent sees
 	// that this host may serve and waits for Resigned. If it was withdrawn before, newestRequest
 	// below returns no lease.
-	k.mu.Lock()
-	k.status.Opening = true
-	k.mu.Unlock()
-	r := k.newestRequest()
-	if k.guard.distrusted() && began >= r.leaseEnd-r.early || !k.guard.ensure() || !k.guard.permit(r.leaseEnd) {
-		k.guard.deadline.close()
-		if k.guard.distrusted() { // keepServing runs only for an owner, so nothing else would remove the addresses early
-			k.releasedLease = r.leaseEnd
+	k.publishOpening(ids)
+	r, opened := k.newestRequest(), ids
+	for id := range ids.All() {
+		opened = opened.With(id, !g.distrusted() || began < r.leases[id].end-r.leases[id].early)
+	}
+	if opened != 0 && g.ensure() {
+		opened = g.permit(opened, &r)
+	} else {
+		opened = 0
+	}
+	g.deadline.close(ids &^ opened)
+	if g.distrusted() { // keepServing runs only for an owner, so nothing else would remove the addresses early
+		for id := range (ids &^ opened).All() {
+			k.released[id] = r.leases[id].end
 			k.wake.Send()
 		}
-		return
 	}
-	k.owner, k.relay.receives = true, false
-	k.relay.tend(true, k.newestRequest().leaseEnd)
-	k.schedule = schedule{}
-	for a := range k.held {
-		k.schedule.start(a, began, k.timing)
+	if opened == 0 {
+		return true
 	}
+	k.owned, k.relay.receives = k.owned|opened, k.relay.receives&^opened
+	k.tendRelays()
+	k.planAnnouncements(began)
 	k.announce(nil)
 	k.trackForeign()
-	k.log.Info("this host is now the owner of the VIPs", "addresses", len(k.plan.add)+len(k.plan.held), "for", k.guard.permitEnd-k.now())
+	for id := range opened.All() {
+		k.logOwner("this host is now the owner of the VIPs", id, slices.Concat(k.plan.add, k.plan.held), "for", g.permits[id].end-k.now())
+	}
+	return true
 }
 
-// standby makes this host a standby. It shuts the fence first, because another host may be waiting for
-// that, and then removes the addresses. If the host has not changed since the last scan, the known
-// addresses are removed without a new scan, which takes longer than the removal. The scan follows a
-// moment later, or at once if there is no fence.
-func (k *Keeper) standby(r request) {
-	k.demote()
-	if k.relay.receives {
-		k.relay.receives = false
-		k.guard.withdraw()
+// demote shuts these slots and publishes that at once. The goroutine that waits for it runs first, so
+// that another host can open its fence.
+func (k *Keeper) demote(ids slot.Set) {
+	g, wasOwned := &k.guard, k.owned&ids
+	k.owned &^= ids
+	g.deadline.close(ids)
+	if g.trusted() {
+		k.relay.relayAll(ids) // before the fence is shut, so that no packet is lost
 	}
-	current := k.scannedActive && !k.scanRequested()
-	if current || !k.guard.built {
-		held := slices.SortedFunc(maps.Values(k.held), func(a, b Address) int { return a.Addr().Compare(b.Addr()) })
-		for batch := range slices.Chunk(held, maxBatch) {
-			k.applyBatch(removeAddress, batch, nil)
+	g.withdraw(ids & (g.open | g.unknown))
+	if wasOwned == 0 {
+		return
+	}
+	k.publish()
+	runtime.Gosched()
+	k.trackForeign()
+	for id := range wasOwned.All() {
+		k.logOwner("this host is no longer the owner of the VIPs", id, slices.Collect(maps.Values(k.held)))
+	}
+}
+
+// logOwner logs a change of a slot's owner. The Keeper does not know the names of groups, so an address stands for one.
+func (k *Keeper) logOwner(message string, id slot.ID, among []Address, args ...any) {
+	among = slices.DeleteFunc(among, func(a Address) bool { return k.slotOf(a.Addr()) != id })
+	if id != slot.Default {
+		if message += " of a group"; len(among) > 0 {
+			args = append(args, "first", slices.MinFunc(among, Address.compare).Addr())
 		}
 	}
-	if current && k.guard.built && k.guard.enabled {
-		k.route()
-		k.scannedActive, k.ready, k.planned = false, false, -maxPlanAge
-		k.nextScan = min(k.nextScan, k.now()+minScanInterval)
-	}
-	if k.scanDue(r, false) || len(k.held) > 0 {
-		k.reconcile(r, false)
-	}
-}
-
-// demote shuts the fence and publishes that at once. The goroutine that waits for it runs first, so
-// that another host can open its fence.
-func (k *Keeper) demote() {
-	wasOwner := k.owner
-	k.owner, k.schedule = false, schedule{}
-	k.guard.deadline.close()
-	if k.guard.trusted() {
-		k.relay.relayAll() // before the fence is shut, so that no packet is lost
-	}
-	if k.guard.state != FenceShut {
-		k.guard.withdraw()
-	}
-	if wasOwner {
-		k.publish()
-		runtime.Gosched()
-		k.trackForeign()
-		k.log.Info("this host is no longer the owner of the VIPs", "addresses", len(k.held))
-	}
+	k.log.Info(message, append([]any{"addresses", len(among)}, args...)...)
 }
 
 // runBlocking runs do, a kernel request about interfaces or addresses. Such requests wait for the
 // kernel's RTNL lock, which other programs can hold for seconds. Until do returns, runBlocking
-// renews or ends the owner's permit and sends announcements, and an owner whose lease returns serves again. If do removes addresses without a
+// renews or ends the owner's permits and sends announcements, and an owner whose lease returns serves again. If do removes addresses without a
 // fence and takes longer than removalGrace, runBlocking builds the fence.
 func (k *Keeper) runBlocking(do func()) {
-	if !k.owner && k.guard.built {
+	if k.owned == 0 && k.guard.built {
 		do()
 		return
 	}
 	done := make(chan struct{})
 	go func() { defer close(done); do() }()
-	for wasOwner := k.owner; k.owner || wasOwner && k.guard.trusted(); {
-		next := maxScanInterval
-		if k.owner {
-			k.announce(done)
-			next = k.nextOwnerTask() - k.now()
-		}
-		timer := time.NewTimer(max(next, time.Millisecond))
+	for wasOwned := k.owned; k.owned != 0 || wasOwned != 0 && k.guard.trusted(); {
+		k.announce(done)
+		now := k.now()
+		timer := time.NewTimer(max(min(k.nextPermitTask(), k.nextAnnouncement(), now+maxScanInterval)-now, time.Millisecond))
 		select {
 		case <-done:
 			timer.Stop()
@@ -224,11 +237,8 @@ func (k *Keeper) runBlocking(do func()) {
 		case <-timer.C:
 		}
 		timer.Stop()
-		if !k.owner {
-			k.promote()
-			k.publish()
-		} else if !k.keepServing() {
-			k.demote()
+		if k.keepServing(); k.guard.trusted() {
+			k.advance(k.ready | wasOwned)
 		}
 	}
 	if !k.guard.built {
@@ -244,58 +254,47 @@ func (k *Keeper) runBlocking(do func()) {
 	k.wake.Send()
 }
 
-// scanDue reports whether a scan is due.
-func (k *Keeper) scanDue(r request, active bool) bool {
-	now := k.now()
-	return active != k.scannedActive || r.version != k.scannedVersion || now >= k.nextScan || k.scanRequested() && !k.prepared(r) && now >= k.lastScan+minScanInterval
+// waiting returns the slots for which this host has everything it needs, except the lease.
+func (k *Keeper) waiting() slot.Set {
+	if k.ready&^k.owned == 0 {
+		return 0
+	}
+	_, expected := k.requested()
+	return k.ready & k.filled & expected &^ k.owned
 }
 
-// prepared reports whether this host has everything it needs and is waiting for the lease. While it
-// waits, changes do not trigger scans: many are its own, and a scan would delay the takeover.
-func (k *Keeper) prepared(r request) bool { return k.ready && !k.owner && k.now() >= r.leaseEnd }
+// nextRequestedScan returns when a change of the host triggers a scan. It does not while the host owns nothing and waits
+// for a lease: many changes are its own, and a scan would delay the takeover.
+func (k *Keeper) nextRequestedScan() time.Duration {
+	if !k.scanRequested() || k.owned == 0 && k.waiting() != 0 {
+		return host.Forever
+	}
+	return k.lastScan + minScanInterval
+}
 
-// untilNextRound returns the time until the next round, unless a ping arrives first.
-func (k *Keeper) untilNextRound() time.Duration {
-	at, r := k.nextScan, k.newestRequest()
-	switch {
-	case k.prepared(r):
-		at = min(at, k.now()+preparedCheckInterval)
-	case !k.owner && k.guard.built && k.guard.state == FenceUnknown: // the fence must be shut
-		at = min(at, k.now()+minScanInterval)
-	case k.scanRequested():
-		at = min(at, k.lastScan+minScanInterval)
+// nextChore returns when the next round is due for anything but a permit, unless a ping arrives first.
+func (k *Keeper) nextChore() time.Duration {
+	r, now := k.newestRequest(), k.now()
+	at := min(k.nextScan, k.nextRequestedScan(), k.nextAnnouncement(), k.relay.nextEnd())
+	if k.waiting() != 0 {
+		at = min(at, now+preparedCheckInterval)
 	}
-	if k.scannedActive || k.now() < r.prepareUntil {
-		at = min(at, r.end())
+	if k.guard.built && k.guard.unknown&^k.owned != 0 { // they must be shut
+		at = min(at, now+minScanInterval)
 	}
-	if k.owner {
-		at = min(at, k.nextOwnerTask())
+	_, expected := r.at(now)
+	for id := range ((k.scanned | expected) &^ k.owned).All() {
+		at = min(at, r.leases[id].last())
 	}
-	if k.owner && k.renewalDue(r, k.now()) && k.failures[fault.VIPAddresses] == nil { // the lease has grown during this round
+	if k.owned != 0 && k.renewalDue(&r, now) && k.failures[fault.VIPAddresses] == nil { // a lease has grown during this round
 		at = 0
-	}
-	if k.relay.until != 0 {
-		at = min(at, k.relay.until)
-	}
-	return max(at-k.now(), time.Millisecond)
-}
-
-// nextOwnerTask returns when the owner has to renew, check or announce something.
-func (k *Keeper) nextOwnerTask() time.Duration {
-	at := k.guard.permitEnd
-	if r := k.newestRequest(); r.leaseEnd > k.now() {
-		at = min(at, k.guard.nextCheck(r), k.guard.nextRefresh())
-		if due := k.guard.permitDue(r.leaseEnd); due != 0 {
-			at = min(at, due)
-		}
-	}
-	if announce, ok := k.nextAnnouncement(); ok {
-		at = min(at, announce)
 	}
 	return at
 }
 
-func (s *ownerState) nextAnnouncement() (at time.Duration, ok bool) {
-	at, ok = s.schedule.next()
-	return max(at, s.nextBurst), ok
+func (s *ownerState) nextAnnouncement() time.Duration {
+	if at, ok := s.schedule.next(); ok {
+		return max(at, s.nextBurst)
+	}
+	return host.Forever
 }

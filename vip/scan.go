@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // maxPlanAge is how long a plan stands while the kernel reports no change. With a thousand VIPs, a new one takes
@@ -16,23 +17,25 @@ const maxPlanAge = 10 * time.Second
 // reconcile is a scan: it compares the host with the request, and updates the fence and the addresses. A host that
 // becomes the owner reuses a recent scan and schedules a new one for afterwards, because changes in the last
 // minScanInterval may be missing.
-func (k *Keeper) reconcile(r request, active bool) {
+func (k *Keeper) reconcile(r request, active slot.Set) {
 	k.mu.Lock()
 	requested := k.hostChanged
 	k.hostChanged = false
 	k.mu.Unlock()
 	unchanged := k.hostCurrent && !requested
-	reuse := unchanged && active && !k.scannedActive && k.now() < k.nextScan
-	stands := unchanged && active == k.scannedActive && r.version == k.scannedVersion && k.now() < k.planned+maxPlanAge &&
-		k.plan.settled() && len(k.failures) == 0 && k.guard.built && !k.guard.waits
-	k.scannedActive, k.ready, k.scannedVersion = active, false, r.version
-	wasOwner := k.owner
+	reuse := unchanged && active&^k.scanned != 0 && k.now() < k.nextScan
+	stands := unchanged && active == k.scanned && r.version == k.scannedVersion && k.now() < k.planned+maxPlanAge &&
+		k.plan.settled() && len(k.failures) == 0 && k.guard.built && len(k.guard.leftovers) == 0
+	k.filled &= k.scanned & active
+	k.scanned, k.scannedVersion = active, r.version
+	wasOwner := k.owned != 0
 	if reuse {
 		defer k.scanSoon()
 	} else {
 		k.lastScan = k.now()
 		k.nextScan = k.lastScan + scanRetry
 		if !stands && (!k.readHost() || wasOwner && !k.guard.built) {
+			k.ready = 0
 			return
 		}
 	}
@@ -51,8 +54,8 @@ func (k *Keeper) reconcile(r request, active bool) {
 	k.plan.problems = slices.Concat(k.plan.problems, refused, blocked)
 	covered := k.guard.ensure() && (stands || k.guard.cover(r, k.plan))
 	if !covered { // no address without a covering fence
-		k.plan.add = slices.DeleteFunc(k.plan.add, func(a Address) bool { return !k.owner || !k.guard.covered[a.Addr()] })
-		k.plan.displace = nil
+		k.plan.add = slices.DeleteFunc(k.plan.add, func(a Address) bool { return !k.owns(a.Addr()) || !k.guard.covers(a.Addr()) })
+		k.plan.displace, k.ready = nil, 0
 	}
 	if covered && r.version > 0 && r.server != nil && (!stands || len(r.server.VIPs) > 0) { // otherwise a real server carries on as before startup
 		k.serveLocally(r)
@@ -60,12 +63,14 @@ func (k *Keeper) reconcile(r request, active bool) {
 	if r.version > 0 && !stands {
 		k.recorder.set(k.guard.addressesToRecord(r.all, k.plan))
 	}
-	k.failures.set(fault.VIPAnnouncements, cmp.Or(k.announcer.Listen(k.plan.uplinks), k.announcer.Receive(k.owner)))
-	if k.ready = active && covered && (k.owner || !k.guard.waits); k.ready && !k.owner {
-		k.promote()
+	k.failures.set(fault.VIPAnnouncements, cmp.Or(k.announcer.Listen(k.plan.uplinks), k.announcer.Receive(k.owned != 0)))
+	if covered {
+		k.ready = active
+		k.promote(active)
 	}
 	k.apply(k.plan, stands)
-	if k.owner || !active { // a takeover does not wait for this
+	k.filled = k.ready
+	if k.owned != 0 || active == 0 { // a takeover does not wait for this
 		k.guard.keepUp(k.choice, k.plan.uplinks, k.runBlocking)
 	}
 	k.failures.set(fault.VIPRoutes, cmp.Or(hopsErr, k.routing.err, conflictsErr))

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
@@ -36,7 +37,7 @@ const (
 )
 
 // Status is the state of the VIPs on this host. It is a value: nobody writes to the memory
-// that it refers to.
+// that it refers to. Owner, Opening, Prepared and Fence concern slot.Default, and the other fields all slots.
 type Status struct {
 	Owner                bool         // the fence was opened, and the lease has not ended since
 	Opening              bool         // the fence is about to be opened, or addresses are being added without a shut fence
@@ -61,13 +62,51 @@ type Status struct {
 	// Errors lists at most MaxListed faults. A director with the code VIP or VIPWithoutLink
 	// for an address cannot own the address, either now or after a failover.
 	Errors     []fault.Fault
-	ErrorCount int           // all faults
-	Warnings   []fault.Fault // faults that do not prevent owning any VIP
-	Mark       uint64        // see Keeper.Place
+	ErrorCount int                    // all faults
+	Warnings   []fault.Fault          // faults that do not prevent owning any VIP
+	Mark       uint64                 // see Keeper.Place
+	Groups     map[slot.ID]SlotStatus // the other slots, unless this host has nothing to do with them; see Slot
 }
 
 // MayServe reports whether packets for VIPs may be accepted here.
 func (s Status) MayServe() bool { return s.Owner || s.Opening }
+
+// SlotStatus is the state of the VIPs of one slot. The fields mean the same as in Status.
+type SlotStatus struct {
+	Owner, Opening, Prepared bool
+	Shut                     bool // the fence is known to drop their packets
+	HeldCount                int  // an address that has changed slots counts for the one that it is on the host for
+}
+
+// MayServe reports whether packets for the slot's VIPs may be accepted here.
+func (s SlotStatus) MayServe() bool { return s.Owner || s.Opening }
+
+// Slot returns the state of a slot.
+func (s Status) Slot(id slot.ID) SlotStatus {
+	if id == slot.Default {
+		d := SlotStatus{Owner: s.Owner, Opening: s.Opening, Prepared: s.Prepared, Shut: s.Fence == FenceShut, HeldCount: s.HeldCount}
+		for _, g := range s.Groups {
+			d.HeldCount -= g.HeldCount
+		}
+		return d
+	}
+	if g, ok := s.Groups[id]; ok {
+		return g
+	}
+	return s.Fence.idleSlot()
+}
+
+// idleSlot returns the state of a slot that is not in Status.Groups.
+func (f Fence) idleSlot() SlotStatus { return SlotStatus{Shut: f == FenceShut || f == FenceOpen} }
+
+// serving returns the slots whose packets may be accepted here.
+func (s *Status) serving() slot.Set {
+	ids := slot.Set(0).With(slot.Default, s.MayServe())
+	for id, g := range s.Groups {
+		ids = ids.With(id, g.MayServe())
+	}
+	return ids
+}
 
 // Foreign is an announcement of this owner's VIP by another host.
 type Foreign struct {
@@ -105,16 +144,53 @@ func (k *Keeper) Changed() <-chan struct{} {
 	return k.changed.Next()
 }
 
-// Resigned returns a channel that is closed when MayServe becomes false. It wakes its
+// Resigned returns a channel that is closed when MayServe of any slot becomes false. It wakes its
 // receivers, which let another host serve, before the receivers of Changed.
 func (k *Keeper) Resigned() <-chan struct{} {
 	return k.resigned.Next()
 }
 
+// publishOpening adds to the status that these slots are about to be opened.
+func (k *Keeper) publishOpening(ids slot.Set) {
+	s := k.status // only Run writes it
+	s.Opening = s.Opening || ids.Has(slot.Default)
+	if ids.Groups() != 0 {
+		s.Groups = maps.Collect(maps.All(s.Groups))
+	}
+	for id := range ids.Groups().All() {
+		g := s.Slot(id)
+		g.Opening = true
+		s.Groups[id] = g
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.status = s
+}
+
+// describeSlots fills in what s says about each slot.
+func (k *Keeper) describeSlots(s *Status, r *request) {
+	prepared, shut, now := k.waiting(), k.guard.shutSlots(), k.now()
+	s.Fence = k.guard.state(slot.Default)
+	for id := range allSlots.All() {
+		g := SlotStatus{
+			Owner: k.owned.Has(id), Opening: (k.adding &^ shut).Has(id), Shut: shut.Has(id), HeldCount: k.heldCounts[id],
+			Prepared: prepared.Has(id) || shut.Has(id) && now < min(r.leases[id].prepareUntil, k.guard.distrustedUntil),
+		}
+		switch {
+		case id == slot.Default:
+			s.Owner, s.Opening, s.Prepared = g.Owner, g.Opening, g.Prepared
+		case g == s.Fence.idleSlot(), g == SlotStatus{Shut: true} && !k.guard.placement.inUse.Has(id):
+		case s.Groups == nil:
+			s.Groups = map[slot.ID]SlotStatus{id: g}
+		default:
+			s.Groups[id] = g
+		}
+	}
+}
+
 // publish updates the status after a round.
 func (k *Keeper) publish() {
 	w := k.newestRequest()
-	prepared := k.prepared(w) || k.guard.state == FenceShut && k.now() < min(w.prepareUntil, k.guard.distrustedUntil)
 	var errs []fault.Fault
 	for code, err := range k.failures {
 		errs = append(errs, fault.Fault{Code: code, Object: objects[code], Message: err.Error()})
@@ -127,7 +203,12 @@ func (k *Keeper) publish() {
 	errs = append(errs, slices.SortedFunc(slices.Values(k.plan.problems), fault.Fault.Compare)...)
 	listed := errs[:min(len(errs), MaxListed)]
 	if k.heldList == nil {
-		k.heldList = slices.SortedFunc(maps.Keys(k.held), netip.Addr.Compare)
+		k.heldList, k.heldCounts = slices.SortedFunc(maps.Keys(k.held), netip.Addr.Compare), [slot.Count]int{}
+		for a := range k.held {
+			if id := k.heldFor[a]; id < slot.Count {
+				k.heldCounts[id]++
+			}
+		}
 	}
 	held := k.heldList
 
@@ -136,11 +217,12 @@ func (k *Keeper) publish() {
 	fault.Date(listed, before.Errors, now)
 	k.logFaults(listed, len(errs), now)
 	s := Status{
-		Owner: k.owner, Prepared: prepared, Held: held[:min(len(held), MaxListed)], HeldCount: len(held), Down: k.plan.down, Missing: k.plan.missing, Fence: k.guard.state, Served: k.guard.admitted.VIPs, Addresses: k.plan.own, MACs: k.plan.macs,
-		Opening: k.adding && k.guard.state != FenceShut, FenceRebuilt: k.guard.rebuilt, AddressesRepaired: k.repaired, Repaired: k.lastRepaired,
+		Held: held[:min(len(held), MaxListed)], HeldCount: len(held), Down: k.plan.down, Missing: k.plan.missing, Served: k.guard.admitted.VIPs, Addresses: k.plan.own, MACs: k.plan.macs,
+		FenceRebuilt: k.guard.rebuilt, AddressesRepaired: k.repaired, Repaired: k.lastRepaired,
 		ForeignAnnouncements: k.foreignCount, Foreign: k.lastForeign, FenceLapses: k.guard.lapses, FenceLapse: k.guard.lapse,
-		Errors: listed, ErrorCount: len(errs), Warnings: k.warnings,
+		Errors: listed, ErrorCount: len(errs), Warnings: k.warnings, Mark: k.newestMark(),
 	}
+	k.describeSlots(&s, &w)
 	if k.choice != nil {
 		s.FenceKind, s.FenceReason = k.choice.inUse()
 	}
@@ -151,19 +233,21 @@ func (k *Keeper) publish() {
 		s.Warnings = slices.Concat(k.warnings, k.relay.refused)
 	}
 	same := s.equal(before)
-
-	k.mu.Lock() // Set needs it, so nothing slow follows
-	defer k.mu.Unlock()
-	k.quietUntil = 0
-	if k.owner && k.relay.until == 0 {
-		k.quietUntil, k.quietLease = k.guard.renewAt, min(k.guard.renewFor, k.expires-lifetimeMargin)
+	resigned := !same && before.serving()&^s.serving() != 0
+	var quiet [slot.Count]quietSpell
+	for id := range (k.owned &^ k.relay.running).All() {
+		quiet[id] = quietSpell{k.guard.permits[id].renewAt, min(k.guard.permits[id].renewFor, k.expires-lifetimeMargin)}
 	}
+
+	k.mu.Lock() // Hold needs it, so nothing slow follows
+	defer k.mu.Unlock()
+	k.quiet = quiet
 	if same {
 		return
 	}
 	k.status = s
 	k.changed.Tell()
-	if before.MayServe() && !s.MayServe() {
+	if resigned {
 		k.resigned.Tell()
 	}
 }
@@ -189,7 +273,8 @@ func (s Status) equal(o Status) bool {
 		slices.Equal(s.Served, o.Served) && slices.Equal(s.Addresses, o.Addresses) && slices.Equal(s.MACs, o.MACs) &&
 		s.FenceKind == o.FenceKind && s.FenceReason == o.FenceReason && slices.Equal(s.Warnings, o.Warnings) &&
 		s.FenceLapses == o.FenceLapses && s.FenceRebuilt == o.FenceRebuilt && s.AddressesRepaired == o.AddressesRepaired &&
-		s.ForeignAnnouncements == o.ForeignAnnouncements && slices.Equal(s.Errors, o.Errors) && s.ErrorCount == o.ErrorCount
+		s.ForeignAnnouncements == o.ForeignAnnouncements && slices.Equal(s.Errors, o.Errors) && s.ErrorCount == o.ErrorCount &&
+		s.Mark == o.Mark && maps.Equal(s.Groups, o.Groups)
 }
 
 // isGone reports whether err means that a part of the fence, an address or its interface
