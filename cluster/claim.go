@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // Limits of a Claim in a hello.
@@ -26,9 +27,11 @@ type Handicap struct {
 	Why    string `json:"why"`           // for people, as is Remedy
 	Remedy string `json:"remedy,omitempty"`
 	Pins   bool   `json:"pins,omitempty"` // no move could finish now, so no failback leaves this director either
+	// Spares has the slots whose failbacks the handicap does not concern.
+	Spares slot.Set `json:"spares,omitempty"`
 }
 
-// A helloClaim is the part of a hello that a director with Config.Failback adds.
+// A helloClaim is the part of a hello that a director with Config.Failback or Group.Failback adds.
 type helloClaim struct {
 	Claim
 	Warm bool `json:"warm,omitempty"` // the result of Config.Warm
@@ -58,9 +61,9 @@ func (c Claim) bounded() Claim {
 }
 
 // addClaim sets the fields of h that are about failback. A leader of an older release reads only Warm, and cannot tell
-// which handicaps it shares, so all of them stop it.
-func (b *base) addClaim(h *hello) {
-	if b.cfg.Failback <= 0 || b.cfg.Witness {
+// which handicaps it shares, so all of them stop it. forGroups says that a group has a failback.
+func (b *base) addClaim(h *hello, forGroups bool) {
+	if b.cfg.Failback <= 0 && !forGroups || b.cfg.Witness {
 		return
 	}
 	h.Failback, h.Claim = b.cfg.Failback, &helloClaim{b.claim(), b.cfg.Warm == nil || b.cfg.Warm()}
@@ -68,18 +71,22 @@ func (b *base) addClaim(h *hello) {
 }
 
 // claimant returns the director that has sent h, as a leader with the claim own sees it.
-func (h hello) claimant(own Claim) claimant {
+func (h hello) claimant(own Claim) claimant { return h.claimantOf(slot.Default, "", own) }
+
+// claimantOf is like claimant, for the owner of any slot. flags select its group in a command.
+func (h hello) claimantOf(id slot.ID, flags string, own Claim) claimant {
+	own.Handicaps = slices.DeleteFunc(slices.Clone(own.Handicaps), func(ours Handicap) bool { return ours.Spares.Has(id) })
 	claim := h.Claim
 	if claim == nil { // an older release
 		claim = &helloClaim{Claim{Preference: h.Fitness.Preference}, h.Warm}
 	}
 	c := claimant{entry: h.entry, after: h.Failback, preference: claim.Preference}
 	if i := slices.IndexFunc(claim.Handicaps, func(theirs Handicap) bool {
-		return theirs.Key == "" || !slices.ContainsFunc(own.Handicaps, func(ours Handicap) bool { return ours.Key == theirs.Key })
+		return !theirs.Spares.Has(id) && (theirs.Key == "" || !slices.ContainsFunc(own.Handicaps, func(ours Handicap) bool { return ours.Key == theirs.Key }))
 	}); i >= 0 {
 		c.obstacle = claim.Handicaps[i]
 	} else if failed := h.Fitness.Failed; failed != nil {
-		c.obstacle = Handicap{Why: "when it was last active: " + failed.Why(), Remedy: "repair that, then run: ipvs-ha transfer " + h.Name}
+		c.obstacle = Handicap{Why: "when it was last active: " + failed.Why(), Remedy: "repair that, then run: ipvs-ha transfer " + h.Name + flags}
 	} else if i := slices.IndexFunc(own.Handicaps, func(ours Handicap) bool { return ours.Pins }); i >= 0 {
 		c.obstacle = own.Handicaps[i]
 		c.obstacle.Why = "on the active director, " + c.obstacle.Why

@@ -30,7 +30,7 @@ func TestHandicapsHoldAFailbackUp(t *testing.T) {
 	} {
 		b := &base{cfg: Config{Failback: time.Second, Claim: func() Claim { return Claim{70, tt.preferred} }}}
 		var sent, h hello
-		b.addClaim(&sent)
+		b.addClaim(&sent, false)
 		if data, err := json.Marshal(sent); err != nil || json.Unmarshal(data, &h) != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestHandicapsHoldAFailbackUp(t *testing.T) {
 
 func TestAFailedTenureHoldsAFailbackUp(t *testing.T) {
 	h := hello{Fitness: Fitness{Failed: &lease.Failure{Fitness: Fitness{Class: 8, Reasons: []string{"no IPv6"}}}}}
-	(&base{cfg: Config{Failback: time.Second, Claim: func() Claim { return Claim{Preference: 70} }}}).addClaim(&h)
+	(&base{cfg: Config{Failback: time.Second, Claim: func() Claim { return Claim{Preference: 70} }}}).addClaim(&h, false)
 	if c := h.claimant(Claim{}); c.ready || h.Warm || !strings.HasSuffix(c.obstacle.Why, "no IPv6") {
 		t.Errorf("%+v; an older leader would fail back: %t", c, h.Warm)
 	}

@@ -16,6 +16,9 @@
 //	proposer     what is committed?             propose.go
 //	forwarder    where is the leader?           forward.go
 //	leaseRunner  may this node serve?           leaserunner.go; the protocol is package lease
+//	groupRunner  which groups may it serve?     grouprunner.go; the protocol is package grouplease
+//	groupMover   which of them should move?     groupmoves.go, groupfailback.go
+//	pairOwner    what may it serve alone?       pairowner.go, pairslot.go; the protocol is package pair
 //	auditor      is this node's state right?    audit.go, divergence.go
 //	saver        which snapshots may remain?    snapshots.go
 //	raftState    what does raft know?           raftstate.go
@@ -26,7 +29,7 @@
 //
 // The peer loop asks all peers for their state about once a second, and is the only writer of the address
 // book, and of the bootstrap vote and the membership in node.json. The lease goroutine advances the lease
-// machine when it is due, and calls the Owner. An observer wakes these two and the leader loop when raft's
+// machines when they are due, and calls the Owner and the Holders of groups. An observer wakes these two and the leader loop when raft's
 // state changes. The transport holds back a vote request while a granted lease prevents this node from
 // voting, and sends followers the commit index at once. Each write to the data directory is timed, and a
 // slow one stops the node.

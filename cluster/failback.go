@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -16,7 +17,8 @@ const (
 	failbackPause, maxFailbackPause = 10 * time.Second, time.Hour
 )
 
-// A Failback is a planned move to a director with a higher preference than the leader's. The zero value is none.
+// A Failback is a planned move to a director with a higher preference than the leader's, or with a higher
+// Group.Rank than that of a group's owner. The zero value is none.
 type Failback struct {
 	ID, Name string        // of the director
 	After    time.Duration // its Config.Failback, plus the pause after Failures
@@ -25,6 +27,11 @@ type Failback struct {
 
 	// Obstacle is the Why of the Handicap that holds the failback up, and Remedy says what ends it; "": none does.
 	Obstacle, Remedy string
+}
+
+// reason returns the reason of the move, for people.
+func (f Failback) reason() string {
+	return fmt.Sprintf("failback: %s is preferred, and has been eligible for %v", f.Name, f.After)
 }
 
 // A claimant is another director as the leader sees it when it decides on a failback.

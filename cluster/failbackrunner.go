@@ -62,7 +62,7 @@ func (l *leadership) failBack(ctx context.Context, f Failback) error {
 	if c := h.claimant(l.claim()); c.after == 0 || !c.ready || c.preference <= l.fitness().Preference {
 		return fmt.Errorf("%w: %s is no longer ready, or no longer preferred", ErrRefused, e.Name)
 	}
-	reason := fmt.Sprintf("failback: %s is preferred, and has been eligible for %v", e.Name, f.After)
+	reason := f.reason()
 	l.log.Info("transferring leadership to the preferred director", "node", e.Name, "reason", reason)
 	if s.Suffrage != raft.Voter {
 		if err := l.giveVote(ctx, e, reason); err != nil {

@@ -2,9 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -29,6 +34,7 @@ type GroupState struct {
 	Name             string
 	Owner, OwnerName string   // id and name of the node that serves, or is about to; "": none, or unknown to this node
 	Alone            bool     // that node is half of a pair, and has no majority lease
+	PeerServes       bool     // the beacons of the other half of a pair say that it serves, even if this node does too
 	Stretch          Stretch  // of this node's lease
 	Failback         Failback // the one that is pending; only the owner knows it
 }
@@ -36,8 +42,106 @@ type GroupState struct {
 // TransferGroup moves the lease of the group with that name to the member with that name or id. If nameOrID is "", it
 // chooses the best director. It returns once that member has the lease. Any member may call it. Errors match
 // ErrNotFound, ErrRefused, ErrNoLeader or ErrUnknown.
-func (n *Node) TransferGroup(_ context.Context, group, nameOrID string) error {
-	return fmt.Errorf("group %s: %w", group, ErrNotFound)
+func (n *Node) TransferGroup(ctx context.Context, group, nameOrID string) error {
+	ctx, cancel := context.WithTimeout(ctx, n.forwarder.leaderTimeout()+n.taskTimeout()+n.moveTimeout())
+	defer cancel()
+	heir, err := n.moveGroup(ctx, group, nameOrID)
+	if err == nil {
+		err = n.awaitOwner(ctx, group, n.entryOf(heir))
+	}
+	if err != nil {
+		return fmt.Errorf("transfer group %s: %w", group, err)
+	}
+	return nil
+}
+
+// moveGroup makes the owner of a group hand it over, and returns the id of the heir.
+func (n *Node) moveGroup(ctx context.Context, group, nameOrID string) (heir string, err error) {
+	if _, err := n.findGroup(group); err != nil && n.ownerByHellos(group) == "" { // a witness may know of no group
+		return "", err
+	}
+	var target entry
+	if nameOrID != "" {
+		if _, target, err = n.raft.find(nameOrID); err != nil {
+			return "", err
+		}
+	}
+	if target.Witness {
+		return "", fmt.Errorf("%w: %s is a witness, which owns no group", ErrRefused, target.Name)
+	}
+	request := moveRequest{Group: group, Target: target.ID, Why: origin.Of(ctx).Did("asked for it")}
+	for end := time.Now().Add(n.moveTimeout()); ; n.wakePeers.Send() { // the group may be between two owners
+		s, alone := n.mover.state(group), n.Alone()
+		switch {
+		case s.Owner != "" && s.Owner == target.ID && s.Alone:
+			return s.Owner, nil
+		case alone != nil:
+			return "", alone
+		case s.Owner == "":
+			err = n.explainNoOwner(ctx, group, target)
+		default:
+			var answer []byte
+			answer, err = n.mover.request(ctx, n.entryOf(s.Owner), methodMoveGroup, request)
+			switch {
+			case err == nil:
+				return string(answer), nil
+			case errors.Is(err, errAgain) || errors.Is(err, peer.ErrNotSent):
+				err = fmt.Errorf("%w: its owner %s does not answer, or has no lease; try again", ErrRefused, n.raft.name(s.Owner))
+			case peer.Code(err) == "":
+				return "", fmt.Errorf("%w: %w", ErrUnknown, err)
+			default:
+				return "", err
+			}
+		}
+		if time.Now().After(end) || !notify.Sleep(ctx, awaitInterval) {
+			return "", err
+		}
+	}
+}
+
+// explainNoOwner returns why a group without an owner cannot go to target, which may be the zero value.
+func (n *Node) explainNoOwner(ctx context.Context, group string, target entry) error {
+	if g, err := n.findGroup(group); err == nil && !g.Usable {
+		return fmt.Errorf("%w: it has no address that can be served now; see ipvs-ha status", ErrRefused)
+	}
+	if target.ID != "" {
+		h, err := n.helloOf(ctx, target)
+		if err == nil {
+			err = checkHeir(h, group, Fitness{Class: lease.MaxClass})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: it has no owner that could hand it over; see ipvs-ha status", ErrRefused)
+}
+
+// helloOf is like greet, but e may be this node.
+func (n *Node) helloOf(ctx context.Context, e entry) (hello, error) {
+	if e.ID == n.id {
+		return n.hello(), nil
+	}
+	return n.greet(ctx, e)
+}
+
+// awaitOwner returns when e serves the group, and this node knows it.
+func (n *Node) awaitOwner(ctx context.Context, group string, e entry) error {
+	ctx, cancel := context.WithTimeout(ctx, n.moveTimeout())
+	defer cancel()
+	for {
+		if s := n.mover.state(group); s.Owner != e.ID {
+			n.wakePeers.Send() // a non-voter learns it from the hellos
+		} else if s.Alone {
+			return nil
+		} else if h, err := n.helloOf(ctx, e); err == nil {
+			if g, _ := h.group(group); g.Owns {
+				return nil
+			}
+		}
+		if !notify.Sleep(ctx, pollInterval) {
+			return fmt.Errorf("%w: %s does not have the lease yet", ErrUnknown, e.Name)
+		}
+	}
 }
 
 // GroupsChanged makes the node call Config.Groups soon. It does not block.

@@ -42,12 +42,14 @@ type hello struct {
 	Former      []string          `json:"former,omitempty"`
 	RecoveredBy map[string]string `json:"recovered_by,omitempty"`
 	Run         twin.Run          `json:"run,omitzero"`
-	// Failback is Config.Failback. Warm and Claim are set with it; see addClaim.
+	// Failback is Config.Failback. Warm and Claim are set with it, or with a group's; see addClaim.
 	Failback time.Duration `json:"failback,omitempty"`
 	Warm     bool          `json:"warm,omitempty"`
 	Claim    *helloClaim   `json:"claim,omitempty"`
 	// Blocked lists the addresses to which the node cannot connect, although their agents connect to it.
 	Blocked []string `json:"blocked,omitempty"`
+	// Groups has an entry for each result of Config.Groups.
+	Groups []helloGroup `json:"groups,omitempty"`
 }
 
 // forAll returns as much of f as all members that answer understand. Directors that rank each other
@@ -93,7 +95,9 @@ func (n *Node) hello() hello {
 	if n.cfg.Profile.Lease != 0 {
 		h.Told = new(readLease(n.lease, (*lease.Machine).Told))
 	}
-	n.addClaim(&h)
+	var failback bool
+	h.Groups, failback = n.lease.groups.helloGroups()
+	n.addClaim(&h, failback)
 	if leader := n.raft.leader(); leader.ID != "" {
 		h.Leader = &leader
 	}
@@ -126,6 +130,17 @@ func (c *client) helloTo(ctx context.Context, id, address string, request peer.R
 		return hello{}, fmt.Errorf("hello of %s: %w", address, err)
 	}
 	h.Fitness = h.Fitness.Bounded()
+	return h, nil
+}
+
+// greet returns the hello of the target of a planned move. An error matches ErrRefused.
+func (b *base) greet(ctx context.Context, e entry) (hello, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	h, err := b.requests.hello(ctx, e.ID, e.Address)
+	if err != nil {
+		return h, fmt.Errorf("%w: %s does not answer", ErrRefused, e.Name)
+	}
 	return h, nil
 }
 

@@ -184,13 +184,14 @@ func (l *leadership) bestVoter(ctx context.Context, witness bool) (best hello, o
 
 // transfer serves methodTransfer and returns the id of the new leader.
 func (l *leadership) transfer(ctx context.Context, nameOrID string, by origin.Origin) ([]byte, error) {
+	const role = "the active director"
 	own, reason := l.fitness(), by.Did("asked for it")
 	director, someDirector := l.bestVoter(ctx, false)
 	if nameOrID == "" {
 		if !someDirector {
 			return nil, fmt.Errorf("%w: no other director answers", ErrRefused)
 		}
-		if err := checkFitness(director, own); err != nil {
+		if err := checkFitness(director.Name, role, director.Fitness, own); err != nil {
 			return nil, err
 		}
 		return []byte(director.ID), l.transferTo(director.entry, reason)
@@ -200,7 +201,7 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string, by origin.Or
 	case err != nil:
 		return nil, err
 	case e.ID == l.id:
-		return []byte(l.id), checkFitness(hello{entry: e, Fitness: own}, own)
+		return []byte(l.id), checkFitness(e.Name, role, own, own)
 	case e.Witness && (someDirector || !l.cfg.Witness):
 		return nil, fmt.Errorf("%w: %s is a witness, and a director is up", ErrRefused, e.Name)
 	}
@@ -208,7 +209,7 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string, by origin.Or
 	if err != nil {
 		return nil, err
 	}
-	if err := checkFitness(h, own); err != nil {
+	if err := checkFitness(h.Name, role, h.Fitness, own); err != nil {
 		return nil, err
 	}
 	if s.Suffrage != raft.Voter {
@@ -221,26 +222,21 @@ func (l *leadership) transfer(ctx context.Context, nameOrID string, by origin.Or
 
 // ask returns the hello of the transfer target e. An error matches ErrRefused.
 func (l *leadership) ask(ctx context.Context, e entry) (hello, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	h, err := l.requests.hello(ctx, e.ID, e.Address)
-	switch {
-	case err != nil:
-		return h, fmt.Errorf("%w: %s does not answer", ErrRefused, e.Name)
-	case !l.raft.caughtUp(h.LastIndex):
-		return h, fmt.Errorf("%w: %s has not caught up yet", ErrRefused, e.Name)
+	h, err := l.greet(ctx, e)
+	if err == nil && !l.raft.caughtUp(h.LastIndex) {
+		err = fmt.Errorf("%w: %s has not caught up yet", ErrRefused, e.Name)
 	}
-	return h, nil
+	return h, err
 }
 
-// checkFitness refuses a barred director, and one that is less fit than the leader: it would transfer
-// leadership back at once.
-func checkFitness(h hello, leader Fitness) error {
-	if h.Fitness.Barred {
-		return fmt.Errorf("%w: %s must not be the active director: %s", ErrRefused, h.Name, h.Fitness.Why())
+// checkFitness refuses a role to a barred director, and to one that is less fit than the present holder: it would
+// hand it back at once.
+func checkFitness(name, role string, f, holder Fitness) error {
+	if f.Barred {
+		return fmt.Errorf("%w: %s must not be %s: %s", ErrRefused, name, role, f.Why())
 	}
-	if leader.Fitter(h.Fitness) {
-		return fmt.Errorf("%w: %s is less fit to be the active director: %s", ErrRefused, h.Name, h.Fitness.Why())
+	if holder.Fitter(f) {
+		return fmt.Errorf("%w: %s is less fit to be %s: %s", ErrRefused, name, role, f.Why())
 	}
 	return nil
 }
@@ -302,14 +298,23 @@ func (l *leadership) awaitLog(ctx context.Context, e entry) bool {
 	}
 }
 
-// Leave does the first step of a stop in advance: a leader transfers leadership, and from now on this node is the last
-// choice for it. The node keeps running. Leave may be called once the node has heard from a leader.
-func (n *Node) Leave() { n.leadership.leave() }
+// Leave does the first step of a stop in advance: this node hands over its leadership and its groups, and from now on is
+// the last choice for them. The node keeps running. Leave may be called once the node has heard from a leader.
+func (n *Node) Leave() {
+	n.leaving.Store(true)
+	var groups sync.WaitGroup
+	defer groups.Wait()
+	groups.Go(func() {
+		if err := n.mover.yield(n.work, ""); err != nil {
+			n.log.Info("this node is stopping while it still owns groups", "reason", err)
+		}
+	})
+	n.leadership.leave()
+}
 
 // leave transfers leadership before this node stops, so that no election timeout has to
 // expire. It waits for a transfer that is already under way.
 func (l *leadership) leave() {
-	l.leaving.Store(true)
 	ctx, cancel := context.WithTimeout(l.work, l.transferTimeout()+2*askTimeout)
 	defer cancel()
 	_, err := onLeader(ctx, l.base, func(ctx context.Context) (struct{}, error) {

@@ -13,6 +13,10 @@ func (l *leaseRunner) tell(to string, m *leaseMessage) bool {
 // hear handles a datagram from a peer. It must not block, because the goroutine that calls it also
 // receives the answers that renew this node's lease.
 func (l *leaseRunner) hear(from string, datagram []byte) {
+	if isGroupMessage(datagram) {
+		l.groups.hear(from, datagram)
+		return
+	}
 	message, err := parseLeaseMessage(datagram)
 	if err != nil {
 		return // from a newer release; the sender retransmits it over TCP
@@ -24,17 +28,21 @@ func (l *leaseRunner) hear(from string, datagram []byte) {
 	if message.kind == leaseGrant { // each round has judged the fitness
 		locked = l.lockedAsJudged
 	}
-	after := locked(func(m *lease.Machine) {
+	l.carryOut(locked(func(m *lease.Machine) {
 		l.handle(m, from, &message)
 		// While all is well, the alarm would go off before the next round, and find nothing to do.
 		if l.alarm != nil && len(l.asks) == 0 && l.planned < l.now()+l.cfg.Profile.CalmInterval()*3/2 {
 			l.advance(m)
 		}
-	})
+	}))
+}
+
+// carryOut makes the calls that locked has returned, without waiting for them. They may block, for example until this node
+// has stopped serving.
+func (l *leaseRunner) carryOut(after []func()) {
 	if len(after) == 0 {
 		return
 	}
-	// These calls may block, for example until this node has stopped serving.
 	carryOut := func() {
 		for _, f := range after {
 			f()

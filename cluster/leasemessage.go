@@ -44,6 +44,9 @@ const (
 	leaseRelease // has no answer
 
 	leaseStretched // only on the wire: a request whose Usual follows the other fields
+
+	groupAsk // see groupMessage
+	groupAnswer
 )
 
 // Message limits. Longer strings are truncated; a request with the fitness of more nodes goes over TCP.
@@ -150,9 +153,13 @@ func (e *leaseEncoder) fitness(f lease.Fitness) {
 	e.b = append(e.b, byte(min(max(f.Class, 0), lease.WitnessClass)), byte(min(max(f.Preference, 0), lease.MaxPreference)))
 	if f.Weights != (lease.Weights{}) {
 		e.b[len(e.b)-1] |= hasWeights
-		for _, w := range f.Weights {
-			e.b = binary.BigEndian.AppendUint16(e.b, w)
-		}
+		e.weights(f.Weights)
+	}
+}
+
+func (e *leaseEncoder) weights(weights lease.Weights) {
+	for _, w := range weights {
+		e.b = binary.BigEndian.AppendUint16(e.b, w)
 	}
 }
 
@@ -224,13 +231,18 @@ func (d *leaseDecoder) fitness() lease.Fitness {
 	f := lease.Fitness{Class: int(d.byte()), Preference: int(d.byte())}
 	if f.Preference&hasWeights != 0 {
 		f.Preference &^= hasWeights
-		for i := range f.Weights {
-			f.Weights[i] = binary.BigEndian.Uint16(d.take(2))
-		}
-		d.check(f.Weights != lease.Weights{})
+		f.Weights = d.weights()
 	}
 	d.check(f.Class <= lease.WitnessClass && f.Preference <= lease.MaxPreference)
 	return f
+}
+
+func (d *leaseDecoder) weights() (w lease.Weights) {
+	for i := range w {
+		w[i] = binary.BigEndian.Uint16(d.take(2))
+	}
+	d.check(w != lease.Weights{})
+	return w
 }
 
 func (d *leaseDecoder) id() string {

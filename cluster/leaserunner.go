@@ -22,6 +22,7 @@ type leaseRunner struct {
 	pair      *pairOwner
 	owner     *pairSlot // in front of Config.Owner
 	promises  *promiseKeeper
+	groups    *groupRunner
 	datagram  func(to string, message []byte) bool // peer.Datagrams.Send; tests wrap it
 
 	judging sync.Mutex // keeps an older fitness from overtaking a newer one, which would lift a bar
@@ -44,12 +45,13 @@ type leaseRunner struct {
 
 func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to string, message []byte) bool, notBefore time.Duration) *leaseRunner {
 	l := &leaseRunner{base: b, transport: t, pair: pair, owner: pair.leaders(), datagram: datagram, asked: rand.Uint64()}
-	l.promises = &promiseKeeper{base: b, lease: l, changed: notify.NewPing()}
+	l.promises = &promiseKeeper{base: b, lease: l, changed: notify.NewPing(), noted: notify.NewPing()}
 	l.machine = lease.New(lease.Config{
 		ID: b.id, Timing: b.cfg.Profile, Witness: b.cfg.Witness, Hold: b.cfg.Hold, NoSuccession: b.cfg.NoSuccession,
 		NotBefore: notBefore, Now: l.now, Raft: leaseRaft{b.raft}, Node: l, Gate: l.gate, Longest: b.raft.longestLease,
 		Elected: b.raft.elected.Load,
 	})
+	l.groups = newGroupRunner(l, notBefore)
 	return l
 }
 
@@ -71,13 +73,13 @@ func (l *leaseRunner) do(f func(*lease.Machine)) {
 // locked calls f with the machine locked, and returns the calls that must follow without the lock.
 func (l *leaseRunner) locked(f func(*lease.Machine)) (after []func()) {
 	l.judging.Lock()
-	fitness := l.fitness() // before mu is locked: the agent takes its own locks
+	fitness, groups := l.fitness(), l.listGroups() // before mu is locked: the agent takes its own locks
 	l.mu.Lock()
 	l.judging.Unlock()
 	defer l.mu.Unlock()
 	l.machine.SetFitness(fitness)
-	l.owner.setFitness(fitness, l.machine.Told().Expected().Class, true) // beacons carry nothing but the class
-	return l.apply(f)
+	l.owner.setFitness(fitness, l.machine.Told().Expected().Class, 0, true) // beacons carry nothing but the class
+	return l.apply(func(m *lease.Machine) { l.groups.judge(groups); f(m) })
 }
 
 // lockedAsJudged is like locked, but keeps the fitness of the last call.
@@ -93,7 +95,8 @@ func (l *leaseRunner) apply(f func(*lease.Machine)) (after []func()) {
 	defer func() { l.entered = 0 }()
 	f(l.machine)
 	l.owner.setPromised(l.machine.Bound(l.id))
-	if next := l.repeatAsks(l.machine.Next()); next < l.planned {
+	l.groups.tend()
+	if next := l.next(); next < l.planned {
 		l.plan(next)
 	}
 	if b, ok := l.machine.Binding(); ok && b != l.binding {
@@ -143,23 +146,34 @@ func (l *leaseRunner) run(ctx context.Context) error {
 		})
 	}
 	l.do((*lease.Machine).Close)
-	l.mu.Lock()
-	l.closed = true
-	l.mu.Unlock()
+	l.do(func(*lease.Machine) { l.closed = true; l.groups.leases.Close() })
 	return nil
 }
 
 // advance calls Advance, and sets the alarm for the next call. The caller must hold mu.
 func (l *leaseRunner) advance(m *lease.Machine) {
 	m.Advance()
+	l.groups.advance()
 	l.transport.beats.tend()
-	if next := l.repeatAsks(m.Next()); next != l.planned || next == 0 {
+	if next := l.next(); next != l.planned || next == 0 {
 		l.plan(next)
 	}
 	seen := leaseView{alone: m.Alone(), stretched: m.Stretch().Length != 0, outlives: !l.raft.isLeader() && m.Outlives()}
 	if before := l.seen; seen != before {
 		l.seen = seen
 		l.after = append(l.after, func() { l.tellChange(before, seen) })
+	}
+}
+
+// next returns when advance must be called. The caller must hold mu.
+func (l *leaseRunner) next() time.Duration {
+	return l.repeatAsks(min(l.machine.Next(), l.groups.leases.Next()))
+}
+
+// spawn runs f in a goroutine, unless this node has stopped. The caller must hold mu.
+func (l *leaseRunner) spawn(f func()) {
+	if !l.closed {
+		l.sending.Go(f)
 	}
 }
 
@@ -197,16 +211,18 @@ func (l *leaseRunner) Backed(took time.Duration) { l.cfg.OnGrant(took) }
 
 // Prepare implements lease.Node.
 func (l *leaseRunner) Prepare(term uint64, limit time.Duration) {
-	if l.closed {
-		return
-	}
-	l.sending.Go(func() {
-		ctx, cancel := context.WithTimeout(l.work, limit)
-		defer cancel()
-		l.owner.Prepare()
-		l.owner.AwaitReady(ctx)
+	l.spawn(func() {
+		l.prepare(l.owner, limit)
 		l.do(func(m *lease.Machine) { m.Prepared(term) })
 	})
+}
+
+// prepare returns when h is ready for a lease, or after limit.
+func (l *leaseRunner) prepare(h Holder, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(l.work, limit)
+	defer cancel()
+	h.Prepare()
+	h.AwaitReady(ctx)
 }
 
 // Stand implements lease.Node. A TimeoutNow request makes raft 1.8.0 start an election at once
@@ -237,6 +253,8 @@ func (l *leaseRunner) Tenure(t lease.Tenure) { l.owner.Record(t) }
 // Name implements lease.Node.
 func (l *leaseRunner) Name(id string) string { return l.raft.name(id) }
 
+var errUnsettled = fmt.Errorf("%w: the last voter change is still taking effect; try again in a few seconds", ErrRefused)
+
 // beginChange waits until the voters may be changed. The caller must call endChange
 // afterwards. Errors match ErrRefused, or errAgain when this node does not lead.
 func (l *leaseRunner) beginChange(ctx context.Context) error {
@@ -250,7 +268,7 @@ func (l *leaseRunner) beginChange(ctx context.Context) error {
 			return errAgain
 		}
 		if !notify.Sleep(ctx, pollInterval) {
-			return fmt.Errorf("%w: the last voter change is still taking effect; try again in a few seconds", ErrRefused)
+			return errUnsettled
 		}
 	}
 	return nil

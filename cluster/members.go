@@ -22,6 +22,8 @@ type membership struct {
 	lease      *leaseRunner
 	proposer   *proposer
 	leadership *leadership
+	mover      *groupMover
+	settling   settling
 	removed    []string // ids of the members that this node has removed since it started
 
 	mu      sync.Mutex
@@ -110,10 +112,14 @@ func (m *membership) change(ctx context.Context, f func(*raft.Raft) raft.IndexFu
 
 // changeVoters adds or removes a voter, once no lease depends on an earlier set of voters.
 func (m *membership) changeVoters(ctx context.Context, f func(*raft.Raft) raft.IndexFuture) error {
+	if err := m.awaitGroups(ctx); err != nil {
+		return err
+	}
 	if err := m.lease.beginChange(ctx); err != nil {
 		m.lease.endChange()
 		return err
 	}
+	defer func() { m.settling = settling{} }()
 	return m.change(ctx, func(r *raft.Raft) raft.IndexFuture { return voterChange{f(r), m.lease} })
 }
 
@@ -133,13 +139,19 @@ func (m *membership) removeServer(ctx context.Context, id raft.ServerID) error {
 	if err := m.checkQuorum(ctx, id); err != nil {
 		return err
 	}
+	demoted, err := m.demoteFirst(ctx, id)
+	if err != nil {
+		return err
+	}
 	m.removed = append(m.removed, string(id))
 	if len(m.removed) > maxRemoved {
 		m.removed = slices.Delete(m.removed, 0, 1)
 	}
-	return m.changeVoters(ctx, func(r *raft.Raft) raft.IndexFuture {
-		return r.RemoveServer(id, 0, changeTimeout)
-	})
+	remove := func(r *raft.Raft) raft.IndexFuture { return r.RemoveServer(id, 0, changeTimeout) }
+	if demoted {
+		return m.change(ctx, remove)
+	}
+	return m.changeVoters(ctx, remove)
 }
 
 // checkQuorum refuses the removal or demotion of a voter unless a majority of the remaining voters

@@ -69,11 +69,11 @@ func (n *Node) Call(ctx context.Context, id, method string, body []byte) ([]byte
 }
 
 // entryOf returns what this node knows about the node with that id.
-func (n *Node) entryOf(id string) entry {
-	if s, ok := n.raft.server(id); ok {
-		return n.raft.member(s)
+func (b *base) entryOf(id string) entry {
+	if s, ok := b.raft.server(id); ok {
+		return b.raft.member(s)
 	}
-	return n.book.get(id)
+	return b.book.get(id)
 }
 
 // unreachable returns the error for a node that has not received a request because of err.

@@ -121,7 +121,7 @@ func (b *base) pairing(recorded string, answers map[string]hello) (p pair.Pairin
 
 // mayPromote reports whether the non-voter e may get a vote: half of a pair follows the rules first.
 func (m *membership) mayPromote(e entry) bool {
-	p, _ := m.pairing(m.lease.pair.peerID(), nil)
+	p, _ := m.pairing(m.lease.pair.peerEntry().ID, nil)
 	return !e.Pair || e.Witness || p.MayPromote(e.ID)
 }
 

@@ -69,11 +69,11 @@ func (p *pairOwner) suspended(now time.Duration) bool {
 	return p.rules != nil && p.leaders().machine().Suspended(now)
 }
 
-// peerID returns the id of the node with which the rules are being followed, or "".
-func (p *pairOwner) peerID() string {
+// peerEntry returns the node with which the rules are being followed, or the zero value.
+func (p *pairOwner) peerEntry() entry {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.peer.ID
+	return p.peer
 }
 
 // releasing reports whether the rules must go on, because only they know that the fence may still be open.

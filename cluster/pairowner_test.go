@@ -126,7 +126,7 @@ func TestNoGrantWhileTheFenceIsOpen(t *testing.T) {
 
 func TestEndsOfServingAlone(t *testing.T) {
 	for want, end := range map[string]func(*half){
-		"alone/barred":  func(h *half) { h.p.setFitness(Fitness{Barred: true}.Bounded(), lease.WitnessClass, true) },
+		"alone/barred":  func(h *half) { h.p.setFitness(Fitness{Barred: true}.Bounded(), lease.WitnessClass, 0, true) },
 		"alone/stalled": func(h *half) { h.now += 2 * halfLease; h.run(1, nil) },
 		"alone/yielded": func(h *half) { h.run(halfLease+halfLease/6, &pair.Beacon{State: pair.Claiming, HearsGateway: true}) },
 	} {

@@ -112,6 +112,7 @@ func (m *membership) finishRecovery(ctx context.Context) {
 			err = errors.Join(err, m.change(ctx, func(r *raft.Raft) raft.IndexFuture { return r.RemoveServer(s.ID, 0, changeTimeout) }))
 		}
 	}
+	m.settling = settling{}
 	var rec record
 	if err == nil {
 		rec, err = m.identity.Update(func(r *record) error { r.Recovering = false; return nil })

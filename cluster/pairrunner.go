@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -208,8 +209,9 @@ func (p *pairOwner) decide(now time.Duration, gateway, hasTable, carrier bool) (
 		s.machine().Majority(now, s.majority)
 		s.machine().Promised(s.promised)
 	}
-	out.Beacon, out.Shares = p.rules.Tick(now, func(id slot.ID) (uint8, bool) {
-		return p.slots[id].class(hasTable, carrier), p.slots[id].backed(now)
+	out.Beacon, out.Shares = p.rules.Tick(now, func(id slot.ID) (class, rank uint8, backed bool) {
+		s := &p.slots[id]
+		return s.class(hasTable, carrier), uint8(min(max(s.rank, 0), math.MaxUint8)), s.backed(now)
 	})
 	for s := range p.inUse() {
 		out.Alone = out.Alone.With(s.id, s.machine().Until() != 0 && now >= s.majority)

@@ -25,6 +25,7 @@ type pairSlot struct {
 	promised time.Duration // the end of this node's promises to others
 	willing  bool          // this node is neither barred nor stopping
 	usable   bool          // see Group.Usable
+	rank     int           // see Group.Rank
 	told     int           // the damped class
 
 	tenure Tenure // the last one that the Holder was told of
@@ -63,6 +64,13 @@ func (p *pairSlot) ownPermit() time.Duration {
 		return 0
 	}
 	return min(p.permit, p.machine().Until())
+}
+
+// permits reports whether this node has a permit.
+func (p *pairSlot) permits(now time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return now < p.ownPermit()
 }
 
 // Release implements Holder. The permit ends only for a peer that is waiting for the lease.
@@ -134,12 +142,12 @@ func (p *pairSlot) setHolder(h Holder) {
 	}
 }
 
-// setFitness takes this node's fitness, the class that the other nodes are told, and whether there is something to serve.
-func (p *pairSlot) setFitness(f Fitness, told int, usable bool) {
+// setFitness takes this node's fitness, the class that the other nodes are told, and Group.Rank and Group.Usable.
+func (p *pairSlot) setFitness(f Fitness, told, rank int, usable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The class of a witness is that of a node that is barred, or stops.
-	p.willing, p.told, p.usable = f.Class != lease.WitnessClass, told, usable
+	p.willing, p.told, p.rank, p.usable = f.Class != lease.WitnessClass, told, rank, usable
 	if f.Barred && p.ownPermit() != 0 {
 		p.resign(Tenure{Fall: lease.Barred, Why: f.Why()})
 	}
@@ -186,7 +194,7 @@ func (p *pairSlot) alone(now time.Duration) bool { return now >= p.majority && n
 
 // class returns the class for the next beacon.
 func (p *pairSlot) class(hasTable, carrier bool) uint8 {
-	if serves := p.machine().Until() != 0; !p.willing || !carrier || !serves && !(hasTable && p.usable) {
+	if serves := p.machine().Until() != 0; !p.willing || !p.usable || !carrier || !serves && !hasTable {
 		return pair.NotReady
 	}
 	return uint8(min(p.told, lease.MaxClass))
@@ -205,6 +213,8 @@ func (p *pairSlot) extendPermit(now time.Duration, term uint64, aside string) {
 	case serves || before == 0 || now < p.majority:
 	case aside != "":
 		p.end(now, Tenure{Fall: lease.Yielded, Why: aside})
+	case !p.usable:
+		p.end(now, Tenure{Fall: lease.Given, Why: "the group has no address to serve"})
 	case m.Own().Class == pair.NotReady:
 		p.end(now, Tenure{Fall: lease.Yielded, Why: "no VIP interface has a carrier, or the agent is shutting down"})
 	case m.Own().HearsPeer && (m.Peer().State != pair.Standby || m.Peer().Class < m.Own().Class):

@@ -3,8 +3,10 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
@@ -16,6 +18,7 @@ type promiseKeeper struct {
 	*base
 	lease   *leaseRunner
 	changed notify.Ping // wakes run: leaseRunner.binding has changed
+	noted   notify.Ping // wakes run: groupRunner.note has changed
 }
 
 // recall passes the last run's record.Binding to the machine. Then it sets record.Promised to the longest
@@ -59,10 +62,10 @@ func (k *promiseKeeper) cover(length time.Duration) error {
 	return err
 }
 
-// run updates the record until ctx ends. Nothing waits for these writes: they only shorten the wait of
-// the next run.
+// run updates the record until ctx ends. No lease of the usual length waits for these writes: they
+// only shorten the wait of the next run.
 func (k *promiseKeeper) run(ctx context.Context) {
-	var formerEnded <-chan time.Time
+	var formerEnded, retry <-chan time.Time
 	if former := k.identity.Get().FormerPromised; former != 0 {
 		formerEnded = time.After(timing.Outlast(former))
 	}
@@ -72,6 +75,12 @@ func (k *promiseKeeper) run(ctx context.Context) {
 			return
 		case <-formerEnded:
 			k.shortenNextStart(func(r *record) { r.FormerPromised = 0 })
+		case <-retry:
+			k.noted.Send()
+		case <-k.noted:
+			if !k.storeNote() {
+				retry = time.After(reachedInterval)
+			}
 		case <-k.changed:
 			notify.Sleep(ctx, k.cfg.Profile.Interval()) // the new leader's first entry comes first
 			if b := k.newestBinding(); b != k.identity.Get().Binding && ctx.Err() == nil {
@@ -86,7 +95,10 @@ func (k *promiseKeeper) recordStop() {
 	if k.cfg.Profile.Stretch == 0 {
 		return
 	}
-	end := readLease(k.lease, func(m *lease.Machine) time.Duration { m.Close(); return m.Bound("") })
+	end := readLease(k.lease, func(m *lease.Machine) time.Duration {
+		m.Close()
+		return max(m.Bound(""), k.lease.groups.leases.BoundAll())
+	})
 	left, binding := max(end-k.cfg.Now(), k.cfg.Profile.Lease), k.newestBinding()
 	k.shortenNextStart(func(r *record) { r.Promised, r.FormerPromised, r.Binding = left, 0, binding })
 }
@@ -95,8 +107,25 @@ func (k *promiseKeeper) newestBinding() lease.Binding {
 	return readLease(k.lease, func(*lease.Machine) lease.Binding { return k.lease.binding })
 }
 
-func (k *promiseKeeper) shortenNextStart(change func(*record)) {
-	if _, err := k.identity.Update(func(r *record) error { change(r); return nil }); err != nil {
+// storeNote writes the newest note of the groups' machine, and reports whether that has succeeded.
+func (k *promiseKeeper) storeNote() bool {
+	g := k.lease.groups
+	note := readLease(k.lease, func(*lease.Machine) grouplease.Note { return g.note })
+	if !k.shortenNextStart(func(r *record) { r.GroupNote = note }) {
+		return false
+	}
+	g.step(func() {
+		if note.Lease == g.note.Lease && slices.Equal(note.Directors, g.note.Directors) {
+			g.leases.Stored()
+		}
+	})
+	return true
+}
+
+func (k *promiseKeeper) shortenNextStart(change func(*record)) (ok bool) {
+	_, err := k.identity.Update(func(r *record) error { change(r); return nil })
+	if err != nil {
 		k.log.Warn("the next start of this node may be delayed by leases that have already ended", "error", err)
 	}
+	return err == nil
 }

@@ -36,6 +36,11 @@ const (
 	methodProbeDisk = "probe-disk" // answered when a test write has succeeded
 	methodHears     = "hears"      // hearsRequest -> isolation.Report
 	methodCall      = "call"       // to the Config.Handler of the node
+
+	methodGroupLease  = "group-lease"  // groupMessage; to a voter
+	methodMoveGroup   = "move-group"   // moveRequest -> the heir's id; to the group's owner
+	methodYieldGroups = "yield-groups" // moveRequest; to a voter that is about to lose its vote
+	methodGiveVote    = "give-vote"    // moveRequest; to the leader
 )
 
 // unknownStream begins the refusal of a stream type that this release does not know. Callers running newer
@@ -158,7 +163,11 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return nil, n.lease.answerRelease(from.ID, request.Body)
 	case methodPoll:
 		return n.lease.answerPoll(from.ID, request.Body)
-	case methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace:
+	case methodGroupLease:
+		return nil, n.lease.groups.answerMessage(from.ID, request.Body)
+	case methodMoveGroup, methodYieldGroups:
+		return n.mover.answer(ctx, request.Method, request.Body)
+	case methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace, methodGiveVote:
 		return n.serveAsLeader(origin.With(ctx, origin.Origin{By: request.By, Reason: request.Reason}), request.Method, request.Body)
 	case methodProbeDisk:
 		return nil, n.disk.Works(ctx)
@@ -190,6 +199,8 @@ func (n *Node) serveAsLeader(ctx context.Context, method string, body []byte) ([
 		switch method {
 		case methodTransfer:
 			return n.leadership.transfer(ctx, string(body), by)
+		case methodGiveVote:
+			return nil, n.seating.answerGiveVote(ctx, body)
 		case methodRemove:
 			return nil, n.members.remove(ctx, string(body))
 		}

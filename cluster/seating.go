@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -22,10 +23,11 @@ type seating struct {
 
 	silent  map[string]time.Time // by id: when this leader first missed a member's answer
 	waiting time.Time            // since when a change that can wait has been due; zero: none is
+	swap    reseating            // the promotion whose demotion is still to come
 }
 
 // follow forgets what this node has observed as the leader.
-func (s *seating) follow() { s.silent, s.waiting = nil, time.Time{} }
+func (s *seating) follow() { s.silent, s.waiting, s.swap = nil, time.Time{}, reseating{} }
 
 // observe returns the members as the last round of hellos has found them.
 func (s *seating) observe() seats {
@@ -36,8 +38,10 @@ func (s *seating) observe() seats {
 		m.drained = !m.Witness && s.cfg.Drained != nil && s.cfg.Drained(m.Name)
 		if h, ok := answers[m.ID]; m.ID == s.id {
 			m.leads, m.answers, m.fitness, m.expect = true, true, s.fitness(), s.cfg.Expect
+			m.groups, _ = s.members.lease.groups.helloGroups()
 		} else if ok {
 			m.answers, m.fitness, m.expect = true, cmp.Or(h.Told, &h.Fitness).Bounded(), h.Expect
+			m.groups = h.Groups
 		} else {
 			silent[m.ID] = cmp.Or(s.silent[m.ID], now)
 			m.silent = now.Sub(silent[m.ID])
@@ -45,11 +49,13 @@ func (s *seating) observe() seats {
 		all = append(all, m)
 	}
 	s.silent = silent
+	all.weigh()
 	return all
 }
 
 // adjust makes the next change of the voters, if one is due.
 func (s *seating) adjust(ctx context.Context) {
+	settled := s.members.groupsSettled()
 	if s.members.refuseThird() != "" {
 		return
 	}
@@ -58,7 +64,9 @@ func (s *seating) adjust(ctx context.Context) {
 		next := all.next(s.cfg.lostAfter)
 		var err error
 		switch {
-		case s.waits(next):
+		case s.waits(next) || !settled:
+		case s.swap.promote.ID != "":
+			err = s.finishSwap(ctx)
 		case next.demote.ID != "":
 			err = s.demote(ctx, next.demote, next.why)
 		case next.promote.ID == "":
@@ -103,12 +111,28 @@ func (s *seating) giveVote(ctx context.Context, e entry, why string) error {
 	if !s.ready(ctx, e) {
 		return fmt.Errorf("%w: %s has not caught up yet", ErrRefused, e.Name)
 	}
+	if err := s.finishSwap(ctx); err != nil {
+		return err
+	}
 	if next := s.observe().next(s.cfg.lostAfter); next.demote.ID != "" {
 		if err := s.demote(ctx, next.demote, next.why); err != nil {
 			return err
 		}
 	}
 	return s.promote(ctx, e, why)
+}
+
+// answerGiveVote serves methodGiveVote.
+func (s *seating) answerGiveVote(ctx context.Context, body []byte) error {
+	var r moveRequest
+	if err := json.Unmarshal(body, &r); err != nil {
+		return err
+	}
+	server, e, err := s.raft.find(r.Target)
+	if err != nil || server.Suffrage == raft.Voter {
+		return err
+	}
+	return s.giveVote(ctx, e, r.Why)
 }
 
 // promote makes e a voter. If no seat is empty, another voter then gives up its vote, for the reason why.
@@ -130,7 +154,23 @@ func (s *seating) promote(ctx context.Context, e entry, why string) error {
 	if !full {
 		return nil
 	}
-	out := s.observe().yields(e.ID)
+	if s.swap = (reseating{promote: e, why: why}); !s.members.groupsSettled() {
+		return nil // adjust goes on
+	}
+	return s.finishSwap(ctx)
+}
+
+// finishSwap demotes a voter for the one that promote has added, if there is one.
+func (s *seating) finishSwap(ctx context.Context) error {
+	e, why := s.swap.promote, s.swap.why
+	if e.ID == "" {
+		return nil
+	}
+	all := s.observe()
+	if s.swap = (reseating{}); len(all.voters()) <= WantedVoters { // one has been removed meanwhile
+		return nil
+	}
+	out := all.yields(e.ID)
 	if err := s.demote(ctx, out.entry, why); err != nil {
 		return err
 	}
@@ -147,9 +187,7 @@ func (s *seating) demote(ctx context.Context, e entry, why string) error {
 	name := s.raft.name(e.ID)
 	err := s.members.checkQuorum(ctx, raft.ServerID(e.ID))
 	if err == nil {
-		err = s.members.changeVoters(ctx, func(r *raft.Raft) raft.IndexFuture {
-			return r.DemoteVoter(raft.ServerID(e.ID), 0, changeTimeout)
-		})
+		err = s.members.demote(ctx, e, name+" was losing its vote", false)
 	}
 	if err != nil {
 		return fmt.Errorf("demote %s: %w", name, err)

@@ -31,6 +31,10 @@ type seat struct {
 	behind       bool          // it has just been asked, and has not caught up
 	fitness      Fitness       // if it answers
 	expect       int           // its Config.Expect, if it answers
+
+	groups []helloGroup // if it answers
+	need   need         // set by weigh
+	needs  string       // the group for which it is first in line
 }
 
 // A reseating is the next change of the voters. The zero value changes nothing.
@@ -66,11 +70,11 @@ func (all seats) first() seat {
 }
 
 // yields returns the voter that can best do without its vote: a silent one, else a drained one, else the least fit
-// director. It is never the leader. It spares the member with the id in, which has just been promoted, if that answers.
+// director of those that the groups need least. It is never the leader. It spares the member with the id in, which has just been promoted, if that answers.
 func (all seats) yields(in string) seat {
 	return slices.MaxFunc(all.where(func(s seat) bool { return s.voter && !s.leads }), func(a, b seat) int {
 		return cmp.Or(trueFirst(a.answers, b.answers), cmp.Compare(a.silent, b.silent), trueFirst(a.ID == in, b.ID == in),
-			trueFirst(!a.drained, !b.drained), trueFirst(a.Witness, b.Witness), a.before(b), cmp.Compare(a.ID, b.ID))
+			trueFirst(!a.drained, !b.drained), cmp.Compare(b.need, a.need), trueFirst(a.Witness, b.Witness), a.before(b), cmp.Compare(a.ID, b.ID))
 	})
 }
 
@@ -125,6 +129,14 @@ func (all seats) next(patience time.Duration) reseating {
 	}
 	if in, out, ok := all.relief(spare, rivals); ok {
 		return reseating{promote: in.entry, why: out.Name + " is drained", wait: drainDelay}
+	}
+	// Only a voter can own a group. The vote must come from a member that is needed less, or it would go round in a circle.
+	least := all.yields("").need
+	if in := slices.MaxFunc(spare, func(a, b seat) int { return cmp.Or(cmp.Compare(a.need, b.need), cmp.Compare(b.ID, a.ID)) }); in.need > least {
+		return reseating{promote: in.entry, why: in.Name + " is first in line to own the group " + in.needs, wait: swapDelay}
+	}
+	if least != needNone {
+		return reseating{}
 	}
 	if inLine {
 		succession.wait = swapDelay

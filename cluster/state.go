@@ -128,6 +128,7 @@ func (n *Node) State() State {
 	} else if state.Pair.PeerAlone && !serves {
 		state.Active, state.ActiveName = state.Pair.Peer, state.Pair.PeerName
 	}
+	state.Groups = n.mover.states()
 	state.Raft = strings.ToLower(role.String())
 	if state.Raft == "shutdown" {
 		state.Raft = "stopped"

@@ -11,7 +11,7 @@ import (
 // Older releases skip them.
 //
 //	0 one bit for each of the slots 1 to 32, the lowest first, 4 bytes
-//	4 for each of these slots: the state, plus shareAlone, and the class, 1 byte each
+//	4 for each of these slots: the state, plus shareAlone, the class and the rank, 1 byte each
 const (
 	sharesSize = 4
 	shareAlone = 0x80
@@ -27,7 +27,7 @@ func appendShares(b []byte, m *Message) []byte {
 		if m.Alone.Has(id) {
 			state |= shareAlone
 		}
-		b = append(b, state, m.Shares.Of[id].Class)
+		b = append(b, state, m.Shares.Of[id].Class, m.Shares.Of[id].Rank)
 	}
 	return b
 }
@@ -39,11 +39,11 @@ func parseShares(b []byte, m *Message) bool {
 	}
 	m.Shares.Slots, b = slot.Set(binary.BigEndian.Uint32(b))<<1, b[sharesSize:]
 	for id := range m.Shares.Slots.All() {
-		if len(b) < 2 || pair.State(b[0]&^shareAlone) > pair.Serving {
+		if len(b) < 3 || pair.State(b[0]&^shareAlone) > pair.Serving {
 			return false
 		}
-		m.Shares.Of[id] = pair.Share{State: pair.State(b[0] &^ shareAlone), Class: b[1]}
-		m.Alone, b = m.Alone.With(id, b[0]&shareAlone != 0), b[2:]
+		m.Shares.Of[id] = pair.Share{State: pair.State(b[0] &^ shareAlone), Class: b[1], Rank: b[2]}
+		m.Alone, b = m.Alone.With(id, b[0]&shareAlone != 0), b[3:]
 	}
 	return true
 }

@@ -15,7 +15,7 @@ func withShares(ids ...slot.ID) packet {
 	p := sample
 	p.Details, p.Shares.Slots = sampleDetails, slot.Of(ids...)
 	for i, id := range ids {
-		if p.Shares.Of[id] = (pair.Share{State: pair.Claiming, Class: uint8(id)}); i == 0 {
+		if p.Shares.Of[id] = (pair.Share{State: pair.Claiming, Class: uint8(id), Rank: 7}); i == 0 {
 			p.Shares.Of[id].State, p.Alone = pair.Serving, p.Alone.With(id, true)
 		}
 	}
@@ -30,7 +30,7 @@ func TestSharesAreStable(t *testing.T) {
 		t.Errorf("without groups, something follows the details: %x", old)
 	}
 	rest, ok := bytes.CutPrefix(b[prefixSize+2:len(b)-tagSize], old[prefixSize+2:len(old)-tagSize])
-	if got := hex.EncodeToString(rest); !ok || got != "8000000182010120" {
+	if got := hex.EncodeToString(rest); !ok || got != "80000001820107012007" {
 		t.Errorf("%x adds %s to %x", b, got, old)
 	}
 	if got, err := c.decode(b); err != nil || got != shared {

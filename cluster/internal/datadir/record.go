@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
@@ -35,6 +36,8 @@ type Record struct {
 	FormerPromised time.Duration `json:"former_promised,omitempty"`
 	// Binding says to whom the long promises may have gone.
 	Binding lease.Binding `json:"binding,omitzero"`
+	// GroupNote says the same about the leases of groups.
+	GroupNote grouplease.Note `json:"group_note,omitzero"`
 	// BootstrapVote is this node's only vote for the bootstrap of a cluster.
 	BootstrapVote *BootstrapVote `json:"pledge,omitempty"`
 	// Servers is the cluster's first configuration. Only the bootstrap coordinator has it. The

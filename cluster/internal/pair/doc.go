@@ -19,7 +19,8 @@
 //  8. If both hear each other, serving beats claiming. Then prefer the one that was not cut off,
 //     the fitter, the lower id. A beaten owner shuts its fence at once. The winner begins or
 //     extends no permit while the loser still claims.
-//  9. Without a majority lease, yield to a fitter standby that hears you.
+//  9. Without a majority lease, yield to a fitter standby that hears you. Unless you serve, also yield
+//     to an equally fit one that the group prefers.
 //  10. Grant no lease while the fence may have your permit. A grant ends your claim.
 //  11. A leader whose peer serves transfers leadership to it. Package cluster does that.
 //  12. Announce the VIPs again when the peer is heard again or stops serving, and after every

@@ -14,10 +14,11 @@ const (
 
 // A Machine is one director's side of the rules. It is not safe for concurrent use.
 type Machine struct {
-	first   bool
-	without rule // set by tests only
-	leases  leases
-	gateway gateway
+	first     bool
+	outranked bool // the peer has a higher Share.Rank
+	without   rule // set by tests only
+	leases    leases
+	gateway   gateway
 
 	own, peer Beacon
 	until     time.Duration // the end of the permit

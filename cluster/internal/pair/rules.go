@@ -44,7 +44,8 @@ func (m *Machine) yields(backed bool) bool {
 	case !peer.HearsPeer && m.applies(hearerYields): // rule 5
 		return peer.State != Standby
 	case peer.State == Standby: // rule 9
-		return peer.Class < own.Class && !backed && m.applies(yieldToFitter)
+		preferred := m.outranked && peer.Class == own.Class && own.State != Serving
+		return (peer.Class < own.Class || preferred) && !backed && m.applies(yieldToFitter)
 	// The rest is rule 8.
 	case peer.State != own.State:
 		// An owner wins, but waits for the claim to end: the peer may hear only late beacons.

@@ -10,6 +10,7 @@ import (
 type Share struct {
 	State State
 	Class uint8
+	Rank  uint8 // between equally fit directors, the higher one comes before the lower id
 }
 
 // Shares has the Share of each slot but the default one, whose Share is in the Beacon.
@@ -33,6 +34,7 @@ func (s *Shares) in(b Beacon, id slot.ID) Beacon {
 type Slots struct {
 	used     slot.Set
 	machines [slot.Count]*Machine
+	peer     Shares // in its last beacon
 }
 
 // NewSlots returns Slots with m, which is new, for the default slot.
@@ -90,6 +92,9 @@ func (s *Slots) Meet(now time.Duration, from Sender, b Beacon, shares *Shares) R
 		for id := range s.used.All() {
 			s.machines[id].Hear(now, shares.in(b, id))
 		}
+		if first.peer.Number == b.Number {
+			s.peer = *shares
+		}
 	}
 	serves := false
 	s.each(func(m *Machine) { serves = serves || m.sideServes(now) })
@@ -99,10 +104,10 @@ func (s *Slots) Meet(now time.Duration, from Sender, b Beacon, shares *Shares) R
 }
 
 // Tick calls Machine.Tick for each slot, with the arguments that judge returns.
-func (s *Slots) Tick(now time.Duration, judge func(slot.ID) (class uint8, backed bool)) (b Beacon, shares Shares) {
+func (s *Slots) Tick(now time.Duration, judge func(slot.ID) (class, rank uint8, backed bool)) (b Beacon, shares Shares) {
 	first := s.machines[slot.Default]
 	for id := range s.used.All() {
-		class, backed := judge(id)
+		class, rank, backed := judge(id)
 		if id == slot.Default {
 			b = first.Tick(now, class, backed)
 			continue
@@ -110,8 +115,10 @@ func (s *Slots) Tick(now time.Duration, judge func(slot.ID) (class uint8, backed
 		if first.Contested(now) && first.PeerServes(now) && first.Until() == 0 { // the two tables may differ
 			class = NotReady
 		}
+		theirs := s.peer.Of[id].Rank
+		s.machines[id].first, s.machines[id].outranked = rank > theirs || rank == theirs && first.first, rank < theirs
 		if own := s.machines[id].Tick(now, class, backed); own.State != Standby || own.Class != NotReady {
-			shares.Slots, shares.Of[id] = shares.Slots.With(id, true), Share{own.State, own.Class}
+			shares.Slots, shares.Of[id] = shares.Slots.With(id, true), Share{own.State, own.Class, rank}
 		}
 	}
 	return b, shares

@@ -15,11 +15,12 @@ type slotted struct {
 	*Slots
 	self    Self
 	classes map[slot.ID]uint8
+	rank    uint8 // in all slots
 }
 
 func newSlotted(id, cluster, peer, partner string, classes map[slot.ID]uint8) *slotted {
 	details := Details{Run: twin.Run{ID: uint64(id[0])}, Peer: peer, Partner: partner, VIPs: NewVIPs([]string{"192.0.2.1"})}
-	return &slotted{NewSlots(New(slotsLease, id < peer, time.Hour, 0)), Self{Sender: Sender{ID: id, Cluster: cluster, Details: details}}, classes}
+	return &slotted{NewSlots(New(slotsLease, id < peer, time.Hour, 0)), Self{Sender: Sender{ID: id, Cluster: cluster, Details: details}}, classes, 0}
 }
 
 func (d *slotted) serves(now time.Duration) (ids slot.Set) {
@@ -40,11 +41,11 @@ func exchange(now *time.Duration, check func(), all ...*slotted) {
 			for id := range d.classes {
 				d.Of(id)
 			}
-			b, shares := d.Tick(*now, func(id slot.ID) (uint8, bool) {
+			b, shares := d.Tick(*now, func(id slot.ID) (uint8, uint8, bool) {
 				if class, ok := d.classes[id]; ok {
-					return class, false
+					return class, d.rank, false
 				}
-				return NotReady, false
+				return NotReady, d.rank, false
 			})
 			d.each(func(m *Machine) { m.Sent(*now) })
 			if d.Ask(*now) {
@@ -79,6 +80,10 @@ func TestEachSlotHasItsOwnOwner(t *testing.T) {
 	expect("a group that only one knows", slot.Of(0), slot.Of(1, 32))
 	a.classes[32] = 0
 	expect("the other learns of it", slot.Of(0), slot.Of(1, 32))
+	a.classes[2], b.classes[2], b.rank = 0, 0, 1
+	expect("a new group prefers the higher id", slot.Of(0), slot.Of(1, 2, 32))
+	delete(a.classes, 2)
+	delete(b.classes, 2)
 	delete(b.classes, 1)
 	expect("one is no longer ready", slot.Of(0, 1), slot.Of(32))
 	if exchange(&now, func() {}, b); b.serves(now) != slot.Of(0, 32) {

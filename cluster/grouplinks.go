@@ -1,0 +1,136 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+)
+
+// A groupLink carries asks and answers to one other node. Each is a datagram. Asks also go over TCP while the node's
+// datagrams bring no answer, and answers while its asks come that way.
+type groupLink struct {
+	waiting  time.Duration     // since when no datagram has answered an ask; 0: none is open
+	tcpUntil time.Duration     // until then answers go over TCP too
+	answer   grouplease.Answer // the newest one to the node
+	sending  int               // messages on their way over TCP; at most maxByTCP
+	queued   [2][]byte         // the newest ask and answer that wait for them
+}
+
+// link returns the link to a node. The caller must hold mu, as for all methods in this file but hear and answerMessage.
+func (g *groupRunner) link(id string) *groupLink {
+	k := g.links[id]
+	if k == nil {
+		for other, old := range g.links {
+			if _, member := g.raft.server(other); !member && old.sending == 0 {
+				delete(g.links, other)
+			}
+		}
+		k = &groupLink{}
+		g.links[id] = k
+	}
+	return k
+}
+
+// Ask implements grouplease.Node. The machine asks again after an interval without an answer.
+func (g *groupRunner) Ask(to string, a grouplease.Ask) {
+	k, now := g.link(to), g.now()
+	if k.waiting == 0 {
+		k.waiting = now
+	}
+	g.send(to, &groupMessage{kind: groupAsk, ask: a}, now-k.waiting >= g.cfg.Profile.Interval()*3/4)
+}
+
+// Answer implements grouplease.Node.
+func (g *groupRunner) Answer(to string, a grouplease.Answer) {
+	k := g.link(to)
+	k.answer = a
+	g.send(to, &groupMessage{kind: groupAnswer, answer: a}, g.now() < k.tcpUntil)
+}
+
+func (g *groupRunner) send(to string, m *groupMessage, byTCP bool) {
+	b, ok := m.append(g.encoded[:0])
+	if g.encoded = b; !ok || g.closed || g.datagram(to, b) && !byTCP {
+		return
+	}
+	k := g.link(to)
+	if k.queued[m.kind-groupAsk] = slices.Clone(b); k.sending < maxByTCP {
+		k.sending++
+		g.sending.Go(func() { g.sendQueued(to, k) })
+	}
+}
+
+// sendQueued sends k's messages over TCP until none is left. It takes mu.
+func (g *groupRunner) sendQueued(to string, k *groupLink) {
+	for {
+		g.mu.Lock()
+		queued := k.queued
+		done := g.closed || queued[0] == nil && queued[1] == nil
+		if k.queued = [2][]byte{}; done {
+			k.sending--
+		}
+		g.mu.Unlock()
+		if done {
+			return
+		}
+		ctx, cancel := context.WithTimeout(g.work, g.cfg.Profile.Patience(0))
+		for _, body := range queued {
+			if body != nil { // after an error, the next round repeats it
+				_, _ = g.requests.Do(ctx, to, g.raft.address(to), peer.Request{Method: methodGroupLease, Body: body})
+			}
+		}
+		cancel()
+	}
+}
+
+// hear handles a datagram. It does not block.
+func (g *groupRunner) hear(from string, datagram []byte) {
+	m, err := parseGroupMessage(datagram)
+	if _, member := g.raft.server(from); err != nil || !member {
+		return
+	}
+	if m.ask.Wants != 0 && m.ask.Length > g.identity.Get().Promised {
+		return // it is resent over TCP, and answerMessage writes to disk first
+	}
+	g.step(func() {
+		if m.kind == groupAnswer {
+			g.link(from).waiting = 0
+		}
+		g.handle(from, &m)
+	})
+}
+
+// answerMessage serves methodGroupLease.
+func (g *groupRunner) answerMessage(from string, body []byte) error {
+	m, err := parseGroupMessage(body)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	if m.ask.Wants != 0 {
+		if err := g.promises.cover(m.ask.Length); err != nil {
+			return err
+		}
+	}
+	g.step(func() {
+		if k := g.link(from); m.kind == groupAsk {
+			k.tcpUntil = g.now() + m.ask.Usual/2
+			if k.answer.Run == m.ask.Run && k.answer.Sent == m.ask.Sent { // the datagram has arrived, but its answer has not
+				g.Answer(from, k.answer)
+			}
+		}
+		g.handle(from, &m)
+	})
+	return nil
+}
+
+func (g *groupRunner) handle(from string, m *groupMessage) {
+	if m.kind == groupAsk {
+		g.heard = g.now()
+		g.leases.HandleAsk(from, m.ask)
+	} else {
+		g.leases.HandleAnswer(from, m.answer)
+	}
+}

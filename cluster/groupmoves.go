@@ -1,0 +1,240 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// A groupMover begins the planned moves of this node's groups: for a transfer, for a failback, and before it loses
+// its vote. The machine itself hands over to a fitter director, and before a stop.
+type groupMover struct {
+	*base
+	runner *groupRunner
+	// toLeader is forwarder.do.
+	toLeader func(ctx context.Context, method string, body []byte, repeatable bool) ([]byte, error)
+
+	pending atomic.Pointer[[slot.Count]Failback] // for Node.State; nil: none
+}
+
+// A moveRequest asks the owner of a group to hand it over. It also asks the leader to give the target a vote.
+type moveRequest struct {
+	Group  string `json:"group,omitempty"`
+	Target string `json:"target,omitempty"` // id; "": the best director
+	Why    string `json:"why"`
+}
+
+// moveTimeout bounds a move that has begun: the heir prepares, the owner leaves, and its lease may have to expire.
+func (b *base) moveTimeout() time.Duration {
+	return 3*b.cfg.Profile.Lease + max(b.cfg.Profile.Lease, b.cfg.Profile.Stretch) + 2*askTimeout
+}
+
+// findGroup returns this node's view of the group with that name. An error matches ErrNotFound.
+func (b *base) findGroup(name string) (Group, error) {
+	var names []string
+	for _, g := range b.listGroups() {
+		if g.Name == name {
+			return g, nil
+		}
+		names = append(names, g.Name)
+	}
+	return Group{}, groupNotFound{name, names}
+}
+
+// A groupNotFound matches ErrNotFound, whose text is about members.
+type groupNotFound struct {
+	name   string
+	others []string
+}
+
+func (e groupNotFound) Unwrap() error { return ErrNotFound }
+
+func (e groupNotFound) Error() string {
+	if len(e.others) == 0 {
+		return fmt.Sprintf("no group with one owner has the name %q; the table has none", e.name)
+	}
+	return fmt.Sprintf("no group with one owner has the name %q; the table has %s", e.name, strings.Join(e.others, ", "))
+}
+
+// answerMove serves methodMoveGroup, and returns the id of the heir. Errors match errAgain if this node is not the owner.
+func (m *groupMover) answerMove(ctx context.Context, r moveRequest) ([]byte, error) {
+	g, err := m.findGroup(r.Group)
+	if err != nil || m.runner.status(g.Slot).Phase != lease.Held {
+		return nil, fmt.Errorf("%w: %s does not have the lease", errAgain, m.cfg.Node)
+	}
+	if r.Target == "" {
+		if r.Target = m.best(g.Slot); r.Target == "" {
+			return nil, fmt.Errorf("%w: no other director that may serve it answers", ErrRefused)
+		}
+	}
+	if r.Target == m.id {
+		return []byte(m.id), nil
+	}
+	h, err := m.greet(ctx, m.entryOf(r.Target))
+	if err == nil {
+		err = checkHeir(h, g.Name, m.groupFitness(&g))
+	}
+	if err == nil {
+		err = m.give(ctx, g, h.entry, r.Why)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for s := m.runner.status(g.Slot); s.Heir == h.ID; s = m.runner.status(g.Slot) {
+		if !notify.Sleep(ctx, transferInterval) {
+			return nil, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
+		}
+	}
+	if m.runner.status(g.Slot).Phase == lease.Held {
+		return nil, fmt.Errorf("%w: %s did not ask for the lease in time, so %s keeps the group", ErrRefused, h.Name, m.cfg.Node)
+	}
+	return []byte(h.ID), nil
+}
+
+// best returns the id of the best other director that could take the group now, or "".
+func (m *groupMover) best(id slot.ID) string {
+	return readLease(m.runner.leaseRunner, func(*lease.Machine) string { return m.runner.leases.Best(id) })
+}
+
+// checkHeir refuses the director that has sent h unless it may take the group from an owner with that fitness.
+func checkHeir(h hello, group string, owner Fitness) error {
+	g, ok := h.group(group)
+	if !ok {
+		return fmt.Errorf("%w: %s has not caught up yet", ErrRefused, h.Name)
+	}
+	return checkFitness(h.Name, "the group's owner", g.Fitness.Bounded(), owner)
+}
+
+// give names e as the heir of a group, after the leader has given it a vote if it has none. Errors match errAgain if this
+// node is not the owner.
+func (m *groupMover) give(ctx context.Context, g Group, e entry, why string) error {
+	why = Fitness{Reasons: []string{why}}.Bounded().Why()
+	if s, _ := m.raft.server(e.ID); s.Suffrage != raft.Voter {
+		body, _ := json.Marshal(moveRequest{Target: e.ID, Why: fmt.Sprintf("%s is to own the group %s", e.Name, g.Name)}) // only strings
+		if _, err := m.toLeader(ctx, methodGiveVote, body, true); err != nil {
+			return fmt.Errorf("%s needs a vote first: %w", e.Name, err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.moveTimeout())
+	defer cancel()
+	for leases := m.runner.leases; ; {
+		var given, able bool
+		var phase lease.Phase
+		m.runner.step(func() {
+			word, fresh := leases.Heard(e.ID, g.Slot)
+			s := leases.Status(g.Slot)
+			able, phase = fresh && word.Able, s.Phase
+			given = s.Heir == e.ID || able && leases.Give(g.Slot, e.ID, why)
+		})
+		switch {
+		case given:
+			m.log.Info("handing a group over", "group", g.Name, "to", e.Name, "reason", why)
+			return nil
+		case phase == lease.Idle:
+			return fmt.Errorf("%w: %s no longer has the lease", errAgain, m.cfg.Node)
+		case notify.Sleep(ctx, pollInterval):
+		case able:
+			return fmt.Errorf("%w: another move of the group is under way; try again", ErrRefused)
+		default:
+			return fmt.Errorf("%w: %s cannot get a lease now, because a majority of the voters does not answer it", ErrRefused, e.Name)
+		}
+	}
+}
+
+// yield hands each of this node's groups to the best other director, and returns when their leases are released. Groups
+// that no other director can take stay, and the error names them. why is "" if the machine names the heirs by itself.
+func (m *groupMover) yield(ctx context.Context, why string) error {
+	ctx, cancel := context.WithTimeout(ctx, m.moveTimeout())
+	defer cancel()
+	moved := false
+	for leases := m.runner.leases; len(m.listGroups()) > 0; {
+		var kept []string
+		moving := false
+		m.runner.step(func() {
+			for _, g := range m.runner.list {
+				s := leases.Status(g.Slot)
+				if s.Phase == lease.Idle || s.Phase == lease.Preparing || s.Phase == lease.Requesting {
+					continue
+				}
+				kept = append(kept, g.Name)
+				heir := leases.Best(g.Slot)
+				if moving = moving || heir != "" || s.Heir != "" || s.Phase != lease.Held; heir != "" && why != "" {
+					leases.Give(g.Slot, heir, why)
+				}
+			}
+		})
+		if moving && notify.Sleep(ctx, transferInterval) {
+			moved = true
+			continue
+		}
+		if moved { // the heirs may need this node's vote, and a lost message is repeated
+			notify.Sleep(ctx, m.cfg.Profile.Interval()*3/2)
+		}
+		if len(kept) > 0 {
+			return fmt.Errorf("%w: no other director has taken the groups %s from %s", ErrRefused, strings.Join(kept, ", "), m.cfg.Node)
+		}
+		break
+	}
+	return nil
+}
+
+// askToYield makes the member e hand over its groups. A member that does not answer has none for long.
+func (m *groupMover) askToYield(ctx context.Context, e entry, why string) error {
+	if !m.requests.answers(ctx, e) {
+		return nil
+	}
+	_, err := m.request(ctx, e, methodYieldGroups, moveRequest{Why: why})
+	return err
+}
+
+// request sends r to the groupMover of e, which may be this node.
+func (m *groupMover) request(ctx context.Context, e entry, method string, r moveRequest) ([]byte, error) {
+	body, _ := json.Marshal(r) // only strings
+	if e.ID == m.id {
+		return m.answer(ctx, method, body)
+	}
+	return m.requests.Do(ctx, e.ID, e.Address, peer.Request{Method: method, Body: body})
+}
+
+// answer serves methodMoveGroup and methodYieldGroups.
+func (m *groupMover) answer(ctx context.Context, method string, body []byte) ([]byte, error) {
+	var r moveRequest
+	if err := json.Unmarshal(body, &r); err != nil {
+		return nil, err
+	}
+	if method == methodYieldGroups {
+		return nil, m.yield(ctx, r.Why)
+	}
+	return m.answerMove(ctx, r)
+}
+
+// states returns State.Groups.
+func (m *groupMover) states() []GroupState {
+	states, pending := m.runner.states(), m.pending.Load()
+	for i := range states {
+		if s := &states[i]; pending != nil && s.Owner == m.id {
+			s.Failback = pending[s.Slot]
+		}
+	}
+	return states
+}
+
+// state returns one of states.
+func (m *groupMover) state(group string) GroupState {
+	states := m.states()
+	if i := slices.IndexFunc(states, func(s GroupState) bool { return s.Name == group }); i >= 0 {
+		return states[i]
+	}
+	return GroupState{Name: group, Owner: m.ownerByHellos(group)}
+}

@@ -1,0 +1,206 @@
+package cluster
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// A groupRunner runs this node's grouplease.Machine, with the lock, the alarm and the goroutines of the leaseRunner. It
+// implements grouplease.Node.
+type groupRunner struct {
+	*leaseRunner
+	leases *grouplease.Machine
+	owners notify.Ping // wakes groupMover.run: an owner or the list has changed
+
+	list    []Group // the last result of Config.Groups
+	set     []grouplease.Group
+	setAt   time.Duration // when the machine was given that
+	stops   bool          // base.leaving at that time
+	touched bool          // the machine has been called since the last call of tend
+	views   [slot.Count]groupView
+	heard   time.Duration   // when another director's ask last arrived; 0: never
+	note    grouplease.Note // the newest one to store
+	links   map[string]*groupLink
+}
+
+// groupView is what others must be told of when it changes.
+type groupView struct {
+	owner           string
+	held, stretched bool
+}
+
+func newGroupRunner(l *leaseRunner, notBefore time.Duration) *groupRunner {
+	g := &groupRunner{leaseRunner: l, owners: notify.NewPing(), links: map[string]*groupLink{}}
+	g.leases = grouplease.New(grouplease.Config{
+		ID: l.id, Run: rand.Uint64(), Timing: l.cfg.Profile, Witness: l.cfg.Witness, NotBefore: notBefore, Note: l.identity.Get().GroupNote,
+		Now: l.now, Raft: leaseRaft{l.raft}, Node: g, Longest: l.raft.longestLease,
+	})
+	return g
+}
+
+// listGroups returns the result of Config.Groups.
+func (b *base) listGroups() []Group {
+	if b.cfg.Groups == nil || b.cfg.Profile.Lease == 0 {
+		return nil
+	}
+	return b.cfg.Groups()
+}
+
+// groupFitness returns this node's current fitness for a group.
+func (b *base) groupFitness(g *Group) Fitness {
+	if f, ok := b.unwilling(); ok && !g.Fitness.Barred {
+		return f
+	}
+	f := g.Fitness
+	f.Class = min(f.Class, lease.MaxClass)
+	return f.Bounded()
+}
+
+// judge passes the groups on, if they have changed or an interval has passed. The caller must hold mu.
+func (g *groupRunner) judge(list []Group) {
+	same, stops := len(list) == len(g.list) && (len(list) == 0 || &list[0] == &g.list[0]), g.leaving.Load()
+	if same && (len(list) == 0 || stops == g.stops && g.now()-g.setAt < g.cfg.Profile.Interval()) {
+		return
+	}
+	var gone slot.Set
+	for i := range g.list {
+		gone = gone.With(g.list[i].Slot, true)
+	}
+	g.set = make([]grouplease.Group, len(list))
+	for i := range list {
+		o := &list[i]
+		if !gone.Has(o.Slot) {
+			g.pair.slots[o.Slot].setHolder(o.Holder)
+		}
+		if i >= len(g.list) || o.Failback != g.list[i].Failback {
+			g.owners.Send()
+		}
+		gone = gone.With(o.Slot, false)
+		g.set[i] = grouplease.Group{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Fitness: g.groupFitness(o), Rank: o.Rank}
+	}
+	g.list, g.setAt, g.stops, g.touched = list, g.now(), stops, true
+	g.leases.Set(g.set)
+	for _, o := range g.set {
+		g.pair.slots[o.Slot].setFitness(o.Fitness, g.leases.Told(o.Slot).Expected().Class, o.Rank, o.Usable)
+	}
+	for id := range gone.All() {
+		g.pair.slots[id].setFitness(Fitness{}, lease.MaxClass, 0, false)
+	}
+}
+
+// advance calls Advance, unless there is nothing to do. The caller must hold mu.
+func (g *groupRunner) advance() {
+	if len(g.list) > 0 || g.leases.Next() != grouplease.Never {
+		g.touched = true
+		g.leases.Advance()
+	}
+}
+
+// step calls f, which may call the machine, with mu held. It does not block.
+func (g *groupRunner) step(f func()) {
+	g.carryOut(g.locked(func(m *lease.Machine) {
+		g.touched = true
+		f()
+		// After the last answer of a round, the alarm would go off before the next, and find nothing to do.
+		if next := g.next(); g.planned != 0 && next > g.planned {
+			g.plan(next)
+		}
+	}))
+}
+
+// tend tells the pair and others what the machine has changed. The caller must hold mu.
+func (g *groupRunner) tend() {
+	if !g.touched {
+		return
+	}
+	g.touched = false
+	var views [slot.Count]groupView
+	paired := g.raft.paired.Load()
+	for i := range g.list {
+		id := g.list[i].Slot
+		s := g.leases.Status(id)
+		views[id] = groupView{owner: s.Owner, held: s.Phase == lease.Held, stretched: s.Stretch.Length != 0}
+		if paired {
+			g.pair.slots[id].setPromised(g.leases.Bound(id))
+		}
+	}
+	if views != g.views {
+		g.views = views
+		g.owners.Send()
+		g.after = append(g.after, g.cfg.OnChange)
+	}
+}
+
+// status returns the machine's view of a slot.
+func (g *groupRunner) status(id slot.ID) grouplease.Status {
+	return readLease(g.leaseRunner, func(*lease.Machine) grouplease.Status { return g.leases.Status(id) })
+}
+
+// Store implements grouplease.Node.
+func (g *groupRunner) Store(note grouplease.Note) {
+	g.note = note
+	g.promises.noted.Send()
+}
+
+// Hold implements grouplease.Node.
+func (g *groupRunner) Hold(id slot.ID, until time.Duration) { g.pair.slots[id].Hold(until) }
+
+// Tenure implements grouplease.Node.
+func (g *groupRunner) Tenure(id slot.ID, t lease.Tenure) { g.pair.slots[id].Record(t) }
+
+// Permit implements grouplease.Node.
+func (g *groupRunner) Permit(id slot.ID) bool { return g.pair.slots[id].permits(g.now()) }
+
+// Gate implements grouplease.Node.
+func (g *groupRunner) Gate(id slot.ID, usual time.Duration, grant func() bool) (allowed bool) {
+	return g.pair.slots[id].gate(usual, func() (bool, time.Duration) {
+		ok := grant()
+		return ok, g.leases.Bound(id)
+	})
+}
+
+// Prepare implements grouplease.Node.
+func (g *groupRunner) Prepare(id slot.ID, limit time.Duration) {
+	g.spawn(func() {
+		g.prepare(&g.pair.slots[id], limit)
+		g.step(func() { g.leases.Prepared(id) })
+	})
+}
+
+// Leave implements grouplease.Node.
+func (g *groupRunner) Leave(id slot.ID, heir string, until time.Duration) {
+	left := until - g.now()
+	g.spawn(func() {
+		ctx, cancel := context.WithTimeout(g.work, left)
+		defer cancel()
+		g.pair.slots[id].Leave(ctx, heir)
+		g.step(func() { g.leases.Left(id) })
+	})
+}
+
+// Release implements grouplease.Node.
+func (g *groupRunner) Release(id slot.ID, heir string) {
+	g.spawn(func() {
+		err := g.pair.slots[id].Release(g.work, heir)
+		if err != nil && heir != "" {
+			g.log.Warn("cannot release the lease of a group early; it expires instead", "group", g.nameOf(id), "error", err)
+		}
+		g.step(func() { g.leases.Released(id, err) })
+	})
+}
+
+// nameOf returns the name of the group in a slot, or "".
+func (b *base) nameOf(id slot.ID) string {
+	for _, g := range b.listGroups() {
+		if g.Slot == id {
+			return g.Name
+		}
+	}
+	return ""
+}

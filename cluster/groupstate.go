@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+// A helloGroup is the part of a hello about one Group. Asks pass only between voters, and have no reasons.
+type helloGroup struct {
+	Slot    slot.ID `json:"slot"`
+	Name    string  `json:"name"`
+	Usable  bool    `json:"usable,omitempty"`
+	Owns    bool    `json:"owns,omitempty"` // the node has the lease, or a pair's permit
+	Rank    int     `json:"rank,omitempty"`
+	Fitness Fitness `json:"fitness,omitzero"`
+	// Told is like hello.Told, if that is worse than Fitness.
+	Told *Fitness `json:"told,omitempty"`
+}
+
+// told returns the fitness in which improvements come late.
+func (g helloGroup) told() Fitness {
+	f := g.Fitness
+	if g.Told != nil {
+		f.Class, f.Weights = g.Told.Class, g.Told.Weights
+	}
+	return f
+}
+
+// group returns what h says about the group with that name.
+func (h *hello) group(name string) (helloGroup, bool) {
+	if i := slices.IndexFunc(h.Groups, func(g helloGroup) bool { return g.Name == name }); i >= 0 {
+		return h.Groups[i], true
+	}
+	return helloGroup{}, false
+}
+
+// helloGroups returns hello.Groups, and whether a group has a failback.
+func (g *groupRunner) helloGroups() (groups []helloGroup, failback bool) {
+	list := g.listGroups()
+	if len(list) == 0 {
+		return nil, false
+	}
+	permits, now := g.pair.owners().serves, g.cfg.Now()
+	groups = make([]helloGroup, len(list))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i := range list {
+		o, h := &list[i], &groups[i]
+		*h = helloGroup{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Rank: o.Rank, Fitness: g.groupFitness(o)}
+		h.Owns = permits.Has(o.Slot) || now < g.leases.Status(o.Slot).Until
+		if told := g.leases.Told(o.Slot); h.Fitness.Fitter(told) {
+			h.Told = &Fitness{Class: told.Class, Weights: told.Weights}
+		}
+		failback = failback || o.Failback > 0
+	}
+	return groups, failback
+}
+
+// states returns State.Groups, without the failbacks.
+func (g *groupRunner) states() []GroupState {
+	list := g.listGroups()
+	if len(list) == 0 {
+		return nil
+	}
+	states := make([]GroupState, len(list))
+	g.mu.Lock()
+	for i := range list {
+		s := g.leases.Status(list[i].Slot)
+		states[i] = GroupState{Slot: list[i].Slot, Name: list[i].Name, Owner: s.Owner, Stretch: s.Stretch}
+	}
+	g.mu.Unlock()
+	_, votes := g.raft.otherVoters()
+	halves, peer, names := g.pair.owners(), g.pair.peerEntry(), map[string]string{"": ""}
+	if peer.ID != "" {
+		names[peer.ID] = peer.Name // after a recovery, it is no member
+	}
+	for i := range states {
+		s := &states[i]
+		switch s.PeerServes = halves.peerServes.Has(s.Slot); {
+		case halves.serves.Has(s.Slot):
+			s.Owner, s.Alone = g.id, halves.alone.Has(s.Slot)
+		case halves.peerAlone.Has(s.Slot) || s.PeerServes && s.Owner == "":
+			s.Owner, s.Alone = peer.ID, halves.peerAlone.Has(s.Slot)
+		case !votes:
+			s.Owner = g.ownerByHellos(s.Name)
+		}
+		if _, ok := names[s.Owner]; !ok {
+			names[s.Owner] = g.raft.name(s.Owner)
+		}
+		s.OwnerName = names[s.Owner]
+	}
+	return states
+}
+
+// ownerByHellos returns the id of the other node that owned the group in the last round of hellos, or "".
+func (b *base) ownerByHellos(group string) (owner string) {
+	for id, h := range b.book.lastAnswers() {
+		if g, _ := h.group(group); g.Owns {
+			owner = max(owner, id)
+		}
+	}
+	return owner
+}
+
+// exist reports whether any director may have the lease of a group. A witness may know of no group.
+func (g *groupRunner) exist() bool {
+	for _, h := range g.book.lastAnswers() {
+		if len(h.Groups) > 0 {
+			return true
+		}
+	}
+	heard := readLease(g.leaseRunner, func(*lease.Machine) time.Duration { return g.heard })
+	return len(g.listGroups()) > 0 || heard != 0 && g.cfg.Now()-heard < timing.MaxLease
+}

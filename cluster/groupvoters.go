@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+)
+
+// The leader does not know which voters back the lease of a group, so it leaves time between two changes of the voters.
+
+// A settling finds out since when the last change of the voters, and an entry of this leader's term, are committed.
+type settling struct {
+	term, index uint64        // the log has both up to index; 0: not known yet
+	since       time.Duration // 0: index is not committed yet
+}
+
+// groupsSettled reports whether the leases of groups allow a change of the voters. The leader loop calls it in each round.
+func (m *membership) groupsSettled() bool {
+	s, g := &m.settling, m.lease.groups
+	term, leads := m.raft.leading()
+	if s.term != term || !leads {
+		*s = settling{term: term}
+	}
+	if s.index == 0 && leads && (leaseRaft{m.raft}).LastTerm() == term {
+		s.index = m.raft.Load().LastIndex()
+	}
+	if committed, _, now := m.raft.indexes(); s.since == 0 && s.index != 0 && committed >= s.index && now == term {
+		s.since = m.cfg.Now()
+	}
+	return !g.exist() || s.since != 0 && readLease(m.lease, func(*lease.Machine) bool { return g.leases.Settled(s.since) })
+}
+
+// awaitGroups returns when groupsSettled. Errors match ErrRefused, or errAgain when this node does not lead.
+func (m *membership) awaitGroups(ctx context.Context) error {
+	for !m.groupsSettled() {
+		if !m.raft.isLeader() {
+			return errAgain
+		}
+		if !notify.Sleep(ctx, pollInterval) {
+			return errUnsettled
+		}
+	}
+	return nil
+}
+
+// demote takes the vote of e, which first hands over its groups for the reason why. If insists is false, it keeps its vote
+// unless it can.
+func (m *membership) demote(ctx context.Context, e entry, why string, insists bool) error {
+	if err := m.awaitGroups(ctx); err != nil {
+		return err
+	}
+	if m.lease.groups.exist() {
+		if err := m.mover.askToYield(ctx, e, why); err != nil && !insists {
+			return err
+		} else if err != nil {
+			m.log.Warn("a member loses its vote while it owns groups", "node", e.Name, "error", err)
+		}
+	}
+	return m.changeVoters(ctx, func(r *raft.Raft) raft.IndexFuture { return r.DemoteVoter(raft.ServerID(e.ID), 0, changeTimeout) })
+}
+
+// demoteFirst takes the vote of a member that is about to be removed, if there are groups. Raft tells a removed member
+// nothing, so it would go on granting their leases. done says that its removal now changes no voters.
+func (m *membership) demoteFirst(ctx context.Context, id raft.ServerID) (done bool, err error) {
+	s, ok := m.raft.server(string(id))
+	if !ok || !m.lease.groups.exist() {
+		return false, nil
+	}
+	e := m.raft.member(s)
+	if s.Suffrage == raft.Voter {
+		if err := m.demote(ctx, e, e.Name+" was being removed from the cluster", true); err != nil {
+			return false, fmt.Errorf("demote %s: %w", cmp.Or(e.Name, e.ID), err)
+		}
+	}
+	m.leadership.awaitLog(ctx, e)
+	return true, nil
+}
+
+// A need says how much the groups need a director to have a vote.
+type need int
+
+const (
+	needNone   need = iota
+	needInLine      // it is first in line for a group
+	needOwner       // it owns a group, or should take one over now
+)
+
+// before is the order in which directors should get a group.
+func (g helloGroup) before(o helloGroup) int {
+	a, b := g.told(), o.told()
+	a.Preference, b.Preference = 0, 0
+	return cmp.Or(a.CompareTried(b), cmp.Compare(o.Rank, g.Rank), cmp.Compare(o.Fitness.Preference, g.Fitness.Preference))
+}
+
+// weigh sets the need of each seat, by what the directors say about their groups.
+func (all seats) weigh() {
+	type runner struct {
+		*seat
+		helloGroup
+	}
+	byGroup := map[string][]runner{}
+	for i := range all {
+		for _, g := range all[i].groups {
+			if g.Owns || g.Usable && g.told().Class < lease.MaxClass {
+				byGroup[g.Name] = append(byGroup[g.Name], runner{&all[i], g})
+			}
+		}
+	}
+	for name, runners := range byGroup {
+		var owner *helloGroup
+		for _, r := range runners {
+			if r.Owns {
+				owner, r.seat.need = &r.helloGroup, needOwner
+			}
+		}
+		runners = slices.DeleteFunc(runners, func(r runner) bool { return r.Owns })
+		slices.SortFunc(runners, func(a, b runner) int {
+			return cmp.Or(a.helloGroup.before(b.helloGroup), trueFirst(a.voter, b.voter), cmp.Compare(a.ID, b.ID))
+		})
+		if len(runners) == 0 {
+			continue
+		}
+		first, need := runners[0], needInLine
+		switch {
+		case len(runners) > 1 && runners[1].voter && first.helloGroup.before(runners[1].helloGroup) == 0: // either will do
+			continue
+		case owner == nil || first.told().Helps(owner.Fitness):
+			need = needOwner
+		}
+		if need > first.need || need == first.need && name < first.needs {
+			first.seat.need, first.seat.needs = need, name
+		}
+	}
+}
