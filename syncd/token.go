@@ -2,6 +2,7 @@ package syncd
 
 import (
 	"encoding/binary"
+	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -13,6 +14,7 @@ const (
 	record4       = 36 // an IPv4 record without options
 
 	atClientPort = 10
+	atMark       = 16
 	atClient     = 24
 	atVirtual    = 28
 )
@@ -34,6 +36,14 @@ type Token struct {
 
 func (t Token) client() [4]byte {
 	return [4]byte{127, byte(t.Sender >> 8), byte(t.Sender), t.Number + 1}
+}
+
+// virtualOf returns the virtual address of a record of at least record4 bytes.
+func virtualOf(record []byte) netip.Addr {
+	if record[0] != 0 && len(record) >= atClient+2*16 {
+		return netip.AddrFrom16([16]byte(record[atClient+16:]))
+	}
+	return netip.AddrFrom4([4]byte(record[atVirtual:]))
 }
 
 // tokenOf returns the token of a record, if it is that of a nudge.
@@ -62,6 +72,12 @@ func (t Token) Message(syncID uint32) []byte {
 // WithoutNudges removes the records of nudges from a master daemon's message, in place. It returns what is left, nil
 // for no record, and the token of the last nudge. A message of version 0 stays as it is.
 func WithoutNudges(message []byte) (rest []byte, last Token, nudged bool) {
+	return WithoutEchoes(message, func(netip.Addr) bool { return false })
+}
+
+// WithoutEchoes is like WithoutNudges. It also removes the entries that this host has made as a real server, if elsewhere
+// reports that another director balances their virtual address. They would replace that director's originals.
+func WithoutEchoes(message []byte, elsewhere func(netip.Addr) bool) (rest []byte, last Token, nudged bool) {
 	if len(message) < messageHeader || message[0] != 0 || message[5] != 1 {
 		return message, last, false
 	}
@@ -75,6 +91,9 @@ func WithoutNudges(message []byte) (rest []byte, last Token, nudged bool) {
 		at += (size + 3) &^ 3
 		if t, ok := tokenOf(record); ok {
 			last, nudged = t, true
+			continue
+		}
+		if binary.BigEndian.Uint32(record[atMark:]) == ipvs.ForwardedMark && elsewhere(virtualOf(record)) {
 			continue
 		}
 		for ; end%4 != 0; end++ {

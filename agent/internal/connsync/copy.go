@@ -43,7 +43,7 @@ func (s *Sync) openConnections() {
 	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true) })
 	s.sender = livesync.NewSender(livesync.Config{
 		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed, Serves: func() bool { return s.role.Get().Serves },
-		Faults: func() []fault.Fault { return s.loop.Status().Warnings },
+		Faults: func() []fault.Fault { return s.loop.Status().Warnings }, Elsewhere: s.servedElsewhere,
 		Master: func() ipvs.Daemon { return s.daemon(ipvs.Master) }, Table: func() ipvs.Table { return s.replica.State().Table() },
 	})
 }

@@ -42,6 +42,12 @@ func (s *Sync) leases() (held slot.Set) {
 	return held
 }
 
+// servedElsewhere reports whether this host lacks the lease of a, and runs its master daemon only for groups with one owner.
+func (s *Sync) servedElsewhere(a netip.Addr) bool {
+	state := s.replica.State()
+	return state.Slots() != nil && s.role.Lease(state.Slots().Home(a)) <= boottime.Now()
+}
+
 // elsewhere returns the slots that another director owns.
 func (o owners) elsewhere() (all slot.Set) {
 	for _, owned := range o.others {

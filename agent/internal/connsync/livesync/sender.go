@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -23,13 +24,16 @@ type Node interface {
 
 // Config holds what a Sender needs. The functions must be quick.
 type Config struct {
-	Kernel  Kernel
-	Node    Node
-	Master  func() ipvs.Daemon // the running daemon, as the kernel lists it; zero = none
-	Table   func() ipvs.Table
-	Faults  func() []fault.Fault   // the warnings about this host's kernel
-	Serves  func() bool            // this director serves a group
-	Changed func() <-chan struct{} // returns a channel that is closed when Master, Table or Faults may have changed
+	Kernel Kernel
+	Node   Node
+	Master func() ipvs.Daemon // the running daemon, as the kernel lists it; zero = none
+	Table  func() ipvs.Table
+	Faults func() []fault.Fault // the warnings about this host's kernel
+	Serves func() bool          // this director serves a group
+	// Elsewhere reports whether another director owns a virtual address; see syncd.WithoutEchoes. It is only called if
+	// this one is a real server.
+	Elsewhere func(netip.Addr) bool
+	Changed   func() <-chan struct{} // returns a channel that is closed when Master, Table or Faults may have changed
 }
 
 // A Sender gets the records of this host's master daemon to the other directors. It is safe for concurrent use.

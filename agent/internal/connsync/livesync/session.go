@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"math/rand/v2"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -16,12 +17,13 @@ const nudgeEvery = 50 * time.Millisecond
 
 // A session is the work of a Sender for one master daemon.
 type session struct {
-	kernel Kernel
-	node   Node
-	serves func() bool
-	sender uint16        // in the tokens
-	urgent chan struct{} // asks for a probe at once
-	work   sync.WaitGroup
+	kernel    Kernel
+	node      Node
+	serves    func() bool
+	elsewhere func(netip.Addr) bool
+	sender    uint16        // in the tokens
+	urgent    chan struct{} // asks for a probe at once
+	work      sync.WaitGroup
 
 	// These belong to the goroutine that calls run.
 	nudger  Nudger // nil = not open
@@ -50,7 +52,8 @@ type capture struct {
 
 func newSession(c Config, o origin) *session {
 	return &session{
-		kernel: c.Kernel, node: c.Node, serves: c.Serves, origin: o, sender: uint16(rand.Uint32()), urgent: make(chan struct{}, 1), links: map[string]*link{},
+		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, origin: o,
+		sender: uint16(rand.Uint32()), urgent: make(chan struct{}, 1), links: map[string]*link{},
 	}
 }
 
@@ -219,7 +222,7 @@ func (s *session) forward(c Capture) error {
 		if err != nil {
 			return err
 		}
-		clients, token, nudged := syncd.WithoutNudges(message)
+		clients, token, nudged := syncd.WithoutEchoes(message, s.elsewhere)
 		renewed := nudged && token != last
 		if clients == nil && !renewed {
 			continue
