@@ -35,26 +35,41 @@ type mesh struct {
 // is out of touch with the leader, or whose agent did not run for maxGap, may have missed some, and starts over. Only the
 // goroutine that calls Poll may call Warm, at least every PollInterval while the table has groups.
 func (s *Sync) Warm(inTouch bool) (warm bool, waits string) {
-	m, now, table := &s.mesh, boottime.Now(), s.replica.State().Table()
 	if s.table == nil {
 		return true, ""
 	}
-	owned, needed := len(table.Anycast()) == 0, s.Needed(table)
-	if !needed || s.backup() != (ipvs.Daemon{}) {
+	table := s.replica.State().Table()
+	t := touch{leader: inTouch, anycast: len(table.Anycast()) > 0, needed: s.Needed(table), daemon: s.backup() != (ipvs.Daemon{})}
+	t.owners = !inTouch && s.hearsOwners()
+	return s.mesh.warm(boottime.Now(), t)
+}
+
+// A touch is what decides whether a director misses connections at the moment.
+type touch struct {
+	leader, owners bool // are heard
+	anycast        bool // the table has such groups
+	needed         bool // it has connections to sync
+	daemon         bool // the backup daemon runs
+}
+
+// warm implements Warm.
+func (m *mesh) warm(now time.Duration, t touch) (warm bool, waits string) {
+	if t.daemon || !t.needed {
 		m.received = now
 	}
-	if owned { // their leases need no leader, and neither do their records
-		inTouch = now-max(m.received, m.whole) <= maxGap && (!needed || inTouch || s.hearsOwners())
+	inTouch := t.leader
+	if !t.anycast { // groups with one owner need no leader, and neither do their records
+		inTouch = !t.needed || now-max(m.received, m.whole) <= maxGap && (t.leader || t.owners)
 	}
 	if !inTouch || now-m.touched > maxGap {
 		m.cold.Store(int64(now))
 		// The first groups get the owners that they prefer, and not those that finish a needless comparison first.
-		if inTouch && (!needed || now-m.whole <= maxGap) {
+		if inTouch && (!t.needed || now-m.whole <= maxGap) {
 			m.inherited = now
 		}
 	}
 	m.touched = now
-	if owned && int64(m.inherited) == m.cold.Load() {
+	if !t.anycast && int64(m.inherited) == m.cold.Load() {
 		return true, ""
 	}
 	if w := m.warmth.Load(); w != nil && int64(w.began) == m.cold.Load() {

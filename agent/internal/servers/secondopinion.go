@@ -120,10 +120,14 @@ func (c *Checker) reachFromAll(ctx context.Context, question []health.Target) (m
 		})
 	}
 	wg.Wait()
+	standbysAsk := c.replica.State().Slots() != nil
 	for i, trace := range own {
 		mine = append(mine, trace.Passing)
 		for _, theirs := range others {
 			theirs[i] = theirs[i] || trace.Presumed // such a target says nothing about either director
+			if trace.Missing && standbysAsk {       // nor does one whose source is a VIP of another director
+				theirs[i] = false
+			}
 		}
 	}
 	return mine, others
