@@ -46,21 +46,24 @@ func TestGroupsAreRefused(t *testing.T) {
 		many = append(many, fmt.Sprintf("g%d: {vips: [%s], everywhere: true}", i, long[i]))
 	}
 	for text, want := range map[string]string{
-		"[edge]":                     "groups: want a mapping such as {edge: {vips",
-		"{edge: }":                   "groups.edge: has no value; want a group such as",
-		"{edge: {vips: }}":           "groups.edge.vips: has no value; want a list of addresses",
-		"{edge: {everywhere: true}}": "groups.edge.vips: needs at least one address",
-		"{edge: {owner: d1}}":        "groups.edge.owner: unknown key; want one of vips, everywhere, serve, fallback",
-		"{edge: {serve: two}}":       `groups.edge.serve: "two" is not one of [all one]`,
+		"[edge]":                                 "groups: want a mapping such as {edge: {vips",
+		"{edge: }":                               "groups.edge: has no value; want a group such as",
+		"{edge: {vips: }}":                       "groups.edge.vips: has no value; want a list of addresses",
+		"{edge: {everywhere: true}}":             "groups.edge.vips: needs at least one address",
+		"{edge: {owner: d1}}":                    "groups.edge.owner: unknown key; want one of vips, everywhere, serve, fallback",
+		"{a: {vips: [10.9.0.1], serve: all}}":    "groups.a.serve: is for an anycast group",
+		"{a: {vips: [{label: x}]}}":              "groups.a.vips[0].address: is missing",
+		"{a: {vips: [10.9.0.1], failback: 30s}}": "t.yaml:2: groups.a.failback: needs prefer",
+		"{edge: {serve: two}}":                   `groups.edge.serve: "two" is not one of [all one]`,
 
-		"{edge: {vips: [192.0.2.6/24], everywhere: true}}":            "groups.edge.vips[0]: an anycast address has no subnet, network, label, routes or rules; write 192.0.2.6",
-		"{edge: {vips: [127.0.0.1], everywhere: true}}":               "groups.edge.vips[0]: address 127.0.0.1 is a loopback address",
-		"{Edge: {vips: [192.0.2.6], everywhere: true}}":               `"Edge" is not a name`,
-		"{default: {vips: [192.0.2.6], everywhere: true}}":            "the name default is reserved",
-		"{" + edge + ", z: {vips: [192.0.2.6], everywhere: true}}":    "groups.z.vips[0]: duplicate: 192.0.2.6 is also in group edge",
-		"{" + edge + "}\nvips: [{address: 192.0.2.6/24}]":             "t.yaml:3: vips[0].address: 192.0.2.6 is also in group edge",
-		"{" + strings.Join(many, ", ") + "}":                          "257 groups, the limit is 256",
-		"{a: {vips: [" + strings.Join(long, ", ") + "], serve: all}}": "1025 addresses in all groups, the limit is 1024",
+		"{edge: {vips: [192.0.2.6/24], everywhere: true}}":         "groups.edge.vips[0]: an anycast address has no subnet, network, label, routes or rules; write 192.0.2.6",
+		"{edge: {vips: [127.0.0.1], everywhere: true}}":            "groups.edge.vips[0]: address 127.0.0.1 is a loopback address",
+		"{Edge: {vips: [192.0.2.6], everywhere: true}}":            `"Edge" is not a name`,
+		"{default: {vips: [192.0.2.6], everywhere: true}}":         "the name default is reserved",
+		"{" + edge + ", z: {vips: [192.0.2.6], everywhere: true}}": "groups.z.vips[0]: duplicate: 192.0.2.6 is also in group edge",
+		"{" + edge + "}\nvips: [{address: 192.0.2.6/24}]":          "t.yaml:3: vips[0].address: 192.0.2.6 is also in group edge",
+		"{" + strings.Join(many, ", ") + "}":                       "257 groups, the limit is 256",
+		"{a: {vips: [" + strings.Join(long, ", ") + "]}}":          "1025 addresses in all groups, the limit is 1024",
 	} {
 		if _, err := ParseTable([]byte("services: []\ngroups: "+text), "t.yaml"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.80s: got %.300v, want %s", text, err, want)

@@ -238,7 +238,7 @@ func (l language) explore(t *testing.T, path, file string) (places int) {
 	if !strings.Contains(refusal("[x]"), ", not a list") {
 		places += l.explore(t, path+"[0]", with("[@]"))
 	}
-	sibling := siblings[path]
+	sibling := siblings[strings.TrimPrefix(path, "groups.x.")]
 	reasons := refusal("{zzz: x}")
 	if keys := offeredKeys.FindStringSubmatch(reasons); keys != nil {
 		if accepts("{zzz: x, " + sibling + "}") {

@@ -22,7 +22,7 @@ func digestFromScratch(s State) Digest { return new(digester).of(s) }
 // TestDigestsNeverChange pins the digests that other releases compute for the same states.
 func TestDigestsNeverChange(t *testing.T) {
 	var have bytes.Buffer
-	for _, name := range []string{"v1", "v1-directors", "v1-health", "v1-history", "v1-stage", "v1-tokens", "v1-vips"} {
+	for _, name := range []string{"v1", "v1-directors", "v1-health", "v1-history", "v1-stage", "v1-tokens", "v1-vips", "v1-slots"} {
 		data, err := os.ReadFile("testdata/snapshot-" + name + ".jsonl")
 		if err != nil {
 			t.Fatal(err)
