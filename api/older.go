@@ -139,6 +139,12 @@ func explainOlder(err error) error {
 	if strings.Contains(err.Error(), `unknown field "groups"`) {
 		return NewProblem(Refused, "nothing was changed: this change uses groups, but the agent runs an older release; upgrade every member")
 	}
+	// The release that has only anycast groups has no code for these errors.
+	for _, text := range []string{"only anycast groups are supported", `unknown field "prefer"`, "groupDocument.vips of type netip.Addr"} {
+		if strings.Contains(err.Error(), text) {
+			return NewProblem(Refused, "nothing was changed: this change uses groups with one owner, but the agent runs an older release; upgrade every member")
+		}
+	}
 	return err
 }
 

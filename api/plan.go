@@ -107,6 +107,8 @@ func (c *Client) Plan(ctx context.Context, p Proposal) (plan Plan, err error) {
 	_, err = c.do(ctx, http.MethodPost, path, nil, p, &plan)
 	if KindOf(err) == Unknown { // a plan has no outcome
 		err = NewProblem(Timeout, err.Error())
+	} else if err != nil {
+		err = explainOlder(err)
 	}
 	return plan, err
 }
