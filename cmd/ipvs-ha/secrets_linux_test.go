@@ -79,11 +79,11 @@ var harmlessKeys = regexp.MustCompile(`^(` + strings.Join([]string{
 	`node|data_dir|sync\.(interface|group6?)|api\.(certificate|key|listen|metrics|socket)|cluster\.(address|join|name)`,
 	`checks\.(ca|socket|sources|certificates\.NAME\.(certificate|key))|vip\.(allow|interface|networks)`,
 	`hooks\.((groups\.NAME\.)?keepalived_arguments|servers\.server|fifos\.(path|instances\.(follows|group|name)))|mail\.(ca|from|helo|server|to|user)`,
-	`track\.(file|gateway|interface|process|status|tcp|unit)`,
+	`track\.(file|gateway|groups|interface|process|status|tcp|unit)`,
 	`checks\.NAME\.(address|network|source|dns\.(name|type)|exec\.run|grpc\.(host|service)|http\.(md5|method|status)|smtp\.helo)`,
-	`checks\.NAME\.(grpc\.|http\.)?tls\.(alpn|ca|cert|server_name)|groups\.NAME\.vips`,
+	`checks\.NAME\.(grpc\.|http\.)?tls\.(alpn|ca|cert|server_name)|groups\.NAME\.prefer`,
 	`services\.(destinations\.)?(checks|comment|name)|services\.(destinations(\.address)?|persistence\.(engine|netmask))`,
-	`vips(\.(address|label|network|routes\.(source|to|via)|rules\.(from|to)))?`,
+	`(groups\.NAME\.)?vips(\.(address|label|network|routes\.(source|to|via)|rules\.(from|to)))?`,
 }, "|") + `)$`)
 
 // TestEveryKeyIsClassified makes whoever adds a key decide whether TestNoSecretInAnyOutput must plant a secret in it.
