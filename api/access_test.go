@@ -112,6 +112,7 @@ func TestEveryRouteNeedsItsRole(t *testing.T) {
 		"POST /v1/probe":                       "anna",
 		"PATCH /v1/members/{node}":             "anna",
 		"POST /v1/transfer":                    "anna",
+		"POST /v1/groups/{group}/transfer":     "anna",
 		"POST /v1/turn":                        "anna",
 		"POST /v1/reload":                      "anna",
 		"POST /v1/reconcile":                   "anna",

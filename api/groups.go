@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -64,11 +65,14 @@ func (n NodeStatus) Group(name string) GroupStatus {
 }
 
 // For returns n as if the named group, which has one owner or is DefaultGroup, were the only one: State, Serving,
-// Eligible, Obstacles, Primary, Fence, VIPCount, Stretch, Track and Faults are those for that group. VIPs still lists
-// the addresses of all groups. A director that does not report the group is a standby that is not eligible.
+// Eligible, Obstacles, Primary, Fence, VIPCount, Stretch, Track and Faults are those for that group. VIPs lists the
+// addresses of all groups, or none if that list is cut short. A director that does not report the group is a standby that is not eligible.
 func (n NodeStatus) For(group string) NodeStatus {
-	n.Track = slices.DeleteFunc(slices.Clone(n.Track), func(t Tracked) bool { return !t.Groups.IsZero() && !t.Groups.Has(group) })
+	n.Track = slices.DeleteFunc(slices.Clone(n.Track), func(t Tracked) bool { return !t.Concerns(group) })
 	n.Faults = slices.DeleteFunc(slices.Clone(n.Faults), func(f Fault) bool { return !f.Concerns(group) })
+	if n.VIPCount > len(n.VIPs) && slices.ContainsFunc(n.Groups, func(g GroupStatus) bool { return g.OneOwner }) {
+		n.VIPs = nil
+	}
 	if group == DefaultGroup {
 		for _, g := range n.Groups {
 			if g.Share != nil {
@@ -88,6 +92,17 @@ func (n NodeStatus) For(group string) NodeStatus {
 		n.State = StateActive
 	}
 	return n
+}
+
+// Concerns reports whether t counts for the named group.
+func (t Tracked) Concerns(group string) bool { return t.Groups.IsZero() || t.Groups.Has(group) }
+
+// GroupsText names some groups in a few words, such as "groups a, b".
+func GroupsText(names []string) string {
+	if len(names) == 1 {
+		return "group " + names[0]
+	}
+	return "groups " + shorten.Sentence(names, headlineGroups, shorten.Of)
 }
 
 // OwnedGroups returns the names of the groups with one owner that n serves.
@@ -129,6 +144,19 @@ type GroupSummary struct {
 	Waiting []netip.Addr `json:"waiting,omitempty"` // those of VIPs that nobody serves, because they are changing groups
 }
 
+// Owner returns the serving director of a group with one owner or of DefaultGroup, or nil.
+func (s Status) Owner(group string) *Serving {
+	if group == DefaultGroup {
+		return s.Serving
+	}
+	for _, g := range s.Groups {
+		if g.Name == group {
+			return g.Owner
+		}
+	}
+	return nil
+}
+
 // MaxGroupVIPs is the maximum number of addresses in a GroupSummary.
 const MaxGroupVIPs = 100
 
@@ -137,9 +165,11 @@ const headlineGroups = 3
 
 // groupsHeadline says which directors carry the groups. It leaves out those that nobody announces: they are outages.
 func (s Status) groupsHeadline() string {
-	var weak, parts []string
+	var weak []string
+	parts := s.ownersHeadline()
 	for _, g := range s.Groups {
 		switch directors := len(g.Serving) + len(g.Reserve) + len(g.Withdrawn) + len(g.Unknown); {
+		case g.OneOwner:
 		case len(g.Serving) == 1:
 			parts = append(parts, fmt.Sprintf("%s serves group %s", g.Serving[0], g.Name))
 		case len(g.Serving) > 1:
@@ -150,4 +180,55 @@ func (s Status) groupsHeadline() string {
 	}
 	parts = append(weak, parts...)
 	return shorten.List(parts[:min(len(parts), headlineGroups)], len(parts), "; ")
+}
+
+// ownersHeadline says for each director which groups with one owner it has.
+func (s Status) ownersHeadline() (parts []string) {
+	owned := map[string][]string{} // by the beginning of the part
+	for _, g := range s.Groups {
+		if g.Owner == nil {
+			continue
+		}
+		verb := " serves"
+		if len(g.Serving) == 0 { // it sent no report
+			verb = " may serve"
+		} else if g.Owner.Alone {
+			verb = " alone serves"
+		}
+		owned[g.Owner.Node+verb] = append(owned[g.Owner.Node+verb], g.Name)
+	}
+	for _, who := range slices.Sorted(maps.Keys(owned)) {
+		what := GroupsText(owned[who])
+		if len(owned[who]) > headlineGroups {
+			what = fmt.Sprint(len(owned[who]), " groups")
+		}
+		parts = append(parts, who+" "+what)
+	}
+	return parts
+}
+
+// Outages returns a line for each outage. Groups with one owner share a line if their outages have the same cause.
+func (s Status) Outages() (lines []string) {
+	var first []Fault
+	likewise := map[int][]string{}
+	for _, f := range s.Faults {
+		owned := func(f Fault) bool { return f.Group != "" && f.Groups.Has(f.Group) && !f.Address.IsValid() }
+		i := slices.IndexFunc(first, func(o Fault) bool {
+			return owned(f) && owned(o) && o.Code == f.Code && o.Reason == f.Reason && o.Remedy == f.Remedy
+		})
+		switch {
+		case f.Severity != Outage:
+		case i < 0:
+			first = append(first, f)
+		default:
+			likewise[i] = append(likewise[i], f.Group)
+		}
+	}
+	for i, f := range first {
+		if names := likewise[i]; len(names) > 0 {
+			f.Impact += " (likewise " + GroupsText(names) + ")"
+		}
+		lines = append(lines, s.OutageLine(f))
+	}
+	return lines
 }

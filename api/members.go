@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func (rs *resources) getMembers(w http.ResponseWriter, r *http.Request) error {
@@ -137,8 +139,36 @@ func (c *Client) Configure(ctx context.Context, node string, s MemberSettings) (
 }
 
 func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error {
-	to := r.URL.Query().Get("to")
-	return act(rs.agent, w, r, EventTransferred, "transferred leadership to "+cmp.Or(to, "the next director"), func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
+	to, group := r.URL.Query().Get("to"), cmp.Or(r.PathValue("group"), DefaultGroup)
+	if r.URL.Query().Has("group") { // an older agent would ignore it, and move the default group
+		return NewProblem(Malformed, "group is no parameter: use POST /v1/groups/GROUP/transfer")
+	}
+	heir := cmp.Or(to, "the next director")
+	if group == DefaultGroup {
+		return act(rs.agent, w, r, EventTransferred, "transferred leadership to "+heir, func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
+	}
+	agent, ok := rs.agent.(GroupTransferrer)
+	if !ok {
+		return NewProblem(Refused, "this agent cannot move groups")
+	}
+	op := operation{kind: EventTransferred, did: "transferred group " + group + " to " + heir, groups: []string{group}}
+	return done(w, perform(rs.agent, r, op, func(ctx context.Context) (bool, error) { return true, agent.TransferGroup(ctx, group, to) }))
+}
+
+// TransferGroup implements GroupTransferrer. For DefaultGroup it is Transfer.
+func (c *Client) TransferGroup(ctx context.Context, group, node string) error {
+	if group == DefaultGroup {
+		return c.Transfer(ctx, node)
+	}
+	if err := ipvs.CheckGroupName(group); err != nil {
+		return NewProblem(Malformed, "group: "+err.Error())
+	}
+	escaped := strings.ReplaceAll(group, ".", "%2E") // the name ".." would lead to /v1/transfer
+	err := c.act(ctx, http.MethodPost, "/v1/groups/"+escaped+"/transfer?to="+url.QueryEscape(node))
+	if err != nil && KindOf(err) == NotFound && strings.Contains(err.Error(), "there is no POST /v1/groups/") { // as every older release says
+		return NewProblem(Refused, "nothing was moved: the agent runs an older release, which has no groups with one owner; upgrade every member")
+	}
+	return err
 }
 
 // Transfer makes node the leader, by name or id. An empty node selects the best other director.

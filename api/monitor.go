@@ -33,6 +33,13 @@ type Monitor interface {
 	Active() bool
 }
 
+// GroupMonitor is a Monitor that reports on groups.
+type GroupMonitor interface {
+	// ServesGroup reports whether this node serves a group other than DefaultGroup. exists is false if its table has no
+	// such group.
+	ServesGroup(name string) (serves, exists bool)
+}
+
 // A Scope is a part of the metrics.
 type Scope string
 
@@ -230,8 +237,18 @@ func (m *monitoring) getReady(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (m *monitoring) getActive(w http.ResponseWriter, _ *http.Request) error {
-	if m.agent.Active() {
+func (m *monitoring) getActive(w http.ResponseWriter, r *http.Request) error {
+	var serves, exists bool
+	query := r.URL.Query()
+	if group := query.Get("group"); !query.Has("group") || group == DefaultGroup {
+		serves, exists = m.agent.Active(), true
+	} else if agent, ok := m.agent.(GroupMonitor); ok {
+		serves, exists = agent.ServesGroup(group)
+	}
+	if !exists {
+		return NewProblem(NotFound, fmt.Sprintf("the table has no group %q", query.Get("group")))
+	}
+	if serves {
 		writeText(w, true, "active\n")
 	} else {
 		writeText(w, false, "not active\n")

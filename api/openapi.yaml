@@ -488,6 +488,20 @@ paths:
       responses:
         "204": {description: "Done."}
         default: {$ref: "#/components/responses/problem"}
+  /v1/groups/{group}/transfer:
+    post:
+      operationId: transferGroup
+      summary: Make another director the owner of a group
+      description: For the group default, it is the same as /v1/transfer. An anycast group is refused.
+      parameters:
+        - {name: group, in: path, required: true, description: "Name of a group with one owner.", schema: {type: string}}
+        - {name: to, in: query, description: "Name or id of the node. The default is the best other director.", schema: {type: string}}
+        - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/by"}
+        - {$ref: "#/components/parameters/timeout"}
+      responses:
+        "204": {description: "Done."}
+        default: {$ref: "#/components/responses/problem"}
   /v1/reconcile:
     post:
       operationId: reconcile
@@ -665,10 +679,13 @@ paths:
     get:
       operationId: getActive
       summary: Is this node the active director?
-      description: At most one node of a cluster answers with status 200.
+      description: At most one node of a cluster answers with status 200, except for an anycast group.
+      parameters:
+        - {name: group, in: query, description: "Ask whether this node serves that group instead. A group that the table does not have is not found.", schema: {type: string}}
       responses:
         "200": {$ref: "#/components/responses/yes"}
         "503": {$ref: "#/components/responses/no"}
+        default: {$ref: "#/components/responses/problem"}
 components:
   parameters:
     force: {name: force, in: query, description: "Make the change in spite of a warning that blocks it.", schema: {type: boolean}}

@@ -60,8 +60,9 @@ func originQuery(ctx context.Context, method, path string) (query string) {
 
 // An operation is a request that leaves an event.
 type operation struct {
-	kind, did  string // did follows the caller's name: "drained d1"
-	by, reason string // from the body of the request; empty: from its query
+	kind, did  string   // did follows the caller's name: "drained d1"
+	by, reason string   // from the body of the request; empty: from its query
+	groups     []string // with one owner
 }
 
 // maxClaim is the length in bytes of the longest name that a caller may claim.
@@ -90,7 +91,7 @@ func perform(agent Agent, r *http.Request, op operation, do func(context.Context
 		return err
 	}
 	if recorder, ok := agent.(Recorder); ok {
-		recorder.Record(Event{Time: began, Kind: op.kind, By: o.By, Reason: o.Reason, Cause: o.Did(text.Escape(op.did))})
+		recorder.Record(Event{Time: began, Kind: op.kind, Groups: op.groups, OneOwner: op.groups != nil, By: o.By, Reason: o.Reason, Cause: o.Did(text.Escape(op.did))})
 	}
 	return err
 }

@@ -53,6 +53,7 @@ func (rs *resources) routes() map[string]route {
 		"GET /v1/drains/connections":           {read, rs.getConnections},
 		"GET /v1/why":                          {read, rs.getWhy},
 		"POST /v1/transfer":                    {operate, rs.postTransfer},
+		"POST /v1/groups/{group}/transfer":     {operate, rs.postTransfer},
 		"POST /v1/reconcile":                   {operate, rs.postReconcile},
 		"POST /v1/reload":                      {operate, postReload(rs.agent)},
 		postTurn:                               {operate, holdTurn(rs.agent)},

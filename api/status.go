@@ -55,6 +55,9 @@ func (f Fault) Concerns(group string) bool { return f.Groups.IsZero() || f.Group
 
 // Cause returns nodes, object and message as one line.
 func (f Fault) Cause() string {
+	if !f.Groups.IsZero() && f.Group == "" {
+		f.Message += " (for " + GroupsText(f.Groups.List()) + ")"
+	}
 	parts := []string{f.Message}
 	if f.Object != "" {
 		parts = []string{f.Object, f.Message}
@@ -87,8 +90,8 @@ type Serving struct {
 // Headline returns the Judgement in one line. In an outage, the line gives the cause and the remedy. Otherwise it names
 // the serving director, says how long it has been serving and why, and which directors serve the groups.
 func (s Status) Headline() string {
-	if outage := s.Outage(); outage != nil {
-		return s.OutageLine(*outage)
+	if s.Outage() != nil {
+		return s.Outages()[0]
 	}
 	switch j := s.Judgement; {
 	case j == nil || j.Title == "":
@@ -118,6 +121,7 @@ func (s Status) OutageLine(f Fault) string {
 		if f.Reason != "" {
 			f.Nodes, f.Object, f.Message = nil, "", f.Reason
 		}
+		f.Groups = ipvs.GroupNames{} // the impact names them
 		return fmt.Sprintf("%s: %s: %s", s.Cluster, f.Impact, f)
 	}
 	// An older agent sends no impact.

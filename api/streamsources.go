@@ -51,6 +51,10 @@ func (s *streams) statusSource() func(context.Context) []message {
 		}
 		m := newMessage("status", status)
 		status.Serving = status.Serving.withoutAge()
+		status.Groups = slices.Clone(status.Groups)
+		for i, g := range status.Groups {
+			status.Groups[i].Owner = g.Owner.withoutAge()
+		}
 		for i := range status.Nodes {
 			n := &status.Nodes[i]
 			n.Serving, n.SyncPaths = n.Serving.withoutAge(), coarse(n.SyncPaths)
@@ -84,6 +88,10 @@ func coarseGroups(groups []GroupStatus) []GroupStatus {
 	list := slices.Clone(groups)
 	for i := range list {
 		g := &list[i]
+		if g.Share != nil {
+			share := *g.Share
+			share.Serving, g.Share = share.Serving.withoutAge(), &share
+		}
 		if g.Seconds = 0; g.Traffic != nil {
 			rate, step := g.Traffic.PacketsPerSecond, uint64(1)
 			for rate/step >= 10 {

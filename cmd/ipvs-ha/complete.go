@@ -29,6 +29,7 @@ var sources = map[string]completer{
 	"DESTINATION":  completeDestinations,
 	"ADDRESS:PORT": completeDestinations,
 	"VIP":          completeVIPs,
+	"OWNED":        completeOwned,
 	"NODE":         completeNodes,
 	"CHECK":        completeChecks,
 	"CHECKS":       completeChecks,

@@ -38,8 +38,8 @@ func drainCommand(o *options) *cobra.Command {
 		Short: "Move the active role away from a director, for maintenance",
 		Long: `Move the active role away from a director, for maintenance, and wait until another
 director is active. NODE stays drained until undrain, even if it restarts. A drained
-director is active only while no other director is eligible. It serves no group of anycast
-addresses: the command waits until others serve them.
+director is active, or owns a group, only while no other director is eligible for that. It
+serves no anycast group. The command waits until others serve all its groups.
 
 A director that has just started learns the connections first, which takes a few seconds. The
 command waits for that, so --timeout is 30 s unless you set it.

@@ -8,16 +8,65 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // directorsWidth is the width at which a list of directors continues in the next row.
 const directorsWidth = 56
 
-// printGroups prints the directors of each group by their state and its reason, with their packet rates.
+// printGroups prints a table for each kind of group that s has.
 func printGroups(out io.Writer, s api.Status) error {
+	owned := slices.DeleteFunc(slices.Clone(s.Groups), func(g api.GroupSummary) bool { return !g.OneOwner })
+	anycast := slices.DeleteFunc(slices.Clone(s.Groups), func(g api.GroupSummary) bool { return g.OneOwner })
 	w := newColumns(out)
+	if len(owned) > 0 {
+		printOwned(w, s, owned)
+	}
+	if len(owned) > 0 && len(anycast) > 0 {
+		fmt.Fprintln(w)
+	}
+	if len(anycast) > 0 {
+		printAnycast(w, s, anycast)
+	}
+	return w.Flush()
+}
+
+// printOwned prints for each group with one owner who serves it and for how long, and who could take over.
+func printOwned(w io.Writer, s api.Status, groups []api.GroupSummary) {
+	fmt.Fprintln(w, "GROUP\tVIPS\tOWNER\tFOR\tSTANDBY")
+	for _, g := range groups {
+		owner, age, standbys := strings.Join(g.Serving, ", "), "-", slices.Clone(g.Standby)
+		if owner == "" && len(g.Unknown) > 0 {
+			owner = "unknown"
+		}
+		for _, n := range s.Nodes {
+			if n = n.For(g.Name); n.Name == owner && n.Serving != nil {
+				age = api.Age(n.Serving.Seconds)
+			} else if !n.Eligible && n.Fit() {
+				standbys = append(standbys, n.Name+" (replica)")
+			}
+		}
+		vips := shorten.AndMore(strings.Join(shorten.Names(g.VIPs, 1, shorten.Of), ""), g.VIPCount)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", g.Name, vips, cmp.Or(owner, "nobody"), age, orDash(shorten.SomeOf(standbys)))
+	}
+}
+
+// printChoice prints why a group with one owner is on its owner, and why other directors could not take over.
+func printChoice(out io.Writer, s api.Status, g api.GroupSummary) {
+	if g.Owner != nil && g.Owner.Cause != "" {
+		fmt.Fprintf(out, "  %s serves: %s\n", g.Owner.Node, g.Owner.Cause)
+	}
+	for _, n := range s.Nodes {
+		if n = n.For(g.Name); g.OneOwner && n.Role == api.RoleDirector && !n.Eligible {
+			fmt.Fprintf(out, "  %s is not eligible: %s\n", n.Name, strings.Join(n.Obstacles, "; "))
+		}
+	}
+}
+
+// printAnycast prints the directors of each anycast group by their state and its reason, with their packet rates.
+func printAnycast(w io.Writer, s api.Status, groups []api.GroupSummary) {
 	fmt.Fprintln(w, "GROUP\tSTATE\tDIRECTORS (PACKETS/S)")
-	for _, g := range s.Groups {
+	for _, g := range groups {
 		name := g.Name
 		for _, in := range []struct {
 			state string
@@ -29,7 +78,6 @@ func printGroups(out io.Writer, s api.Status) error {
 			}
 		}
 	}
-	return w.Flush()
 }
 
 // directorRows lists the named directors. Those with the same reason not to serve a group come together, before it.

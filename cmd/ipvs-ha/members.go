@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 func membersCommand(o *options) *cobra.Command {
@@ -47,10 +47,14 @@ func membersCommand(o *options) *cobra.Command {
 func printMembers(out io.Writer, members []api.Member) error {
 	w := newColumns(out)
 	version := versionColumn(members, func(m api.Member) string { return m.Version })
-	fmt.Fprintln(w, "NODE\tID\tADDRESS\tROLE\tVOTER\tLEADER\tREACHABLE"+version("VERSION")+"\tJOIN BLOCKED BY")
+	groups := func(string) string { return "" }
+	if slices.ContainsFunc(members, func(m api.Member) bool { return !m.Groups.IsZero() }) {
+		groups = func(text string) string { return "\t" + orDash(text) }
+	}
+	fmt.Fprintln(w, "NODE\tID\tADDRESS\tROLE\tVOTER\tLEADER"+groups("GROUPS")+"\tREACHABLE"+version("VERSION")+"\tJOIN BLOCKED BY")
 	for _, m := range members {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.ID, m.Address, m.Role,
-			yesNo(m.Voter), yesNo(m.Leader), yesNo(m.Reachable)+version(m.Version), orDash(m.Waiting))
+			yesNo(m.Voter), yesNo(m.Leader)+groups(shorten.SomeOf(m.Groups.List())), yesNo(m.Reachable)+version(m.Version), orDash(m.Waiting))
 	}
 	err := w.Flush()
 	printFaults(out, api.MixedVersions(members))
@@ -95,92 +99,6 @@ func memberAction(o *options, verb, short, done string, do func(*api.Client, con
 			})
 		},
 	})
-}
-
-func transferCommand(o *options) *cobra.Command {
-	return o.withReason(&cobra.Command{
-		Use:   "transfer [NODE]",
-		Short: "Move leadership and the VIPs to another director",
-		Long: `Move leadership and the VIPs to NODE or, without NODE, to the director that is next in
-line. Unlike drain, transfer does not keep the old leader from taking over again,
-for example by a failback (cluster.failback).
-
-A director that has just started learns the connections first, which takes a few seconds. The
-command waits for that, and in a cloud until the VIPs are attached, so --timeout is 30 s unless
-you set it.`,
-		Example: "  ipvs-ha transfer d2",
-		Args:    namedArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			o.waitForStandby(cmd)
-			to := ""
-			if len(args) > 0 {
-				to = args[0]
-			}
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
-				if to != "" {
-					if status, err := client.Status(ctx); err == nil && status.Serving != nil && status.Serving.Node == to {
-						fmt.Fprintln(cmd.OutOrStdout(), to, "serves already")
-						return nil
-					}
-				}
-				began := time.Now()
-				if err := client.Transfer(ctx, to); err != nil {
-					return err
-				}
-				took := time.Since(began).Round(time.Millisecond)
-				node, attaching := awaitServing(ctx, client)
-				switch {
-				case attaching != nil && node == "":
-					return fmt.Errorf("%s leads, but has not attached the VIPs yet (%s); see: ipvs-ha status", attaching.Nodes[0], attaching.Message)
-				case attaching != nil && node != attaching.Nodes[0]:
-					return fmt.Errorf("%s could not attach the VIPs (%s), and %s serves", attaching.Nodes[0], attaching.Message, node)
-				case attaching != nil:
-					took = time.Since(began).Round(time.Millisecond)
-				}
-				if node != "" {
-					fmt.Fprintf(cmd.OutOrStdout(), "%s serves, after %s\n", node, took)
-					warnOfFailback(ctx, client, cmd.ErrOrStderr())
-				} else {
-					fmt.Fprintln(cmd.OutOrStdout(), "the leader is not serving yet; see: ipvs-ha status")
-				}
-				return nil
-			})
-		},
-	})
-}
-
-// warnOfFailback tells the operator that a failback is going to undo a transfer.
-func warnOfFailback(ctx context.Context, client *api.Client, w io.Writer) {
-	status, _ := client.Status(ctx) // the transfer has succeeded either way
-	for _, f := range status.Faults {
-		if f.Code == string(fault.Failback) {
-			fmt.Fprintln(w, "warning:", f)
-		}
-	}
-}
-
-// awaitServing returns the name of the leader once it is serving, a few milliseconds after its
-// election. It returns "" if that takes too long, because a leader without ip_vs never serves.
-// While a cloud moves the VIPs it waits until ctx ends, and also returns the last such fault of the first leader.
-func awaitServing(ctx context.Context, client *api.Client) (node string, attaching *api.Fault) {
-	const patience = 2 * time.Second
-	for began, pause := time.Now(), 20*time.Millisecond; ctx.Err() == nil && (attaching != nil || time.Since(began) < patience); time.Sleep(pause) {
-		asked, cancel := context.WithTimeout(ctx, patience)
-		status, err := client.Status(asked)
-		cancel()
-		if err != nil {
-			continue
-		}
-		if status.Serving != nil && status.Serving.Node == status.Leader {
-			return status.Leader, attaching
-		}
-		for _, f := range status.Faults {
-			if f.Code == string(fault.Attaching) && slices.Equal(f.Nodes, []string{status.Leader}) && (attaching == nil || attaching.Nodes[0] == status.Leader) {
-				attaching, pause = &f, 100*time.Millisecond
-			}
-		}
-	}
-	return "", attaching
 }
 
 // moveTimeout is the default of --timeout for commands that move the VIPs. It is longer than a

@@ -36,8 +36,9 @@ func statusCommand(o *options) *cobra.Command {
 The first line names the active director, how long it has served and why it took over.
 If clients get nothing, the line gives the cause and its remedy. The other faults follow,
 each with its nodes and remedy, and then a table of all nodes, the first VIPs with their
-holders, and the tracked objects with their state. For each group of anycast addresses,
-status lists who serves and who is in reserve, with their packet rates.
+holders, and the tracked objects with their state. For each group with one owner, status
+lists the owner and the standbys. For each anycast group, it lists who serves and who is in
+reserve, with their packet rates.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
 and exits with status 1 if there are any. Status 0 means that every VIP has one owner,
@@ -80,7 +81,9 @@ const maxRechecks = 2
 func lastingStatus(ctx context.Context, ask func(context.Context) (api.Status, error), faultsOf func(api.Status) []api.Fault) (api.Status, error) {
 	var before []api.Fault
 	lasts := func(f api.Fault) bool {
-		return slices.ContainsFunc(before, func(o api.Fault) bool { return o.Code == f.Code && slices.Equal(o.Nodes, f.Nodes) })
+		return slices.ContainsFunc(before, func(o api.Fault) bool {
+			return o.Code == f.Code && o.Groups == f.Groups && slices.Equal(o.Nodes, f.Nodes)
+		})
 	}
 	for rechecks := 0; ; rechecks++ {
 		status, err := ask(ctx)
@@ -129,7 +132,7 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	anycast := ""
+	grouped := ""
 	if len(s.Groups) > 0 {
 		fmt.Fprintln(out)
 		if err := printGroups(out, s); err != nil {
@@ -139,17 +142,18 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 		for _, g := range s.Groups {
 			count += g.VIPCount
 		}
-		anycast = fmt.Sprintf(", and %d in groups", count)
+		grouped = fmt.Sprintf(", and %d in groups", count)
 	}
 	if err := errors.Join(printHeld(out, s, wide), printTracked(out, s.Nodes, wide)); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d%s\n", s.Revision, s.Services, s.VIPCount, anycast)
+	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d%s\n", s.Revision, s.Services, s.VIPCount, grouped)
 	if !wide {
 		return nil
 	}
 	for _, g := range s.Groups {
 		fmt.Fprintf(out, "group %s: %s\n", g.Name, joinFirst(g.VIPs, g.VIPCount))
+		printChoice(out, s, g)
 	}
 	for _, n := range s.Nodes {
 		if len(n.ForeignServices) > 0 {
@@ -164,13 +168,10 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 
 // headlines returns the headline, and a line for each further outage.
 func headlines(s api.Status) []string {
-	lines := []string{s.Headline()}
-	for i, f := range s.Faults {
-		if i > 0 && f.Severity == api.Outage {
-			lines = append(lines, s.OutageLine(f))
-		}
+	if s.Outage() != nil {
+		return s.Outages()
 	}
-	return lines
+	return []string{s.Headline()}
 }
 
 // printFaults prints the faults that are not in the headline, each with its remedy.

@@ -22,21 +22,28 @@ func printHeld(out io.Writer, s api.Status, wide bool) error {
 	if len(s.VIPs) == 0 {
 		return nil
 	}
-	held := func(v api.VIPState) bool { return len(v.Holders) == 1 || v.Group != "" && len(v.Holders) > 0 }
+	anycast := func(v api.VIPState) bool {
+		return v.Group != "" && !slices.ContainsFunc(s.Groups, func(g api.GroupSummary) bool { return g.Name == v.Group && g.OneOwner })
+	}
+	held := func(v api.VIPState) bool { return len(v.Holders) == 1 || anycast(v) && len(v.Holders) > 0 }
+	group := func(string) string { return "" }
+	if slices.ContainsFunc(s.Groups, func(g api.GroupSummary) bool { return g.OneOwner }) {
+		group = func(name string) string { return "\t" + cmp.Or(name, api.DefaultGroup) }
+	}
 	list := slices.SortedStableFunc(slices.Values(s.VIPs), func(a, b api.VIPState) int { return falseFirst(held(a), held(b)) })
 	if !wide {
 		list = list[:min(len(list), statusRows)]
 	}
 	w := newColumns(out)
-	fmt.Fprintln(w, "\nVIP\tHELD BY")
+	fmt.Fprintln(w, "\nVIP"+group("GROUP")+"\tHELD BY")
 	for _, v := range list {
 		text := holders(v)
-		if v.Group != "" && held(v) { // the table of groups names the directors
+		if anycast(v) && held(v) { // the table of groups names the directors
 			text = "group " + v.Group
 		} else if len(text) > nodesWidth && !wide {
 			text = fmt.Sprintf("%d directors; %d unknown", len(v.Holders)+len(v.Reserve), len(v.Unknown))
 		}
-		fmt.Fprintf(w, "%s\t%s\n", prefixText(v.Address), text)
+		fmt.Fprintf(w, "%s\t%s\n", prefixText(v.Address)+group(v.Group), text)
 	}
 	more := s.VIPCount - len(list)
 	for _, g := range s.Groups {
@@ -66,6 +73,9 @@ func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
 	for _, n := range nodes {
 		for _, t := range n.Track {
 			name, state := strings.TrimSpace(t.Kind+" "+strings.TrimPrefix(t.Name, t.Kind+" ")), t.State
+			if !t.Groups.IsZero() {
+				name += " (" + api.GroupsText(t.Groups.List()) + ")"
+			}
 			if t.Primary && state == api.TrackedFailing {
 				state = onReplica
 			} else if !slices.Contains(trackedStates, state) { // another release

@@ -30,7 +30,8 @@ the agent in this way after an upgrade.
 
 A director is drained first, so that another one has the VIPs, and undrained afterwards.
 If this process dies, as in a reboot, the agent undrains the director when it is healthy again.
-With groups of anycast addresses, a node gets its turn only while all other directors serve.
+With anycast groups, a node gets its turn only while all other directors serve them. With
+groups that have one owner, the others must be eligible for each.
 VIPs that follow a primary stay with it: nobody has them while its agent is stopped.
 The exit status is 1 if the node gets no turn in time, and then COMMAND does not run.`,
 		Example: `  ipvs-ha turn -- systemctl restart ipvs-ha

@@ -94,11 +94,13 @@ const (
 	AttachFailedBefore Code = "attach-failed-before" // a standby is eligible again, but its last attempt has failed
 )
 
-// Faults of a group of anycast addresses, based on what all directors report.
+// Faults of a group, based on what all directors report.
 const (
-	GroupWithdrawn Code = "group-withdrawn" // no director announces the group
+	GroupWithdrawn Code = "group-withdrawn" // the group has no owner, or no director announces it
 	GroupInReserve Code = "group-reserve"   // no director serves the group, and routers use the reserves
 	NoPackets      Code = "no-packets"      // a serving director gets no packets, although others do
+	VIPRegrouping  Code = "vip-regrouping"  // nobody serves an address until all directors know that it has changed groups
+	TrackGroup     Code = "track-group"     // an entry of track names a group that the table does not have
 )
 
 // Faults of a pair, based on its beacons.

@@ -212,6 +212,8 @@ var rules = map[Code]Rule{
 	GroupWithdrawn: {Severity: Attention, Scope: OfGroups, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
 	GroupInReserve: {Severity: Attention, Scope: OfGroups, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
 	NoPackets:      {Severity: Attention, Scope: OfGroups, Remedy: "check the BGP session and the export filter there, and that the routers use several paths"},
+	VIPRegrouping:  {Severity: Note, Shared: true, Remedy: "check again in a moment; then repair the faults that ipvs-ha status lists"},
+	TrackGroup:     {Severity: Attention, Remedy: "add the group to the table, or correct track in the configuration, and run there: " + reload},
 
 	TwoOwners:    {Severity: Attention, Remedy: "stop the agent on all but one of them, then repair what keeps them apart"},
 	VIPUnowned:   {Severity: Attention, Remedy: "see: ipvs-ha doctor"},

@@ -3,27 +3,31 @@ package director
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// A condition is the input for the faults that status lists for a director.
+// A condition is the input for the faults that status lists for a director. That of the default group also has what
+// concerns the whole host, and the conditions of the other groups.
 type condition struct {
 	eligibility
-	leads     bool          // this node acts as the active director; eligibility.active: and it has the lease
+	leads     bool          // this node acts as the slot's owner; eligibility.active: and it has the lease
 	follows   bool          // the cluster has a leader
 	inMemory  bool          // the table is in memory only, for development
 	services  int           // in the table
-	wanted    int           // virtual addresses in the table
+	wanted    int           // virtual addresses of the slot
 	keeps     bool          // this node takes VIPs
 	elsewhere bool          // this host has a VIP that ipvs-ha did not add
 	servers   []fault.Fault // of real servers and their health checks
 	master    *fault.Fault  // of another cluster with the same sync id; nil: none is known
 	notices   []fault.Fault // see Config.Notices
 	unproven  *fault.Fault  // of a standby that may lack connections; nil: none
+	groups    []condition   // with one owner
 }
 
 // faults lists the faults of a director for status. If the director is not serving, the first blocking
@@ -38,7 +42,7 @@ func (c condition) faults() []api.Fault {
 	} else if c.follows {
 		add(only(all, fault.CatchingUp)[0], true)
 	}
-	list = append(list, c.vipFaults(all)...)
+	list = append(list, c.ofEach(condition.vipFaults)...)
 	for _, f := range c.attach {
 		add(f, f.Code == fault.Attaching)
 	}
@@ -58,12 +62,11 @@ func (c condition) faults() []api.Fault {
 	for _, f := range only(all, fault.Drained) {
 		add(f, false)
 	}
-	if c.fitness().Class == int(fault.ClassNotSynced) { // otherwise the director has other reasons not to take over
-		add(only(all, fault.NotSynced)[0], false)
-	} else if c.unproven != nil {
+	cold := c.ofEach(condition.cold)
+	if list = append(list, cold...); len(cold) == 0 && c.unproven != nil {
 		add(*c.unproven, false)
 	}
-	if foreign := c.kernel.Foreign; len(foreign) > 0 && (c.services > 0 || c.wanted == 0) { // otherwise the cluster does not use IPVS
+	if foreign := c.kernel.Foreign; len(foreign) > 0 && (c.services > 0 || c.wanted+len(c.groups) == 0) { // otherwise the cluster does not use IPVS
 		add(fault.Fault{Code: fault.Foreign, Subject: fault.Subject{Service: foreign[0]}, Object: foreign[0].String(), More: c.kernel.ForeignCount - 1, Message: "in the kernel, but not in the table"}, false)
 	}
 	if c.master != nil {
@@ -75,10 +78,67 @@ func (c condition) faults() []api.Fault {
 	return list
 }
 
-// listed returns f as status lists it. A blocking fault keeps the director from serving.
+// cold returns the fault of a director that lacks only the slot's connections. Otherwise it has other reasons not to
+// take over.
+func (c condition) cold() []api.Fault {
+	if c.fitness().Class != int(fault.ClassNotSynced) {
+		return nil
+	}
+	return []api.Fault{c.listed(only(c.activeFaults(), fault.NotSynced)[0], false)}
+}
+
+// ofEach returns the faults that find returns for the default group and for the others, each once.
+func (c condition) ofEach(find func(condition) []api.Fault) (list []api.Fault) {
+	if len(c.groups) == 0 {
+		return find(c)
+	}
+	for _, g := range append([]condition{c}, c.groups...) {
+		g.groups = nil
+		list = reply.AddFor(list, g.group(), find(g)...)
+	}
+	for i, f := range list {
+		if len(f.Groups.List()) > len(c.groups) {
+			list[i].Groups = ipvs.GroupNames{}
+		}
+	}
+	return list
+}
+
+// groupsOf returns the only groups for which f counts. It is empty if f counts for all, or if no group has one owner.
+func (c condition) groupsOf(f fault.Fault) ipvs.GroupNames {
+	if len(c.groups) == 0 {
+		return f.Groups
+	}
+	if f.Code == fault.NoLease { // the other groups have leases of their own
+		return ipvs.GroupNamesOf(c.group())
+	}
+	var names []string
+	if c.concerns(f) {
+		names = append(names, c.group())
+	}
+	for i := range c.groups {
+		if g := &c.groups[i]; g.concerns(f) {
+			names = append(names, g.group())
+		}
+	}
+	if len(names) > len(c.groups) {
+		return ipvs.GroupNames{}
+	}
+	for g := range c.layout.Grouped(f) {
+		names = append(names, g.Name)
+	}
+	return cmp.Or(ipvs.GroupNamesOf(names...), f.Groups)
+}
+
+// own returns those of faults that concern the slot.
+func (c condition) own(faults []fault.Fault) []fault.Fault {
+	return slices.DeleteFunc(slices.Clone(faults), func(f fault.Fault) bool { return !c.concerns(f) })
+}
+
+// listed returns f as status lists it. A blocking fault keeps the director from serving the groups for which it counts.
 func (c condition) listed(f fault.Fault, blocks bool) api.Fault {
 	one := reply.Lasting(f, c.now, c.active)
-	one.Blocks = blocks
+	one.Blocks, one.Groups = blocks, c.groupsOf(f)
 	return one
 }
 
@@ -119,13 +179,14 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 		return []api.Fault{c.listed(f, true)}
 	}
 	groups := grouped(c.kernel.Errors, func(f fault.Fault) string {
-		switch f.Code {
+		switch of := strings.Join(c.groupsOf(f).List(), " "); f.Code {
 		case fault.NoScheduler:
-			return f.Remedy
+			return of + f.Remedy
 		case fault.Refused:
-			return "" // one entry for all
+			return of // one entry for all
+		default:
+			return of + f.Message
 		}
-		return f.Message
 	})
 	slices.SortStableFunc(groups, func(a, b fault.Fault) int { return cmp.Compare(b.Code.Rule().Class, a.Code.Rule().Class) })
 	unread := only(all, fault.NotProgrammed)
@@ -148,20 +209,20 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 	return list
 }
 
-// vipFaults lists the faults that keep the director from holding virtual addresses.
-func (c condition) vipFaults(all []fault.Fault) (list []api.Fault) {
+// vipFaults lists the faults that keep the director from holding the virtual addresses of the slot.
+func (c condition) vipFaults() (list []api.Fault) {
 	if c.wanted == 0 || c.inMemory || !c.keeps && c.elsewhere {
 		return nil
 	}
 	if !c.keeps {
 		return []api.Fault{c.listed(fault.Fault{Code: fault.NoVIPInterface, Message: "takes no virtual addresses: the configuration has no vip.interface"}, true)}
 	}
-	faults := c.eligibility.vipFaults()
+	faults, held := c.own(c.eligibility.vipFaults()), c.vips.Slot(c.slot)
 	cutOff := len(only(faults, fault.VIPWithoutLink))
 	lost := cutOff + len(only(faults, fault.VIP))
 	wanted := min(c.wanted, vip.MaxListed) // limits the length of the fault lists
-	idle := c.leads && c.active && !c.elsewhere && (!c.vips.MayServe() || c.vips.HeldCount == 0)
-	for _, f := range only(all, fault.VIPLink) {
+	idle := c.leads && c.active && !c.elsewhere && (!held.MayServe() || held.HeldCount == 0)
+	for _, f := range only(c.activeFaults(), fault.VIPLink) {
 		list = append(list, c.listed(f, idle || cutOff >= wanted))
 	}
 	faults = slices.DeleteFunc(faults, func(f fault.Fault) bool { return f.Code == fault.VIPWithoutLink })

@@ -17,11 +17,11 @@ func TestOccupiedVIPs(t *testing.T) {
 		s.Errors = append(s.Errors, fault.Fault{Code: fault.VIP, Subject: fault.Subject{Address: one}})
 	}
 	isLocal := func(a netip.Addr) bool { return a != absent }
-	if got := occupiedVIPs(s, isLocal); !slices.Equal(got, []netip.Addr{occupied}) {
+	if got := occupiedVIPs(s, nil, isLocal); !slices.Equal(got, []netip.Addr{occupied}) {
 		t.Errorf("an owner: %v", got)
 	}
 	s.Owner = false
-	if got := occupiedVIPs(s, isLocal); got != nil {
+	if got := occupiedVIPs(s, nil, isLocal); got != nil {
 		t.Errorf("a standby: %v", got)
 	}
 }

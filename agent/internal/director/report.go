@@ -1,8 +1,10 @@
 package director
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -11,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -20,14 +23,15 @@ import (
 const maxLookups = 10
 
 // Report adds to status the role, the eligibility and the faults of this director. It reports whether the director
-// is serving.
+// is serving the default group.
 func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves bool) {
 	role := d.role.Get()
 	status.State = api.StateStandby
 	if role.Active {
 		status.State = api.StateActive
 	}
-	h := d.eligibility(role)
+	shares := d.shares()
+	h := shares[0]
 	fitness := h.fitness()
 	status.Eligible, status.Obstacles = eligible(fitness), append(status.Obstacles, fitness.Reasons...)
 	status.Drained, status.Preference = h.set.Drained, h.set.Preference
@@ -39,7 +43,7 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	status.Foreign = loop.ForeignCount
 	status.ForeignServices = loop.Foreign
 	status.DriftRepaired = loop.DriftRepaired
-	d.vipStatus(status, role.VIPs)
+	d.vipStatus(status, role.VIPs, role.Slots)
 	if d.inMemory {
 		status.Errors = append(status.Errors, api.ObjectError{Object: "kernel", Message: "ip_vs is not available; the table is in memory and no traffic is balanced"})
 	}
@@ -52,20 +56,61 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 		}
 		status.Errors = append(status.Errors, api.ObjectError{Object: "table", Message: waits + "; the kernel is not programmed until then"})
 	}
-	c := d.condition(h, role, state)
+	c := d.condition(shares, role, state)
 	synced := d.connections.Report(role)
 	status.Connections, c.unproven, c.master = synced.Connections, synced.Unproven, synced.OtherMaster
 	status.SyncPaths = synced.Paths
 	c.notices = append(c.notices, d.reportGroups(status)...)
 	status.Faults = c.faults()
-	return c.leads && c.active && !fitness.Barred && !slices.ContainsFunc(status.Faults, func(f api.Fault) bool { return f.Blocks })
+	for _, g := range c.groups {
+		status.Groups = append(status.Groups, g.report(d.cfg.Node, status.Faults))
+	}
+	slices.SortStableFunc(status.Groups, func(a, b api.GroupStatus) int { return cmp.Compare(a.Name, b.Name) })
+	return c.serves(status.Faults)
+}
+
+// blocker returns the first of the director's faults that keeps it from serving the slot, or nil.
+func (c condition) blocker(faults []api.Fault) *api.Fault {
+	if i := slices.IndexFunc(faults, func(f api.Fault) bool { return f.Blocks && f.Concerns(c.group()) }); i >= 0 {
+		return &faults[i]
+	}
+	return nil
+}
+
+// serves reports whether a director with these faults is serving the slot.
+func (c condition) serves(faults []api.Fault) bool {
+	return c.leads && c.active && c.bar() == nil && c.blocker(faults) == nil
+}
+
+// report returns what node, which has these faults, does for the slot's group.
+func (c condition) report(node string, faults []api.Fault) api.GroupStatus {
+	fitness, held := c.fitness(), c.vips.Slot(c.slot)
+	share := &api.GroupShare{Obstacles: fitness.Reasons, Primary: c.primaryState(), Fence: string(c.vips.Fence), VIPCount: held.HeldCount}
+	switch {
+	case c.vips.Fence == "" || c.vips.Fence == vip.FenceOff:
+	case held.Shut:
+		share.Fence = string(vip.FenceShut)
+	case held.Owner:
+		share.Fence = string(vip.FenceOpen)
+	default:
+		share.Fence = string(vip.FenceUnknown)
+	}
+	g := api.GroupStatus{Name: c.group(), State: api.GroupWithdrawn, OneOwner: true, Eligible: eligible(fitness), Share: share}
+	if c.serves(faults) {
+		g.State, share.Serving = api.GroupServing, &api.Serving{Node: node}
+	} else if f := c.blocker(faults); f != nil {
+		g.Reason = f.Message
+	} else {
+		g.Reason = strings.Join(fitness.Reasons, "; ")
+	}
+	return g
 }
 
 // tracked returns what this director tracks. The result is not nil.
 func (d *Director) tracked() []api.Tracked {
 	list := []api.Tracked{}
 	for _, s := range d.tracker.States(d.cfg.Cluster.Address) {
-		t := api.Tracked{Kind: s.Kind, Name: s.Name, Primary: s.Primary, State: api.TrackedPassing}
+		t := api.Tracked{Kind: s.Kind, Name: s.Name, Primary: s.Primary, Groups: s.Groups, State: api.TrackedPassing}
 		if s.Unknown != "" {
 			t.State, t.Cause = api.TrackedUnknown, s.Unknown
 		} else if s.Failing != "" {
@@ -103,15 +148,17 @@ func (d *Director) Sample(state fsm.State, serves bool) *metrics.Director {
 	}
 }
 
-// condition gathers the input for the faults of this director.
-func (d *Director) condition(h eligibility, role role.Role, state cluster.State) condition {
+// condition gathers the input for the faults of this director. shares is the result of Director.shares.
+func (d *Director) condition(shares []eligibility, role role.Role, state cluster.State) condition {
 	table := d.replica.State().Table()
-	c := condition{
-		eligibility: h, leads: role.Active, follows: state.Leader != "", inMemory: d.inMemory,
-		services: table.Len(), keeps: d.path.TakesVIPs(),
-	}
-	if m := role.VIPs; m != nil && c.keeps {
-		c.wanted = len(m.Addresses) + len(m.Refused) + m.Undecided
+	c := d.slotCondition(shares[0], role.Active, table.VIPs())
+	c.follows, c.services = state.Leader != "", table.Len()
+	for _, h := range shares[1:] {
+		var vips []ipvs.VIP
+		if i := slices.IndexFunc(table.Groups(), func(g ipvs.Group) bool { return g.Name == h.group() }); i >= 0 {
+			vips = table.Groups()[i].Detailed()
+		}
+		c.groups = append(c.groups, d.slotCondition(h, h.active, vips))
 	}
 	c.notices = append(c.notices, d.isolationFaults().undecided...)
 	for _, notice := range d.notices {
@@ -120,11 +167,20 @@ func (d *Director) condition(h eligibility, role role.Role, state cluster.State)
 		}
 	}
 	c.servers = d.servers.Faults(role.Active)
-	vips := table.VIPs()
+	return c
+}
+
+// slotCondition gathers the input for the faults of one slot, which has these VIPs.
+func (d *Director) slotCondition(h eligibility, leads bool, vips []ipvs.VIP) condition {
+	c := condition{eligibility: h, leads: leads, inMemory: d.inMemory, keeps: d.path.TakesVIPs()}
+	if m := h.placed; m != nil && c.keeps {
+		c.wanted = m.Count(h.slot) + len(c.own(m.Refused))
+		c.wanted += max(min(m.Undecided, len(vips)-c.wanted), 0)
+	}
 	if !c.keeps {
 		c.wanted = len(vips)
 	}
-	if !c.keeps || c.leads && h.vips.HeldCount == 0 {
+	if !c.keeps && h.slot == slot.Default || c.leads && h.vips.Slot(h.slot).HeldCount == 0 {
 		c.elsewhere = slices.ContainsFunc(vips[:min(len(vips), maxLookups)], func(v ipvs.VIP) bool {
 			return host.IsLocal(v.Prefix.Addr()) && !slices.Contains(h.vips.Served, v.Prefix.Addr())
 		})
@@ -133,7 +189,7 @@ func (d *Director) condition(h eligibility, role role.Role, state cluster.State)
 }
 
 // vipStatus adds to status the VIPs of this host and their faults. m is nil before the table is known.
-func (d *Director) vipStatus(status *api.NodeStatus, m *ingress.Placement) {
+func (d *Director) vipStatus(status *api.NodeStatus, m *ingress.Placement, slots *slot.Map) {
 	if m != nil {
 		status.Errors = append(status.Errors, objectErrors(m.Refused)...)
 	}
@@ -144,13 +200,13 @@ func (d *Director) vipStatus(status *api.NodeStatus, m *ingress.Placement) {
 	for _, e := range s.Errors {
 		status.Errors = append(status.Errors, api.ObjectError{Object: "vip " + e.Object, Message: e.Message})
 	}
-	status.OccupiedVIPs = occupiedVIPs(s, host.IsLocal)
+	status.OccupiedVIPs = occupiedVIPs(s, slots, host.IsLocal)
 }
 
 // occupiedVIPs returns the first VIPs that an owner lacks, although its host has the address.
-func occupiedVIPs(s vip.Status, isLocal func(netip.Addr) bool) (list []netip.Addr) {
+func occupiedVIPs(s vip.Status, slots *slot.Map, isLocal func(netip.Addr) bool) (list []netip.Addr) {
 	for _, e := range s.Errors[:min(len(s.Errors), maxLookups)] {
-		if a := e.Address; s.Owner && e.Code == fault.VIP && a.IsValid() && !slices.Contains(s.Held, a) && !slices.Contains(s.Served, a) && isLocal(a) {
+		if a := e.Address; s.Slot(slots.Home(a)).Owner && e.Code == fault.VIP && a.IsValid() && !slices.Contains(s.Held, a) && !slices.Contains(s.Served, a) && isLocal(a) {
 			list = append(list, a)
 		}
 	}

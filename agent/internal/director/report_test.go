@@ -33,7 +33,7 @@ func TestNoInterfaceForVIPs(t *testing.T) {
 			d := &Director{path: ingress.None{Unconfigured: true}}
 			m := d.path.Place(table, nil)
 			var status api.NodeStatus
-			d.vipStatus(&status, m)
+			d.vipStatus(&status, m, nil)
 			const want = "this node's configuration has no vip.interface: it takes none of the table's 1 virtual addresses"
 			if says := len(status.Errors) == 1 && status.Errors[0].Message == want; says != c.says || !says && len(status.Errors) > 0 {
 				t.Errorf("status says %v", status.Errors)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
@@ -31,10 +32,10 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	}
 	before := ms.replica.State().Director(m.Name)
 	drains := s.Drained != nil && *s.Drained
-	var carried []string
+	var carried, owned []string
 	if drains {
-		carried = ms.carried(ctx, m)
-		ms.introduce(ctx, m)
+		carried, owned = ms.carried(ctx, m), ms.owned(m)
+		ms.introduce(ctx, m, len(owned) > 0)
 	}
 	request := fsm.Configure{{Node: m.Name, Drained: s.Drained, Preference: s.Preference}}
 	for _, o := range peers.Directors(ms.node.State()) {
@@ -58,15 +59,24 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		}
 	}
 	if drains {
-		configured.StillActive = ms.awaitDrained(ctx, m)
+		kept := ms.awaitDrained(ctx, m, owned)
+		lines := slices.DeleteFunc([]string{configured.Unserved}, func(line string) bool { return line == "" })
+		for _, group := range ms.movable() {
+			if why, stays := kept[group]; group == api.DefaultGroup {
+				configured.StillActive = why
+			} else if stays {
+				lines = append(lines, fmt.Sprintf("group %s: no other director can take over:\n  %s", group, strings.ReplaceAll(why, "\n", "\n  ")))
+			}
+		}
+		configured.Unserved = strings.Join(lines, "\n")
 		configured.Warning = ms.awaitMajority(ctx)
 	}
 	return configured, nil
 }
 
-// introduce tells m, if it is active, who is draining it. The cause of the move then names the caller.
-func (ms *Manager) introduce(ctx context.Context, m cluster.Member) {
-	if state := ms.node.State(); state.Active != m.ID || !m.Reachable || reply.NoContact(state, m) {
+// introduce tells m, if it is active or owns groups, who is draining it. The cause of the move then names the caller.
+func (ms *Manager) introduce(ctx context.Context, m cluster.Member, owns bool) {
+	if state := ms.node.State(); state.Active != m.ID && !owns || !m.Reachable || reply.NoContact(state, m) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, status.Timeout/4)
@@ -88,52 +98,57 @@ func (ms *Manager) director(node string) (cluster.Member, error) {
 	return cluster.Member{}, reply.Problem(cluster.NotFound(node))
 }
 
-// awaitDrained waits until another member serves and m is not active. If ctx ends first, or m is the
-// only primary, it returns the reason.
-func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member) (reason string) {
+// owned returns the groups with one owner that m has.
+func (ms *Manager) owned(m cluster.Member) (names []string) {
+	for _, g := range ms.node.State().Groups {
+		if g.Owner == m.ID {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// awaitDrained waits until other members have the default group and those in owned, and m has no group. It returns the
+// reasons for each group that has not moved when ctx ends, or whose only primary is m.
+func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []string) (kept map[string]string) {
 	ctx, cancel := reply.InTime(ctx)
 	defer cancel()
 	for {
 		asked, cancel := context.WithTimeout(context.WithoutCancel(ctx), status.Timeout)
-		state := ms.node.State()
-		own := ms.reporter.Member(asked, m)
-		active := own.State == api.StateActive || !own.Barred() && (state.Active == m.ID || state.Active == "")
-		stays := own.Primary == api.PrimaryYes && ms.othersAreBarred(asked, m)
+		state, report := ms.node.State(), ms.reporter.Member(asked, m)
+		reports := sync.OnceValue(func() []api.NodeStatus { return ms.others(ctx, m) }) // a routine drain asks no other director
+		var left []string
+		waits := false
+		for _, group := range ms.movable() {
+			own, owner := report.For(group), status.LeaseOf(state, group).Active
+			had := group == api.DefaultGroup || slices.Contains(owned, group)
+			if own.Primary == api.PrimaryYes && !slices.ContainsFunc(reports(), func(n api.NodeStatus) bool { return !n.For(group).Barred() }) {
+				left = append(left, group)
+			} else if own.State == api.StateActive || !own.Barred() && (owner == m.ID || owner == "" && had) {
+				left, waits = append(left, group), true
+			}
+		}
 		cancel()
-		switch {
-		case stays:
-			return ms.whyNotReplaced(m)
-		case !active:
-			return ""
-		}
-		if !notify.Sleep(ctx, drainPoll) {
-			return ms.whyNotReplaced(m)
-		}
-	}
-}
-
-// othersAreBarred reports whether no director but m may serve.
-func (ms *Manager) othersAreBarred(ctx context.Context, m cluster.Member) bool {
-	return !slices.ContainsFunc(ms.node.State().Members, func(o cluster.Member) bool {
-		return o.ID != m.ID && !o.Witness && o.Waiting == "" && !ms.reporter.Member(ctx, o).Barred()
-	})
-}
-
-// whyNotReplaced returns the reasons why no other director has taken over from m, one line
-// for each.
-func (ms *Manager) whyNotReplaced(m cluster.Member) string {
-	ctx, cancel := context.WithTimeout(context.Background(), reply.Margin/2)
-	defer cancel()
-	var others []string
-	for _, o := range ms.node.State().Members {
-		if o.ID == m.ID || o.Witness || o.Waiting != "" {
+		if waits && notify.Sleep(ctx, drainPoll) {
 			continue
 		}
-		reason := "has not taken over yet"
-		if s := ms.reporter.Member(ctx, o); !s.Eligible {
-			reason = strings.Join(s.Obstacles, "; ")
+		kept = map[string]string{}
+		for _, group := range left {
+			kept[group] = whyNotReplaced(group, reports())
 		}
-		others = append(others, o.Name+": "+reason)
+		return kept
 	}
-	return cmp.Or(strings.Join(others, "\n"), "there is no other director")
+}
+
+// whyNotReplaced returns the reasons why none of the other directors has taken over a group, one line for each.
+func whyNotReplaced(group string, others []api.NodeStatus) string {
+	var lines []string
+	for _, n := range slices.SortedFunc(slices.Values(others), func(a, b api.NodeStatus) int { return cmp.Compare(a.Name, b.Name) }) {
+		reason := "has not taken over yet"
+		if n = n.For(group); !n.Eligible {
+			reason = strings.Join(n.Obstacles, "; ")
+		}
+		lines = append(lines, n.Name+": "+reason)
+	}
+	return cmp.Or(strings.Join(lines, "\n"), "there is no other director")
 }

@@ -21,15 +21,15 @@ import (
 // of that soon.
 const outageGrace = 2 * time.Second
 
-// carried returns the groups that m announces.
+// carried returns the anycast groups that m announces.
 func (ms *Manager) carried(ctx context.Context, m cluster.Member) (names []string) {
-	if len(ms.replica.State().Table().Groups()) == 0 {
+	if len(ms.replica.State().Table().Anycast()) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, status.Timeout)
 	defer cancel()
 	own := ms.reporter.Member(ctx, m)
-	for _, g := range ms.replica.State().Table().Groups() {
+	for _, g := range ms.replica.State().Table().Anycast() {
 		if state := own.Group(g.Name).State; state != api.GroupWithdrawn && (state != "" || m.Reachable) { // a late answer proves nothing
 			names = append(names, g.Name)
 		}
@@ -62,17 +62,32 @@ func (ms *Manager) awaitGroups(ctx context.Context, m cluster.Member, groups []s
 
 // directors returns the status of m, and of the other directors.
 func (ms *Manager) directors(ctx context.Context, m cluster.Member) (own api.NodeStatus, others []api.NodeStatus) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reply.Margin/2)
-	defer cancel()
-	members := slices.DeleteFunc(peers.Directors(ms.node.State()), func(o cluster.Member) bool { return o.ID == m.ID })
-	others = make([]api.NodeStatus, len(members))
 	var wg sync.WaitGroup
-	for i, o := range members {
-		wg.Go(func() { others[i] = ms.reporter.Member(ctx, o) })
-	}
-	own = ms.reporter.Member(ctx, m)
+	wg.Go(func() { others = ms.others(ctx, m) })
+	own = ms.ask(ctx, m)
 	wg.Wait()
 	return own, others
+}
+
+// others returns the status of the directors other than m.
+func (ms *Manager) others(ctx context.Context, m cluster.Member) []api.NodeStatus {
+	members := slices.DeleteFunc(peers.Directors(ms.node.State()), func(o cluster.Member) bool { return o.ID == m.ID })
+	others := make([]api.NodeStatus, len(members))
+	var wg sync.WaitGroup
+	for i, o := range members {
+		wg.Go(func() { others[i] = ms.ask(ctx, o) })
+	}
+	wg.Wait()
+	return others
+}
+
+// ask returns the status of m in time for the answer to the operator, even if ctx has ended.
+func (ms *Manager) ask(ctx context.Context, m cluster.Member) api.NodeStatus {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reply.Margin/2)
+	defer cancel()
+	status := ms.reporter.Member(ctx, m)
+	status.Name = m.Name
+	return status
 }
 
 // handover returns lines that say why a group has not passed from own to others, and whether anybody announces it.

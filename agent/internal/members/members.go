@@ -1,5 +1,5 @@
 // Package members carries out an operator's requests about the members: it lists, removes, replaces and drains them,
-// moves the active role, and has their kernels repaired.
+// moves the active role and groups, and has their kernels repaired.
 package members
 
 import (
@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
@@ -17,12 +18,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // Node is the part of *cluster.Node that a Manager uses.
 type Node interface {
 	peers.Node
 	Transfer(ctx context.Context, nameOrID string) error
+	TransferGroup(ctx context.Context, group, nameOrID string) error
 	Repair(ctx context.Context, nameOrID, from string) error
 	RemoveMember(ctx context.Context, nameOrID string) error
 	ReplaceMember(ctx context.Context, nameOrID string) error
@@ -78,12 +81,39 @@ func (ms *Manager) Recover(ctx context.Context, dead string, dryRun bool) error 
 	return reply.Problem(ms.node.Recover(ctx, dead))
 }
 
-// Transfer implements api.Agent. If the director is ineligible only because its kernel does not know the
-// connections yet, Transfer waits for it.
+// Transfer implements api.Agent.
 func (ms *Manager) Transfer(ctx context.Context, node string) error {
+	return ms.transfer(ctx, api.DefaultGroup, node, func() error { return ms.node.Transfer(ctx, node) })
+}
+
+// TransferGroup implements api.GroupTransferrer.
+func (ms *Manager) TransferGroup(ctx context.Context, group, node string) error {
+	table := ms.replica.State().Table()
+	named := func(g ipvs.Group) bool { return g.Name == group }
+	switch {
+	case slices.ContainsFunc(table.Anycast(), named):
+		return api.NewProblem(api.Refused, fmt.Sprintf("group %s is an anycast group, which has no owner to change; to take a director out of it: ipvs-ha drain NODE", group))
+	case !slices.ContainsFunc(table.Owned(), named):
+		return api.NewProblem(api.NotFound, fmt.Sprintf("the table has no group %q; these can be transferred: %s", group, strings.Join(ms.movable(), ", ")))
+	}
+	return ms.transfer(ctx, group, node, func() error { return ms.node.TransferGroup(ctx, group, node) })
+}
+
+// movable returns the names of the default group and of the groups with one owner.
+func (ms *Manager) movable() []string {
+	names := []string{api.DefaultGroup}
+	for _, g := range ms.replica.State().Table().Owned() {
+		names = append(names, g.Name)
+	}
+	return names
+}
+
+// transfer calls move. If the director is ineligible for the group only because its kernel does not know the
+// connections yet, transfer waits for it.
+func (ms *Manager) transfer(ctx context.Context, group, node string, move func() error) error {
 	for {
-		syncing := ms.isSyncing(ctx, node) // checked first: the sync may end during the transfer
-		err := ms.node.Transfer(ctx, node)
+		syncing := ms.isSyncing(ctx, group, node) // checked first: the sync may end during the transfer
+		err := move()
 		if p := ms.aloneProblem(err, "a transfer"); p != nil {
 			return p
 		}
@@ -108,11 +138,11 @@ func (ms *Manager) aloneProblem(err error, request string) error {
 
 // isSyncing reports whether a director is ineligible only because its kernel does not know the connections yet.
 // node is its name or id, or "" for any director.
-func (ms *Manager) isSyncing(ctx context.Context, node string) bool {
+func (ms *Manager) isSyncing(ctx context.Context, group, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, status.Timeout)
 	defer cancel()
 	return slices.ContainsFunc(ms.node.State().Members, func(m cluster.Member) bool {
-		return (node == "" && m.Voter || node == m.Name || node == m.ID) && reply.HasFault(ms.reporter.Member(ctx, m).Faults, fault.NotSynced)
+		return (node == "" && m.Voter || node == m.Name || node == m.ID) && reply.HasFault(ms.reporter.Member(ctx, m).For(group).Faults, fault.NotSynced)
 	})
 }
 

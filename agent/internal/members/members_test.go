@@ -34,6 +34,10 @@ func (c fakeCluster) Transfer(_ context.Context, to string) error {
 	return nil
 }
 
+func (c fakeCluster) TransferGroup(ctx context.Context, _, to string) error {
+	return c.Transfer(ctx, to)
+}
+
 func (c fakeCluster) Member(context.Context, cluster.Member) api.NodeStatus {
 	if time.Now().Before(c.warm) {
 		return api.NodeStatus{Obstacles: []string{"cold"}, Faults: []api.Fault{reply.Fault(fault.NotSynced, "cold")}}

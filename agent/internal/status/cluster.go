@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -23,8 +24,10 @@ type view struct {
 
 	gossipPort int // the same on all nodes; 0: none
 
-	groups ipvs.Groups // of the table
-	vips   int         // virtual addresses of the table, outside groups
+	groups ipvs.Groups // the table's anycast groups
+	owned  ipvs.Groups // those with one owner
+	group  string      // the only one of them, or the default group, that this view has; see holdings. "": all
+	vips   int         // of table.addresses
 	table  outline
 
 	noSecret      bool // this node has none, and so has no member
@@ -36,7 +39,7 @@ type view struct {
 func (v view) reported() (*api.Serving, []api.Fault) {
 	serving := v.serving()
 	var list []api.Fault
-	if serving == nil && v.state.Active == "" {
+	if serving == nil && v.undecided() {
 		list = append(list, v.leaderless()...)
 	}
 	list = append(list, v.primaryFaults(serving)...)
@@ -67,10 +70,16 @@ func (v view) reported() (*api.Serving, []api.Fault) {
 	return serving, list
 }
 
+// undecided reports whether the voters cannot choose an owner now. A group needs a majority, but no leader.
+func (v view) undecided() bool {
+	voters, missing := v.quorum()
+	return v.state.Active == "" && (!v.named() || v.state.Waiting != "" || v.state.Pair.Peer == "" && 2*len(missing) >= voters)
+}
+
 // join adds f to list. If list contains the same fault for another node, join adds the node to that entry.
 func join(list []api.Fault, f api.Fault) []api.Fault {
 	for i, o := range list {
-		if o.Code == f.Code && o.Severity == f.Severity && o.Object == f.Object && o.Message == f.Message && o.Remedy == f.Remedy {
+		if o.Code == f.Code && o.Severity == f.Severity && o.Object == f.Object && o.Message == f.Message && o.Remedy == f.Remedy && o.Groups == f.Groups {
 			list[i].Nodes = append(o.Nodes, f.Nodes...)
 			list[i].Blocks = o.Blocks || f.Blocks
 			return list
@@ -155,7 +164,7 @@ func (v view) blame(list []api.Fault) []api.Fault {
 		return w
 	}
 	for i, f := range list {
-		if f.Blocks && (best < 0 || weight(f) > weight(list[best])) {
+		if f.Blocks && v.concerns(f) && (best < 0 || weight(f) > weight(list[best])) {
 			best = i
 		}
 	}
@@ -163,6 +172,8 @@ func (v view) blame(list []api.Fault) []api.Fault {
 		message := active + " leads, and a director is taking over"
 		if v.state.Pair.Alone {
 			message = active + " is taking over alone"
+		} else if v.named() {
+			message = cmp.Or(active, "a director") + " is taking over"
 		}
 		list = append(list, reply.Fault(fault.Takeover, message))
 		best = len(list) - 1
@@ -215,7 +226,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		return []api.Fault{f}
 	}
 	faults := slices.Clone(n.Faults)
-	if n.Drained && n.Serving == nil { // planned work
+	if n.Drained && !servesAny(n) { // planned work
 		for i := range faults {
 			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed && code != fault.Copied { // no planned work explains these
 				faults[i].Severity = api.Note

@@ -11,7 +11,7 @@ import (
 
 // working looks for proof that the owner is connected, and that what it tracks works.
 func (r *review) working() string {
-	results := []string{r.groupsWorking()}
+	var results []string
 	switch {
 	case r.onlyGroups():
 	case r.owner == nil:
@@ -36,14 +36,14 @@ func (r *review) hasVIPs() string {
 
 // loseOwner makes a fault of the owner an outage. all says that it hits the clients of all its addresses.
 func (r *review) loseOwner(f *api.Fault, all bool, why string) {
-	if r.vips == 0 || f.Severity != api.Attention {
+	if r.vips == 0 || f.Severity == api.Note {
 		return
 	}
-	impact := someOutage
+	impact := someOutage + r.label(" in")
 	if all {
 		impact, r.lostVIPs = r.allVIPs(), true
 	}
-	raise(f, impact, r.hasVIPs()+why)
+	r.blameFor(f, impact, r.hasVIPs()+why)
 }
 
 // connected judges the owner's path to the clients.
@@ -78,7 +78,7 @@ func (r *review) passes(n api.NodeStatus, t api.Tracked) string {
 // trackedFault returns the fault of n for t, or else one for another object, or nil.
 func (r *review) trackedFault(n api.NodeStatus, t api.Tracked) *api.Fault {
 	for i, f := range r.faults {
-		if f.Code == string(fault.Tracked) && f.Message == t.Cause && slices.Contains(f.Nodes, n.Name) {
+		if f.Code == string(fault.Tracked) && f.Message == t.Cause && r.concerns(f) && slices.Contains(f.Nodes, n.Name) {
 			return &r.faults[i]
 		}
 	}
@@ -150,7 +150,7 @@ func (r *review) currentTable() string {
 			results = append(results, api.ConditionExcused) // it has not caught up since its start
 		case n.AppliedRevision < due:
 			behind := r.add(fault.Behind, fmt.Sprintf("has revision %d of the table, not yet %d", n.AppliedRevision, max(due, r.table.revision)), n.Name)
-			if n.Drained && n.Serving == nil {
+			if n.Drained && !servesAny(n) {
 				behind.Severity = api.Note
 			}
 			results = append(results, explainedBy(behind))
@@ -165,6 +165,9 @@ func (r *review) currentTable() string {
 func (r *review) standby() string {
 	if f := r.find("", fault.OneDirector, fault.TwoVoters); f != nil {
 		return explainedBy(f)
+	}
+	if r.named() && r.vips == 0 { // they all wait
+		return api.ConditionExcused
 	}
 	active := r.state.ActiveName
 	if r.serving != nil {
@@ -203,7 +206,7 @@ func (r *review) excuses(n api.NodeStatus) bool {
 	}
 	var own []api.Fault
 	for _, f := range r.faults {
-		if slices.Contains(f.Nodes, n.Name) {
+		if slices.Contains(f.Nodes, n.Name) && r.concerns(f) {
 			own = append(own, f)
 		}
 	}

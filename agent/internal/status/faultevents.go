@@ -56,7 +56,7 @@ func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log) error {
 			if code.Rule().Shared {
 				return own.State == api.StateActive
 			}
-			return !own.Drained || own.Serving != nil // otherwise it is planned work
+			return !own.Drained || servesAny(own) // otherwise it is planned work
 		}
 		for _, e := range w.look(faults, speaks, time.Now()) {
 			log.Add(e)

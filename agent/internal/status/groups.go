@@ -20,7 +20,7 @@ const (
 	manyPackets     = 10 // these may belong to a single flow, and are worth only a note
 )
 
-// summaries returns what the directors do for each group.
+// summaries returns what the directors do for each anycast group.
 func (v view) summaries() (list []api.GroupSummary) {
 	for _, g := range v.groups {
 		list = append(list, v.summary(g))
@@ -51,12 +51,12 @@ func (v view) summary(g ipvs.Group) api.GroupSummary {
 	return s
 }
 
-// onlyGroups reports whether all addresses are served without a lease.
-func (v view) onlyGroups() bool { return len(v.groups) > 0 && v.vips == 0 }
+// onlyGroups reports whether the addresses need no owner in this view, because other groups have them all.
+func (v view) onlyGroups() bool { return len(v.groups)+len(v.owned) > 0 && v.vips == 0 }
 
 // needsMajority reports whether traffic stops without a majority.
 func (v view) needsMajority() bool {
-	return !v.onlyGroups() || slices.ContainsFunc(v.groups, func(g ipvs.Group) bool { return g.NoFallback })
+	return !v.onlyGroups() || len(v.owned) > 0 || slices.ContainsFunc(v.groups, func(g ipvs.Group) bool { return g.NoFallback })
 }
 
 // announced looks for a director that announces all addresses of each group, and adds the faults that only the state
@@ -85,7 +85,7 @@ func (r *review) announced() string {
 			if len(s.Unknown) > 0 {
 				f.Message = "no reachable director serves it, so routers may use the reserves (" + r.reasons(s) + ")"
 			}
-			if r.table.services == 0 && r.deadOnAll(s.Reserve) {
+			if r.table.services == 0 && r.deadOnAll(s.Name, s.Reserve) {
 				r.loseGroup(&f, s, "the program is dead on every director that announces it ("+r.reasons(s)+")")
 			}
 		default:
@@ -111,9 +111,11 @@ func (r *review) loseGroup(f *api.Fault, s api.GroupSummary, reason string) {
 	r.lostGroups++
 }
 
-// deadOnAll reports whether the tracked program is dead on each of these directors.
-func (v view) deadOnAll(names []string) bool {
-	return !slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return slices.Contains(names, n.Name) && v.deadProgram(n) == nil })
+// deadOnAll reports whether the tracked program of a group is dead on each of these directors.
+func (v view) deadOnAll(group string, names []string) bool {
+	return !slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool {
+		return slices.Contains(names, n.Name) && v.deadProgram(n.For(group)) == nil
+	})
 }
 
 // unannounced returns an address of a group that every director says it cannot announce, if there is one.
@@ -131,12 +133,12 @@ func (r *review) unannounced(s api.GroupSummary) netip.Addr {
 	return netip.Addr{}
 }
 
-// groupsWorking judges what the directors that serve groups track.
+// groupsWorking judges what the directors that serve anycast groups track.
 func (r *review) groupsWorking() string {
 	var results []string
 	for _, n := range r.nodes {
 		for _, t := range n.Track {
-			if n.ServesGroups() {
+			if slices.ContainsFunc(n.Groups, func(g api.GroupStatus) bool { return !g.OneOwner && g.State == api.GroupServing && t.Concerns(g.Name) }) {
 				results = append(results, r.passes(n, t))
 			}
 		}

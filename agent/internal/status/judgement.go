@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // The beginnings of api.Fault.Impact.
@@ -20,35 +21,58 @@ const (
 	uncertain    = " as far as this node can see"
 )
 
-// A review is a judgement in the making.
+// A review is a judgement in the making: that of the cluster, or of one of view.holdings.
 type review struct {
 	view
-	serving *api.Serving
-	owner   *api.NodeStatus // of serving; nil: nobody serves, or it sent no report
-	faults  []api.Fault
+	*findings
+	serving  *api.Serving
+	owner    *api.NodeStatus // of serving; nil: nobody serves, or it sent no report
+	lostVIPs bool            // no client of the holding's addresses gets an answer
+}
 
-	lostVIPs     bool // no client of an address outside groups gets an answer
+// findings are what the reviews of one judgement share.
+type findings struct {
+	faults       []api.Fault
 	lostGroups   int  // groups whose clients get nothing
 	lostServices bool // no client of any service gets an answer
+	moving       bool // a group has no owner, and nothing says why
 }
 
 // judge is the only place that decides how the cluster is doing. It sets Serving, Groups, Judgement and Faults, most
 // serious first. Each condition needs proof, or else a fault that needs attention, so that a program that reads only
-// the faults comes to the same result.
-func (v view) judge(s *api.Status) {
-	r := review{view: v}
-	r.serving, r.faults = v.reported()
-	if r.serving != nil {
-		if i := slices.IndexFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == r.serving.Node && n.State != api.StateUnreachable }); i >= 0 {
-			r.owner = &v.nodes[i]
+// the faults comes to the same result. It reports whether the members may have answered at different moments of a move.
+func (v view) judge(s *api.Status) (mayBeAMove bool) {
+	r := review{view: v, findings: &findings{}}
+	var parts []*review
+	for _, holding := range v.holdings() {
+		parts = append(parts, r.begin(holding))
+	}
+	each := func(condition func(*review) string) string {
+		result := api.ConditionMet
+		for _, p := range parts {
+			result = worst(result, condition(p))
+		}
+		return result
+	}
+	j := api.Judgement{
+		OneOwner:     worst(each((*review).oneOwner), r.waitingVIPs(parts), r.announced()),
+		Working:      worst(r.groupsWorking(), each((*review).working)),
+		CurrentTable: r.currentTable(),
+		Standby:      each((*review).standby),
+	}
+	r.serving, r.lostVIPs, s.Groups = parts[0].serving, parts[0].lostVIPs, v.summaries()
+	for i, p := range parts[1:] {
+		if s.Groups = append(s.Groups, p.describe(v.owned[i])); p.lostVIPs {
+			r.lostGroups++
 		}
 	}
-	j := api.Judgement{OneOwner: worst(r.oneOwner(), r.announced()), Working: r.working(), CurrentTable: r.currentTable(), Standby: r.standby()}
+	slices.SortStableFunc(s.Groups, func(a, b api.GroupSummary) int { return cmp.Compare(a.Name, b.Name) })
 	r.judgeServices()
 	r.faults = append(r.faults, v.advice()...)
 	r.arrange()
 	r.conclude(&j)
-	s.Serving, s.Faults, s.Groups, s.Judgement = r.serving, r.faults, v.summaries(), &j
+	s.Serving, s.Faults, s.Judgement = r.serving, r.faults, &j
+	return r.moving || r.find("", fault.TwoOwners, fault.VIPUnowned) != nil
 }
 
 // worst returns the worst result of a condition's parts.
@@ -64,7 +88,7 @@ func worst(results ...string) string {
 // find returns the most serious fault with one of the codes, or nil. If node is not "", it must have the fault.
 func (r *review) find(node string, codes ...fault.Code) (found *api.Fault) {
 	for i, f := range r.faults {
-		if slices.Contains(codes, fault.Code(f.Code)) && (node == "" || slices.Contains(f.Nodes, node)) && (found == nil || rank(f) < rank(*found)) {
+		if slices.Contains(codes, fault.Code(f.Code)) && r.concerns(f) && (node == "" || slices.Contains(f.Nodes, node)) && (found == nil || rank(f) < rank(*found)) {
 			found = &r.faults[i]
 		}
 	}
@@ -82,10 +106,40 @@ func explainedBy(f *api.Fault) string {
 
 // add lists a new fault of these nodes. The result is valid until the next call.
 func (r *review) add(code fault.Code, message string, nodes ...string) *api.Fault {
-	f := reply.Fault(code, message)
-	f.Nodes = nodes
+	f := newFault(code, message, nodes...)
+	r.own(&f)
 	r.faults = append(r.faults, f)
 	return &r.faults[len(r.faults)-1]
+}
+
+func newFault(code fault.Code, message string, nodes ...string) api.Fault {
+	f := reply.Fault(code, message)
+	f.Nodes = nodes
+	return f
+}
+
+// own makes f a fault of this view's group alone, if there are others.
+func (v view) own(f *api.Fault) {
+	if v.group != "" && len(v.owned) > 0 {
+		f.Groups = ipvs.GroupNamesOf(v.group)
+	}
+	if v.named() {
+		f.Group, f.Object = v.group, cmp.Or(f.Object, "group "+v.group)
+	}
+}
+
+// blameFor makes f an outage of this review's group. If f counts for other groups too, they keep a copy.
+func (r *review) blameFor(f *api.Fault, impact, reason string) {
+	rest := *f
+	others := slices.DeleteFunc(f.Groups.List(), func(name string) bool { return name == r.group })
+	if f.Groups.IsZero() && len(r.owned) > 0 {
+		others = slices.DeleteFunc(append(shorten.Names(r.owned, len(r.owned), func(g ipvs.Group) string { return g.Name }), api.DefaultGroup), func(name string) bool { return name == r.group })
+	}
+	r.own(f)
+	raise(f, impact, reason)
+	if rest.Groups = ipvs.GroupNamesOf(others...); len(others) > 0 {
+		r.faults = append(r.faults, rest)
+	}
 }
 
 // raise makes f an outage.
@@ -93,12 +147,20 @@ func raise(f *api.Fault, impact, reason string) {
 	f.Severity, f.Impact, f.Reason = api.Outage, impact, reason
 }
 
-// allVIPs returns the impact of an outage of all addresses outside groups.
+// allVIPs returns the impact of an outage of all addresses of the group.
 func (v view) allVIPs() string {
-	if len(v.groups) > 0 {
+	if !v.named() && len(v.groups)+len(v.owned) > 0 {
 		return nobodyServes + " the VIPs outside groups"
 	}
-	return nobodyServes
+	return nobodyServes + v.label("")
+}
+
+// label returns the words that name the group after a preposition. The default group has none.
+func (v view) label(preposition string) string {
+	if !v.named() {
+		return ""
+	}
+	return preposition + " group " + v.group
 }
 
 func rank(f api.Fault) int {
@@ -168,9 +230,9 @@ func (r *review) service() (service, title string) {
 		unserved = api.ServiceNone
 	}
 	switch sick, waits := r.find("", fault.NoHealthyServer), r.find("", fault.VIPWaits); {
-	case r.lostServices, (r.lostVIPs || r.vips == 0) && r.lostGroups == len(r.groups) && (r.lostVIPs || r.lostGroups > 0):
+	case r.lostServices, (r.lostVIPs || r.vips == 0) && r.lostGroups == len(r.groups)+len(r.owned) && (r.lostVIPs || r.lostGroups > 0):
 		return api.ServiceNone, ""
-	case r.vips+len(r.groups)+t.services == 0:
+	case r.vips+len(r.groups)+len(r.owned)+len(t.waiting)+t.services == 0:
 		return api.ServiceIdle, ""
 	case sick != nil:
 		return api.ServicePartial, "no healthy server in " + sick.Object

@@ -3,9 +3,11 @@ package status
 import (
 	"cmp"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
 
@@ -26,6 +28,13 @@ func (m Monitor) Metrics(w io.Writer, q api.MetricsQuery) error { return m.expor
 
 // Active implements api.Monitor.
 func (m Monitor) Active() bool { return m.reporter.Own().Serving != nil }
+
+// ServesGroup implements api.GroupMonitor.
+func (m Monitor) ServesGroup(name string) (serves, exists bool) {
+	state := m.reporter.replica.State()
+	exists = state.Revision() == 0 || slices.ContainsFunc(state.Table().Groups(), func(g ipvs.Group) bool { return g.Name == name })
+	return exists && m.reporter.Own().Group(name).State == api.GroupServing, exists
+}
 
 // Ready implements api.Monitor.
 func (m Monitor) Ready() []api.Condition {

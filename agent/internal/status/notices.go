@@ -2,6 +2,8 @@ package status
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
@@ -52,7 +54,7 @@ func (v view) advice() (list []api.Fault) {
 	if v.noSecret {
 		list = append(list, reply.Fault(fault.NoSecret, "the cluster has no secret, so any host that reaches the cluster port can join it and change the table"))
 	}
-	if bare := v.table.bare; len(bare) > 0 && v.tracksNothing() {
+	if bare := v.unwatched(); len(bare) > 0 {
 		message := "%s has neither a service nor a tracked object, so it stays on a director whose program has died"
 		if len(bare) > 1 {
 			message = "%s have neither a service nor a tracked object, so they stay on a director whose program has died"
@@ -64,14 +66,28 @@ func (v view) advice() (list []api.Fault) {
 	return list
 }
 
-// tracksNothing reports whether the directors that answer have no entry under track.
-func (v view) tracksNothing() (known bool) {
+// unwatched returns the VIPs that have neither a service nor a tracked object.
+func (v view) unwatched() []netip.Addr {
+	var grouped, bare []netip.Addr
+	for _, g := range slices.Concat(v.groups, v.owned) {
+		if grouped = append(grouped, g.VIPs...); v.tracksNothing(g.Name) {
+			bare = append(bare, g.VIPs...)
+		}
+	}
+	if v.tracksNothing(api.DefaultGroup) {
+		bare = append(bare, without(v.table.bare, grouped)...)
+	}
+	return without(v.table.bare, without(v.table.bare, bare))
+}
+
+// tracksNothing reports whether the directors that answer have no entry under track that counts for a group.
+func (v view) tracksNothing(group string) (known bool) {
 	for _, n := range v.nodes {
 		own := n.Track
 		if v.syncInterface && len(own) > 0 && own[0].Kind == "interface" { // it is tracked without an entry
 			own = own[1:]
 		}
-		if len(own) > 0 {
+		if slices.ContainsFunc(own, func(t api.Tracked) bool { return t.Concerns(group) }) {
 			return false
 		}
 		known = known || n.Track != nil

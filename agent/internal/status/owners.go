@@ -17,7 +17,7 @@ import (
 // takeoverSeconds is how long a new owner may take to add all VIPs.
 const takeoverSeconds = 3
 
-// oneOwner looks for proof that each address outside groups has exactly one owner.
+// oneOwner looks for proof that each address of the group has exactly one owner.
 func (r *review) oneOwner() string {
 	if owners := r.owners(); len(owners) > 1 {
 		f := reply.Fault(fault.TwoOwners, "each accepts packets for the VIPs")
@@ -26,7 +26,8 @@ func (r *review) oneOwner() string {
 		if cause := r.find("", fault.Copied, fault.OtherCluster); cause != nil {
 			reason, f.Remedy = reason+" ("+cause.Message+")", cause.Remedy
 		}
-		raise(&f, twoOwners, reason)
+		r.own(&f)
+		raise(&f, twoOwners+r.label(" of"), reason)
 		r.faults = slices.Insert(r.faults, 0, f)
 		return api.ConditionUnmet
 	}
@@ -46,7 +47,7 @@ func (r *review) oneOwner() string {
 	return r.ownsAll()
 }
 
-// owners returns the directors that accept packets for the addresses outside groups.
+// owners returns the directors that accept packets for the addresses of the group.
 func (v view) owners() (names []string) {
 	if v.onlyGroups() {
 		return nil
@@ -76,7 +77,7 @@ func (r *review) unknownOwner() string {
 	if f := r.find(r.serving.Node, fault.Unreachable); f != nil {
 		f.Severity = api.Attention
 	} else if r.find("", fault.OtherCluster) == nil {
-		r.add(fault.Unreachable, "serves, but cannot be reached", r.serving.Node)
+		r.faults = append(r.faults, newFault(fault.Unreachable, "serves, but cannot be reached", r.serving.Node))
 	}
 	return api.ConditionUnmet
 }
@@ -115,6 +116,8 @@ func (r *review) ownsAll() string {
 	what := fmt.Sprintf("%d of the VIPs", count)
 	if len(missing) > 0 {
 		what = shorten.AndMore(missing[0].String(), count)
+	} else {
+		what += r.label(" of")
 	}
 	if f == nil {
 		f = r.add(fault.VIPUnowned, "serves, but does not have "+what, r.owner.Name)
@@ -123,15 +126,18 @@ func (r *review) ownsAll() string {
 		}
 	}
 	r.lostVIPs = count == r.vips
-	raise(f, nobodyServes+" "+what, fmt.Sprintf("%s %s", r.owner.Name, lacksBecause(*f)))
+	r.blameFor(f, nobodyServes+" "+what, r.owner.Name+" "+r.lacksBecause(*f))
 	return api.ConditionUnmet
 }
 
-func lacksBecause(f api.Fault) string {
-	if f.Code == string(fault.VIPUnowned) {
-		return "is the active director, but lacks the address"
+func (v view) lacksBecause(f api.Fault) string {
+	switch {
+	case f.Code != string(fault.VIPUnowned):
+		return "cannot take the address (" + f.Message + ")"
+	case v.named():
+		return "is the owner of group " + v.group + ", but lacks the address"
 	}
-	return "cannot take the address (" + f.Message + ")"
+	return "is the active director, but lacks the address"
 }
 
 // missing returns the VIPs that the owner lacks, and their number. A very long list of addresses is cut short in

@@ -26,9 +26,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 	status.Pair = &api.PairStatus{
 		Peer: p.PeerName, Alone: p.Alone, PeerAlone: p.PeerAlone, HearsPeer: p.HearsPeer, HeardByPeer: p.HeardByPeer, Paths: []api.BeaconPath{},
 	}
-	if p.Alone && status.Serving != nil {
-		status.Serving.Alone, status.Serving.Cause = true, view{state: state}.lone().Why
-	}
+	markAlone(status.Serving, state)
 	if p.NoGateway && !reply.HasFault(status.Faults, fault.VIPLink) {
 		status.Faults = append(status.Faults, reply.Fault(fault.NoGateway, "no VIP interface has a default gateway: a takeover is slower, and the beacons lack a path"))
 	}
@@ -49,6 +47,13 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 			}
 			status.Faults = append(status.Faults, f)
 		}
+	}
+}
+
+// markAlone notes in s, which may be nil, that this half of a pair serves without a majority.
+func markAlone(s *api.Serving, state cluster.State) {
+	if s != nil && state.Pair.Alone {
+		s.Alone, s.Cause = true, view{state: state}.lone().Why
 	}
 }
 
@@ -90,11 +95,19 @@ func (v view) aloneFaults() []api.Fault {
 		return nil
 	}
 	f := reply.Fault(fault.ServesAlone, fmt.Sprintf("%s; changes are refused", lone))
-	f.Remedy = lone.Remedy
+	var others []string
+	for _, g := range v.state.Groups {
+		if g.Alone && g.OwnerName == lone.Other {
+			others = append(others, g.Name)
+		}
+	}
+	if f.Remedy = lone.Remedy; len(others) > 0 {
+		f.Message = fmt.Sprintf("%s; %s serves %s alone; changes are refused", lone, lone.Other, api.GroupsText(others))
+	}
 	planned := func(n api.NodeStatus) bool { // it is down, or has just come back
 		return n.Name == lone.Other && n.Drained && (!v.state.Pair.HearsPeer || n.Stage == api.StageStarting)
 	}
-	if !v.rejectsPeer() && slices.ContainsFunc(v.nodes, planned) {
+	if !v.rejectsPeer() && len(others) == 0 && slices.ContainsFunc(v.nodes, planned) {
 		f.Severity = api.Note
 	}
 	return []api.Fault{f}

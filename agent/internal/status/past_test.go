@@ -68,9 +68,9 @@ func TestOutline(t *testing.T) {
 	}
 	effective := ipvs.Effective{}.WithTable
 	for want, o := range map[string]outline{
-		"bare [10.9.0.101], fresh [], 0 closed, 1 empty":                      outlineOf(table(1), effective(table(1)), table(1), 1),
-		"bare [10.9.0.101], fresh [10.9.0.100 10.9.0.101], 1 closed, 1 empty": outlineOf(table(1), effective(table(0)), ipvs.Table{}, 1),
-		"bare [], fresh [], 0 closed, 2 empty":                                outlineOf(table(1, 7), effective(table(1, 7)), table(1), 1),
+		"bare [10.9.0.101], fresh [], 0 closed, 1 empty":                      outlineOf(table(1), effective(table(1)), table(1), 1, nil),
+		"bare [10.9.0.101], fresh [10.9.0.100 10.9.0.101], 1 closed, 1 empty": outlineOf(table(1), effective(table(0)), ipvs.Table{}, 1, nil),
+		"bare [], fresh [], 0 closed, 2 empty":                                outlineOf(table(1, 7), effective(table(1, 7)), table(1), 1, nil),
 	} {
 		if got := fmt.Sprintf("bare %v, fresh %v, %d closed, %d empty", o.bare, o.fresh, o.closed.count, o.empty.count); got != want {
 			t.Errorf("%s, want %s", got, want)

@@ -28,7 +28,7 @@ func (v view) primaryFaults(serving *api.Serving) []api.Fault {
 		f.Nodes = primaries
 		return []api.Fault{f}
 	}
-	if len(primaries) == 1 || len(barred) == 0 || serving != nil || v.state.Active == "" {
+	if len(primaries) == 1 || len(barred) == 0 || serving != nil || v.undecided() {
 		return nil
 	}
 	var reasons []string

@@ -101,9 +101,10 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 		status.Nodes = []api.NodeStatus{r.Own()}
 	}
 	v := r.view(state, replicated, status.Nodes)
-	if v.judge(&status); slices.ContainsFunc(status.Faults, mayBeAMove) && notify.Sleep(parent, secondLook) {
+	if v.judge(&status) && notify.Sleep(parent, secondLook) {
 		r.askAgain(parent, state, v.nodes)
-		v.state.Pair = r.node.State().Pair
+		now := r.node.State()
+		v.state.Pair, v.state.Groups = now.Pair, now.Groups
 		v.judge(&status)
 	}
 	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
@@ -126,17 +127,12 @@ func (r *Reporter) view(state cluster.State, replicated fsm.State, nodes []api.N
 		effective = r.director.Sample(replicated, false).Effective
 	}
 	settled, _ := r.past.settled(boottime.Now())
-	table := outlineOf(replicated.Table(), effective, settled, replicated.Revision())
+	table := outlineOf(replicated.Table(), effective, settled, replicated.Revision(), replicated.Slots().Waiting())
 	return view{
 		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: nodes,
-		groups: replicated.Table().Groups(), vips: len(table.addresses), table: table, gossipPort: int(r.cfg.Cluster.GossipPort),
+		groups: replicated.Table().Anycast(), owned: replicated.Table().Owned(), vips: len(table.addresses), table: table, gossipPort: int(r.cfg.Cluster.GossipPort),
 		noSecret: r.cfg.Cluster.SecretFile == "", syncInterface: r.cfg.Sync.Interface != "",
 	}
-}
-
-// mayBeAMove reports whether f may only mean that the members answered at different moments of a move.
-func mayBeAMove(f api.Fault) bool {
-	return f.Code == string(fault.TwoOwners) || f.Code == string(fault.VIPUnowned)
 }
 
 // askAgain replaces the reports of the members that have answered.
@@ -174,6 +170,11 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	// With enough voters, a director gets a vote when it needs one.
 	if voters, _ := (view{state: r.node.State()}).quorum(); voters < cluster.WantedVoters && !m.Voter && !m.Witness && status.State != api.StateUnreachable {
 		status.Eligible, status.Obstacles = false, append(status.Obstacles, "not a voter yet")
+		for i, g := range status.Groups {
+			if g.Share != nil {
+				status.Groups[i].Eligible, g.Share.Obstacles = false, append(g.Share.Obstacles, "not a voter yet")
+			}
+		}
 	}
 	return status
 }
@@ -219,15 +220,10 @@ func (r *Reporter) Own() api.NodeStatus {
 		status.Errors = append(status.Errors, api.ObjectError{Object: "cluster", Message: state.Waiting})
 	}
 	if r.director != nil && r.director.Report(&status, state) {
-		lasted, cause := r.tenure.Serving(slot.Default)
-		// The drain would read as if it still held. It may end just before the last VIP is up.
-		if former := r.tenure.Predecessor(slot.Default); r.past.drainEnded(former, boottime.Now()-lasted-time.Second) {
-			cause = "took over from " + former + " for planned work, which has ended"
-		}
-		status.Serving = &api.Serving{Node: r.cfg.Node, Seconds: int64(lasted / time.Second), Cause: cause}
+		status.Serving = r.serving(slot.Default)
 	}
 	if f := r.replica.Fault(); f != nil {
-		status.Faults = append(status.Faults, reply.Lasting(*f, time.Now(), status.Serving != nil))
+		status.Faults = append(status.Faults, reply.Lasting(*f, time.Now(), servesAny(status)))
 	}
 	own := r.outbox.List()
 	if r.file != nil {
@@ -240,7 +236,7 @@ func (r *Reporter) Own() api.NodeStatus {
 		})
 	}
 	for _, f := range own {
-		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), status.Serving != nil))
+		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), servesAny(status)))
 	}
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)
 	status.Faults = append(status.Faults, pausedMove(state.Spared)...)
@@ -249,6 +245,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	reportAddress(&status, state, r.cfg.Cluster.Address)
 	reportCopies(&status, state)
 	reportStretch(&status, state, boottime.Now())
+	r.reportGroups(&status, state)
 	r.pace.report(&status, r.cfg.Cluster.Timings())
 	return status
 }
@@ -270,7 +267,7 @@ func Members(state cluster.State) []api.Member {
 	for _, m := range state.Members {
 		members = append(members, api.Member{
 			ID: m.ID, Name: m.Name, Address: m.Address, Role: RoleName(m.Witness),
-			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: m.Version,
+			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: m.Version, Groups: ownedBy(state, m.ID),
 		})
 	}
 	return members

@@ -12,12 +12,16 @@ import (
 // An outline is what the judgement needs to know about the table.
 type outline struct {
 	revision  uint64
-	addresses []netip.Addr // the VIPs outside groups
-	fresh     []netip.Addr // those that were added only a moment ago
-	networks  int          // of the addresses
-	bare      []netip.Addr // the VIPs without a service, also those of groups
+	addresses []netip.Addr       // the VIPs outside groups, except those that wait
+	fresh     []netip.Addr       // those that were added only a moment ago
+	networks  int                // of the addresses
+	bare      []netip.Addr       // the VIPs without a service, also those of groups
+	waiting   []netip.Addr       // the VIPs that are changing groups
+	changed   bool               // the VIPs or their groups were different a moment ago
+	owned     map[string]outline // of the groups with one owner: their addresses, and the number of their services
 
 	services int
+	inOwned  int          // they are at an address of a group with one owner
 	closed   someServices // they have destinations, but none gets new connections
 	ignored  int          // no server passes its checks, so all get connections
 	empty    someServices // they have no destination
@@ -37,20 +41,37 @@ func (s *someServices) add(service *ipvs.Service) {
 func (s someServices) String() string { return shorten.AndMore(s.first, s.count) }
 
 // outlineOf describes the operator's table. effective is what the kernels get, and settled the table of a moment ago.
-func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, revision uint64) outline {
-	o := outline{revision: revision, services: table.Len()}
-	vips, networks := table.VIPs(), map[string]bool{}
-	for _, v := range vips {
-		networks[v.Network] = true
+// waiting are the sorted addresses that are changing groups.
+func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, revision uint64, waiting []netip.Addr) outline {
+	changed := !table.SameVIPs(settled)
+	place := func(vips []ipvs.VIP, group *ipvs.Group) outline {
+		o, networks := outline{revision: revision, changed: changed}, map[string]bool{}
+		for _, v := range vips {
+			if _, waits := slices.BinarySearchFunc(waiting, v.Prefix.Addr(), netip.Addr.Compare); waits {
+				o.waiting = append(o.waiting, v.Prefix.Addr())
+			} else {
+				o.addresses, networks[v.Network] = append(o.addresses, v.Prefix.Addr()), true
+			}
+		}
+		if o.networks = len(networks); changed && group == nil {
+			o.fresh = without(o.addresses, addressesOf(settled.VIPs()))
+		} else if changed {
+			o.fresh = slices.DeleteFunc(slices.Clone(o.addresses), func(a netip.Addr) bool { was := settled.GroupOf(a); return was != nil && was.Name == group.Name })
+		}
+		return o
 	}
-	o.addresses, o.networks = addressesOf(vips), len(networks)
-	if !table.SameVIPs(settled) {
-		o.fresh = without(o.addresses, addressesOf(settled.VIPs()))
-	}
+	o := place(table.VIPs(), nil)
+	o.services, o.owned = table.Len(), map[string]outline{}
 	var served []netip.Addr
-	marks := false // a firewall mark may stand for any address
+	marks := 0 // a firewall mark may stand for any address
+	services := map[string]int{}
 	for s := range table.Services() {
-		served, marks = append(served, s.Key.Addr), marks || s.Key.FWMark != 0
+		if served = append(served, s.Key.Addr); s.Key.FWMark != 0 {
+			marks++
+		} else if g := table.GroupOf(s.Key.Addr); g != nil && !g.Everywhere {
+			o.inOwned++
+			services[g.Name]++
+		}
 		if len(s.Destinations) == 0 {
 			o.empty.add(s)
 		} else if e := effective.Table().Service(s.Key); e == nil || !slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 }) {
@@ -61,11 +82,15 @@ func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, r
 			}
 		}
 	}
-	if !marks {
-		all := slices.Clone(o.addresses)
-		for _, g := range table.Groups() {
-			all = append(all, g.VIPs...)
+	all := slices.Concat(o.addresses, o.waiting)
+	for _, g := range table.Groups() {
+		part := place(g.Detailed(), &g)
+		part.services = services[g.Name] + marks
+		if all, o.waiting = append(all, g.VIPs...), append(o.waiting, part.waiting...); !g.Everywhere {
+			o.owned[g.Name] = part
 		}
+	}
+	if marks == 0 {
 		o.bare = without(all, slices.Compact(served))
 	}
 	return o

@@ -36,8 +36,17 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 			if t.Primary {
 				text += " with primary: true"
 			}
+			same := slices.DeleteFunc(slices.Clone(n.Track), func(o api.Tracked) bool { return o.Kind != t.Kind || o.Name != t.Name || t.Primary && !o.Primary })
+			unwatched := slices.DeleteFunc(t.Groups.List(), func(g string) bool {
+				return slices.ContainsFunc(same, func(o api.Tracked) bool { return o.Concerns(g) })
+			})
+			if len(unwatched) > 0 {
+				text += " for " + api.GroupsText(unwatched)
+			} else if len(same) > 0 {
+				text += " for all groups"
+			}
 			switch {
-			case slices.ContainsFunc(n.Track, func(o api.Tracked) bool { return o.Kind == t.Kind && o.Name == t.Name && (o.Primary || !t.Primary) }):
+			case len(unwatched) == 0 && slices.ContainsFunc(same, func(o api.Tracked) bool { return o.Groups.IsZero() || !t.Groups.IsZero() }):
 			case countLike(n.Track, t) < countLike(other.Track, t):
 				lacks = append(lacks, text)
 			case t.Kind != "interface": // each host has its own names
@@ -65,7 +74,7 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 
 func countLike(list []api.Tracked, like api.Tracked) (count int) {
 	for _, t := range list {
-		if t.Kind == like.Kind && t.Primary == like.Primary {
+		if t.Kind == like.Kind && t.Primary == like.Primary && (t.Groups == like.Groups || t.Groups.IsZero()) {
 			count++
 		}
 	}

@@ -104,16 +104,34 @@ func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 	if configured.StillActive != "" && status.Nodes[own].Primary != api.PrimaryYes { // no replica may take over from a primary
 		return errors.New("no other director can take over: " + configured.StillActive)
 	}
-	if configured.Unserved != "" && status.Nodes[own].Primary != api.PrimaryYes {
-		return errors.New("no other director has taken over: " + configured.Unserved)
-	}
+	before := status.Nodes[own]
 	if status, err = t.Client.Status(ctx); err != nil {
 		return err
+	}
+	if configured.Unserved != "" && !onlyPrimaryStays(before, status) {
+		return errors.New("no other director has taken over: " + configured.Unserved)
 	}
 	if err = t.othersAreHealthy(status); err == nil && configured.Warning != "" {
 		fmt.Fprintln(progress, "warning:", configured.Warning)
 	}
 	return err
+}
+
+// onlyPrimaryStays reports whether the groups that a drain has not moved follow a primary, which own is.
+func onlyPrimaryStays(own api.NodeStatus, status api.Status) (some bool) {
+	for _, g := range status.Groups {
+		primary, had := own.Primary, own.Group(g.Name).State != api.GroupWithdrawn
+		if g.OneOwner {
+			primary = own.For(g.Name).Primary
+		}
+		switch {
+		case primary == api.PrimaryYes:
+			some = true
+		case slices.Contains(g.Serving, own.Name), had && len(g.Serving) == 0:
+			return false
+		}
+	}
+	return some
 }
 
 // othersAreHealthy returns an error that names a node that cannot be reached or is not eligible.
@@ -139,15 +157,22 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 	return t.othersServe(status)
 }
 
-// othersServe returns an error that names a director that should serve a group, but does not. A director that has
-// had its turn is eligible a little before it serves again.
+// othersServe returns an error that names a director that should serve an anycast group, but does not, or that is not
+// eligible for a group with one owner. A director that has had its turn is eligible a little before it serves again.
 func (t *Turn) othersServe(status api.Status) error {
 	for _, g := range status.Groups {
 		if g.ServeOne && len(g.Serving) > 0 || len(g.Serving)+len(g.Reserve)+len(g.Unknown) == 0 { // or there is nothing to lose
 			continue
 		}
 		for _, n := range status.Nodes {
-			if own := n.Group(g.Name); n.Name != t.Node && n.Role == api.RoleDirector && !n.Barred() && own.State != api.GroupServing {
+			switch own := n.Group(g.Name); {
+			case n.Name == t.Node || n.Role != api.RoleDirector:
+			case g.OneOwner:
+				// A director that is never eligible, like a primary for the readers' VIP, must not hold up every turn.
+				if n = n.For(g.Name); !n.Fit() && slices.Contains(g.Serving, t.Node) && len(g.Standby) == 0 {
+					return fmt.Errorf("%s is not eligible for group %s: %s", n.Name, g.Name, strings.Join(n.Obstacles, "; "))
+				}
+			case !n.Barred() && own.State != api.GroupServing:
 				return fmt.Errorf("%s does not serve group %s: %s", n.Name, g.Name, cmp.Or(own.Reason, "it does not know the group yet"))
 			}
 		}

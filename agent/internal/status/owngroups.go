@@ -1,0 +1,84 @@
+package status
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// serving describes this director as the serving owner of a slot.
+func (r *Reporter) serving(id slot.ID) *api.Serving {
+	lasted, cause := r.tenure.Serving(id)
+	// The drain would read as if it still held. It may end just before the last VIP is up.
+	if former := r.tenure.Predecessor(id); r.past.drainEnded(former, boottime.Now()-lasted-time.Second) {
+		cause = "took over from " + former + " for planned work, which has ended"
+	}
+	return &api.Serving{Node: r.cfg.Node, Seconds: int64(lasted / time.Second), Cause: cause}
+}
+
+// reportGroups adds what the cluster knows of the groups with one owner to the director's report.
+func (r *Reporter) reportGroups(status *api.NodeStatus, state cluster.State) {
+	replicated := r.replica.State()
+	for i, g := range status.Groups {
+		id, known := replicated.Slots().Named(g.Name)
+		if g.Share == nil || !known {
+			continue
+		}
+		lease := LeaseOf(state, g.Name)
+		if g.Share.Serving != nil {
+			g.Share.Serving = r.serving(id)
+			markAlone(g.Share.Serving, lease)
+			status.Groups[i].Seconds = g.Share.Serving.Seconds
+		}
+		var own api.NodeStatus
+		reportStretch(&own, lease, boottime.Now())
+		g.Share.Stretch, status.Faults = own.Stretch, reply.AddFor(status.Faults, g.Name, own.Faults...)
+		for _, f := range pendingFailback(lease.Failback, time.Now()) {
+			f.Group, f.Groups, f.Object = g.Name, ipvs.GroupNamesOf(g.Name), "group "+g.Name
+			if lease.Failback.Obstacle == "" {
+				f.Remedy = "to prevent it: ipvs-ha drain " + lease.Failback.Name + ", or change the group's prefer or failback"
+			}
+			status.Faults = append(status.Faults, f)
+		}
+	}
+	if names := r.replica.Awaited(); len(names) > 0 {
+		status.Faults = append(status.Faults, waitsFor(names, "has not confirmed it", state))
+	}
+	if replicated.Revision() > 0 { // otherwise the table is still to come
+		status.Faults = append(status.Faults, unknownGroups(status.Track, replicated.Table().Groups())...)
+	}
+}
+
+// unknownGroups returns a fault if track names groups that the table lacks. A misspelt name leaves a group unwatched.
+func unknownGroups(track []api.Tracked, groups ipvs.Groups) []api.Fault {
+	var names []string
+	for _, t := range track {
+		names = append(names, t.Groups.List()...)
+	}
+	names = slices.DeleteFunc(ipvs.GroupNamesOf(names...).List(), func(name string) bool {
+		return name == api.DefaultGroup || slices.ContainsFunc(groups, func(g ipvs.Group) bool { return g.Name == name })
+	})
+	if len(names) == 0 {
+		return nil
+	}
+	return []api.Fault{reply.Fault(fault.TrackGroup, "track names a group that the table does not have: "+shorten.SomeOf(names))}
+}
+
+// ownedBy returns the groups that have the member with that id as their owner.
+func ownedBy(state cluster.State, id string) ipvs.GroupNames {
+	var names []string
+	for _, g := range state.Groups {
+		if g.Owner == id {
+			names = append(names, g.Name)
+		}
+	}
+	return ipvs.GroupNamesOf(names...)
+}

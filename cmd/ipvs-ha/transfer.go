@@ -1,0 +1,134 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func transferCommand(o *options) *cobra.Command {
+	var group string
+	cmd := &cobra.Command{
+		Use:   "transfer [NODE]",
+		Short: "Move leadership and the VIPs, or one group, to another director",
+		Long: `Move leadership and the VIPs to NODE or, without NODE, to the director that is next in
+line. Unlike drain, transfer does not keep the old leader from taking over again,
+for example by a failback (cluster.failback).
+
+The VIPs of groups stay where they are. With --group, only that group moves; it must be a
+group with one owner. The VIPs outside groups are the group default.
+
+A director that has just started learns the connections first, which takes a few seconds. The
+command waits for that, and in a cloud until the VIPs are attached, so --timeout is 30 s unless
+you set it.`,
+		Example: `  ipvs-ha transfer d2
+  ipvs-ha transfer d2 --group web`,
+		Args: namedArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := ipvs.CheckGroupName(group); err != nil {
+				return usagef("transfer: --group: %w", err)
+			}
+			o.waitForStandby(cmd)
+			to := ""
+			if len(args) > 0 {
+				to = args[0]
+			}
+			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error { return transfer(ctx, cmd, client, group, to) })
+		},
+	}
+	cmd.Flags().StringVar(&group, "group", api.DefaultGroup, "move only the group with this `name`")
+	_ = cmd.RegisterFlagCompletionFunc("group", func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return o.completeWith("OWNED", cmd, args, typed)
+	}) // it is the first
+	return o.withReason(cmd)
+}
+
+// completeOwned returns the groups that transfer can move.
+func completeOwned(ctx context.Context, client *api.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
+	view, err := client.Table(ctx, true)
+	for _, g := range view.Table.Owned() {
+		words = append(words, g.Name)
+	}
+	return append(words, api.DefaultGroup), err
+}
+
+func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group, to string) error {
+	what, role := "", "leads"
+	if group != api.DefaultGroup {
+		what, role = " group "+group, "owns group "+group
+	}
+	before, _ := client.Status(ctx) // the transfer reports what is wrong
+	former := before.Owner(group)
+	if former != nil && former.Node == to {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s already\n", to, what)
+		return nil
+	}
+	began := time.Now()
+	if err := client.TransferGroup(ctx, group, to); err != nil {
+		return err
+	}
+	took := time.Since(began).Round(time.Millisecond)
+	node, attaching := awaitServing(ctx, client, group)
+	switch {
+	case attaching != nil && node == "":
+		return fmt.Errorf("%s %s, but has not attached the VIPs yet (%s); see: ipvs-ha status", attaching.Nodes[0], role, attaching.Message)
+	case attaching != nil && node != attaching.Nodes[0]:
+		return fmt.Errorf("%s could not attach the VIPs (%s), and %s serves%s", attaching.Nodes[0], attaching.Message, node, what)
+	case attaching != nil:
+		took = time.Since(began).Round(time.Millisecond)
+	}
+	switch {
+	case node != "":
+		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s, after %s\n", node, what, took)
+		warnOfFailback(ctx, client, group, cmd.ErrOrStderr())
+	case group == api.DefaultGroup:
+		fmt.Fprintln(cmd.OutOrStdout(), "the leader is not serving yet; see: ipvs-ha status")
+	default:
+		fmt.Fprintf(cmd.OutOrStdout(), "the new owner is not serving%s yet; see: ipvs-ha status\n", what)
+	}
+	return nil
+}
+
+// warnOfFailback tells the operator that a failback is going to undo a transfer.
+func warnOfFailback(ctx context.Context, client *api.Client, group string, w io.Writer) {
+	status, _ := client.Status(ctx) // the transfer has succeeded either way
+	for _, f := range status.Faults {
+		if f.Code == string(fault.Failback) && cmp.Or(f.Group, api.DefaultGroup) == group {
+			fmt.Fprintln(w, "warning:", f)
+		}
+	}
+}
+
+// awaitServing returns the name of a group's new owner once it is serving, a few milliseconds after it has got the
+// lease. It returns "" if that takes too long, because a director without ip_vs never serves.
+// While a cloud moves the VIPs it waits until ctx ends, and also returns the last such fault of the first owner.
+func awaitServing(ctx context.Context, client *api.Client, group string) (node string, attaching *api.Fault) {
+	const patience = 2 * time.Second
+	for began, pause := time.Now(), 20*time.Millisecond; ctx.Err() == nil && (attaching != nil || time.Since(began) < patience); time.Sleep(pause) {
+		asked, cancel := context.WithTimeout(ctx, patience)
+		status, err := client.Status(asked)
+		cancel()
+		if err != nil {
+			continue
+		}
+		mayOwn := func(node string) bool { return group != api.DefaultGroup || node == status.Leader }
+		if s := status.Owner(group); s != nil && mayOwn(s.Node) {
+			return s.Node, attaching
+		}
+		for _, f := range status.Faults {
+			if f.Code == string(fault.Attaching) && f.Concerns(group) && len(f.Nodes) == 1 && mayOwn(f.Nodes[0]) && (attaching == nil || slices.Equal(attaching.Nodes, f.Nodes)) {
+				attaching, pause = &f, 100*time.Millisecond
+			}
+		}
+	}
+	return "", attaching
+}
