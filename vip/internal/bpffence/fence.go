@@ -21,14 +21,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence/gate"
 )
 
-// A Fence is for one goroutine at a time. Only Build and Tend wait for the kernel's locks. Tend may run at the same
+// A Fence is for one goroutine at a time. Only BuildSlots and Tend wait for the kernel's locks. Tend may run at the same
 // time as the other methods.
 type Fence struct {
 	filters *clsact.Filters
 	routes  host.Reader
-	gate    *gate.Gate // nil before the first Build
+	gate    *gate.Gate // nil before the first BuildSlots
 	covered fence.Slots
-	built   bool // Build has succeeded once
+	built   bool // BuildSlots has succeeded once
 
 	mu       sync.Mutex
 	server   fence.RealServer
@@ -73,15 +73,6 @@ func Try() error {
 		g.Close()
 	}
 	return err
-}
-
-// Build is BuildSlots for slot.Default.
-func (f *Fence) Build(addrs []netip.Addr, r fence.RealServer) error {
-	vips := fence.Slots{}
-	for _, a := range addrs {
-		vips[a] = slot.Default
-	}
-	return f.BuildSlots(vips, r)
 }
 
 // BuildSlots replaces the programs of an earlier process, or its nftables fence. One of the two is shut at all times.
@@ -174,17 +165,6 @@ func (f *Fence) Retire() {
 	f.retired = true
 }
 
-// Change adds addresses to the fence and removes others from it.
-func (f *Fence) Change(cover, uncover []netip.Addr) error {
-	for _, a := range uncover {
-		delete(f.covered, a)
-	}
-	for _, a := range cover {
-		f.covered[a] = slot.Default
-	}
-	return f.Admit(f.server)
-}
-
 // Cover makes the fence cover exactly these addresses. The slots keep their permits.
 func (f *Fence) Cover(vips fence.Slots) error {
 	if f.gate == nil {
@@ -212,11 +192,6 @@ func (f *Fence) Admit(r fence.RealServer) error {
 	return nil
 }
 
-// Permit stores a permit until end, and for at most d. After Build, any goroutine may call it. It never fails.
-func (f *Fence) Permit(end time.Time, d time.Duration) error {
-	return f.PermitSlots(fence.Permit{End: end, Lasts: d})
-}
-
 // PermitSlots stores the permits. After BuildSlots, any goroutine may call it. It never fails.
 func (f *Fence) PermitSlots(permits ...fence.Permit) error {
 	for _, p := range permits {
@@ -235,11 +210,6 @@ func (f *Fence) ShutSlots(ids slot.Set) error {
 	}
 	f.gate.Shut(ids)
 	return f.Check()
-}
-
-// Receive is ReceiveSlot for slot.Default.
-func (f *Fence) Receive(from []fence.MAC, linkLocal map[int]netip.Addr, d time.Duration) error {
-	return f.ReceiveSlot(slot.Default, from, linkLocal, d)
 }
 
 // ReceiveSlot admits the packets that the former owner of a slot relays, for the duration d.
@@ -263,16 +233,16 @@ func (f *Fence) Check() error {
 	return f.filters.Lost()
 }
 
-// Loaded reports whether Build may have attached a filter.
+// Loaded reports whether BuildSlots may have attached a filter.
 func (f *Fence) Loaded() bool { return f.gate != nil }
 
-// Built reports whether Build has succeeded once.
+// Built reports whether BuildSlots has succeeded once.
 func (f *Fence) Built() bool { return f.built }
 
 // Covered returns the addresses that this process has covered.
 func (f *Fence) Covered() []netip.Addr { return slices.Collect(maps.Keys(f.covered)) }
 
-// Admitted returns the argument of the last Admit or Build.
+// Admitted returns the argument of the last Admit or BuildSlots.
 func (f *Fence) Admitted() fence.RealServer { return f.server }
 
 // Attached reports whether this process or an earlier one has attached a filter.
