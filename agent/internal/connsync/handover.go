@@ -59,11 +59,6 @@ func (h *heirs) handOver(ctx context.Context, id slot.ID, next string, give func
 	return given
 }
 
-// HandOver is HandOverSlot for slot.Default.
-func (s *Sync) HandOver(ctx context.Context, next string, limit time.Duration) (complete bool) {
-	return s.HandOverSlot(ctx, slot.Default, next, limit)
-}
-
 // HandOverSlot gives the node with the id next, which is about to own a slot, the connections of that slot that it does
 // not know yet. It takes at most limit, and reports whether next lacks none.
 func (s *Sync) HandOverSlot(ctx context.Context, id slot.ID, next string, limit time.Duration) (complete bool) {
