@@ -1,6 +1,9 @@
 package lease
 
-import "github.com/ipvs-ha/ipvs-ha/internal/timing"
+import (
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
 
 // Two majorities have a voter in common across one change to the voter set, but not across
 // two. So the voters may be changed only while every current lease is backed by
@@ -25,7 +28,7 @@ func (m *Machine) Settled() bool {
 	if len(voters) == 1 && now < m.started+SoleLease { // an earlier run may have had a sole lease
 		return false
 	}
-	return now >= m.until+timing.FenceLateness || m.voters.backedUntil(voters)+leaseStep >= m.until
+	return now >= m.until+timing.FenceLateness || m.voters.backedUntil(voters)+leasing.Step >= m.until
 }
 
 // EndChange must be called when raft has finished the change: it is committed, it has not begun, or

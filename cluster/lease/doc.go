@@ -33,7 +33,7 @@
 // lease that it has granted ends, polls the other voters, and stands for election when a
 // majority agrees.
 //
-// Under strain the leader asks for a longer lease (stretch.go), takes unanswered requests back
+// Under strain the leader asks for a longer lease (package leasing), takes unanswered requests back
 // (probe.go), and keeps its lease while raft elects it again (outlive.go). binding.go spares a
 // restarted voter the long wait.
 //

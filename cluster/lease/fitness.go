@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 )
 
 // Limits of a Fitness.
@@ -100,44 +102,20 @@ func comesFirst(f Fitness, id string, other Fitness, otherID string) bool {
 	return cmp.Or(f.Compare(other), cmp.Compare(id, otherID)) < 0
 }
 
-// steadyTime is how long an improvement in fitness must last before it is reported. An unstable
-// link then moves leadership once rather than repeatedly.
-const steadyTime = 3 * time.Second
-
-// A damper decides which fitness a node reports to the others. It reports a lower fitness at once,
-// and a higher fitness after steadyTime and Fitness.Settle. A node that has just started reports the
-// lowest fitness, because it does not know all its faults yet. The end of a bar is reported at once,
-// because probably nobody is serving.
+// A damper has a node's fitness, and the one that it reports to the others.
 type damper struct {
-	seen bool
-	now  Fitness       // the current fitness
-	told Fitness       // the reported fitness
-	last time.Duration // when now was last no better than told
-
-	settling   Fitness // the last one with a Settle, which holds even if told was worse at the time
-	settlingAt time.Duration
+	seen      bool
+	now, told Fitness
+	rule      leasing.Damper[Fitness]
 }
 
 // set sets the current fitness, and reports whether its rank has changed.
 func (d *damper) set(now time.Duration, f Fitness) (changed bool) {
 	changed = d.seen && f.compareFaults(d.now) != 0
 	if !d.seen {
-		d.told, d.last = Fitness{Class: MaxClass}, now
+		d.rule = leasing.NewDamper(now, Fitness{Class: MaxClass})
 	}
-	settled := func(f Fitness, since time.Duration) bool { return now-since >= steadyTime+f.Settle }
-	switch {
-	case !f.Fitter(d.told) || d.told.Barred:
-		d.told, d.last = f, now
-	case !settled(d.told, d.last):
-	case f.Fitter(d.settling) && !settled(d.settling, d.settlingAt):
-		d.told, d.last = d.settling, d.settlingAt
-	default:
-		d.told, d.last = f, now
-	}
-	if f.Settle > 0 && !f.Barred {
-		d.settling, d.settlingAt = f, now
-	}
-	d.seen, d.now = true, f
+	d.seen, d.now, d.told = true, f, d.rule.Set(now, leasing.Rating[Fitness]{Fitness: f, Barred: f.Barred, Settle: f.Settle})
 	d.told.Preference = f.Preference
 	return changed
 }

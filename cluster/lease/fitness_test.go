@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 )
 
 func TestFitnessOrder(t *testing.T) {
@@ -100,7 +102,9 @@ func TestWeightsRefineTheClass(t *testing.T) {
 
 func TestDamperDelaysLowerWeights(t *testing.T) {
 	one, two := Fitness{Class: 1, Weights: Weights{1}}, Fitness{Class: 1, Weights: Weights{2}}
-	d := damper{seen: true, now: one, told: one}
+	var d damper
+	d.set(-leasing.SteadyTime, one)
+	d.set(0, one)
 	if !d.set(time.Second, two) || d.told.Weights != two.Weights {
 		t.Errorf("a second fault: told %+v", d.told)
 	}

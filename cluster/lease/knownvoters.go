@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 )
 
 // A voter is what the leader knows about one voter.
@@ -72,25 +72,14 @@ func (k knownVoters) allGranted(members []Voter, since time.Duration) bool {
 	return !slices.ContainsFunc(members, func(v Voter) bool { return k.granted(v.ID) < since })
 }
 
-// leaseUntil returns the end of the lease that a grant of a request allows.
-func leaseUntil(sent, length time.Duration) time.Duration {
-	return sent + length - length/timing.Drift - timing.FenceLateness
-}
-
 // ofMajority returns the latest time that a majority of members has reached, or 0.
 func (k knownVoters) ofMajority(members []Voter, of func(*voter) time.Duration) time.Duration {
-	times := make([]time.Duration, 0, 8)
-	for _, m := range members {
+	return leasing.OfMajority(members, func(m Voter) time.Duration {
 		if v := k.byID[m.ID]; v != nil {
-			times = append(times, of(v))
+			return of(v)
 		}
-	}
-	majority := len(members)/2 + 1
-	if len(times) < majority {
 		return 0
-	}
-	slices.Sort(times)
-	return times[len(times)-majority]
+	})
 }
 
 // backedUntil returns the end of the lease that a majority of members has granted, or 0.
@@ -152,17 +141,14 @@ func (k knownVoters) hasFitter(members []Voter, own Fitness, earlier map[string]
 // unheard returns a Tenure that lists the members that have granted no request sent at or after since, or
 // records that the leader has sent none. name returns the name of a voter.
 func (k knownVoters) unheard(members []Voter, since time.Duration, name func(id string) string) Tenure {
-	if own := k.granted(k.self); own < since {
-		return Tenure{Fall: Stalled, Since: own}
+	silent, last, stalled := leasing.Silent(members, k.self, since, func(v Voter) (string, time.Duration) { return v.ID, k.granted(v.ID) })
+	if stalled {
+		return Tenure{Fall: Stalled, Since: last}
 	}
-	how := Tenure{Fall: Unheard}
-	for _, v := range members {
-		if at := k.granted(v.ID); v.ID != k.self && at < since {
-			how.Silent = append(how.Silent, name(v.ID))
-			how.Since = max(how.Since, at)
-		}
+	for i, id := range silent {
+		silent[i] = name(id)
 	}
-	return how
+	return Tenure{Fall: Unheard, Silent: silent, Since: last}
 }
 
 // forgetTarget begins a transfer, whose target no voter knows yet.

@@ -3,16 +3,13 @@ package lease
 import (
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
 // maxRequests is the maximum number of unanswered lease requests to one voter. Lost and slow messages must
 // not hold up the next request, so Node.Request should give up on one within that many intervals.
 const maxRequests = 64
-
-// leaseStep is the shortest extension of a lease. The requests in one round are sent
-// at almost the same time.
-const leaseStep = time.Millisecond
 
 // SoleLease is the lease length in a single-member cluster, if the profile's lease is shorter. There
 // is no other node to protect the virtual addresses from, and if a busy host
@@ -26,7 +23,7 @@ func (m *Machine) lead(now time.Duration, term uint64) {
 		m.beginTerm(now, term)
 	}
 	if m.asking() {
-		m.watch(now)
+		m.renewal.Watch(now, m.until)
 	}
 	if now >= m.until {
 		if m.until != 0 {
@@ -48,7 +45,7 @@ func (m *Machine) lead(now time.Duration, term uint64) {
 		return
 	}
 	if now >= m.round {
-		m.asked, m.round = now, now+m.interval()
+		m.renewal.Asked, m.round = now, now+m.interval()
 		if m.probes.on {
 			m.hold(0)
 			m.probe(now)
@@ -78,14 +75,14 @@ func (m *Machine) beginTerm(now time.Duration, term uint64) {
 		m.tenures.current.Term = term
 		return
 	}
-	m.phase, m.until, m.backed, m.askedUntil, m.probes = Requesting, 0, 0, 0, probes{}
+	m.phase, m.until, m.renewal.Backed, m.renewal.AskedUntil, m.probes = Requesting, 0, 0, 0, probes{}
 	m.leaveUntil = now + m.cfg.Timing.Lease
 	m.tenures.elected(term, now, 2*m.cfg.Timing.Election)
 	// A promise to the former leader means that the former leader may still be serving. Its lease can be
 	// shorter than this node's.
 	left := m.promise.binds(now, m.cfg.ID)
-	if left > m.cfg.Timing.Lease && m.grantedLong && m.promise.applies(inherit) { // the load moves too
-		m.strain.note(Inherited, now+lastingStrain)
+	if left > m.cfg.Timing.Lease && m.grantedLong {
+		m.renewal.NoteInheritance(now)
 	}
 	if left > timing.FenceLateness && !m.fitness.now.Barred {
 		m.phase = Preparing
@@ -103,12 +100,9 @@ func (m *Machine) Prepared(term uint64) {
 
 // askForLease begins a round of requests.
 func (m *Machine) askForLease(now time.Duration) {
-	if m.probes.giveUp == 0 { // the first requests may wait for the former leader
-		m.probes.giveUp = now + 2*m.cfg.Timing.Lease
-	}
-	m.chooseLength(now)
-	r := Request{Term: m.term, Sent: now, Length: m.length, Fitness: m.voters.fitness(m.recently(now))}
-	if m.length > m.cfg.Timing.Lease {
+	m.renewal.Begin(&m.probes.patience, now)
+	r := Request{Term: m.term, Sent: now, Length: m.chooseLength(now), Fitness: m.voters.fitness(m.recently(now))}
+	if r.Length > m.cfg.Timing.Lease {
 		r.Usual = m.cfg.Timing.Lease
 	}
 	if m.transfer != nil {
@@ -152,7 +146,7 @@ func (m *Machine) requestOwn(r Request) {
 // count records the end of the lease that v's grant of r allows.
 func (h *holder) count(v *voter, r Request) {
 	if r.Sent > h.probes.last || !h.promise.applies(voidGrants) {
-		v.until = max(v.until, leaseUntil(r.Sent, r.Length))
+		v.until = max(v.until, leasing.Until(r.Sent, r.Length))
 	}
 }
 
@@ -203,8 +197,8 @@ func (m *Machine) Granted(id string, r Request, report Report, err error) {
 // relax delays the next round of requests if every voter has granted the last one. An idle leader thus
 // sends fewer requests, but retransmits a lost one without delay.
 func (h *holder) relax() {
-	if h.phase == Held && h.round == h.asked+h.interval() && h.voters.allGranted(h.cfg.Raft.Voters(), h.asked) {
-		h.round = h.asked + h.cfg.Timing.CalmInterval()
+	if h.phase == Held && h.round == h.renewal.Asked+h.interval() && h.voters.allGranted(h.cfg.Raft.Voters(), h.renewal.Asked) {
+		h.round = h.renewal.Asked + h.cfg.Timing.CalmInterval()
 	}
 }
 
@@ -216,7 +210,7 @@ func (m *Machine) renew(now time.Duration) {
 	voters := m.cfg.Raft.Voters()
 	since := m.voters.backedSince(voters)
 	if now < m.until {
-		m.backed = max(m.backed, since)
+		m.renewal.Backed = max(m.renewal.Backed, since)
 	}
 	// A newly elected node does not take the lease yet if a fitter director can lead.
 	if m.until == 0 && now < m.leaveUntil && m.voters.hasFitter(voters, m.fitness.now, m.others) {
@@ -225,25 +219,26 @@ func (m *Machine) renew(now time.Duration) {
 	}
 	until := m.voters.backedUntil(voters)
 	if since != 0 && m.cfg.Raft.Sole() {
-		until = max(until, leaseUntil(since, SoleLease))
+		until = max(until, leasing.Until(since, SoleLease))
 	}
-	if until < m.until+leaseStep || until <= now {
+	if until < m.until+leasing.Step || until <= now {
 		// The rest of a sole lease is never extended, and a fence would shut well before its end.
-		if len(voters) == 1 && now < until && until+leaseStep < m.until && m.served != 0 {
+		if len(voters) == 1 && now < until && until+leasing.Step < m.until && m.served != 0 {
 			m.hold(until)
 		}
 		return
 	}
 	if m.until <= now {
 		if m.until != 0 {
-			m.watch(now)
+			m.renewal.Watch(now, m.until)
 			m.noteEnd(now)
 		}
-		m.backed, m.stretched = now, 0 // the requests may have waited for the former leader
+		m.renewal.Backed, m.renewal.Stretched = now, 0 // the requests may have waited for the former leader
 	}
-	m.noteLength(now, until-since)
+	m.renewal.NoteLength(now, until-since)
 	m.phase, m.until = Held, until
-	m.probes = probes{last: m.probes.last, giveUp: until + m.cfg.Timing.Lease*2/3} // late answers may still renew it
+	m.probes = probes{last: m.probes.last}
+	m.renewal.Renewed(&m.probes.patience, until)
 	m.serve(now)
 	m.cfg.Node.Backed(now - since)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -132,8 +133,7 @@ type holder struct {
 	until      time.Duration // the end of the lease; 0: none was held in term
 	served     time.Duration // the last argument of Node.Hold, in any term
 	voters     knownVoters
-	asked      time.Duration // when the voters were last asked
-	round      time.Duration // when they will be asked again
+	round      time.Duration // when the voters will be asked again
 	transfer   *Transfer     // nil: none
 	leaves     *Transfer     // the transfer that this node is carrying out in phase Leaving
 	leavesBy   time.Duration // when that phase ends at the latest
@@ -141,10 +141,6 @@ type holder struct {
 	muteUntil  time.Duration // no lease request is sent before this time
 	changing   bool          // see BeginChange
 
-	backed     time.Duration // the newest request that a majority has granted, or the lease's start; 0: no lease
-	length     time.Duration // of the newest request
-	stretched  time.Duration // since when the lease is longer than usual; 0: it is not
-	askedUntil time.Duration // the latest end that a request has asked for
 	probes     probes
 	deposed    time.Duration // when this node was seen not to lead any more; 0: it leads
 	stoodAgain bool          // it has stood for election since
@@ -156,7 +152,7 @@ type core struct {
 	promise     promise
 	fitness     damper
 	tenures     tenures
-	strain      strain
+	renewal     leasing.Renewal
 	grantedLong bool               // the last request of another node that this node has granted was stretched
 	next        time.Duration      // see Machine.Next
 	due         time.Duration      // next, as Advance has left it
@@ -171,7 +167,7 @@ type releasedBy struct {
 
 // New returns the machine of a node that has just started.
 func New(cfg Config) *Machine {
-	c := &core{cfg: cfg, promise: promise{notBefore: cfg.NotBefore}, tenures: tenures{tell: cfg.Node.Tenure}}
+	c := &core{cfg: cfg, promise: promise{notBefore: cfg.NotBefore}, tenures: tenures{tell: cfg.Node.Tenure}, renewal: leasing.Renewal{Timing: cfg.Timing}}
 	return &Machine{
 		core: c, grantor: grantor{core: c}, successor: successor{core: c}, started: cfg.Now(),
 		holder: holder{core: c, phase: Idle, voters: newKnownVoters(cfg.ID)},

@@ -1,6 +1,10 @@
 package lease
 
-import "time"
+import (
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
+)
 
 // Raft ends a leadership after a stall or a few lost TCP segments, long before a stretched lease ends. The lease
 // needs no leadership, only a term in which no other node was elected: the voters treat its holder like a leader
@@ -49,15 +53,15 @@ func (m *Machine) outlive(now time.Duration) bool {
 	}
 	if m.deposed == 0 {
 		m.deposed = now
-		m.strain.note(NoLeader, now+briefStrain)
+		m.renewal.Strain.Note(leasing.NoLeader, now+leasing.BriefStrain)
 	}
 	if now >= m.served { // a deposed transfer target must stop taking relayed packets
 		m.hold(0)
 	}
 	switch {
-	case now >= m.until && (now >= m.strain.until || m.longest() == m.cfg.Timing.Lease): // only probes can end a lapse
+	case now >= m.until && (!m.renewal.Strained(now) || m.longest() == m.cfg.Timing.Lease): // only probes can end a lapse
 		return false
-	case now >= m.strain.until:
+	case !m.renewal.Strained(now):
 		m.wake(m.until)
 		return true
 	}
@@ -74,11 +78,11 @@ func (m *Machine) outlive(now time.Duration) bool {
 func (m *Machine) abdicate(now time.Duration) {
 	m.noteEnd(now)
 	m.hold(0)
-	if !m.asking() || !m.boundsLong(now) || !m.promise.applies(releaseLong) {
+	if !m.asking() || !m.renewal.BoundsLong(now) || !m.promise.applies(releaseLong) {
 		return
 	}
 	if now < m.until && m.promise.applies(awaitTheShut) {
-		m.phase, m.askedUntil = Releasing, 0
+		m.phase, m.renewal.AskedUntil = Releasing, 0
 		m.cfg.Node.Release(Release{Term: m.term, Sent: now})
 		return
 	}

@@ -3,6 +3,8 @@ package lease
 import (
 	"fmt"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 )
 
 // The voters may receive a leader's requests, and be bound by them, while their answers are lost. So a leader whose
@@ -12,22 +14,17 @@ import (
 
 // probes is the leader's state while it has no lease.
 type probes struct {
-	on      bool
-	began   time.Duration // when the first of this series was sent
-	last    time.Duration // when the newest was sent; grants of requests up to then do not count
-	stalled bool          // this node's own stall has put giveUp off since the last renewal
-	giveUp  time.Duration // without a lease, probing begins then; 0: no request was sent in this term
+	on       bool
+	began    time.Duration // when the first of this series was sent
+	last     time.Duration // when the newest was sent; grants of requests up to then do not count
+	patience leasing.Patience
 }
 
 // lapse decides how a leader without a lease goes on.
 func (h *holder) lapse(now time.Duration) {
 	length := h.cfg.Timing.Lease
-	if h.longest() > length && h.promise.applies(withdraw) {
-		switch p := &h.probes; {
-		case p.on || p.giveUp == 0 || now < p.giveUp || !h.asking():
-		case now-h.asked >= length/2 && !p.stalled: // the voters have not been asked, or their answers are unread
-			p.stalled, p.giveUp = true, now+length
-		default:
+	if h.longest() > length {
+		if !h.probes.on && h.asking() && h.renewal.GivesUp(&h.probes.patience, now) {
 			h.beginProbes(now)
 		}
 		return
@@ -45,7 +42,7 @@ func (h *holder) lapse(now time.Duration) {
 
 // beginProbes gives up all grants. The lease must have ended.
 func (h *holder) beginProbes(now time.Duration) {
-	h.probes.on, h.probes.began, h.round, h.backed, h.askedUntil = true, now, now, 0, 0
+	h.probes.on, h.probes.began, h.round, h.renewal.Backed, h.renewal.AskedUntil = true, now, now, 0, 0
 	if h.promise.applies(voidGrants) {
 		h.voters.forgetGrants()
 	}
@@ -63,12 +60,8 @@ func (h *holder) probed(now time.Duration, v *voter, sent time.Duration) {
 	if !h.probes.on || !h.voters.answeredProbes(h.cfg.Raft.Voters(), h.probes.began) {
 		return
 	}
-	patience := h.cfg.Timing.Lease
-	if h.promise.applies(adaptPatience) {
-		patience = min(patience+2*(now-sent), h.longest())
-	}
-	h.probes.on, h.probes.giveUp, h.round = false, now+patience, now
-	h.strain.note(SlowVoters, now+briefStrain)
+	h.probes.on, h.round = false, now
+	h.renewal.Probed(&h.probes.patience, now, now-sent, h.longest())
 	h.wake(now)
 }
 

@@ -3,10 +3,12 @@ package lease
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
@@ -110,12 +112,12 @@ var overloads = []struct {
 	{"a host loss after the strain", func(w *world) error {
 		owner := w.strain()
 		var err error
-		for end := w.now + lastingStrain + 3*second; w.now < end && err == nil; {
+		for end := w.now + leasing.LastingStrain + 3*second; w.now < end && err == nil; {
 			if err = w.loses("shrinking", 100*ms, 0); !owner.machine.Settled() {
 				return errors.New("the voters cannot change")
 			}
-			if left := owner.machine.until - owner.clock(); left > owner.machine.length {
-				return fmt.Errorf("a lease of %v has not been renewed by requests for %v", left, owner.machine.length)
+			if left := owner.machine.until - owner.clock(); left > owner.machine.renewal.Length {
+				return fmt.Errorf("a lease of %v has not been renewed by requests for %v", left, owner.machine.renewal.Length)
 			}
 		}
 		w.powerOff(owner)
@@ -123,7 +125,7 @@ var overloads = []struct {
 	}},
 	{"a lost message", func(w *world) error {
 		w.stop(120*ms, w.others(w.owner())...)
-		err := w.loses("a hiccup", briefStrain+3*second, 0)
+		err := w.loses("a hiccup", leasing.BriefStrain+3*second, 0)
 		w.powerOff(w.owner())
 		return errors.Join(err, w.loses("a host loss", 4*second, 310*ms))
 	}},
@@ -251,18 +253,26 @@ func bear(without rule, seeds uint64) error {
 
 func TestSimulationBearsOverload(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
-	if err := bear(0, 30); err != nil {
+	if err := bear("", 30); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// sharedRules protect the leases of groups too.
+var sharedRules = []rule{
+	leasing.StretchEarly, leasing.Remember, leasing.AfterFailover, leasing.Inherit, leasing.Taper, leasing.Withdraw,
+	leasing.AdaptPatience, leasing.ExcuseStall,
 }
 
 // TestSimulationNeedsEachRule switches each rule of stretching off.
 func TestSimulationNeedsEachRule(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
-	for r := voidGrants; r <= recallBinding; r++ {
-		t.Run(fmt.Sprint("rule ", r), func(t *testing.T) {
+	safety := []rule{voidGrants, orderProbes, keepEarlier, durableTerm, sameTerm, awaitTheShut}
+	service := []rule{outlive, missedElection, campaign, releaseLong, stayFollower, recallBinding}
+	for _, r := range slices.Concat(safety, service, sharedRules) {
+		t.Run(string(r), func(t *testing.T) {
 			t.Parallel()
-			if r >= stretchEarly {
+			if !slices.Contains(safety, r) {
 				err := bear(r, 30)
 				if err == nil {
 					t.Fatal("all overloads pass without it")
@@ -271,7 +281,7 @@ func TestSimulationNeedsEachRule(t *testing.T) {
 				return
 			}
 			if trap := traps[r]; trap != nil {
-				if with, without := spring(trap, 0), spring(trap, r); len(with) > 0 || len(without) == 0 {
+				if with, without := spring(trap, ""), spring(trap, r); len(with) > 0 || len(without) == 0 {
 					t.Errorf("two owners with it: %q; without it: %q", with, without)
 				}
 				return
@@ -294,8 +304,8 @@ func TestStretchReportsWhatIsGranted(t *testing.T) {
 	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
 	owner := w.owner()
 	w.stop(400*ms, w.others(owner)...)
-	if w.run(w.now + 190*ms); owner.machine.length <= length || owner.machine.Stretch().Length != 0 {
-		t.Errorf("it asks for %v, and reports %+v", owner.machine.length, owner.machine.Stretch())
+	if w.run(w.now + 190*ms); owner.machine.renewal.Length <= length || owner.machine.Stretch().Length != 0 {
+		t.Errorf("it asks for %v, and reports %+v", owner.machine.renewal.Length, owner.machine.Stretch())
 	}
 	w.run(w.now + second)
 	if s := owner.machine.Stretch(); s.Length != owner.profile.Stretch || s.Cause != SlowVoters || s.Since < owner.clock()-second {

@@ -3,6 +3,8 @@ package lease
 import (
 	"slices"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 )
 
 // A successor is a follower's part in the protocol: it takes over from a leader whose lease has
@@ -17,9 +19,8 @@ type successor struct {
 	yielded time.Duration // until then this node leaves the election to another node
 	stands  time.Duration // until then an election may give this node the lease at once
 
-	noted     time.Duration // the end of the last promise that has run out
-	stalledIn time.Duration // the end of the last promise during which this node was stalled
-	excused   time.Duration // until then the leader's silence may be this node's fault
+	noted  time.Duration // the end of the last promise that has run out
+	excuse leasing.Excuse
 }
 
 // A poll asks the voters whether they would elect this node in place of the former leader. Without
@@ -61,7 +62,7 @@ func (s *successor) succeed(now time.Duration) {
 			s.attempt = until + turn
 		}
 	}
-	if at := max(s.attempt, s.yielded, s.excused); now < at {
+	if at := max(s.attempt, s.yielded, s.excuse.Until); now < at {
 		s.wake(at)
 		return
 	}
@@ -75,10 +76,9 @@ func (s *successor) follow(now time.Duration) {
 	case p.leader == "" || p.leader == s.cfg.ID:
 	case s.grantedLong && now < leaseEnd(p.until):
 		s.stayFollower()
-	case now >= leaseEnd(p.until) && s.noted != p.until && p.applies(afterFailover):
-		// Whatever has stopped the leader may strike its successor too.
+	case now >= leaseEnd(p.until) && s.noted != p.until:
 		s.noted = p.until
-		s.strain.note(Failover, p.until+lastingStrain)
+		s.renewal.NoteFailover(p.until)
 	}
 }
 
@@ -89,10 +89,10 @@ func (s *successor) stayFollower() {
 	}
 }
 
-// noteStall gives the leader half a lease to be heard if this node has not run for a while, once for each promise.
+// noteStall gives the leader time to be heard if this node has not run for a while.
 func (s *successor) noteStall(now time.Duration) {
-	if s.due != 0 && now-s.due > s.interval() && s.stalledIn != s.promise.until && s.promise.applies(excuseStall) {
-		s.stalledIn, s.excused = s.promise.until, now+s.cfg.Timing.Lease/2
+	if s.renewal.Stalled(now, s.due) {
+		s.renewal.Excuse(&s.excuse, now, s.promise.until)
 	}
 }
 
@@ -223,7 +223,7 @@ func (s *successor) pollAgain(now time.Duration) {
 // stand makes this node stand for election, unless the leader has renewed its lease or this node
 // has left the election to another node since the poll began.
 func (s *successor) stand(now time.Duration) {
-	if s.promise.leader != s.former || s.promise.until != s.ended || !s.maySucceed(s.former) || now < max(s.yielded, s.excused) || !s.promise.yield(now, s.cfg.ID) {
+	if s.promise.leader != s.former || s.promise.until != s.ended || !s.maySucceed(s.former) || now < max(s.yielded, s.excuse.Until) || !s.promise.yield(now, s.cfg.ID) {
 		s.wake(now + s.interval())
 		return
 	}
@@ -245,7 +245,7 @@ func (s *successor) HandlePoll(from string, r PollRequest) PollAnswer {
 	term, _ := s.cfg.Raft.Leads()
 	lastTerm, lastIndex := s.cfg.Raft.LastTerm(), s.cfg.Raft.LastIndex()
 	s.noteStall(now)
-	wait := max(s.promise.leaseBinds(now, from), s.excused-now)
+	wait := max(s.promise.leaseBinds(now, from), s.excuse.Until-now)
 	older := r.LastTerm < lastTerm || r.LastTerm == lastTerm && r.LastIndex < lastIndex
 	same := r.LastTerm == lastTerm && r.LastIndex == lastIndex
 	mine := same && now >= leaseEnd(s.promise.until) && s.maySucceed(s.promise.leader) && comesFirst(s.Told(), s.cfg.ID, r.Fitness.Bounded(), from)

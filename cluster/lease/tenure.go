@@ -35,6 +35,7 @@ const (
 	Timers     Rise = "timers"     // raft's own timers started the election
 	Resumption Rise = "resumption" // the lease was lost or released, and granted again in the same term
 	Unbarred   Rise = "unbarred"   // this node was already leading when its bar ended; see Fitness.Barred
+	Placed     Rise = "placed"     // a group with one owner had none that this node knows of
 	Alone      Rise = "alone"      // half of a pair heard no owner, and serves without a majority
 )
 

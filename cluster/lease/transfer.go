@@ -102,7 +102,7 @@ func (m *Machine) stay(now time.Duration) {
 // release starts releasing the lease for the transfer target.
 func (m *Machine) release(now time.Duration) {
 	t := m.leaves
-	m.phase, m.leaves, m.askedUntil = Releasing, nil, 0
+	m.phase, m.leaves, m.renewal.AskedUntil = Releasing, nil, 0
 	m.tenures.lost(now, Tenure{Fall: Given, Heir: t.Name, Why: t.Why})
 	m.hold(0)
 	m.cfg.Node.Release(Release{Term: m.term, Sent: now, Why: t.Why})

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 )
 
 // Limits on requests waiting for a promise to end.
@@ -89,7 +91,7 @@ func (g *grantor) grant(now time.Duration, w *waiting) (done bool) {
 		}
 		g.granted = now
 		g.cfg.Node.Heard(w.from, w.Term)
-		g.grantedLong, g.strain = w.Usual != 0, strain{} // the leader judges the strain
+		g.grantedLong, g.renewal.Strain = w.Usual != 0, leasing.Strain{} // the leader judges the strain
 		w.answer(g.report(now, w), nil)
 		return true
 	case wait == 0:
@@ -179,7 +181,7 @@ func (g *grantor) beginVote(now time.Duration, candidate string, term uint64) ti
 func (m *Machine) MayPreVote(candidate string) bool {
 	now := m.cfg.Now()
 	m.noteStall(now)
-	return m.promise.bindsVote(now, candidate) == 0 && (now >= m.excused || candidate == m.promise.leader)
+	return m.promise.bindsVote(now, candidate) == 0 && (now >= m.excuse.Until || candidate == m.promise.leader)
 }
 
 // Called must be called when the leader from tells this node to stand for election.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -262,7 +263,7 @@ func (h *host) start() {
 		NotBefore: notBefore, Now: h.clock, Raft: &h.raft, Node: h, Longest: h.longest,
 		Elected: func() uint64 { return h.elected },
 	})
-	h.machine.promise.without = h.w.without
+	h.machine.promise.without, h.machine.renewal.Without = h.w.without, h.w.without
 	if h.binding.Leader != "" && h.w.seeded != forgetPromises {
 		h.binding = h.machine.Recall(h.binding, h.term)
 	}
@@ -309,7 +310,7 @@ func (h *host) Request(voter string, r Request) {
 			h.machine.Granted(voter, r, report, err)
 		}
 	}
-	if r.Length > max(h.profile.Lease, h.askedUntil+2*leaseStep-r.Sent) && !h.machine.Strained() {
+	if r.Length > max(h.profile.Lease, h.askedUntil+2*leasing.Step-r.Sent) && !h.machine.Strained() {
 		h.w.bad = append(h.w.bad, h.id+" stretches its lease without strain")
 	}
 	h.askedUntil = max(h.askedUntil, r.Sent+r.Length)

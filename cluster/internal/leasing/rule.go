@@ -1,0 +1,21 @@
+// Package leasing has the rules that the leader's lease (package lease) and the leases of groups (package grouplease)
+// share. It does no I/O and reads no clock. Times are since boot.
+package leasing
+
+// A Rule is a part of a protocol that tests switch off, to show that the simulation notices.
+type Rule string
+
+// Without one of these, nobody serves for too long, or the VIPs move without need.
+const (
+	StretchEarly  Rule = "a missing answer stretches the lease before it lapses"
+	Remember      Rule = "the lease stays long after serious trouble"
+	AfterFailover Rule = "a successor begins with a long lease"
+	Inherit       Rule = "an heir takes over a long lease"
+	Taper         Rule = "the lease's end advances while it shrinks"
+	Withdraw      Rule = "a node without answers takes its requests back"
+	AdaptPatience Rule = "it waits longer for answers that are slow"
+	ExcuseStall   Rule = "a voter that was stalled does not replace the owner at once"
+)
+
+// Keeps reports whether r applies while off is switched off.
+func (off Rule) Keeps(r Rule) bool { return off != r }
