@@ -3,6 +3,7 @@ package grouplease
 import (
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
@@ -12,6 +13,8 @@ import (
 type Raft interface {
 	Voters() []lease.Voter
 	Sole() bool
+	LastTerm() uint64
+	LastIndex() uint64
 }
 
 // Node carries out the actions of a Machine. The methods must not block, and must not call the machine.
@@ -60,6 +63,7 @@ type Config struct {
 	// Listeners returns the ids of the members that do not vote. An owner sends them its asks, so that they know it.
 	// Nil: none.
 	Listeners func() []string
+	Without   leasing.Rule // set by tests only
 }
 
 // A Group is what a director knows about one group with one owner.

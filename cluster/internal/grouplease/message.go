@@ -54,7 +54,13 @@ type Answer struct {
 	Token   uint64
 	Granted slot.Set
 	Busy    slot.Set // promised to another director, which serves them
+	// Settled is the newest entry of the voter's log, if all that it has promised under other voters has ended. Otherwise it
+	// is zero.
+	Settled Entry
 }
+
+// An Entry is a place in raft's log.
+type Entry struct{ Term, Index uint64 }
 
 // A Note limits what a restarted voter must assume about its earlier promises: those that were longer than Lease went
 // to these directors. The zero Note limits nothing.

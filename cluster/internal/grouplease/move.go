@@ -1,0 +1,130 @@
+package grouplease
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// Limits of the pause after a move to a fitter director has failed. It doubles each time.
+const minRetry, maxRetry = 2 * time.Second, time.Minute
+
+// Give begins to move a slot's lease to the director with the id heir. It returns false if this node does not have the
+// lease or is moving it already, or if heir is not another voter. The move is over when Status.Heir is "".
+func (m *Machine) Give(id slot.ID, heir, why string) bool {
+	m.begin()
+	g := &m.groups[id]
+	ok := g.phase == lease.Held && g.serves(m.now) && g.move.Heir == "" && heir != m.cfg.ID && m.voter(heir) != nil
+	if ok {
+		m.name(g, heir, why)
+	}
+	m.advance()
+	return ok
+}
+
+// Best returns the id of the other director that should get a slot in a planned move, or "" if none is able.
+func (m *Machine) Best(id slot.ID) string {
+	m.now = m.cfg.Now()
+	return m.best(&m.groups[id])
+}
+
+func (m *Machine) best(g *group) string {
+	return m.bestOf(g, func(*Word) bool { return true })
+}
+
+// bestOf is like best, but considers only the directors whose words pass.
+func (m *Machine) bestOf(g *group, pass func(*Word) bool) (id string) {
+	var best lease.Fitness
+	for d := range m.others {
+		w := d.word(g.Slot)
+		if w != nil && w.Able && pass(w) && (id == "" || cmp.Or(w.ranked().CompareTried(best), cmp.Compare(d.id, id)) < 0) {
+			id, best = d.id, w.ranked()
+		}
+	}
+	return id
+}
+
+// name announces a move of g, unless heir is "".
+func (m *Machine) name(g *group, heir, why string) {
+	if heir != "" {
+		g.move, g.moveEnd = Move{Slots: slot.Of(g.Slot), Heir: heir, Why: why}, m.now+2*m.cfg.Timing.Lease
+	}
+}
+
+// handOver is the owner's part of a planned move, until the heir is ready.
+func (m *Machine) handOver(g *group) {
+	heir, own := m.director(g.move.Heir), g.Fitness
+	switch {
+	case g.move.Heir == "" && own.Class == lease.WitnessClass:
+		m.name(g, m.best(g), own.Bounded().Why())
+	case g.move.Heir == "" && own.Class != 0 && m.now >= g.retry:
+		if id := m.bestOf(g, func(w *Word) bool { return !w.Untried && w.Fitness.Helps(own) }); id != "" {
+			m.name(g, id, own.Bounded().Why())
+		}
+	case g.move.Heir == "":
+	case heir != nil && heir.fresh(m.now) && heir.ask.Wants.Has(g.Slot):
+		g.phase, g.limit = lease.Leaving, min(g.until, m.now+m.cfg.Timing.Lease) // the heir stays prepared for no longer
+		m.cfg.Node.Leave(g.Slot, heir.id, g.limit)
+	case m.now >= g.moveEnd:
+		g.move, g.retry = Move{}, m.now+min(minRetry<<min(g.failed, 16), maxRetry)
+		g.failed++
+	}
+}
+
+// Left must be called when this node has prepared its heir: see Node.Leave.
+func (m *Machine) Left(id slot.ID) { m.finish(id, lease.Leaving) }
+
+// Prepared must be called when this node is ready to serve: see Node.Prepare.
+func (m *Machine) Prepared(id slot.ID) { m.finish(id, lease.Preparing) }
+
+func (m *Machine) finish(id slot.ID, p lease.Phase) {
+	if g := &m.groups[id]; g.phase == p {
+		g.limit = 0
+	}
+	m.Advance()
+}
+
+// heir returns the id of the director that a slot's owner has named, or "". That holds while the owner is heard, and for a
+// lease after its release.
+func (m *Machine) heir(id slot.ID) string {
+	o := &m.owners[id]
+	if o.heir == "" {
+		return ""
+	}
+	if d := m.director(o.id); o.gone && m.now < o.until+m.cfg.Timing.Lease || !o.gone && d != nil && d.fresh(m.now) {
+		return o.heir
+	}
+	return ""
+}
+
+// named reports whether this node is g's heir.
+func (m *Machine) named(g *group) bool { return m.heir(g.Slot) == m.cfg.ID }
+
+// inherit begins the heir's part of a planned move.
+func (m *Machine) inherit(g *group) {
+	o := &m.owners[g.Slot]
+	if o.long {
+		m.renewal.NoteInheritance(m.now)
+	}
+	limit := m.cfg.Timing.Lease * 2 / 3
+	g.tenure = lease.Tenure{Rise: lease.Handover, Former: m.cfg.Node.Name(o.id), Reason: o.why, Stood: m.now}
+	g.phase, g.limit = lease.Preparing, m.now+limit
+	m.cfg.Node.Prepare(g.Slot, limit)
+}
+
+// prepare ends the phase Preparing when this node is ready, or when there is no reason to wait.
+func (m *Machine) prepare(g *group) {
+	owner := m.director(m.owners[g.Slot].id)
+	switch {
+	case !m.named(g):
+		g.phase, g.limit = lease.Idle, 0
+		m.cfg.Node.Hold(g.Slot, 0)
+	case m.now >= g.limit || owner == nil || !owner.ask.Holds.Has(g.Slot):
+		g.limit = 0
+		m.want(g)
+	default:
+		m.wake(g.limit)
+	}
+}

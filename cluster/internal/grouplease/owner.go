@@ -1,0 +1,275 @@
+package grouplease
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
+
+// A group is a director's state for one slot.
+type group struct {
+	Group
+	damper leasing.Damper[lease.Fitness]
+	word   Word
+	permit bool // see Node.Permit
+
+	phase    lease.Phase
+	limit    time.Duration // when Preparing or Leaving ends at the latest; in Idle, the end of a pause
+	since    time.Duration // the last ask before this node began to want the lease
+	until    time.Duration // the end of its last lease, unless the fence was shut earlier; 0: none since it began to want one
+	patience leasing.Patience
+	probed   time.Duration // the last ask before it gave up for lack of answers; 0: a majority has answered since
+
+	ready    time.Duration // since when there has been something to serve, and a majority to ask; 0: not yet
+	free     time.Duration // since when nobody has claimed the slot; 0: somebody does
+	barredAt time.Duration // when this node was last barred
+
+	move    Move          // that this node has announced; Heir "": none
+	moveEnd time.Duration // it is called off then
+	retry   time.Duration // no move to a fitter director begins earlier
+	failed  int           // moves that have failed in a row
+
+	shutting  bool // a call of Node.Release is running
+	triedShut bool // there was one in this run
+	shut      bool // one has succeeded
+
+	tenure lease.Tenure // the current one, or the beginning of the next
+}
+
+func (g *group) wants() bool { return g.phase != lease.Idle && g.phase != lease.Preparing }
+
+func (g *group) serves(now time.Duration) bool {
+	return (g.phase == lease.Held || g.phase == lease.Leaving) && now < g.until
+}
+
+// open returns until when the fence may be open by this node's lease, or 0.
+func (g *group) open() time.Duration {
+	if g.until == 0 {
+		return 0
+	}
+	return g.until + timing.FenceLateness
+}
+
+// direct does what is due for each of this director's groups.
+func (m *Machine) direct() {
+	inTouch := m.inTouch()
+	m.watch()
+	for id := range m.active.All() {
+		g := &m.groups[id]
+		g.permit = m.cfg.Node.Permit(id)
+		if m.known.Has(id) {
+			m.shutFormer(g)
+		}
+		m.judge(g, inTouch)
+		for before := lease.Closed; g.phase != before; {
+			before = g.phase
+			m.step(g)
+		}
+		if !m.known.Has(id) && g.phase == lease.Idle {
+			m.active = m.active.With(id, false)
+			g.move = Move{}
+		}
+	}
+}
+
+// watch looks for strain, for as long as this node has a lease or hopes to renew one.
+func (m *Machine) watch() {
+	r, until := &m.renewal, Never
+	for id := range m.said.Wants.All() {
+		if g := &m.groups[id]; g.until != 0 && g.phase != lease.Releasing {
+			until = min(until, g.until)
+		}
+	}
+	if until == Never {
+		r.Backed, r.Stretched = 0, 0
+		return
+	}
+	if m.now >= until { // late answers do not hide it
+		r.Watch(m.now, until)
+	}
+	r.Backed = max(r.Backed, m.answered())
+	r.Watch(m.now, until)
+}
+
+// obstacle returns how a tenure must end now, or the zero Tenure if this node may serve g.
+func (m *Machine) obstacle(g *group) lease.Tenure {
+	switch {
+	case m.closed:
+		return lease.Tenure{Fall: lease.Stopped}
+	case !m.known.Has(g.Slot):
+		return lease.Tenure{Fall: lease.Given, Why: "the group was deleted"}
+	case !g.Usable:
+		return lease.Tenure{Fall: lease.Given, Why: "the group has no address to serve"}
+	case g.Fitness.Barred:
+		return lease.Tenure{Fall: lease.Barred, Why: g.Fitness.Bounded().Why()}
+	case !m.votes:
+		return lease.Tenure{Fall: lease.Given, Why: "this director no longer votes"}
+	}
+	return lease.Tenure{}
+}
+
+// step does what is due in g's phase.
+func (m *Machine) step(g *group) {
+	if g.phase == lease.Idle {
+		m.await(g)
+		return
+	}
+	if g.phase == lease.Releasing {
+		if m.wake(g.open()); m.now >= g.open() {
+			g.phase, g.until = lease.Idle, 0
+		}
+		return
+	}
+	if how := m.obstacle(g); how.Fall != "" {
+		m.abdicate(g, how)
+		return
+	}
+	if g.phase == lease.Preparing {
+		m.prepare(g)
+		return
+	}
+	m.renew(g)
+	switch {
+	case g.phase == lease.Requesting:
+		m.request(g)
+	case g.phase == lease.Leaving && (m.now >= g.limit || m.now >= g.until):
+		m.release(g, lease.Tenure{Fall: lease.Given, Heir: m.cfg.Node.Name(g.move.Heir), Why: g.move.Why})
+	case g.phase == lease.Leaving:
+		m.wake(g.limit)
+	case m.now >= g.until:
+		m.lapse(g)
+	default:
+		m.wake(g.until)
+		m.handOver(g)
+	}
+}
+
+// want begins to ask for g's lease. Earlier grants may have been released.
+func (m *Machine) want(g *group) {
+	g.phase, g.since, g.until, g.free, g.move = lease.Requesting, m.said.Sent, 0, 0, Move{}
+	for _, v := range m.voters {
+		if m.applies(FreshGrants) {
+			v.granted[g.Slot], v.until[g.Slot] = 0, 0
+		}
+	}
+	if g.patience.Ended(m.now) {
+		g.patience = leasing.Patience{}
+	}
+	m.renewal.Begin(&g.patience, m.now)
+}
+
+// renew extends g's lease to the time that a majority has granted.
+func (m *Machine) renew(g *group) {
+	id, r := g.Slot, &m.renewal
+	until := leasing.OfMajority(m.voters, func(v *voter) time.Duration { return v.until[id] })
+	if until < g.until+leasing.Step || until <= m.now {
+		return
+	}
+	if g.phase == lease.Held && m.now >= g.until {
+		m.lapse(g)
+	}
+	if g.phase == lease.Requesting {
+		g.phase = lease.Held
+		m.beginTenure(g)
+	}
+	if r.Backed == 0 || g.until != 0 && m.now >= g.until {
+		r.Backed = m.now
+	}
+	if len(m.voters) > 1 {
+		r.NoteLength(m.now, until-leasing.OfMajority(m.voters, func(v *voter) time.Duration { return v.granted[id] }))
+	}
+	g.until = until
+	r.Renewed(&g.patience, until)
+	m.cfg.Node.Hold(id, until)
+}
+
+// lapse handles a lease that has run out. This node goes on asking for it.
+func (m *Machine) lapse(g *group) {
+	silent, last, stalled := leasing.Silent(m.voters, m.cfg.ID, m.now-m.cfg.Timing.Lease/2,
+		func(v *voter) (string, time.Duration) { return v.id, v.granted[g.Slot] })
+	how := lease.Tenure{Fall: lease.Unheard, Since: last}
+	for _, id := range silent {
+		how.Silent = append(how.Silent, m.cfg.Node.Name(id))
+	}
+	if stalled {
+		how.Fall = lease.Stalled
+	}
+	m.endTenure(g, how)
+	g.phase, g.move, g.tenure = lease.Requesting, Move{}, lease.Tenure{Rise: lease.Resumption, Freed: g.until}
+	m.cfg.Node.Hold(g.Slot, 0)
+}
+
+// request decides whether a director without a lease goes on asking for it.
+func (m *Machine) request(g *group) {
+	switch {
+	case m.now < g.open():
+		m.wake(g.open())
+		return
+	case g.permit:
+		if g.patience.Ended(m.now) { // a peer that is gone strains nothing
+			g.until = 0
+		}
+		return
+	case m.named(g) && !m.owners[g.Slot].gone:
+		m.renewal.Renewed(&g.patience, m.now)
+		return
+	case m.rival(g) || g.Fitness.Class == lease.WitnessClass:
+	case !m.renewal.GivesUp(&g.patience, m.now):
+		return
+	case m.now-m.answered() >= m.cfg.Timing.Lease/2:
+		g.probed = m.said.Sent
+	default: // the votes may be split
+		g.limit = m.now + time.Duration(m.random.Int64N(int64(m.cfg.Timing.Lease/2)))
+	}
+	g.phase, g.until, g.patience, g.word.Able = lease.Idle, 0, leasing.Patience{}, false
+	m.cfg.Node.Hold(g.Slot, 0)
+}
+
+// abdicate stops serving g at once, and names an heir if there is one.
+func (m *Machine) abdicate(g *group, how lease.Tenure) {
+	if g.move.Heir == "" && g.serves(m.now) && m.known.Has(g.Slot) && g.Usable {
+		m.name(g, m.best(g), cmp.Or(how.Why, "its agent stops"))
+	}
+	m.release(g, how)
+}
+
+// release ends g's lease early. The voters hear of that when the fence is shut.
+func (m *Machine) release(g *group, how lease.Tenure) {
+	m.endTenure(g, how)
+	m.cfg.Node.Hold(g.Slot, 0)
+	g.phase, g.limit, g.patience, g.failed = lease.Releasing, 0, leasing.Patience{}, 0
+	g.moveEnd, g.shutting, g.word.Able = m.now+m.cfg.Timing.Lease, true, false
+	m.cfg.Node.Release(g.Slot, g.move.Heir)
+}
+
+// Released must be called once for each call of Node.Release. If err is not nil, the lease expires instead.
+func (m *Machine) Released(id slot.ID, err error) {
+	m.begin()
+	g := &m.groups[id]
+	if g.shutting = false; err == nil {
+		g.shut, g.until, g.moveEnd = true, 0, m.now+m.cfg.Timing.Lease
+	}
+	m.advance()
+}
+
+func (m *Machine) beginTenure(g *group) {
+	if o := &m.owners[g.Slot]; g.tenure.Rise == lease.Handover {
+		g.tenure.Freed = min(o.until, m.now)
+	}
+	g.tenure.Leased = m.now
+	m.cfg.Node.Tenure(g.Slot, g.tenure)
+}
+
+// endTenure reports how g's tenure has ended, if there is one.
+func (m *Machine) endTenure(g *group, how lease.Tenure) {
+	if t := g.tenure; t.Leased != 0 {
+		how.Rise, how.Former, how.Reason, how.Freed, how.Stood, how.Leased = t.Rise, t.Former, t.Reason, t.Freed, t.Stood, t.Leased
+		how.Ended = min(m.now, g.until)
+		m.cfg.Node.Tenure(g.Slot, how)
+	}
+	g.tenure = lease.Tenure{}
+}
