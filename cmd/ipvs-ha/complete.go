@@ -29,7 +29,8 @@ var sources = map[string]completer{
 	"DESTINATION":  completeDestinations,
 	"ADDRESS:PORT": completeDestinations,
 	"VIP":          completeVIPs,
-	"OWNED":        completeOwned,
+	"DIRECTORS":    completeNodes,
+	"GROUP":        completeGroups,
 	"NODE":         completeNodes,
 	"CHECK":        completeChecks,
 	"CHECKS":       completeChecks,
@@ -169,6 +170,19 @@ func completeVIPs(ctx context.Context, client *api.Client, _ *cobra.Command, _ [
 	view, err := client.Table(ctx, true)
 	for _, v := range view.Table.AllVIPs() {
 		words = append(words, v.Prefix.Addr().String())
+	}
+	return words, err
+}
+
+// completeGroups returns the groups of the table or, for transfer, those that it can move.
+func completeGroups(ctx context.Context, client *api.Client, cmd *cobra.Command, _ []string, _ string) (words []string, err error) {
+	view, err := client.Table(ctx, true)
+	groups := view.Table.Groups()
+	if cmd.Name() == "transfer" {
+		groups, words = view.Table.Owned(), []string{api.DefaultGroup}
+	}
+	for _, g := range groups {
+		words = append(words, g.Name)
 	}
 	return words, err
 }

@@ -45,20 +45,8 @@ you set it.`,
 			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error { return transfer(ctx, cmd, client, group, to) })
 		},
 	}
-	cmd.Flags().StringVar(&group, "group", api.DefaultGroup, "move only the group with this `name`")
-	_ = cmd.RegisterFlagCompletionFunc("group", func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-		return o.completeWith("OWNED", cmd, args, typed)
-	}) // it is the first
+	cmd.Flags().StringVar(&group, "group", api.DefaultGroup, "move only this `group`")
 	return o.withReason(cmd)
-}
-
-// completeOwned returns the groups that transfer can move.
-func completeOwned(ctx context.Context, client *api.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
-	view, err := client.Table(ctx, true)
-	for _, g := range view.Table.Owned() {
-		words = append(words, g.Name)
-	}
-	return append(words, api.DefaultGroup), err
 }
 
 func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group, to string) error {

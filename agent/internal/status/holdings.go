@@ -27,8 +27,7 @@ func LeaseOf(state cluster.State, group string) cluster.State {
 	state.Active, state.ActiveName = g.Owner, g.OwnerName
 	state.Stretch, state.StretchObstacle, state.Failback = g.Stretch, "", g.Failback
 	p := &state.Pair
-	peers := p.Peer != "" && g.Owner == p.Peer
-	p.Alone, p.PeerServes, p.PeerAlone = g.Alone && !peers, peers, peers && g.Alone
+	p.Alone, p.PeerServes, p.PeerAlone = g.Alone && g.Owner != p.Peer, g.PeerServes, g.Alone && g.PeerServes
 	p.Others = slices.Clone(p.Others)
 	for i := range p.Others { // they tell only of their default group
 		p.Others[i].Serves = p.Others[i].Serves && p.Others[i].Yields
@@ -104,7 +103,7 @@ func (r *review) withdraw(cause api.Fault) {
 	unheard := func(n api.NodeStatus) bool {
 		return n.Role == api.RoleDirector && n.State == api.StateUnreachable && !r.state.Pair.HearsPeer
 	}
-	if code := fault.Code(cause.Code); code == fault.CutOff || code != fault.NoMajority && slices.ContainsFunc(r.nodes, unheard) {
+	if code := fault.Code(cause.Code); code == fault.CutOff || code != fault.NoMajority && code != fault.VIPRegrouping && slices.ContainsFunc(r.nodes, unheard) {
 		impact += uncertain
 	}
 	raise(f, impact, reason)
