@@ -268,6 +268,9 @@ func vips(n api.NodeStatus) string {
 	if n.Fence == "" {
 		return "-"
 	}
+	if owned := n.OwnedGroups(); len(owned) > 0 && n.Fence == "shut" { // that is for the default group
+		return fmt.Sprintf("%d, fence open for %s", n.VIPCount, api.GroupsText(owned))
+	}
 	return fmt.Sprintf("%d, fence %s", n.VIPCount, n.Fence)
 }
 
