@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -60,15 +61,9 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	}
 	if drains {
 		kept := ms.awaitDrained(ctx, m, owned)
-		lines := slices.DeleteFunc([]string{configured.Unserved}, func(line string) bool { return line == "" })
-		for _, group := range ms.movable() {
-			if why, stays := kept[group]; group == api.DefaultGroup {
-				configured.StillActive = why
-			} else if stays {
-				lines = append(lines, fmt.Sprintf("group %s: no other director can take over:\n  %s", group, strings.ReplaceAll(why, "\n", "\n  ")))
-			}
-		}
-		configured.Unserved = strings.Join(lines, "\n")
+		configured.StillActive = kept[api.DefaultGroup]
+		delete(kept, api.DefaultGroup)
+		configured.Unserved = strings.Trim(configured.Unserved+"\n"+describeKept(kept), "\n")
 		configured.Warning = ms.awaitMajority(ctx)
 	}
 	return configured, nil
@@ -151,4 +146,16 @@ func whyNotReplaced(group string, others []api.NodeStatus) string {
 		lines = append(lines, n.Name+": "+reason)
 	}
 	return cmp.Or(strings.Join(lines, "\n"), "there is no other director")
+}
+
+// describeKept lists the groups that have not moved, with their reasons. Groups with the same reasons come together.
+func describeKept(kept map[string]string) (text string) {
+	groups := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(kept)) {
+		groups[kept[name]] = append(groups[kept[name]], name)
+	}
+	for _, why := range slices.Sorted(maps.Keys(groups)) {
+		text += fmt.Sprintf("%s: no other director can take over:\n  %s\n", api.GroupsText(groups[why]), strings.ReplaceAll(why, "\n", "\n  "))
+	}
+	return text
 }

@@ -89,3 +89,10 @@ func TestTransferGroup(t *testing.T) {
 		}
 	})
 }
+
+func TestKeptGroupsShareTheirReasons(t *testing.T) {
+	const want = "groups a, c: no other director can take over:\n  d2: cold\ngroup b: no other director can take over:\n  d2: drained\n"
+	if got := describeKept(map[string]string{"a": "d2: cold", "b": "d2: drained", "c": "d2: cold"}); got != want {
+		t.Errorf("got %q", got)
+	}
+}
