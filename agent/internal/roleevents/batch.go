@@ -21,18 +21,18 @@ const (
 type batch struct {
 	add     func(api.Event)
 	waiting []api.Event
-	due     time.Duration // of waiting, since boot
+	due     time.Time // of waiting
 }
 
 // take adds events, except for those of groups, which wait.
-func (b *batch) take(now time.Duration, list []api.Event) {
+func (b *batch) take(list []api.Event) {
 	for _, e := range list {
 		if !e.OneOwner {
 			b.add(e)
 			continue
 		}
 		if len(b.waiting) == 0 {
-			b.due = now + gatherTime
+			b.due = time.Now().Add(gatherTime)
 		}
 		if !b.merge(e) {
 			b.waiting = append(b.waiting, e)
@@ -59,9 +59,9 @@ func (b *batch) merge(e api.Event) bool {
 }
 
 // release adds the events that are due, and returns the time until it must be called again.
-func (b *batch) release(now time.Duration) time.Duration {
-	if len(b.waiting) > 0 && now < b.due {
-		return b.due - now
+func (b *batch) release() time.Duration {
+	if left := time.Until(b.due); len(b.waiting) > 0 && left > 0 {
+		return left
 	}
 	b.flush()
 	return time.Hour

@@ -30,6 +30,7 @@ type roleWatch struct {
 	keeps   bool // this node takes VIPs
 
 	tenure  cluster.Tenure
+	former  string // the name under which this tenure has been told, if that has left the slot since
 	phase   phase
 	ready   time.Duration // times of the steps that are not in tenure; 0: not done
 	up      time.Duration
@@ -53,7 +54,7 @@ func (w *roleWatch) tell(t cluster.Tenure, now time.Duration) (told []api.Event)
 		told = w.finish(now)
 	}
 	if began {
-		w.ready, w.up = 0, 0
+		w.ready, w.up, w.former = 0, 0, ""
 	}
 	w.tenure, w.phase, w.dueLate = t, rising, now+changeLimit
 	if t.Ended != 0 {
@@ -65,8 +66,8 @@ func (w *roleWatch) tell(t cluster.Tenure, now time.Duration) (told []api.Event)
 	return told
 }
 
-// follow notes which group is in the slot. A group that leaves it is withdrawn at once, because the lease may go on for
-// the next one.
+// follow notes which group is in the slot. A group that leaves it is withdrawn at once, because the lease goes on if
+// it was only renamed.
 func (w *roleWatch) follow(s observation) (told []api.Event) {
 	slots, group := s.role.Slots, ""
 	if slots.Usable().Has(w.id) {
@@ -81,6 +82,7 @@ func (w *roleWatch) follow(s observation) (told []api.Event) {
 			told = w.finish(s.now)
 		}
 		if holds || w.phase == falling {
+			w.former = w.group
 			cause := "no longer a group with one owner in the table"
 			if _, exists := slots.Named(w.group); exists {
 				cause = "no address is left that is not changing groups"
@@ -168,6 +170,12 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		event.From = from.name
 		steps := []mark{{"lease ended", t.Freed}, {stood, t.Stood}, {"elected", t.Elected}, {"lease granted", t.Leased}, {"daemons ready", ready}, {"VIPs up", w.up}}
 		event.Steps, event.TotalMS = stepsSince(from, steps)
+		if w.former != "" && w.former != w.group {
+			event.Cause = "has the lease of the former group " + w.former
+		}
+		if w.former != "" { // the steps are long ago
+			event.From, event.Steps, event.TotalMS = "", nil, 0
+		}
 		if w.keeps && w.up == 0 {
 			event.Cause += "; the VIPs are not up yet, see status"
 		}

@@ -95,8 +95,7 @@ func (w *Watcher) Run(ctx context.Context, ended <-chan struct{}) error {
 	out := batch{add: w.events.Add}
 	tell := func(t slotTenure) {
 		w.tenure[t.id].Store(&t.Tenure)
-		now := boottime.Now()
-		out.take(now, roles[t.id].tell(t.Tenure, now))
+		out.take(roles[t.id].tell(t.Tenure, boottime.Now()))
 	}
 	stopping := ctx.Done()
 	timer := time.NewTimer(0)
@@ -114,11 +113,11 @@ func (w *Watcher) Run(ctx context.Context, ended <-chan struct{}) error {
 				w.gotVIPs[id].Store(int64(now))
 			}
 			held = held.With(id, own.HeldCount > 0)
-			out.take(now, roles[id].look(observation{now: now, role: r, owner: own.Owner, held: own.HeldCount}))
+			out.take(roles[id].look(observation{now: now, role: r, owner: own.Owner, held: own.HeldCount}))
 			wait = min(wait, roles[id].wait(now))
 		}
-		out.take(now, vips.look(now, s))
-		timer.Reset(min(wait, vips.wait(now), out.release(now)))
+		out.take(vips.look(now, s))
+		timer.Reset(min(wait, vips.wait(now), out.release()))
 		select {
 		case t := <-w.tenures:
 			tell(t)
@@ -134,7 +133,7 @@ func (w *Watcher) Run(ctx context.Context, ended <-chan struct{}) error {
 			}
 			now = boottime.Now()
 			for id := range roles {
-				out.take(now, roles[id].finish(now))
+				out.take(roles[id].finish(now))
 			}
 			out.flush()
 			return nil
