@@ -32,6 +32,11 @@ func TestHookMistakes(t *testing.T) {
 		`servers: [{up: [/a], down_at_stop: true}]`:                     "needs a command in down",
 		`servers: [{up: [a]}]`:                                          "not an absolute path",
 		`services: [{server: 10.9.0.21, up: [/a]}]`:                     "unknown key",
+		`groups: {default: {active: [/a]}}`:                             "follow the default group",
+		`groups: {Web: {active: [/a]}}`:                                 "is not a name",
+		`groups: {web: {}}`:                                             "needs active, standby or fault",
+		`groups: {web: {stop: [/a]}}`:                                   "unknown key",
+		`fifos: [{path: /f, instances: [{name: a, follows: ../b}]}]`:    "is not a name",
 		`fifos: [{servers: true}]`:                                      "needs path",
 		`fifos: [{path: /f}]`:                                           "would get no lines",
 		`fifos: [{path: /f, instances: [{name: "a\nb"}]}]`:              "control characters",
@@ -42,5 +47,28 @@ func TestHookMistakes(t *testing.T) {
 		if _, err := parseConfig([]byte(minimal+"hooks: {"+text+"}\n"), "c.yaml", host("h")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestHooksOfGroups(t *testing.T) {
+	c, err := parseConfig([]byte(minimal+`hooks:
+  timeout: 5s
+  groups: {web: {active: [[/a], [/b]], standby: [/c], fault: [/d], keepalived_arguments: [INSTANCE, VI_2]}}
+  fifos: [{path: /f, instances: [{name: A, follows: web}, {name: B, follows: default}]}]
+`), "c.yaml", host("h"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	web, instances := c.Hooks.For("web"), c.Hooks.FIFOs[0].Instances
+	got := fmt.Sprintln(web.Of("active"), web.KeepalivedArguments, web.Timeout, c.Hooks.Of("active"), len(c.Commands()), c.Hooks.AtStop(), instances)
+	if want := "[[/a] [/b]] [INSTANCE VI_2] 5s [] 4 true [{A false 100 web} {B false 100 }]\n"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+	many := ""
+	for i := range MaxHookGroups + 1 {
+		many += fmt.Sprintf("g%d: {active: [/a]}, ", i)
+	}
+	if _, err := parseConfig([]byte(minimal+"hooks: {groups: {"+many+"}}"), "c.yaml", host("h")); err == nil || !strings.Contains(err.Error(), "more than 32") {
+		t.Errorf("33 groups: %v", err)
 	}
 }
