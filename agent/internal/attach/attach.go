@@ -25,6 +25,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -57,8 +58,7 @@ type Attacher struct {
 
 // A report is what Run has concluded from a status of the host.
 type report struct {
-	owner  bool
-	held   []netip.Addr
+	owned  []netip.Addr // sorted
 	faults []fault.Fault
 }
 
@@ -74,20 +74,30 @@ func (a *Attacher) Faults() []fault.Fault {
 	if !a.cfg.VIP.Attach.On() {
 		return nil
 	}
-	s, r := a.host.Status(), a.report.Load()
-	if !s.MayServe() || s.HeldCount == 0 || slices.ContainsFunc(r.faults, func(f fault.Fault) bool { return f.Code == fault.Attaching }) {
-		return r.faults
+	s, r, slots := a.host.Status(), a.report.Load(), a.role.Get().Slots
+	var serves, attaching slot.Set
+	for id := range slots.InUse().All() {
+		serves = serves.With(id, s.Slot(id).MayServe())
 	}
-	f := fault.Fault{Code: fault.Attaching, Since: time.Now()}
-	switch {
-	case s.HeldCount > len(s.Held):
+	for _, f := range r.faults {
+		if f.Code == fault.Attaching {
+			attaching |= slot.Of(slots.Of(f.Address))
+		}
+	}
+	list, f := slices.Clip(r.faults), fault.Fault{Code: fault.Attaching, Since: time.Now(), Message: "attaching: " + waiting}
+	if serves&^attaching != 0 && s.HeldCount > len(s.Held) {
 		f.Message, f.Remedy = fmt.Sprintf("attaches only the first %d VIPs", len(s.Held)), "remove the others from the table"
-	case !r.owner || slices.ContainsFunc(s.Held, func(v netip.Addr) bool { return !has(r.held, v) }): // Run has not seen it yet
-		f.Message = "attaching: " + waiting
-	default:
-		return r.faults
+		return append(list, f)
 	}
-	return append(slices.Clip(r.faults), f)
+	for _, v := range s.Held {
+		if id := slots.Of(v); (serves &^ attaching).Has(id) && !has(r.owned, v) { // Run has not seen it yet
+			if slots != nil {
+				f.Address = v
+			}
+			list, attaching = append(list, f), attaching.With(id, true)
+		}
+	}
+	return list
 }
 
 func has(sorted []netip.Addr, v netip.Addr) bool {
@@ -127,7 +137,7 @@ func (a *Attacher) Run(ctx context.Context) error {
 			})
 		}
 		record.set(r.failures())
-		a.report.Store(&report{owner: s.Owner, held: s.Held, faults: r.faults(now)})
+		a.report.Store(&report{owned: r.owned(), faults: r.faults(now)})
 		select {
 		case <-ctx.Done():
 			return nil
@@ -149,7 +159,8 @@ func claims(r role.Role, s vip.Status) (list []claim) {
 		return nil
 	}
 	for _, v := range r.VIPs.Addresses {
-		list = append(list, claim{vip: v.Addr(), owned: s.Owner && has(s.Held, v.Addr())})
+		owned := v.Slot != slot.Waiting && s.Slot(v.Slot).Owner && has(s.Held, v.Addr())
+		list = append(list, claim{vip: v.Addr(), owned: owned, slot: r.Slots.Home(v.Addr())})
 	}
 	return list
 }
@@ -181,12 +192,11 @@ func (a *Attacher) execute(ctx context.Context, j job) result {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	status, err := a.checker.Ask(ctx, configs.CommandName(program), []string{
-		"IPVS_HA_VIP=" + j.vip.String(),
-		"IPVS_HA_TERM=" + strconv.FormatUint(j.term, 10),
-		"IPVS_HA_NODE=" + a.cfg.Node,
-		"IPVS_HA_CLUSTER=" + a.cfg.Cluster.Name,
-	})
+	env := []string{"IPVS_HA_VIP=" + j.vip.String(), "IPVS_HA_NODE=" + a.cfg.Node, "IPVS_HA_CLUSTER=" + a.cfg.Cluster.Name}
+	if j.slot == slot.Default { // a group changes owners within a term
+		env = append(env, "IPVS_HA_TERM="+strconv.FormatUint(j.term, 10))
+	}
+	status, err := a.checker.Ask(ctx, configs.CommandName(program), env)
 	switch {
 	case err == nil:
 		return result{job: j, answer: here}

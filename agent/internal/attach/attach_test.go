@@ -33,10 +33,10 @@ func settings() configs.Config {
 
 func TestOwnerIsAttachingBeforeRunHasLooked(t *testing.T) {
 	owner := fixedHost{Owner: true, Held: []netip.Addr{vip1}, HeldCount: 1}
-	if got := New(settings(), owner, nil, nil).Faults(); len(got) != 1 || got[0].Code != fault.Attaching {
+	if got := New(settings(), owner, fixedRole{}, nil).Faults(); len(got) != 1 || got[0].Code != fault.Attaching {
 		t.Errorf("with vip.attach: %v", got)
 	}
-	if got := New(configs.Default(), owner, nil, nil).Faults(); len(got) > 0 {
+	if got := New(configs.Default(), owner, fixedRole{}, nil).Faults(); len(got) > 0 {
 		t.Errorf("without: %v", got)
 	}
 }
@@ -44,7 +44,7 @@ func TestOwnerIsAttachingBeforeRunHasLooked(t *testing.T) {
 func TestOnlyHeldAddressesOfAnOwnerAreClaimed(t *testing.T) {
 	r := role.Role{VIPs: &ingress.Placement{Addresses: []vip.Address{{Prefix: netip.PrefixFrom(vip1, 32)}, {Prefix: netip.PrefixFrom(vip2, 32)}}}}
 	for _, owner := range []bool{false, true} { // a prepared successor holds the addresses too
-		if got := claims(r, vip.Status{Owner: owner, Held: []netip.Addr{vip2}}); !slices.Equal(got, []claim{{vip1, false}, {vip2, owner}}) {
+		if got := claims(r, vip.Status{Owner: owner, Held: []netip.Addr{vip2}}); !slices.Equal(got, []claim{{vip: vip1}, {vip: vip2, owned: owner}}) {
 			t.Errorf("owner: %t: %v", owner, got)
 		}
 	}

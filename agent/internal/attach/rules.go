@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/health/command"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const (
@@ -49,6 +50,7 @@ type job struct {
 	id   uint64
 	verb verb
 	vip  netip.Addr
+	slot slot.ID
 	term uint64
 }
 
@@ -62,7 +64,8 @@ type result struct {
 // A claim is a VIP of the table.
 type claim struct {
 	vip   netip.Addr
-	owned bool // this host has it, and its fence is open
+	owned bool    // this host has it, and its fence is open
+	slot  slot.ID // of its group
 }
 
 // An address is what the rules know about a VIP.
@@ -124,7 +127,7 @@ func (r *rules) set(now time.Time, claims []claim, term uint64) {
 		if a == nil {
 			a = &address{claim: claim{vip: c.vip}, since: now, next: verify, due: now}
 		}
-		if c.owned != a.owned {
+		if a.slot = c.slot; c.owned != a.owned {
 			a.change(now, c.owned)
 		} else if a.attached && term != r.term { // the other half of a pair may have served too
 			a.since, a.due = now, now
@@ -136,6 +139,17 @@ func (r *rules) set(now time.Time, claims []claim, term uint64) {
 	if slices.ContainsFunc(claims, func(c claim) bool { return c.owned }) {
 		maps.DeleteFunc(r.failed, func(v netip.Addr, _ bool) bool { return r.byVIP[v] == nil })
 	}
+}
+
+// owned returns the sorted addresses that this host owns.
+func (r *rules) owned() (list []netip.Addr) {
+	for _, a := range r.list {
+		if a.owned {
+			list = append(list, a.vip)
+		}
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	return list
 }
 
 // failures returns failed, sorted.
@@ -150,7 +164,7 @@ func (a *address) change(now time.Time, owned bool) {
 	} else if now.Sub(a.hereAt) >= standbyInterval {
 		a.hereAt = time.Time{}
 	}
-	*a = address{claim: claim{a.vip, owned}, since: now, next: run, due: now, hereAt: a.hereAt, failedAt: a.failedAt}
+	*a = address{claim: claim{a.vip, owned, a.slot}, since: now, next: run, due: now, hereAt: a.hereAt, failedAt: a.failedAt}
 	if !owned {
 		a.next, a.due = verify, now.Add(watchInterval)
 	}
@@ -167,7 +181,7 @@ func (r *rules) step(now time.Time) (start []job) {
 	free, some := command.MaxAttaching, r.someHere()
 	var ready []*address
 	for _, a := range r.list {
-		if !a.gaveUp && r.hopeless(now, a, some) {
+		if !a.gaveUp && r.hopeless(now, a, some.Has(a.slot)) {
 			a.gaveUp, a.failedAt = true, now
 		}
 		// An operator or a crash may end a failing attempt long before the timeout does.
@@ -187,7 +201,7 @@ func (r *rules) step(now time.Time) (start []job) {
 		if a.next == run && a.began.IsZero() { // the wait for a turn does not count
 			a.began = now
 		}
-		start = append(start, job{id: a.job, verb: a.next, vip: a.vip, term: r.term})
+		start = append(start, job{id: a.job, verb: a.next, vip: a.vip, slot: a.slot, term: r.term})
 	}
 	return start
 }
@@ -205,16 +219,26 @@ func (a *address) rank() int {
 
 func (a *address) attaching() bool { return a.owned && !a.attached }
 
-// someHere reports whether a move may take working addresses from this host.
-func (r *rules) someHere() bool {
-	return slices.ContainsFunc(r.list, func(a *address) bool { return a.owned && !a.hereAt.IsZero() })
+// slotsWith returns the slots that have an address for which is returns true.
+func (r *rules) slotsWith(is func(*address) bool) (slots slot.Set) {
+	for _, a := range r.list {
+		if is(a) {
+			slots |= slot.Of(a.slot)
+		}
+	}
+	return slots
+}
+
+// someHere returns the slots whose move may take working addresses from this host.
+func (r *rules) someHere() slot.Set {
+	return r.slotsWith(func(a *address) bool { return a.owned && !a.hereAt.IsZero() })
 }
 
 func (r *rules) overdue(now time.Time, a *address) bool {
 	return !a.began.IsZero() && now.Sub(a.began) >= r.timeout
 }
 
-// hopeless reports whether another director should try a. If some addresses are here, only a clear answer moves them.
+// hopeless reports whether another director should try a. If some of its group are here, only a clear answer moves them.
 func (r *rules) hopeless(now time.Time, a *address, someHere bool) bool {
 	return r.overdue(now, a) && (!someHere || a.answer == elsewhere)
 }

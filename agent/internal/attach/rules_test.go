@@ -251,7 +251,7 @@ func TestStandbyWithoutAnswers(t *testing.T) {
 
 func TestOneAddressNeverArrives(t *testing.T) {
 	w := newOwner(t, vip1)
-	w.claims, w.denied[vip2] = append(w.claims, claim{vip2, true}), true
+	w.claims, w.denied[vip2] = append(w.claims, claim{vip: vip2, owned: true}), true
 	w.pass(time.Second)
 	w.want(fault.Attaching)
 	w.pass(timeout)
@@ -265,7 +265,7 @@ func TestOneAddressNeverArrives(t *testing.T) {
 
 func TestNewAddressInAnOutageMovesNothing(t *testing.T) {
 	w := newOwner(t, vip1)
-	w.claims, w.down = append(w.claims, claim{vip2, true}), true
+	w.claims, w.down = append(w.claims, claim{vip: vip2, owned: true}), true
 	w.pass(timeout + time.Second)
 	w.want(fault.AttachUnanswered, fault.Attach)
 }
