@@ -28,9 +28,9 @@ SERVICE, why looks at the services that the client has connections to.
 For a VIP and a port without a service, why says which director has the VIP, and whether a
 program listens there.
 
-The active director answers. It looks for the client in its kernel's connections for at
-most 3 seconds, and says if that was not enough for all of them. For the address of a
-group, all directors that serve the group answer.`,
+The owner of the VIP answers. It looks for the client in its kernel's connections for at
+most 3 seconds, and says if that was not enough for all of them. For an anycast address,
+all directors that serve its group answer.`,
 		Example: `  ipvs-ha why 198.51.100.7 web
   ipvs-ha why 198.51.100.7`,
 		Args: namedArgs,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -202,7 +203,7 @@ func (e *exam) fence(context.Context) (l findings) {
 	switch own := e.own(); {
 	case want == configs.Off:
 		note("remove vip.fence from the configuration", "vip.fence is off: two directors may accept packets to a VIP for a few seconds")
-	case own != nil && own.FenceKind != "" && own.VIPCount+e.status.VIPCount > 0: // the agent has chosen one, and reports its faults
+	case own != nil && own.FenceKind != "" && (own.VIPCount+e.status.VIPCount > 0 || slices.ContainsFunc(e.status.Groups, func(g api.GroupSummary) bool { return g.OneOwner })): // the agent has chosen one, and reports its faults
 		if want == configs.AutoFence && own.FenceKind == string(vip.NFT) && own.Fence != string(vip.FenceUnknown) {
 			note(forBPF, "the agent uses the nftables fence: %s", own.FenceReason)
 		}

@@ -24,7 +24,7 @@ func (e *exam) reversePaths() (l findings) {
 	}
 	uplink, _ := host.LinkAt(route.Index)
 	seen := map[string]bool{}
-	for _, v := range e.table.VIPs() {
+	for _, v := range e.table.OwnedVIPs() {
 		name, a := e.cfg.VIP.Interface, v.Prefix.Addr()
 		if v.Network != "" {
 			name = e.cfg.VIP.Networks[v.Network]
@@ -45,7 +45,7 @@ func (e *exam) reversePaths() (l findings) {
 		}
 		switch object := "rp_filter of " + name; {
 		case err != nil:
-			l.beyond(object, "it is strict, and "+err.Error(), "run doctor on the active director")
+			l.beyond(object, "it is strict, and "+err.Error(), e.runOnOwner(a))
 		case refused:
 			f := l.add(fault.Sysctl, object, "it is strict, so clients behind the default route cannot reach %s: replies would leave through %s", a, uplink.Name)
 			f.Severity, f.Interface, f.Address = api.Note, name, a

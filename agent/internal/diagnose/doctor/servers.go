@@ -95,6 +95,14 @@ func alike(all findings) (l findings) {
 
 const tryClient = "connect from a client, then run: ipvs-ha why CLIENT"
 
+// runOnOwner is the remedy for a check that only the director with the address can make.
+func (e *exam) runOnOwner(a netip.Addr) string {
+	if g := e.table.GroupOf(a); g != nil && !g.Everywhere {
+		return "run doctor on the owner of group " + g.Name
+	}
+	return "run doctor on the active director"
+}
+
 // server checks one host for all its services.
 func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadline time.Time) (l findings) {
 	if host.IsLocal(address) || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == address }) {
@@ -168,7 +176,7 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 			e.silent(&l, u, "it does not accept connections: %v", err)
 			return l
 		case !host.IsLocal(virtual):
-			l.beyond(who, "only the director that has the VIP sees the route back", "run doctor on the active director")
+			l.beyond(who, "only the director that has the VIP sees the route back", e.runOnOwner(virtual))
 			return l
 		case way.sameNetwork(virtual):
 			l.beyond(who, "the route back, because the server is in the VIP's network", tryClient)

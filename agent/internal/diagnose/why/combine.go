@@ -22,7 +22,8 @@ type Opinion struct {
 	Why    api.Why           `json:"why"`
 	Flows  []int             `json:"flows"` // for each of Why.Services, the number of the client's flows
 	Active bool              `json:"active"`
-	Groups []api.GroupStatus `json:"groups"`
+	Groups []api.GroupStatus `json:"groups"`         // the anycast groups
+	Owns   []string          `json:"owns,omitempty"` // the groups with one owner whose lease it has
 }
 
 // about returns the opinion about a service, and the number of the client's flows.
@@ -63,7 +64,7 @@ func combine(t ipvs.Table, query api.WhyQuery, replies []peers.Reply[Opinion]) (
 	slices.Sort(why.Nodes)
 	for _, key := range slices.SortedFunc(maps.Keys(keys), ipvs.ServiceKey.Compare) {
 		s, asked := carriers(t, key, opinions)
-		flows := merge(&s, asked, !t.Sync().Disabled, len(missing) == 0)
+		flows := merge(t, &s, asked, len(missing) == 0)
 		if (flows > 0 || len(asked) == 0 || query.Service != nil) && len(why.Services) < api.MaxWhyServices {
 			why.Services = append(why.Services, s)
 		}
@@ -90,6 +91,15 @@ func carriers(t ipvs.Table, key ipvs.ServiceKey, opinions []Opinion) (s api.WhyS
 		}
 		if len(asked) == 0 {
 			unserved("no director that answers is active")
+		}
+		return s, asked
+	}
+	if !group.Everywhere {
+		asked = slices.DeleteFunc(slices.Clone(opinions), func(o Opinion) bool { return !slices.Contains(o.Owns, group.Name) })
+		if len(asked) == 0 {
+			unserved(fmt.Sprintf("%s is in group %s, and no director that answers owns it", key.Addr, group.Name))
+		} else {
+			s.Facts = append(s.Facts, fmt.Sprintf("%s is in group %s, which is owned by %s", key.Addr, group.Name, shorten.SomeOf(names(asked))))
 		}
 		return s, asked
 	}
@@ -125,7 +135,7 @@ func names(opinions []Opinion) (list []string) {
 
 // merge adds the opinions to s, and returns the number of the client's flows in all of them. complete means that all
 // directors have listed all connections.
-func merge(s *api.WhyService, opinions []Opinion, synced, complete bool) (flows int) {
+func merge(t ipvs.Table, s *api.WhyService, opinions []Opinion, complete bool) (flows int) {
 	s.Nodes = names(opinions)
 	count := func(o Opinion) int { _, n := o.about(s.Service); return n }
 	opinions = slices.SortedStableFunc(slices.Values(opinions), func(a, b Opinion) int { return cmp.Compare(count(b), count(a)) })
@@ -135,7 +145,7 @@ func merge(s *api.WhyService, opinions []Opinion, synced, complete bool) (flows 
 		flows += own
 		for _, fact := range one.Facts {
 			switch {
-			case own > 0 && !synced && len(opinions) > 1:
+			case own > 0 && t.Sync().Disabled && len(opinions) > 1:
 				s.Facts = append(s.Facts, "on "+o.Why.Node+", "+strings.TrimPrefix(fact, "on "+o.Why.Node+", "))
 			case (i == 0 || flows == 0) && !slices.Contains(s.Facts, fact): // with sync, the others repeat the first
 				s.Facts = append(s.Facts, fact)
@@ -160,7 +170,7 @@ func merge(s *api.WhyService, opinions []Opinion, synced, complete bool) (flows 
 		if len(opinions) > 1 {
 			silence.Message = fmt.Sprintf("none of %s has a connection of %s with this service: the client's packets do not arrive", shorten.SomeOf(s.Nodes), opinions[0].Why.Client)
 		}
-		if len(opinions[0].Groups) > 0 && s.Service.FWMark == 0 {
+		if g := t.GroupOf(s.Service.Addr); len(opinions[0].Groups) > 0 && s.Service.FWMark == 0 && (g == nil || g.Everywhere) {
 			silence.Remedy += ", and that the routers have learned " + s.Service.Addr.String() + " from the directors' BGP daemons"
 		}
 		s.Causes = append(s.Causes, *silence)

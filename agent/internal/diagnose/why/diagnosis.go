@@ -21,10 +21,10 @@ const (
 	noneFound = "whether the client's packets arrive: no connection was found, but not all could be listed"
 )
 
-// A diagnosis holds what the active director knows about a client and a service. Its methods do no I/O.
+// A diagnosis holds what a director knows about a client and a service. Its methods do no I/O.
 type diagnosis struct {
 	now     time.Time
-	node    string // the active director
+	node    string // that director
 	client  netip.Addr
 	key     ipvs.ServiceKey
 	table   ipvs.Table // the operator's
@@ -52,7 +52,7 @@ type diagnosis struct {
 	kubeProxy *fault.Fault // nil: it deletes no services
 }
 
-// address is the state of a service's virtual address on the active director.
+// address is the state of a service's virtual address on its owner.
 type address struct {
 	managed bool      // the cluster moves the address
 	serves  bool      // the director may accept packets to virtual addresses
@@ -62,7 +62,7 @@ type address struct {
 	fault   string    // why the director does not have the address; empty: it has the address
 }
 
-// sysctls are the settings of the active director that affect connections.
+// sysctls are the settings of a director that affect connections.
 type sysctls struct {
 	endsDeleted bool // net.ipv4.vs.expire_nodest_conn: connections to deleted destinations end
 	leavesZero  bool // net.ipv4.vs.expire_quiescent_template: persistence ignores destinations of weight 0
@@ -169,7 +169,7 @@ func (d diagnosis) judgeAddress(f *findings) {
 	}
 	switch a := d.address; {
 	case d.key.FWMark != 0:
-	case d.table.GroupOf(d.key.Addr) != nil: // see carriers
+	case d.table.AnycastOf(d.key.Addr) != nil: // see carriers
 	case !a.managed:
 		f.fact("%s does not take %s itself: other programs bring its packets there", d.node, d.key.Addr)
 	case a.fault != "":

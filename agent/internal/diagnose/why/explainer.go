@@ -1,5 +1,5 @@
-// Package why explains why the connections of a client fail. An Explainer collects the facts on the active director,
-// and diagnosis.go, which does no I/O, draws the conclusions.
+// Package why explains why the connections of a client fail. An Explainer collects the facts on the owner of the
+// address, and diagnosis.go, which does no I/O, draws the conclusions.
 package why
 
 import (
@@ -21,8 +21,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -39,10 +42,10 @@ type Config struct {
 	Path    ingress.Path
 	Checker *servers.Checker
 	Others  *firewall.Watcher
-	Counter traffic.Counter    // this host's kernel; nil = it cannot count
-	OnHost  bool               // the kernel is no fake, and lists its connections
-	Faults  func() []api.Fault // of the director
-	Groups  func() []api.GroupStatus
+	Counter traffic.Counter          // this host's kernel; nil = it cannot count
+	OnHost  bool                     // the kernel is no fake, and lists its connections
+	Faults  func() []api.Fault       // of the director
+	Groups  func() []api.GroupStatus // the anycast groups
 }
 
 // An Explainer answers the question on a director.
@@ -54,15 +57,36 @@ type Explainer struct {
 // New returns an Explainer.
 func New(c Config) *Explainer { return &Explainer{cfg: c, listing: make(chan struct{}, 1)} }
 
-// Ask asks the active director, or all directors if the client may use a group of t.
+// Ask asks the owner of the service's address. It asks all directors if the client may use several, or if this node knows
+// no owner of a group.
 func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.WhyQuery) (why api.Why, err error) {
 	if len(t.Groups()) > 0 && (query.Service == nil || t.Spread(*query.Service)) {
 		ctx, cancel := context.WithTimeout(ctx, opinionTime)
 		defer cancel()
-		return combine(t, query, peers.AskAll[Opinion](ctx, node, peers.Directors(node.State()), peers.OwnWhy, query))
+		state := node.State()
+		if owner, group := ownerOf(t, state, query.Service); len(owner) > 0 {
+			replies := peers.AskAll[Opinion](ctx, node, owner, peers.OwnWhy, query)
+			if r := replies[0]; r.Err == nil && slices.Contains(r.Result.Owns, group) {
+				return combine(t, query, replies)
+			}
+		}
+		return combine(t, query, peers.AskAll[Opinion](ctx, node, peers.Directors(state), peers.OwnWhy, query))
 	}
 	err = peers.AskActive(ctx, node, peers.Why, query, &why)
 	return why, err
+}
+
+// ownerOf returns the director that owns the group of a service, if the group has one owner, and state knows it.
+func ownerOf(t ipvs.Table, state cluster.State, key *ipvs.ServiceKey) (owner []cluster.Member, group string) {
+	if key == nil || t.GroupOf(key.Addr) == nil {
+		return nil, ""
+	}
+	for _, g := range state.Groups {
+		if g.Name == t.GroupOf(key.Addr).Name {
+			return slices.DeleteFunc(peers.Directors(state), func(m cluster.Member) bool { return m.ID != g.Owner }), g.Name
+		}
+	}
+	return nil, ""
 }
 
 // Explain collects what this director, the active one, knows about a client, and judges it.
@@ -79,8 +103,13 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 	o := Opinion{Why: api.Why{Node: e.cfg.Name, Client: query.Client}, Active: e.cfg.Role.Get().Active, Groups: e.cfg.Groups()}
 	why := &o.Why
 	state := e.cfg.Replica.State()
-	if query.Service == nil && state.Table().Len() == 0 && o.Active {
-		why.Facts = overview(e.cfg.Name, e.cfg.Path.Status().Held, readListeners(ipvs.TCP))
+	slots, owned := e.cfg.Role.Get().Slots, role.Owned(e.cfg.Role, boottime.Now()).With(slot.Default, o.Active)
+	for id := range owned.Groups().All() {
+		o.Owns = append(o.Owns, slots.Name(id))
+	}
+	if query.Service == nil && state.Table().Len() == 0 && owned != 0 {
+		held := slices.DeleteFunc(slices.Clone(e.cfg.Path.Status().Held), func(a netip.Addr) bool { return !owned.Has(slots.Of(a)) })
+		why.Facts = overview(e.cfg.Name, held, readListeners(ipvs.TCP))
 	}
 	known, err := e.flowsOf(ctx, state.Table(), query.Client)
 	if err != nil && state.Table().Len() > 0 { // without services, the host needs no IPVS
@@ -101,7 +130,7 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 		}
 		o.Flows = append(o.Flows, len(d.flows))
 		group.Go(func() error {
-			err := e.examine(ctx, &d)
+			err := e.examine(ctx, &d, owned.Has(slots.Home(d.key.Addr)))
 			why.Services[n] = d.judge()
 			return err
 		})
@@ -110,8 +139,8 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 	return o, err
 }
 
-// examine adds to d the state of a service on this host.
-func (e *Explainer) examine(ctx context.Context, to *diagnosis) error {
+// examine adds to d the state of a service on this host. owner means that the host has the group of its address.
+func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) error {
 	if e.cfg.OnHost {
 		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key), e.cfg.Others.KubeProxy()
 	}
@@ -119,8 +148,12 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis) error {
 	if !balanced && !slices.ContainsFunc(to.table.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == to.key.Addr }) {
 		return nil
 	}
-	to.faults = e.cfg.Faults()
-	if to.table.GroupOf(to.key.Addr) == nil && e.cfg.Role.Get().Active { // a group has no lease, fence or ARP
+	group := api.DefaultGroup
+	if g := to.table.GroupOf(to.key.Addr); g != nil {
+		group = g.Name
+	}
+	to.faults = slices.DeleteFunc(e.cfg.Faults(), func(f api.Fault) bool { return !f.Concerns(group) })
+	if owner && to.table.AnycastOf(to.key.Addr) == nil { // an anycast group has no lease, fence or ARP
 		if i := slices.IndexFunc(to.faults, func(f api.Fault) bool { return f.Blocks }); i >= 0 {
 			to.blocked = to.faults[i].Message
 		}
@@ -159,8 +192,15 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 	if i < 0 {
 		return
 	}
-	status := e.cfg.Path.Status()
-	to.address = address{managed: true, serves: status.MayServe(), fence: status.Fence, link: role.VIPs.Addresses[i].Interface}
+	v, status := role.VIPs.Addresses[i], e.cfg.Path.Status()
+	if v.Slot == slot.Waiting {
+		to.address = address{managed: true, fault: "it is changing groups, and waits until all directors have confirmed that"}
+		return
+	}
+	to.address = address{managed: true, serves: status.Slot(v.Slot).MayServe(), fence: status.Fence, link: v.Interface}
+	if status.Fence == vip.FenceShut && !status.Slot(v.Slot).Shut { // Fence is the default group's
+		to.address.fence = vip.FenceOpen
+	}
 	for _, f := range status.Errors {
 		if f.Address == a && f.Code != fault.VIPRouting { // that fault leaves the address
 			to.address.fault = f.Message
@@ -170,7 +210,7 @@ func (e *Explainer) examineAddress(ctx context.Context, to *diagnosis) {
 		return
 	}
 	var err error
-	if to.rival, err = e.cfg.Path.Rival(ctx, role.VIPs.Addresses[i]); err != nil {
+	if to.rival, err = e.cfg.Path.Rival(ctx, v); err != nil {
 		to.address.unasked = err
 	}
 }
