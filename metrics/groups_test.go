@@ -8,7 +8,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // withGroups replaces the table of s. The director serves edge, which has two services, is in reserve for dns,
@@ -46,5 +48,38 @@ func TestGroups(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
+	}
+}
+
+// withOwners returns a standby that owns the group web, and cannot own db.
+func withOwners(t *testing.T) Sample {
+	t.Helper()
+	s := director(t, 0, 0)
+	var err error
+	s.Table, err = ipvs.Document{Groups: ipvs.Groups{
+		{Name: "db", VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.102")}}, {Name: "web", VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.101")}},
+	}}.Table()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Director.Active, s.Director.Effective = false, ipvs.Effective{}.WithTable(s.Table)
+	s.Director.VIPs = vip.Status{HeldCount: 1, Groups: map[slot.ID]vip.SlotStatus{2: {Owner: true, HeldCount: 1}}}
+	s.Status = api.NodeStatus{Role: api.RoleDirector, State: api.StateStandby, Groups: []api.GroupStatus{
+		{Name: "db", State: api.GroupWithdrawn, OneOwner: true, Share: &api.GroupShare{Obstacles: []string{"unfit"}}},
+		{Name: "web", State: api.GroupServing, OneOwner: true, Eligible: true, Share: &api.GroupShare{Primary: api.PrimaryYes, VIPCount: 1}},
+	}}
+	return s
+}
+
+func TestGroupsWithOneOwner(t *testing.T) {
+	all := read(t, identity, withOwners(t), api.ScopeNode)
+	for series, want := range map[string]float64{
+		"group_serving web": 1, "group_announced web": 1, "group_one_owner web": 1, "group_eligible web": 1, "group_primary web": 1, "group_vips web": 1,
+		"group_serving db": 0, "group_announced db": 0, "group_one_owner db": 1, "group_eligible db": 0, "group_primary db": 0, "group_vips db": 0,
+		"vips": 0, "table_vips": 0, "table_groups": 0, "primary": 0, // these do not count such groups
+	} {
+		if got, found := all["ipvs_ha_"+series]; !found || got != want {
+			t.Errorf("%s is %v (found: %t), want %v", series, got, found, want)
+		}
 	}
 }

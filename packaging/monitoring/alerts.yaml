@@ -33,12 +33,37 @@ groups:
           summary: "{{ $labels.cluster }}: no director serves"
           description: "Run ipvs-ha status on any node. It names the cause and the remedy."
       - alert: IpvsHaGroupWithdrawn
+        # A group with one owner has none, or no director announces an anycast group.
         expr: max by (cluster, group) (ipvs_ha_group_announced) == 0
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: no director announces group {{ $labels.group }}"
           description: "Run ipvs-ha status on any node. It says why for each director."
+      - alert: IpvsHaGroupTwoOwners
+        expr: sum by (cluster, group) (ipvs_ha_group_serving and on (cluster, node, group) ipvs_ha_group_one_owner == 1) > 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $value }} directors own group {{ $labels.group }}"
+          description: "If they are a pair, they have lost all contact: repair the network, or stop one agent. Otherwise two clusters probably have the same name."
+      - alert: IpvsHaGroupTwoPrimaries
+        expr: sum by (cluster, group) (ipvs_ha_group_primary) > 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $value }} directors are the primary for group {{ $labels.group }}"
+          description: "ipvs-ha status names them. Demote all but one."
+      - alert: IpvsHaGroupNoStandby
+        # IpvsHaNoStandby tells of a fault that counts for all groups.
+        expr: >
+          sum by (cluster, group) (ipvs_ha_group_eligible) < 2 and count by (cluster, group) (ipvs_ha_group_eligible) > 1
+          unless on (cluster) sum by (cluster) (ipvs_ha_eligible) < 2
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster }}: no standby can take over group {{ $labels.group }}"
+          description: "ipvs-ha status says why each director is not eligible."
       - alert: IpvsHaGroupInReserve
         expr: max by (cluster, group) (ipvs_ha_group_serving) == 0 and max by (cluster, group) (ipvs_ha_group_announced) == 1
         for: 1m

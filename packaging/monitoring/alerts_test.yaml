@@ -338,3 +338,67 @@ tests:
             exp_annotations:
               summary: "lb: ipvs-ha status --check fails"
               description: "Run it on each node. It lists the faults with their remedies."
+
+  - name: a group with one owner moves, has none, and has two; an anycast group never has two owners
+    interval: 30s
+    input_series:
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d1",group="web"}', values: '1x4 1 0x4 0x4 1x4'}
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d2",group="web"}', values: '0x4 1 1x4 0x4 1x4'}
+      - {series: 'ipvs_ha_group_announced{cluster="lb",node="d1",group="web"}', values: '1x4 1 0x4 0x4 1x4'}
+      - {series: 'ipvs_ha_group_announced{cluster="lb",node="d2",group="web"}', values: '0x4 1 1x4 0x4 1x4'}
+      - {series: 'ipvs_ha_group_one_owner{cluster="lb",node="d1",group="web"}', values: '1x20'}
+      - {series: 'ipvs_ha_group_one_owner{cluster="lb",node="d2",group="web"}', values: '1x20'}
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d1",group="edge"}', values: '1x20'}
+      - {series: 'ipvs_ha_group_serving{cluster="lb",node="d2",group="edge"}', values: '1x20'}
+      - {series: 'ipvs_ha_group_announced{cluster="lb",node="d1",group="edge"}', values: '1x20'}
+      - {series: 'ipvs_ha_group_announced{cluster="lb",node="d2",group="edge"}', values: '1x20'}
+    alert_rule_test:
+      - {eval_time: 2m45s, alertname: IpvsHaGroupTwoOwners}
+      - {eval_time: 5m, alertname: IpvsHaGroupTwoOwners}
+      - {eval_time: 5m, alertname: IpvsHaGroupWithdrawn}
+      - {eval_time: 7m30s, alertname: IpvsHaGroupInReserve}
+      - eval_time: 7m
+        alertname: IpvsHaGroupWithdrawn
+        exp_alerts:
+          - exp_labels: {cluster: lb, group: web, severity: page}
+            exp_annotations:
+              summary: "lb: no director announces group web"
+              description: "Run ipvs-ha status on any node. It says why for each director."
+      - eval_time: 10m
+        alertname: IpvsHaGroupTwoOwners
+        exp_alerts:
+          - exp_labels: {cluster: lb, group: web, severity: page}
+            exp_annotations:
+              summary: "lb: 2 directors own group web"
+              description: "If they are a pair, they have lost all contact: repair the network, or stop one agent. Otherwise two clusters probably have the same name."
+
+  - name: a group has two primaries and no standby
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_group_primary{cluster="lb",node="d1",group="web"}', values: '1x30'}
+      - {series: 'ipvs_ha_group_primary{cluster="lb",node="d2",group="web"}', values: '0x4 1x25'}
+      - {series: 'ipvs_ha_group_eligible{cluster="lb",node="d1",group="web"}', values: '1x30'}
+      - {series: 'ipvs_ha_group_eligible{cluster="lb",node="d2",group="web"}', values: '0x30'}
+      - {series: 'ipvs_ha_group_primary{cluster="lb",node="d1",group="db"}', values: '0x30'}
+      - {series: 'ipvs_ha_group_primary{cluster="lb",node="d2",group="db"}', values: '1x30'}
+      - {series: 'ipvs_ha_group_eligible{cluster="lb",node="d1",group="db"}', values: '1x30'}
+      - {series: 'ipvs_ha_group_eligible{cluster="lb",node="d2",group="db"}', values: '1x30'}
+      - {series: 'ipvs_ha_eligible{cluster="lb",node="d1"}', values: '1x30'}
+      - {series: 'ipvs_ha_eligible{cluster="lb",node="d2"}', values: '1x19 0x10'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: IpvsHaGroupTwoPrimaries}
+      - {eval_time: 25m, alertname: IpvsHaGroupNoStandby}
+      - eval_time: 7m
+        alertname: IpvsHaGroupTwoPrimaries
+        exp_alerts:
+          - exp_labels: {cluster: lb, group: web, severity: page}
+            exp_annotations:
+              summary: "lb: 2 directors are the primary for group web"
+              description: "ipvs-ha status names them. Demote all but one."
+      - eval_time: 11m
+        alertname: IpvsHaGroupNoStandby
+        exp_alerts:
+          - exp_labels: {cluster: lb, group: web, severity: ticket}
+            exp_annotations:
+              summary: "lb: no standby can take over group web"
+              description: "ipvs-ha status says why each director is not eligible."
