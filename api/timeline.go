@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -12,7 +13,7 @@ import (
 const (
 	PeriodServing = "serving"
 	PeriodMoving  = "moving"  // between two directors in a planned move; the former one relays packets if it can
-	PeriodNobody  = "nobody"  // no director was active
+	PeriodNobody  = "nobody"  // no director was active, or owned the group
 	PeriodUnknown = "unknown" // the events of a director that may have been active are missing
 )
 
@@ -29,7 +30,8 @@ type Timeline struct {
 	// Periods covers the role of the active director without a hole, oldest first. Two periods overlap if clocks differ,
 	// or if both halves of a pair served.
 	Periods []Period `json:"periods"`
-	// Groups has the periods in which a director served a group of anycast addresses, oldest first.
+	// Groups has the periods in which a director served a group, oldest first. For a group with one owner it also has
+	// those in between, like Periods.
 	Groups []Period     `json:"groups,omitempty"`
 	Silent []SilentNode `json:"silent"` // members whose events are missing
 }
@@ -61,21 +63,60 @@ const unrecordedEnd = "the agent recorded no end: it was killed, or its host wen
 // timelineOf derives the timeline from all events, and from the present status.
 func timelineOf(events Events, status Status, now time.Time) Timeline {
 	t := Timeline{Now: now, Periods: []Period{}, Silent: orEmpty(events.Silent)}
-	var stints []stint
+	owned := map[string][]stint{"": nil} // by group; "" is the default group
 	for _, s := range stintsOf(events.Events) {
-		if s.Group == "" {
-			stints = append(stints, s)
+		if s.Group == "" || s.OneOwner {
+			owned[s.Group] = append(owned[s.Group], s)
 		} else {
 			t.Groups = append(t.Groups, s.Period)
 		}
 	}
-	// The event with which the active director began may be forgotten, or missing.
-	if s := status.Serving; s != nil && !slices.ContainsFunc(stints, func(o stint) bool { return o.Node == s.Node && o.End.IsZero() }) {
-		start := now.Add(-time.Duration(s.Seconds) * time.Second)
-		stints = append(stints, stint{Period: Period{State: PeriodServing, Node: s.Node, Start: start, Cause: s.Cause}, freed: start})
+	owners := map[string]*Serving{"": status.Serving}
+	for _, g := range status.Groups {
+		if g.OneOwner {
+			owners[g.Name] = g.Owner
+		}
 	}
-	slices.SortStableFunc(stints, func(a, b stint) int { return a.Start.Compare(b.Start) })
+	for group, s := range owners {
+		// The event with which the owner began may be forgotten, or missing.
+		if s != nil && !slices.ContainsFunc(owned[group], func(o stint) bool { return o.Node == s.Node && o.End.IsZero() }) {
+			start := now.Add(-time.Duration(s.Seconds) * time.Second)
+			owned[group] = append(owned[group], stint{Period: Period{State: PeriodServing, Node: s.Node, Start: start, Cause: s.Cause}, freed: start})
+		}
+	}
 	complete := completeSince(events, status, now)
+	for _, group := range slices.Sorted(maps.Keys(owned)) {
+		_, exists := owners[group]
+		for _, p := range periodsOf(owned[group], complete, len(status.Nodes) > 2) {
+			if p.Group, p.OneOwner = group, group != ""; group == "" {
+				t.Periods = append(t.Periods, p)
+			} else if exists || !p.End.IsZero() || p.State == PeriodServing { // a deleted group lacks no owner
+				t.Groups = append(t.Groups, p)
+			}
+		}
+	}
+	slices.SortStableFunc(t.Groups, func(a, b Period) int { return a.Start.Compare(b.Start) })
+	t.Periods, t.Groups = t.Periods[max(0, len(t.Periods)-MaxPeriods):], newest(t.Groups)
+	return t
+}
+
+// newest drops the oldest periods beyond MaxPeriods, but those that go on last: a group that has never moved keeps its lane.
+func newest(list []Period) []Period {
+	excess := len(list) - MaxPeriods
+	list = slices.DeleteFunc(list, func(p Period) bool {
+		if excess <= 0 || p.End.IsZero() {
+			return false
+		}
+		excess--
+		return true
+	})
+	return list[max(0, excess):]
+}
+
+// periodsOf returns the stints of one group, and the gaps between them. No events are missing since complete. With terms,
+// each owner of the default group has a term of its own.
+func periodsOf(stints []stint, complete time.Time, terms bool) (list []Period) {
+	slices.SortStableFunc(stints, func(a, b stint) int { return a.Start.Compare(b.Start) })
 	var last stint // of those so far, the one that ends last
 	for i, s := range stints {
 		if s.EndEstimated && i+1 < len(stints) && stints[i+1].freed.Before(s.End) {
@@ -83,23 +124,22 @@ func timelineOf(events Events, status Status, now time.Time) Timeline {
 		}
 		if !last.End.IsZero() && last.End.Before(s.Start) {
 			// Each term has one leader, but half of a pair serves without a term of its own.
-			adjacent := s.term != 0 && last.term != 0 && s.term-last.term <= 1 && len(status.Nodes) > 2
+			adjacent := s.term != 0 && last.term != 0 && s.term-last.term <= 1 && terms
 			gap := gapAfter(last, s.Start, adjacent || !last.End.Before(complete))
 			if last.heir == s.Node && s.Start.Sub(last.End) < maxMove {
 				gap = Period{State: PeriodMoving, Start: last.End, End: s.Start, Cause: "a planned move from " + last.Node + " to " + s.Node}
 			}
-			t.Periods = append(t.Periods, gap)
+			list = append(list, gap)
 		}
-		t.Periods = append(t.Periods, s.Period)
+		list = append(list, s.Period)
 		if i == 0 || s.End.IsZero() || !last.End.IsZero() && s.End.After(last.End) {
 			last = s
 		}
 	}
 	if !last.End.IsZero() {
-		t.Periods = append(t.Periods, gapAfter(last, time.Time{}, !last.End.Before(complete)))
+		list = append(list, gapAfter(last, time.Time{}, !last.End.Before(complete)))
 	}
-	t.Periods, t.Groups = t.Periods[max(0, len(t.Periods)-MaxPeriods):], t.Groups[max(0, len(t.Groups)-MaxPeriods):]
-	return t
+	return list
 }
 
 // gapAfter returns the period from the end of s to end. certain says that no unknown director served in it.
@@ -114,39 +154,36 @@ func gapAfter(s stint, end time.Time, certain bool) Period {
 func stintsOf(events []Event) (list []stint) {
 	type key struct{ node, group string }
 	open := map[key]int{}
-	end := func(k key, at time.Time, cause string) {
+	end := func(k key, at time.Time, cause, heir string) {
 		if i, ok := open[k]; ok {
-			list[i].End, list[i].EndCause, list[i].EndEstimated = at, cause, cause == unrecordedEnd
+			list[i].End, list[i].EndCause, list[i].EndEstimated, list[i].heir = at, cause, cause == unrecordedEnd, heir
 			delete(open, k)
 		}
 	}
 	begin := func(k key, e Event) {
 		freed := e.Time.Add(-time.Duration(e.TotalMS) * time.Millisecond)
-		end(k, freed, unrecordedEnd)
+		end(k, freed, unrecordedEnd, "")
 		open[k] = len(list)
-		list = append(list, stint{Period{State: PeriodServing, Node: e.Node, Group: k.group, Start: e.Time, Cause: e.Cause}, e.Term, "", freed})
+		list = append(list, stint{Period{State: PeriodServing, Node: e.Node, Group: k.group, OneOwner: e.OneOwner, Start: e.Time, Cause: e.Cause}, e.Term, "", freed})
 	}
 	for _, e := range events {
 		switch e.Kind {
 		case StateActive:
 			begin(key{node: e.Node}, e)
 		case StateStandby:
-			if i, ok := open[key{node: e.Node}]; ok {
-				list[i].heir = e.To
-			}
-			end(key{node: e.Node}, e.Time, e.Cause)
+			end(key{node: e.Node}, e.Time, e.Cause, e.To)
 		case GroupServing:
 			for _, g := range e.Groups {
 				begin(key{e.Node, g}, e)
 			}
 		case GroupReserve, GroupWithdrawn:
 			for _, g := range e.Groups {
-				end(key{e.Node, g}, e.Time, e.Cause)
+				end(key{e.Node, g}, e.Time, e.Cause, e.To)
 			}
 		case "started":
 			for k := range open {
 				if k.node == e.Node {
-					end(k, e.Time, unrecordedEnd)
+					end(k, e.Time, unrecordedEnd, "")
 				}
 			}
 		}

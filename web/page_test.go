@@ -22,6 +22,7 @@ func TestPage(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) { testCluster(t, browser) })
 	t.Run("changes", func(t *testing.T) { testChanges(t, browser) })
 	t.Run("groups", func(t *testing.T) { testGroups(t, browser) })
+	t.Run("owners", func(t *testing.T) { testOwners(t, browser) })
 	t.Run("judgement", func(t *testing.T) { testJudgement(t, browser) })
 	t.Run("VIPs", func(t *testing.T) { testVIPs(t, browser) })
 	t.Run("read only", func(t *testing.T) { testReadOnly(t, browser) })

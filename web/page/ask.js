@@ -8,10 +8,12 @@ import { consequences } from "./warnings.js";
 // The changes that the page can make. Each returns its question and the function that makes the change, which returns a sentence.
 const changes = {
   "drain-director": ({ node }, { status }, request) => {
-    const active = status.serving?.node === node, groups = servedGroups(status.nodes.find((n) => n.name === node));
+    const active = status.serving?.node === node, member = status.nodes.find((n) => n.name === node);
+    const groups = servedGroups(member, false), owned = servedGroups(member, true);
     return {
       title: `Drain ${node}?`,
-      text: (active ? "Another director takes over now. Open connections continue, and new ones may wait for a moment. " : groups ? "" : "Connections are not affected. ") +
+      text: (active ? "Another director takes over now. Open connections continue, and new ones may wait for a moment. " : groups || owned ? "" : "Connections are not affected. ") +
+        (owned && `${node} hands over the groups that it owns (${owned}), with their connections. `) +
         (groups && `${node} stops serving its groups (${groups}), and routers move their connections to the other directors. `) +
         `Until you undrain ${node}, it serves only if no other director can.`,
       verb: "Drain",
@@ -24,7 +26,8 @@ const changes = {
   },
   "undrain-director": ({ node }, { status }, request) => ({
     title: `Undrain ${node}?`, verb: "Undrain",
-    text: `${node} can take over again. The active director stays, and ${status.groups ? `routers may move connections of the groups to ${node}` : "connections are not affected"}.`,
+    text: `${node} can take over again. The active director stays, and ${status.groups?.some((g) => !g.one_owner) ? `routers may move connections of the groups to ${node}` : "connections are not affected"}.` +
+      (status.groups?.some((g) => g.one_owner) ? ` Groups with failback may return to ${node}.` : ""),
     async run() {
       await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: false } });
       return `${node} is not drained any more.`;
@@ -32,7 +35,8 @@ const changes = {
   }),
   transfer: ({ node }, { status }, request) => ({
     title: `Make ${node} active?`, verb: "Make active",
-    text: `${node} takes over${status.serving ? ` from ${status.serving.node}` : ""} now. Open connections continue, and new ones may wait for a moment.`,
+    text: `${node} takes over${status.serving ? ` from ${status.serving.node}` : ""} now. Open connections continue, and new ones may wait for a moment.` +
+      (status.groups?.some((g) => g.one_owner) ? " Groups with one owner stay where they are." : ""),
     async run() {
       await request("POST", "transfer?" + new URLSearchParams({ to: node }));
       return `${node} is active.`;

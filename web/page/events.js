@@ -9,11 +9,14 @@ const looks = {
   fault: "warn", "fault-ended": "good", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn",
 };
 
+/** @param {import("./types.js").ClusterEvent} e */
+const lookOf = (e) => (e.one_owner && e.kind === "withdrawn" ? "" : looks[e.kind] ?? ""); // that is a group's standby
+
 export function drawEvents() {
   const [shown, more] = folded(view.events, "events", 8);
   fill($("#events tbody"), withFoot(shown.map((e) => el("tr", { "data-key": e.id },
     el("td", { class: "nowrap" }, clock(e.time), el("div", { class: "soft narrow" }, e.node)), el("td", { class: "wide nowrap" }, e.node),
-    el("td", { class: `wide nowrap ${looks[e.kind] ?? ""}` }, e.kind),
-    el("td", { class: "rest" }, el("div", { class: `narrow ${looks[e.kind] ?? ""}` }, e.kind), prose(e.cause),
+    el("td", { class: `wide nowrap ${lookOf(e)}` }, e.kind),
+    el("td", { class: "rest" }, el("div", { class: `narrow ${lookOf(e)}` }, e.kind), prose(e.cause),
       e.steps && el("div", { class: "soft" }, `${e.total_ms} ms: `, e.steps.map((s) => `${s.name} ${s.ms} ms`).join(", "))))), more, 4));
 }

@@ -1,8 +1,8 @@
-// Groups of anycast addresses, which several directors serve at once.
+// Groups of VIPs: those with one owner, and anycast groups, which several directors serve at once.
 import { el, amount } from "./draw.js";
-import { prose } from "./parts.js";
+import { mark, prose } from "./parts.js";
 
-/** @import {Member, Status, SyncPath} from "./types.js" */
+/** @import {Group, Member, Status, SyncPath} from "./types.js" */
 
 const named = 3; // groups in a sentence, and addresses in a row
 
@@ -42,9 +42,18 @@ export function outageHeadline({ groups = [] }, { code, group: name }) {
 /**
  * Names the groups that a director serves; empty if there are none.
  * @param {Member | undefined} node
+ * @param {boolean} [oneOwner] only those with one owner, or only anycast groups
  * @returns {string}
  */
-export const servedGroups = (node) => some((node?.groups ?? []).filter((g) => g.state === "serving").map((g) => g.name), ", ");
+export const servedGroups = (node, oneOwner) => some((node?.groups ?? [])
+  .filter((g) => g.state === "serving" && (oneOwner === undefined || oneOwner === Boolean(g.one_owner))).map((g) => g.name), ", ");
+
+/**
+ * @param {Status} status
+ * @param {string | undefined} name of a group
+ * @returns {boolean}
+ */
+export const hasOneOwner = ({ groups = [] }, name) => groups.some((g) => g.name === name && g.one_owner);
 
 /**
  * Returns the way in which new connections reach a director. With groups all directors send, and it returns the worst.
@@ -68,14 +77,38 @@ function rateText(packets) {
   return `${step > 1 ? "at least " : ""}${amount(packets - packets % step)} packets/s`;
 }
 
+/** @param {Group} g */
+const addresses = (g) => el("div", {}, el("code", { class: "soft" }, prose(some(g.vips, ", ", g.vip_count))));
+
 /**
- * Returns a row for each state that directors have in each group.
+ * Returns a row for each group with one owner: that director, and whether the others can take over.
+ * @param {Status} status
+ * @returns {Element[]}
+ */
+export function ownerRows({ nodes, groups = [] }) {
+  return groups.filter((g) => g.one_owner).map((g) => {
+    const standby = (/** @type {string} */ name) => {
+      const own = nodes.find((n) => n.name === name)?.groups?.find((o) => o.name === g.name), obstacles = own?.share?.obstacles ?? [];
+      const replica = own?.share?.primary === "no" && obstacles.length === 1;
+      const text = !own ? "unknown" : own.eligible ? "can take over" : replica ? "a replica; takes over when it is the primary" : `cannot take over: ${obstacles.join("; ")}`;
+      return el("div", {}, name, el("span", { class: own?.eligible || replica ? "soft" : "warn" }, prose(`: ${text}`)));
+    };
+    const owner = g.serving.length > 0 ? mark(g.serving.length === 1 ? "good" : "bad", g.serving.join(", ")) : g.unknown.length > 0 ? mark("warn", "unknown") : mark("bad", "nobody");
+    return el("tr", { "data-key": g.name }, el("th", { scope: "row" }, g.name, addresses(g)),
+      el("td", {}, owner, g.owner?.cause && el("div", { class: "soft" }, prose(g.owner.cause)),
+        g.waiting && el("div", { class: "warn" }, prose(`changing groups: ${some(g.waiting, ", ")}`))),
+      el("td", {}, [...g.withdrawn, ...g.unknown].map(standby)));
+  });
+}
+
+/**
+ * Returns a row for each state that directors have in each anycast group.
  * @param {Status} status
  * @returns {Element[]}
  */
 export function groupRows({ nodes, groups = [] }) {
   const look = { serving: "good", reserve: "warn", withdrawn: "bad", unknown: "bad" };
-  return groups.flatMap((g) => {
+  return groups.filter((g) => !g.one_owner).flatMap((g) => {
     const states = /** @type {(keyof typeof look)[]} */ (Object.keys(look)).filter((state) => g[state].length > 0);
     const director = (/** @type {string} */ name) => {
       const own = nodes.find((n) => n.name === name)?.groups?.find((o) => o.name === g.name);
@@ -84,7 +117,7 @@ export function groupRows({ nodes, groups = [] }) {
       return el("div", {}, name, details && el("span", { class: "soft" }, prose(`: ${details}`)));
     };
     return states.map((state, i) => el("tr", { "data-key": `${g.name} ${state}` },
-      i === 0 && el("th", { scope: "row", rowspan: states.length }, g.name, el("div", {}, el("code", { class: "soft" }, prose(some(g.vips, ", ", g.vip_count))))),
+      i === 0 && el("th", { scope: "row", rowspan: states.length }, g.name, addresses(g)),
       el("td", { class: look[state] }, state), el("td", {}, g[state].map(director))));
   });
 }

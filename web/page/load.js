@@ -115,7 +115,7 @@ function takeStatus(status, before) {
   [view.status, view.begun, view.lost] = [status, Date.now() - 1000 * (status.serving?.seconds ?? 0), ""];
   if (!before) loadCaller();
   if (differs((s) => [s.revision, s.faults.some((f) => f.code === "unconfirmed")])) loadHistory();
-  if (differs((s) => [s.serving?.node, s.nodes.map((n) => n.state)])) loadTimeline();
+  if (differs((s) => [s.serving?.node, s.nodes.map((n) => n.state), s.groups?.map((g) => g.owner?.node)])) loadTimeline();
   if (status.nodes.some((n) => !n.address) && differs((s) => s.nodes.map((n) => n.name))) loadAddresses();
 }
 

@@ -29,7 +29,18 @@ function pathText(path) {
  * @returns {Child}
  */
 function summary(n, status) {
-  const groups = servedGroups(n), bad = (/** @type {string} */ text) => el("span", { class: "bad" }, prose(text));
+  const owned = servedGroups(n, true), rest = ability(n, status);
+  return owned ? el("span", {}, `owns ${owned}`, rest && "; ", rest) : rest;
+}
+
+/**
+ * Says the same without the groups that have one owner.
+ * @param {Member} n
+ * @param {Status} status
+ * @returns {Child}
+ */
+function ability(n, status) {
+  const groups = servedGroups(n, false), bad = (/** @type {string} */ text) => el("span", { class: "bad" }, prose(text));
   if (n.state === "unreachable") return bad(n.errors[0]?.message ?? "no answer");
   if (n.role === "witness") return "votes; takes no traffic";
   const outage = n.serving && outageOf(status, n.name);
@@ -38,7 +49,8 @@ function summary(n, status) {
   if (n.state !== "active" && n.drained && n.obstacles.length === 1) return "serves only if no other director can";
   if (n.state !== "active" && !n.eligible) return bad("cannot take over: " + n.obstacles.join("; "));
   if (n.applied_revision < status.revision) return el("span", { class: "warn" }, `has revision ${n.applied_revision}, not yet ${status.revision}`);
-  const holds = n.state === "active" && n.serving && n.vip_count > 0 && `holds ${n.vip_count === 1 ? "the VIP" : `${n.vip_count} VIPs`}`;
+  const vips = (n.groups ?? []).reduce((rest, g) => rest - (g.share?.vip_count ?? 0), n.vip_count);
+  const holds = n.state === "active" && n.serving && vips > 0 && `holds ${vips === 1 ? "the VIP" : `${vips} VIPs`}`;
   return [holds, groups && `serves ${groups}`, n.state !== "active" && (status.vip_count > 0 || !status.groups) && "can take over", n.pair && `paired with ${n.pair.peer}`].filter(Boolean).join("; ");
 }
 

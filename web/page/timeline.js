@@ -1,6 +1,7 @@
-// Who served when: a lane for each director, and the newest periods with their causes.
+// Who served when: a lane for each director and for each group with one owner, and the newest periods with their causes.
 import { clock, el, fill, span } from "./draw.js";
 import { outageOf } from "./faults.js";
+import { hasOneOwner } from "./groups.js";
 import { $, folded, mark, prose, withFoot } from "./parts.js";
 import { view } from "./view.js";
 
@@ -10,8 +11,11 @@ const hour = 3600 * 1000;
 /** @type {[string, number][]} */
 const ranges = [["1 h", hour], ["24 h", 24 * hour], ["7 days", 7 * 24 * hour], ["All", Infinity]];
 const narrowest = 0.25; // percent of a lane: a gap of milliseconds stays visible
+const labelled = 8; // percent of a group's lane from which a bar names the owner
 
-const laneOf = (/** @type {Period} */ p) => (p.group ? `${p.group}: ${p.node}` : p.node ?? p.state);
+const nameOf = (/** @type {Period} */ p) => (p.group ? `${p.group}: ` : "") + (p.node ?? p.state);
+const laneOf = (/** @type {Period} */ p) => (p.one_owner ? `group ${p.group}` : nameOf(p));
+const gapsLast = (/** @type {Period} */ a, /** @type {Period} */ b) => Number(!a.node) - Number(!b.node); // so that no bar covers them
 const lookOf = (/** @type {Period} */ p) => (p.state === "nobody" || outageIn(p) ? "bad" : p.state === "serving" ? "good" : "soft");
 
 /**
@@ -20,7 +24,10 @@ const lookOf = (/** @type {Period} */ p) => (p.state === "nobody" || outageIn(p)
  * @returns {string}
  */
 function outageIn(p) {
-  const outage = view.status && !p.end && p.node && outageOf(view.status, p.node);
+  const s = view.status;
+  if (!s || p.end || !p.node) return "";
+  const concerns = (/** @type {string | undefined} */ group) => (hasOneOwner(s, group) ? group === p.group : !p.one_owner || s.judgement?.service === "none");
+  const outage = outageOf({ ...s, faults: s.faults.filter((f) => concerns(f.group)) }, p.node);
   return outage ? `now an outage: ${outage.message}` : "";
 }
 
@@ -38,13 +45,15 @@ function length(p, now) {
  * @param {Period} p
  * @param {number} from the time at the left edge
  * @param {number} now
- * @returns {Element}
+ * @returns {Element[]}
  */
 function bar(p, from, now) {
   const place = (/** @type {number} */ time) => Math.max(0, 100 * (time - from) / (now - from));
   const left = Math.min(place(Date.parse(p.start)), 100 - narrowest), width = Math.max(narrowest, place(p.end ? Date.parse(p.end) : now) - left);
-  return el("rect", { class: lookOf(p), x: `${left.toFixed(2)}%`, width: `${width.toFixed(2)}%`, height: "100%" },
-    el("title", {}, `${new Date(p.start).toLocaleString()}, ${length(p, now)}: ${p.cause}`));
+  const owner = p.one_owner && p.node, other = owner && (view.status?.nodes.findIndex((n) => n.name === owner) ?? 0) % 2 !== 0;
+  const rect = el("rect", { class: lookOf(p) + (other ? " other" : ""), x: `${left.toFixed(2)}%`, width: `${width.toFixed(2)}%`, height: "100%" },
+    el("title", {}, `${owner ? `${owner}, ` : ""}${new Date(p.start).toLocaleString()}, ${length(p, now)}: ${p.cause}`));
+  return owner && width >= labelled ? [rect, el("text", { x: `${left.toFixed(2)}%`, dx: 4, y: "50%" }, owner)] : [rect];
 }
 
 /** @param {Status} status */
@@ -56,14 +65,14 @@ export function drawTimeline(status) {
   if (!t || all.length === 0) return;
   const from = view.range < Infinity ? now - view.range : Math.min(now - 1000, Date.parse(all[all.length - 1].start));
   const periods = all.filter((p) => !p.end || Date.parse(p.end) > from);
-  const lanes = (/** @type {boolean} */ serving) => [...new Set(periods.filter((p) => (p.state === "serving") === serving).map(laneOf))].sort();
+  const lanes = (/** @type {boolean} */ serving) => [...new Set(periods.filter((p) => (p.state === "serving" || Boolean(p.one_owner)) === serving).map(laneOf))].sort();
   const [shownLanes, moreLanes] = folded([...lanes(true), ...lanes(false)], "lanes", 12), [shown, more] = folded(periods, "periods", 4);
   fill($("#ranges"), ranges.map(([text, range]) => el("button", { "data-range": range, "aria-pressed": String(range === view.range) }, text)));
   fill($("#lanes"), [...shownLanes.flatMap((lane) => [el("span", {}, lane),
-    el("svg", { role: "img", "aria-label": `periods of ${lane}` }, periods.filter((p) => laneOf(p) === lane).map((p) => bar(p, from, now)))]),
+    el("svg", { role: "img", "aria-label": `periods of ${lane}` }, periods.filter((p) => laneOf(p) === lane).sort(gapsLast).flatMap((p) => bar(p, from, now)))]),
   el("span", {}, moreLanes), el("p", { class: "soft" }, clock(new Date(from).toISOString()), el("span", {}, "now"))]);
   const missing = t.silent.length > 0 && ` The events of ${t.silent.map((n) => n.node).join(", ")} are missing.`;
-  fill($("#timeline tbody"), withFoot(shown.map((p) => el("tr", { "data-key": `${laneOf(p)} ${p.start}` },
-    el("td", { class: "nowrap" }, clock(p.start)), el("td", { class: "nowrap" }, mark(lookOf(p), laneOf(p))), el("td", { class: "nowrap wide" }, length(p, now)),
-    el("td", { class: "rest" }, el("div", { class: "soft narrow" }, length(p, now)), prose(outageIn(p) || (p.group && p.end_cause ? `ended: ${p.end_cause}` : p.cause))))), (more || missing) && el("span", {}, more, missing), 4));
+  fill($("#timeline tbody"), withFoot(shown.map((p) => el("tr", { "data-key": `${nameOf(p)} ${p.start}` },
+    el("td", { class: "nowrap" }, clock(p.start)), el("td", { class: "nowrap" }, mark(lookOf(p), nameOf(p))), el("td", { class: "nowrap wide" }, length(p, now)),
+    el("td", { class: "rest" }, el("div", { class: "soft narrow" }, length(p, now)), prose(outageIn(p) || (p.group && !p.one_owner && p.end_cause ? `ended: ${p.end_cause}` : p.cause))))), (more || missing) && el("span", {}, more, missing), 4));
 }

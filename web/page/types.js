@@ -8,9 +8,15 @@
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
- * @typedef {{kind: string, name: string, primary?: boolean, state?: string, cause?: string}} Tracked
- * @typedef {{name: string, state: string, reason?: string, traffic?: {packets_per_second: number}}} GroupStatus
- * @typedef {{name: string, vips: string[], vip_count: number, serving: string[], reserve: string[], withdrawn: string[], unknown: string[]}} Group
+ * @typedef {{kind: string, name: string, primary?: boolean, groups?: string[], state?: string, cause?: string}} Tracked
+ * @typedef {{
+ *   name: string, state: string, reason?: string, traffic?: {packets_per_second: number},
+ *   one_owner?: boolean, eligible?: boolean, share?: {obstacles?: string[], primary?: string, vip_count: number}
+ * }} GroupStatus
+ * @typedef {{
+ *   name: string, vips: string[], vip_count: number, serving: string[], reserve: string[], withdrawn: string[], unknown: string[],
+ *   one_owner?: boolean, owner?: Serving, waiting?: string[]
+ * }} Group
  * @typedef {{address: string, network?: string, label?: string, group?: string, services?: number, holders: string[], reserve?: string[], unknown?: string[]}} VIP
  *
  * @typedef {{
@@ -42,8 +48,8 @@
  *   revision: number, time?: string, by?: string, message?: string, confirm?: string | number, changes?: ChangeLines,
  *   difference?: {added: number, changed: number, deleted: number, settings: boolean}, vips?: import("./warnings.js").Plan["vips"]
  * }} Revision
- * @typedef {{id: string, time: string, node: string, kind: string, cause: string, total_ms?: number, steps?: {name: string, ms: number}[]}} ClusterEvent
- * @typedef {{state: string, node?: string, group?: string, start: string, end?: string, cause: string, end_cause?: string, end_estimated?: boolean}} Period
+ * @typedef {{id: string, time: string, node: string, kind: string, cause: string, one_owner?: boolean, total_ms?: number, steps?: {name: string, ms: number}[]}} ClusterEvent
+ * @typedef {{state: string, node?: string, group?: string, one_owner?: boolean, start: string, end?: string, cause: string, end_cause?: string, end_estimated?: boolean}} Period
  * @typedef {{now: string, periods: Period[], groups?: Period[], silent: {node: string}[]}} Timeline
  * @typedef {{caller: string, role: string, only?: string[], may: string[]}} Caller
  */

@@ -1,6 +1,7 @@
 // The virtual addresses, and what the directors track.
 import { el, fill } from "./draw.js";
 import { outageOf } from "./faults.js";
+import { hasOneOwner } from "./groups.js";
 import { $, address, count, folded, mark, prose, withFoot } from "./parts.js";
 
 /** @import {Member, Status, Tracked, VIP} from "./types.js" */
@@ -23,7 +24,7 @@ function listOf({ vips, nodes }) {
  */
 function holders({ holders, reserve, unknown, group }, status) {
   const dead = holders.every((name) => outageOf(status, name)) && status.judgement?.service === "none";
-  if (holders.length > 0) return mark(!dead && (group || holders.length === 1) ? "good" : "bad", holders.join(", "));
+  if (holders.length > 0) return mark(!dead && (group && !hasOneOwner(status, group) || holders.length === 1) ? "good" : "bad", holders.join(", "));
   if (reserve?.length) return mark("warn", `only reserves: ${reserve.join(", ")}`);
   return unknown?.length ? mark("warn", `unknown: ${unknown.join(", ")} may have it`) : mark("bad", "nobody");
 }
@@ -42,7 +43,7 @@ export function drawVIPs(status) {
  * @param {Tracked} t
  * @returns {string}
  */
-const nameOf = (t) => `${t.kind} ${t.name}`;
+const nameOf = (t) => `${t.kind} ${t.name}${t.groups ? ` (for ${t.groups.join(", ")})` : ""}`;
 
 /**
  * @param {Member} n
