@@ -24,6 +24,7 @@ type Examination struct {
 type Area struct {
 	Name     string      `json:"name"`
 	Findings []api.Fault `json:"findings"`
+	Facts    []string    `json:"facts,omitempty"` // that are not judged, such as the owner of each group
 }
 
 // Examine checks this host, the ways to the other members and the real servers, whether or not an agent runs. It
@@ -33,7 +34,7 @@ func Examine(ctx context.Context, e Examination) ([]Area, error) {
 	found, err := doctor.Run(ctx, doctor.Options(e), Check)
 	var areas []Area
 	for _, a := range found {
-		areas = append(areas, Area{a.Name, append([]api.Fault{}, a.Findings...)})
+		areas = append(areas, Area{a.Name, append([]api.Fault{}, a.Findings...), a.Facts})
 	}
 	return areas, err
 }

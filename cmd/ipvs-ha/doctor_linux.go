@@ -120,10 +120,14 @@ func diagnose(areas []agent.Area) diagnosis {
 
 func (d diagnosis) print(out io.Writer) error {
 	for _, a := range d.Areas {
-		if len(a.Findings) == 0 {
+		if len(a.Findings)+len(a.Facts) == 0 {
 			fmt.Fprintf(out, "%-14s ok\n", a.Name)
 		}
 		name := a.Name
+		for _, fact := range a.Facts {
+			fmt.Fprintf(out, "%-14s %s\n", name, fact)
+			name = ""
+		}
 		for _, f := range a.Findings {
 			label := string(f.Severity)
 			if f.Code == string(fault.Unchecked) {

@@ -42,6 +42,7 @@ type Options struct {
 type Area struct {
 	Name     string
 	Findings []api.Fault
+	Facts    []string // what doctor shows without judging it
 }
 
 // An exam is one run. Its fields do not change while the areas are checked.
@@ -90,7 +91,7 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 		}
 		e.table = &table
 	}
-	areas := []Area{{"configuration", e.readConfig(checkFiles)}}
+	areas := []Area{{Name: "configuration", Findings: e.readConfig(checkFiles)}}
 	client := api.NewClient("unix://" + e.Socket)
 	defer client.Close()
 	cluster, asked := e.askAgent(ctx, client), time.Now()
@@ -126,17 +127,20 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 	visited := map[string]findings{"firewall": e.firewall(open), "ports": ports, "differences": differences}
 	for i, c := range checks {
 		if !(c.director && e.witness()) {
-			areas = append(areas, Area{c.name, slices.Concat(found[i], visited[c.name])})
+			areas = append(areas, Area{Name: c.name, Findings: slices.Concat(found[i], visited[c.name])})
 		}
 	}
 	if e.status != nil {
 		cluster = append(cluster, e.lastingFaults(ctx, client, asked, areas)...)
 		if !e.witness() {
-			areas = append(areas, Area{"connections", e.connections()})
+			areas = append(areas, Area{Name: "connections", Findings: e.connections()})
 		}
-		areas = append(areas, Area{"memory", memoryOf(os.DirFS("/"), e.agentProcess(ctx))})
+		areas = append(areas, Area{Name: "memory", Findings: memoryOf(os.DirFS("/"), e.agentProcess(ctx))})
+		if facts := owners(*e.status); len(facts) > 0 {
+			areas = append(areas, Area{Name: "groups", Facts: facts})
+		}
 	}
-	areas = append(areas, Area{"cluster", cluster})
+	areas = append(areas, Area{Name: "cluster", Findings: cluster})
 	for _, a := range areas {
 		slices.SortStableFunc(a.Findings, func(a, b api.Fault) int { return cmp.Compare(rank(a), rank(b)) })
 	}

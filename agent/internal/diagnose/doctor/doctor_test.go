@@ -69,7 +69,7 @@ func TestFaultsThatAnAreaHasAreLeftOut(t *testing.T) {
 	const gone = "no-such-link"
 	e := director()
 	e.cfg.VIP.Interface, e.cfg.Cluster.Address = gone, netip.Addr{}
-	areas := []Area{{"interfaces", append(Interfaces(*e.cfg), api.Fault{Code: "vip-link", Interface: "lo", Message: "no carrier"})}}
+	areas := []Area{{Name: "interfaces", Findings: append(Interfaces(*e.cfg), api.Fault{Code: "vip-link", Interface: "lo", Message: "no carrier"})}}
 	lasts := func(f api.Fault) bool {
 		f.Severity = api.Note // or doctor would ask again
 		e.status = &api.Status{Faults: []api.Fault{f}}
