@@ -1,7 +1,6 @@
 package track
 
 import (
-	"fmt"
 	"net/netip"
 	"testing"
 
@@ -13,15 +12,16 @@ func TestStatesHideArguments(t *testing.T) {
 	e := tracker.entries[0]
 	for _, step := range []struct {
 		do   func()
-		want string
+		want State
 	}{
-		{func() {}, "[{exec /bin/check false  the state of command /bin/check is unknown: it has no result yet}]"},
-		{func() { tracker.set(e, e.failure("exit status 1"), 0) }, "[{exec /bin/check false command /bin/check fails: exit status 1 }]"},
-		{func() { tracker.set(e, "", 0) }, "[{exec /bin/check false  }]"},
+		{func() {}, State{Unknown: "the state of command /bin/check is unknown: it has no result yet"}},
+		{func() { tracker.set(e, e.failure("exit status 1"), 0) }, State{Failing: "command /bin/check fails: exit status 1"}},
+		{func() { tracker.set(e, "", 0) }, State{}},
 	} {
 		step.do()
-		if got := fmt.Sprint(tracker.States(netip.Addr{})); got != step.want {
-			t.Errorf("%s, want %s", got, step.want)
+		step.want.Kind, step.want.Name = "exec", "/bin/check"
+		if got := tracker.States(netip.Addr{}); len(got) != 1 || got[0] != step.want {
+			t.Errorf("%+v, want %+v", got, step.want)
 		}
 	}
 }
