@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -57,7 +58,7 @@ func (n *node) watchPermit() (left func() time.Duration, close func()) {
 	}, handle.Close
 }
 
-// deadlineOf reads the first map of a program.
+// deadlineOf reads the first number in a program's first map. In every release, that is when the first permit ends.
 func deadlineOf(id ebpf.ProgramID) (int64, error) {
 	program, err := ebpf.NewProgramFromID(id)
 	if err != nil {
@@ -74,9 +75,11 @@ func deadlineOf(id ebpf.ProgramID) (int64, error) {
 		return 0, err
 	}
 	defer m.Close()
-	var deadlines [2]int64
-	err = m.Lookup(uint32(0), &deadlines)
-	return deadlines[0], err
+	var deadlines []byte
+	if err := m.Lookup(uint32(0), &deadlines); err != nil {
+		return 0, err
+	}
+	return int64(binary.NativeEndian.Uint64(deadlines)), nil
 }
 
 // flushedAfterDeath kills the owner's agent, and flushes its ruleset.
