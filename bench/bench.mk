@@ -66,15 +66,15 @@ bench-overload: build guest ## time without service under overload, for three no
 		--file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) $(keepalived-files) --" ./e2e || failed=1; } &&) \
 	exit $$failed
 
-# FENCE: default or nft. VIPS: 1 or 1000. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
+# FENCE: default or nft. VIPS: 1, or 1000, which includes the rows with groups. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
 # make bench-packets FENCE=default VIPS=1 PART=droute_packet
 bench-packets: override PACE = 0
 bench-packets: build guest ## instructions for each forwarded packet and each new connection, compared with IPVS alone; prints a table
 	$(if $(filter-out default nft,$(FENCE)),$(error FENCE=$(FENCE): bench-packets measures default and nft))
 	$(if $(OLD),$(call build-release,$(OLD)))
 	IPVS_HA_BENCH_COMMAND='make bench-packets$(call given,FENCE VIPS PART OLD KERNEL)' $(with-old) $(on-lab) -vet=off -run '^$$' -benchtime 1x -timeout 30m \
-		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE),.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
-		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 180 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --' ./e2e
+		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE)(_.*)?,.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 600 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --' ./e2e
 
 bench-idle-vips: build ## idle directors with one VIP and with 1,000; prints a table
 	$(on-lab) -run '^$$' -bench BenchmarkIdleVIPs -benchtime 1x -exec "$(GUEST) --native --tmpfs --timeout 600 --" ./e2e

@@ -63,11 +63,15 @@ func packetVariants() []packetVariant {
 	both, current := []int{1, 1000}, os.Getenv("IPVS_HA_BIN")
 	all := []packetVariant{
 		{"alone", "IPVS alone", both, startAlone},
-		{"default", "ipvs-ha", both, startActive(current, "")},
-		{"nft", "ipvs-ha, `fence: nft`", both, startActive(current, "nft")},
+		{"default", "ipvs-ha", both, startActive(current, "", noGroups)},
+		{"default_all", "ipvs-ha, owner of all groups", both[1:], startActive(current, "", allGroups)},
+		{"default_some", "ipvs-ha, owner of some groups", both[1:], startActive(current, "", someGroups)},
+		{"nft", "ipvs-ha, `fence: nft`", both, startActive(current, "nft", noGroups)},
+		{"nft_all", "ipvs-ha, `fence: nft`, owner of all groups", both[1:], startActive(current, "nft", allGroups)},
+		{"nft_some", "ipvs-ha, `fence: nft`, owner of some groups", both[1:], startActive(current, "nft", someGroups)},
 	}
 	if old := os.Getenv("IPVS_HA_OLD_BIN"); old != "" {
-		all = append(all, packetVariant{"release", releaseTitle(), both, startActive(old, "")})
+		all = append(all, packetVariant{"release", releaseTitle(), both, startActive(old, "", noGroups)})
 	}
 	return append(all, packetVariant{"again", "IPVS alone, after the others", both[:1], startAlone})
 }
@@ -86,7 +90,6 @@ func BenchmarkPackets(b *testing.B) {
 				b.Run(fmt.Sprint(count), func(b *testing.B) {
 					l := newPacketLab(b)
 					fence := v.start(b, l, packetVIPs(count))
-					l.nodes[0].awaitDaemons("master")
 					s := l.newSender(l.nodes[0])
 					row := packetRow{v.title, cmp.Or(fence, "–"), count, map[packetCase]float64{}}
 					for _, c := range packetCases {
@@ -154,11 +157,21 @@ func startAlone(_ *testing.B, l *lab, vips []netip.Addr) string {
 		d.ipvsadm("-a", "--"+c.protocol()+"-service", service, "-r", fmt.Sprintf("10.10.0.21:%d", c.port), c.flag)
 	}
 	d.ipvsadm("--start-daemon", "master", "--mcast-interface", "eth0")
+	d.awaitDaemons("master")
 	return ""
 }
 
+// A packetShare says which groups a director owns. With groups, packetVIP has one to itself, and so has the first VIP.
+type packetShare int
+
+const (
+	noGroups packetShare = iota
+	allGroups
+	someGroups // all but that of the first VIP
+)
+
 // startActive returns a function that makes the director active with this binary. An empty fence leaves the key out.
-func startActive(binary, fence string) func(*testing.B, *lab, []netip.Addr) string {
+func startActive(binary, fence string, share packetShare) func(*testing.B, *lab, []netip.Addr) string {
 	return func(b *testing.B, l *lab, vips []netip.Addr) (kind string) {
 		b.Setenv("IPVS_HA_BIN", binary)
 		var table strings.Builder
@@ -167,12 +180,21 @@ func startActive(binary, fence string) func(*testing.B, *lab, []netip.Addr) stri
 			fmt.Fprintf(&table, "  - {service: \"%s://%s:%d\", scheduler: rr, destinations: [{address: \"10.10.0.21:%[3]d\", forward: %s}]}\n",
 				c.protocol(), packetVIP, c.port, c.forward)
 		}
+		outside, owned, daemons := vips, len(vips), []string{"master"}
+		if share != noGroups {
+			fmt.Fprintf(&table, "groups: {web: {vips: [%s]}, other: {vips: [%s]}}\n", packetVIP, vips[0])
+			outside, daemons = vips[1:len(vips)-1], append(daemons, "backup")
+		}
 		table.WriteString("vips:\n")
-		for _, vip := range vips {
+		for _, vip := range outside {
 			fmt.Fprintf(&table, "  - {address: %s}\n", vip)
 		}
 		d := l.nodes[0]
 		d.config = "vip: {interface: eth0, allow: [10.8.0.0/15]" + fenceKey(fence) + "}\n"
+		if share == someGroups {
+			d.config += "track: [{file: /nonexistent, primary: true, groups: [other]}]\n"
+			owned--
+		}
 		for _, n := range l.nodes {
 			n.cluster = ", profile: wan" // no lease may end during a measurement
 		}
@@ -180,14 +202,15 @@ func startActive(binary, fence string) func(*testing.B, *lab, []netip.Addr) stri
 		l.startAll()
 		l.awaitRoles()
 		d.mustApply(table.String(), "apply", "-f", "-", "--timeout", patience.String())
-		l.await("director with all VIPs", func() error {
+		l.await("director with its VIPs", func() error {
 			s, err := d.sees(d)
-			if err == nil && s.VIPCount != len(vips) {
-				err = fmt.Errorf("%d of %d; obstacles: %v", s.VIPCount, len(vips), s.Obstacles)
+			if err == nil && s.VIPCount != owned {
+				err = fmt.Errorf("%d of %d; obstacles: %v", s.VIPCount, owned, s.Obstacles)
 			}
 			kind = s.FenceKind
 			return err
 		})
+		d.awaitDaemons(daemons...)
 		time.Sleep(5 * time.Second) // what the agent needs only while it takes over must not count
 		return kind
 	}
