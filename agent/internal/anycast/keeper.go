@@ -44,9 +44,11 @@ type Keeper struct {
 	mu      sync.Mutex
 	known   bool // Set has been called
 	wishes  []Wish
+	version uint64 // of wishes
+	current bool   // status is from a round that had these wishes, and could read the host
 	until   time.Duration
 	status  Status
-	changed notify.Change // of status
+	changed notify.Change // of status or current
 }
 
 // New returns a Keeper for this host, which takes only addresses within allow.
@@ -60,6 +62,7 @@ func (k *Keeper) Set(wishes []Wish, until time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.known || !slices.Equal(wishes, k.wishes) {
+		k.version, k.current = k.version+1, false
 		k.wake.Send()
 	}
 	k.known, k.wishes, k.until = true, wishes, until
@@ -72,7 +75,18 @@ func (k *Keeper) Status() Status {
 	return k.status
 }
 
-// Changed returns a channel that is closed when Status changes. To miss no change, call it first.
+// Lacks reports whether the host is known to have none of these addresses, and gets none before the next Set.
+func (k *Keeper) Lacks(addrs []netip.Addr) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	wished := make(map[netip.Addr]bool, len(k.wishes))
+	for _, w := range k.wishes {
+		wished[w.Addr] = true
+	}
+	return k.current && !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return wished[a] || k.status.On[a] != "" })
+}
+
+// Changed returns a channel that is closed when Status or Lacks changes. To miss no change, call it first.
 func (k *Keeper) Changed() <-chan struct{} { return k.changed.Next() }
 
 // Run works until ctx ends, and leaves the addresses in reserve. It returns nil.
@@ -101,10 +115,11 @@ func (k *Keeper) withdraw() {
 // round makes the host match the wishes. It reports whether there is anything to look after.
 func (k *Keeper) round() (busy bool) {
 	k.mu.Lock()
-	wishes, serves, before := k.wishes, boottime.Now() < k.until, k.status
+	wishes, version, serves, before := k.wishes, k.version, boottime.Now() < k.until, k.status
 	k.mu.Unlock()
 	s := Status{On: before.On}
-	if h, err := k.network.read(); err != nil {
+	h, err := k.network.read()
+	if err != nil {
 		s.Faults = []fault.Fault{{Code: fault.Anycast, Object: "groups", Message: err.Error(), Remedy: "see the agent's log; the agent tries again"}}
 	} else {
 		s = k.apply(h, makePlan(h, wishes, k.allow, serves))
@@ -113,10 +128,11 @@ func (k *Keeper) round() (busy bool) {
 	if len(fresh) > 0 {
 		k.log.Warn("cannot announce an address of a group", "object", fresh[0].Object, "error", fresh[0].Message, "count", len(fresh))
 	}
-	if len(fresh) > 0 || len(s.Faults) != len(before.Faults) || !maps.Equal(s.On, before.On) {
-		k.mu.Lock()
-		k.status = s
-		k.mu.Unlock()
+	differs := len(fresh) > 0 || len(s.Faults) != len(before.Faults) || !maps.Equal(s.On, before.On)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if current := err == nil && version == k.version; differs || current != k.current {
+		k.status, k.current = s, current
 		k.changed.Tell()
 	}
 	return len(wishes)+len(s.On)+len(s.Faults) > 0

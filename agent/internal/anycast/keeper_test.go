@@ -146,3 +146,35 @@ func TestKeeper(t *testing.T) {
 		after("stopped", stop, Reserve)
 	})
 }
+
+func TestLacks(t *testing.T) {
+	n := &fakeNetwork{hostState: having(Reserve)}
+	k := &Keeper{network: n, allow: allowed, log: slog.New(slog.DiscardHandler), wake: notify.NewPing()}
+	wish := func(wishes ...Wish) func() { return func() { k.Set(wishes, 0) } }
+	round := func() { k.round() }
+	for _, step := range []struct {
+		what  string
+		do    func()
+		lacks bool
+	}{
+		{"before the host was read", wish(), false},
+		{"after the removal of an earlier agent's", round, true},
+		{"when it is wished", wish(Wish{Addr: addr, Waits: true}), false},
+		{"while it waits for its services", round, false},
+		{"when it is added", func() { wish(Wish{Addr: addr})(); round() }, false},
+		{"before the removal", wish(), false},
+		{"after the removal", round, true},
+	} {
+		changed, before := k.Changed(), k.Lacks([]netip.Addr{addr})
+		if step.do(); k.Lacks([]netip.Addr{addr}) != step.lacks {
+			t.Errorf("%s: Lacks is %t", step.what, !step.lacks)
+		}
+		select {
+		case <-changed:
+		default:
+			if step.lacks && !before {
+				t.Errorf("%s: nobody is told", step.what)
+			}
+		}
+	}
+}

@@ -82,7 +82,7 @@ func (*fakeConnections) HandOverSlot(context.Context, slot.ID, string, time.Dura
 func (*fakeConnections) Report(role.Role) connsync.Report { return connsync.Report{} }
 
 // startStandby runs a director with one VIP until the test ends. d2 leads, and d3 serves.
-func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connections Connections) (*Director, *nodetest.Node) {
+func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connections Connections, options ...func(*Config)) (*Director, *nodetest.Node) {
 	t.Helper()
 	dir, node := t.TempDir(), nodetest.New(func(_, method string, _ []byte) ([]byte, error) {
 		if method == peers.Placed {
@@ -99,11 +99,15 @@ func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connectio
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := New(Config{
+	c := Config{
 		Settings: notify.NewValue(configs.Dev(dir)), Node: node, Replica: node.Replica,
 		Servers: &servers.Checker{}, Tracker: track.New(track.Config{}),
 		Role: &role.Current{}, Loop: loop, Path: path, Connections: connections, GroupsChanged: func() {},
-	})
+	}
+	for _, set := range options {
+		set(&c)
+	}
+	d := New(c)
 	var group errgroup.Group
 	group.Go(func() error { return loop.Run(t.Context()) })
 	group.Go(func() error { return d.Run(t.Context()) })

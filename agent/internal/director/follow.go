@@ -49,11 +49,7 @@ func (d *Director) Run(ctx context.Context) error {
 	}
 	for {
 		changed, rounds, owning, verdicts, woken := d.replica.Changed(), d.loop.Changed(), d.path.Changed(), d.servers.Changed(), d.wake.Next()
-		started := d.newVIPs.Changed()
-		var announced <-chan struct{}
-		if d.announcer != nil {
-			announced = d.announcer.Changed()
-		}
+		started, announced := d.newVIPs.Changed(), d.announcerChanged()
 		s := f.update()
 		awaitsBackup := !s.leads && f.waits
 		if s.leads == s.mayOwn() && !awaitsBackup && (f.group.programmed || len(f.group.groups) == 0) { // nothing waits for the kernel

@@ -31,7 +31,16 @@ const (
 type Announcer interface {
 	Set(wishes []anycast.Wish, until time.Duration)
 	Status() anycast.Status
+	Lacks(addrs []netip.Addr) bool
 	Changed() <-chan struct{}
+}
+
+// announcerChanged is Announcer.Changed, or nil without an announcer.
+func (d *Director) announcerChanged() <-chan struct{} {
+	if d.announcer == nil {
+		return nil
+	}
+	return d.announcer.Changed()
 }
 
 // groupState is the follow loop's memory of the anycast groups.
@@ -98,7 +107,7 @@ func (f *follower) announce(state cluster.State) (serves, warm bool) {
 func (f *follower) offer(inTouch bool, cold string) offer {
 	h := f.eligibility(f.next)
 	o := offer{
-		layout: h.layout, obstacles: h.groupObstacles(), aside: f.servers.StandsAside(),
+		layout: h.layout, slots: f.next.Slots, obstacles: h.groupObstacles(), aside: f.servers.StandsAside(),
 		active: f.next.Active, stopping: f.leaving.Load(), isolated: !inTouch, waits: f.group.waits(h.kernel), cold: cold,
 	}
 	f.servers.SetAble(o.able())

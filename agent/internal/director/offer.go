@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -24,6 +25,7 @@ const (
 // An offer is what decides which addresses of groups this director announces.
 type offer struct {
 	layout    *fault.Layout
+	slots     *slot.Map
 	obstacles map[netip.Addr]obstacle
 	aside     map[netip.Addr]string          // why it leaves the traffic to directors that reach more servers
 	down      map[netip.Addr]ipvs.ServiceKey // a service that is down
@@ -80,6 +82,9 @@ func (o offer) able() bool {
 func (o offer) refusal(g ipvs.Group, a netip.Addr) (reason string, grace time.Duration) {
 	grace = math.MaxInt64
 	add := func(why string, limit time.Duration) { reason, grace = cmp.Or(reason, why), min(grace, limit) }
+	if o.slots.Of(a) == slot.Waiting {
+		add("the address is leaving a group with one owner", 0)
+	}
 	if o.stopping {
 		add("the agent is stopping", overlapTime)
 	}
@@ -115,6 +120,9 @@ func (o offer) wishes(groups ipvs.Groups, before handover, now time.Duration) (l
 	after = handover{}
 	for _, g := range groups {
 		for _, a := range g.VIPs {
+			if o.slots.Of(a) == slot.Waiting { // even a hidden address takes packets, beside its former owner
+				continue
+			}
 			reason, grace := o.refusal(g, a)
 			serve := reason == ""
 			switch until := before[a]; {

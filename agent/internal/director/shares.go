@@ -79,20 +79,23 @@ func (f *follower) offerGroups() {
 }
 
 // AwaitPlaced returns nil when this host no longer serves an address under the slot that it had before the log entry
-// since, which made addresses wait.
+// since, which made addresses wait, nor as an anycast address.
 func (d *Director) AwaitPlaced(ctx context.Context, since uint64) error {
 	for {
 		applied, decided, fenced := d.replica.Changed(), d.role.Changed(), d.path.Changed()
+		announced := d.announcerChanged()
 		state, r := d.replica.State(), d.role.Get()
 		slots := state.Slots()
 		knows := slots.Since() >= since || slots.Since() == 0 && state.Index() > since
-		if knows && r.VIPs != nil && r.Slots == slots && (!d.path.TakesVIPs() || d.path.Status().Mark >= r.VIPs.Mark) {
+		placed := r.VIPs != nil && r.Slots == slots && (!d.path.TakesVIPs() || d.path.Status().Mark >= r.VIPs.Mark)
+		if knows && placed && (d.announcer == nil || d.announcer.Lacks(slots.Waiting())) {
 			return nil
 		}
 		select {
 		case <-applied:
 		case <-decided:
 		case <-fenced:
+		case <-announced:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
