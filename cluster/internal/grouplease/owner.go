@@ -184,7 +184,9 @@ func (m *Machine) renew(g *group) {
 	}
 	g.until = until
 	r.Renewed(&g.patience, until)
-	m.cfg.Node.Hold(id, until)
+	if g.phase != lease.Leaving { // which ends within the last Hold; a renewal would end the relay to the heir
+		m.cfg.Node.Hold(id, until)
+	}
 }
 
 // lapse handles a lease that has run out. This node goes on asking for it.
