@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -17,6 +18,12 @@ import (
 type announcement struct {
 	host.Link
 	slot slot.ID
+}
+
+// A rivalry has the announcements of a VIP by other hosts.
+type rivalry struct {
+	mac   net.HardwareAddr // in the last one
+	count uint64
 }
 
 // planAnnouncements makes the schedule have exactly the VIPs that this host has and owns. New ones are due at now.
@@ -49,8 +56,10 @@ func (k *Keeper) trackForeign() {
 	}
 	k.mu.Lock()
 	k.announced = announced
-	if announced == nil {
-		k.foreign, k.foreignSeen = map[netip.Addr]net.HardwareAddr{}, 0
+	for a := range k.foreign {
+		if _, ours := announced[a]; !ours { // its next owner may have been quicker than this call
+			delete(k.foreign, a)
+		}
 	}
 	k.mu.Unlock()
 }
@@ -88,25 +97,20 @@ func (k *Keeper) defend() {
 		}
 	}
 	k.mu.Lock()
-	foreign, count := k.foreign, k.foreignSeen
-	if count > 0 {
-		k.foreign, k.foreignSeen = map[netip.Addr]net.HardwareAddr{}, 0
-	}
+	foreign := maps.Collect(maps.All(k.foreign))
+	clear(k.foreign)
 	k.mu.Unlock()
-	if count == 0 {
-		return
-	}
-	k.foreignCount += count
 	now := k.now()
-	for a, mac := range foreign {
+	for a, r := range foreign {
 		if _, ok := k.held[a]; ok && k.owns(a) {
+			k.foreignCount += r.count
 			if k.prompter.answerAll.Load() {
 				k.schedule.restart(a, now)
 			} else {
 				k.schedule.start(a, now, k.timing)
 			}
-			k.lastForeign = Foreign{a, mac.String()}
-			k.log.Warn("another host is announcing a VIP of this host; announcing it again", "address", a, "mac", mac.String())
+			k.lastForeign = Foreign{a, r.mac.String()}
+			k.log.Warn("another host is announcing a VIP of this host; announcing it again", "address", a, "mac", r.mac.String())
 		}
 	}
 }

@@ -78,9 +78,8 @@ type Keeper struct {
 
 	mu          sync.Mutex
 	request     request
-	hostChanged bool // interfaces or addresses may have changed since the last scan
-	foreign     map[netip.Addr]net.HardwareAddr
-	foreignSeen uint64                      // foreign announcements since the last round
+	hostChanged bool                        // interfaces or addresses may have changed since the last scan
+	foreign     map[netip.Addr]rivalry      // since the last round; only for addresses in announced
 	announced   map[netip.Addr]announcement // VIPs that this host announces; replaced, never modified
 	quiet       [slot.Count]quietSpell
 	rest        rest
@@ -113,7 +112,7 @@ func New(c Config) (*Keeper, error) {
 		allow: c.Allow, now: c.Now, log: c.Logger, timing: c.Announce.withDefaults(),
 		wake: notify.NewPing(), orders: make(chan order), recorder: newRecorder(recorded, save, c.Logger), gateways: newGateways(c.Logger),
 		failures: failures{},
-		foreign:  map[netip.Addr]net.HardwareAddr{}, status: Status{Fence: FenceUnknown},
+		foreign:  map[netip.Addr]rivalry{}, status: Status{Fence: FenceUnknown},
 	}
 	k.open = func(h neighbor.OnAnnouncement) (backend, error) { return openBackend(kind, c.Logger, k.scanSoon, h) }
 	k.guard = guard{
@@ -159,8 +158,7 @@ func (k *Keeper) heardAnnouncement(index int, a netip.Addr, mac net.HardwareAddr
 	l, ours := k.announced[a]
 	foreign := ours && l.Index == index && !slices.Equal(l.MAC, mac)
 	if foreign {
-		k.foreign[a] = slices.Clone(mac)
-		k.foreignSeen++
+		k.foreign[a] = rivalry{slices.Clone(mac), k.foreign[a].count + 1}
 	}
 	k.mu.Unlock()
 	if foreign {

@@ -139,7 +139,7 @@ func (k *Keeper) arrange(r request, active slot.Set) bool {
 // promote opens those of the slots that have a lease, and reports whether there were any. Missing addresses are added
 // afterwards: each serves as soon as it is there, and packets for the others do not reach this host.
 func (k *Keeper) promote(ids slot.Set) bool {
-	if ids &^= k.owned; ids == 0 {
+	if ids &^= k.owned; ids == 0 || k.guard.placement.version == 0 { // until then, leftovers of any slot are in the default one
 		return false
 	}
 	g, began := &k.guard, k.now()
