@@ -7,6 +7,9 @@
 // the host stops serving on time even if this process was killed, is stopped or hangs. The addresses
 // have a valid lifetime of a few seconds, which cleans up after a crash.
 //
+// Each VIP is in a slot, and each slot has its own deadline, permit and relay, so a host may own only some VIPs. An
+// address that changes slots passes through slot.Waiting, which never opens: see Keeper.Place and placement.go.
+//
 // The fence is in BPF or in nftables: see FenceKind. It runs before NAT and IPVS see a packet. It covers every
 // VIP of the cluster on every director, so that a VIP that is configured on a standby by mistake does not answer either.
 // The fence does not cover services that match by firewall mark without a VIP, packets that this host
@@ -26,7 +29,7 @@
 // # Structure
 //
 // The goroutine of Keeper.Run is the only writer of the fence, the relay, the VIPs, their routes, their announcements
-// and the ARP sysctls of a real server, with one exception: Keeper.Set renews an open BPF fence (deadline.go). Run
+// and the ARP sysctls of a real server, with one exception: Keeper.Hold renews an open BPF fence (deadline.go). Run
 // reads the clock before and after each write: permit.go decides when the fence opens and shuts, and fence.go acts.
 // Other goroutines write the ownership record, read the gateways and conflicting routes, and read each netlink or
 // packet socket. They wake the Keeper, which never waits for them.

@@ -231,6 +231,26 @@ func TestKernelSlotsChange(t *testing.T) {
 	})
 }
 
+// TestKernelSlotsAtTheLimits gives each slot a permit of its own, and fills the slots with the longest keys.
+func TestKernelSlotsAtTheLimits(t *testing.T) {
+	eachBareFence(t, func(t *testing.T, kind FenceKind) {
+		s := newBench(t).fenceSlots(kind, 31, 32)
+		all, a := maps.Clone(s.vips), netip.MustParseAddr("2001:db8:1::")
+		var permits []fence.Permit
+		for id := range allSlots.All() {
+			permits = append(permits, fence.Permit{Slot: id, End: time.Now().Add(time.Hour + time.Duration(id)), Lasts: time.Hour})
+			for range 64 {
+				all[a], a = id, a.Next()
+			}
+		}
+		s.do(func() error { return errors.Join(s.f.BuildSlots(all, RealServer{}), s.f.PermitSlots(permits...)) })
+		s.expect("with all permits", 31, 32)
+		all[a] = slot.Waiting
+		s.do(func() error { return errors.Join(s.f.Cover(all), s.f.ShutSlots(allSlots.With(32, false))) })
+		s.expect("with the last permit", 32)
+	})
+}
+
 // TestKernelSlotsAdmit checks which packets of another director a shut slot takes. The client plays that director.
 func TestKernelSlotsAdmit(t *testing.T) {
 	eachBareFence(t, func(t *testing.T, kind FenceKind) {
