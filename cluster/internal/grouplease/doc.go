@@ -25,6 +25,6 @@
 //
 // # Structure
 //
-// A [Machine] does no I/O, starts no goroutine and reads no clock but the one it is given. It is simulated in package
-// lease, beside the leader's lease and the rules of a pair.
+// A [Machine] does no I/O, starts no goroutine and reads no clock but the one it is given. The tests run it in simulated
+// time, with a log, fences and the rules of a pair.
 package grouplease
