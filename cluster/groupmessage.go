@@ -50,6 +50,8 @@ func (m *groupMessage) append(b []byte) ([]byte, bool) {
 		e.time(a.Length)
 		e.number(a.Token)
 		e.slots(a.Granted, a.Busy)
+		e.number(a.Settled.Term)
+		e.number(a.Settled.Index)
 	} else if e.ask(&m.ask, true); len(e.b)-len(b) > peer.MaxDatagram {
 		e.b = e.b[:len(b)+1]
 		e.ask(&m.ask, false)
@@ -108,7 +110,10 @@ func parseGroupMessage(b []byte) (m groupMessage, err error) {
 	d := leaseDecoder{b: b}
 	switch m.kind = leaseKind(d.byte()); m.kind {
 	case groupAnswer:
-		m.answer = grouplease.Answer{Run: d.number(), Sent: d.time(), Length: d.time(), Token: d.number(), Granted: d.slots(), Busy: d.slots()}
+		m.answer = grouplease.Answer{
+			Run: d.number(), Sent: d.time(), Length: d.time(), Token: d.number(), Granted: d.slots(), Busy: d.slots(),
+			Settled: grouplease.Entry{Term: d.number(), Index: d.number()},
+		}
 		d.check(m.answer.Length <= timing.MaxLease)
 	case groupAsk:
 		m.ask = grouplease.Ask{

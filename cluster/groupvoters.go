@@ -80,7 +80,7 @@ func (m *membership) demoteFirst(ctx context.Context, id raft.ServerID) (done bo
 		}
 	}
 	m.leadership.awaitLog(ctx, e)
-	return true, nil
+	return true, m.awaitGroups(ctx) // it may have missed its demotion
 }
 
 // A need says how much the groups need a director to have a vote.

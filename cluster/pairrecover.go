@@ -48,7 +48,7 @@ func (n *Node) Recover(ctx context.Context, dead string) error {
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
-	for n.recovering() || n.State().Pair.Alone && !n.State().Pair.Rival { // changes are refused until it has a lease
+	for n.recovering() || n.pair.owners().alone != 0 && !n.State().Pair.Rival { // changes are refused until it has its leases
 		select {
 		case <-n.stopped:
 			return fmt.Errorf("recover: %w: the agent has stopped; the recovery goes on at its next start", ErrUnknown)
