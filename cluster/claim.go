@@ -49,7 +49,11 @@ func (c Claim) bounded() Claim {
 	if more := len(c.Handicaps) - (maxHandicaps - 1); more > 1 { // what the others cannot compare is not shared
 		rest := c.Handicaps[maxHandicaps-1:]
 		pins := slices.ContainsFunc(rest, func(h Handicap) bool { return h.Pins })
-		c.Handicaps = append(c.Handicaps[:maxHandicaps-1:maxHandicaps-1], Handicap{Why: shorten.AndMore(rest[0].Why, more), Remedy: rest[0].Remedy, Pins: pins})
+		last := Handicap{Why: shorten.AndMore(rest[0].Why, more), Remedy: rest[0].Remedy, Pins: pins, Spares: rest[0].Spares}
+		for _, h := range rest {
+			last.Spares &= h.Spares
+		}
+		c.Handicaps = append(c.Handicaps[:maxHandicaps-1:maxHandicaps-1], last)
 	}
 	c.Handicaps = slices.Clone(c.Handicaps)
 	for i := range c.Handicaps {
@@ -89,7 +93,11 @@ func (h hello) claimantOf(id slot.ID, flags string, own Claim) claimant {
 		c.obstacle = Handicap{Why: "when it was last active: " + failed.Why(), Remedy: "repair that, then run: ipvs-ha transfer " + h.Name + flags}
 	} else if i := slices.IndexFunc(own.Handicaps, func(ours Handicap) bool { return ours.Pins }); i >= 0 {
 		c.obstacle = own.Handicaps[i]
-		c.obstacle.Why = "on the active director, " + c.obstacle.Why
+		if id == slot.Default {
+			c.obstacle.Why = "on the active director, " + c.obstacle.Why
+		} else {
+			c.obstacle.Why = "on the group's owner, " + c.obstacle.Why
+		}
 	}
 	c.ready = c.obstacle == Handicap{} && claim.Warm && h.Fitness.Class == 0 && (h.Told == nil || h.Told.Class == 0)
 	return c

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // Claim returns what a failback to or from this director depends on, apart from its fitness and its connections.
@@ -19,21 +20,33 @@ func (d *Director) Claim() cluster.Claim {
 			list = append(list, *f)
 		}
 	}
-	return cluster.Claim{Preference: h.set.Preference, Handicaps: handicaps(list, h.layout, d.cfg.Node)}
+	return cluster.Claim{Preference: h.set.Preference, Handicaps: h.handicaps(list, d.cfg.Node)}
 }
 
-// handicaps returns those of the faults of node that would make it serve worse as the active director.
-func handicaps(faults []fault.Fault, layout *fault.Layout, node string) (list []cluster.Handicap) {
+// handicaps returns those of the faults of node that would make it serve worse as the owner of any slot.
+func (h eligibility) handicaps(faults []fault.Fault, node string) (list []cluster.Handicap) {
 	for _, f := range faults {
 		rule := f.Code.Rule()
-		// The active director judges the real servers for all, wherever their addresses are.
-		if !rule.Hinders || !layout.Active(f) && f.Code != fault.ServersMissed {
+		if !rule.Hinders {
 			continue
 		}
-		one := cluster.Handicap{Why: sentence(f), Remedy: cmp.Or(f.Remedy, rule.Remedy), Pins: f.Code == fault.AttachUnanswered}
+		var concerned slot.Set
+		for h.slot = range h.slots.InUse().All() {
+			// The active director judges the real servers for all, wherever their addresses are.
+			concerned = concerned.With(h.slot, h.concerns(f) || h.slot == slot.Default && f.Code == fault.ServersMissed)
+		}
+		if concerned == 0 {
+			continue
+		}
+		one := cluster.Handicap{
+			Why: sentence(f), Remedy: cmp.Or(f.Remedy, rule.Remedy), Pins: f.Code == fault.AttachUnanswered, Spares: h.slots.InUse() &^ concerned,
+		}
 		switch {
 		case failedToAttach(f):
 			one.Remedy = "repair the commands of vip.attach there, and once it is eligible, run: ipvs-ha transfer " + node
+			if id := h.slots.Home(f.Address); id != slot.Default {
+				one.Remedy += " --group " + h.slots.Name(id)
+			}
 		case f.Object == "" && f.Subject == fault.Subject{}: // nothing else tells two of them apart
 			one.Key = fmt.Sprint(f.Code, " ", f.Message)
 		default:
