@@ -125,7 +125,7 @@ type Config struct {
 	// Owner acquires and releases the resources that this node's lease protects. Nil: this node owns nothing,
 	// and is always fit to lead.
 	Owner Owner
-	// Groups returns the groups that have leases of their own, sorted by slot. It is called as often as Owner.Fitness,
+	// Groups returns the groups that have leases of their own, sorted by slot. It is called many times a second,
 	// and must not block. The result is not modified. Call Node.GroupsChanged after a change. Nil: none.
 	Groups func() []Group
 	// Now returns the time since boot; nil: boottime.Now.

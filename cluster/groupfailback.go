@@ -40,7 +40,7 @@ func (m *groupMover) failBack(ctx context.Context, all *[slot.Count]groupFailbac
 	var pending [slot.Count]Failback
 	var due []Group
 	wait, own := quiet.UntilBeat(settledInterval), sync.OnceValue(m.claim)
-	for _, g := range m.listGroups() {
+	for _, g := range m.runner.known() {
 		f, s, now := &all[g.Slot], m.runner.status(g.Slot), time.Now()
 		if f.name != g.Name {
 			*f = groupFailbacks{name: g.Name}

@@ -158,7 +158,7 @@ func (m *groupMover) yield(ctx context.Context, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, m.moveTimeout())
 	defer cancel()
 	moved := false
-	for leases := m.runner.leases; len(m.listGroups()) > 0; {
+	for leases := m.runner.leases; len(m.runner.known()) > 0; {
 		var kept []string
 		moving := false
 		m.runner.step(func() {

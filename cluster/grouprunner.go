@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
@@ -18,11 +20,14 @@ type groupRunner struct {
 	leases *grouplease.Machine
 	owners notify.Ping // wakes groupMover.run: an owner or the list has changed
 
-	list    []Group // the last result of Config.Groups
+	outdated atomic.Bool             // see Node.GroupsChanged
+	looked   time.Duration           // when look last called Config.Groups; it needs judging
+	newest   atomic.Pointer[[]Group] // the result
+
+	list    []Group // the one that the machine has
 	set     []grouplease.Group
-	setAt   time.Duration // when the machine was given that
-	stops   bool          // base.leaving at that time
-	touched bool          // the machine has been called since the last call of tend
+	stops   bool // base.leaving when it got that
+	touched bool // the machine has been called since the last call of tend
 	views   [slot.Count]groupView
 	heard   time.Duration   // when another director's ask last arrived; 0: never
 	note    grouplease.Note // the newest one to store
@@ -44,6 +49,28 @@ func newGroupRunner(l *leaseRunner, notBefore time.Duration) *groupRunner {
 	return g
 }
 
+// look returns a result of Config.Groups that is at most an interval old. Each message leads here, and to judge
+// all groups costs more than to handle it. The caller must hold judging.
+func (g *groupRunner) look() []Group {
+	list := g.known()
+	if g.outdated.Swap(false) || len(list) == 0 || g.cfg.Now()-g.looked >= g.cfg.Profile.Interval() {
+		if fresh := slices.Clone(g.listGroups()); len(fresh)+len(list) > 0 {
+			g.looked = g.cfg.Now()
+			g.newest.Store(new(fresh))
+			return fresh
+		}
+	}
+	return list
+}
+
+// known returns the last result of look.
+func (g *groupRunner) known() []Group {
+	if list := g.newest.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
 // listGroups returns the result of Config.Groups.
 func (b *base) listGroups() []Group {
 	if b.cfg.Groups == nil || b.cfg.Profile.Lease == 0 {
@@ -62,10 +89,10 @@ func (b *base) groupFitness(g *Group) Fitness {
 	return f.Bounded()
 }
 
-// judge passes the groups on, if they have changed or an interval has passed. The caller must hold mu.
+// judge passes a new result of look on. The caller must hold mu.
 func (g *groupRunner) judge(list []Group) {
 	same, stops := len(list) == len(g.list) && (len(list) == 0 || &list[0] == &g.list[0]), g.leaving.Load()
-	if same && (len(list) == 0 || stops == g.stops && g.now()-g.setAt < g.cfg.Profile.Interval()) {
+	if same && (len(list) == 0 || stops == g.stops) {
 		return
 	}
 	var gone slot.Set
@@ -78,13 +105,14 @@ func (g *groupRunner) judge(list []Group) {
 		if !gone.Has(o.Slot) {
 			g.pair.slots[o.Slot].setHolder(o.Holder)
 		}
-		if i >= len(g.list) || o.Failback != g.list[i].Failback {
-			g.owners.Send()
-		}
 		gone = gone.With(o.Slot, false)
 		g.set[i] = grouplease.Group{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Fitness: g.groupFitness(o), Rank: o.Rank}
 	}
-	g.list, g.setAt, g.stops, g.touched = list, g.now(), stops, true
+	if !slices.EqualFunc(list, g.list, func(a, b Group) bool { return a.Slot == b.Slot && a.Name == b.Name && a.Failback == b.Failback }) {
+		g.owners.Send()
+		g.after = append(g.after, g.cfg.OnChange)
+	}
+	g.list, g.stops, g.touched = list, stops, true
 	g.leases.Set(g.set)
 	for _, o := range g.set {
 		g.pair.slots[o.Slot].setFitness(o.Fitness, g.leases.Told(o.Slot).Expected().Class, o.Rank, o.Usable)
@@ -196,10 +224,10 @@ func (g *groupRunner) Release(id slot.ID, heir string) {
 }
 
 // nameOf returns the name of the group in a slot, or "".
-func (b *base) nameOf(id slot.ID) string {
-	for _, g := range b.listGroups() {
-		if g.Slot == id {
-			return g.Name
+func (g *groupRunner) nameOf(id slot.ID) string {
+	for _, o := range g.known() {
+		if o.Slot == id {
+			return o.Name
 		}
 	}
 	return ""

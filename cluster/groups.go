@@ -145,4 +145,7 @@ func (n *Node) awaitOwner(ctx context.Context, group string, e entry) error {
 }
 
 // GroupsChanged makes the node call Config.Groups soon. It does not block.
-func (n *Node) GroupsChanged() { n.lease.advanceSoon() }
+func (n *Node) GroupsChanged() {
+	n.lease.groups.outdated.Store(true)
+	n.lease.advanceSoon()
+}

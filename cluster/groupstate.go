@@ -62,7 +62,7 @@ func (g *groupRunner) helloGroups() (groups []helloGroup, failback bool) {
 
 // states returns State.Groups, without the failbacks.
 func (g *groupRunner) states() []GroupState {
-	list := g.listGroups()
+	list := g.known()
 	if len(list) == 0 {
 		return nil
 	}
@@ -114,5 +114,5 @@ func (g *groupRunner) exist() bool {
 		}
 	}
 	heard := readLease(g.leaseRunner, func(*lease.Machine) time.Duration { return g.heard })
-	return len(g.listGroups()) > 0 || heard != 0 && g.cfg.Now()-heard < timing.MaxLease
+	return len(g.known()) > 0 || heard != 0 && g.cfg.Now()-heard < timing.MaxLease
 }

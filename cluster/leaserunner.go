@@ -73,7 +73,7 @@ func (l *leaseRunner) do(f func(*lease.Machine)) {
 // locked calls f with the machine locked, and returns the calls that must follow without the lock.
 func (l *leaseRunner) locked(f func(*lease.Machine)) (after []func()) {
 	l.judging.Lock()
-	fitness, groups := l.fitness(), l.listGroups() // before mu is locked: the agent takes its own locks
+	fitness, groups := l.fitness(), l.groups.look() // before mu is locked: the agent takes its own locks
 	l.mu.Lock()
 	l.judging.Unlock()
 	defer l.mu.Unlock()
