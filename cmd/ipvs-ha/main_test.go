@@ -395,6 +395,10 @@ func TestApplyAndGet(t *testing.T) {
 	c.want("get --stale", "copy of d2 at revision 1; last contact with a leader 1.5s ago\n", errOut)
 	c.must(smallTable, "apply", "-f", "-", "--no-vips")
 	c.want("get after apply --no-vips", "# revision 2\nvips: []\n"+smallTable, c.must("", "get"))
+	c.must("groups: {web: {vips: [10.9.0.7]}, edge: {vips: [192.0.2.6], everywhere: true}}\n"+smallTable, "apply", "-f", "-", "--no-vips")
+	if table := c.agent.table; len(table.OwnedVIPs()) > 0 || len(table.Anycast()) != 1 {
+		t.Errorf("after apply --no-vips, the directors take %v, and announce %v", table.OwnedVIPs(), table.Anycast())
+	}
 }
 
 func TestPlan(t *testing.T) {

@@ -64,6 +64,7 @@ The default timeout is 5 s longer for each MiB of the file.`,
 			}
 			if noVIPs {
 				doc.VIPs = &ipvs.VIPs{Listed: true}
+				doc.Groups = slices.DeleteFunc(doc.Groups, func(g ipvs.Group) bool { return !g.Everywhere })
 			}
 			w := api.Write{Replace: &doc}
 			if cmd.Flags().Changed("if-revision") {
@@ -86,7 +87,7 @@ The default timeout is 5 s longer for each MiB of the file.`,
 	numberFlag(cmd.Flags(), &revision, "if-revision", "", 0, 0, math.MaxUint64, "apply only if the table is at this revision")
 	numberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services and VIPs to remove (default 3 or 20 %, whichever is more; with confirmation, as many as shown)")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&noVIPs, "no-vips", false, "apply the table with vips: [], while another load balancer has the addresses")
+	cmd.Flags().BoolVar(&noVIPs, "no-vips", false, "apply the table with vips: [] and without groups with one owner, while another load balancer has the addresses")
 	onlyFlag(cmd, &only, replaceOnly)
 	changeFlags(cmd, o)
 	return cmd
