@@ -136,22 +136,26 @@ func TestDifferences(t *testing.T) {
 		change     func(both)
 		want, part string
 	}{
-		"alike":                     {func(both) {}, "", ""},
-		"no answer":                 {func(b both) { b.m.About = nil }, "", ""},
-		"other secret":              {func(b both) { b.m.About, b.m.Mismatch = nil, "the secrets differ" }, "rejected-peer attention", "secrets differ"},
-		"same name":                 {func(b both) { b.m.About.Name = "d1" }, "differs attention", "same name"},
-		"gossip port":               {func(b both) { b.m.About.GossipPort = 9 }, "differs attention", "9 there, and 7001 here"},
-		"expect before a start":     {func(b both) { b.unstarted, b.m.About.StandIn, b.m.About.Expect = true, true, 5 }, "differs attention", "cluster.expect"},
-		"expect later":              {func(b both) { b.m.About.StandIn, b.m.About.Expect = true, 5 }, "", ""},
-		"half a pair":               {func(b both) { b.m.About.Pair = true }, "pair-key attention", "cluster.pair"},
-		"half a pair, in status":    {func(b both) { b.m.About.Pair, b.status = true, says("pair-key") }, "", ""},
-		"versions":                  {func(b both) { b.m.About.Version = "2" }, "versions note", "2 on d2"},
-		"versions, in status":       {func(b both) { b.m.About.Version, b.status = "2", says("versions") }, "", ""},
-		"clocks that nearly agree":  {func(b both) { b.m.Ahead = maxSkew }, "", ""},
-		"a clock behind":            {func(b both) { b.m.Ahead = -time.Minute }, "clock note", "1m0s behind"},
-		"no VIP interface":          {func(b both) { b.theirs.VIPs = false }, "differs attention", "vip.interface is not set there"},
-		"a witness needs none":      {func(b both) { *b.theirs = settings{} }, "", ""},
-		"it tracks more":            {func(b both) { b.theirs.Track = []api.Tracked{{Kind: "process", Name: "a"}} }, "track-differs attention", "d1: does not track process a"},
+		"alike":                    {func(both) {}, "", ""},
+		"no answer":                {func(b both) { b.m.About = nil }, "", ""},
+		"other secret":             {func(b both) { b.m.About, b.m.Mismatch = nil, "the secrets differ" }, "rejected-peer attention", "secrets differ"},
+		"same name":                {func(b both) { b.m.About.Name = "d1" }, "differs attention", "same name"},
+		"gossip port":              {func(b both) { b.m.About.GossipPort = 9 }, "differs attention", "9 there, and 7001 here"},
+		"expect before a start":    {func(b both) { b.unstarted, b.m.About.StandIn, b.m.About.Expect = true, true, 5 }, "differs attention", "cluster.expect"},
+		"expect later":             {func(b both) { b.m.About.StandIn, b.m.About.Expect = true, 5 }, "", ""},
+		"half a pair":              {func(b both) { b.m.About.Pair = true }, "pair-key attention", "cluster.pair"},
+		"half a pair, in status":   {func(b both) { b.m.About.Pair, b.status = true, says("pair-key") }, "", ""},
+		"versions":                 {func(b both) { b.m.About.Version = "2" }, "versions note", "2 on d2"},
+		"versions, in status":      {func(b both) { b.m.About.Version, b.status = "2", says("versions") }, "", ""},
+		"clocks that nearly agree": {func(b both) { b.m.Ahead = maxSkew }, "", ""},
+		"a clock behind":           {func(b both) { b.m.Ahead = -time.Minute }, "clock note", "1m0s behind"},
+		"no VIP interface":         {func(b both) { b.theirs.VIPs = false }, "differs attention", "vip.interface is not set there"},
+		"a witness needs none":     {func(b both) { *b.theirs = settings{} }, "", ""},
+		"it tracks more":           {func(b both) { b.theirs.Track = []api.Tracked{{Kind: "process", Name: "a"}} }, "track-differs attention", "d1: does not track process a"},
+		"it tracks for more groups": {func(b both) {
+			b.cfg.Track = []configs.Tracked{{Process: "a", Groups: ipvs.GroupNamesOf("web")}}
+			b.theirs.Track = []api.Tracked{{Kind: "process", Name: "a"}}
+		}, "track-differs attention", "d1: does not track process a for all groups"},
 		"an agent there, none here": {func(b both) { b.theirs.Track = nil }, "unchecked note", "its track"},
 	} {
 		e := director()
