@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -20,13 +21,23 @@ func (d turnDirector) Drain() (drained bool, order uint64) {
 	return state.Director(d.name).Drained, state.DrainOrder(d.name)
 }
 
-func (d turnDirector) Healthy() bool {
-	own := d.agent.reporter.Own()
-	planned := 1 // the drain
-	if own.Primary == api.PrimaryNo {
-		planned++
+func (d turnDirector) Healthy() bool { return onlyDrained(d.agent.reporter.Own()) }
+
+// onlyDrained reports whether nothing but its drain, and being a replica, keeps a director from owning any group.
+func onlyDrained(own api.NodeStatus) bool {
+	shares := []api.NodeStatus{own}
+	for _, g := range own.Groups {
+		if g.OneOwner {
+			shares = append(shares, own.For(g.Name))
+		}
 	}
-	return len(own.Obstacles) <= planned
+	return !slices.ContainsFunc(shares, func(n api.NodeStatus) bool {
+		planned := 1 // the drain
+		if n.Primary == api.PrimaryNo {
+			planned++
+		}
+		return len(n.Obstacles) > planned
+	})
 }
 
 func (d turnDirector) Undrain(ctx context.Context) error {
