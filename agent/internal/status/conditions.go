@@ -186,7 +186,7 @@ func (r *review) standby() string {
 	switch {
 	case excused:
 		return api.ConditionExcused
-	case len(api.Status{Faults: r.faults}.NeedsAttention()) == 0:
+	case !slices.ContainsFunc(api.Status{Faults: r.faults}.NeedsAttention(), r.concerns):
 		r.add(fault.NoStandby, "no other director can take over")
 	}
 	return api.ConditionUnmet

@@ -141,7 +141,7 @@ func (r *review) regrouping() (f api.Fault, overdue bool) {
 }
 
 // waitingVIPs judges the addresses that nobody serves because they are changing groups. parts are the reviews of
-// the groups with one owner.
+// view.holdings.
 func (r *review) waitingVIPs(parts []*review) string {
 	waiting := r.table.waiting
 	if len(waiting) == 0 {
@@ -149,9 +149,13 @@ func (r *review) waitingVIPs(parts []*review) string {
 	}
 	f, overdue := r.regrouping()
 	for _, p := range parts {
-		if overdue && p.named() && p.vips == 0 {
+		switch {
+		case !overdue || p.vips > 0:
+		case p.named():
 			p.withdraw(f)
 			waiting = without(waiting, p.table.waiting)
+		default: // its clients, if it has any, get nothing
+			p.lostVIPs = true
 		}
 	}
 	if len(waiting) > 0 {

@@ -113,6 +113,10 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 		{"two primaries", split().with(primary, "d2", "d3").with(replica, "d1"), "attention full; yes yes yes yes", both + "; 1 fault"},
 		{"no standby for one group", split().with(deadFor("b"), "d1", "d3"), "attention full; yes yes yes no", both + "; 1 fault"},
 		{"no standby, and no reason", split().with(inShare("b", func(g *api.GroupStatus) { g.Eligible = false }), "d1", "d3"), "attention full; yes yes yes no", both},
+		{
+			"no standby, and a fault of another group", split().with(inShare("b", func(g *api.GroupStatus) { g.Eligible = false }), "d1", "d3").with(deadFor("a"), "d2"),
+			"attention full; yes yes yes no", both + "; 2 faults",
+		},
 		{"the program of another group is dead", split().with(deadFor("a"), "d2"), "attention full; yes yes yes yes", both},
 		{"the owner sends no report", three().lose("d2").owning("b", "d2").also(unsure), "attention full; no no no yes", healthy + "; d2 may serve group b"},
 		{"each half serves alone", apart(cluster.GroupState{Owner: "d2", Alone: true, PeerServes: true}), "attention degraded; no no no no", "lb: d1 serves alone: "},
@@ -137,6 +141,10 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 		{"the owner lacks its VIP", split().with(holdingOnly(), "d2").with(inShare("b", func(g *api.GroupStatus) { g.Share.VIPCount = 0 }), "d2"), "outage partial; no yes yes yes", "lb: NOBODY SERVES 10.9.1.2: d2 is the owner of group b, but lacks"},
 		{"a group waits for a silent director", three().lose("d3").owning("a", "").also(waits(true)), "outage partial; no no no no", "lb: NOBODY SERVES group a: a change of groups waits for d3, which cannot be reached; start the agent there"},
 		{"a group has waited too long", three().owning("a", "").also(waits(false)), "outage partial; no no yes excused", "lb: NOBODY SERVES group a: a change of groups waits until"},
+		{
+			"the only address waits", bare().lose("d3").also(func(v *view) { v.table.waiting = []netip.Addr{groupVIP(7)} }),
+			"outage none; no yes no no", "lb: NOBODY SERVES 10.9.1.8: a change of groups waits for d3",
+		},
 		{
 			"an address waits for a director that answers", split().also(func(v *view) {
 				v.table.waiting, v.table.changed, v.nodes[0].Faults = []netip.Addr{groupVIP(7)}, true, []api.Fault{waitsFor([]string{"d3"}, "has not confirmed it", v.state)}

@@ -52,7 +52,7 @@ func (r *Reporter) reportGroups(status *api.NodeStatus, state cluster.State) {
 	if names := r.replica.Awaited(); len(names) > 0 {
 		status.Faults = append(status.Faults, waitsFor(names, "has not confirmed it", state))
 	}
-	if replicated.Revision() > 0 { // otherwise the table is still to come
+	if replicated.Revision() > 0 && !replicated.Table().LeavesVIPs() { // otherwise the groups are still to come
 		status.Faults = append(status.Faults, unknownGroups(status.Track, replicated.Table().Groups())...)
 	}
 }
