@@ -151,8 +151,10 @@ func (o *owner) resign(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	for {
-		resigned, changed, s := o.path.Resigned(), o.path.Changed(), o.path.Status().Slot(o.slot)
-		if !s.MayServe() && (s.Shut || s.HeldCount == 0) {
+		resigned, changed, host := o.path.Resigned(), o.path.Changed(), o.path.Status()
+		// A group is also released after a start, when the path may not have seen what the last process has left.
+		s, counted := host.Slot(o.slot), o.slot == slot.Default || host.Fence != vip.FenceUnknown
+		if !s.MayServe() && (s.Shut || counted && s.HeldCount == 0) {
 			return nil
 		}
 		if s.MayServe() {

@@ -19,6 +19,7 @@ import (
 type fakePath struct {
 	ingress.None
 	serves   bool
+	fence    vip.Fence
 	until    time.Duration
 	prepared bool
 	relay    func() bool
@@ -31,7 +32,7 @@ func (p *fakePath) Relay(context.Context, slot.ID, string) bool { return p.relay
 func (p *fakePath) Changed() <-chan struct{}                    { return p.changed.Next() }
 
 func (p *fakePath) Serve(_ slot.ID, until time.Duration) { p.until = until }
-func (p *fakePath) Status() vip.Status                   { return vip.Status{Owner: p.serves} }
+func (p *fakePath) Status() vip.Status                   { return vip.Status{Owner: p.serves, Fence: p.fence} }
 
 // TestOwnerPushesTheLease checks that the path gets the VIPs with the end of the lease only in
 // the active role, and gets the end of the lease at once.
@@ -148,4 +149,16 @@ func TestOwnerLingers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestAGroupIsNotReleasedBehindAnUnknownFence: the last process may have left it open.
+func TestAGroupIsNotReleasedBehindAnUnknownFence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for fence, released := range map[vip.Fence]bool{vip.FenceUnknown: false, vip.FenceShut: true, vip.FenceOff: true} {
+			o := &owner{slot: 1, path: &fakePath{fence: fence}, role: &role.Current{}}
+			if err := o.Release(t.Context(), ""); (err == nil) != released {
+				t.Errorf("the fence is %s: %v", fence, err)
+			}
+		}
+	})
 }
