@@ -90,7 +90,6 @@ func (m *Machine) ask() bool {
 		return false
 	}
 	a.Sent, a.Length = max(m.now, m.said.Sent+1), m.chooseLength(a.Wants)
-	owned := a.Wants|m.said.Wants != 0
 	m.said, m.newEcho, r.Asked = a, false, m.now
 	if !m.votes {
 		return true
@@ -100,11 +99,6 @@ func (m *Machine) ask() bool {
 			m.hear(v.id, a)
 		} else {
 			m.cfg.Node.Ask(v.id, a)
-		}
-	}
-	if a.Echo = 0; owned && m.cfg.Listeners != nil {
-		for _, id := range m.cfg.Listeners() {
-			m.cfg.Node.Ask(id, a)
 		}
 	}
 	return true
@@ -125,7 +119,7 @@ func (m *Machine) compose() Ask {
 		if g.shut {
 			a.Shut |= bit
 		}
-		if m.known.Has(id) {
+		if m.known.Has(id) && g.Usable {
 			a.Words = append(a.Words, g.word)
 		}
 		if g.move.Heir == "" {

@@ -2,6 +2,7 @@ package grouplease
 
 import (
 	"hash/fnv"
+	"maps"
 	"slices"
 	"time"
 
@@ -15,9 +16,23 @@ import (
 
 // change is what a node knows about the last change of the voters.
 type change struct {
-	older     time.Duration // the end of this node's promises under other voters
-	committed time.Duration // the last argument of Settled
-	entry     Entry         // the newest one when Settled was first called with it
+	older     time.Duration       // the end of this node's promises under other voters
+	committed time.Duration       // the last argument of Settled
+	entry     Entry               // the newest one when Settled was first called with it
+	early     map[string]earlyAsk // by director
+}
+
+// An earlyAsk names other voters, and may have overtaken the entry that changes them. If it were dropped, each change
+// would cost the owners a round, and stretch their leases.
+type earlyAsk struct {
+	Ask
+	useless time.Duration // from then on
+}
+
+// keepEarly keeps a for setVoters.
+func (m *Machine) keepEarly(from string, a Ask) {
+	maps.DeleteFunc(m.change.early, func(_ string, e earlyAsk) bool { return m.now >= e.useless })
+	m.change.early[from] = earlyAsk{a, m.now + a.Usual/2}
 }
 
 // setVoters takes the voters of raft's newest configuration. If they are new, no earlier ask counts any more. The leases
@@ -45,6 +60,14 @@ func (m *Machine) setVoters(members []lease.Voter) {
 		}
 	}
 	m.voters = voters
+	for i := range m.groups {
+		m.groups[i].since = m.said.Sent
+	}
+	for _, id := range ids {
+		if e := m.change.early[id]; m.now < e.useless {
+			m.hear(id, e.Ask)
+		}
+	}
 }
 
 // settled returns Answer.Settled.

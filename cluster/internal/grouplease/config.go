@@ -60,9 +60,6 @@ type Config struct {
 	Raft      Raft
 	Node      Node
 	Longest   func() time.Duration
-	// Listeners returns the ids of the members that do not vote. An owner sends them its asks, so that they know it.
-	// Nil: none.
-	Listeners func() []string
 	Without   leasing.Rule // set by tests only
 }
 

@@ -51,7 +51,7 @@ type Machine struct {
 func New(cfg Config) *Machine {
 	m := &Machine{
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Run, 0)), started: cfg.Now(), next: Never, tokens: cfg.Run,
-		renewal: leasing.Renewal{Timing: cfg.Timing, Without: cfg.Without},
+		renewal: leasing.Renewal{Timing: cfg.Timing, Without: cfg.Without}, change: change{early: map[string]earlyAsk{}},
 	}
 	for i := range m.groups {
 		m.groups[i] = group{Group: Group{Slot: slot.ID(i)}, phase: lease.Idle}

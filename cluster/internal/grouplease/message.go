@@ -21,7 +21,7 @@ type Ask struct {
 	Holds slot.Set // those of Wants that it serves, or has served a moment ago
 	Shut  slot.Set // no earlier process of the sender has left a fence open for these
 
-	Words []Word // one for each of the sender's groups
+	Words []Word // one for each of the sender's groups that has something to serve
 	Moves []Move // no slot is in two of them
 }
 
@@ -31,7 +31,7 @@ type Word struct {
 	// Fitness is damped. It has no Reasons, Settle or Fresh. Of Failed, only Class, Weights and Recent count.
 	Fitness lease.Fitness
 	Rank    int  // see Group
-	Able    bool // it could take the lease now: it has something to serve, is not barred, and a majority answers it
+	Able    bool // it could take the lease now: it is not barred, and a majority answers it
 	// Untried means that the director has just started, and knows of no owner yet. Fitness is then not damped, and
 	// counts only for choosing the first owner.
 	Untried bool

@@ -49,19 +49,24 @@ func (m *Machine) bestOf(g *group, pass func(*Word) bool) (id string) {
 // name announces a move of g, unless heir is "".
 func (m *Machine) name(g *group, heir, why string) {
 	if heir != "" {
-		g.move, g.moveEnd = Move{Slots: slot.Of(g.Slot), Heir: heir, Why: why}, m.now+2*m.cfg.Timing.Lease
+		g.move, g.moveEnd, g.helps = Move{Slots: slot.Of(g.Slot), Heir: heir, Why: why}, m.now+2*m.cfg.Timing.Lease, false
 	}
 }
 
 // handOver is the owner's part of a planned move, until the heir is ready.
 func (m *Machine) handOver(g *group) {
 	heir, own := m.director(g.move.Heir), g.Fitness
+	helps := func(w *Word) bool { return w != nil && !w.Untried && w.Fitness.Helps(own) }
+	if g.helps && heir != nil && !helps(heir.word(g.Slot)) { // the fault has ended, or has reached the heir too
+		g.move = Move{}
+	}
 	switch {
 	case g.move.Heir == "" && own.Class == lease.WitnessClass:
 		m.name(g, m.best(g), own.Bounded().Why())
 	case g.move.Heir == "" && own.Class != 0 && m.now >= g.retry:
-		if id := m.bestOf(g, func(w *Word) bool { return !w.Untried && w.Fitness.Helps(own) }); id != "" {
+		if id := m.bestOf(g, helps); id != "" {
 			m.name(g, id, own.Bounded().Why())
+			g.helps = true
 		}
 	case g.move.Heir == "":
 	case heir != nil && heir.fresh(m.now) && heir.ask.Wants.Has(g.Slot):

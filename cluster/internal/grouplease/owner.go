@@ -19,17 +19,19 @@ type group struct {
 
 	phase    lease.Phase
 	limit    time.Duration // when Preparing or Leaving ends at the latest; in Idle, the end of a pause
-	since    time.Duration // the last ask before this node began to want the lease
+	since    time.Duration // the last ask before this node began to want the lease, or the voters changed
 	until    time.Duration // the end of its last lease, unless the fence was shut earlier; 0: none since it began to want one
 	patience leasing.Patience
 	probed   time.Duration // the last ask before it gave up for lack of answers; 0: a majority has answered since
 
 	ready    time.Duration // since when there has been something to serve, and a majority to ask; 0: not yet
+	emptied  bool          // ready has been reset
 	free     time.Duration // since when nobody has claimed the slot; 0: somebody does
 	barredAt time.Duration // when this node was last barred
 
 	move    Move          // that this node has announced; Heir "": none
 	moveEnd time.Duration // it is called off then
+	helps   bool          // its only reason is that the heir is fitter
 	retry   time.Duration // no move to a fitter director begins earlier
 	failed  int           // moves that have failed in a row
 

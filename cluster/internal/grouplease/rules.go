@@ -24,6 +24,8 @@ const (
 	HeedBusy   leasing.Rule = "a director wants nothing that a voter knows to be served"
 	GiveWay    leasing.Rule = "a director gives way to a rival that comes first"
 	AwaitAll   leasing.Rule = "a group's first owner waits to hear of all directors"
+	AwaitTable leasing.Rule = "nobody takes over a group that its owner knows to be empty"
+	Resume     leasing.Rule = "an owner that has lost its lease does not wait for its turn"
 )
 
 func (m *Machine) applies(r leasing.Rule) bool { return m.cfg.Without.Keeps(r) }

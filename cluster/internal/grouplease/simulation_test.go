@@ -132,6 +132,43 @@ func (s scenario) strike(w *world, frail *host) {
 		kinds = 32
 	}
 	switch kind := w.rng.IntN(kinds); kind {
+	case 9:
+		w.stop(d/3, oneOf(w, w.hosts, w.others(h))...)
+	case 10, 11:
+		h.give(id, other)
+	case 12:
+		h.setFitness(id, oneOf(w, lease.Fitness{Class: 1}, lease.Fitness{Class: lease.WitnessClass}, lease.Fitness{Barred: true}))
+		w.after(d, func() { h.setFitness(id, lease.Fitness{}) })
+	case 13:
+		w.log("%s applies nothing for %v", h.id, d)
+		h.lags = w.now + d
+		fallthrough
+	case 14:
+		w.regroup(w.rng.IntN(addresses), slot.ID(w.rng.IntN(slots)))
+	case 15, 16:
+		if h.stand(); s.pair {
+			w.log("%s sends no beacons for %v", frail.id, d)
+			frail.pair.mute = w.now + d
+			w.sever(d, oneOf(w, w.hosts, nil), w.hosts)
+		}
+	case 17, 18:
+		w.log("%s gets no entries for %v", h.id, d)
+		h.deaf = w.now + d
+	default:
+		if kind < harms {
+			s.harm(w, h, kind, d)
+		} else {
+			w.reseat(oneOf(w, h, other, other), w.rng.IntN(3) == 0)
+		}
+	}
+}
+
+const harms = 9
+
+// harm injects a fault of one host for d. kind is less than harms.
+func (s scenario) harm(w *world, h *host, kind int, d time.Duration) {
+	some := oneOf(w, w.hosts, []*host{oneOf(w, w.hosts...)})
+	switch kind {
 	case 0, 1, 2, 3:
 		if !h.up {
 			return
@@ -157,41 +194,16 @@ func (s scenario) strike(w *world, frail *host) {
 		w.after(d, back)
 	case 4:
 		w.stop(d, h)
-	case 5:
-		w.stop(d/3, oneOf(w, w.hosts, w.others(h))...)
 	case 6:
-		w.sever(d, []*host{h}, w.hosts)
-		w.sever(d, w.hosts, []*host{h})
+		w.isolate(d, h)
 	case 7:
-		w.sever(d, oneOf(w, w.hosts, []*host{other}), []*host{h})
+		w.sever(d, some, []*host{h})
 	case 8:
-		w.sever(d, []*host{h}, oneOf(w, w.hosts, []*host{other}))
-	case 9:
+		w.sever(d, []*host{h}, some)
+	case 5:
 		h.queue = w.upTo(700 * ms)
 		w.log("messages to %s take %v for %v", h.id, h.queue, d)
 		w.after(d, func() { h.queue = 0 })
-	case 10, 11:
-		h.give(id, other)
-	case 12:
-		h.setFitness(id, oneOf(w, lease.Fitness{Class: 1}, lease.Fitness{Class: lease.WitnessClass}, lease.Fitness{Barred: true}))
-		w.after(d, func() { h.setFitness(id, lease.Fitness{}) })
-	case 13:
-		w.log("%s applies nothing for %v", h.id, d)
-		h.lags = w.now + d
-		fallthrough
-	case 14:
-		w.regroup(w.rng.IntN(addresses), slot.ID(w.rng.IntN(slots)))
-	case 15, 16:
-		if h.stand(); s.pair {
-			w.log("%s sends no beacons for %v", frail.id, d)
-			frail.pair.mute = w.now + d
-			w.sever(d, oneOf(w, w.hosts, nil), w.hosts)
-		}
-	case 17, 18:
-		w.log("%s gets no entries for %v", h.id, d)
-		h.deaf = w.now + d
-	default:
-		w.reseat(oneOf(w, h, other, other), w.rng.IntN(3) == 0)
 	}
 }
 
@@ -211,6 +223,11 @@ func (w *world) sever(d time.Duration, from, to []*host) {
 			}
 		}
 	}
+}
+
+func (w *world) isolate(d time.Duration, h *host) {
+	w.sever(d, []*host{h}, w.hosts)
+	w.sever(d, w.hosts, []*host{h})
 }
 
 func (w *world) others(h *host) (others []*host) {

@@ -15,9 +15,11 @@ func (m *Machine) judge(g *group, inTouch bool) {
 	usable := m.known.Has(g.Slot) && g.Usable
 	switch {
 	case !usable && g.ready != 0: // whatever comes next in this slot is placed anew
-		g.ready, *o = 0, owner{}
+		g.ready, g.emptied, *o = 0, true, owner{}
 	case usable && g.ready == 0 && inTouch:
-		g.ready = m.now
+		if g.ready = m.now; g.emptied && m.now >= o.until { // the last owner may have been heard after that
+			*o = owner{}
+		}
 	}
 	if f.Barred {
 		g.barredAt = m.now
@@ -114,7 +116,12 @@ func (m *Machine) succession(g *group) lease.Tenure {
 // claimed reports whether another director has g's lease, or should get it, as far as this node knows. If this node asked
 // nevertheless, that director would lose this node's vote.
 func (m *Machine) claimed(g *group) bool {
-	if at := max(m.Bound(g.Slot), m.owners[g.Slot].excused()); m.now < at {
+	o := &m.owners[g.Slot]
+	at := max(m.Bound(g.Slot), o.excused())
+	if d := m.director(o.id); o.meant && d != nil && d.word(g.Slot) == nil && o.id != m.cfg.ID && m.applies(AwaitTable) {
+		at = max(at, o.until+m.cfg.Timing.Lease) // the owner's table has emptied the group, and this node's is about to
+	}
+	if m.now < at {
 		m.wake(at)
 		return true
 	}
@@ -142,7 +149,10 @@ func (m *Machine) rival(g *group) bool {
 
 // turn returns when this node may ask for g's free lease.
 func (m *Machine) turn(g *group) time.Duration {
-	t, at := m.cfg.Timing, g.free
+	t, at, o := m.cfg.Timing, g.free, &m.owners[g.Slot]
+	if o.id == m.cfg.ID && !o.meant && m.applies(Resume) {
+		return at
+	}
 	heard := 1
 	for d := range m.others {
 		if m.precedes(d, g) { // it asks at once, unless it sees things differently
@@ -160,7 +170,7 @@ func (m *Machine) turn(g *group) time.Duration {
 			directors++
 		}
 	}
-	if m.owners[g.Slot].id == "" && heard < directors && m.applies(AwaitAll) {
+	if o.id == "" && heard < directors && m.applies(AwaitAll) {
 		at = max(at, g.ready+2*t.Lease, m.started+2*t.Heartbeat)
 	}
 	return at

@@ -47,6 +47,7 @@ func (d *director) move(id slot.ID) Move {
 // An owner is the last director that was heard to serve a slot.
 type owner struct {
 	id     string        // "": none
+	run    uint64        // its process
 	until  time.Duration // the end of its lease, by this node's clock
 	long   bool          // that lease is stretched
 	gone   bool          // it has given the lease up
@@ -56,9 +57,9 @@ type owner struct {
 	excuse leasing.Excuse
 }
 
-// excused returns until when this node's own stall may be the reason why it does not hear o.
+// excused returns until when this node's own stall may be the reason why it does not hear o, or why o has given up.
 func (o *owner) excused() time.Duration {
-	if o.id == "" || o.gone {
+	if o.id == "" || o.meant {
 		return 0
 	}
 	return o.excuse.Until
@@ -83,7 +84,11 @@ func (m *Machine) HandleAsk(from string, a Ask) {
 
 // hear takes an ask, and ends the promises that it releases.
 func (m *Machine) hear(from string, a Ask) {
-	if !m.sameVoters(a) || m.voter(from) == nil && m.applies(SameVoters) {
+	if !m.sameVoters(a) {
+		m.keepEarly(from, a)
+		return
+	}
+	if m.voter(from) == nil && m.applies(SameVoters) {
 		return
 	}
 	d := m.director(from)
@@ -120,7 +125,7 @@ func (m *Machine) noteOwners(d *director) {
 	for id := slot.ID(1); id < slot.Count; id++ {
 		o := &m.owners[id]
 		if d.ask.Holds.Has(id) {
-			*o = owner{id: d.id, until: m.now + d.ask.Length, long: d.ask.Length > d.ask.Usual, excuse: o.excuse}
+			*o = owner{id: d.id, run: d.ask.Run, until: m.now + d.ask.Length, long: d.ask.Length > d.ask.Usual, excuse: o.excuse}
 		}
 		if o.id != d.id || o.gone {
 			continue
@@ -129,7 +134,7 @@ func (m *Machine) noteOwners(d *director) {
 		o.heir, o.why = move.Heir, move.Why
 		if !d.ask.Wants.Has(id) && d.former[id] <= m.now {
 			o.until, o.gone = min(o.until, m.now), true
-			o.meant = o.heir != "" || w == nil || w.Fitness.Class == lease.WitnessClass
+			o.meant = d.ask.Run == o.run && (o.heir != "" || w == nil || w.Fitness.Class == lease.WitnessClass)
 		}
 	}
 }

@@ -52,6 +52,8 @@ type Renewal struct {
 	Length     time.Duration // of the newest request
 	AskedUntil time.Duration // the latest end that a request has asked for
 	Stretched  time.Duration // since when the lease is longer than usual; 0: it is not
+
+	stalled time.Duration // when this node last found that it had not asked in time
 }
 
 // Longest returns the lease to ask for under strain. others is lease.Config.Longest.
@@ -75,6 +77,9 @@ func (r *Renewal) Watch(now, until time.Duration) {
 	}
 	cause, memory := SlowVoters, BriefStrain
 	if now-r.Asked >= lease/2 {
+		r.stalled = now
+	}
+	if r.Backed < r.stalled && now-r.stalled < lease/2 { // the voters have hardly had time to answer since
 		cause = SlowLeader
 	}
 	if age >= lease*3/4 && r.Without.Keeps(Remember) {
