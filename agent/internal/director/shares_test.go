@@ -161,7 +161,7 @@ func (*slottedPath) Place(t ipvs.Table, last *ingress.Placement) *ingress.Placem
 
 func (p *slottedPath) do(f func()) { p.mu.Lock(); defer p.mu.Unlock(); f() }
 
-func (p *slottedPath) Set(placed *ingress.Placement) { p.do(func() { p.placed = placed }) }
+func (p *slottedPath) Set(placed *ingress.Placement)         { p.do(func() { p.placed = placed }) }
 func (p *slottedPath) Serve(id slot.ID, until time.Duration) { p.do(func() { p.until[id] = until }) }
 
 func (p *slottedPath) Status() (s vip.Status) { p.do(func() { s.Mark = p.mark }); return s }
