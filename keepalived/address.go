@@ -13,7 +13,7 @@ import (
 func (c *converter) virtualAddress(entry *statement, i *instance) {
 	entry.Done = true
 	r := &c.router
-	v := address{at: entry.Line, interfaceName: i.interfaceName}
+	v := address{at: entry.Line, interfaceName: i.interfaceName, in: i}
 	leave := func(kind Kind, format string, args ...any) {
 		c.notes.add(kind, entry.Line, "virtual_ipaddress", format, args...)
 		entry.MarkAll()
@@ -52,7 +52,8 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 	case r.vips[at].interfaceName != v.interfaceName:
 		leave(Lost, "%s is on %s already; a VIP has one interface", a, r.vips[at].interfaceName)
 	default:
-		leave(Ignored, "%s is in line %d already; the first one counts", a, r.vips[at].at.Number)
+		r.repeats = append(r.repeats, v)
+		entry.MarkAll()
 	}
 }
 

@@ -45,22 +45,23 @@ func (c *converter) vipYAML(at line) string {
 func (c *converter) allowed(at line) []netip.Prefix {
 	var list []netip.Prefix
 	single := func(a netip.Addr) { list = append(list, netip.PrefixFrom(a, a.BitLen())) }
-	for _, v := range c.router.vips[:min(len(c.router.vips), ipvs.MaxVIPs)] {
+	for _, v := range c.router.tableVIPs() {
 		list = append(list, v.prefix.Masked())
 	}
-	for _, g := range c.doc.Groups {
-		for _, a := range g.VIPs {
-			single(a)
-		}
-	}
+	var vips []ipvs.VIP
 	if c.doc.VIPs != nil {
-		for _, v := range c.doc.VIPs.List {
-			for _, route := range v.Routes.Items() {
-				if to, _, _ := route.Key(v.Prefix.Addr()); route.Via.IsValid() {
-					single(route.Via)
-				} else {
-					list = append(list, to)
-				}
+		vips = slices.Clone(c.doc.VIPs.List)
+	}
+	for _, g := range c.doc.Groups {
+		vips = append(vips, g.Detailed()...)
+	}
+	for _, v := range vips {
+		single(v.Prefix.Addr())
+		for _, route := range v.Routes.Items() {
+			if to, _, _ := route.Key(v.Prefix.Addr()); route.Via.IsValid() {
+				single(route.Via)
+			} else {
+				list = append(list, to)
 			}
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+const anycastName = "anycast"
+
 // addressCommand matches a command that only adds or deletes an address, on an interface that answers no ARP.
 var addressCommand = regexp.MustCompile(`^(?:/\S*/)?ip (?:-[46] )?(?:a|ad|add|addr|address) (a|ad|add|replace|d|de|del|delete) (\S+) dev (?:lo|dummy\d*)$`)
 
@@ -34,12 +36,15 @@ func (c *converter) anycast() {
 	if len(found) == 0 {
 		return
 	}
-	obstacles := c.anycastObstacles(pairs)
-	group, added := ipvs.Group{Name: "anycast", Everywhere: true, NoFallback: true}, map[netip.Addr]bool{}
+	obstacles, room := c.anycastObstacles(pairs), ipvs.MaxGroupVIPs
+	for _, v := range c.router.tableVIPs() {
+		room -= points(1, v.unit.group != "")
+	}
+	group, added := ipvs.Group{Name: anycastName, Everywhere: true, NoFallback: true}, map[netip.Addr]bool{}
 	for _, n := range found {
 		a, at := n.services[0].Addr, n.Last("quorum_up")
 		obstacle := obstacles[a]
-		if obstacle == "" && !added[a] && len(added) == ipvs.MaxGroupVIPs {
+		if obstacle == "" && !added[a] && len(added) == room {
 			obstacle = "the groups are full"
 		}
 		if obstacle != "" {
@@ -87,7 +92,7 @@ func (c *converter) anycastObstacles(pairs map[ipvs.ServiceKey]bool) map[netip.A
 		}
 	}
 	for k := range pairs {
-		if (ipvs.Groups{{Name: "anycast", Everywhere: true, VIPs: []netip.Addr{k.Addr}}}).Validate() != nil {
+		if (ipvs.Groups{{Name: anycastName, Everywhere: true, VIPs: []netip.Addr{k.Addr}}}).Validate() != nil {
 			obstacles[k.Addr] = "it is not valid there"
 		}
 	}

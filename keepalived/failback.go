@@ -6,27 +6,31 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// preempt converts the priority of best, and the preemption of all instances. keepalived preempts by default,
-// but only a file that asks for it gets cluster.failback.
-func (c *converter) preempt(root *statement, best *instance) {
-	at, keyword := best.Line, "vrrp_instance"
-	if s := best.Last("priority"); s != nil {
-		at, keyword = s.Line, "priority"
+// preempt converts the priorities of the instances whose group prefers no director, and the preemption of those in the default
+// group. keepalived preempts by default, but only a file that asks for it gets cluster.failback.
+func (c *converter) preempt(inDefault []*instance, strict bool) {
+	var best *instance
+	for _, i := range c.router.instances {
+		placed := slices.ContainsFunc(c.router.groups, func(g ipvs.Group) bool { return g.Name == i.unit.group && len(g.Prefer) > 0 })
+		if !placed && (best == nil || i.priority > best.priority) {
+			best = i
+		}
 	}
+	if best == nil {
+		return
+	}
+	at, keyword := best.priorityLine()
 	c.notePreference(at, keyword, best.priority)
 
-	strict := false
-	for _, g := range root.All("global_defs") {
-		strict = isOn(g, "vrrp_strict", strict)
-	}
 	var (
 		asked   *statement // with the longest delay
 		refused []*statement
 		longest time.Duration
 	)
-	for _, i := range c.router.instances {
+	for _, i := range inDefault {
 		switch p := c.preemption(i, strict); {
 		case p.refused != nil:
 			refused = append(refused, p.refused)
@@ -41,9 +45,25 @@ func (c *converter) preempt(root *statement, best *instance) {
 		for _, s := range refused {
 			c.notes.add(Lost, s.Line, "nopreempt", "another instance preempts, and all VIPs move together, so these move back too; to prevent that, delete cluster.failback")
 		}
-	case len(refused) < len(c.router.instances):
+	case len(refused) < len(inDefault):
 		c.notes.add(Differs, at, keyword, "the VIPs do not move back by themselves when a host with a higher priority returns; ipvs-ha transfer moves them. If they should, add failback: 30s to cluster in the directors' configuration")
 	}
+}
+
+// priorityLine returns the place for a note about the priority of i.
+func (i *instance) priorityLine() (at line, keyword string) {
+	if s := i.Last("priority"); s != nil {
+		return s.Line, "priority"
+	}
+	return i.Line, "vrrp_instance"
+}
+
+// strictByDefault returns vrrp_strict.
+func strictByDefault(root *statement) (strict bool) {
+	for _, g := range root.All("global_defs") {
+		strict = isOn(g, "vrrp_strict", strict)
+	}
+	return strict
 }
 
 // A preemption is what an instance says about taking the VIPs from a lower priority. The zero value is
@@ -51,6 +71,10 @@ func (c *converter) preempt(root *statement, best *instance) {
 type preemption struct {
 	asked, refused *statement // at most one is set
 	delay          time.Duration
+
+	// These are set even if keepalived ignores them.
+	nopreempt    *statement
+	writtenDelay time.Duration
 }
 
 // preemption reads the lines of i that take effect in keepalived. strict is vrrp_strict.
@@ -61,7 +85,11 @@ func (c *converter) preemption(i *instance, strict bool) (p preemption) {
 	if strict {
 		master = owner
 	}
-	switch s := i.Last("preempt", "nopreempt"); {
+	s := i.Last("preempt", "nopreempt")
+	if s != nil && s.Keyword() == "nopreempt" {
+		p.nopreempt = s
+	}
+	switch {
 	case s == nil:
 	case s.Keyword() == "preempt":
 		p.asked = s
@@ -72,8 +100,7 @@ func (c *converter) preemption(i *instance, strict bool) (p preemption) {
 	default:
 		p.refused = s
 	}
-	s := i.Last("preempt_delay")
-	if s == nil {
+	if s = i.Last("preempt_delay"); s == nil {
 		return p
 	}
 	delay, ok := c.seconds(s)
@@ -90,7 +117,7 @@ func (c *converter) preemption(i *instance, strict bool) (p preemption) {
 	default:
 		p.delay = delay
 	}
-	p.asked = s
+	p.asked, p.writtenDelay = s, max(delay, limits.MinFailback)
 	return p
 }
 

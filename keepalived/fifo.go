@@ -104,13 +104,17 @@ func (c *converter) instanceLines(f *fifo, globals *statement, speakers []speake
 	changes := globals.All("vrrp_notify_priority_changes")
 	for _, one := range speakers {
 		changes = append(changes, one.All("notify_priority_changes")...)
+		follows := ""
+		if one.group != "" {
+			follows = ", follows: " + yamlText(one.group)
+		}
 		switch name := one.Arg(1); {
 		case len(entries) == configs.MaxFIFOInstances || name == "" || len(name) > 255 || strings.ContainsFunc(name, unicode.IsControl):
 			c.notes.add(Lost, one.Line, one.Keyword(), "the FIFO gets no lines about it: it takes %d names, each of 1 to 255 bytes without control characters", configs.MaxFIFOInstances)
 		case one.kind == "GROUP":
-			entries = append(entries, "{group: "+yamlText(name)+"}")
+			entries = append(entries, "{group: "+yamlText(name)+follows+"}")
 		default:
-			entries = append(entries, fmt.Sprintf("{name: %s, priority: %d}", yamlText(name), one.priority))
+			entries = append(entries, fmt.Sprintf("{name: %s, priority: %d%s}", yamlText(name), one.priority, follows))
 		}
 	}
 	for _, s := range changes {

@@ -126,7 +126,7 @@ func (c *converter) healthHook(to *[]string, owner *statement, prefix, subject s
 		case slices.ContainsFunc(args, func(arg string) bool { return arg == "ipvsadm" || strings.HasSuffix(arg, "/ipvsadm") }):
 			c.notes.add(Lost, s.Line, s.Keyword(), "the command changes the kernel's table, which belongs to the agent, so it is left out. Add the service that it changes to the table, with the same checks")
 		case c.changesVIP(args):
-			c.notes.add(Lost, s.Line, s.Keyword(), "the command adds or deletes a VIP, which only the agent may do, so it is left out. The active director has all VIPs, whatever the state of the services")
+			c.notes.add(Lost, s.Line, s.Keyword(), "the command adds or deletes a VIP, which only the agent may do, so it is left out. The %s, whatever the state of the services", c.router.whoHasVIPs())
 		case len(*to) == configs.MaxHealthHooks:
 			c.notes.add(Lost, s.Line, s.Keyword(), "the agent's configuration has commands for at most %d servers and as many services; one entry without a name is for all", configs.MaxHealthHooks)
 		default:

@@ -1,6 +1,8 @@
 package keepalived
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,7 +12,7 @@ import (
 
 // hooks are the parts of "hooks" in the agent's configuration. Commands and entries are in YAML.
 type hooks struct {
-	roles                    map[string][]string // the commands of each of roleHooks
+	roles                    map[string]map[string][]string // the commands by group, "" for the default one, and by the name in roleHooks
 	servers, services, fifos []string
 
 	virtuals []*notifier // in the order of the file
@@ -25,13 +27,14 @@ var roleHooks = []struct{ name, keyword, state string }{
 type speaker struct {
 	*statement
 	kind     string // INSTANCE or GROUP
-	priority int64  // 0 for a group
+	priority int64  // 0 for a sync group
+	group    string // of the table; empty: the default group
 }
 
 // convertHooks converts all notify scripts and FIFOs. It needs the instances and the services.
 func (c *converter) convertHooks(root *statement) {
 	speakers := c.speakers(root)
-	c.hooks.roles = map[string][]string{}
+	c.hooks.roles = map[string]map[string][]string{}
 	for _, one := range speakers {
 		c.roleScripts(one)
 	}
@@ -46,19 +49,21 @@ func (c *converter) convertHooks(root *statement) {
 
 // speakers returns the instances and then the groups, which is the order in which keepalived reports a change.
 func (c *converter) speakers(root *statement) (list []speaker) {
-	names := map[string]bool{}
+	names := map[string]*instance{}
 	for _, i := range c.router.instances {
-		list, names[i.Arg(1)] = append(list, speaker{i.statement, "INSTANCE", i.priority}), true
+		list, names[i.Arg(1)] = append(list, speaker{i.statement, "INSTANCE", i.priority, i.unit.group}), i
 	}
 	for _, g := range root.All("vrrp_sync_group") {
-		members := false
+		var member *instance
 		for _, group := range g.All("group") {
 			for _, entry := range group.Body {
-				members = members || slices.ContainsFunc(entry.Fields(), func(name string) bool { return names[name] })
+				for _, name := range entry.Fields() {
+					member = cmp.Or(member, names[name])
+				}
 			}
 		}
-		if members {
-			list = append(list, speaker{g, "GROUP", 0})
+		if member != nil {
+			list = append(list, speaker{g, "GROUP", 0, cmp.Or(c.router.syncGroups[g].group, member.unit.group)})
 			continue
 		}
 		for _, s := range g.All("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify") {
@@ -72,10 +77,17 @@ func (c *converter) speakers(root *statement) (list []speaker) {
 // roleScripts adds the scripts of an instance or group to the hooks. keepalived starts that for the state first.
 func (c *converter) roleScripts(owner speaker) {
 	add := func(hook string, s *statement, args []string) {
-		if len(c.hooks.roles[hook]) == configs.MaxHookCommands {
+		group := owner.group
+		if hook == "stop" { // the agent stops, not a group
+			group = ""
+		}
+		if len(c.hooks.roles[group][hook]) == configs.MaxHookCommands {
 			c.notes.add(Lost, s.Line, s.Keyword(), "a hook has at most %d commands; write a script that runs the others", configs.MaxHookCommands)
 		} else if command := c.hookCommand(s, args); command != "" {
-			c.hooks.roles[hook] = append(c.hooks.roles[hook], command)
+			if c.hooks.roles[group] == nil {
+				c.hooks.roles[group] = map[string][]string{}
+			}
+			c.hooks.roles[group][hook] = append(c.hooks.roles[group][hook], command)
 		}
 	}
 	for _, hook := range roleHooks {
@@ -154,24 +166,35 @@ func (c *converter) hookCommand(s *statement, args []string) string {
 // yaml returns the hooks for the agent's configuration, or "".
 func (h hooks) yaml() string {
 	var b strings.Builder
-	entries := func(name string, list []string) {
-		if len(list) > 0 {
-			b.WriteString("  " + name + ":\n    - " + strings.Join(list, "\n    - ") + "\n")
+	entries := func(indent, name string, list []string) {
+		if item := "\n" + indent + "  - "; len(list) > 0 {
+			b.WriteString(indent + name + ":" + item + strings.Join(list, item) + "\n")
 		}
 	}
-	for _, hook := range roleHooks {
-		if commands := h.roles[hook.name]; len(commands) == 1 {
-			b.WriteString("  " + hook.name + ": " + commands[0] + "\n")
-		} else {
-			entries(hook.name, commands)
+	roles := func(indent, group string) {
+		for _, hook := range roleHooks {
+			if commands := h.roles[group][hook.name]; len(commands) == 1 {
+				b.WriteString(indent + hook.name + ": " + commands[0] + "\n")
+			} else {
+				entries(indent, hook.name, commands)
+			}
+		}
+	}
+	roles("  ", "")
+	heading := "  groups:\n"
+	for _, group := range slices.Sorted(maps.Keys(h.roles)) {
+		if group != "" {
+			b.WriteString(heading + "    " + yamlText(group) + ":\n")
+			roles("      ", group)
+			heading = ""
 		}
 	}
 	if b.Len() > 0 {
 		b.WriteString("  standby_first: false\n")
 	}
-	entries("servers", h.servers)
-	entries("services", h.services)
-	entries("fifos", h.fifos)
+	entries("  ", "servers", h.servers)
+	entries("  ", "services", h.services)
+	entries("  ", "fifos", h.fifos)
 	if b.Len() == 0 {
 		return ""
 	}

@@ -47,6 +47,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c := &converter{
 		start:        line{File: name, Number: 1},
 		notes:        &notes{},
+		id:           o.ID,
 		groups:       map[string]*statement{},
 		groupEntries: map[*statement][]ipvs.ServiceKey{},
 		index:        map[ipvs.ServiceKey]int{},
@@ -71,6 +72,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.instances(routers)
 	c.global(routers)
 	c.virtualServers(services)
+	c.owners(routers)
 	c.convertHooks(routers)
 	c.finish()
 	c.mail(routers, services)
@@ -131,6 +133,7 @@ type converter struct {
 	router  router // this host
 	hooks   hooks
 	ids     []string // hosts that lines with @ID name
+	id      string   // the one of them that is this host
 	dropped dropped
 
 	mailYAML string // the key mail of the directors; empty: none

@@ -14,21 +14,27 @@ import (
 
 // router is what the VRRP part of the configuration says about this host and its peers.
 type router struct {
-	instances []*instance
-	vips      []address
-	vipIndex  map[netip.Addr]int // in vips
-	main      string             // the interface of most VIPs
-	sync      string             // the interface of lvs_sync_daemon
-	source    string             // this host's address
-	peers     []string           // the other hosts' addresses
-	tracked   []string           // entries of "track", in YAML
-	failback  time.Duration      // cluster.failback
+	instances  []*instance
+	units      []*unit
+	syncGroups map[*statement]*unit
+	apart      bool        // the units are on different hosts at times
+	groups     ipvs.Groups // with one owner; finishVIPs adds their addresses
+	vips       []address
+	repeats    []address          // further lines with one of vips
+	vipIndex   map[netip.Addr]int // in vips
+	main       string             // the interface of most VIPs
+	sync       string             // the interface of lvs_sync_daemon
+	source     string             // this host's address
+	peers      []string           // the other hosts' addresses
+	tracked    []trackUse
+	failback   time.Duration // cluster.failback
 
 	restartSync func() // adds the note about the sync id, if the table keeps connection sync; may be nil
 }
 
 type instance struct {
 	*statement
+	unit          *unit
 	interfaceName string
 	priority      int64
 	master        bool
@@ -42,7 +48,12 @@ type address struct {
 	prefix        netip.Prefix
 	interfaceName string
 	label         string
+	in            *instance // of the line
+	unit          *unit     // with which it moves
 }
+
+// tableVIPs returns the VIPs for which a table has room.
+func (r *router) tableVIPs() []address { return r.vips[:min(len(r.vips), ipvs.MaxVIPs)] }
 
 // Defaults of keepalived.
 const (
@@ -67,7 +78,12 @@ func (c *converter) instances(root *statement) {
 		r.instances = append(r.instances, c.instance(s, standard))
 	}
 	c.chooseInterface()
-	c.roles(root)
+	c.readUnits(root)
+	for _, list := range [][]address{r.vips, r.repeats} {
+		for n := range list {
+			list[n].unit = list[n].in.unit
+		}
+	}
 	c.tracks(root)
 }
 
@@ -251,7 +267,9 @@ func (c *converter) finishVIPs() {
 	if len(r.instances) == 0 {
 		c.notes.add(Todo, c.start, "vrrp_instance", "the file has none, so keepalived assigns no addresses, and the table has no VIPs. If the active director should have the addresses of the services, delete the line vips: []")
 	}
-	if plain && len(served) == len(listed) && len(served) > 0 {
+	if len(r.groups) > 0 {
+		vips.List = c.groupVIPs(vips.List)
+	} else if plain && len(served) == len(listed) && len(served) > 0 {
 		return // the default, auto
 	}
 	c.doc.VIPs = &vips

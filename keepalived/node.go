@@ -22,7 +22,7 @@ func (c *converter) nodes() []Node {
 	if len(r.instances) > 0 {
 		at = r.instances[0].Line
 	}
-	if len(r.tracked) > limits.Tracked {
+	if len(r.trackEntries()) > limits.Tracked {
 		c.notes.add(Lost, at, "track_interface", "an agent tracks at most %d objects; the others are left out", limits.Tracked)
 	}
 	addresses := c.directors()
@@ -61,23 +61,25 @@ func (c *converter) directors() []string {
 	if r.source == "" && len(c.ids) > 1 && len(r.peers) > 1 {
 		return r.peers[:min(len(r.peers), limits.Expect)] // lines with @ID would leave one out
 	}
-	own := cmp.Or(r.source, "ADDRESS-OF-THIS-HOST")
+	own := cmp.Or(r.source, ownPlaceholder)
 	if len(r.peers) > 0 {
 		return append([]string{own}, r.peers[:min(len(r.peers), limits.Expect-1)]...)
 	}
 	if len(c.ids) > 1 {
 		var list []string
 		for _, id := range c.ids[:min(len(c.ids), limits.Expect)] {
-			list = append(list, "ADDRESS-OF-"+placeholderName(id))
+			list = append(list, idPlaceholder(id))
 		}
 		return list
 	}
 	return []string{own, "ADDRESS-OF-THE-OTHER-HOST"}
 }
 
-// placeholderName returns id with only the characters that a placeholder has.
-func placeholderName(id string) string {
-	return strings.Map(func(r rune) rune {
+const ownPlaceholder = "ADDRESS-OF-THIS-HOST"
+
+// idPlaceholder stands for the address of the host with that --config-id.
+func idPlaceholder(id string) string {
+	return "ADDRESS-OF-" + strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' {
 			return r
 		}
@@ -116,7 +118,8 @@ func (c *converter) director(at line) string {
 		fmt.Fprintf(&b, "sync: {interface: %s} # to receive keepalived's connections\n", yamlText(sync))
 	}
 	b.WriteString(c.vipYAML(at))
-	for i, entry := range r.tracked[:min(len(r.tracked), limits.Tracked)] {
+	tracked := r.trackEntries()
+	for i, entry := range tracked[:min(len(tracked), limits.Tracked)] {
 		if i == 0 {
 			b.WriteString("track:\n")
 		}

@@ -89,12 +89,8 @@ func TestLosses(t *testing.T) {
 	const w, r, group = "track_script {\nw\n}", "track_script {\nr\n}", "vrrp_sync_group G {\ngroup {\nA\nB\n}\n}\n"
 	peer := func(own, other string) string { return "unicast_src_ip " + own + "\nunicast_peer {\n" + other + "\n}" }
 	for name, test := range map[string]struct{ conf, want string }{ // want is empty: no loss
-		"a script each":      {scripts + vrrp("A", 7, w) + vrrp("B", 8, r), "A tracks w, and B tracks r"},
-		"one has a script":   {scripts + vrrp("A", 7, w) + vrrp("B", 8, ""), "B tracks nothing"},
 		"the same script":    {scripts + vrrp("A", 7, w) + vrrp("B", 8, w), ""},
 		"scripts in a group": {scripts + group + vrrp("A", 7, w) + vrrp("B", 8, r), ""},
-		"states":             {vrrp("A", 7, "state MASTER") + vrrp("B", 8, ""), "prefer different hosts"},
-		"priorities":         {vrrp("A", 7, "priority 90") + vrrp("B", 8, ""), "prefer different hosts"},
 		"other peers":        {vrrp("A", 7, peer("10.9.0.11", "10.9.0.12")) + vrrp("B", 8, peer("10.9.0.11", "10.9.0.13")), "runs on other hosts"},
 		"another network":    {vrrp("A", 7, peer("10.9.0.11", "10.9.0.12")) + vrrp("B", 8, peer("10.8.0.11", "10.8.0.12")), ""},
 		"link-local":         {vrrp("A", 7, "virtual_ipaddress_excluded {\nfe80::1/64\n}"), "link-local"},

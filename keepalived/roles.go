@@ -5,76 +5,69 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // unit is what moves as a whole in keepalived: a sync group, or an instance outside of one.
 type unit struct {
-	first   *instance
-	name    string
-	tracked []string // scripts, processes and files, with their options
+	instances []*instance // in the order of the file; the first speaks for all
+	name      string
+	tracked   []string // scripts, processes and files, with their options
+	side      side
+	group     string // of the table; empty: the default group
 }
 
-// roles converts priorities and sync groups. All VIPs have one director here.
-func (c *converter) roles(root *statement) {
+// A side says which host a unit prefers.
+type side int
+
+const (
+	otherHost side = iota - 1
+	anyHost        // the file does not tell
+	thisHost
+)
+
+// readUnits finds the units, in the order of their first instances.
+func (c *converter) readUnits(root *statement) {
 	r := &c.router
-	if len(r.instances) == 0 {
-		return
-	}
-	units := c.units(root)
-	first, apart := units[0], false
-	for _, u := range units[1:] {
-		apart = c.noteApart(first, u) || apart
-	}
-	if len(units) > 1 && !apart {
-		c.notes.add(Differs, units[1].first.Line, "vrrp_instance", "%s can move alone in keepalived. Here all VIPs move together, as in a vrrp_sync_group", instanceNames(r.instances))
-	}
-	best := first.first
+	named := map[string]*instance{}
 	for _, i := range r.instances {
-		if !apart && i.priority > best.priority {
-			best = i
-		}
+		named[i.Arg(1)] = i
 	}
-	c.preempt(root, best)
-}
-
-// units returns the units in the order of their first instances.
-func (c *converter) units(root *statement) (units []*unit) {
-	of := map[string]*unit{} // by instance
-	for _, i := range c.router.instances {
-		of[i.Arg(1)] = nil
-	}
+	r.syncGroups = map[*statement]*unit{}
 	for _, g := range root.All("vrrp_sync_group") {
 		u := &unit{name: g.Arg(1), tracked: trackedBy(g)}
+		r.syncGroups[g] = u
 		for _, list := range g.All("group") {
 			for _, entry := range list.Body {
 				entry.Done = true
 				for _, name := range entry.Fields() {
-					if other, known := of[name]; !known || other != nil {
+					if i := named[name]; i == nil || i.unit != nil {
 						c.notes.add(Ignored, entry.Line, "group", "keepalived ignores %s, because there is no such vrrp_instance, or it is in a group already", name)
-						continue
+					} else {
+						i.unit = u
 					}
-					of[name] = u
 				}
 			}
 		}
 	}
-	for _, i := range c.router.instances {
-		u := cmp.Or(of[i.Arg(1)], &unit{name: i.Arg(1)})
-		if u.first == nil {
-			u.first = i
-			units = append(units, u)
+	for _, i := range r.instances {
+		u := cmp.Or(i.unit, &unit{name: i.Arg(1)})
+		if len(u.instances) == 0 {
+			r.units = append(r.units, u)
 		}
-		u.tracked = append(u.tracked, trackedBy(i.statement)...)
+		i.unit, u.instances, u.tracked = u, append(u.instances, i), append(u.tracked, trackedBy(i.statement)...)
 	}
-	for _, u := range units {
+	for _, u := range r.units {
 		slices.Sort(u.tracked)
 		u.tracked = slices.Compact(u.tracked)
 	}
-	return units
+	takeSides(r.units)
+	r.apart = moveApart(r.units)
 }
 
 // trackedBy returns the conditions of an instance or a group. Interfaces do not count, because each
-// instance has its own, and a host that lacks one is no use here for any VIP.
+// instance has its own, which is no sign that it belongs on another host.
 func trackedBy(s *statement) (list []string) {
 	for _, inner := range s.Body {
 		if slices.Contains([]string{"track_script", "track_process", "track_file", "track_bfd"}, inner.Keyword()) {
@@ -86,20 +79,34 @@ func trackedBy(s *statement) (list []string) {
 	return list
 }
 
-// noteApart adds a note, and returns true, if the file wants a and b on different hosts at times.
-func (c *converter) noteApart(a, b *unit) bool {
-	const remedy = "Here one director has all VIPs, and the others are standby; VIPs that must move apart need hosts and a cluster of their own"
-	x, y := a.first, b.first
-	differ := !slices.Equal(a.tracked, b.tracked)
-	if differ {
-		c.notes.add(Lost, y.Line, "vrrp_instance", "%s tracks %s, and %s tracks %s, so they move apart. The agents' configuration merges these: a director must pass all of them at once. %s", a.name, some(a.tracked), b.name, some(b.tracked), remedy)
+// takeSides guesses which host each unit prefers. A file lacks the other host's priorities, so only a difference
+// between its own units tells anything: the other file then has the opposite one, and leads to the same result.
+func takeSides(units []*unit) {
+	// Two families need two instances even if they belong together, so between them only the state is a sign.
+	low, high, states := map[ipvs.Family]int64{}, map[ipvs.Family]int64{}, map[bool]bool{}
+	for _, u := range units {
+		i := u.instances[0]
+		low[i.family], high[i.family] = min(cmp.Or(low[i.family], i.priority), i.priority), max(high[i.family], i.priority)
+		states[i.master] = true
 	}
-	// Two families need two instances even if they belong together, so there only the state is a sign.
-	opposite := x.master != y.master || x.priority != y.priority && x.family == y.family
-	if opposite {
-		c.notes.add(Lost, y.Line, "vrrp_instance", "%s and %s can prefer different hosts. %s", x.rank(), y.rank(), remedy)
+	for _, u := range units {
+		switch i := u.instances[0]; {
+		case len(states) == 1:
+			u.side = side(cmp.Compare(2*i.priority, low[i.family]+high[i.family]))
+		case i.master:
+			u.side = thisHost
+		default:
+			u.side = otherHost
+		}
 	}
-	return differ || opposite
+}
+
+// needs is the same for units that keepalived keeps on one host.
+func (u *unit) needs() string { return fmt.Sprintf("%d %q", u.side, u.tracked) }
+
+// moveApart reports whether the file wants some of the units on different hosts at times.
+func moveApart(units []*unit) bool {
+	return slices.ContainsFunc(units, func(u *unit) bool { return u.side != units[0].side || !slices.Equal(u.tracked, units[0].tracked) })
 }
 
 func (i *instance) rank() string {
@@ -112,6 +119,15 @@ func some(names []string) string {
 		return strings.Join(names[:3], ", ") + " and the others"
 	}
 	return cmp.Or(joinWords(names), "nothing")
+}
+
+// instancesOf returns the instances of the units, in the order of the file.
+func instancesOf(units []*unit) (list []*instance) {
+	for _, u := range units {
+		list = append(list, u.instances...)
+	}
+	slices.SortStableFunc(list, func(a, b *instance) int { return cmp.Compare(a.Order, b.Order) })
+	return list
 }
 
 func instanceNames(list []*instance) string {

@@ -19,7 +19,8 @@ type routing struct {
 	index   map[netip.Addr]int
 	routes  map[int][]ipvs.Route // by index in vips
 	rules   map[int][]ipvs.Rule
-	effects map[string]string // of the converted lines, by what the kernel tells them apart by
+	effects map[string]string  // of the converted lines, by what the kernel tells them apart by
+	given   map[[2]string]bool // the keys of effects that each group has
 	lines   int
 	counted map[int]uint32 // by family: the rules without a priority
 }
@@ -28,7 +29,7 @@ type routing struct {
 func (c *converter) addRouting(vips []ipvs.VIP) bool {
 	g := &routing{
 		converter: c, vips: vips, index: map[netip.Addr]int{},
-		routes: map[int][]ipvs.Route{}, rules: map[int][]ipvs.Rule{}, effects: map[string]string{}, counted: map[int]uint32{},
+		routes: map[int][]ipvs.Route{}, rules: map[int][]ipvs.Rule{}, effects: map[string]string{}, given: map[[2]string]bool{}, counted: map[int]uint32{},
 	}
 	for n, v := range vips {
 		g.index[v.Prefix.Addr()] = n
@@ -73,15 +74,23 @@ func (g *routing) convert(i *instance, keyword string, entry *statement) {
 	}
 }
 
-// choose returns the index of the VIP in that family with the highest score, or -1. A negative score rules a VIP out.
-func (g *routing) choose(family int, score func(address) int) int {
+// choose returns the index of the VIP in that family and in the group of i with the highest score, or -1. A negative score rules a VIP out.
+func (g *routing) choose(i *instance, family int, score func(address) int) int {
 	best, highest := -1, -1
 	for n, v := range g.router.vips[:len(g.vips)] {
-		if s := score(v); familyOf(v.prefix.Addr()) == family && s > highest {
+		if s := score(v); familyOf(v.prefix.Addr()) == family && v.unit.group == i.unit.group && s > highest {
 			best, highest = n, s
 		}
 	}
 	return best
+}
+
+// inGroupOf ends a sentence about the VIPs from which choose takes one.
+func (g *routing) inGroupOf(i *instance) string {
+	if len(g.router.groups) == 0 {
+		return ""
+	}
+	return " that moves with " + i.Arg(1)
 }
 
 // points returns n if condition holds, and otherwise 0.
@@ -102,14 +111,14 @@ func (g *routing) addRoute(i *instance, at line, w *routeWords) {
 		hops = netip.PrefixFrom(r.Via, r.Via.BitLen())
 	}
 	reaches := func(v address) bool { return v.prefix.Bits() <= hops.Bits() && v.prefix.Contains(hops.Addr()) }
-	n := g.choose(w.family, func(v address) int {
+	n := g.choose(i, w.family, func(v address) int {
 		if r.device != "" && v.interfaceName != r.device {
 			return -1
 		}
 		return points(4, reaches(v)) + points(2, v.prefix.Addr() == r.Source) + points(1, v.interfaceName == i.interfaceName)
 	})
 	if n < 0 {
-		w.fail(Lost, "a route needs an IPv%d VIP on %s", w.family, cmp.Or(r.device, "its interface"))
+		w.fail(Lost, "a route needs an IPv%d VIP on %s%s", w.family, cmp.Or(r.device, "its interface"), g.inGroupOf(i))
 		return
 	}
 	if _, own := g.index[r.Via]; own {
@@ -118,7 +127,7 @@ func (g *routing) addRoute(i *instance, at line, w *routeWords) {
 	with := ipvs.VIP{Prefix: g.vips[n].Prefix, Routes: ipvs.ListOf(r.Route)}
 	vip := g.router.vips[n]
 	to, table, metric := r.Key(vip.prefix.Addr())
-	if !g.admit(w, with, r.Source, fmt.Sprint("route", to, table, metric), fmt.Sprint(r.Via, r.Source, vip.interfaceName)) {
+	if !g.admit(w, i.unit.group, with, r.Source, fmt.Sprint("route", to, table, metric), fmt.Sprint(r.Via, r.Source, vip.interfaceName)) {
 		return
 	}
 	g.routes[n] = append(g.routes[n], r.Route)
@@ -143,24 +152,27 @@ func (g *routing) addRule(i *instance, w *routeWords) {
 		return
 	}
 	from, _ := ipvs.ParsePrefix(r.From) // the zero value contains no VIP
-	n := g.choose(w.family, func(v address) int {
+	n := g.choose(i, w.family, func(v address) int {
 		return points(2, from.Contains(v.prefix.Addr())) + points(1, v.interfaceName == i.interfaceName)
 	})
 	if n < 0 {
-		w.fail(Lost, "a rule needs an IPv%d VIP", w.family)
+		w.fail(Lost, "a rule needs an IPv%d VIP%s", w.family, g.inGroupOf(i))
 		return
 	}
 	with := ipvs.VIP{Prefix: g.vips[n].Prefix, Rules: ipvs.ListOf(r)}
 	from, to, priority := r.Key(with.Prefix.Addr())
-	if g.admit(w, with, netip.Addr{}, fmt.Sprint("rule", from, to, r.FWMark, priority), fmt.Sprint(r.Table)) {
+	if g.admit(w, i.unit.group, with, netip.Addr{}, fmt.Sprint("rule", from, to, r.FWMark, priority), fmt.Sprint(r.Table)) {
 		g.rules[n] = append(g.rules[n], r)
 	}
 }
 
-// admit reports whether the table can have the one route or rule of with, and does not have it yet.
-func (g *routing) admit(w *routeWords, with ipvs.VIP, source netip.Addr, key, effect string) bool {
+// admit reports whether the table can have the one route or rule of with, and the group does not have it yet.
+func (g *routing) admit(w *routeWords, group string, with ipvs.VIP, source netip.Addr, key, effect string) bool {
 	alone := []ipvs.VIP{with}
 	if n, ok := g.index[source]; ok && source != with.Prefix.Addr() {
+		if g.router.vips[n].unit.group != group {
+			w.fail(Lost, "its source is in another group, which may have another owner")
+		}
 		alone = append(alone, ipvs.VIP{Prefix: g.vips[n].Prefix})
 	}
 	if err := firstMistake(alone...); err != nil {
@@ -171,9 +183,9 @@ func (g *routing) admit(w *routeWords, with ipvs.VIP, source netip.Addr, key, ef
 	if twice && earlier != effect {
 		w.fail(Lost, "an earlier line selects the same packets, with the same metric or priority")
 	}
-	if w.problem != "" || twice {
+	if w.problem != "" || g.given[[2]string{group, key}] {
 		return false
 	}
-	g.effects[key] = effect
+	g.effects[key], g.given[[2]string{group, key}] = effect, true
 	return true
 }

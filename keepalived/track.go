@@ -29,7 +29,6 @@ type tracking struct {
 	converted   map[*statement]*trackable        // nil if keepalived ignores the definition
 	groupOf     map[string]*statement            // by the name of the instance
 	weighted    map[*statement]bool              // sync groups in which the instances' weights count
-	added       map[string]bool                  // entries of "track"
 }
 
 // tracks converts the interfaces, scripts, processes and files that instances and sync groups track.
@@ -42,7 +41,6 @@ func (c *converter) tracks(root *statement) {
 			"track_file":    named(root, "vrrp_track_file", "track_file"),
 		},
 		converted: map[*statement]*trackable{}, groupOf: map[string]*statement{}, weighted: map[*statement]bool{},
-		added: map[string]bool{},
 	}
 	for _, g := range root.All("global_defs") {
 		for _, s := range g.Body { // all would consume it, even if no script runs
@@ -63,11 +61,11 @@ func (c *converter) tracks(root *statement) {
 		}
 	}
 	for _, i := range c.router.instances {
-		t.lists(i.statement, i)
+		t.lists(i.statement, i.unit, i)
 	}
 	t.ownInterfaces()
 	for _, g := range groups {
-		t.lists(g, nil)
+		t.lists(g, c.router.syncGroups[g], nil)
 	}
 	t.noteUnused()
 }
@@ -84,7 +82,7 @@ func named(root *statement, keywords ...string) map[string]*statement {
 }
 
 // lists converts the lists of a sync group, or of the instance i.
-func (t *tracking) lists(owner *statement, i *instance) {
+func (t *tracking) lists(owner *statement, u *unit, i *instance) {
 	seen := map[string]bool{}
 	for _, list := range owner.All("track_interface", "track_script", "track_process", "track_file", "track_bfd") {
 		for _, s := range list.Body {
@@ -109,7 +107,7 @@ func (t *tracking) lists(owner *statement, i *instance) {
 			}
 			if entry := object.entry(w); entry != "" {
 				t.noteWeight(kind, name, w, i)
-				t.add(entry)
+				t.router.tracked = append(t.router.tracked, trackUse{entry: entry, by: u})
 			}
 		}
 	}
@@ -149,23 +147,11 @@ func trackEntry(keys string, invert bool, more ...string) string {
 	return "{" + strings.Join(append([]string{keys}, more...), ", ") + "}"
 }
 
-func (t *tracking) add(entry string) {
-	if !t.added[entry] {
-		t.added[entry] = true
-		t.router.tracked = append(t.router.tracked, entry)
-	}
-}
-
-// ownInterfaces tracks the interfaces of instances whose VIPs are on other interfaces, as keepalived does.
-// The agent watches those of the VIPs by itself.
+// ownInterfaces tracks the interfaces of the instances, as keepalived does.
 func (t *tracking) ownInterfaces() {
-	watched := map[string]bool{t.router.main: true}
-	for _, v := range t.router.vips {
-		watched[v.interfaceName] = true
-	}
 	for _, i := range t.router.instances {
-		if !watched[i.interfaceName] && len(i.All("virtual_ipaddress")) > 0 && !i.Has("dont_track_primary") {
-			t.add(trackEntry("interface: "+yamlText(i.interfaceName), false))
+		if len(i.All("virtual_ipaddress")) > 0 || t.router.apart {
+			t.router.tracked = append(t.router.tracked, trackUse{trackEntry("interface: "+yamlText(i.interfaceName), false), i.unit, i})
 		}
 	}
 }

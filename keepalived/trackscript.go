@@ -171,7 +171,7 @@ func (t *tracking) followsService(s *statement, file string) bool {
 	if file == "" || !strings.Contains(t.serviceCommands, file) {
 		return false
 	}
-	t.notes.add(Lost, s.Line, s.Keyword(), "%s looks at a file that the commands of a service write, such as quorum_up, so that the VIP follows the service. Here the active director has all VIPs, regardless of the state of the services", s.Arg(1))
+	t.notes.add(Lost, s.Line, s.Keyword(), "%s looks at a file that the commands of a service write, such as quorum_up, so that the VIP follows the service. Here the %s, regardless of the state of the services", s.Arg(1), t.router.whoHasVIPs())
 	return true
 }
 

@@ -179,7 +179,7 @@ func counts(doc ipvs.Document) string {
 	for _, one := range []struct {
 		n    int
 		name string
-	}{{table.Len(), "service"}, {table.Destinations(), "destination"}, {len(doc.Checks), "check"}, {len(table.VIPs()), "VIP"}} {
+	}{{table.Len(), "service"}, {table.Destinations(), "destination"}, {len(doc.Checks), "check"}, {len(table.OwnedVIPs()), "VIP"}, {len(table.Owned()), "group"}} {
 		if one.n > 1 {
 			one.name += "s"
 		}

@@ -1,0 +1,49 @@
+package keepalived
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// A trackUse says that a unit tracks an object.
+type trackUse struct {
+	entry  string // of "track", in YAML
+	by     *unit
+	linkOf *instance // the object is the interface of this instance; nil: a list names it
+}
+
+// dropWatched removes the interfaces of instances that the agent watches by itself, because their group has a VIP there.
+func (r *router) dropWatched() {
+	watched := map[[2]string]bool{{"", r.main}: true}
+	for _, v := range r.vips {
+		watched[[2]string{v.unit.group, v.interfaceName}] = true
+	}
+	r.tracked = slices.DeleteFunc(r.tracked, func(use trackUse) bool {
+		i := use.linkOf
+		return i != nil && (watched[[2]string{i.unit.group, i.interfaceName}] || i.Has("dont_track_primary"))
+	})
+}
+
+// trackEntries returns the entries of "track". One that some group does not track names the groups that do.
+func (r *router) trackEntries() (list []string) {
+	all, users := map[string]bool{}, map[string]map[string]bool{}
+	for _, u := range r.units {
+		all[cmp.Or(u.group, slot.DefaultName)] = true
+	}
+	for _, use := range r.tracked {
+		if users[use.entry] == nil {
+			users[use.entry], list = map[string]bool{}, append(list, use.entry)
+		}
+		users[use.entry][cmp.Or(use.by.group, slot.DefaultName)] = true
+	}
+	for n, entry := range list {
+		if !maps.Equal(users[entry], all) {
+			list[n] = strings.TrimSuffix(entry, "}") + ", groups: " + yamlList(slices.Sorted(maps.Keys(users[entry]))) + "}"
+		}
+	}
+	return list
+}
