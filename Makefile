@@ -146,9 +146,9 @@ native: build guest ## the VIPs and clusters without services, in namespaces of 
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- \
 		$(call needing,Netns) ./e2e -test.parallel=6 $(select-in-test)
 
-oracle-test: ## every kind of track script, check and server script, with keepalived and with its import side by side
+oracle-test: ## every kind of track script, check and server script, and instances that move apart, with keepalived and with its import side by side
 	e2e/guest/install killall:psmisc curl:curl ping:iputils-ping nc:netcat-openbsd
-	IPVS_HA_ORACLE=all $(MAKE) native RUN='$(or $(RUN),^TestOracleTrack)'
+	IPVS_HA_ORACLE=all $(MAKE) native RUN='$(or $(RUN),^TestOracle(Track|Groups))'
 	IPVS_HA_ORACLE=all $(MAKE) e2e RUN='$(or $(RUN),^TestOracle(Checks|ServerScripts))'
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it

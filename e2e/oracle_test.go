@@ -63,14 +63,18 @@ func oracleInstance(more string) string {
 }
 
 // newOracle creates the hosts, but starts nothing. In conf, {{self}} and {{peer}} are the hosts' addresses,
-// and {{priority}} is 110 or 100.
+// and {{priority}} is 110 or 100. {{state}} is MASTER or BACKUP. {{other priority}} and {{other state}} are the peer's.
 func newOracle(t *testing.T, conf string) *oracle {
 	t.Helper()
 	side := func(program string) *oracleSide {
 		s := &oracleSide{lab: newLab(t, "lb1", "lb2"), program: program}
 		for i, n := range s.nodes {
 			h := newOracleHost(n)
-			h.write("/run/keepalived.conf", strings.NewReplacer("{{self}}", n.address, "{{peer}}", s.nodes[1-i].address, "{{priority}}", fmt.Sprint(110-10*i)).Replace(conf))
+			priorities, states := []string{"110", "100"}, []string{"MASTER", "BACKUP"}
+			h.write("/run/keepalived.conf", strings.NewReplacer(
+				"{{self}}", n.address, "{{priority}}", priorities[i], "{{state}}", states[i],
+				"{{peer}}", s.nodes[1-i].address, "{{other priority}}", priorities[1-i], "{{other state}}", states[1-i],
+			).Replace(conf))
 			s.hosts[i] = h
 		}
 		return s
@@ -163,11 +167,17 @@ func (h *oracleHost) sh(script string) string {
 }
 
 // hasVIP reports whether the host has oracleVIP.
-func (h *oracleHost) hasVIP() (has bool) {
+func (h *oracleHost) hasVIP() bool {
+	h.lab.t.Helper()
+	return h.has(oracleVIP)
+}
+
+// has reports whether the host has that IPv4 address.
+func (h *oracleHost) has(address string) (has bool) {
 	h.lab.t.Helper()
 	h.lab.configure(h.ns, "eth0", func(link netlink.Link) error {
 		addresses, err := netlink.AddrList(link, netlink.FAMILY_V4)
-		has = slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.IP.Equal(net.ParseIP(oracleVIP)) })
+		has = slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.IP.Equal(net.ParseIP(address)) })
 		return err
 	})
 	return has
