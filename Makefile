@@ -230,7 +230,7 @@ endef
 upgrade-test: build guest ## a rolling upgrade from the release FROM, under traffic and under overload; needs the git history
 	$(call build-release,$(FROM))
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
-		e2e/guest/test --native --tmpfs --timeout 600 -- ./e2e '-test.run=TestUpgradeUnderOverload$$|TestAnycastUpgrade$$'
+		e2e/guest/test --native --tmpfs --timeout 600 -- ./e2e '-test.run=TestUpgradeUnderOverload$$|TestAnycastUpgrade$$|TestGroupUpgrade$$'
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
 		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$|TestUpgradeGuessesMarks'
 

@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-idle-vips bench-vips bench-order bench-join bench-sync bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-anycast bench-agent bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -79,6 +79,9 @@ bench-packets: build guest ## instructions for each forwarded packet and each ne
 bench-idle-vips: build ## idle directors with one VIP and with 1,000; prints a table
 	$(on-lab) -run '^$$' -bench BenchmarkIdleVIPs -benchtime 1x -exec "$(GUEST) --native --tmpfs --timeout 600 --" ./e2e
 
+bench-groups: build ## idle directors with 32 groups and without any, and RUNS drains of each; prints a table
+	IPVS_HA_RUNS=$(RUNS) $(on-lab) -run '^$$' -bench BenchmarkGroups -benchtime 1x -timeout 1h -exec "$(GUEST) --native --tmpfs --timeout 3600 --" ./e2e
+
 bench-vips: RUNS = 5
 bench-vips: build ## moving 300 addresses, with ipvs-ha and with keepalived; prints a table
 	$(with-keepalived) && \
@@ -142,7 +145,9 @@ campaign: build ## every fault RUNS times, in about an hour; prints a table
 
 # One profile, 50 times: make campaign-native PROFILE=fast RUNS=50
 # One test: make campaign-native RUN=TestUnnoticedMoves RUNS=100
+# Groups with one owner, in more labs at a time: make campaign-native RUN=TestGroupFaults PROFILE=lan RUNS=20 LABS=16
+campaign-native: LABS = 4
 campaign-native: build ## faults that do not affect the whole host, RUNS times in each profile, in namespaces of this host; prints a table
-	IPVS_HA_BENCH_COMMAND='make campaign-native RUNS=$(RUNS)$(if $(PROFILE), PROFILE=$(PROFILE))' IPVS_HA_BENCH_HOST="$(host)" \
-	IPVS_HA_RUNS=$(RUNS) $(call only,native-campaign) $(on-lab) -v -parallel 4 -timeout 5h -run '^($(or $(RUN),.*))$$/^($(or $(PROFILE),.*))$$' \
+	IPVS_HA_BENCH_COMMAND='make campaign-native$(call given,RUN RUNS PROFILE LABS)' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_RUNS=$(RUNS) $(call only,native-campaign) $(on-lab) -v -parallel $(LABS) -timeout 5h -run '^($(or $(RUN),.*))$$/^($(or $(PROFILE),.*))$$' \
 		-exec "$(GUEST) --native --timeout 18000 --" ./e2e

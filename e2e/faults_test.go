@@ -19,6 +19,9 @@ type fault struct {
 	shared bool          // affects the whole machine, not only the lab
 	alone  bool          // stalls nftables in other namespaces too, so no other test may run
 	apart  bool          // takes so long that the campaign runs it in a separate lab, in parallel
+
+	hitsAll bool // the owners of other groups may lose them too
+	disk    bool // needs ownDisk
 }
 
 // faults lists events during which no packet may be accepted by two directors.
@@ -36,8 +39,8 @@ var faults = []fault{
 	{name: "cannot send to the others", strike: cutFromAll(false, true), moves: true},
 	{name: "cut off from one of the others", strike: cutFromOne(0), lasts: 1500 * time.Millisecond, stays: true},
 	{name: "cut off from only the second of the other two", strike: cutFromOne(1), lasts: 1500 * time.Millisecond, stays: true},
-	{name: "each hears only one other", strike: cutRing, lasts: 1500 * time.Millisecond},
-	{name: "the disk hangs", strike: frozenDisk, moves: true},
+	{name: "each hears only one other", strike: cutRing, lasts: 1500 * time.Millisecond, hitsAll: true},
+	{name: "the disk hangs", strike: frozenDisk, moves: true, disk: true},
 	{name: "nftables is blocked", strike: blockedNFT, only: "nft", alone: true},
 	{name: "nftables is blocked, then cannot send", strike: blockedNFTAndMute, moves: true, only: "nft", alone: true},
 	{name: "rtnetlink is blocked", strike: blockedRTNL, lasts: time.Second, stays: true, shared: true},

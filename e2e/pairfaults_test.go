@@ -17,6 +17,8 @@ type pairFault struct {
 	// fault only if they reach both.
 	split     bool
 	noGateway bool // the client behind it cannot be served
+	mirrored  bool // another fault does the same to the owner
+	hitsAll   bool // both directors stop serving
 }
 
 type serving int
@@ -37,21 +39,21 @@ var (
 var pairFaults = []pairFault{
 	ownerLost,
 	{name: "the owner's cable is pulled", strike: ofOwner(unplugged), serves: standbyTakesOver},
-	{name: "the standby's host is lost", strike: ofStandby(powerCut)},
+	{name: "the standby's host is lost", strike: ofStandby(powerCut), mirrored: true},
 	{name: "kill -9", strike: ofOwner(killed), serves: standbyTakesOver},
 	{name: "SIGSTOP", strike: ofOwner(stopped), serves: standbyTakesOver},
 	walled,
 	{name: "owner to standby lost on all paths", strike: ownerUnheard, serves: standbyTakesOver},
-	{name: "standby to owner lost on all paths", strike: func(p *pairLab, a, b *node) func() { return ownerUnheard(p, b, a) }},
+	{name: "standby to owner lost on all paths", strike: func(p *pairLab, a, b *node) func() { return ownerUnheard(p, b, a) }, mirrored: true},
 	separated,
 	{name: "isolated and not routed", strike: separate(bySwitch, byGateway), serves: bothServe, split: true},
 	{name: "the owner is cut off with carrier", strike: ofOwner(walledIn), serves: standbyTakesOver, split: true},
 	ownerDeaf,
-	{name: "the standby receives nothing", strike: ofStandby(deafened), split: true},
+	{name: "the standby receives nothing", strike: ofStandby(deafened), split: true, mirrored: true},
 	{name: "the gateway is dead", strike: withoutGateway(), noGateway: true},
-	{name: "the gateway and the standby are dead", strike: withoutGateway(ofStandby(powerCut)), noGateway: true},
+	{name: "the gateway and the standby are dead", strike: withoutGateway(ofStandby(powerCut)), noGateway: true, mirrored: true},
 	{name: "the gateway and the owner are dead", strike: withoutGateway(ofOwner(powerCut)), serves: standbyTakesOver, noGateway: true},
-	{name: "the standby boots alone", strike: bootsAlone, serves: standbyTakesOver},
+	{name: "the standby boots alone", strike: bootsAlone, serves: standbyTakesOver, hitsAll: true},
 	{name: "planned stop of the owner", strike: ofOwner(terminated), serves: standbyTakesOver},
 }
 

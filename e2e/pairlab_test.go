@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -216,21 +217,36 @@ func (p *pairLab) checkOneOwner(from, to time.Time) {
 // requests, so a slow machine makes no gap. n must still serve.
 func (p *pairLab) checkNoGap(n *node, from time.Time) {
 	p.t.Helper()
-	to := time.Now()
-	p.awaitServing(n) // the answers to earlier requests have then arrived
+	p.awaitServing(n)
 	for _, probe := range p.probes() {
-		missed, others := probe.sentTo(n.name, from, to), 0
-		for _, a := range probe.between(from, to) {
-			if a.director == n.name {
-				delete(missed, a.sent)
-			} else {
-				others++
-			}
+		probe.checkNoGap(p.lab, n, from)
+	}
+}
+
+func (p *probe) checkNoGap(l *lab, n *node, from time.Time) {
+	l.t.Helper()
+	to := time.Now()
+	l.await(fmt.Sprintf("%s on %s", p.vip, n.name), func() error { // the answers to earlier requests have then arrived
+		if p.last(n.name).Before(to.Add(stay)) {
+			return fmt.Errorf("%q has it; the check began at %s", p.owner(), from.Format(time.StampMicro))
 		}
-		if len(missed) > 0 || others > 0 {
-			p.logs()
-			p.t.Errorf("%s: %s has not accepted %d requests, and the other director has accepted %d", probe.vip, n.name, len(missed), others)
+		return nil
+	})
+	missed, others := p.sentTo(n.name, from, to), 0
+	for _, a := range p.between(from, to) {
+		if a.director == n.name {
+			delete(missed, a.sent)
+		} else {
+			others++
 		}
+	}
+	if len(missed) > 0 || others > 0 {
+		l.logs()
+		l.t.Errorf("%s: %s has not accepted %d requests, and other directors have accepted %d", p.vip, n.name, len(missed), others)
+	}
+	if len(missed) > 0 {
+		first := slices.MinFunc(slices.Collect(maps.Keys(missed)), time.Time.Compare)
+		l.t.Logf("the first was sent at %s, %v after the check began", first.Format(time.StampMicro), first.Sub(from))
 	}
 }
 

@@ -148,8 +148,13 @@ func (s share) String() string {
 // It adds the connections that had reached safeAge to sum. The youngest of them has only just reached it.
 func (s *syncLab) lose(rate int, sum *share) (why error) {
 	s.t.Helper()
+	return s.loseHost(s.awaitReady(), rate, sum)
+}
+
+// loseHost does the same to any director.
+func (s *syncLab) loseHost(former *node, rate int, sum *share) (why error) {
+	s.t.Helper()
 	const span = 1500 * time.Millisecond
-	former := s.awaitReady()
 	cable, err := netlink.LinkByName(former.ns)
 	if err != nil {
 		s.t.Fatal(err)

@@ -1,0 +1,171 @@
+package e2e_test
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// groupProbeInterval is long enough for a dozen labs on two processors.
+const groupProbeInterval = 10 * time.Millisecond
+
+// A groupFault strikes the owner of group a, while another director owns b.
+type groupFault struct {
+	fault
+	formation formation
+	inject    func(g *groupLab, a, b *node) (mend func())
+	split     bool // as in pairFault
+}
+
+// groupFaults returns the faults of three directors and of a pair, the longest first.
+func groupFaults(fence string) (all []groupFault) {
+	lost := fault{name: ownerLost.name, strike: powerCut, moves: true}
+	for _, f := range append(faultsOf(fence, func(f fault) bool { return !f.shared && !f.alone }), lost) {
+		all = append(all, groupFault{fault: f, formation: threeNodes, inject: func(g *groupLab, a, _ *node) func() { return f.strike(g.lab, a) }})
+	}
+	for _, f := range pairFaults {
+		if f.mirrored {
+			continue // b's owner is a's standby
+		}
+		one := fault{name: f.name, moves: f.serves == standbyTakesOver, stays: f.serves == ownerStays, hitsAll: f.hitsAll, lasts: 4 * defaultLease}
+		if !one.moves {
+			one.lasts = 10 * defaultLease // longer than the wait of a standby in doubt
+		}
+		all = append(all, groupFault{one, aPair, func(g *groupLab, a, b *node) func() { return f.strike(g.pair, a, b) }, f.split})
+	}
+	slices.SortStableFunc(all, func(a, b groupFault) int { return cmp.Compare(b.lasts, a.lasts) })
+	return all
+}
+
+// TestGroupFaults injects faults on either owner of two groups: the one that leads, and the other. No address may have
+// two owners beyond the exception of a pair, and a group whose owner is not hit must lose no probe.
+func TestGroupFaults(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
+	alongside(t)
+	n, campaign := runs(t)
+	for _, v := range []struct{ name, fence, keys string }{
+		{"lan", "bpf", unstretched(nil)}, {"lan_nft", "nft", unstretched(nil)}, {"lan_stretched", "bpf", ""},
+	} {
+		if !campaign && v.keys != "" { // on a busy machine, a healthy owner loses a lease that cannot stretch
+			continue
+		}
+		t.Run(v.name, func(t *testing.T) {
+			var labs errgroup.Group // unlike t.Parallel, it keeps the order, so that the longest faults do not begin last
+			labs.SetLimit(flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int))
+			for _, f := range groupFaults(v.fence) {
+				for role, leads := range map[string]bool{"leader": true, "follower": false} {
+					if !campaign && (leads && f.name != ownerLost.name || !leads && f.name != "kill -9") {
+						continue
+					}
+					name := fmt.Sprintf("%s %s: %s", f.formation, role, strings.ReplaceAll(f.name, ",", "")) // part of paths in YAML
+					labs.Go(func() error {
+						t.Run(name, func(t *testing.T) { f.start(t, v.fence, v.keys).campaign(t, "`"+v.name+"`, "+name, f, leads, n) })
+						return nil
+					})
+				}
+			}
+			_ = labs.Wait()
+		})
+	}
+}
+
+// start starts a lab for the fault, with additional keys of "cluster".
+func (f groupFault) start(t *testing.T, fence, keys string) *groupLab {
+	g := newGroupLab(t, f.formation)
+	for _, n := range g.nodes {
+		n.cluster += keys
+		n.config = "vip: {interface: eth0" + fenceKey(fence) + "}\n"
+		if f.disk {
+			n.ownDisk()
+		}
+	}
+	g.startAll()
+	g.mustTake("services: []" + ownedGroups)
+	g.watch(groupProbeInterval)
+	return g
+}
+
+// campaign injects the fault n times, and reports the gaps of group a, and of the default group if it shares that owner.
+func (g *groupLab) campaign(t *testing.T, name string, f groupFault, leads bool, n int) {
+	sums := map[string]*tally{api.DefaultGroup: {}, "a": {}, "b": {}}
+	for run := 0; run < n && !t.Failed(); run++ {
+		g.endure(f, leads, sums)
+	}
+	if t.Failed() {
+		g.logs()
+	}
+	for _, group := range groupNames {
+		if sum := sums[group]; group == "a" || len(sum.gaps) > 0 {
+			report(t, name+", group "+group, *sum)
+		}
+	}
+	ours, _ := middle(sums["a"].gaps)
+	if theirs, _ := middle(sums[api.DefaultGroup].gaps); n > 1 && leads && f.name == ownerLost.name && ours > theirs*115/100 {
+		missed(t, "the median gap of a group is %v, and that of the default group %v", ours, theirs)
+	}
+}
+
+// endure injects the fault and ends it, and adds the results of the probes to sums.
+func (g *groupLab) endure(f groupFault, leads bool, sums map[string]*tally) {
+	g.t.Helper()
+	before := g.arrange("a", "b", leads)
+	victim := before["a"]
+	time.Sleep(rand.N(defaultLease / 3)) // any phase of the renewals
+	struck := time.Now()
+	mend := sync.OnceFunc(f.inject(g, victim, before["b"]))
+	defer mend()
+	time.Sleep(f.lasts)
+	for group, p := range g.watched {
+		if f.moves && before[group] == victim {
+			p.awaitOwner(g.lab, victim.name)
+		}
+	}
+	checkSpared := func() {
+		for group, p := range g.watched {
+			if f.stays || !f.hitsAll && before[group] != victim {
+				p.checkNoGap(g.lab, before[group], struck)
+			}
+		}
+	}
+	if f.split { // at the repair, either owner may yield
+		checkSpared()
+	}
+	mending := time.Now()
+	mend()
+	guaranteed := time.Now().Add(4 * defaultLease)
+	g.awaitCalm()
+	if f.split {
+		guaranteed = guaranteed.Add(min(max(time.Since(guaranteed), 0), healGrace))
+		time.Sleep(time.Until(guaranteed) + 2*defaultLease)
+	} else {
+		checkSpared()
+	}
+	for group, p := range g.watched {
+		since, until := time.Time{}, time.Now() // the transfers before the fault count too
+		if f.split {
+			_, early := movesOf(p.between(since, struck))
+			sums[group].overlap += early
+			since, until = guaranteed, mending
+		}
+		_, overlap := movesOf(p.between(since, time.Now()))
+		if sums[group].overlap += overlap; sums[group].overlap > 0 {
+			g.t.Errorf("group %s had two owners after the fault at %s", group, struck.Format(time.StampMicro))
+		}
+		if gaps, _ := movesOf(p.between(struck.Add(-stay), until)); len(gaps) > 0 {
+			sums[group].gaps = append(sums[group].gaps, slices.Max(gaps))
+		}
+		sums[group].runs++
+		p.forget()
+	}
+}

@@ -1,0 +1,136 @@
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// ownedGroups are the keys of a table with two groups that have one owner, and with a VIP in the default group.
+const ownedGroups = `
+vips: [{address: 10.9.0.103}]
+groups:
+  a: {vips: [10.9.0.100], prefer: [d1]}
+  b: {vips: ["2001:db8::100"], prefer: [d2]}
+`
+
+var (
+	groupNames = []string{api.DefaultGroup, "a", "b"}
+	groupVIPs  = map[string]string{api.DefaultGroup: "10.9.0.103", "a": pairVIP, "b": pairVIP6}
+)
+
+// A groupLab has directors for ownedGroups.
+type groupLab struct {
+	*lab
+	pair    *pairLab          // nil: three directors, or a syncLab
+	watched map[string]*probe // by group
+}
+
+// owners names the owner of each group.
+type owners map[string]*node
+
+// newGroupLab returns directors without services, which have not started.
+func newGroupLab(t testing.TB, f formation) *groupLab {
+	t.Helper()
+	if f == aPair {
+		p := newPairLab(t)
+		return &groupLab{lab: p.lab, pair: p}
+	}
+	return &groupLab{lab: newVIPCluster(t, "lan").lab}
+}
+
+// mustTake applies a table. A new cluster may change its leader at first.
+func (l *lab) mustTake(table string) {
+	l.t.Helper()
+	l.await("table", func() error {
+		if out, code := l.awaitLeader().haInput(table, "apply", "-f", "-", "--wait", "all"); code != 0 {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+// watch starts a probe for each group.
+func (g *groupLab) watch(every time.Duration) {
+	g.t.Helper()
+	g.watched = map[string]*probe{}
+	for i, group := range groupNames {
+		g.watched[group] = g.newProbeEvery(every, 1+i, groupVIPs[group], "eth0")
+	}
+	g.probe = g.watched["a"] // some faults look at it
+}
+
+// awaitOwners waits until each of the groups has an owner, and every other director could take it over.
+func (l *lab) awaitOwners(groups ...string) (found owners) {
+	l.t.Helper()
+	l.await("owner and standbys of each group", func() error {
+		for _, n := range l.nodes {
+			n.revive()
+			if strings.Contains(n.cluster, "pair: true") && n.paired() != nil {
+				return fmt.Errorf("%s: %w", n.name, n.paired())
+			}
+		}
+		s, err := l.nodes[0].status()
+		if err != nil || s.Leader == "" || len(s.Nodes) != len(l.nodes) {
+			return fmt.Errorf("leader %q, %d nodes, %v", s.Leader, len(s.Nodes), err)
+		}
+		found = owners{}
+		for _, group := range groups {
+			owner := s.Owner(group)
+			if owner == nil || owner.Alone || group == api.DefaultGroup && owner.Node != s.Leader {
+				return fmt.Errorf("%s leads, and the owner of %s is %+v", s.Leader, group, owner)
+			}
+			found[group] = l.node(owner.Node)
+			for _, n := range s.Nodes {
+				if n := n.For(group); !n.Voter || !n.Eligible || !l.vipOnly && (n.Connections == nil || !n.Connections.Known) {
+					return fmt.Errorf("%s for %s: %+v; connections: %+v", n.Name, group, n, n.Connections)
+				}
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+// awaitCalm waits for awaitOwners, and until the probes agree.
+func (g *groupLab) awaitCalm() (found owners) {
+	g.t.Helper()
+	g.await("probes that agree with the status", func() error {
+		found = g.awaitOwners(groupNames...)
+		for group, p := range g.watched {
+			if p.owner() != found[group].name || p.stayed() < stay {
+				return fmt.Errorf("%s owns %s, but %q has had it for %v", found[group].name, group, p.owner(), p.stayed())
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+// arrange leaves the group hit where it is, and gives the other one to another director. The owner of hit leads or not.
+func (g *groupLab) arrange(hit, other string, leads bool) (found owners) {
+	g.t.Helper()
+	g.await("groups on different directors", func() error {
+		found = g.awaitCalm()
+		want := owners{other: found[other]}
+		if found[other] == found[hit] {
+			want[other] = g.others(found[hit])[0]
+		}
+		if want[api.DefaultGroup] = want[other]; leads {
+			want[api.DefaultGroup] = found[hit]
+		}
+		var err error
+		for group, n := range want {
+			if found[group] != n {
+				out, _ := n.ha("transfer", n.name, "--group", group)
+				err = errors.Join(err, fmt.Errorf("%s was not on %s: %s", group, n.name, out))
+			}
+		}
+		return err
+	})
+	return found
+}

@@ -1,0 +1,54 @@
+package e2e_test
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// TestGroupUpgrade: one member of a release without groups with one owner makes the cluster refuse them, whoever leads.
+// They work once it is upgraded.
+func TestGroupUpgrade(t *testing.T) {
+	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
+	for _, f := range []formation{threeNodes, aPair} {
+		t.Run(string(f), func(t *testing.T) {
+			alongside(t)
+			g := newGroupLab(t, f)
+			current, last := g.nodes[0], g.nodes[len(g.nodes)-1]
+			last.program = old
+			g.startAll()
+			g.mustTake(tableOfVIPs(groupVIPs["default"]))
+			for _, leader := range []*node{last, current} {
+				if g.awaitOwners("default")["default"] != leader {
+					leader.mustHA("transfer", leader.name)
+				}
+				for n, words := range map[*node]string{current: last.name + " runs an older release", last: "the agent runs an older release"} {
+					if out, code := n.haInput("services: []"+ownedGroups, "apply", "-f", "-"); code != 1 || !strings.Contains(out, words) {
+						t.Errorf("%s leads; apply on %s: exit %d, want 1 and %q:\n%s", leader.name, n.name, code, words, out)
+					}
+					if table := n.mustHA("get"); strings.Contains(table, "groups") {
+						t.Fatalf("%s has the groups:\n%s", n.name, table)
+					}
+				}
+			}
+			last.kill(syscall.SIGTERM)
+			last.program = ""
+			last.start()
+			g.awaitOwners("default")
+			last.mustApply("services: []"+ownedGroups, "apply", "-f", "-")
+			g.watch(groupProbeInterval)
+			g.awaitCalm()
+			last.mustHA("transfer", last.name, "--group", "a")
+			if owner := g.awaitCalm()["a"]; owner != last {
+				t.Errorf("%s owns group a after a transfer to %s", owner.name, last.name)
+			}
+			last.kill(syscall.SIGKILL)
+			for group, p := range g.watched {
+				p.awaitOwner(g.lab, last.name)
+				p.check("group " + group)
+			}
+		})
+	}
+}
