@@ -38,7 +38,7 @@ type device struct {
 	index     int
 	mac       mac
 	carrier   bool
-	alias     bool       // an earlier slot has the same interface
+	skipped   bool       // an earlier slot has the same interface, or it has a virtual MAC
 	problem   string     // why no frame can pass
 	gateway   netip.Addr // may be zero
 	source    netip.Addr // the sender of questions to the gateway
@@ -128,7 +128,7 @@ func (h *scanner) scan() ([]device, error) {
 			return nil, fmt.Errorf("read interface %s: %w", name, err)
 		}
 		d.index, d.carrier = l.Index, l.Up && l.LowerUp
-		d.alias = slices.ContainsFunc(devices[:i], func(o device) bool { return o.index == d.index })
+		d.skipped = slices.ContainsFunc(devices[:i], func(o device) bool { return o.index == d.index }) || l.Ethernet && mac(l.MAC).virtual()
 		switch {
 		case !l.Up:
 			d.problem = "the interface is down"

@@ -55,7 +55,7 @@ func (l *link) update(d device) {
 	l.device = d
 }
 
-func (l *link) usable() bool { return l.problem == "" && !l.alias && l.out.err == nil }
+func (l *link) usable() bool { return l.problem == "" && !l.skipped && l.out.err == nil }
 
 func (l *link) hasGateway() bool { return l.usable() && l.gateway.IsValid() && l.noGateway == "" }
 

@@ -51,7 +51,7 @@ func (p *Paths) Status(now, within time.Duration) Status {
 	status := Status{Paths: []Path{{Name: "cluster port", Problem: port}}, OtherSecret: v.otherSecret(), LacksAddress: p.lacksAddress, PeerLacksAddress: v.hearsPeer() && p.peer.lacksAddress}
 	var gateways []Path
 	for slot, l := range p.links {
-		if l.alias {
+		if l.skipped {
 			continue
 		}
 		problem := cmp.Or(l.problem, text(l.out.err), text(p.frames.err))

@@ -138,7 +138,7 @@ func (w *Watch) Observe() []isolation.Observation {
 		}
 	})
 	for i, l := range w.links {
-		list[i].Link, list[i].Up = l.name, l.problem == "" && !l.alias
+		list[i].Link, list[i].Up = l.name, l.problem == "" && !l.skipped
 		answers := w.arp
 		if l.gateway.Is6() {
 			answers = w.advertisements

@@ -107,3 +107,18 @@ func TestKernelWatchOfAWitness(t *testing.T) {
 	b.in("r", "ip link set eth0 up")
 	b.awaitHeard("b on eth0, r on eth0", all...)
 }
+
+func TestKernelNoFramesFromAVirtualMAC(t *testing.T) {
+	b := newBench(t)
+	for _, ns := range []string{"a", "b"} {
+		b.in(ns, "ip link add vm0 link eth0 address 00:00:5e:00:01:33 up type macvlan mode private")
+	}
+	all := []*Watch{b.watch("a", "eth0", "vm0"), b.watch("b", "eth0", "vm0")}
+	b.awaitHeard("b on eth0, b on vm0", all...) // one frame, which the macvlan gets too
+	if links := all[1].Observe(); !links[0].Up || links[1].Up {
+		t.Errorf("want frames only on eth0: %+v", links)
+	}
+	if (&link{device: all[1].links[1].device}).usable() {
+		t.Error("a pair would send beacons on vm0")
+	}
+}
