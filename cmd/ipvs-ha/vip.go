@@ -247,6 +247,9 @@ func (o *options) editVIPs(cmd *cobra.Command, edit func(ipvs.Table) ([]ipvs.Cha
 			return err
 		}
 		result, err := o.commit(ctx, client, api.Write{Changes: changes, IfRevision: &view.Revision})
+		if api.KindOf(err) == api.Refused && len(after.Anycast()) > len(before.Anycast()) { // its remedies are for anycast
+			return api.NewProblem(api.Refused, message(err)+"\nthe new group would be an anycast group; for a group with one owner, add --one-owner instead")
+		}
 		if err != nil {
 			return err
 		}

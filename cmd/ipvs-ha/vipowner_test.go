@@ -1,6 +1,11 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
 
 func TestVIPsOfGroupsWithOneOwner(t *testing.T) {
 	c := newCLI(t)
@@ -22,4 +27,16 @@ func TestVIPsOfGroupsWithOneOwner(t *testing.T) {
 	c.step("vip delete 10.9.0.101", exitOK, "VIP 10.9.0.101 removed")
 	c.step("vip add 10.9.0.100 --group=", exitOK, "group web removed")
 	c.wantAutoVIPs()
+}
+
+func TestRefusedAnycastGroupSuggestsOneOwner(t *testing.T) {
+	c := newCLI(t)
+	c.must("", "vip", "add", "192.0.2.6", "--group", "edge")
+	c.agent.refusal = api.NewProblem(api.Refused, "no director can take the address")
+	for flags, suggests := range map[string]bool{"--group web": true, "--group web --one-owner": false, "--group edge": false, "": false} {
+		_, errOut, code := c.run("", strings.Fields("vip add 10.9.0.101 "+flags)...)
+		if code != exitFailed || !strings.Contains(errOut, "no director can take") || strings.Contains(errOut, "add --one-owner") != suggests {
+			t.Errorf("%q: exit status %d; want the refusal, and a suggestion: %v\n%s", flags, code, suggests, errOut)
+		}
+	}
 }
