@@ -27,6 +27,7 @@ type view struct {
 	groups ipvs.Groups // the table's anycast groups
 	owned  ipvs.Groups // those with one owner
 	group  string      // the only one of them, or the default group, that this view has; see holdings. "": all
+	vacant bool        // the groups with one owner have all addresses and services; holdings sets it
 	vips   int         // of table.addresses
 	table  outline
 

@@ -166,7 +166,10 @@ func (r *review) standby() string {
 	if f := r.find("", fault.OneDirector, fault.TwoVoters); f != nil {
 		return explainedBy(f)
 	}
-	if r.named() && r.vips == 0 { // they all wait
+	switch {
+	case !slices.Contains(r.inUse(), r.group):
+		return api.ConditionMet
+	case r.named() && r.vips == 0: // they all wait
 		return api.ConditionExcused
 	}
 	active := r.state.ActiveName

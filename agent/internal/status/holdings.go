@@ -40,6 +40,7 @@ func LeaseOf(state cluster.State, group string) cluster.State {
 func (v view) holdings() []view {
 	ungrouped := v.table
 	ungrouped.services -= ungrouped.inOwned
+	v.vacant = len(v.owned) > 0 && len(v.groups)+v.vips+ungrouped.services == 0
 	list := []view{v.of(api.DefaultGroup, ungrouped, v.vips)}
 	for _, g := range v.owned {
 		table := v.table.owned[g.Name]
@@ -59,6 +60,17 @@ func (v view) of(group string, table outline, vips int) view {
 
 // named reports whether v is the view of a group other than the default one.
 func (v view) named() bool { return v.group != "" && v.group != api.DefaultGroup }
+
+// inUse returns the names of the groups of both kinds, and that of the default group unless it is vacant.
+func (v view) inUse() (names []string) {
+	for _, g := range slices.Concat(v.groups, v.owned) {
+		names = append(names, g.Name)
+	}
+	if !v.vacant {
+		names = append(names, api.DefaultGroup)
+	}
+	return names
+}
 
 // concerns reports whether f counts in v.
 func (v view) concerns(f api.Fault) bool { return v.group == "" || f.Concerns(v.group) }

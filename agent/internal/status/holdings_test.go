@@ -231,3 +231,29 @@ func TestTracksWithGroups(t *testing.T) {
 		t.Errorf("unwatched: %v", got)
 	}
 }
+
+func TestDefaultGroupWithNothingToServe(t *testing.T) {
+	bare := func() view {
+		v := serve("d1", "d2", "d3").with(holdingOnly(), "d1").also(func(v *view) { v.vips, v.table.addresses, v.table.bare = 0, nil, nil })
+		return v.owning("a", "d1").owning("b", "d2")
+	}
+	for _, tt := range []struct {
+		name string
+		view view
+		want []string // the groups of each fault that needs attention
+	}{
+		{"a dead program", bare().with(deadFor(), "d1", "d2", "d3"), []string{"a", "b"}},
+		{"a dead program, and a service outside groups", bare().also(func(v *view) { v.table.services = 1 }).with(deadFor(), "d1", "d2", "d3"), []string{"a", "b", "default"}},
+		{"no standby", bare().with(func(n *api.NodeStatus) { n.Eligible = false }, "d2", "d3"), nil},
+	} {
+		var s api.Status
+		var got []string
+		tt.view.judge(&s)
+		for _, f := range s.NeedsAttention() {
+			got = append(got, strings.Join(f.Groups.List(), " "))
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: the faults count for %q, want %q: %v", tt.name, got, tt.want, s.Faults)
+		}
+	}
+}

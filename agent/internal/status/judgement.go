@@ -130,11 +130,11 @@ func (v view) own(f *api.Fault) {
 
 // blameFor makes f an outage of this review's group. If f counts for other groups too, they keep a copy.
 func (r *review) blameFor(f *api.Fault, impact, reason string) {
-	rest := *f
-	others := slices.DeleteFunc(f.Groups.List(), func(name string) bool { return name == r.group })
+	rest, others := *f, f.Groups.List()
 	if f.Groups.IsZero() && len(r.owned) > 0 {
-		others = slices.DeleteFunc(append(shorten.Names(r.owned, len(r.owned), func(g ipvs.Group) string { return g.Name }), api.DefaultGroup), func(name string) bool { return name == r.group })
+		others = r.inUse()
 	}
+	others = slices.DeleteFunc(others, func(name string) bool { return name == r.group })
 	r.own(f)
 	raise(f, impact, reason)
 	if rest.Groups = ipvs.GroupNamesOf(others...); len(others) > 0 {
