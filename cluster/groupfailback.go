@@ -114,5 +114,5 @@ func (m *groupMover) failBackTo(ctx context.Context, g Group, f Failback, greete
 	if c := h.groupClaimant(g, m.claim()); !c.ready || c.preference <= g.Rank {
 		return fmt.Errorf("%w: %s is no longer ready, or no longer preferred", ErrRefused, f.Name)
 	}
-	return m.give(ctx, g, h.entry, f.reason())
+	return m.give(ctx, g, h.entry, moveRequest{Why: f.reason(), Failback: true})
 }

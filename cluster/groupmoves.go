@@ -33,6 +33,8 @@ type moveRequest struct {
 	Group  string `json:"group,omitempty"`
 	Target string `json:"target,omitempty"` // id; "": the best director
 	Why    string `json:"why"`
+	// Failback says that no operator has asked for the move.
+	Failback bool `json:"failback,omitempty"`
 }
 
 // moveTimeout bounds a move that has begun: the heir prepares, the owner leaves, and its lease may have to expire.
@@ -86,7 +88,7 @@ func (m *groupMover) answerMove(ctx context.Context, r moveRequest) ([]byte, err
 		err = checkHeir(h, g.Name, m.groupFitness(&g))
 	}
 	if err == nil {
-		err = m.give(ctx, g, h.entry, r.Why)
+		err = m.give(ctx, g, h.entry, r)
 	}
 	if err != nil {
 		return nil, err
@@ -118,10 +120,10 @@ func checkHeir(h hello, group string, owner Fitness) error {
 
 // give names e as the heir of a group, after the leader has given it a vote if it has none. Errors match errAgain if this
 // node is not the owner.
-func (m *groupMover) give(ctx context.Context, g Group, e entry, why string) error {
-	why = Fitness{Reasons: []string{why}}.Bounded().Why()
+func (m *groupMover) give(ctx context.Context, g Group, e entry, r moveRequest) error {
+	why := Fitness{Reasons: []string{r.Why}}.Bounded().Why()
 	if s, _ := m.raft.server(e.ID); s.Suffrage != raft.Voter {
-		body, _ := json.Marshal(moveRequest{Target: e.ID, Why: fmt.Sprintf("%s is to own the group %s", e.Name, g.Name)}) // only strings
+		body, _ := json.Marshal(moveRequest{Target: e.ID, Why: fmt.Sprintf("%s is to own the group %s", e.Name, g.Name), Failback: r.Failback}) // cannot fail
 		if _, err := m.toLeader(ctx, methodGiveVote, body, true); err != nil {
 			return fmt.Errorf("%s needs a vote first: %w", e.Name, err)
 		}
@@ -200,7 +202,7 @@ func (m *groupMover) askToYield(ctx context.Context, e entry, why string) error 
 
 // request sends r to the groupMover of e, which may be this node.
 func (m *groupMover) request(ctx context.Context, e entry, method string, r moveRequest) ([]byte, error) {
-	body, _ := json.Marshal(r) // only strings
+	body, _ := json.Marshal(r) // cannot fail
 	if e.ID == m.id {
 		return m.answer(ctx, method, body)
 	}

@@ -240,3 +240,49 @@ func TestVotesFollowTheGroups(t *testing.T) {
 		t.Errorf("the preferred director gets no vote: %+v", next)
 	}
 }
+
+// withGroups returns these members with one group for each word. A word has a letter for each member: o owns the group, P owns it
+// and is preferred, p is preferred, r is ready, u is unfit, and - is barred.
+func withGroups(members, groups string) seats {
+	all := parseSeats(members)
+	for _, word := range strings.Fields(groups) {
+		for i, c := range word {
+			g := helloGroup{Name: word, Usable: true, Owns: c == 'o' || c == 'P', Fitness: all[i].fitness}
+			switch c {
+			case 'p', 'P':
+				g.Rank = 1
+			case 'u':
+				g.Fitness.Class = 64
+			case '-':
+				g.Fitness = Fitness{Barred: true}.Bounded()
+			}
+			all[i].groups = append(all[i].groups, g)
+		}
+	}
+	all.weigh()
+	return all
+}
+
+func TestVotesWhenAllVotersOwnGroups(t *testing.T) {
+	const owners, preferred = "rorrrr rrorrr rrrorr rrrror ", "rPrrrr rrPrrr rrrPrr rrrrPr "
+	for _, tt := range []struct {
+		name, members, groups string
+		promoted, yields      string
+		failback, transfer    bool // to a non-voter
+	}{
+		{"the only primary has no vote", "A B C D E f", preferred + "-----r", "f", "e", false, true},
+		{"the only fit director has no vote", "A B C D E f", preferred + "ouuuur u-uuur", "f", "e", false, true},
+		{"a preference takes no vote from an owner", "A B C D E f", owners + "orrrrp", "", "e", true, true},
+		{"failbacks would pass the vote round", "A B C D E f", preferred + "orrrrp", "", "e", false, true},
+		{"an owner that is not preferred yields first", "A B C D E f", "rorrrr rrPrrr rrrPrr rrrrPr orrrrp", "", "b", true, true},
+		{"the only primary is drained", "A B~ C D E f", "-o----", "", "e", true, true},
+		{"each voter is the only fit one", "A B C D E f", "uouuuu uuouuu uuuouu uuuuou", "", "e", false, false},
+	} {
+		all := withGroups(tt.members, tt.groups)
+		promoted, yields := all.next(lostAfter).promote.ID, all.yields("").ID
+		failback, transfer := all.checkSpareVote(needPreferred) == nil, all.checkSpareVote(needFittest) == nil
+		if promoted != tt.promoted || yields != tt.yields || failback != tt.failback || transfer != tt.transfer {
+			t.Errorf("%s: %q gets a vote, %q would yield, failback %t, transfer %t", tt.name, promoted, yields, failback, transfer)
+		}
+	}
+}

@@ -87,9 +87,11 @@ func (m *membership) demoteFirst(ctx context.Context, id raft.ServerID) (done bo
 type need int
 
 const (
-	needNone   need = iota
-	needInLine      // it is first in line for a group
-	needOwner       // it owns a group, or should take one over now
+	needNone      need = iota
+	needInLine         // it is first in line for a group
+	needOwner          // it owns a group
+	needPreferred      // it owns a group that prefers it
+	needFittest        // without its vote, a group has a less fit owner, or none
 )
 
 // before is the order in which directors should get a group.
@@ -116,9 +118,16 @@ func (all seats) weigh() {
 	for name, runners := range byGroup {
 		var owner *helloGroup
 		for _, r := range runners {
-			if r.Owns {
-				owner, r.seat.need = &r.helloGroup, needOwner
+			if !r.Owns {
+				continue
 			}
+			need := needOwner
+			if !slices.ContainsFunc(runners, func(o runner) bool { return o.voter && !o.Owns && !r.Fitness.Fitter(o.told()) }) {
+				need = needFittest
+			} else if r.Rank > 0 {
+				need = needPreferred
+			}
+			owner, r.seat.need = &r.helloGroup, max(r.seat.need, need)
 		}
 		runners = slices.DeleteFunc(runners, func(r runner) bool { return r.Owns })
 		slices.SortFunc(runners, func(a, b runner) int {
@@ -132,10 +141,19 @@ func (all seats) weigh() {
 		case len(runners) > 1 && runners[1].voter && first.helloGroup.before(runners[1].helloGroup) == 0: // either will do
 			continue
 		case owner == nil || first.told().Helps(owner.Fitness):
-			need = needOwner
+			need = needFittest
 		}
 		if need > first.need || need == first.need && name < first.needs {
 			first.seat.need, first.seat.needs = need, name
 		}
 	}
+}
+
+// checkSpareVote refuses a planned move to a non-voter if the groups need each of the other voters at least as much as limit.
+func (all seats) checkSpareVote(limit need) error {
+	if len(all.voters()) < WantedVoters || all.yields("").need < limit {
+		return nil
+	}
+	return fmt.Errorf("%w: only %d directors vote, and each of them leads or is needed for a group; first move the groups of one to another voter",
+		ErrRefused, len(all.voters()))
 }

@@ -132,6 +132,13 @@ func (s *seating) answerGiveVote(ctx context.Context, body []byte) error {
 	if err != nil || server.Suffrage == raft.Voter {
 		return err
 	}
+	limit := needFittest
+	if r.Failback { // otherwise the next failback would take the vote back
+		limit = needPreferred
+	}
+	if err := s.observe().checkSpareVote(limit); err != nil {
+		return err
+	}
 	return s.giveVote(ctx, e, r.Why)
 }
 

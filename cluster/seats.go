@@ -70,11 +70,13 @@ func (all seats) first() seat {
 }
 
 // yields returns the voter that can best do without its vote: a silent one, else a drained one, else the least fit
-// director of those that the groups need least. It is never the leader. It spares the member with the id in, which has just been promoted, if that answers.
+// director of those that the groups need least. It is never the leader, and no drain outweighs needFittest. It spares the member
+// with the id in, which has just been promoted, if that answers.
 func (all seats) yields(in string) seat {
 	return slices.MaxFunc(all.where(func(s seat) bool { return s.voter && !s.leads }), func(a, b seat) int {
 		return cmp.Or(trueFirst(a.answers, b.answers), cmp.Compare(a.silent, b.silent), trueFirst(a.ID == in, b.ID == in),
-			trueFirst(!a.drained, !b.drained), cmp.Compare(b.need, a.need), trueFirst(a.Witness, b.Witness), a.before(b), cmp.Compare(a.ID, b.ID))
+			trueFirst(a.need == needFittest, b.need == needFittest), trueFirst(!a.drained, !b.drained), cmp.Compare(b.need, a.need),
+			trueFirst(a.Witness, b.Witness), a.before(b), cmp.Compare(a.ID, b.ID))
 	})
 }
 
@@ -151,13 +153,13 @@ func (all seats) next(patience time.Duration) reseating {
 }
 
 // relief returns a drained voter, and the director among spare that should vote instead. The drained voter keeps its
-// vote if it would still be first in line, ahead of that director and of all other rivals.
+// vote if it would still be first in line, ahead of that director and of all other rivals, or if a group depends on it.
 func (all seats) relief(spare, rivals seats) (in, out seat, ok bool) {
 	spare = spare.where(func(s seat) bool {
 		stops := s.fitness.Class == lease.WitnessClass && !s.fitness.Barred
 		return !s.drained && !s.Witness && !stops
 	})
-	drained := all.where(func(s seat) bool { return s.voter && s.drained && !s.leads })
+	drained := all.where(func(s seat) bool { return s.voter && s.drained && !s.leads && s.need != needFittest })
 	if len(spare) == 0 || len(drained) == 0 {
 		return seat{}, seat{}, false
 	}
