@@ -183,6 +183,8 @@ func (m *Machine) renew(g *group) {
 	}
 	if len(m.voters) > 1 {
 		r.NoteLength(m.now, until-leasing.OfMajority(m.voters, func(v *voter) time.Duration { return v.granted[id] }))
+	} else { // lease.SoleLease is long, but no failover waits for it
+		r.Stretched = 0
 	}
 	g.until = until
 	r.Renewed(&g.patience, until)

@@ -322,6 +322,21 @@ var stories = []story{
 		w.loses(3*second, 0)
 		w.expect(1, "d1", "d3")
 	}},
+	{"the last member under strain", three, "", func(w *world, d1, d2, d3 *host) {
+		w.strain()
+		d2.give(2, d1)
+		d1.stand()
+		for range 100 {
+			if w.run(100 * ms); d1.last().members[d3.n] {
+				w.reseat(d3, true)
+			} else if d1.last().members[d2.n] {
+				w.reseat(d2, true)
+			}
+		}
+		if s := d1.machine.Status(1); !d1.Sole() || s.Until == 0 || s.Stretch.Length != 0 {
+			w.fail("the only member: %t; its lease is %+v", d1.Sole(), s)
+		}
+	}},
 }
 
 // traps are schedules that chance finds too rarely. Each has two owners without its rule.
