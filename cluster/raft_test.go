@@ -77,3 +77,13 @@ func TestRaftStats(t *testing.T) {
 		t.Errorf("raft tells the configuration's index, %d: leaseRaft.Pair need not read the log", index)
 	}
 }
+
+func TestLastTermFollowsTheLog(t *testing.T) {
+	t.Parallel()
+	_, nodes := three(t, func(*Config) {})
+	log := leaseRaft{nodes[0].raft}
+	var before uint64
+	eventually(t, "an entry of the current term", func() bool { before = log.LastTerm(); return before == log.Load().CurrentTerm() }, nodes...)
+	eventually(t, "a transfer", func() bool { return nodes[0].Transfer(t.Context(), "") == nil }, nodes...)
+	eventually(t, "an entry of a later term", func() bool { return log.LastTerm() > before }, nodes...)
+}

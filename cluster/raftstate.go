@@ -27,6 +27,7 @@ type raftState struct {
 
 	elected atomic.Uint64 // the newest term in which this node was elected; see Node.observe
 	paired  atomic.Bool   // record.Peer is set
+	logTerm atomic.Uint64 // the last result of leaseRaft.LastTerm
 }
 
 // leading returns raft's term and whether this node leads in that term.
@@ -202,6 +203,10 @@ func (l leaseRaft) LastTerm() uint64 {
 	if r == nil {
 		return 0
 	}
+	// Each ask about groups leads here. No entry has a later term than the current one, whose entries are not overwritten in it.
+	if term := r.CurrentTerm(); term == l.logTerm.Load() {
+		return term
+	}
 	stats := r.Stats()
 	var newest uint64
 	for _, key := range []string{"last_log_term", "last_snapshot_term"} {
@@ -209,6 +214,7 @@ func (l leaseRaft) LastTerm() uint64 {
 			newest = max(newest, term)
 		}
 	}
+	l.logTerm.Store(newest)
 	return newest
 }
 
