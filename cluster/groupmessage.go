@@ -27,6 +27,7 @@ type groupMessage struct {
 const (
 	wordAble = 1 << iota
 	wordUntried
+	wordUnanswered
 	wordBarred
 	wordFailed
 	wordFailedRecently
@@ -90,7 +91,8 @@ func (e *leaseEncoder) ask(a *grouplease.Ask, whole bool) {
 func (e *leaseEncoder) word(w *grouplease.Word, whole bool) {
 	failed, flags := w.Fitness.Failed, byte(0)
 	for i, set := range [...]bool{
-		w.Able, w.Untried, w.Fitness.Barred, failed != nil, failed != nil && failed.Recent, failed != nil && whole && failed.Weights != lease.Weights{},
+		w.Able, w.Untried, w.Unanswered, w.Fitness.Barred,
+		failed != nil, failed != nil && failed.Recent, failed != nil && whole && failed.Weights != lease.Weights{},
 	} {
 		if set {
 			flags |= 1 << i
@@ -149,7 +151,10 @@ func (d *leaseDecoder) words() []grouplease.Word {
 	words, seen := make([]grouplease.Word, n), slot.Of(slot.Default)
 	for i := range words {
 		id, flags := slot.ID(d.byte()), d.byte()
-		w := grouplease.Word{Slot: id, Able: flags&wordAble != 0, Untried: flags&wordUntried != 0, Rank: int(d.byte()), Fitness: d.fitness()}
+		w := grouplease.Word{
+			Slot: id, Able: flags&wordAble != 0, Untried: flags&wordUntried != 0, Unanswered: flags&wordUnanswered != 0,
+			Rank: int(d.byte()), Fitness: d.fitness(),
+		}
 		d.check(id < slot.Count && !seen.Has(id) && flags < wordUnknown && (flags&wordFailed != 0 || flags < wordFailed))
 		if w.Fitness.Barred = flags&wordBarred != 0; flags&wordFailed != 0 {
 			failed := &lease.Failure{Fitness: Fitness{Class: int(d.byte())}, Recent: flags&wordFailedRecently != 0}

@@ -21,7 +21,7 @@ func fullGroupMessages() (ask, answer groupMessage) {
 	ask = groupMessage{kind: groupAsk, ask: grouplease.Ask{
 		Run: 1, Sent: 2, Length: time.Second, Usual: 3, Voters: 4, Echo: 5, Wants: slot.Of(1, 32), Holds: slot.Of(32), Shut: slot.Of(2),
 		Words: []grouplease.Word{
-			{Slot: 32, Rank: 7, Able: true, Untried: true, Fitness: Fitness{Class: 2, Preference: 50, Weights: lease.Weights{1: 3}, Barred: true, Failed: failed}},
+			{Slot: 32, Rank: 7, Able: true, Untried: true, Unanswered: true, Fitness: Fitness{Class: 2, Preference: 50, Weights: lease.Weights{1: 3}, Barred: true, Failed: failed}},
 			{Slot: 1},
 		},
 		Moves: []grouplease.Move{{Slots: slot.Of(32), Heir: "0123456789abcdef", Why: "asked"}},

@@ -156,7 +156,8 @@ func (m *Machine) chooseLength(wants slot.Set) time.Duration {
 func (m *Machine) longest() time.Duration { return m.renewal.Longest(len(m.voters), m.cfg.Longest) }
 
 func sameWord(a, b Word) bool {
-	return a.Slot == b.Slot && a.Rank == b.Rank && a.Able == b.Able && a.Untried == b.Untried && sameFitness(a.Fitness, b.Fitness)
+	return a.Slot == b.Slot && a.Rank == b.Rank && a.Able == b.Able && a.Untried == b.Untried && a.Unanswered == b.Unanswered &&
+		sameFitness(a.Fitness, b.Fitness)
 }
 
 // sameFitness compares what a Word carries.

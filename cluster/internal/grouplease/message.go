@@ -35,6 +35,9 @@ type Word struct {
 	// Untried means that the director has just started, and knows of no owner yet. Fitness is then not damped, and
 	// counts only for choosing the first owner.
 	Untried bool
+	// Unanswered means that the director has a pair's permit, and that no majority answers it. A promise
+	// would be of no use to it, and would end the claim of a peer that must replace a deaf owner.
+	Unanswered bool
 }
 
 // A Move names the director that shall take over some of the sender's groups.

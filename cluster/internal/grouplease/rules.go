@@ -25,6 +25,7 @@ const (
 	GiveWay    leasing.Rule = "a director gives way to a rival that comes first"
 	AwaitAll   leasing.Rule = "a group's first owner waits to hear of all directors"
 	AwaitTable leasing.Rule = "nobody takes over a group that its owner knows to be empty"
+	SpareClaim leasing.Rule = "a voter promises nothing to a half of a pair that hears no answers"
 	Resume     leasing.Rule = "an owner that has lost its lease does not wait for its turn"
 )
 

@@ -112,6 +112,16 @@ var stories = []story{
 		w.loses(6*second, 400*ms)
 		w.expect(1, "d1", "d2")
 	}},
+	{"a deaf owner in a pair", couple, SpareClaim, func(w *world, d1, d2, _ *host) {
+		w.cutOff(4*second, d2, d1) // the beacons still pass, so d1 keeps its permit
+		if w.loses(3*second, 0); d2.machine.Bound(1) > d2.clock() {
+			w.fail("d2 is bound for another %v, and cannot claim the group", d2.machine.Bound(1)-d2.clock())
+		}
+		if w.loses(2*second, 0); d1.machine.Status(1).Until == 0 {
+			w.fail("d1 has no lease after the repair")
+		}
+		w.expect(1, "d1")
+	}},
 	{"a deaf successor", five, InTouch, func(w *world, d1, d2, _ *host) {
 		d2.give(2, w.hosts[4])
 		w.run(100 * ms)

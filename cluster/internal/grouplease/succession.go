@@ -34,7 +34,7 @@ func (m *Machine) judge(g *group, inTouch bool) {
 		told = f
 	}
 	g.word = Word{
-		Slot: g.Slot, Rank: g.Rank, Untried: untried,
+		Slot: g.Slot, Rank: g.Rank, Untried: untried, Unanswered: g.permit && !inTouch,
 		Fitness: lease.Fitness{Class: told.Class, Weights: told.Weights, Barred: told.Barred, Preference: f.Preference, Failed: f.Failed},
 		Able: usable && inTouch && !m.closed && f.Class != lease.WitnessClass && !g.shutting && g.probed == 0 &&
 			m.now >= m.notes.unknown && (g.phase != lease.Idle || m.now >= g.limit),

@@ -174,6 +174,9 @@ func (m *Machine) answer() (own bool) {
 // promise promises a slot to d until end, if nothing forbids that. The director counts its lease from before its ask
 // arrived, so a longer promise would only delay the successor.
 func (m *Machine) promise(d *director, id slot.ID, end time.Duration) {
+	if w := d.word(id); w != nil && w.Unanswered && d.id != m.cfg.ID && m.applies(SpareClaim) {
+		return
+	}
 	free := max(m.bound(id, d.id), d.former[id])
 	if o := &m.owners[id]; o.id != d.id && d.until[id] <= m.now {
 		free = max(free, o.excused())
