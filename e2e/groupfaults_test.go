@@ -26,6 +26,7 @@ type groupFault struct {
 	formation formation
 	inject    func(g *groupLab, a, b *node) (mend func())
 	split     bool // as in pairFault
+	bothServe bool // the exception of a pair, in which the probes must find two owners
 }
 
 // groupFaults returns the faults of three directors and of a pair, the longest first.
@@ -42,7 +43,7 @@ func groupFaults(fence string) (all []groupFault) {
 		if !one.moves {
 			one.lasts = 10 * defaultLease // longer than the wait of a standby in doubt
 		}
-		all = append(all, groupFault{one, aPair, func(g *groupLab, a, b *node) func() { return f.strike(g.pair, a, b) }, f.split})
+		all = append(all, groupFault{one, aPair, func(g *groupLab, a, b *node) func() { return f.strike(g.pair, a, b) }, f.split, f.serves == bothServe})
 	}
 	slices.SortStableFunc(all, func(a, b groupFault) int { return cmp.Compare(b.lasts, a.lasts) })
 	return all
@@ -130,10 +131,13 @@ func (g *groupLab) endure(f groupFault, leads bool, sums map[string]*tally) {
 		if f.moves && before[group] == victim {
 			p.awaitOwner(g.lab, victim.name)
 		}
+		if f.bothServe {
+			p.awaitTwoOwners(g.lab, struck)
+		}
 	}
 	checkSpared := func() {
 		for group, p := range g.watched {
-			if f.stays || !f.hitsAll && before[group] != victim {
+			if f.stays || !f.hitsAll && !f.bothServe && before[group] != victim {
 				p.checkNoGap(g.lab, before[group], struck)
 			}
 		}
@@ -160,9 +164,9 @@ func (g *groupLab) endure(f groupFault, leads bool, sums map[string]*tally) {
 		}
 		_, overlap := movesOf(p.between(since, time.Now()))
 		if sums[group].overlap += overlap; sums[group].overlap > 0 {
-			g.t.Errorf("group %s had two owners after the fault at %s", group, struck.Format(time.StampMicro))
+			g.t.Errorf("group %s had two owners; the fault began at %s:\n%s", group, struck.Format(time.StampMicro), aroundMoves(p.between(time.Time{}, time.Now())))
 		}
-		if gaps, _ := movesOf(p.between(struck.Add(-stay), until)); len(gaps) > 0 {
+		if gaps, _ := movesOf(p.between(struck.Add(-stay), until)); len(gaps) > 0 && !f.bothServe {
 			sums[group].gaps = append(sums[group].gaps, slices.Max(gaps))
 		}
 		sums[group].runs++

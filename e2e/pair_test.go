@@ -119,13 +119,18 @@ func (p *pairLab) endure(f pairFault, lease time.Duration) {
 func (p *pairLab) awaitTwoOwners(since time.Time) {
 	p.t.Helper()
 	for _, probe := range p.probes() {
-		p.await(fmt.Sprintf("two owners of %s", probe.vip), func() error {
-			if _, overlap := movesOf(probe.between(since, time.Now())); overlap == 0 {
-				return fmt.Errorf("only %q", probe.owner())
-			}
-			return nil
-		})
+		probe.awaitTwoOwners(p.lab, since)
 	}
+}
+
+func (p *probe) awaitTwoOwners(l *lab, since time.Time) {
+	l.t.Helper()
+	l.await(fmt.Sprintf("two owners of %s", p.vip), func() error {
+		if _, overlap := movesOf(p.between(since, time.Now())); overlap == 0 {
+			return fmt.Errorf("only %q", p.owner())
+		}
+		return nil
+	})
 }
 
 // TestPairWithIPv6Only needs the gateway twice: as the only path, and as the witness that a director is not cut off.

@@ -381,3 +381,17 @@ func movesOf(accepts []acceptance) (gaps []time.Duration, overlap int) {
 	}
 	return gaps, overlap
 }
+
+// aroundMoves lists the requests next to the first changes of owner, so that a second owner can be compared with the logs.
+func aroundMoves(accepts []acceptance) string {
+	const near, most = 3, 40
+	slices.SortStableFunc(accepts, func(a, b acceptance) int { return a.sent.Compare(b.sent) })
+	var lines []string
+	for i, a := range accepts {
+		others := slices.ContainsFunc(accepts[max(i-near, 0):min(i+near+1, len(accepts))], func(b acceptance) bool { return b.director != a.director })
+		if others && len(lines) < most {
+			lines = append(lines, fmt.Sprintf("sent at %s, answered by %s after %v", a.sent.Format(time.StampMicro), a.director, a.answered.Sub(a.sent)))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
