@@ -1,12 +1,14 @@
 package e2e_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -54,7 +56,17 @@ func (s *oracleSide) startAgents() {
 			s.command("prefer " + h.name + " " + m[1])
 		}
 	}
-	s.command("status --check")
+	for _, h := range s.hosts { // status --check would fail, because the table lacks the groups of the hooks
+		s.await("two eligible directors on "+h.name, func() error {
+			out, _ := h.try(`"$IPVS_HA_BIN" status -o json 2>/dev/null`)
+			var status api.Status
+			err := json.Unmarshal([]byte(out), &status)
+			if err != nil || len(status.Nodes) != 2 || !status.Nodes[0].Eligible || !status.Nodes[1].Eligible {
+				return fmt.Errorf("%v: %s", err, out)
+			}
+			return nil
+		})
+	}
 }
 
 // command runs ipvs-ha on lb1 until it succeeds.
@@ -80,6 +92,7 @@ func (o *groupsOracle) start() {
 	o.startKeepalived()
 	o.agents.startAgents()
 	o.agents.command("apply --yes -f /run/table.yaml")
+	o.agents.command("status --check")
 }
 
 // placed returns an error unless each of apartVIPs is only on the host with its index in owners.
@@ -137,7 +150,13 @@ ip addr flush dev eth0 to 10.9.0.96/29; rm -f /run/*.pid /run/*.state`)
 func (o *groupsOracle) boot(i int) {
 	o.t.Helper()
 	o.lost[i] = false
-	o.on(i, "ip link set eth0 up")
+	o.on(i, `id=$(mktemp /run/boot.XXXXXX); cat /proc/sys/kernel/random/uuid >$id
+mount --bind $id /proc/sys/kernel/random/boot_id && ip link set eth0 up`) // within one boot, the agent does not repeat a hook
+	o.startOn(i)
+}
+
+func (o *groupsOracle) startOn(i int) {
+	o.t.Helper()
 	o.keepalived.hosts[i].startKeepalived()
 	o.agents.hosts[i].startAgent()
 }
@@ -163,6 +182,12 @@ func TestOracleGroupsActiveActive(t *testing.T) {
 		o.boot(i)
 		o.agree(fmt.Sprint("the return of lb", i+1), 0, 1)
 	}
+	for _, h := range o.both(0) {
+		h.stop()
+	}
+	o.agree("the stop of lb1", 1, 1)
+	o.startOn(0)
+	o.agree("the start of lb1", 0, 1)
 }
 
 func TestOracleGroupsForEachService(t *testing.T) {
