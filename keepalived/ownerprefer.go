@@ -15,8 +15,7 @@ const groupFailback = 30 * time.Second
 
 // prefer sets the directors that g prefers, and its failback.
 func (c *converter) prefer(g *ipvs.Group, s share, strict bool) {
-	instances := instancesOf(s)
-	first, wanted := instances[0], s[0].side
+	first, wanted := s[0].lead, s[0].side
 	if slices.ContainsFunc(s, func(u *unit) bool { return u.side != wanted }) {
 		wanted = anyHost
 	}
@@ -40,7 +39,7 @@ func (c *converter) prefer(g *ipvs.Group, s share, strict bool) {
 	} else if len(g.Prefer) > 0 {
 		c.notes.add(Todo, c.router.instances[0].Line, "", "prefer in the table has the addresses of the keepalived hosts. If the directors get other cluster addresses, write those, or their names")
 	}
-	c.failBack(g, instances, strict)
+	c.failBack(g, instancesOf(s), strict)
 }
 
 // failBack sets the failback of g. It takes nopreempt and preempt_delay as they are written, even where this host ignores them

@@ -18,7 +18,7 @@ func byName(a, b *unit) int {
 	if order := strings.Compare(a.name, b.name); order != 0 {
 		return order
 	}
-	return strings.Compare(a.instances[0].Arg(1), b.instances[0].Arg(1)) // a sync group may have the name of an instance
+	return strings.Compare(a.lead.Arg(1), b.lead.Arg(1)) // a sync group may have the name of an instance
 }
 
 // owners decides which VIPs have one owner, and converts the priorities. If some units move apart, each becomes a group.
@@ -46,6 +46,7 @@ func (c *converter) owners(root *statement) {
 	if len(shares) > 0 {
 		c.noteGroups(shares)
 		c.noteDetours()
+		c.noteMarks()
 		c.noteCheckSources()
 	}
 	c.noteRepeats()
@@ -141,6 +142,15 @@ func (c *converter) noteGroups(shares []share) {
 	c.notes.add(Differs, at, "", "the instances move apart, so the table has a group with one owner for %s; see docs/groups.md. Take the table and all configurations from files whose imports have the same groups", some(names))
 	if slices.ContainsFunc(c.router.tracked, func(use trackUse) bool { return use.linkOf == nil && use.by.group != "" }) {
 		c.notes.add(Differs, at, "", "if a tracked object fails on all directors, one of them still has the group. Where only a host that passes may have the address, as with the writer of a database, add primary: true to the entry in track")
+	}
+}
+
+// noteMarks notes the persistent fwmark services, because the file does not say which addresses have their marks.
+func (c *converter) noteMarks() {
+	for _, s := range c.doc.Services {
+		if s.Key.FWMark != 0 && s.Persistence.Timeout != 0 {
+			c.notes.add(Todo, c.places[s.Key], "virtual_server", "check that the firewall gives this mark to the addresses of only one group; otherwise two owners may send a client to different servers")
+		}
 	}
 }
 

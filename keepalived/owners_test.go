@@ -84,6 +84,7 @@ func TestBothHostsGetTheSameGroups(t *testing.T) {
 	const (
 		high, low = "state MASTER;priority 150", "state BACKUP;priority 100"
 		a, b, c   = "A 10.9.0.7 ", "|B 10.9.0.8 ", "|C 10.9.0.9 "
+		syncs     = "|vrrp_sync_group G {;group {;A;A6;};}|vrrp_sync_group H {;group {;B;B6;};}"
 	)
 	long := strings.Repeat("x", ipvs.MaxName)
 	for name, test := range map[string]struct{ first, second, want, loss string }{ // without second, the files are alike
@@ -98,6 +99,14 @@ func TestBothHostsGetTheSameGroups(t *testing.T) {
 		"the same script":  {a + "w" + b + "w", "", "7 8", ""},
 		"two families":     {a + "priority 90|B fd00::8", "", "7 fd00::8", ""},
 		"sync group":       {a + "w" + b + "r" + c + "|vrrp_sync_group G {;group {;A;B;};}", "", "c[9] g[7 8]", ""},
+		"two families in each sync group": {
+			a + "priority 150|A6 fd00::7 priority 150|B6 fd00::8" + b + syncs, a + "|A6 fd00::7|B6 fd00::8 priority 150" + b + "priority 150" + syncs,
+			"g[7 fd00::7][11 12]30s h[8 fd00::8][12 11]30s", "",
+		},
+		"one MASTER in a sync group": {
+			a + high + "|A6 fd00::7" + b + "|B6 fd00::8" + syncs, a + "|A6 fd00::7" + b + high + "|B6 fd00::8" + syncs,
+			"g[7 fd00::7][11 12]30s h[8 fd00::8][12 11]30s", "",
+		},
 		"names": {
 			"default 10.9.0.1 w|anycast 10.9.0.2|VI_1 10.9.0.3|vi_1 10.9.0.4|Wéb/1 10.9.0.5|% 10.9.0.6|" + long + "a 10.9.0.7|" + long + "b 10.9.0.8", "",
 			"anycast-2[2] default-2[1] group[6] vi_1[3] vi_1-2[4] w-b-1[5] " + long[2:] + "-2[8] " + long + "[7]", "",
@@ -184,8 +193,9 @@ func TestGroupsLeaveNoRoomForAnycast(t *testing.T) {
 
 func TestNotesOfGroups(t *testing.T) {
 	for instances, want := range map[string]string{
-		"A 10.9.0.7 w|B 10.9.0.8|" + natService("10.9.0.7", "10.8.0.21"): "check that it is in the same group",
-		"A 10.9.0.7 w;preempt_delay 9|B 10.9.0.8":                        "add prefer: [THAT-HOST] and failback: 9s",
+		"A 10.9.0.7 w|B 10.9.0.8|" + natService("10.9.0.7", "10.8.0.21"):                                                                            "check that it is in the same group",
+		"A 10.9.0.7 w|B 10.9.0.8|virtual_server fwmark 1 {;lb_kind DR;persistence_timeout 60;real_server 10.9.0.21 80 {;};}":                        "addresses of only one group",
+		"A 10.9.0.7 w;preempt_delay 9|B 10.9.0.8":                                                                                                   "add prefer: [THAT-HOST] and failback: 9s",
 		"A 10.9.0.7 w|B 10.9.0.8|virtual_server 10.9.0.7 80 {;protocol TCP;lb_kind DR;real_server 10.9.0.21 80 {;TCP_CHECK {;bindto 10.9.0.8;};};}": "checks are sent from 10.9.0.8",
 	} {
 		if im := convert(t, twoScripts+strings.Join(blocksOf(instances, ""), ""), nil); !noted(im, keepalived.Todo, want) {

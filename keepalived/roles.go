@@ -11,11 +11,21 @@ import (
 
 // unit is what moves as a whole in keepalived: a sync group, or an instance outside of one.
 type unit struct {
-	instances []*instance // in the order of the file; the first speaks for all
+	instances []*instance // in the order of the file
+	lead      *instance   // see leadOf
 	name      string
 	tracked   []string // scripts, processes and files, with their options
 	side      side
 	group     string // of the table; empty: the default group
+}
+
+// leadOf returns the instance whose state and priority count for a unit. The order of the blocks does not matter,
+// and units that have both families are compared in the same one.
+func leadOf(instances []*instance) *instance {
+	rank := func(i *instance) int { return points(2, i.master) + points(1, i.family == ipvs.IPv4) }
+	return slices.MaxFunc(instances, func(a, b *instance) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.priority, b.priority), strings.Compare(b.Arg(1), a.Arg(1)))
+	})
 }
 
 // A side says which host a unit prefers.
@@ -60,7 +70,7 @@ func (c *converter) readUnits(root *statement) {
 	}
 	for _, u := range r.units {
 		slices.Sort(u.tracked)
-		u.tracked = slices.Compact(u.tracked)
+		u.tracked, u.lead = slices.Compact(u.tracked), leadOf(u.instances)
 	}
 	takeSides(r.units)
 	r.apart = moveApart(r.units)
@@ -85,12 +95,12 @@ func takeSides(units []*unit) {
 	// Two families need two instances even if they belong together, so between them only the state is a sign.
 	low, high, states := map[ipvs.Family]int64{}, map[ipvs.Family]int64{}, map[bool]bool{}
 	for _, u := range units {
-		i := u.instances[0]
+		i := u.lead
 		low[i.family], high[i.family] = min(cmp.Or(low[i.family], i.priority), i.priority), max(high[i.family], i.priority)
 		states[i.master] = true
 	}
 	for _, u := range units {
-		switch i := u.instances[0]; {
+		switch i := u.lead; {
 		case len(states) == 1:
 			u.side = side(cmp.Compare(2*i.priority, low[i.family]+high[i.family]))
 		case i.master:
