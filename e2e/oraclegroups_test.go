@@ -211,7 +211,8 @@ func TestOracleGroupsForEachService(t *testing.T) {
 	}
 }
 
-// TestOracleGroupsTakeover replaces an active/active pair on its own hosts, in the order of docs/migration.md.
+// TestOracleGroupsTakeover replaces an active/active pair on its own hosts, in the order of docs/migration.md,
+// and then frees the VIPs for the way back.
 func TestOracleGroupsTakeover(t *testing.T) {
 	alongside(t)
 	o := newGroupsOracle(t, hereFirst, thereFirst)
@@ -236,4 +237,8 @@ func TestOracleGroupsTakeover(t *testing.T) {
 	}
 	k.hosts[0].sh("kill $(cat /run/old.pid)")
 	k.await("a VIP on each director", func() error { return k.placed(0, 1) })
+
+	k.hosts[0].write("/run/empty.yaml", "sync: {enabled: false}\nservices: []\n")
+	k.command("apply --yes --allow-deletes 1000 -f /run/empty.yaml")
+	k.await("hosts without VIPs", func() error { return k.placed(-1, -1) })
 }
