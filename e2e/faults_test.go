@@ -21,6 +21,7 @@ type fault struct {
 	apart  bool          // takes so long that the campaign runs it in a separate lab, in parallel
 
 	hitsAll bool // the owners of other groups may lose them too
+	hitsNFT bool // removes the nftables fence of the other directors, which interrupts their groups
 	disk    bool // needs ownDisk
 }
 
@@ -48,7 +49,7 @@ var faults = []fault{
 	{name: "the clock is set forward 1 h", strike: clockStep(time.Hour), lasts: time.Second, stays: true, shared: true},
 	{name: "the clock is set back 1 h", strike: clockStep(-time.Hour), lasts: time.Second, stays: true, shared: true},
 	{name: "its ruleset flushed, then cut off", strike: both(flushedOwner, cutFromAll(true, true)), moves: true, long: true},
-	{name: "standby rulesets flushed, then cut off", strike: both(flushedStandbys, cutFromAll(true, true)), moves: true},
+	{name: "standby rulesets flushed, then cut off", strike: both(flushedStandbys, cutFromAll(true, true)), moves: true, hitsNFT: true},
 	{name: "a session with a container, kill -9", strike: published(killed), moves: true, lasts: 6 * time.Second, long: true}, // outlasts the address
 	{name: "a session with a container, cut off", strike: published(cutFromAll(true, true)), moves: true, lasts: time.Second},
 	{name: "kill -9, then its ruleset flushed", strike: flushedAfterDeath, moves: true, lasts: time.Second, only: "bpf"},

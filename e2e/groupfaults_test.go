@@ -33,6 +33,7 @@ type groupFault struct {
 func groupFaults(fence string) (all []groupFault) {
 	lost := fault{name: ownerLost.name, strike: powerCut, moves: true}
 	for _, f := range append(faultsOf(fence, func(f fault) bool { return !f.shared && !f.alone }), lost) {
+		f.hitsAll = f.hitsAll || f.hitsNFT && fence == "nft"
 		all = append(all, groupFault{fault: f, formation: threeNodes, inject: func(g *groupLab, a, _ *node) func() { return f.strike(g.lab, a) }})
 	}
 	for _, f := range pairFaults {
