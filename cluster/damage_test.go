@@ -374,11 +374,8 @@ func TestForeignSnapshot(t *testing.T) {
 	cfg := b.config(1, 1)
 	r := b.run(cfg)
 	formed(t, r)
-	// raft takes no snapshot while its last entry is a configuration, and a new leader may still append one.
-	eventually(t, "a snapshot", func() bool {
-		insist(t, r, "x")
-		return r.raft.Load().Snapshot().Error() == nil
-	}, r)
+	insist(t, r, "x")
+	takeSnapshot(t, r)
 	r.stop()
 	cfg.FSM, cfg.Applied = newerFSM{&list{}}, func() uint64 { return 0 }
 	n, err := New(cfg)
