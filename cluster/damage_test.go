@@ -79,9 +79,7 @@ func TestDamagedDirectory(t *testing.T) {
 	formed(t, second)
 	for i := range 20 {
 		if i == 15 {
-			if err := second.raft.Load().Snapshot().Error(); err != nil {
-				t.Fatal(err)
-			}
+			takeSnapshot(t, second)
 		}
 		insist(t, second, fmt.Sprint(i))
 	}

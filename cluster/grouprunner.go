@@ -42,9 +42,13 @@ type groupView struct {
 
 func newGroupRunner(l *leaseRunner, notBefore time.Duration) *groupRunner {
 	g := &groupRunner{leaseRunner: l, owners: notify.NewPing(), links: map[string]*groupLink{}}
+	var displacedUntil time.Duration
+	if l.copies.displaced() {
+		displacedUntil = l.cfg.Now() + hostPatience
+	}
 	g.leases = grouplease.New(grouplease.Config{
 		ID: l.id, Run: rand.Uint64(), Timing: l.cfg.Profile, Witness: l.cfg.Witness, NotBefore: notBefore, Note: l.identity.Get().GroupNote,
-		Now: l.now, Raft: leaseRaft{l.raft}, Node: g, Longest: l.raft.longestLease,
+		Now: l.now, Raft: leaseRaft{l.raft}, Node: g, Longest: l.raft.longestLease, DisplacedUntil: displacedUntil,
 	})
 	return g
 }

@@ -131,6 +131,9 @@ func (m *Machine) compose() Ask {
 			a.Moves = append(a.Moves, g.move)
 		}
 	}
+	if m.now < m.cfg.DisplacedUntil && m.applies(OwnFence) {
+		a.Shut = 0
+	}
 	m.words = a.Words
 	return a
 }

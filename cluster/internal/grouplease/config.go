@@ -55,12 +55,15 @@ type Config struct {
 	Timing    timing.Profile
 	Witness   bool
 	NotBefore time.Duration
-	Note      Note // the last one that an earlier run has stored
-	Now       func() time.Duration
-	Raft      Raft
-	Node      Node
-	Longest   func() time.Duration
-	Without   leasing.Rule // set by tests only
+	// DisplacedUntil: the data directory may be a copy. Until then this process says nothing about the fences of earlier
+	// ones, which may be on another host.
+	DisplacedUntil time.Duration
+	Note           Note // the last one that an earlier run has stored
+	Now            func() time.Duration
+	Raft           Raft
+	Node           Node
+	Longest        func() time.Duration
+	Without        leasing.Rule // set by tests only
 }
 
 // A Group is what a director knows about one group with one owner.

@@ -14,6 +14,7 @@ const (
 	ShutFirst    leasing.Rule = "a director wants a slot until its fence is shut"
 	NeedEcho     leasing.Rule = "only an ask that repeats the token ends an earlier promise"
 	NeedShut     leasing.Rule = "an earlier promise ends only when the fence of its process is shut"
+	OwnFence     leasing.Rule = "a copy of a director does not speak for the original's fence"
 	ObeyNote     leasing.Rule = "a long promise needs its director in the note on disk"
 	PauseChanges leasing.Rule = "the voters do not change twice within a lease"
 

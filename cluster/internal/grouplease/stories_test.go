@@ -351,6 +351,21 @@ var stories = []story{
 
 // traps are schedules that chance finds too rarely. Each has two owners without its rule.
 var traps = []story{
+	{"a copy while the original is cut off", three, OwnFence, func(w *world, d1, _, _ *host) {
+		w.strain()
+		original := d1.open[1]
+		d1.powerOff() // for the others, the copy takes its place
+		d1.copied = true
+		d1.start()
+		for ; w.now < original; w.run(ms) {
+			if h := w.owner(1); h != nil {
+				w.fail("two owners of slot 1: the original and %s", h.id)
+			}
+		}
+		if w.run(second); w.owner(1) == nil {
+			w.fail("slot 1 is not served after the original's lease")
+		}
+	}},
 	{"answers from before a reboot", three, OwnAnswers, func(w *world, d1, d2, d3 *host) {
 		w.run(10 * second)
 		old := map[string]Answer{"d2": d2.machine.director("d1").answer, "d3": d3.machine.director("d1").answer}

@@ -156,6 +156,7 @@ type host struct {
 	id      string
 	profile timing.Profile
 	witness bool
+	copied  bool // its next process runs on a copy of the data directory
 	fitness [slots]lease.Fitness
 	rank    [slots]int
 	rate    float64       // of its clock
@@ -243,6 +244,9 @@ func (h *host) start() {
 		ID: h.id, Run: w.rng.Uint64(), Timing: h.profile, Witness: h.witness, NotBefore: h.clock() + wait, Note: h.note,
 		Now: h.clock, Raft: h, Node: h, Longest: h.longest, Without: w.without,
 	})
+	if h.copied {
+		h.machine.cfg.DisplacedUntil = h.clock() + time.Minute
+	}
 	h.process = process{}
 	h.do(h.follow)
 	if h.pair != nil {
