@@ -144,7 +144,7 @@ func routeGroup(r *run, v *view) {
 	working := 0
 	for _, h := range hops {
 		r.must(r.client.RouteReplace(&netlink.Route{Dst: r.prefix(groupVIP + "/32"), Gw: net.ParseIP(frontAddress(h.number))}))
-		if r.visit(groupVIP) == h.name {
+		if r.visit(groupVIP) == h.name && (r.primary == nil || r.primary == h) { // a replica is of no use to the client
 			working++
 		}
 	}

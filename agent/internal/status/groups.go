@@ -85,8 +85,8 @@ func (r *review) announced() string {
 			if len(s.Unknown) > 0 {
 				f.Message = "no reachable director serves it, so routers may use the reserves (" + r.reasons(s) + ")"
 			}
-			if r.table.services == 0 && r.deadOnAll(s.Name, s.Reserve) {
-				r.loseGroup(&f, s, "the program is dead on every director that announces it ("+r.reasons(s)+")")
+			if why := r.uselessReserves(s); r.table.services == 0 && why != "" {
+				r.loseGroup(&f, s, why+" ("+r.reasons(s)+")")
 			}
 		default:
 			f = reply.Fault(fault.GroupWithdrawn, "no director announces it ("+r.reasons(s)+")")
@@ -111,11 +111,19 @@ func (r *review) loseGroup(f *api.Fault, s api.GroupSummary, reason string) {
 	r.lostGroups++
 }
 
-// deadOnAll reports whether the tracked program of a group is dead on each of these directors.
-func (v view) deadOnAll(group string, names []string) bool {
-	return !slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool {
-		return slices.Contains(names, n.Name) && v.deadProgram(n.For(group)) == nil
-	})
+// uselessReserves says why no reserve of a group can serve its clients, or returns "".
+func (v view) uselessReserves(s api.GroupSummary) string {
+	why := "the program is dead on every director that announces it"
+	for _, n := range v.nodes {
+		switch own := n.For(s.Name); {
+		case !slices.Contains(s.Reserve, n.Name):
+		case slices.ContainsFunc(own.Track, func(t api.Tracked) bool { return t.Primary && t.State == api.TrackedFailing }):
+			why = "no director that announces it is a working primary"
+		case v.deadProgram(own) == nil:
+			return ""
+		}
+	}
+	return why
 }
 
 // unannounced returns an address of a group that every director says it cannot announce, if there is one.

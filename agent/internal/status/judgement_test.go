@@ -218,6 +218,9 @@ func TestJudgement(t *testing.T) {
 		{"one announces", anycast(serving, reserve, reserve), "ok full; yes yes yes yes", "lb: d1 serves group edge"},
 		{"only reserves", anycast(reserve, reserve, reserve), "attention degraded; no no yes yes", "lb: only reserves carry group edge"},
 		{"reserves with a dead program", anycast(reserve, reserve, reserve).with(dead, "d1", "d2", "d3"), "outage none; no no yes no", "lb: NOBODY SERVES group edge: the program is dead on every director"},
+		{"reserves that are replicas", anycast(api.GroupWithdrawn, reserve, reserve).with(passing, "d2", "d3").with(func(n *api.NodeStatus) {
+			n.Track = append(n.Track, api.Tracked{Kind: "file", Primary: true, State: api.TrackedFailing})
+		}, "d2", "d3"), "outage none; no no yes yes", "lb: NOBODY SERVES group edge: no director that announces it is a working primary"},
 		{"nobody announces", anycast(api.GroupWithdrawn, api.GroupWithdrawn, api.GroupWithdrawn), "outage none; no no yes yes", "lb: NOBODY SERVES group edge: no director announces it"},
 		{"one serves a part", anycast(serving, serving, serving).with(partly, "d1"), "ok full; yes yes yes yes", "lb: 3 of 3 directors"},
 		{"each serves a part", anycast(serving, serving, serving).with(partly, "d1", "d2", "d3"), "attention degraded; no yes yes yes", "lb: 3 of 3 directors serve group edge; 1 fault"},
