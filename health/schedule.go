@@ -48,19 +48,27 @@ type load struct {
 	starts  int
 	late    int // of starts
 	missed  int // rounds without a start
+
+	last    time.Duration // the newest start
+	resumed time.Duration // the end of the last stall
 }
 
 const (
 	loadWindow = 5 * time.Second
 	maxStretch = 100
+	// A process that starts no probe for this long, although one is due, has stalled.
+	minStall = 250 * time.Millisecond
 )
 
 // started counts a start of a probe with this period, given the time it was due.
 func (l *load) started(due, now, period time.Duration) {
-	l.starts++
+	if now-max(due, l.last) >= minStall {
+		l.resumed = now
+	}
+	l.starts, l.last = l.starts+1, now
 	if now-due > lateStart {
 		l.late++
-		l.missed += int((now - due) / period)
+		l.missed += int((now - max(due, l.resumed)) / period) // the rounds of a stall say nothing about the host's capacity
 	}
 	if now-l.since < loadWindow {
 		return

@@ -72,6 +72,12 @@ func TestStretch(t *testing.T) {
 	if s := run(100, 1000, 300*time.Millisecond); s != 1 {
 		t.Errorf("with as many starts as wanted, all of them late, the stretch is %v", s)
 	}
+	for _, pause := range []time.Duration{2 * time.Second, time.Minute} {
+		now += pause
+		if s := run(1, 1000, 0); s != 1 {
+			t.Errorf("after a stall of %s, the stretch is %v", pause, s)
+		}
+	}
 	if s := run(20, 40, 0); s < 2.3 || s > 3.5 {
 		t.Errorf("with 40 %% of the wanted starts, the stretch is %v", s)
 	}
