@@ -54,6 +54,8 @@ func TestEachGroupHasItsOwnHooks(t *testing.T) {
 		h.expect("the default group, and an anycast group", "active 1")
 		h.move(events.Serving, "2", "a")
 		h.expect("one group", "active 2 a")
+		h.move("transferred", "an operator", "a")
+		h.expect("the record of a command changes no role")
 		h.kill()
 		h.start()
 		h.expectAll("after a crash", "standby start", "standby start a")

@@ -29,7 +29,7 @@ func (r *roles) advance(log *events.Log, group string) (newest api.Event, found 
 			r.stop = e
 		case e.Kind == events.Active || e.Kind == events.Standby:
 			groups = []string{slot.DefaultName}
-		case e.OneOwner:
+		case e.OneOwner && (e.Kind == events.Serving || e.Kind == events.Withdrawn):
 			groups = e.Groups
 		}
 		for _, name := range groups {
