@@ -89,6 +89,8 @@ func (f *follower) announce(state cluster.State) (serves, warm bool) {
 		return false, warm
 	}
 	o := f.offer(inTouch, cold)
+	// A leader that leaves the VIPs to a director outside its cluster is not the active one.
+	o.active = o.active && !slices.ContainsFunc(state.Pair.Others, func(other cluster.OtherDirector) bool { return other.Yields })
 	wishes, handover, due := o.wishes(groups, f.group.handover, boottime.Now())
 	if f.group.handover = handover; due != 0 {
 		time.AfterFunc(due, f.wake.Tell)
