@@ -85,6 +85,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	}
 	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "track")})
 	b.attacher = attach.New(cfg, b.path, current, log.With("part", "attach"))
+	b.attacher.State = node.State
 	b.sweeper = staleconns.New(staleconns.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
 		Members: func() []cluster.Member { return node.State().Members }, Table: func() ipvs.Table { return r.State().Table() },

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/health/command"
@@ -54,6 +55,9 @@ type Attacher struct {
 	log     *slog.Logger
 	checker checker
 	report  atomic.Pointer[report]
+
+	// State returns the cluster's. It may be nil, and must not change after Run has begun.
+	State func() cluster.State
 }
 
 // A report is what Run has concluded from a status of the host.
@@ -121,6 +125,7 @@ func (a *Attacher) Run(ctx context.Context) error {
 		changed, roles := a.host.Changed(), a.role.Changed()
 		s, current, now := a.host.Status(), a.role.Get(), time.Now()
 		r.set(now, claims(current, s), current.Term)
+		r.cutOff = slices.ContainsFunc(r.list, func(v *address) bool { return v.taken }) && a.State != nil && cutOff(a.State())
 		for j, kill := range running {
 			if !r.wants(j) {
 				kill()
@@ -152,6 +157,11 @@ func (a *Attacher) Run(ctx context.Context) error {
 	}
 }
 
+// cutOff reports whether this half of a pair has lost both its peer and a gateway.
+func cutOff(s cluster.State) bool {
+	return s.Pair.Peer != "" && !s.Pair.HearsPeer && slices.ContainsFunc(s.Isolated, func(i cluster.Isolation) bool { return i.NoGateway })
+}
+
 // claims returns the VIPs of the table. One that the host refuses, as outside vip.allow, is not owned: the table
 // must not make the provider take an address from another machine.
 func claims(r role.Role, s vip.Status) (list []claim) {
@@ -177,7 +187,7 @@ func (a *Attacher) finish(r *rules, res result) {
 	case state.attached && !before.attached:
 		a.log.Info("the provider has attached the VIP", "vip", res.vip, "took", now.Sub(before.since).Round(time.Millisecond))
 	case before.attached && !state.attached:
-		a.log.Warn("the provider has moved the VIP away; attaching it again", "vip", res.vip)
+		a.log.Warn("the provider has moved the VIP away; attaching it again, unless this host has lost its network", "vip", res.vip)
 	case res.problem != "" && res.problem != before.problem && res.problem != before.refusal:
 		a.log.Warn("a command for the provider failed", "vip", res.vip, "error", res.problem)
 	}

@@ -78,6 +78,7 @@ type address struct {
 	due  time.Time
 
 	attached  bool      // owned, and the last clear answer since then is here
+	taken     bool      // owned, and the provider has moved it away since it was attached
 	hereAt    time.Time // when it was last taken to be here; zero: the provider has denied it since, or it is long ago
 	answer    answer    // the last one since owned changed
 	unknowns  int       // in a row
@@ -107,6 +108,9 @@ type rules struct {
 	// failed has the VIPs whose last attempt has failed, or is failing. A standby cannot try run, so neither time nor
 	// verify ends that: only the arrival of the address does.
 	failed map[netip.Addr]bool
+	// cutOff means that the other half of a pair may serve too, and that clients cannot reach this one. It then takes no
+	// address back.
+	cutOff bool
 }
 
 // newRules returns the rules of a director whose last attempts have failed for the given VIPs.
@@ -190,7 +194,7 @@ func (r *rules) step(now time.Time) (start []job) {
 		}
 		if a.job != 0 {
 			free--
-		} else if !now.Before(a.due) {
+		} else if !now.Before(a.due) && !(a.taken && r.cutOff) {
 			ready = append(ready, a)
 		}
 	}
@@ -262,11 +266,11 @@ func (r *rules) finish(now time.Time, res result) {
 		}
 		a.due = now.Add(a.standbyPause(now))
 	case a.attached && a.answer == elsewhere:
-		a.attached, a.since, a.next, a.due = false, now, run, now
+		a.attached, a.taken, a.since, a.next, a.due = false, true, now, run, now
 	case a.attached:
 		a.due = now.Add(a.watchPause(now))
 	case a.answer == here:
-		a.attached, a.since, a.attempt, a.failedAt = true, now, attempt{}, time.Time{}
+		a.attached, a.taken, a.since, a.attempt, a.failedAt = true, false, now, attempt{}, time.Time{}
 		delete(r.failed, a.vip)
 		a.due = now.Add(watchInterval)
 	default:

@@ -207,6 +207,24 @@ func TestLateRequestIsRepaired(t *testing.T) {
 	}
 }
 
+func TestAHalfWithoutANetworkTakesNothingBack(t *testing.T) {
+	w := newWorld(t, vip1)
+	w.rules.cutOff = true
+	w.own(true)
+	if w.pass(time.Second); !w.here[vip1] {
+		t.Fatal("it makes no first attempt, although its peer may be dead")
+	}
+	w.here[vip1] = false
+	if w.pass(2 * timeout); w.here[vip1] {
+		t.Fatal("it takes the address from its peer")
+	}
+	w.want(fault.Attaching)
+	w.rules.cutOff = false
+	if w.pass(time.Second); !w.here[vip1] {
+		t.Error("it does not attach the address when its network is back")
+	}
+}
+
 // Both halves of a pair may have served, and attached, before they elect a leader again.
 func TestNewTermVerifiesAtOnce(t *testing.T) {
 	w := newOwner(t, vip1)
