@@ -142,7 +142,7 @@ func (s Status) activeHeadline() string {
 	switch {
 	case s.Serving == nil:
 		return "NOBODY SERVES"
-	case s.Services+s.VIPCount == 0:
+	case s.Services+s.VIPCount+len(s.Groups) == 0:
 		return fmt.Sprintf("nothing to serve: the table is empty; %s is ready", s.Serving.Node)
 	case s.Serving.Alone:
 		return fmt.Sprintf("%s serves alone: %s", s.Serving.Node, s.Serving.Cause)

@@ -80,6 +80,9 @@ func (r *review) announced() string {
 				f.Address = a
 				raise(&f, nobodyServes+" "+a.String(), "no director can announce it ("+r.reasons(s)+")")
 			}
+		case s.ServeOne && r.rivalServing() != nil:
+			f = reply.Fault(fault.GroupWithdrawn, "no member serves it, because "+r.node+" leaves it to "+r.rivalServing().Node)
+			f.Severity = api.Attention
 		case len(s.Reserve) > 0:
 			f = reply.Fault(fault.GroupInReserve, "no director serves it, so routers use the reserves ("+r.reasons(s)+")")
 			if len(s.Unknown) > 0 {
