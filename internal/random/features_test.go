@@ -148,7 +148,9 @@ func routeGroup(r *run, v *view) {
 			working++
 		}
 	}
-	if v.partial = working < len(hops); working == 0 {
+	// No member can tell a host whose agent is stopped, and whose reserve works, from one that is off.
+	unseen := !slices.ContainsFunc(hops, (*host).answers)
+	if v.partial = working < len(hops) || unseen; working == 0 {
 		v.dark = append(v.dark, groupVIP)
 	}
 }
