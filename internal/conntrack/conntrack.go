@@ -1,4 +1,5 @@
-// Package conntrack deletes entries of the kernel's connection tracking, without switching it on.
+// Package conntrack reads and writes entries of the kernel's connection tracking. Its functions do not switch that on;
+// a [Table], which keeps the translations of source NAT, does.
 package conntrack
 
 import (

@@ -13,6 +13,9 @@ import (
 type entry struct {
 	flow vlink.ConntrackFlow
 	tcp  vlink.ProtoInfoTCP
+
+	status uint32
+	zoned  bool // it is not in the default zone
 }
 
 // read replaces e, and reports whether the message names an entry. A request to delete any other would empty the table.
@@ -20,13 +23,19 @@ func (e *entry) read(message []byte) bool {
 	if len(message) < nl.SizeofNfgenmsg {
 		return false
 	}
-	e.flow = vlink.ConntrackFlow{FamilyType: message[0]}
+	*e = entry{flow: vlink.ConntrackFlow{FamilyType: message[0]}}
 	for kind, value := range attributes(message[nl.SizeofNfgenmsg:]) {
 		switch kind {
 		case nl.CTA_TUPLE_ORIG:
 			e.flow.Forward = readTuple(value)
 		case nl.CTA_TUPLE_REPLY:
 			e.flow.Reverse = readTuple(value)
+		case nl.CTA_STATUS:
+			e.status = number(value)
+		case nl.CTA_TIMEOUT:
+			e.flow.TimeOut = number(value)
+		case nl.CTA_ZONE:
+			e.zoned = true
 		case nl.CTA_PROTOINFO:
 			if state := find(find(value, nl.CTA_PROTOINFO_TCP), nl.CTA_PROTOINFO_TCP_STATE); len(state) == 1 {
 				e.tcp.State, e.flow.ProtoInfo = state[0], &e.tcp
@@ -54,6 +63,14 @@ func readTuple(tuple []byte) (t vlink.IPTuple) {
 		t.SrcPort, t.DstPort = binary.BigEndian.Uint16(from), binary.BigEndian.Uint16(to)
 	}
 	return t
+}
+
+// number returns the value of an attribute with 32 bits, or 0.
+func number(value []byte) uint32 {
+	if len(value) != 4 {
+		return 0
+	}
+	return binary.BigEndian.Uint32(value)
 }
 
 // find returns the value of an attribute, or nil.

@@ -1,0 +1,210 @@
+package conntrack
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	vlink "github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// isolated returns the Table of a new network namespace.
+func isolated(t *testing.T) *Table {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
+	testenv.Isolate(t)
+	return another(t)
+}
+
+func another(t *testing.T) *Table {
+	table, err := Open(0)
+	must(t, err)
+	t.Cleanup(func() { table.Close() })
+	return table
+}
+
+func all(t *testing.T, table *Table) (list []Translation) {
+	t.Helper()
+	must(t, table.Each(func(one Translation) error { list = append(list, one.Identity()); return nil }))
+	return list
+}
+
+func port(a netip.AddrPort, p int) netip.AddrPort { return netip.AddrPortFrom(a.Addr(), uint16(p)) }
+
+func TestKernelKeepsTranslations(t *testing.T) {
+	table := isolated(t)
+	for _, one := range samples() {
+		check := func(step string) {
+			t.Helper()
+			got, found, err := Lookup(one.Protocol, one.Client, one.Service)
+			if got.Timeout <= one.Timeout && got.Timeout+100 > one.Timeout {
+				got.Timeout = one.Timeout
+			}
+			if got != one || !found || err != nil {
+				t.Errorf("%s: %+v, want %+v: %v", step, got, one, err)
+			}
+		}
+		must(t, table.Put(one, false))
+		check("new")
+		if one.Timeout = 9000; one.Protocol == unix.IPPROTO_TCP {
+			one.State = 7
+		}
+		must(t, table.Put(one, false))
+		check("changed")
+		must(t, table.Assure(one))
+		one.Assured = false
+		must(t, table.Put(one, true))
+		one.Assured = true
+		check("assured")
+		other := one
+		other.Source = port(one.Source, 2001)
+		must(t, table.Remove(other))
+		check("after the removal of another")
+	}
+	if entries, limit, err := Count(); entries != 4 || limit < 1000 || err != nil || len(all(t, table)) != 4 {
+		t.Errorf("%d of %d entries: %v", entries, limit, err)
+	}
+	list := samples()
+	for range 2 {
+		must(t, table.Remove(list[0]))
+		must(t, Forget(list[1].Protocol, list[1].Client, list[1].Service))
+	}
+	deleted, err := DeleteTranslations(func(one Translation) bool { return one.Protocol == unix.IPPROTO_UDP })
+	if left := all(t, table); deleted != 1 || err != nil || !slices.Equal(left, []Translation{list[3].Identity()}) {
+		t.Errorf("deleted %d, and left %+v: %v", deleted, left, err)
+	}
+}
+
+func TestKernelReplacesTranslations(t *testing.T) {
+	table := isolated(t)
+	const established, closed = 3, 7
+	for _, c := range []struct {
+		old, new    uint8
+		force, wins bool
+	}{
+		{established, established, true, true},
+		{established, established, false, false},
+		{closed, established, false, true},
+		{closed, closed, false, false},
+	} {
+		one := samples()[1]
+		sameClient, samePort := one, one
+		sameClient.Source, sameClient.State = port(one.Source, 2001), c.old
+		samePort.Client, samePort.State = port(one.Client, 4001), c.old
+		one.State = c.new
+		for _, old := range []Translation{sameClient, samePort} {
+			must(t, table.Put(old, true))
+		}
+		must(t, table.Put(one, c.force))
+		if got := all(t, table); slices.Contains(got, one.Identity()) != c.wins || (len(got) == 1) != c.wins {
+			t.Errorf("%+v: %+v", c, got)
+		}
+		_, err := DeleteTranslations(func(Translation) bool { return true })
+		must(t, err)
+	}
+}
+
+// TestKernelIgnoresOtherEntries: a stray packet's entry makes way, and one of plain masq changes no port.
+func TestKernelIgnoresOtherEntries(t *testing.T) {
+	table, one := isolated(t), samples()[0]
+	tuple := func(from, to netip.AddrPort) vlink.IPTuple {
+		return vlink.IPTuple{Protocol: one.Protocol, SrcIP: from.Addr().AsSlice(), SrcPort: from.Port(), DstIP: to.Addr().AsSlice(), DstPort: to.Port()}
+	}
+	for _, flow := range []vlink.ConntrackFlow{
+		{Forward: tuple(one.Server, one.Source), Reverse: tuple(one.Source, one.Server)},
+		{Forward: tuple(one.Client, port(one.Service, 81)), Reverse: tuple(one.Server, one.Client)},
+	} {
+		flow.FamilyType, flow.TimeOut = unix.AF_INET, 600
+		must(t, vlink.ConntrackCreate(vlink.ConntrackTable, unix.AF_INET, &flow))
+	}
+	must(t, table.Put(one, false))
+	if entries, _, _ := table.Count(); entries != 2 || !slices.Equal(all(t, table), []Translation{one.Identity()}) {
+		t.Errorf("%d entries, and these translations: %+v", entries, all(t, table))
+	}
+}
+
+// TestKernelTranslatesWithCopies: a server's packet to the source reaches the client.
+func TestKernelTranslatesWithCopies(t *testing.T) {
+	table := isolated(t)
+	lo, err := vlink.LinkByName("lo")
+	must(t, err)
+	must(t, vlink.LinkSetUp(lo))
+	rules := &nftables.Conn{}
+	nat := rules.AddTable(&nftables.Table{Family: nftables.TableFamilyINet, Name: "test"})
+	chain := rules.AddChain(&nftables.Chain{Table: nat, Name: "nat", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource})
+	rules.AddRule(&nftables.Rule{Table: nat, Chain: chain, Exprs: []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeySTATE}}}) // switches conntrack on
+	must(t, rules.Flush())
+	for _, one := range []Translation{samples()[0], samples()[2]} {
+		var sockets []*net.UDPConn
+		for _, end := range []netip.AddrPort{one.Client, one.Server, one.Source} {
+			a := end.Addr()
+			must(t, vlink.RouteAdd(&vlink.Route{
+				LinkIndex: lo.Attrs().Index, Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: vlink.SCOPE_HOST,
+				Dst: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())},
+			}))
+			if a.Is6() {
+				must(t, vlink.AddrAdd(lo, &vlink.Addr{IPNet: vlink.NewIPNet(a.AsSlice()), Flags: unix.IFA_F_NODAD}))
+			}
+			socket, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(end))
+			must(t, err)
+			defer socket.Close()
+			sockets = append(sockets, socket)
+		}
+		must(t, table.Put(one, true))
+		_, err := sockets[1].WriteToUDPAddrPort([]byte("answer"), one.Source)
+		must(t, err)
+		must(t, sockets[0].SetReadDeadline(time.Now().Add(20*time.Second)))
+		if _, err := sockets[0].Read(make([]byte, 10)); err != nil {
+			t.Errorf("%s got no answer: %v", one.Client, err)
+		}
+	}
+}
+
+func TestKernelEvents(t *testing.T) {
+	table, other := isolated(t), another(t)
+	events, err := table.Listen()
+	must(t, err)
+	defer events.Close()
+	must(t, events.socket.SetReadDeadline(time.Now().Add(time.Minute)))
+	one := samples()[3]
+	must(t, table.Put(samples()[0], true)) // its own changes are no events
+	must(t, other.Put(one, true))
+	one.State = 7
+	must(t, other.Put(one, true))
+	must(t, other.Remove(one))
+	must(t, events.Mark(5))
+	must(t, other.Put(one, true))
+	room := make([]Event, 8)
+	b, err := events.Read(room)
+	if e := b.Events; err != nil || b.Mark != 5 || b.Lost || len(e) != 3 || e[2].Identity() != one.Identity() ||
+		!e[0].New || !e[0].Established() || e[1].New || e[1].Gone || !e[1].Closed() || !e[2].Gone || e[2].Timeout == 0 {
+		t.Fatalf("%+v: %v", b, err)
+	}
+
+	must(t, events.socket.SetReadBuffer(1))
+	for p := range 100 {
+		one.Client, one.Source = port(one.Client, 5000+p), port(one.Source, 5000+p)
+		must(t, other.Put(one, true))
+	}
+	for !b.Lost {
+		b, err = events.Read(room[:1:1])
+		must(t, err)
+	}
+	must(t, other.Remove(one))
+	if b, err = events.Read(room); err != nil || b.Lost || len(b.Events) != 1 || !b.Events[0].Gone {
+		t.Errorf("after the loss was reported: %+v: %v", b, err)
+	}
+}
