@@ -21,6 +21,23 @@ type ConnectionStatus struct {
 
 	Reader        string `json:"reader,omitempty"`         // of the connection table: "bpf" or "proc"; empty: an older release
 	ReaderProblem string `json:"reader_problem,omitempty"` // why the director cannot use "bpf", if it would need that for a large table or for marks
+
+	SNAT *SNATStatus `json:"snat,omitempty"` // nil: no service has source NAT, or the conntrack table has not been read
+}
+
+// SNATStatus says how near a director is to the limits of source NAT. It is measured every 2 to 30 s.
+type SNATStatus struct {
+	Translations int `json:"translations"` // conntrack entries of services with source NAT, closed connections included
+
+	// A source address has PortLimit ports for each protocol and port of each server. These describe the fullest such set.
+	Ports     int    `json:"ports"` // in use
+	PortLimit int    `json:"port_limit"`
+	Protocol  string `json:"protocol,omitempty"` // "tcp" or "udp"; empty, like Source and Server, if no port is in use
+	Source    string `json:"source,omitempty"`
+	Server    string `json:"server,omitempty"` // with its port
+
+	Entries    int `json:"entries"`     // of the whole conntrack table
+	EntryLimit int `json:"entry_limit"` // net.netfilter.nf_conntrack_max; 0: none
 }
 
 // A SyncPath is the way of a director's sync records to one other director.

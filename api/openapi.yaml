@@ -1395,6 +1395,20 @@ components:
         unlike: {type: integer, description: "Compared entries to which the kernel cannot give their original's service, forwarding method or server. It does not change known."}
         reader: {type: string, description: "bpf or proc: how the director reads its connection table. Missing for older releases."}
         reader_problem: {type: string, description: "Why the director cannot use bpf, if it would need that for a large table or for marks."}
+        snat: {$ref: "#/components/schemas/SNATStatus"}
+    SNATStatus:
+      type: object
+      description: How near a director is to the limits of source NAT. Missing if no service has snat.
+      required: [translations, ports, port_limit, entries, entry_limit]
+      properties:
+        translations: {type: integer, description: "Conntrack entries of services with snat, closed connections included."}
+        ports: {type: integer, description: "Ports in use for the fullest combination of protocol, source and server."}
+        port_limit: {type: integer, description: "Ports that each such combination has."}
+        protocol: {type: string, description: "tcp or udp. Missing, like source and server, if no port is in use."}
+        source: {type: string, description: "The address that the server sees."}
+        server: {type: string, description: "The server, with its port."}
+        entries: {type: integer, description: "Entries of the whole conntrack table."}
+        entry_limit: {type: integer, description: "The sysctl net.netfilter.nf_conntrack_max, or 0 for no limit."}
     SyncPath:
       type: object
       description: The way of a director's sync records to one other director.

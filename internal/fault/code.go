@@ -75,6 +75,13 @@ const (
 	ServicesDeleted    Code = "services-deleted"     // another program has deleted services lately, and the agent has restored them
 )
 
+// Faults in the translations of source NAT, from package agent.
+const (
+	SNATSync      Code = "snat-sync"      // translations cannot be sent, or a standby's kernel refuses them
+	SNATPorts     Code = "snat-ports"     // a source address has few ports left for a server
+	ConntrackFull Code = "conntrack-full" // the conntrack table has little room left
+)
+
 // Faults of the configuration file, from package agent.
 const (
 	ConfigInvalid   Code = "config-invalid"   // the file has a mistake, or a reload has refused it

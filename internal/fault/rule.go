@@ -165,6 +165,10 @@ var rules = map[Code]Rule{
 	KubeProxy:          {Severity: Attention, Hinders: true, Scope: OfServices},
 	ServicesDeleted:    {Severity: Note, Scope: OfServices},
 
+	SNATSync:      {Severity: Attention, Hinders: true, Scope: OfServices, Remedy: "repair that; the agent tries again"},
+	SNATPorts:     {Severity: Attention, Scope: OfServices, Remedy: "add servers, or give services that share this one different snat addresses"},
+	ConntrackFull: {Severity: Attention, Scope: OfServices, Remedy: "raise the sysctl net.netfilter.nf_conntrack_max on all directors"},
+
 	ConfigInvalid:   {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
 	CheckerCommands: {Severity: Attention},
 	ConfigChanged:   {Severity: Note, Remedy: "run there: " + reload},
