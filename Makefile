@@ -53,7 +53,7 @@ export IPVS_HA_DEBIAN = $(DEBIAN)
 
 .NOTPARALLEL:
 .PHONY: help build package demo demo-anycast test quick lint browser unit readers package-test install-test ansible-test native oracle-test
-.PHONY: kernel precompile precompile-race e2e anycast-test doctor-test linearizability linearizability-long apidiff compat upgrade-test
+.PHONY: kernel precompile precompile-race e2e anycast-test nat-test doctor-test linearizability linearizability-long apidiff compat upgrade-test
 .PHONY: random random-short random-ipvs steady simulation guest fmt licenses clean
 
 help: ## this list
@@ -153,7 +153,7 @@ oracle-test: ## every kind of track script, check and server script, and instanc
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
-kernel e2e anycast-test doctor-test upgrade-test: PACE = 1
+kernel e2e anycast-test nat-test doctor-test upgrade-test: PACE = 1
 # Only what this host cannot run: make kernel NEEDS='ipvs guest'. Only what depends on the kernel's version: make kernel QUICK=yes
 NEEDS = $(if $(QUICK),each-kernel)
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
@@ -176,6 +176,10 @@ e2e: build guest ## whole clusters with IPVS, in the guest
 anycast-test: build guest ## all tests of anycast in the guest, also those that make test leaves out
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ANYCAST=all $(call report,testname) \
 		e2e/guest/test --guest --timeout 1500 $(lab-files) $(routing-files) -- ./e2e '-test.run=$(or $(RUN),^TestAnycast)'
+
+nat-test: build guest ## all tests of source NAT and port lists in the guest, also those that make test leaves out
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_NAT=all $(call report,testname) \
+		e2e/guest/test --guest --timeout 1500 $(lab-files) -- ./e2e '-test.run=$(or $(RUN),^TestNAT)'
 
 doctor-test: build guest ## doctor with IPVS and tunnels, in the guest; make test runs its other cases
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_DOCTOR=all $(call report,testname) \
@@ -232,7 +236,7 @@ upgrade-test: build guest ## a rolling upgrade from the release FROM, under traf
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
 		e2e/guest/test --native --tmpfs --timeout 600 -- ./e2e '-test.run=TestUpgradeUnderOverload$$|TestAnycastUpgrade$$|TestGroupUpgrade$$'
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
-		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$|TestUpgradeGuessesMarks'
+		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$|TestUpgradeGuessesMarks|TestNATUpgrade'
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

@@ -1,0 +1,470 @@
+package e2e_test
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// TestNAT holds 240 flows with source NAT, two thirds of them to port lists, through a transfer, the transfer back
+// and a host loss.
+func TestNAT(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
+	s := newNATLab(t, threeNodes, "")
+	first := s.start(natTable)
+	held := s.openFlows(natHeld)
+	s.transfer(api.DefaultGroup, s.others(first)[0], held)
+	s.transfer(api.DefaultGroup, first, held)
+	s.lose(first, held)
+}
+
+// TestNATMoves does the same in each formation, with each fence, and with groups. It adds times of silence, and the
+// return of the lost director.
+func TestNATMoves(t *testing.T) {
+	onlyInNATTest(t)
+	const silence = 35 * time.Second // conntrack forgets a UDP flow after 30 s by default
+	for _, c := range []struct {
+		formation formation
+		fence     string
+		groups    bool
+	}{{threeNodes, "bpf", false}, {threeNodes, "nft", false}, {aPair, "bpf", false}, {aPair, "nft", false}, {threeNodes, "bpf", true}, {aPair, "nft", true}} {
+		name, table := fmt.Sprint(c.formation, " ", c.fence), natTable
+		if c.groups {
+			name, table = name+" groups", table+natGroups
+		}
+		t.Run(name, func(t *testing.T) {
+			s := newNATLab(t, c.formation, c.fence)
+			s.start(table)
+			if c.groups {
+				s.groups = []string{"a", "b"}
+				(&groupLab{lab: s.lab}).arrange("a", "b", false)
+			}
+			held := s.openFlows(natHeld)
+			time.Sleep(silence)
+			s.mustWork("silence", held)
+			for group, owner := range s.awaitOwners(s.groups...) {
+				s.transfer(group, s.others(owner)[0], held)
+				s.transfer(group, owner, held)
+			}
+			time.Sleep(silence) // the copies must last too
+			group := s.groups[0]
+			former := s.awaitOwners(s.groups...)[group]
+			boot := s.lose(former, held)
+			held = append(held, s.openFlows(48)...) // in a pair, through a lone director
+			boot()
+			s.transfer(group, former, held)
+		})
+	}
+}
+
+// TestNATJoin: a new director is not eligible before it has the translations of 50,000 flows, and then keeps them all.
+func TestNATJoin(t *testing.T) {
+	onlyInNATTest(t)
+	const flows = 50_000
+	l := newLab(t, "d1", "w1", "d2")
+	l.addIPv6()
+	d1, d2 := l.node("d1"), l.node("d2")
+	for _, n := range l.nodes {
+		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15
+	}
+	d1.config, d2.config = "vip: {interface: eth0}\n", "vip: {interface: eth0}\n"
+	s := l.addNATHosts()
+	l.part(d1, l.node("w1")).startAll()
+	l.await("table", func() error {
+		if out, code := d1.haInput(natTable, "apply", "-f", "-"); code != 0 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	s.awaitServed()
+	held := s.openFlows(natHeld)
+	flood := func(when string) {
+		answered := s.programs.flood(natAddress(0, 65), s.targets()[0], flows)
+		if seen := s.programs.flooded(); answered != flows || seen != flows {
+			s.fail("%s: %d of %d flows have had an answer, and the servers have seen %d", when, answered, flows, seen)
+		}
+	}
+	l.address(s.client, "eth0", "10.9.0.65/24")
+	flood("at first")
+
+	began := time.Now()
+	d2.start()
+	for eligible := false; !eligible; time.Sleep(20 * time.Millisecond) {
+		own, err := d2.sees(d2)
+		if eligible = err == nil && own.Eligible; eligible && d2.tracked() < flows+natHeld {
+			s.fail("d2 is eligible with %d of %d entries", d2.tracked(), flows+natHeld)
+		}
+		if time.Since(began) > comparing {
+			s.fail("d2 is not eligible: %+v, %v", own, err)
+		}
+	}
+	t.Logf("d2 is eligible %v after its start", time.Since(began).Round(time.Millisecond))
+	l.awaitVoters(d1, "d1", "d2", "w1")
+	s.lose(d1, held)
+	flood("after the loss")
+	s.checkMessages()
+}
+
+// natState returns all that source NAT and port lists may change on a host.
+func (n *node) natState() string {
+	return n.lab.runIn(n.ns, "sh", "-c", "cd /proc/sys/net && grep . ipv4/vs/conntrack ipv4/vs/snat_reroute ipv4/ip_forward netfilter/nf_conntrack_tcp_* netfilter/nf_conntrack_udp_* netfilter/nf_conntrack_events") + n.ruleset()
+}
+
+func (n *node) awaitNATState(when, want string) {
+	n.lab.t.Helper()
+	n.lab.await("former rules and sysctls on "+n.name+" "+when, func() error {
+		if got := n.natState(); got != want {
+			return fmt.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+		return nil
+	})
+}
+
+// TestNATLeavesNothing: a table without the keys changes no rule or sysctl of conntrack, and nothing is left after the
+// last service that has them, or after release --all.
+func TestNATLeavesNothing(t *testing.T) {
+	onlyInNATTest(t)
+	const plain = "vips: [10.9.0.100, 10.9.0.101, '2001:db8::100', '2001:db8::101']\nservices:\n  - {service: 'tcp://10.9.0.100:90', destinations: [{address: 10.9.0.23}]}\n"
+	s := newNATLab(t, aPair, "bpf")
+	s.serveOn(s.realServer("r23", "10.9.0.23", "10.9.0.100").ns, "90")
+	s.sysctl(s.nodes[0].ns, "net.netfilter.nf_conntrack_udp_timeout=45") // the operator's own value
+	untouched := map[*node]string{}
+	for _, n := range s.nodes {
+		untouched[n] = n.natState()
+	}
+	s.startAll()
+	s.mustTake(plain)
+	active := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
+	direct := s.open(s.client, "10.9.0.100:90")
+	for _, n := range s.nodes {
+		n.awaitNATState("without the keys", untouched[n])
+		if count := n.tracked(); count != 0 {
+			t.Errorf("without the keys, %s has %d conntrack entries", n.name, count)
+		}
+	}
+
+	full := plain + strings.TrimPrefix(natTable, "\nservices:\n")
+	use := func() {
+		s.mustTake(full)
+		s.awaitServed()
+		s.mustWork("with the keys", s.openFlows(48))
+	}
+	t.Log(active.mustApply(full, "plan", "-f", "-"))
+	use()
+	active.kill(syscall.SIGTERM) // the next agent must know the former values too
+	active.start()
+	active = s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
+	active.mustApply(plain, "apply", "-f", "-", "--allow-deletes", "99")
+	for _, n := range s.nodes {
+		n.awaitNATState("after the last service", untouched[n])
+	}
+	if err := ping(direct, 1, deadAfter); err != nil {
+		t.Errorf("the connection of the other service: %v", err)
+	}
+
+	use()
+	for _, n := range s.nodes {
+		n.kill(syscall.SIGTERM)
+		s.runIn(n.ns, n.binary(), "release", "--config", n.dir+".yaml")
+		if n.natState() == untouched[n] || n.tracked() < 48 {
+			t.Errorf("a stop of %s has left %d conntrack entries, and\n%s", n.name, n.tracked(), n.natState())
+		}
+		t.Log(s.runIn(n.ns, n.binary(), "release", "--all", "--config", n.dir+".yaml"))
+		n.awaitNATState("after release --all", untouched[n])
+	}
+}
+
+// TestNATRepairs: flows survive flushed rulesets, and restarts of the agents.
+func TestNATRepairs(t *testing.T) {
+	onlyInNATTest(t)
+	for _, fence := range []string{"bpf", "nft"} {
+		t.Run(fence, func(t *testing.T) {
+			s := newNATLab(t, threeNodes, fence)
+			s.start(natTable)
+			held := s.openFlows(natHeld)
+			for _, n := range s.nodes {
+				s.runIn(n.ns, "nft", "flush ruleset")
+			}
+			flushed := time.Now()
+			for _, n := range s.nodes {
+				s.await("rules on "+n.name, func() error {
+					if rules := n.ruleset(); !strings.Contains(rules, "snat") {
+						return errors.New(rules)
+					}
+					return nil
+				})
+			}
+			t.Logf("the rules are back after %v", time.Since(flushed).Round(time.Millisecond))
+			whole := func(when string) *node {
+				active := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
+				s.awaitServed()
+				held = append(held, s.openFlows(16)...)
+				s.mustWork(when, held)
+				return active
+			}
+			active := whole("flush")
+			for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+				active.kill(signal)
+				active.start()
+				active = whole("restart of the active agent, " + signal.String())
+			}
+			for _, n := range s.nodes {
+				n.kill(syscall.SIGKILL)
+			}
+			s.startAll()
+			s.lose(whole("restart of all agents"), held)
+		})
+	}
+}
+
+// TestNATFullTable fills the conntrack table. That shows in the status, breaks no flow, and gives no client another's
+// answers.
+func TestNATFullTable(t *testing.T) {
+	onlyInNATTest(t)
+	const limit = 1000
+	s := newNATLab(t, aPair, "")
+	restore := s.limitConntrack(limit)
+	active := s.start(natTable)
+	held := s.openFlows(natHeld)
+	s.address(s.client, "eth0", "10.9.0.65/24")
+	answered := s.programs.flood(natAddress(0, 65), s.targets()[0], 2*limit)
+	if answered == 0 || answered > limit {
+		t.Errorf("%d of %d new flows have had an answer, and %s has %d entries", answered, 2*limit, active.name, active.tracked())
+	}
+	active.awaitAnswer(1, "nf_conntrack_max", "status", "--check")
+	out, _ := active.ha("status")
+	t.Log(out)
+	s.mustWork("full table", held)
+
+	restore()
+	active = s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
+	active.awaitCheck()
+	s.lose(active, held)
+}
+
+// TestNATNeedsForwarding: plan, service add and status name a director that does not forward.
+func TestNATNeedsForwarding(t *testing.T) {
+	onlyInNATTest(t)
+	s := newNATLab(t, aPair, "")
+	s.ports = nil
+	active := s.start(tableOfVIPs(pairVIP))
+	standby := s.others(active)[0]
+	s.sysctl(standby.ns, "net.ipv4.ip_forward=0")
+	names := func(out string, _ int) error {
+		for line := range strings.Lines(out) {
+			if strings.Contains(line, standby.name) && strings.Contains(line, "net.ipv4.ip_forward") {
+				t.Log(out)
+				return nil
+			}
+		}
+		return fmt.Errorf("no line names %s and the sysctl:\n%s", standby.name, out)
+	}
+	s.await("word of plan", func() error { return names(active.haInput(natTable, "plan", "-f", "-")) })
+	if err := names(active.ha("service", "add", "tcp://10.9.0.100:80", "--server", "10.9.0.21", "--snat")); err != nil {
+		t.Error(err)
+	}
+	s.await("word of status", func() error { return names(active.ha("status")) })
+	s.sysctl(standby.ns, "net.ipv4.ip_forward=1")
+	active.awaitCheck()
+}
+
+// TestNATOnDirectors makes each director a real server and a client.
+func TestNATOnDirectors(t *testing.T) {
+	onlyInNATTest(t)
+	for _, fence := range []string{"bpf", "nft"} {
+		t.Run(fence, func(t *testing.T) {
+			s := newNATLab(t, threeNodes, fence)
+			var own, own6 string
+			for i, n := range s.nodes {
+				s.programs.listen(n.ns, s.ports...)
+				own += fmt.Sprintf("{address: %s, forward: masq}, ", natAddress(0, 11+i))
+				own6 += fmt.Sprintf("{address: '%s', forward: masq}, ", natAddress(1, 11+i))
+			}
+			first := s.start(strings.NewReplacer("[{address: 10", "["+own+"{address: 10", `[{address: "2001`, "["+own6+`{address: "2001`).Replace(natTable))
+			on := func(flows []*natFlow, hosts ...*node) (these, others []*natFlow) {
+				for _, f := range flows {
+					if slices.ContainsFunc(hosts, func(n *node) bool { return n.ns == s.programs.farEnd(f).server }) {
+						these = append(these, f)
+					} else {
+						others = append(others, f)
+					}
+				}
+				return these, others
+			}
+			open := func(when string) []*natFlow {
+				flows := s.openFlows(natHeld)
+				for _, n := range s.nodes {
+					if these, _ := on(flows, n); len(these) == 0 {
+						t.Fatalf("%s: %s serves no flow", when, n.name)
+					}
+				}
+				time.Sleep(mature) // the standbys then have copies of the translations to themselves
+				s.mustWork(when, flows)
+				return flows
+			}
+			held := open("at first")
+			heir := s.others(first)[0]
+			heir.mustHA("transfer", heir.name)
+			s.awaitOwners(api.DefaultGroup)
+			s.awaitServed()
+			// The active director translates no source for its own server, so the flows of these two change their source.
+			moved, others := on(held, first, heir)
+			s.mustWork("transfer", others)
+			t.Logf("%d of %d flows to the former and the present owner are lost", len(s.programs.lost(moved)), len(moved))
+			closeFlows(moved)
+			open("after the transfer")
+
+			s.servers = nil // a director's own connections are not translated
+			for _, n := range s.nodes {
+				for _, to := range s.targets() {
+					if again, err := s.ask(n.ns, 5, nil, to); err != nil || again > 0 {
+						t.Errorf("%s as a client of %s: %d of 5 requests were repeated: %v", n.name, to, again, err)
+					}
+				}
+			}
+		})
+	}
+}
+
+// TestNATPortLists: only the ports of a list answer, and a client keeps its server on all of them, also after moves
+// and after a change of the list.
+func TestNATPortLists(t *testing.T) {
+	onlyInNATTest(t)
+	for _, forward := range []string{"droute", "masq"} {
+		t.Run(forward, func(t *testing.T) {
+			s := newNATLab(t, threeNodes, "")
+			s.ports = []uint16{82, 7000, 7005, 7009}
+			snat := map[int]string{0: ", snat: [10.9.0.101]", 1: ", snat: ['2001:db8::101']"}
+			for _, ns := range s.servers {
+				s.programs.listen(ns, 81, 83, 6999, 7000, 7009, 7010)
+				if forward == "droute" {
+					s.sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
+					s.address(ns, "lo", "10.9.0.100/32", "2001:db8::100/128")
+				}
+			}
+			if forward == "droute" {
+				s.servers, snat = nil, nil // they see the clients
+			}
+			for _, n := range s.nodes { // other software sets a mark, and requires it
+				s.runIn(n.ns, "nft", `table inet other {
+					chain set { type filter hook prerouting priority mangle; meta mark set 7; }
+					chain filter { type filter hook input priority filter; tcp dport { 82, 7000-7010 } meta mark != 7 drop; }; }`)
+			}
+			table := func(ports string) string {
+				text := "services:\n"
+				for family, host := range []string{"10.9.0.100", "[2001:db8::100]"} {
+					text += fmt.Sprintf("  - {service: 'tcp://%s:%s', name: list%d, scheduler: rr, persistence: {timeout: 10m}%s,\n", host, ports, family, snat[family]) +
+						fmt.Sprintf("     destinations: [{address: '%s', forward: %s}, {address: '%s', forward: %[2]s}]}\n", natAddress(family, 21), forward, natAddress(family, 22))
+				}
+				return text
+			}
+			flow := func(network string, family, client int, port uint16) *natFlow {
+				s.drawn++
+				return &natFlow{
+					network: network, from: netip.AddrPortFrom(natAddress(family, client), uint16(20_000+s.drawn)),
+					to: netip.AddrPortFrom(natAddress(family, 100), port), serverFirst: s.drawn%2 == 0,
+				}
+			}
+			closed := func(network string, ports ...uint16) {
+				t.Helper()
+				for _, port := range ports {
+					for family := range 2 {
+						if f := flow(network, family, 61, port); s.programs.open(f, time.Second) == nil {
+							t.Errorf("%s has had an answer", f)
+						}
+					}
+				}
+			}
+			var held []*natFlow
+			servers := map[netip.Addr]string{}
+			// In another order of the clients, rr cannot repeat its first choices.
+			visit := func(when string, clients ...int) {
+				t.Helper()
+				for _, client := range clients {
+					for family := range 2 {
+						for _, port := range s.ports {
+							f := s.mustOpen(flow("tcp", family, client, port))
+							server := s.programs.farEnd(f).server
+							if servers[f.from.Addr()] = cmp.Or(servers[f.from.Addr()], server); servers[f.from.Addr()] != server {
+								t.Errorf("%s: %s has reached %s, want %s", when, f, server, servers[f.from.Addr()])
+							}
+							held = append(held, f)
+						}
+					}
+				}
+				s.mustWork(when, held)
+			}
+
+			active := s.start(table("82,7000-7009"))
+			visit("at first", 61, 62, 63, 64)
+			if a, b, c := servers[natAddress(0, 62)], servers[natAddress(0, 63)], servers[natAddress(0, 64)]; a == b || b == c {
+				t.Fatalf("the clients do not alternate between the servers: %v", servers)
+			}
+			closed("tcp", 81, 83, 6999, 7010)
+			closed("udp", 82, 7005)
+			for _, out := range []string{active.mustHA("get"), active.mustHA("service", "list"), active.mustHA("service", "show", "list0"), active.metrics()} {
+				if !strings.Contains(out, "10.9.0.100:82,7000-7009") || strings.Contains(out, "fwmark://") {
+					t.Errorf("want the list, and no mark:\n%s", out)
+				}
+			}
+
+			heir := s.others(active)[0]
+			heir.mustHA("transfer", heir.name)
+			s.awaitOwners(api.DefaultGroup)
+			visit("transfer", 62, 64, 61, 63)
+
+			t.Log(heir.mustApply(table("83,7000-7010"), "apply", "-f", "-", "--wait", "all"))
+			s.ports, held = []uint16{83, 7000, 7010}, slices.DeleteFunc(held, func(f *natFlow) bool { return f.to.Port() == 82 })
+			visit("new list", 62, 64, 61, 63)
+			closed("tcp", 82)
+
+			time.Sleep(safeAge)
+			powerCut(s.lab, heir)
+			s.awaitServed()
+			visit("host loss", 62, 64, 61, 63)
+		})
+	}
+}
+
+// TestNATUpgrade: one member of a release without source NAT and port lists makes the cluster refuse each of them,
+// whoever leads. They work once it is upgraded.
+func TestNATUpgrade(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
+	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
+	s := newNATLab(t, threeNodes, "")
+	current, last := s.nodes[0], s.nodes[2]
+	last.program = old
+	s.startAll()
+	s.mustTake(tableOfVIPs("10.9.0.100"))
+	for _, leader := range []*node{last, current} {
+		if s.awaitOwners(api.DefaultGroup)[api.DefaultGroup] != leader {
+			leader.mustHA("transfer", leader.name)
+		}
+		for _, service := range []string{"tcp://10.9.0.100:80 --snat", "tcp://10.9.0.100:80,443", "tcp+udp://10.9.0.100:53"} {
+			add := strings.Fields("service add --server 10.9.0.21 " + service)
+			current.says(1, last.name+" runs an older release", add...)
+			last.says(1, "older release", add...)
+		}
+		for _, n := range s.nodes {
+			if table := n.mustHA("get"); strings.Contains(table, "10.9.0.21") {
+				t.Fatalf("%s leads, and %s has a service:\n%s", leader.name, n.name, table)
+			}
+		}
+	}
+	last.kill(syscall.SIGTERM)
+	last.program = ""
+	last.start()
+	s.awaitOwners(api.DefaultGroup)
+	last.mustApply(natTable, "apply", "-f", "-", "--wait", "all")
+	s.awaitServed()
+	s.transfer(api.DefaultGroup, last, s.openFlows(48))
+}

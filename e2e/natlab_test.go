@@ -1,0 +1,353 @@
+package e2e_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+const (
+	natServers  = `destinations: [{address: 10.9.0.21, forward: masq}, {address: 10.9.0.22, forward: masq}]`
+	natServers6 = `destinations: [{address: "2001:db8::21", forward: masq}, {address: "2001:db8::22", forward: masq}]`
+)
+
+// natPortTable translates port 80 to the service's own address.
+const natPortTable = `
+services:
+  - {service: "tcp://10.9.0.100:80", scheduler: rr, snat: auto, ` + natServers + `}
+  - {service: "udp://10.9.0.100:80", scheduler: rr, snat: auto, ` + natServers + `}
+  - {service: "tcp://[2001:db8::100]:80", scheduler: rr, snat: auto, ` + natServers6 + `}
+  - {service: "udp://[2001:db8::100]:80", scheduler: rr, snat: auto, ` + natServers6 + `}
+`
+
+// natTable adds port lists, which are translated to another address.
+const natTable = natPortTable + `
+  - {service: "tcp+udp://10.9.0.100:82,7000-7009", scheduler: rr, snat: [10.9.0.101], ` + natServers + `}
+  - {service: "tcp+udp://[2001:db8::100]:82,7000-7009", scheduler: rr, snat: ["2001:db8::101"], ` + natServers6 + `}
+`
+
+// natGroups gives each family of natTable an owner of its own.
+const natGroups = `
+vips: [10.9.0.103]
+groups:
+  a: {vips: [10.9.0.100, 10.9.0.101], prefer: [d1]}
+  b: {vips: ["2001:db8::100", "2001:db8::101"], prefer: [d2]}
+`
+
+const (
+	natHeld    = 240 // flows that most tests hold
+	natClients = 4
+)
+
+// natAddress returns an address of the lab. Family 0 is IPv4, and 1 is IPv6.
+func natAddress(family, last int) netip.Addr {
+	return netip.MustParseAddr([]string{"10.9.0.", "2001:db8::"}[family] + strconv.Itoa(last))
+}
+
+// A natLab has directors that forward packets, the clients .61 to .64 on one host, and the real servers .21 and .22.
+// These have an address of each family, and nothing else.
+type natLab struct {
+	*lab
+	programs *natFlows
+	client   string
+	servers  []string
+	ports    []uint16 // of the services that new flows use
+	groups   []string // that have services
+	drawn    int      // flows so far
+}
+
+// onlyInNATTest skips a test for which make test has no time.
+func onlyInNATTest(t *testing.T) {
+	t.Helper()
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
+	testenv.Given(t, "IPVS_HA_NAT", "make nat-test")
+}
+
+// newNATLab returns three directors or a pair, which have not started. An empty fence is the default one.
+func newNATLab(t testing.TB, f formation, fence string) *natLab {
+	t.Helper()
+	var l *lab
+	if f == aPair {
+		l = newLab(t, "d1", "d2").routed().lab
+	} else {
+		l = newLab(t, "d1", "d2", "d3")
+		l.addIPv6()
+	}
+	for _, n := range l.nodes {
+		if f == aPair {
+			n.makeHalf()
+		}
+		n.cluster += unhurried // a planned move must end within one lease
+		n.config, n.nice = "vip: {interface: eth0"+fenceKey(fence)+"}\n", -15
+	}
+	return l.addNATHosts()
+}
+
+func (l *lab) addNATHosts() *natLab {
+	l.t.Helper()
+	s := &natLab{lab: l, client: l.prefix + "c", ports: []uint16{80, 82, 7005}, groups: []string{api.DefaultGroup}}
+	s.programs = l.newNATFlows(s.client)
+	l.lengthenBacklog()
+	for _, n := range l.nodes {
+		l.sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+	}
+	add := func(ns string, lasts ...int) {
+		l.namespace(ns)
+		l.link(l.bridge, ns, "eth0")
+		for _, last := range lasts {
+			l.address(ns, "eth0", natAddress(0, last).String()+"/24", natAddress(1, last).String()+"/64")
+		}
+		l.neverAskAgain(ns, "eth0")
+	}
+	add(s.client, 61, 62, 63, 64)
+	for _, last := range []int{21, 22} {
+		ns := fmt.Sprint(l.prefix, "r", last)
+		add(ns, last)
+		s.programs.listen(ns, s.ports...)
+		s.servers = append(s.servers, ns)
+	}
+	return s
+}
+
+// start starts all nodes with a table, and returns the active director.
+func (s *natLab) start(table string) *node {
+	s.t.Helper()
+	s.startAll()
+	s.mustTake(table)
+	active := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
+	s.awaitServed()
+	return active
+}
+
+// targets returns the addresses and ports of the services.
+func (s *natLab) targets() (all []netip.AddrPort) {
+	for _, port := range s.ports {
+		all = append(all, netip.AddrPortFrom(natAddress(0, 100), port), netip.AddrPortFrom(natAddress(1, 100), port))
+	}
+	return all
+}
+
+// awaitServed waits until each service answers a new connection.
+func (s *natLab) awaitServed() {
+	s.t.Helper()
+	for _, to := range s.targets() {
+		s.await("echo from "+to.String(), func() error {
+			conn, err := connect(s.client, to)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			return ping(conn, 1, attemptTime)
+		})
+	}
+}
+
+// draw returns the next flow. Sixteen in a row have the same ports: one for each client, family and protocol.
+func (s *natLab) draw() *natFlow {
+	i := s.drawn
+	s.drawn++
+	family, row := i/natClients%2, i/16
+	return &natFlow{
+		network:     []string{"tcp", "udp"}[i/8%2],
+		from:        netip.AddrPortFrom(natAddress(family, 61+i%natClients), uint16(20_000+row)),
+		to:          netip.AddrPortFrom(natAddress(family, 100), s.ports[row%len(s.ports)]),
+		serverFirst: (row+i/2)%2 == 0,
+	}
+}
+
+func (s *natLab) mustOpen(f *natFlow) *natFlow {
+	s.t.Helper()
+	if err := s.programs.open(f, deadAfter); err != nil {
+		s.fail("%v", err)
+	}
+	return f
+}
+
+func (s *natLab) openFlows(count int) (flows []*natFlow) {
+	s.t.Helper()
+	for range count {
+		flows = append(flows, s.mustOpen(s.draw()))
+	}
+	return flows
+}
+
+// fail ends the test, and shows the directors' logs and rules.
+func (s *natLab) fail(format string, args ...any) {
+	s.t.Helper()
+	s.logs()
+	for _, n := range s.nodes {
+		s.t.Logf("%s has %d conntrack entries, and the rules\n%s", n.name, n.tracked(), n.ruleset())
+	}
+	s.t.Fatalf(format, args...)
+}
+
+// mustWork ends the test unless all flows work, and all messages so far had the right source and reached the right client.
+func (s *natLab) mustWork(when string, flows []*natFlow) {
+	s.t.Helper()
+	lost := s.programs.lost(flows)
+	s.checkMessages()
+	if len(lost) > 0 || s.t.Failed() {
+		s.fail("%s: %d of %d flows are lost:\n%v", when, len(lost), len(flows), errors.Join(lost[:min(len(lost), 20)]...))
+	}
+	s.t.Logf("%s: all %d flows work", when, len(flows))
+}
+
+func (s *natLab) checkMessages() {
+	s.t.Helper()
+	x := s.programs
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.strays) > 0 {
+		s.t.Errorf("%d messages have reached another client; the first: %s", len(x.strays), x.strays[0])
+	}
+	for seen := range x.sources {
+		last := 101
+		if seen.port == 80 {
+			last = 100
+		}
+		if slices.Contains(s.servers, seen.server) && seen.from != natAddress(0, last) && seen.from != natAddress(1, last) {
+			s.t.Errorf("port %d of %s has got a message from %s", seen.port, seen.server, seen.from)
+		}
+	}
+}
+
+// transfer moves a group while clients connect. None may fail, and at most three may retransmit. The held flows
+// must survive, and so must those that begin during the move.
+func (s *natLab) transfer(group string, heir *node, held []*natFlow) {
+	s.t.Helper()
+	s.awaitOwners(s.groups...)
+	began, repeated := time.Now(), s.repeatedHandshakes(s.client)
+	brief := s.newcomersWithin(deadAfter, s.client, 20*time.Millisecond, s.targets()[:2]...)
+	stop := s.keepDrawing(20 * time.Millisecond)
+	brief.awaitServed(s.lab, began)
+	args := []string{"transfer", heir.name}
+	if group != api.DefaultGroup {
+		args = append(args, "--group", group)
+	}
+	heir.mustHA(args...)
+	end := brief.awaitServed(s.lab, time.Now().Add(time.Second)) // until after the relay
+	brief.close()
+	young, err := stop()
+	what := fmt.Sprintf("transfer of %s to %s", group, heir.name)
+	if failures := brief.unserved(began, end); len(failures) > 0 || err != nil {
+		s.fail("%s: new connections have failed: %v\n%v", what, failures, err)
+	}
+	repeated = s.repeatedHandshakes(s.client) - repeated
+	for _, f := range young {
+		if f.repeated {
+			repeated++
+		}
+	}
+	count := len(young) + len(brief.all[s.targets()[0]]) + len(brief.all[s.targets()[1]])
+	if s.t.Logf("%s: %d retransmissions in %d new connections", what, repeated, count); repeated > 3 {
+		s.fail("%s: %d retransmissions, want at most 3; slow: %v", what, repeated, brief.slow)
+	}
+	s.mustWork(what, slices.Concat(held, young))
+	closeFlows(young)
+	if owner := s.awaitOwners(s.groups...)[group]; owner != heir {
+		s.fail("%s: the owner is %s", what, owner.name)
+	}
+}
+
+// keepDrawing opens a flow at every interval, whether or not the last one has had its answer.
+func (s *natLab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error)) {
+	var (
+		mu      sync.Mutex
+		flows   []*natFlow
+		errs    []error
+		opening sync.WaitGroup
+	)
+	ctx, cancel := context.WithCancel(s.t.Context())
+	s.t.Cleanup(opening.Wait)
+	opening.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(every) {
+			f := s.draw()
+			flows = append(flows, f)
+			opening.Go(func() {
+				err := s.programs.open(f, deadAfter)
+				mu.Lock()
+				defer mu.Unlock()
+				errs = append(errs, err)
+			})
+		}
+	})
+	return func() ([]*natFlow, error) {
+		cancel()
+		opening.Wait()
+		return flows, errors.Join(errs...)
+	}
+}
+
+// lose cuts the power of a director when the youngest of some new flows has just reached safeAge. These and the held
+// flows must survive. It returns a function that starts the director again, whose kernel then has stale entries.
+func (s *natLab) lose(former *node, held []*natFlow) (boot func()) {
+	s.t.Helper()
+	cable, err := netlink.LinkByName(former.ns)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	young := s.openFlows(16 * len(s.ports))
+	time.Sleep(time.Until(young[len(young)-1].opened.Add(safeAge)))
+	if err := netlink.LinkSetDown(cable); err != nil {
+		s.t.Fatal(err)
+	}
+	former.kill(syscall.SIGKILL)
+	s.awaitServed()
+	s.mustWork("loss of "+former.name, slices.Concat(held, young))
+	closeFlows(young)
+	return func() {
+		s.cable(former.ns, "up")
+		former.start()
+	}
+}
+
+func (n *node) ruleset() string { return n.lab.runIn(n.ns, "nft", "--stateless", "list", "ruleset") }
+
+// setting returns a sysctl of the node's host, such as net/ipv4/ip_forward.
+func (n *node) setting(path string) string {
+	n.lab.t.Helper()
+	var text []byte
+	if err := inNamespace(n.ns, func() (err error) { text, err = os.ReadFile("/proc/sys/" + path); return err }); err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return strings.TrimSpace(string(text))
+}
+
+// tracked returns the number of the host's conntrack entries.
+func (n *node) tracked() int {
+	n.lab.t.Helper()
+	count, err := strconv.Atoi(n.setting("net/netfilter/nf_conntrack_count"))
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return count
+}
+
+// limitConntrack sets nf_conntrack_max, which applies to each host of a guest, until restore is called or the test ends.
+func (l *lab) limitConntrack(entries int) (restore func()) {
+	l.t.Helper()
+	testenv.Need(l.t, testenv.Guest)
+	const path = "net/netfilter/nf_conntrack_max"
+	set := func(value any) { // only the first namespace may
+		l.run("busybox", "nsenter", "-t", "1", "-n", "sh", "-c", fmt.Sprintf("echo %v >/proc/sys/%s", value, path))
+	}
+	before := l.nodes[0].setting(path)
+	restore = func() { set(before) }
+	l.t.Cleanup(restore)
+	set(entries)
+	return restore
+}
