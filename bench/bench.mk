@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-anycast bench-agent bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -109,6 +109,16 @@ bench-sync: build guest ## which young connections survive, compared with keepal
 	IPVS_HA_BENCH_COMMAND='make bench-sync$(call given,RUNS PART)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) \
 	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkSync/$(PART)' -benchtime 1x -timeout 1h \
 		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) $(keepalived-files) --" ./e2e
+
+# PART: loss or rate. RATES are the new connections a second that one real server is offered, each for MINUTES.
+bench-nat: override PACE = 0
+bench-nat: RATES = 400 500 700
+bench-nat: MINUTES = 5
+bench-nat: build guest ## source NAT: what a host loss breaks, compared with keepalived; the rate of connections to one server; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-nat$(call given,PART KERNEL) RATES="$(RATES)"' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RATES='$(RATES)' IPVS_HA_MINUTES=$(MINUTES) \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkNAT/$(PART)' -benchtime 1x -timeout 2h \
+		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 $(lab-files) $(keepalived-files) --" ./e2e
 
 # One number of directors: make bench-anycast PART=4
 bench-anycast: override PACE = 0

@@ -64,9 +64,14 @@ func packetVariants() []packetVariant {
 	all := []packetVariant{
 		{"alone", "IPVS alone", both, startAlone},
 		{"default", "ipvs-ha", both, startActive(current, "", noGroups)},
+		{"default_snat", "ipvs-ha, the `masq` services have `snat`", both[:1], startWith(current, "", noGroups, withSNAT)},
+		{"default_beside_snat", "ipvs-ha, another service has `snat`", both[:1], startWith(current, "", noGroups, besideSNAT)},
+		{"default_lists", "ipvs-ha, all services have port lists", both[:1], startWith(current, "", noGroups, withLists)},
+		{"default_beside_list", "ipvs-ha, another service has a port list", both[:1], startWith(current, "", noGroups, besideList)},
 		{"default_all", "ipvs-ha, owner of all groups", both[1:], startActive(current, "", allGroups)},
 		{"default_some", "ipvs-ha, owner of some groups", both[1:], startActive(current, "", someGroups)},
 		{"nft", "ipvs-ha, `fence: nft`", both, startActive(current, "nft", noGroups)},
+		{"nft_snat", "ipvs-ha, `fence: nft`, the `masq` services have `snat`", both[:1], startWith(current, "nft", noGroups, withSNAT)},
 		{"nft_all", "ipvs-ha, `fence: nft`, owner of all groups", both[1:], startActive(current, "nft", allGroups)},
 		{"nft_some", "ipvs-ha, `fence: nft`, owner of some groups", both[1:], startActive(current, "nft", someGroups)},
 	}
@@ -100,6 +105,7 @@ func BenchmarkPackets(b *testing.B) {
 						})
 					}
 					rows = append(rows, row)
+					checkSNATCost(b, v.name, row, rows)
 				})
 			}
 		})
@@ -109,6 +115,15 @@ func BenchmarkPackets(b *testing.B) {
 	}
 	fmt.Printf("\n%s, `%s`, Linux %s. Instructions, less %.0f for the sender, and the ratio to IPVS alone with as many VIPs.\n\n%s\n",
 		time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"), fileText(b, "/proc/sys/kernel/osrelease"), share, packetTable(rows))
+}
+
+// checkSNATCost compares a packet with source NAT to one of IPVS alone.
+func checkSNATCost(b *testing.B, variant string, row packetRow, rows []packetRow) {
+	const aim = 2.5
+	masq := packetCases[1]
+	if plain := rows[0].costs[masq]; variant == "default_snat" && row.costs[masq] > aim*plain {
+		missed(b, "a packet with snat costs %.2f times as much as with %s, more than %v", row.costs[masq]/plain, rows[0].title, aim)
+	}
 }
 
 // sendersShare returns the instructions for a frame that the receiver drops because of its hardware address.
@@ -170,16 +185,50 @@ const (
 	someGroups // all but that of the first VIP
 )
 
+// A packetFeature says which services have source NAT or a port list.
+type packetFeature int
+
+const (
+	plainServices packetFeature = iota
+	withSNAT                    // those with masq
+	withLists                   // all
+	besideSNAT                  // only one that gets no packets
+	besideList
+)
+
+// services returns the key "services" of a table.
+func (f packetFeature) services() string {
+	text := "services:\n"
+	add := func(c packetCase, snat, list bool) {
+		ports, server, keys := fmt.Sprint(c.port), fmt.Sprint("10.10.0.21:", c.port), ""
+		if list {
+			ports, server = fmt.Sprintf("%d,%d-%d", c.port, 100*c.port, 100*c.port+9), "10.10.0.21"
+		}
+		if snat {
+			keys = " snat: auto,"
+		}
+		text += fmt.Sprintf("  - {service: '%s://%s:%s', scheduler: rr,%s destinations: [{address: '%s', forward: %s}]}\n",
+			c.protocol(), packetVIP, ports, keys, server, c.forward)
+	}
+	for _, c := range packetCases {
+		add(c, f == withSNAT && c.forward == "masq", f == withLists)
+	}
+	if f == besideSNAT || f == besideList {
+		add(packetCase{forward: "masq", port: 84}, f == besideSNAT, f == besideList)
+	}
+	return text
+}
+
 // startActive returns a function that makes the director active with this binary. An empty fence leaves the key out.
 func startActive(binary, fence string, share packetShare) func(*testing.B, *lab, []netip.Addr) string {
+	return startWith(binary, fence, share, plainServices)
+}
+
+func startWith(binary, fence string, share packetShare, feature packetFeature) func(*testing.B, *lab, []netip.Addr) string {
 	return func(b *testing.B, l *lab, vips []netip.Addr) (kind string) {
 		b.Setenv("IPVS_HA_BIN", binary)
 		var table strings.Builder
-		table.WriteString("services:\n")
-		for _, c := range packetCases {
-			fmt.Fprintf(&table, "  - {service: \"%s://%s:%d\", scheduler: rr, destinations: [{address: \"10.10.0.21:%[3]d\", forward: %s}]}\n",
-				c.protocol(), packetVIP, c.port, c.forward)
-		}
+		table.WriteString(feature.services())
 		outside, owned, daemons := vips, len(vips), []string{"master"}
 		if share != noGroups {
 			fmt.Fprintf(&table, "groups: {web: {vips: [%s]}, other: {vips: [%s]}}\n", packetVIP, vips[0])

@@ -1,0 +1,166 @@
+package e2e_test
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// BenchmarkNAT measures source NAT, and prints a table for docs/benchmarks.md.
+func BenchmarkNAT(b *testing.B) {
+	timed(b)
+	var f figureTable
+	defer f.print(b, "of")
+	b.Run("loss", func(b *testing.B) {
+		b.Run("ipvs-ha", func(b *testing.B) {
+			slacken(b)
+			s := newNATLab(b, aPair, "")
+			s.ports = s.ports[:1]
+			if lost := s.measureLoss(b, &f, "ipvs-ha, a pair", s.start(natPortTable)); len(lost) > 0 {
+				b.Error(lost)
+			}
+			s.checkMessages()
+		})
+		b.Run("masquerade", func(b *testing.B) { benchKeepalivedNAT(b, &f, "masquerade", "masquerade") })
+		b.Run("snat", func(b *testing.B) { benchKeepalivedNAT(b, &f, "snat ip to "+pairVIP, "snat ip6 to "+pairVIP6) })
+	})
+	b.Run("rate", func(b *testing.B) {
+		span, err := time.ParseDuration(os.Getenv("IPVS_HA_MINUTES") + "m")
+		if err != nil {
+			b.Fatalf("MINUTES: %v", err)
+		}
+		for text := range strings.FieldsSeq(os.Getenv("IPVS_HA_RATES")) {
+			rate, err := strconv.Atoi(text)
+			if err != nil || rate < 1 {
+				b.Fatalf("RATES: %q is no number of connections a second", text)
+			}
+			b.Run(text, func(b *testing.B) { benchNATRate(b, &f, rate, span) })
+		}
+	})
+}
+
+// benchKeepalivedNAT gives keepalived the services of natPortTable, and its hosts these statements of nftables.
+func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
+	k := newLab(b, "k1", "k2").keepalived("1")
+	k.addIPv6()
+	k.more, k.services = pairVIP6+"/128\n", ""
+	for family := range 2 {
+		for _, protocol := range []string{"TCP", "UDP"} {
+			k.services += fmt.Sprintf("virtual_server %s 80 {\nlb_algo rr\nlb_kind NAT\nprotocol %s\nreal_server %s 80 {\n}\nreal_server %s 80 {\n}\n}\n",
+				natAddress(family, 100), protocol, natAddress(family, 21), natAddress(family, 22))
+		}
+	}
+	s := k.addNATHosts()
+	s.ports = s.ports[:1]
+	for _, n := range k.nodes {
+		k.sysctl(n.ns, "net.ipv4.vs.conntrack=1")
+		k.runIn(n.ns, "nft", fmt.Sprintf(`table inet own { chain postrouting { type nat hook postrouting priority srcnat
+			ct original ip daddr %s %s
+			ct original ip6 daddr %s %s; }; }`, pairVIP, rule, pairVIP6, rule6))
+	}
+	k.start()
+	s.awaitServed()
+	s.measureLoss(b, f, "keepalived, `"+rule+"`", k.owner())
+}
+
+// measureLoss cuts the link of the active director when flows have had enough packets and time for any sync daemon.
+func (s *natLab) measureLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
+	held := s.openFlows(natHeld)
+	for range 4 {
+		if lost := s.programs.lost(held); len(lost) > 0 {
+			b.Fatalf("before the loss: %v", lost)
+		}
+	}
+	time.Sleep(2 * mature)
+	s.cable(active.ns, "down")
+	s.awaitServed()
+	lost = s.programs.lost(held)
+	streams := 0
+	for _, err := range lost {
+		if strings.HasPrefix(err.Error(), "tcp") {
+			streams++
+		}
+	}
+	s.programs.mu.Lock()
+	defer s.programs.mu.Unlock()
+	f.add(b, "host loss", name, "%d of %[3]d TCP connections and %[2]d of %[3]d UDP flows survive; %[4]d messages reach another client",
+		natHeld/2-streams, natHeld/2-len(lost)+streams, natHeld/2, len(s.programs.strays))
+	return lost
+}
+
+// benchNATRate opens connections to one port of one server, each from a new address and port. A connection fails
+// unless it is established without a retransmission. The client then closes it in the usual way.
+func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
+	const firstPort, ports = 1024, 64_512
+	slacken(b)
+	s := newNATLab(b, aPair, "")
+	s.ports = nil
+	s.limitConntrack(1 << 18) // only the ports shall run out
+	active := s.start("services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}]")
+	s.awaitEcho(s.client, pairVIP)
+
+	type attempt struct {
+		socket int
+		began  time.Time
+	}
+	var (
+		waiting       []attempt
+		made, failed  int
+		first         time.Duration // failure
+		began         = time.Now()
+		server        = &unix.SockaddrInet4{Addr: netip.MustParseAddr(pairVIP).As4(), Port: 80}
+		failure, most = error(nil), 0
+	)
+	settle := func(age time.Duration) {
+		for ; len(waiting) > 0 && time.Since(waiting[0].began) >= age; waiting = waiting[1:] {
+			if _, err := unix.Getpeername(waiting[0].socket); err == nil {
+				made++
+			} else if failed++; first == 0 {
+				first = waiting[0].began.Sub(began)
+			}
+			_ = unix.Close(waiting[0].socket)
+		}
+	}
+	const lifetime = 200 * time.Millisecond
+	ctx, cancel := context.WithTimeout(b.Context(), span)
+	defer cancel()
+	err := inNamespace(s.client, func() error {
+		atRate(ctx, rate, func(i int) {
+			settle(lifetime)
+			socket, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+			if err == nil {
+				err = unix.Bind(socket, &unix.SockaddrInet4{Addr: natAddress(0, 61+i%natClients).As4(), Port: firstPort + i/natClients%ports})
+			}
+			if err == nil {
+				err = unix.Connect(socket, server)
+			}
+			if err != nil && err != unix.EINPROGRESS {
+				failure = err
+				cancel()
+			}
+			if waiting = append(waiting, attempt{socket, time.Now()}); i%rate == 0 {
+				most = max(most, active.tracked())
+			}
+		})
+		return failure
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	time.Sleep(lifetime)
+	settle(0)
+	figure := fmt.Sprintf("%.0f a second; %d of %d fail", float64(made)/span.Seconds(), failed, made+failed)
+	if failed > 0 {
+		figure += fmt.Sprint(", the first after ", first.Round(time.Second))
+	}
+	f.add(b, fmt.Sprint("new connections to one server for ", span), fmt.Sprint(rate, " a second"), "%s; up to %d conntrack entries", figure, most)
+	out, _ := active.ha("status")
+	b.Logf("the standby has %d entries\n%s", s.others(active)[0].tracked(), out)
+}
