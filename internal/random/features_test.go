@@ -52,6 +52,9 @@ var features = []feature{
 	{name: "hooks", odds: 0.35, choose: needChecker, director: addHooks, check: hooksRan},
 	{name: "cloud", odds: 0.25, choose: needChecker, prepare: addCloud, director: attachToCloud, look: routeCloud},
 	{name: "owners", odds: 0.6, prepare: addOwners, director: trackForGroup, look: visitOwners, check: groupsOwned},
+	// These two change the service.
+	{name: "snat", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
+	{name: "port-list", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, check: connectionsLive},
 }
 
@@ -207,7 +210,7 @@ func attachToCloud(r *run, h *host) {
 	}
 }
 
-// routeCloud makes the client ignore ARP, and follow the cloud.
+// routeCloud makes the client and the real servers ignore ARP, and follow the cloud.
 func routeCloud(r *run, _ *view) {
 	for _, vip := range r.eye.watched() {
 		at, _ := os.ReadFile(filepath.Join(r.dir, "cloud", vip))
@@ -215,8 +218,10 @@ func routeCloud(r *run, _ *view) {
 		for _, h := range r.where(func(h *host) bool { return h.name == strings.TrimSpace(string(at)) }) {
 			mac = frontMAC(h.number)
 		}
-		r.must(r.client.NeighSet(&netlink.Neigh{
-			LinkIndex: r.link(r.client, "eth0").Attrs().Index, State: netlink.NUD_PERMANENT, IP: net.ParseIP(vip), HardwareAddr: mac,
-		}))
+		for _, n := range append([]*namespace{r.client}, r.servers...) {
+			r.must(n.NeighSet(&netlink.Neigh{
+				LinkIndex: r.link(n, "eth0").Attrs().Index, State: netlink.NUD_PERMANENT, IP: net.ParseIP(vip), HardwareAddr: mac,
+			}))
+		}
 	}
 }

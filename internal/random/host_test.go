@@ -161,6 +161,9 @@ func (r *run) boot(h *host) {
 	if h.witness {
 		return
 	}
+	if r.has("snat") {
+		r.sysctl(h.ns, "net.ipv4.ip_forward", "1")
+	}
 	r.startProgram(h)
 	r.eye.watch(h)
 	if r.needsChecker {

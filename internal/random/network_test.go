@@ -102,9 +102,13 @@ func (r *run) buildNetwork() {
 	}
 	r.sysctl(r.newMachine("gateway", gatewayNumber), "net.ipv4.ip_forward", "1")
 	r.client = r.newMachine("client", clientNumber)
-	// A director that is cut off while it announces a VIP must not cost the client a minute.
-	r.sysctl(r.client, "net.ipv4.neigh.eth0.base_reachable_time_ms", "3000")
-	r.sysctl(r.client, "net.ipv4.neigh.eth0.delay_first_probe_time", "1")
+	r.askSoon(r.client)
+}
+
+// askSoon makes a machine verify its neighbours often. A director that is cut off while it announces a VIP must not cost it a minute.
+func (r *run) askSoon(n *namespace) {
+	r.sysctl(n, "net.ipv4.neigh.eth0.base_reachable_time_ms", "3000")
+	r.sysctl(n, "net.ipv4.neigh.eth0.delay_first_probe_time", "1")
 }
 
 // newMachine returns a machine on the clients' network that runs until the test ends.

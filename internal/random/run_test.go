@@ -50,6 +50,7 @@ type run struct {
 	watch    stopwatch
 
 	fabric, client *namespace
+	servers        []*namespace // that answer to a VIP, because of source NAT
 	eye            *eye
 	writer         *writer
 	held           held
