@@ -65,6 +65,12 @@ func has(command string) bool {
 	return bytes.Contains(out, []byte("\n  "+command+" "))
 }
 
+// hasSNAT reports whether the release has source NAT and port lists.
+func hasSNAT() bool {
+	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "service", "add", "--help").Output()
+	return bytes.Contains(out, []byte("--snat"))
+}
+
 // takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP and creates a token.
 func (r *recorder) takeVIP() {
 	r.listen()
@@ -108,6 +114,16 @@ func (r *recorder) extend() {
 	r.ok("POST /v1/restore " + string(r.ok("GET /v1/backup")))
 }
 
+// translate uses what needs level 6. It deletes the first port list, so that the other's mark is not the first one.
+func (r *recorder) translate() {
+	r.ok(`POST /v1/changes {"changes": [
+		{"op": "add-service", "key": "tcp://192.0.2.102:80,443", "service": {"service": "tcp://192.0.2.102:80,443"}},
+		{"op": "add-service", "key": "tcp://192.0.2.101:81", "service": {"service": "tcp://192.0.2.101:81", "snat": "auto"}},
+		{"op": "add-service", "key": "tcp+udp://192.0.2.101:53,7000-7009", "service": {"service": "tcp+udp://192.0.2.101:53,7000-7009", "snat": ["192.0.2.101"]}},
+		{"op": "add-destination", "key": "tcp+udp://192.0.2.101:53,7000-7009", "destination": {"address": "192.0.2.23:0", "forward": "masq"}}]}`)
+	r.ok(`POST /v1/changes {"changes": [{"op": "delete-service", "key": "tcp://192.0.2.102:80,443"}]}`)
+}
+
 func (r *recorder) fill(snapshot bool) {
 	const (
 		early = `POST /v1/changes {"id": "early", "changes": [{"op": "delete-service", "key": "fwmark://8"}]}`
@@ -124,6 +140,9 @@ func (r *recorder) fill(snapshot bool) {
 	r.ok(`PATCH /v1/members/dev {"drained": true, "preference": 70}`)
 	if has("restore") {
 		r.extend()
+	}
+	if hasSNAT() {
+		r.translate()
 	}
 	if snapshot {
 		for i := range 1024 { // raft's threshold
