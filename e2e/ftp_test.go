@@ -44,6 +44,9 @@ const (
 )
 
 var ftpCases = []ftpCase{
+	{"snat, list", "10.9.0.110", "'tcp://10.9.0.110:21,30000-30999', snat: auto, scheduler: rr, persistence: {timeout: 1h}", "0", true, false, ftpAlways, ftpNever},
+	{"droute, list", "10.9.0.109", "'tcp://10.9.0.109:20-21,30000-30999', scheduler: rr, persistence: {timeout: 1h}", "0", false, false, ftpAlways, ftpAlways},
+	{"masq, list", "10.9.0.111", "'tcp://10.9.0.111:21,30000-30999', scheduler: rr, persistence: {timeout: 1h}", "0", true, false, ftpAlways, ftpIdle},
 	{"droute, mark", "10.9.0.100", "fwmark://21, scheduler: rr, persistence: {timeout: 1h}", "0", false, false, ftpAlways, ftpAlways},
 	{"masq, mark", "10.9.0.101", "fwmark://22, scheduler: rr, persistence: {timeout: 1h}", "0", true, false, ftpAlways, ftpIdle},
 	{"droute, mark, servers with ports", "10.9.0.108", "fwmark://23, scheduler: rr, persistence: {timeout: 1h}", "21", false, false, ftpRunning, ftpRunning},
@@ -66,6 +69,7 @@ const ftpRules = `table ip ftp {
 	chain postrouting {
 		type nat hook postrouting priority srcnat
 		ip saddr { 10.1.0.21, 10.1.0.22 } tcp sport 20 snat to 10.9.0.101
+		ip saddr { 10.1.0.41, 10.1.0.42 } tcp sport 20 snat to 10.9.0.111
 	}
 }`
 
@@ -94,6 +98,10 @@ func TestFTP(t *testing.T) {
 			continue
 		case !c.masq:
 			direct = append(direct, c.vip)
+		case c.name == "snat, list":
+			servers, forward = "10.9.0.3", "masq"
+		case c.name == "masq, list":
+			servers, forward = "10.1.0.4", "masq"
 		case c.port == "0":
 			servers, forward = "10.1.0.2", "masq"
 		default:
@@ -105,7 +113,9 @@ func TestFTP(t *testing.T) {
 	}
 	for _, n := range []string{"1", "2"} {
 		l.ftpServer(vsftpd, l.realServer("r"+n, "10.9.0.2"+n, direct...).ns, "")
-		for prefix, settings := range map[string]string{"2": "pasv_address=10.9.0.101\n", "3": ""} {
+		l.host(l.prefix+"s"+n, "10.9.0.3"+n)
+		l.ftpServer(vsftpd, l.prefix+"s"+n, "pasv_address=10.9.0.110\n")
+		for prefix, settings := range map[string]string{"2": "pasv_address=10.9.0.101\n", "3": "", "4": "pasv_address=10.9.0.111\n"} {
 			ns := l.prefix + "m" + prefix + n
 			l.namespace(ns)
 			l.link(l.bridge+"i", ns, "eth0", "10.1.0."+prefix+n+"/24")

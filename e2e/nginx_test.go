@@ -1,0 +1,102 @@
+package e2e_test
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// TestNginx does what a new user does. One command puts two untouched hosts with nginx behind the VIP of a pair
+// with default settings. Downloads from behind a router then survive the loss of the active director.
+func TestNginx(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Guest)
+	nginx := testenv.Given(t, "IPVS_HA_NGINX", "e2e/nginx")
+	l := newLab(t, "d1", "d2")
+	p := l.routed()
+	for _, n := range l.nodes {
+		n.makeHalf()
+		n.noSync = true
+		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
+	}
+	content := make([]byte, 4<<20)
+	_, _ = rand.Read(content)
+	var logs []string
+	for _, last := range []string{"21", "22"} {
+		ns := l.prefix + "r" + last
+		l.host(ns, "10.9.0."+last)
+		l.defaultRoutes(ns, "10.9.0.1")
+		logs = append(logs, l.nginxServer(nginx, ns, content))
+	}
+	l.startAll()
+	first := l.awaitLeader()
+	l.await("a whole pair", func() error { return errors.Join(l.nodes[0].paired(), l.nodes[1].paired()) })
+
+	t.Log(first.mustHA(strings.Fields("service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --snat --check-http /")...))
+	active := l.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
+	active.awaitCheck()
+	for _, command := range []string{"status", "service show web", "doctor --config " + active.dir + ".yaml"} {
+		var out string
+		_ = inNamespace(active.ns, func() error { out, _ = active.ha(strings.Fields(command)...); return nil })
+		t.Logf("ipvs-ha %s\n%s", command, out)
+	}
+
+	downloads := map[string]*exec.Cmd{}
+	for i := range 4 {
+		file := filepath.Join(l.dir, fmt.Sprint("download", i))
+		downloads[file] = exec.CommandContext(t.Context(), "busybox", "wget", "-q", "-T", "30", "-O", file, "http://10.9.0.100/file")
+		if err := inNamespace(p.far, downloads[file].Start); err != nil {
+			t.Fatal(err)
+		}
+		l.await("download under way", func() error {
+			if info, err := os.Stat(file); err != nil || info.Size() < 200<<10 {
+				return fmt.Errorf("%v, %v", info, err)
+			}
+			return nil
+		})
+	}
+	t.Log(active.mustHA("why", "10.8.0.60", "web"))
+	powerCut(l, active)
+	for file := range downloads {
+		if len(fileText(t, file)) > len(content)*3/4 {
+			t.Fatalf("%s has all but ended before the loss", file)
+		}
+	}
+	for file, wget := range downloads {
+		err := wget.Wait()
+		if got, _ := os.ReadFile(file); err != nil || !bytes.Equal(got, content) {
+			l.logs()
+			t.Fatalf("%s: %d of %d bytes: %v", file, len(got), len(content), err)
+		}
+	}
+	for _, log := range logs {
+		if text := fileText(t, log); !strings.Contains(text, "10.9.0.100 /file") {
+			t.Errorf("%s has no download by the VIP:\n%s", log, text)
+		}
+	}
+}
+
+// nginxServer serves content slowly as /file, and returns the name of the access log.
+func (l *lab) nginxServer(nginx, ns string, content []byte) (log string) {
+	l.t.Helper()
+	dir := filepath.Join(l.dir, ns)
+	config := `daemon off; master_process off; pid pid; events {}
+		http { log_format short '$remote_addr $uri'; access_log log short; server { listen 80; root .; limit_rate 200k; } }`
+	cmd := exec.Command(nginx, "-p", dir, "-c", "config", "-e", "stderr")
+	cmd.Stderr = os.Stderr
+	err := errors.Join(os.Mkdir(dir, 0o755), os.MkdirAll("/var/lib/nginx", 0o755), os.WriteFile(dir+"/file", content, 0o644),
+		os.WriteFile(dir+"/index.html", nil, 0o644), os.WriteFile(dir+"/config", []byte(config), 0o644), inNamespace(ns, cmd.Start))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	return dir + "/log"
+}
