@@ -27,6 +27,16 @@ func (t Table) Apply(changes ...Change) (Table, error) {
 	if err := errors.Join(next.checkWhole(), e.checkReferences(t)); err != nil {
 		return Table{}, err
 	}
+	if e.movesMarks(t) {
+		next = next.WithListMarks(t.ListMarks())
+	}
+	for _, k := range e.order {
+		if s := e.touched[k]; s.before == nil && s.now != nil {
+			if err := next.checkOverlap(k); err != nil {
+				return Table{}, named(k.String(), err)
+			}
+		}
+	}
 	if e.changesProbeServices(t.checks) {
 		if err := next.checkProbeServices(); err != nil {
 			return Table{}, err
@@ -257,8 +267,12 @@ func (e *editor) checkReferences(before Table) error {
 		if err := e.table.groups.checkForwarding(s); err != nil {
 			errs = append(errs, named(s.Key.String(), err))
 		}
+		if err := e.table.checkSource(s); err != nil {
+			errs = append(errs, named(s.Key.String(), err))
+		}
 	}
-	if !e.table.checks.Equal(before.checks) || !e.table.groups.Equal(before.groups) {
+	sources := before.UsesSNAT() && (e.table.sync != before.sync || !e.table.vips.Equal(before.vips))
+	if sources || !e.table.checks.Equal(before.checks) || !e.table.groups.Equal(before.groups) {
 		for s := range e.table.Services() {
 			if e.touched[s.Key] == nil {
 				check(s)
@@ -329,6 +343,9 @@ func (t Table) checkLimits() (errs []error) {
 	}
 	if t.counts.destinations > MaxDestinations {
 		errs = append(errs, invalidf("%d destinations, the limit is %d", t.counts.destinations, MaxDestinations))
+	}
+	if t.counts.lists > MaxPortLists {
+		errs = append(errs, invalidf("%d port lists, the limit is %d", t.counts.lists, MaxPortLists))
 	}
 	return errs
 }

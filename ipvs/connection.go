@@ -91,12 +91,9 @@ func (c Connection) Service(t Table) *Service {
 	protocol := c.Transport()
 	if protocol == 0 {
 		mark := binary.BigEndian.Uint32(c.Virtual.Addr().AsSlice())
-		return t.Service(ServiceMarked(FamilyOf(c.Virtual.Addr()), mark))
+		return t.Service(t.WrittenKey(ServiceMarked(FamilyOf(c.Virtual.Addr()), mark)))
 	}
-	if s := t.Service(ServiceAt(protocol, c.Virtual)); s != nil {
-		return s
-	}
-	return t.Service(ServiceAt(protocol, netip.AddrPortFrom(c.Virtual.Addr(), 0)))
+	return t.ServiceFor(protocol, c.Virtual)
 }
 
 // Client returns the address that a persistence template has for a client: that of its network.

@@ -40,7 +40,7 @@ func (t Table) Losses(next Table) Losses {
 	var l Losses
 	released := t.releasedVIPs(next)
 	for have := range t.Services() {
-		want := next.Service(have.Key)
+		want := next.Service(next.Successor(t, have.Key))
 		switch {
 		case want == nil:
 			l.Deleted++

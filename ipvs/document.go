@@ -64,12 +64,14 @@ func (d Document) Table() (Table, error) {
 		d.Groups = nil // they may be too many to search
 	}
 	groups := d.Groups.normalize()
+	settings := Table{sync: sync, groups: groups}
 	if d.VIPs != nil {
 		f.addAll("", d.VIPs.Validate())
 		f.addAll("", groups.checkApart(*d.VIPs))
 		if f.errs == nil {
 			f.addAll("", d.Groups.checkRouting(*d.VIPs))
 		}
+		settings.vips = d.VIPs.normalize()
 	}
 	f.addAll("", d.Checks.Validate())
 	checks := d.Checks.normalize()
@@ -84,6 +86,9 @@ func (d Document) Table() (Table, error) {
 		if err := groups.checkForwarding(&d.Services[i]); err != nil {
 			f.add(fmt.Sprintf("services[%d]", i), err)
 		}
+		if err := settings.checkSource(&d.Services[i]); err != nil {
+			f.addAll(fmt.Sprintf("services[%d]", i), err)
+		}
 		if first, twice := seen[n.Key]; twice {
 			f.addf(fmt.Sprintf("services[%d].service", i), "duplicate: %s is also services[%d]", n.Key, first)
 			continue
@@ -95,14 +100,18 @@ func (d Document) Table() (Table, error) {
 		return Table{}, err
 	}
 	t := b.Table()
-	t.sync, t.groups, t.checks = sync, groups, checks
+	t.sync, t.vips, t.groups, t.checks = sync, settings.vips, groups, checks
 	if d.Timeouts != nil {
 		t.timeouts = *d.Timeouts
 	}
-	if d.VIPs != nil {
-		t.vips = d.VIPs.normalize()
-	}
 	if err := errors.Join(t.checkWhole(), t.checkProbeServices()); err != nil {
+		return Table{}, err
+	}
+	t = t.WithListMarks(ListMarks{}) // again, because the settings have marks too
+	for k := range t.Lists() {
+		f.add(fmt.Sprintf("services[%d]", seen[k]), t.checkOverlap(k))
+	}
+	if err := f.err(); err != nil {
 		return Table{}, err
 	}
 	return t, nil

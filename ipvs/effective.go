@@ -19,7 +19,7 @@ type Effective struct {
 }
 
 // Table returns the table for the kernels. It has destinations with names of checks and other
-// fields that Service.Bare removes.
+// fields that Service.Bare removes. Port lists have the operator's keys; see Table.ForKernel.
 func (e Effective) Table() Table { return e.table }
 
 // Verdicts returns the verdicts for services and destinations that exist and have checks.
@@ -234,5 +234,5 @@ func (s *Service) removes() bool {
 	case WhenDownDrain:
 		return false
 	}
-	return s.Key.FWMark != 0 || s.Key.Protocol == UDP || s.Scheduler == "dh"
+	return s.Key.FWMark != 0 || s.Key.Has(UDP) || s.Scheduler == "dh"
 }

@@ -157,11 +157,15 @@ func (g Groups) checkRouting(v VIPs) error {
 	return f.err()
 }
 
-// checkForwarding reports the first destination of s that cannot work because s is in an anycast group. g must be normalized.
+// checkForwarding reports a port list, or the first destination of s, that cannot work because s is in an anycast group. g must be normalized.
 func (g Groups) checkForwarding(s *Service) error {
 	group := g.of(s.Key.Addr)
 	if group == nil || !group.Everywhere {
 		return nil
+	}
+	if s.Key.IsList() {
+		return &FieldError{Path: "service", Reason: fmt.Sprintf(
+			"a port list cannot be in the anycast group %s, whose directors protect moving connections port by port; write a service for each port", group.Name)}
 	}
 	for i, d := range s.Destinations {
 		if d.Forward == Masq {

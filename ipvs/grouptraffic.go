@@ -7,14 +7,14 @@ func (t Table) Spread(key ServiceKey) bool {
 }
 
 // GroupRates returns the sum of the rates of each group's services, by the group's name. It leaves out a group if
-// traffic has none of its services.
+// traffic, which has the keys of a kernel, has none of its services.
 func (t Table) GroupRates(traffic Traffic) map[string]Rates {
 	if len(t.groups) == 0 {
 		return nil
 	}
 	sums := map[string]Rates{}
 	for key, one := range traffic {
-		if g := t.GroupOf(key.Addr); g != nil && key.FWMark == 0 {
+		if g := t.GroupOf(t.WrittenKey(key).Addr); g != nil {
 			s, r := sums[g.Name], one.Rates
 			sums[g.Name] = Rates{s.Connections + r.Connections, s.InPackets + r.InPackets, s.OutPackets + r.OutPackets, s.InBytes + r.InBytes, s.OutBytes + r.OutBytes}
 		}

@@ -13,13 +13,14 @@ import (
 
 // ServiceKey is the identity of a virtual service in the kernel: either protocol, address and
 // port, or family and firewall mark. All other settings of a service can be edited in place.
-// ServiceKey is comparable.
+// A port list, which only ParseServiceKey makes, is a key too; see IsList. ServiceKey is comparable.
 type ServiceKey struct {
 	Family   Family
-	Protocol Protocol   // 0 for a firewall-mark service
+	Protocol Protocol   // 0 for a firewall-mark service, and for a list with both TCP and UDP
 	Addr     netip.Addr // invalid for a firewall-mark service
-	Port     uint16     // 0 means every port and requires persistence
+	Port     uint16     // 0 for a list; otherwise 0 means every port and requires persistence
 	FWMark   uint32     // 0 for an address service
+	Ports    PortList   // zero unless the service is a port list
 }
 
 // ServiceAt returns the key of the service at addr for protocol p.
@@ -37,12 +38,16 @@ func ServiceMarked(f Family, mark uint32) ServiceKey {
 // brackets), fwmark://MARK (IPv4) or fwmark6://MARK (IPv6). It does not resolve names. It also
 // reads protocol-NUMBER://ADDR:PORT, for services of other programs with a protocol that
 // Validate refuses.
+//
+// A port list has ports and ranges between commas, or both protocols: tcp://ADDR:80,443,
+// udp://ADDR:7000-7009, tcp+udp://ADDR:53. Lists of the same ports give the same key.
 func ParseServiceKey(s string) (ServiceKey, error) {
 	scheme, rest, ok := strings.Cut(s, "://")
 	if !ok {
 		return ServiceKey{}, fmt.Errorf("service %q: must be tcp://ADDRESS:PORT, udp://, sctp://, fwmark://MARK or fwmark6://MARK", s)
 	}
 	var p Protocol
+	both := false
 	switch scheme {
 	case "tcp":
 		p = TCP
@@ -50,6 +55,8 @@ func ParseServiceKey(s string) (ServiceKey, error) {
 		p = UDP
 	case "sctp":
 		p = SCTP
+	case bothProtocols, "udp+tcp", "tcp udp": // the query of a URL turns an unescaped plus into a space
+		both = true
 	case "fwmark", "fwmark6":
 		mark, err := strconv.ParseUint(rest, 10, 32)
 		if err != nil || mark == 0 {
@@ -68,6 +75,13 @@ func ParseServiceKey(s string) (ServiceKey, error) {
 		}
 		return ServiceKey{}, fmt.Errorf("service %q: unknown scheme %q; must be tcp, udp, sctp, fwmark or fwmark6", s, scheme)
 	}
+	if ports := rest[strings.LastIndex(rest, ":")+1:]; both || p != 0 && ports != rest && namesSeveral(ports) {
+		k, err := parseList(p, rest)
+		if err != nil {
+			return ServiceKey{}, fmt.Errorf("service %q: %w", s, err)
+		}
+		return k, nil
+	}
 	ap, err := ParseAddrPort(rest)
 	if err != nil {
 		return ServiceKey{}, fmt.Errorf("service %q: %w", s, err)
@@ -82,12 +96,14 @@ func (k ServiceKey) String() string {
 		return fmt.Sprintf("fwmark6://%d", k.FWMark)
 	case k.FWMark != 0:
 		return fmt.Sprintf("fwmark://%d", k.FWMark)
+	case k.IsList():
+		return k.listString()
 	}
 	return fmt.Sprintf("%s://%s", k.Protocol, netip.AddrPortFrom(k.Addr, k.Port))
 }
 
 // Compare orders keys as ipvsadm lists them: by firewall mark (services without
-// one first), family, protocol, numeric address and port.
+// one first), family, protocol, numeric address and port. Lists come after port 0.
 func (k ServiceKey) Compare(o ServiceKey) int {
 	return cmp.Or(
 		cmp.Compare(k.FWMark, o.FWMark),
@@ -95,10 +111,11 @@ func (k ServiceKey) Compare(o ServiceKey) int {
 		cmp.Compare(k.Protocol, o.Protocol),
 		k.Addr.Compare(o.Addr),
 		cmp.Compare(k.Port, o.Port),
+		strings.Compare(k.Ports.bytes(), o.Ports.bytes()),
 	)
 }
 
-// maxSortable is the maximum length of the sortable form of a key without a zone, in bytes.
+// maxSortable is the maximum length of the sortable form of a key without a zone or list, in bytes.
 const maxSortable = 4 + 2 + 2 + 1 + 16 + 1 + 2
 
 // sortable appends an encoding of k whose byte order matches Compare.
@@ -115,7 +132,7 @@ func (k ServiceKey) sortable(to []byte) []byte {
 		b := k.Addr.As16()
 		to = append(append(to, b[:]...), k.Addr.Zone()...)
 	}
-	return binary.BigEndian.AppendUint16(append(to, 0), k.Port)
+	return append(binary.BigEndian.AppendUint16(append(to, 0), k.Port), k.Ports.bytes()...)
 }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -137,14 +154,18 @@ func (k ServiceKey) Validate() error {
 		if k.Family != IPv4 && k.Family != IPv6 {
 			return fmt.Errorf("%s is not an address family", k.Family)
 		}
-		if k.Protocol != 0 || k.Addr.IsValid() || k.Port != 0 {
+		if k.Protocol != 0 || k.Addr.IsValid() || k.Port != 0 || k.IsList() {
 			return errors.New("a firewall-mark service has no protocol, address or port")
 		}
 		return nil
 	}
-	switch k.Protocol {
-	case TCP, UDP, SCTP:
-	default:
+	switch {
+	case k.IsList() && k.Port != 0:
+		return errors.New("a port list has no single port")
+	case k.Has(TCP), k.Has(UDP):
+	case k.IsList():
+		return fmt.Errorf("port lists are for tcp and udp, not %s", k.Protocol)
+	case k.Protocol != SCTP:
 		return fmt.Errorf("%s is not tcp, udp or sctp", k.Protocol)
 	}
 	if err := CheckUnicast(k.Addr); err != nil {

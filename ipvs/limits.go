@@ -18,6 +18,8 @@ const (
 	MaxCheckBytes          = 128 << 10 // bytes of these definitions in their document form
 	MaxServiceChecks       = 8         // checks of one destination
 	MaxProbeServices       = 1000      // destinations with a check through their service
+	MaxPortLists           = 500       // services that are port lists
+	MaxPortRanges          = 64        // ports and ranges of one list
 	MaxDrains              = 1000      // drained real servers
 	MaxDocument            = 64 << 20  // bytes of a table in its document form
 )

@@ -163,6 +163,8 @@ func (n CheckNames) checkThrough(defined Checks, s *Service, d Destination) erro
 		case c.Through != ThroughService:
 		case s.Key.FWMark != 0:
 			return fmt.Errorf("check %q has through: service, but a fwmark service has no address to connect to: use through: server", name)
+		case s.Key.IsList():
+			return fmt.Errorf("check %q has through: service, but a port list has no single port to connect to: use through: server and a port", name)
 		case d.Addr.Port() == 0:
 			return fmt.Errorf("check %q has through: service, but a service for every port has no port to connect to: use through: server and a port", name)
 		case d.Forward == Masq:

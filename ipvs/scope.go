@@ -199,14 +199,26 @@ func (s Scope) Count(t Table) int {
 	return n
 }
 
-// ParseScope reads comma-separated areas. An empty string is an error.
+// ParseScope reads comma-separated areas. An empty string is an error. A port or a range after a comma continues
+// a port list.
 func ParseScope(text string) (Scope, error) {
 	var s Scope
 	var errs []error
+	var parts []string
 	for part := range strings.SplitSeq(text, ",") {
-		a, err := ParseArea(strings.TrimSpace(part))
+		part = strings.TrimSpace(part)
+		if last := len(parts) - 1; last >= 0 && isPorts(part) && strings.Contains(parts[last], "://") && strings.Count(parts[last], ",") < MaxPortRanges {
+			parts[last] += "," + part
+		} else {
+			parts = append(parts, part)
+		}
+	}
+	for _, part := range parts {
+		a, err := ParseArea(part)
 		errs = append(errs, err)
 		s = append(s, a)
 	}
 	return s, errors.Join(append(errs, s.Validate())...)
 }
+
+func isPorts(s string) bool { return s != "" && strings.Trim(s, "0123456789-") == "" }

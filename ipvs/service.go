@@ -15,6 +15,7 @@ type Service struct {
 	Scheduler    string        `json:"scheduler,omitempty"` // one of Schedulers; empty: DefaultScheduler
 	Persistence  Persistence   `json:"persistence,omitzero"`
 	Flags        Flags         `json:"flags,omitzero"`
+	SNAT         SNAT          `json:"snat,omitzero"`          // not in the kernel's IPVS table
 	Checks       CheckNames    `json:"checks,omitzero"`        // of each destination that has no list of its own; not in the kernel
 	Health       Health        `json:"health,omitzero"`        // not in the kernel
 	Destinations []Destination `json:"destinations,omitempty"` // sorted by address, without duplicates
@@ -82,7 +83,7 @@ func (s *Service) find(addr netip.AddrPort) (int, bool) {
 // Bare returns s without the fields that the kernel does not store, such as names and checks.
 // Services with equal bare forms are the same to a kernel.
 func (s Service) Bare() Service {
-	s.Name, s.Comment, s.NoVIP, s.Checks, s.Health = "", "", false, "", Health{}
+	s.Name, s.Comment, s.NoVIP, s.SNAT, s.Checks, s.Health = "", "", false, SNAT{}, "", Health{}
 	s.Destinations = slices.Clone(s.Destinations)
 	for i, d := range s.Destinations {
 		s.Destinations[i] = d.bare()
@@ -103,7 +104,7 @@ func (s *Service) Equal(o *Service) bool {
 
 // sameSettings compares all fields except the destinations.
 func (s *Service) sameSettings(o *Service) bool {
-	return s.Key == o.Key && s.Name == o.Name && s.Comment == o.Comment && s.NoVIP == o.NoVIP &&
+	return s.Key == o.Key && s.Name == o.Name && s.Comment == o.Comment && s.NoVIP == o.NoVIP && s.SNAT == o.SNAT &&
 		s.Scheduler == o.Scheduler && s.Persistence == o.Persistence && s.Flags == o.Flags && s.Checks == o.Checks && s.Health == o.Health
 }
 

@@ -40,7 +40,7 @@ type DestinationEntry struct {
 	Stats                 Stats
 }
 
-// Traffic holds the counters of a kernel's virtual services.
+// Traffic holds the counters of a kernel's virtual services, under the kernel's keys; see Table.KernelKey.
 type Traffic map[ServiceKey]ServiceTraffic
 
 // ServiceTraffic holds the counters of a virtual service and of its destinations.

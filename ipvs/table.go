@@ -19,6 +19,7 @@ type Table struct {
 	services *iradix.Tree[*Service] // by ServiceKey.sortable; nil = empty. The services are never modified
 	last     *edit                  // the last change of services; nil = unknown
 	counts   counts                 // totals of services
+	lists    *listIndex             // of the port lists
 	hosts    *byte                  // identity of the service addresses that VIPs returns; a change replaces it
 }
 
@@ -28,6 +29,8 @@ type counts struct {
 	destinations int
 	mixed        int // services with a destination of a different address family
 	checked      int // services with a health check
+	snat         int // services with SNAT
+	lists        int // port lists
 }
 
 // add adds s n times; n may be negative. A nil s counts as nothing.
@@ -41,6 +44,12 @@ func (c *counts) add(s *Service, n int) {
 	}
 	if s.Checked() {
 		c.checked += n
+	}
+	if !s.SNAT.IsZero() {
+		c.snat += n
+	}
+	if s.Key.IsList() {
+		c.lists += n
 	}
 }
 
@@ -79,7 +88,7 @@ func (b *Builder) Table() Table {
 	if b.services == nil {
 		return Table{}
 	}
-	return Table{services: b.services.CommitOnly(), counts: b.counts, hosts: new(byte)}
+	return Table{services: b.services.CommitOnly(), counts: b.counts, hosts: new(byte)}.WithListMarks(ListMarks{})
 }
 
 // Sync returns the connection sync settings.
@@ -132,7 +141,7 @@ func (t Table) Service(k ServiceKey) *Service {
 // Bare returns the table as a kernel stores it: services in their bare form, without settings.
 func (t Table) Bare() Table {
 	b := Builder{}
-	for s := range t.Services() {
+	for s := range t.ForKernel().Services() {
 		bare := s.Bare()
 		b.Set(&bare)
 	}
@@ -142,7 +151,7 @@ func (t Table) Bare() Table {
 // Same reports whether t and o are the same object, without comparing their contents. Apply and
 // Replace return the original table if nothing changes. Other equal tables may not be the same.
 func (t Table) Same(o Table) bool {
-	return t.services == o.services && t.sync == o.sync && t.timeouts == o.timeouts && t.vips.Equal(o.vips) && t.groups.Equal(o.groups) && t.checks.Equal(o.checks)
+	return t.services == o.services && t.lists == o.lists && t.sync == o.sync && t.timeouts == o.timeouts && t.vips.Equal(o.vips) && t.groups.Equal(o.groups) && t.checks.Equal(o.checks)
 }
 
 // Equal reports whether t and o are the same in every service and setting.
@@ -159,7 +168,8 @@ func (t Table) Equal(o Table) bool {
 }
 
 // Replace returns o as the successor of t: services that are equal in both become the objects of
-// t, so that Unshared yields only the differences. If o equals t, Replace returns t itself.
+// t, so that Unshared yields only the differences. If o equals t, Replace returns t itself. Port
+// lists keep the marks that they have in t.
 func (t Table) Replace(o Table) Table {
 	var services *iradix.Txn[*Service]
 	if t.services == nil {
@@ -187,5 +197,5 @@ func (t Table) Replace(o Table) Table {
 	if moved {
 		next.hosts = o.hosts
 	}
-	return next
+	return next.WithListMarks(t.ListMarks())
 }

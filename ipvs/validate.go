@@ -87,12 +87,13 @@ func (s *Service) Validate() error {
 	}
 	f.add("scheduler", CheckScheduler(s.Scheduler))
 	f.add("flags", s.Flags.checkFor(s.Scheduler))
-	if s.Flags&OnePacket != 0 && s.Key.FWMark == 0 && s.Key.Protocol != UDP {
+	if s.Flags&OnePacket != 0 && s.Key.FWMark == 0 && !s.Key.Has(UDP) {
 		f.addf("flags", "one-packet is for udp and fwmark services, not %s", s.Key.Protocol)
 	}
+	f.add("snat", s.checkSNAT())
 	f.addAll("persistence", s.Persistence.validateIn(s))
 	f.addAll("health", s.Health.validateIn(s))
-	if s.Key.FWMark == 0 && s.Key.Port == 0 && s.Persistence.Timeout == 0 {
+	if s.Key.FWMark == 0 && s.Key.Port == 0 && !s.Key.IsList() && s.Persistence.Timeout == 0 {
 		f.addf("service", "port 0 (every port) needs persistence")
 	}
 	f.addAll("", s.checkDestinations())
@@ -133,7 +134,7 @@ func (p Persistence) validateIn(s *Service) error {
 	if p.Engine != "" && p.Engine != "sip" {
 		f.addf("engine", "unknown persistence engine %q; must be sip", p.Engine)
 	}
-	if p.Engine == "sip" && s.Key.FWMark == 0 && s.Key.Protocol != UDP {
+	if p.Engine == "sip" && s.Key.FWMark == 0 && !s.Key.Has(UDP) {
 		f.addf("engine", "sip works on udp services only, not %s", s.Key.Protocol)
 	}
 	if p.Timeout == 0 && f.errs == nil {
@@ -203,7 +204,9 @@ func (d Destination) validateIn(s *Service) error {
 	case d.Lower < 0 || d.Lower > max(d.Upper, 0):
 		f.addf("lower", "%d is not from 0 to upper (%d)", d.Lower, d.Upper)
 	}
-	if d.Forward != Masq && s.Key.FWMark == 0 && d.Addr.Port() != s.Key.Port {
+	if s.Key.IsList() && d.Addr.Port() != 0 {
+		f.addf("address", "a destination of a port list has no port, because each connection keeps its own: write %s", d.Addr.Addr())
+	} else if d.Forward != Masq && s.Key.FWMark == 0 && d.Addr.Port() != s.Key.Port {
 		f.addf("address", "port %d differs from the service's port %d, but %s does not rewrite ports: use the same port, or masq", d.Addr.Port(), s.Key.Port, d.Forward)
 	}
 	if d.Addr.IsValid() && FamilyOf(d.Addr.Addr()) != s.Key.Family && d.Forward != Tunnel {

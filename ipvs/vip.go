@@ -200,7 +200,7 @@ func (v VIPs) normalize() VIPs {
 }
 
 // VIPs returns the virtual addresses, sorted, IPv4 first. With auto, these are the addresses of
-// the services, without link-local and loopback addresses, and without those of groups. The caller may modify the result.
+// the services and of their SNAT, without link-local and loopback addresses, and without those of groups. The caller may modify the result.
 func (t Table) VIPs() []VIP {
 	if t.vips.Listed {
 		return slices.Clone(t.vips.List)
@@ -209,6 +209,9 @@ func (t Table) VIPs() []VIP {
 	for s := range t.Services() {
 		if p := hostPrefix(s.Key.Addr); s.Key.FWMark == 0 && !s.NoVIP && checkVIP(p) == nil && t.GroupOf(s.Key.Addr) == nil {
 			vips = append(vips, VIP{Prefix: p})
+		}
+		if a := s.SNAT.Address; a.IsValid() && t.GroupOf(a) == nil {
+			vips = append(vips, VIP{Prefix: hostPrefix(a)})
 		}
 	}
 	slices.SortFunc(vips, VIP.compare)
@@ -232,7 +235,7 @@ func (t Table) SameVIPs(o Table) bool {
 // hostsDiffer reports whether s and o may contribute different addresses to VIPs. nil means no
 // service.
 func hostsDiffer(s, o *Service) bool {
-	return (s == nil) != (o == nil) || s != nil && s.NoVIP != o.NoVIP
+	return (s == nil) != (o == nil) || s != nil && (s.NoVIP != o.NoVIP || s.SNAT != o.SNAT)
 }
 
 // Negated is a bool whose document form is its opposite. It is for document fields that are true

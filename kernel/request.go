@@ -120,6 +120,9 @@ func checkKey(k ipvs.ServiceKey) error {
 	if k.Family != ipvs.IPv4 && k.Family != ipvs.IPv6 {
 		return fmt.Errorf("%s is not an address family of IPVS", k.Family)
 	}
+	if k.IsList() { // it would be sent as port 0, which means every port
+		return errors.New("IPVS has no port lists; use the firewall mark from ipvs.Table.KernelKey")
+	}
 	if k.FWMark != 0 {
 		if k.Addr.IsValid() || k.Port != 0 || k.Protocol != 0 {
 			return errors.New("a firewall-mark service has no protocol, address or port")
