@@ -57,10 +57,14 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	if s.Unconfirmed() != nil {
 		saved.history = s.history[:len(s.history)-1]
 		last := saved.history[len(saved.history)-1]
-		origin.Unconfirmed, saved.table, saved.revision = s.revision, last.Table, last.Number
+		origin.Unconfirmed, saved.table, saved.revision = s.revision, last.Table.WithListMarks(s.table.ListMarks()), last.Number
+		saved = saved.withFollowedDrains(s.table)
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
+	if saved.level == levelNAT && !saved.hadNAT() {
+		saved.level, saved.table = levelOwners, saved.table.WithListMarks(ipvs.ListMarks{})
+	}
 	if saved.level == levelOwners && !saved.hadOwners() {
 		saved.level = levelExtended
 	}
@@ -140,6 +144,9 @@ func (b *Backup) unpack(packed []byte) error {
 	}
 	if s.level < levelOwners && s.hadOwners() {
 		return fmt.Errorf("level %d has no groups with one owner", s.level)
+	}
+	if s.level < levelNAT && (s.hadNAT() || !s.table.ListMarks().IsZero()) {
+		return fmt.Errorf("level %d has no source NAT and no port lists", s.level)
 	}
 	for _, t := range s.tokens {
 		if err := t.check(); err != nil {

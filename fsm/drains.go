@@ -32,7 +32,12 @@ func (r DrainServers) check(Command) error {
 	return errors.Join(errs...)
 }
 
-func (r DrainServers) level() int { return levelChecks }
+func (r DrainServers) level() int {
+	if slices.ContainsFunc(r.Add, drainsList) || slices.ContainsFunc(r.Remove, func(t ipvs.Target) bool { return t.Service.IsList() }) {
+		return levelNAT
+	}
+	return levelChecks
+}
 
 func (r DrainServers) apply(s State, _ Command, _ *Result) (State, error) {
 	have := s.effective.Drains()

@@ -17,6 +17,9 @@ func (e Edit) check(Command) error {
 }
 
 func (e Edit) level() int {
+	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Key.IsList() || translates(c.Service) }) {
+		return levelNAT
+	}
 	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Groups != nil && hasOwners(*c.Groups) }) {
 		return levelOwners
 	}

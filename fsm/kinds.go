@@ -40,7 +40,7 @@ var kinds = []kind{
 }
 
 // sections lists what a snapshot holds after the table and the answers, in this order.
-var sections = []section{levelSection, directorsSection, stagesSection, verdictsSection, drainsSection, historySection, tokensSection, slotsSection}
+var sections = []section{levelSection, listsSection, directorsSection, stagesSection, verdictsSection, drainsSection, historySection, tokensSection, slotsSection}
 
 // kind describes one kind of request.
 type kind struct {

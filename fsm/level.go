@@ -12,7 +12,7 @@ import (
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelOwners
+const MaxLevel = levelNAT
 
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
@@ -28,6 +28,9 @@ const (
 	levelExtended = 4
 	// levelOwners allows groups with one owner. Nothing else may need it.
 	levelOwners = 5
+	// levelNAT allows source NAT and port lists. Earlier releases cannot even decode the key of a list, so every
+	// request that names one needs it.
+	levelNAT = 6
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower
@@ -56,6 +59,9 @@ func (s State) Level() int { return s.level }
 
 // Level returns the level that the cluster must have before it accepts c.
 func (c Command) Level() int {
+	if namesList(c.Only) {
+		return max(levelNAT, c.Request.level())
+	}
 	if len(c.Only) > 0 {
 		return max(levelTokens, c.Request.level())
 	}

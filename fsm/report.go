@@ -31,20 +31,28 @@ func Reports(term uint64, verdicts []ipvs.ServiceVerdict) []Report {
 	room := 0
 	for _, v := range verdicts {
 		for first := true; first || len(v.Shares) > 0; first = false {
-			if room < 2 {
+			if room <= sizeOf(v.Key) {
 				reports = append(reports, Report{Term: term, Continues: !first})
 				room = MaxReport
 			}
-			n := min(len(v.Shares), room-1)
+			n := min(len(v.Shares), room-sizeOf(v.Key))
 			piece := v
 			piece.Shares = v.Shares[:n:n]
 			last := &reports[len(reports)-1]
 			last.Services = append(last.Services, piece)
 			v.Shares = v.Shares[n:]
-			room -= n + 1
+			room -= n + sizeOf(v.Key)
 		}
 	}
 	return reports
+}
+
+// sizeOf returns what a service counts towards MaxReport. The key of a port list may be as long as many shares.
+func sizeOf(k ipvs.ServiceKey) int {
+	if !k.IsList() {
+		return 1
+	}
+	return 2 + len(k.PortRanges())/4
 }
 
 func (r Report) check(Command) error {
@@ -54,7 +62,7 @@ func (r Report) check(Command) error {
 	if r.Continues && len(r.Services) == 0 {
 		return errors.New("the verdicts continue those for a service, but name none")
 	}
-	size := len(r.Services)
+	size := 0
 	for i, v := range r.Services {
 		if err := errors.Join(v.Key.Validate(), v.Validate()); err != nil {
 			return fmt.Errorf("the verdict for %s: %w", v.Key, err)
@@ -62,7 +70,7 @@ func (r Report) check(Command) error {
 		if i > 0 && r.Services[i-1].Key.Compare(v.Key) >= 0 {
 			return fmt.Errorf("the verdict for %s is not in the order of the services", v.Key)
 		}
-		size += len(v.Shares)
+		size += sizeOf(v.Key) + len(v.Shares)
 	}
 	if size > MaxReport {
 		return fmt.Errorf("verdicts with %d services and shares, the limit is %d", size, MaxReport)
@@ -70,7 +78,12 @@ func (r Report) check(Command) error {
 	return nil
 }
 
-func (r Report) level() int { return levelChecks }
+func (r Report) level() int {
+	if slices.ContainsFunc(r.Services, func(v ipvs.ServiceVerdict) bool { return v.Key.IsList() }) {
+		return levelNAT
+	}
+	return levelChecks
+}
 
 func (r Report) apply(s State, _ Command, _ *Result) (State, error) {
 	if r.Term < s.term {

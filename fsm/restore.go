@@ -61,6 +61,7 @@ func (r restore) apply(s State, c Command, result *Result) (_ State, err error) 
 	if err != nil {
 		return s, err
 	}
+	next = next.withListMarks(restoredMarks(s.table, saved.table, next.table))
 	next.effective, next.directors = next.effective.WithDrains(saved.effective.Drains()), saved.directors
 	if !r.KeepTokens {
 		next.tokens = saved.tokens

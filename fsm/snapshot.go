@@ -51,7 +51,8 @@ type snapshotHead struct {
 	Tokens    int        `json:"tokens,omitempty"`
 	Ahead     uint64     `json:"ahead,omitempty"` // see State.Revision
 
-	Slots storedSlots `json:"slots,omitzero"`
+	Slots storedSlots    `json:"slots,omitzero"`
+	Lists ipvs.ListMarks `json:"lists,omitzero"`
 }
 
 type snapshotAnswer struct {

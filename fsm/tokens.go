@@ -45,7 +45,12 @@ func (t Token) check() error {
 	return errors.Join(t.Validate(), err)
 }
 
-func (r ChangeTokens) level() int { return levelTokens }
+func (r ChangeTokens) level() int {
+	if r.Create != nil && namesList(r.Create.Only) {
+		return levelNAT
+	}
+	return levelTokens
+}
 
 func (r ChangeTokens) apply(s State, _ Command, _ *Result) (State, error) {
 	name := r.Revoke

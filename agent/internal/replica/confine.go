@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -19,10 +20,38 @@ func confine(granted ipvs.Scope, before, after ipvs.Table, plan api.Plan) error 
 	if i := slices.IndexFunc(plan.Warnings, func(w api.Warning) bool { return w.Blocks && w.Code == impact.NodeAddress }); i >= 0 {
 		return api.NewProblem(api.Forbidden, "may not cut off a member, even with --force: "+plan.Warnings[i].Message)
 	}
-	if clash := nameClash(granted, before, after); clash != "" {
+	if clash := overreach(granted, before, after); clash != "" {
 		return api.NewProblem(api.Forbidden, clash)
 	}
 	return nil
+}
+
+// overreach describes how a change of the services in granted takes an address or a name from the others, or returns "".
+func overreach(granted ipvs.Scope, before, after ipvs.Table) string {
+	return cmp.Or(foreignSource(granted, before, after), nameClash(granted, before, after))
+}
+
+// foreignSource describes a new address for source NAT outside granted, or returns "". It would become a VIP, or use
+// up the ports of another team's.
+func foreignSource(granted ipvs.Scope, before, after ipvs.Table) string {
+	if len(granted) == 0 || !after.UsesSNAT() {
+		return ""
+	}
+	had := map[netip.Addr]bool{}
+	for have := range ipvs.Unshared(before, after) {
+		if have != nil {
+			had[have.SNAT.Address] = true
+		}
+	}
+	for _, want := range ipvs.Unshared(before, after) {
+		if want == nil {
+			continue
+		}
+		if a := want.SNAT.Address; a.IsValid() && a != want.Key.Addr && !had[a] && !granted.Covers(ipvs.Scope{{Prefix: netip.PrefixFrom(a, a.BitLen())}}) {
+			return fmt.Sprintf("may not use %s for the snat of %s, because that address is outside %s; write snat: auto", a, want.Key, granted)
+		}
+	}
+	return ""
 }
 
 // nameClash describes a new name in granted that already stands for one service or one server outside, or returns "".

@@ -35,7 +35,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	if err != nil {
 		return api.Plan{}, nil, reply.Problem(err)
 	}
-	if err := r.admitGroups(ctx, after); err != nil {
+	if err := r.admit(ctx, after); err != nil {
 		return api.Plan{}, nil, err
 	}
 	if silent := r.checkDirectors(ctx, before, after); silent != "" {

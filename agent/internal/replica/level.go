@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // raiseLevel makes sure that the cluster has the level that c needs. Package fsm explains
@@ -41,9 +42,13 @@ func (r *Replica) checkMembers(ctx context.Context, level int, what string) erro
 	return nil
 }
 
-// admitGroups refuses a state with groups while a member is too old for them. It comes before the directors are asked,
-// because an older one would ignore the question, and so seem to agree.
-func (r *Replica) admitGroups(ctx context.Context, s fsm.State) error {
+// admit refuses a state with groups, source NAT or port lists while a member is too old for them. It comes before the
+// directors are asked, because an older one would ignore the question, and so seem to agree.
+func (r *Replica) admit(ctx context.Context, s fsm.State) error {
+	if t := s.Table(); t.UsesSNAT() || t.UsesPortLists() {
+		level := fsm.Command{Request: fsm.Replace{Services: []ipvs.Service{{SNAT: ipvs.SNAT{Auto: true}}}}}.Level()
+		return r.checkMembers(ctx, level, "source NAT or port lists, which")
+	}
 	what := "groups, which"
 	if len(s.Table().Owned()) > 0 {
 		what = "groups with one owner, which"

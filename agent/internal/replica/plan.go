@@ -42,7 +42,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if err != nil {
 		return api.Plan{}, reply.Problem(err)
 	}
-	if err := r.admitGroups(ctx, after); err != nil {
+	if err := r.admit(ctx, after); err != nil {
 		return api.Plan{}, err
 	}
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
@@ -50,7 +50,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if p.Rollback != nil { // the caller of any other change knows both tables
 		plan.Changes = impact.Lines(before.Table(), after.Table(), plan.VIPs)
 	}
-	if clash := nameClash(p.Granted, before.Table(), after.Table()); clash != "" {
+	if clash := overreach(p.Granted, before.Table(), after.Table()); clash != "" {
 		// Clients take Forbidden for a caller who may not plan at all, and then plan by themselves.
 		return api.Plan{}, api.NewProblem(api.Refused, "a limited token "+clash)
 	}

@@ -1,0 +1,81 @@
+package fsm
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// The table chooses the firewall marks of its port lists, alike on all replicas. Its document form lacks them, so
+// snapshots and digests have them beside it.
+
+// listsSection keeps the marks in the first line of a snapshot.
+var listsSection = section{
+	head:  func(s State, head *snapshotHead) { head.Lists = s.table.ListMarks() },
+	write: func(State, *json.Encoder) error { return nil },
+	read: func(s *State, head snapshotHead, _ *lineReader) error {
+		if *s = s.withListMarks(head.Lists); s.table.Len() > 0 && !s.table.ListMarks().Equal(head.Lists) {
+			return errors.New("line 1: the marks do not fit the port lists of the table")
+		}
+		return nil
+	},
+}
+
+// withListMarks returns s with other marks, at the same revision.
+func (s State) withListMarks(m ipvs.ListMarks) State {
+	s.table = s.table.WithListMarks(m)
+	s.effective = s.effective.WithTable(s.table)
+	return s
+}
+
+// restoredMarks returns the marks for next, which a backup of saved has made of current. A list that is in use keeps its
+// mark. The others get those of the backup, which the kernels of a rebuilt cluster may still have.
+func restoredMarks(current, saved, next ipvs.Table) ipvs.ListMarks {
+	m := ipvs.ListMarks{Marks: map[ipvs.ServiceKey]uint32{}, Last: max(current.ListMarks().Last, saved.ListMarks().Last)}
+	inUse := slices.Collect(maps.Values(current.ListMarks().Marks))
+	for k, mark := range next.Lists() {
+		if slices.Contains(inUse, mark) {
+			m.Marks[k] = mark
+		} else if mark = saved.ListMark(k); !slices.Contains(inUse, mark) {
+			m.Marks[k] = mark
+		}
+	}
+	return m
+}
+
+// withFollowedDrains returns s, whose table has replaced before, with the drains of each edited list under its new key.
+func (s State) withFollowedDrains(before ipvs.Table) State {
+	list := s.effective.Drains().List()
+	moves := func(d ipvs.Drain) bool { return s.table.Successor(before, d.Service) != d.Service }
+	if !before.UsesPortLists() || !slices.ContainsFunc(list, moves) {
+		return s
+	}
+	list = slices.Clone(list)
+	for i, d := range list {
+		list[i].Service = s.table.Successor(before, d.Service)
+	}
+	if drains, err := ipvs.DrainsOf(list...); err == nil { // they are as valid and as many as before
+		s.effective = s.effective.WithDrains(drains)
+	}
+	return s
+}
+
+// translates reports whether the document form of s, which may be nil, needs levelNAT.
+func translates(s *ipvs.Service) bool { return s != nil && (s.Key.IsList() || !s.SNAT.IsZero()) }
+
+// namesList reports whether the document form of s needs levelNAT.
+func namesList(s ipvs.Scope) bool {
+	return slices.ContainsFunc(s, func(a ipvs.Area) bool { return a.Service.IsList() })
+}
+
+func drainsList(d ipvs.Drain) bool { return d.Service.IsList() }
+
+// hadNAT reports whether a part of s that a backup has needs levelNAT.
+func (s State) hadNAT() bool {
+	return slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return r.Table.UsesSNAT() || r.Table.UsesPortLists() }) ||
+		slices.ContainsFunc(s.tokens, func(t Token) bool { return namesList(t.Only) }) ||
+		slices.ContainsFunc(s.effective.Drains().List(), drainsList)
+}
