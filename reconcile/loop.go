@@ -90,10 +90,11 @@ type Loop struct {
 	readers     sync.WaitGroup // goroutines that scan
 
 	mu             sync.Mutex
-	desired        *Desired // newest value; nil before the first Set
-	version        uint64   // number of calls of Set
-	scansRequested uint64   // scans requested by Now
-	scansDone      uint64   // requested scans that are done
+	desired        *Desired   // newest value; nil before the first Set
+	lists          translated // of its table
+	version        uint64     // number of calls of Set
+	scansRequested uint64     // scans requested by Now
+	scansDone      uint64     // requested scans that are done
 	status         Status
 	tried          uint64                   // revision of the last table that was applied as far as possible
 	refused        []fault.Fault            // errors of that table
@@ -141,6 +142,7 @@ func (l *Loop) Set(d Desired) uint64 {
 	l.mu.Lock()
 	defer l.wake.Send()
 	defer l.mu.Unlock()
+	d.Table = l.lists.of(d.Table)
 	l.desired = &d
 	l.version++
 	return l.version

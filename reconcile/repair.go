@@ -162,7 +162,7 @@ func (l *Loop) countDrift(before appliedState, found *scan, done, again []ipvs.C
 	if len(names) > 0 {
 		details := []any{"objects", len(names), "changes", names[:min(len(names), loggedObjects)]}
 		if i := slices.IndexFunc(names, func(c ipvs.Change) bool { return c.Op == ipvs.AddService && !c.Key.IsInternal() }); i >= 0 {
-			l.restored = Restored{Service: names[i].Key, Last: time.Now(), Before: l.restored.Last}
+			l.restored = Restored{Service: l.applied.table.WrittenKey(names[i].Key), Last: time.Now(), Before: l.restored.Last}
 			details = append(details, "hint", "kube-proxy in IPVS mode deletes the services whose addresses are not in its ipvs.excludeCIDRs")
 		}
 		l.log.Warn("another program changed the kernel's table; repaired", details...)

@@ -146,6 +146,7 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	if o.refused, o.warnings = withoutNudge(b.refused); !b.unusable {
 		o.warnings = append(o.warnings, b.warnings...)
 	}
+	o.refused = asWritten(d.Table, o.refused)
 	o.open, o.known = b.openServices()
 	o.daemons, o.daemon = b.daemonStatus.Daemons, b.daemonFault()
 	return o

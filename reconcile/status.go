@@ -98,7 +98,7 @@ func (l *Loop) WaitApplied(ctx context.Context, revision uint64, services ...ipv
 		named[k] = true
 	}
 	return l.wait(ctx, fmt.Sprintf("wait for revision %d in the kernel", revision), func() (bool, error) {
-		if l.status.AppliedRevision >= revision || len(named) > 0 && l.carried >= revision && !meet(named, l.open) {
+		if l.status.AppliedRevision >= revision || len(named) > 0 && l.carried >= revision && !meetsWritten(l.lists.kernel, named, l.open) {
 			return true, nil
 		}
 		if l.tried < revision || len(l.refused) == 0 { // without refusals the loop reads the kernel again
@@ -112,16 +112,6 @@ func (l *Loop) WaitApplied(ctx context.Context, revision uint64, services ...ipv
 		}
 		return true, fault.Join(listed(refused), MaxListed, len(refused))
 	})
-}
-
-// meet reports whether two sets intersect.
-func meet(a, b map[ipvs.ServiceKey]bool) bool {
-	for k := range a {
-		if b[k] {
-			return true
-		}
-	}
-	return false
 }
 
 // wait calls done after each change of the status until done returns true, and returns the
