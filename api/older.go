@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -134,8 +135,14 @@ func (c *Client) checkUnderstood(ctx context.Context, w Write) error {
 	return err
 }
 
-// explainOlder replaces the error with which an older agent refuses to decode groups.
+// undecodedList matches what releases without port lists say about one.
+var undecodedList = regexp.MustCompile(`unknown scheme "tcp\+udp"|port "\d+[-,][-,\d]+" is not a number`)
+
+// explainOlder replaces the error with which an older agent refuses to decode groups, source NAT or port lists.
 func explainOlder(err error) error {
+	if strings.Contains(err.Error(), `unknown field "snat"`) || undecodedList.MatchString(err.Error()) {
+		return NewProblem(Refused, "nothing was changed: this change uses source NAT or port lists, but the agent runs an older release; upgrade every member")
+	}
 	if strings.Contains(err.Error(), `unknown field "groups"`) {
 		return NewProblem(Refused, "nothing was changed: this change uses groups, but the agent runs an older release; upgrade every member")
 	}

@@ -796,7 +796,7 @@ components:
         table: {type: integer, format: int64, minimum: 0, maximum: 4294967295}
         priority: {type: integer, format: int64, minimum: 0, maximum: 4294967295, description: "The default is 32000."}
     Seconds: {type: [string, integer], description: "Whole seconds: a number, or text like 90s, 15m or 1h."}
-    ServiceKey: {type: string, description: "tcp://ADDRESS:PORT, udp://, sctp:// ([IPv6]:PORT too), fwmark://MARK or fwmark6://MARK."}
+    ServiceKey: {type: string, description: "tcp://ADDRESS:PORT, udp://, sctp:// ([IPv6]:PORT too), fwmark://MARK or fwmark6://MARK. A port list has ports and ranges between commas, or both protocols: tcp://ADDRESS:80,443, udp://ADDRESS:7000-7009, tcp+udp://ADDRESS:53. Responses have the ports sorted, and adjacent ones joined to a range."}
     Service:
       type: object
       additionalProperties: false
@@ -808,6 +808,11 @@ components:
         vip: {type: boolean, default: true, description: "With vips auto, the address is a virtual address. Not for fwmark services."}
         scheduler: {type: string, maxLength: 15, default: wlc}
         persistence: {$ref: "#/components/schemas/Persistence"}
+        snat:
+          description: "Source NAT to the service's address (auto), or to another VIP of its group. Every destination must then have forward: masq."
+          oneOf:
+            - {type: string, enum: [auto]}
+            - {type: array, items: {type: string}, minItems: 1, maxItems: 1}
         flags: {type: array, items: {type: string, enum: [one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3]}}
         checks: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/CheckName"}, description: "The health checks of each destination that has no list of its own."}
         health: {$ref: "#/components/schemas/Health"}

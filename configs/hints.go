@@ -1,6 +1,11 @@
 package configs
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+)
 
 // required explains the values of keys that must have one.
 var required = map[string]string{
@@ -47,6 +52,14 @@ var examples = map[string]string{
 	"services[].health":                "{quorum: 2}",
 	"services[].destinations[]":        `{address: "10.9.0.21:80"}`,
 	"services[].destinations[].tunnel": "{type: gue, port: 6080}",
+}
+
+// splitPorts reports whether the key at index i of the mapping n was meant as a part of the port list before it.
+func splitPorts(n *yaml.Node, i int) bool {
+	if n.Style&yaml.FlowStyle == 0 || i == 0 || n.Content[i].Value == "" || strings.Trim(n.Content[i].Value, "0123456789-") != "" {
+		return false
+	}
+	return strings.Contains(n.Content[i-1].Value, "://") || splitPorts(n, i-2)
 }
 
 var index = regexp.MustCompile(`\[\d+\]`)

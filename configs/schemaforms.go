@@ -77,7 +77,7 @@ func formsOf(to encoding.TextUnmarshaler) forms {
 		case *ipvs.FailOpen:
 			return slices.Concat(among("never")(), matching(`[0-9]+%`, "never, or a percentage")())
 		case *ipvs.ServiceKey:
-			return matching(`[A-Za-z0-9-]+://.+`, "a service such as tcp://10.9.0.100:80")()
+			return matching(`[A-Za-z0-9+-]+://.+`, "a service such as tcp://10.9.0.100:80")()
 		}
 		if words := typed.Words(to); words != nil {
 			return among(words...)()

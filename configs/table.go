@@ -68,7 +68,24 @@ func tableKeys(doc *ipvs.Document) []key {
 		}},
 		{name: "groups", read: groups(&doc.Groups)},
 		{name: "checks", read: checks(&doc.Checks)},
-		{name: "services", read: mappings(&doc.Services, ipvs.Service{}, "service", serviceKeys)},
+		{name: "services", read: services(&doc.Services)},
+	}
+}
+
+// unwritten is the forwarding method of a destination until its service has been read, because snat may follow it.
+const unwritten ipvs.Forward = math.MaxUint32
+
+func services(to *[]ipvs.Service) reader {
+	read := mappings(to, ipvs.Service{}, "service", serviceKeys)
+	return func(f *file, path string, n *yaml.Node) {
+		read(f, path, n)
+		for _, s := range *to {
+			for i, d := range s.Destinations {
+				if d.Forward == unwritten {
+					s.Destinations[i].Forward = s.DefaultForward()
+				}
+			}
+		}
 	}
 }
 
@@ -125,11 +142,37 @@ func serviceKeys(s *ipvs.Service) []key {
 				return err
 			}))
 		})},
+		{name: "snat", read: snat(&s.SNAT)},
 		{name: "checks", read: checkNames(&s.Checks)},
 	}
 	keys = append(keys, healthKeys(&s.Health)...)
 	ofService := func(d *ipvs.Destination) []key { return destinationKeys(d, &s.Key) }
-	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, ipvs.DefaultDestination, "address", ofService)})
+	fresh := ipvs.DefaultDestination
+	fresh.Forward = unwritten
+	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, fresh, "address", ofService)})
+}
+
+// snat reads auto, or a list of one address.
+func snat(to *ipvs.SNAT) reader {
+	const want = "want auto or a list of one VIP, such as [10.9.0.101]"
+	auto := taking(among("auto"), scalar(func(s string) error {
+		if to.Auto = strings.EqualFold(s, "auto"); !to.Auto {
+			return fmt.Errorf("%s, not %q", want, s)
+		}
+		return nil
+	}))
+	return func(f *file, path string, n *yaml.Node) {
+		switch {
+		case n.Kind == yaml.ScalarNode:
+			auto(f, path, n)
+		case n.Kind != yaml.SequenceNode:
+			f.failAt(n, path, want+", not "+kind(n))
+		case len(n.Content) != 1:
+			f.failAt(n, path, fmt.Sprintf("%s, not of %d; omit snat to disable it", want, len(n.Content)))
+		default:
+			list(func(int) reader { return address(&to.Address, nil) })(f, path, n)
+		}
+	}
 }
 
 func destinationKeys(d *ipvs.Destination, service *ipvs.ServiceKey) []key {

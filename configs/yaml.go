@@ -233,6 +233,8 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 		unknown := "unknown key; want one of " + strings.Join(names(keys), ", ")
 		switch {
 		case path == "" && strings.HasPrefix(name, "x-"): // a place for anchors
+		case splitPorts(n, i):
+			f.failAt(at, full, "unknown key; between braces, a port list needs quotes, because a comma ends the value")
 		case path == "" && value.Anchor != "":
 			f.failAt(at, full, unknown+"; a key that only holds anchors must begin with x-")
 		default:

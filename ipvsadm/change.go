@@ -11,7 +11,7 @@ import (
 // a service or a real server. have is the table's service with the key of c, or nil if it has none.
 //
 // Like ipvsadm, an edit replaces all settings, including those that the command line leaves out. It keeps
-// what ipvsadm does not know: names, comments, health checks.
+// what ipvsadm does not know: names, comments, health checks, source NAT.
 //
 // The error is an *Error, with the message that ipvsadm prints when the kernel refuses the change. A
 // table may refuse the change for other reasons.
@@ -30,6 +30,7 @@ func (c *Command) Change(have *ipvs.Service) (ipvs.Change, error) {
 		if c.Verb == EditService {
 			change.Op = ipvs.SetService
 			s.Name, s.Comment, s.NoVIP, s.Checks, s.Health = have.Name, have.Comment, have.NoVIP, have.Checks, have.Health
+			s.SNAT = have.SNAT
 		}
 	case DeleteService:
 		change.Op = ipvs.DeleteService

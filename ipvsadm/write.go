@@ -21,10 +21,17 @@ import (
 //   - It prints firewall marks above 2147483647 as positive numbers. ipvsadm prints them as
 //     negative numbers, which it cannot read.
 //
-// The format has no names, comments, timeouts or sync settings.
+// The format has no names, comments, timeouts or sync settings. It cannot express port lists and source NAT either,
+// so Write adds a comment line for each; see Omission.
 func Write(w io.Writer, t ipvs.Table) error {
 	b := bufio.NewWriter(w)
 	for s := range t.Services() {
+		if note := Omission(s); note != "" {
+			fmt.Fprintf(b, "# %s\n", note)
+		}
+		if s.Key.IsList() {
+			continue
+		}
 		key := keyOption(s.Key)
 		fmt.Fprintf(b, "-A %s%s", key, serviceOptions(s))
 		if flags := s.Flags &^ ipvs.OnePacket; flags != 0 {
@@ -39,6 +46,17 @@ func Write(w io.Writer, t ipvs.Table) error {
 		return fmt.Errorf("write the table as ipvsadm commands: %w", err)
 	}
 	return nil
+}
+
+// Omission says what Write leaves out of s although clients depend on it. It is empty for most services.
+func Omission(s *ipvs.Service) string {
+	switch source, translated := s.SourceAddress(); {
+	case s.Key.IsList():
+		return fmt.Sprintf("%s is left out: ipvsadm has no port lists", s.Key)
+	case translated:
+		return fmt.Sprintf("%s lacks its source NAT to %s: ipvsadm cannot express it", s.Key, source)
+	}
+	return ""
 }
 
 func keyOption(k ipvs.ServiceKey) string {

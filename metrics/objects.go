@@ -68,7 +68,7 @@ func (s *Sample) ofServices(labels string, services []*ipvs.Service) []row {
 	rows := make([]row, 0, len(services))
 	verdicts := s.Director.Effective.Verdicts()
 	for _, service := range services {
-		traffic, counted := s.Director.Kernel.Traffic[service.Key]
+		traffic, counted := s.Director.Kernel.Traffic[s.Table.KernelKey(service.Key)]
 		rows = append(rows, row{labels: serviceLabels(labels, service), counted: counted, values: [columns]uint64{
 			uint64(len(service.Destinations)), uint64(s.Director.available(service.Key)), uint64(down(verdicts.Of(service.Key))),
 			traffic.Connections, traffic.InPackets, traffic.OutPackets, traffic.InBytes, traffic.OutBytes,
@@ -84,7 +84,7 @@ func (s *Sample) ofDestinations(labels string, services []*ipvs.Service, count i
 	effective := s.Director.Effective
 	for _, service := range services {
 		labels := serviceLabels(labels, service)
-		now, verdict, counters := effective.Table().Service(service.Key), effective.Verdicts().Of(service.Key), s.Director.Kernel.Traffic[service.Key]
+		now, verdict, counters := effective.Table().Service(service.Key), effective.Verdicts().Of(service.Key), s.Director.Kernel.Traffic[s.Table.KernelKey(service.Key)]
 		for _, d := range service.Destinations {
 			traffic, counted := counters.Destination(d.Addr)
 			one := row{labels: labels, address: d.Addr, counted: counted, values: [columns]uint64{

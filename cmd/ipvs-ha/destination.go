@@ -26,7 +26,7 @@ func destinationCommand(o *options) *cobra.Command {
 	add := &cobra.Command{
 		Use:   "add SERVICE ADDRESS[:PORT]",
 		Short: "Add a destination to a virtual service",
-		Long:  "Add a destination to a virtual service. An address without a port gets the service's port.",
+		Long:  "Add a destination to a virtual service. An address without a port gets the service's port.\nIn a service with snat, the default of --forward is masq.",
 		Example: `  ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.21:80 --weight 2
   ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.22:8080 --forward masq
   ipvs-ha destination add web 10.9.0.29 --name sorry --backup`,
@@ -47,7 +47,18 @@ func destinationCommand(o *options) *cobra.Command {
 				if d.Addr, err = parseDestination(args[1], c.Key.Port); err != nil {
 					return err
 				}
-				return o.writeWith(ctx, cmd, client, api.Write{Changes: []ipvs.Change{c}}, describe(c, ipvs.Service{}))
+				add := func() error {
+					return o.writeWith(ctx, cmd, client, api.Write{Changes: []ipvs.Change{c}}, describe(c, ipvs.Service{}))
+				}
+				if err = add(); api.KindOf(err) != api.Invalid || cmd.Flags().Changed("forward") {
+					return err
+				}
+				// Only a refusal costs a read of the service, which may be large.
+				if s, _, unread := client.Service(ctx, c.Key); unread == nil && s.DefaultForward() != d.Forward {
+					d.Forward = s.DefaultForward()
+					return add()
+				}
+				return err
 			})
 		},
 	}

@@ -93,11 +93,16 @@ func (o *options) ipvsadm(cmd *cobra.Command, c *ipvsadm.Command) error {
 // skipsInternal reports whether c would add a service that directors add themselves, or one of its servers, and
 // says so. The rules that ipvsadm saves on a director have such lines.
 func skipsInternal(cmd *cobra.Command, c *ipvsadm.Command) bool {
-	skip := c.Service.Key.IsInternal() && (c.Verb == ipvsadm.AddService || c.Verb == ipvsadm.AddServer)
+	skip := addedByDirectors(c.Service.Key) && (c.Verb == ipvsadm.AddService || c.Verb == ipvsadm.AddServer)
 	if skip {
 		fmt.Fprintf(cmd.ErrOrStderr(), "ipvsadm: left out: the directors add %s and its servers themselves\n", c.Service.Key)
 	}
 	return skip
+}
+
+// addedByDirectors reports whether k is the key of an internal service, or stands for a port list in a kernel.
+func addedByDirectors(k ipvs.ServiceKey) bool {
+	return k.IsInternal() || k.FWMark >= ipvs.FirstListMark && k.FWMark <= ipvs.LastListMark
 }
 
 // explainDaemons prints that the agents run the sync daemons. The exit status stays 0, because scripts

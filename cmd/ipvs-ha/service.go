@@ -49,7 +49,8 @@ func parseService(arg string) (ipvs.ServiceKey, error) {
 
 const serviceForms = `SERVICE has one of these forms. Write IPv6 addresses in brackets: [2001:db8::100]:80.
   tcp://ADDRESS:PORT   udp://ADDRESS:PORT   sctp://ADDRESS:PORT
-  fwmark://MARK (IPv4 packets)              fwmark6://MARK (IPv6 packets)`
+  fwmark://MARK (IPv4 packets)              fwmark6://MARK (IPv6 packets)
+  tcp://ADDRESS:80,443   udp://ADDRESS:7000-7009   tcp+udp://ADDRESS:53   (port lists)`
 
 func setServiceCommand(o *options) *cobra.Command {
 	var f serviceFlags
@@ -93,7 +94,7 @@ func changeChecks(cmd *cobra.Command, names []string, checks *ipvs.CheckNames) e
 type serviceFlags struct {
 	scheduler, timeout, netmask, engine, name, comment string
 	prefix                                             uint8
-	vip                                                bool
+	vip, snat                                          bool
 	flags, checks                                      []string
 }
 
@@ -107,6 +108,7 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.flags, "flags", nil, "service and scheduler flags, separated by commas: one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3")
 	flags.StringSliceVar(&f.checks, "checks", nil, "health `checks` of the servers, separated by commas: tcp, ping, or names from the table's checks; empty: none")
 	flags.BoolVar(&f.vip, "vip", true, "let the active director own the service's address, if the table's vips are auto")
+	flags.BoolVar(&f.snat, "snat", false, "source NAT: the servers get masq, see the service's address instead of the client's, and need no preparation")
 	flags.StringVar(&f.name, "name", "", "display name, at most 64 bytes")
 	flags.StringVar(&f.comment, "comment", "", "comment, at most 256 bytes")
 }
@@ -129,6 +131,9 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 	}
 	if given("vip") {
 		s.NoVIP = ipvs.Negated(!f.vip)
+	}
+	if given("snat") && f.snat == s.SNAT.IsZero() { // another address from the table stays
+		s.SNAT = ipvs.SNAT{Auto: f.snat}
 	}
 	if given("engine") {
 		if f.engine != "" && f.engine != "sip" {

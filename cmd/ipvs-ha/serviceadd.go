@@ -26,9 +26,12 @@ func addServiceCommand(o *options) *cobra.Command {
 ` + serviceForms + `
 
 A server is [NAME=]ADDRESS[:PORT]; without a port it gets the service's. With the default
-method, droute, each server needs the VIP on lo, and must not answer ARP for it.`,
+method, droute, each server needs the VIP on lo, and must not answer ARP for it. With
+--snat, a server needs nothing, but the directors need IP forwarding. The servers of a port
+list have no port, and its checks must name one.`,
 		Example: `  ipvs-ha service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --checks tcp
   ipvs-ha service add tcp://10.9.0.100:80 --server web1=10.1.0.21:8080 --forward masq --check-http /healthz
+  ipvs-ha service add tcp://10.9.0.100:80,443 --server 10.9.0.21,10.9.0.22 --snat
   ipvs-ha service add udp://[2001:db8::100]:53 --flags one-packet
   ipvs-ha service add fwmark://7 --persistence-timeout 5m`,
 		Args: namedArgs,
@@ -41,7 +44,7 @@ method, droute, each server needs the VIP on lo, and must not answer ARP for it.
 			if err := f.change(cmd, &s); err != nil {
 				return err
 			}
-			destinations, err := servers.destinations(cmd, key.Port)
+			destinations, err := servers.destinations(cmd, &s)
 			if err != nil {
 				return err
 			}
@@ -78,11 +81,16 @@ type serverFlags struct {
 	forward          string
 }
 
-// destinations returns the servers. port is that of the service.
-func (f *serverFlags) destinations(cmd *cobra.Command, port uint16) (list []ipvs.Destination, err error) {
+// destinations returns the servers of s.
+func (f *serverFlags) destinations(cmd *cobra.Command, s *ipvs.Service) (list []ipvs.Destination, err error) {
 	common := ipvs.DefaultDestination
-	if err := typed.Unmarshal(&common.Forward, f.forward); err != nil {
+	if !cmd.Flags().Changed("forward") {
+		common.Forward = s.DefaultForward()
+	} else if err := typed.Unmarshal(&common.Forward, f.forward); err != nil {
 		return nil, usagef("--forward: %w", err)
+	}
+	if !s.SNAT.IsZero() && common.Forward != ipvs.Masq {
+		return nil, usagef("--snat needs masq, not %s; leave out --forward", common.Forward)
 	}
 	for i, text := range append(f.regular, f.backups...) {
 		d := common
@@ -93,7 +101,7 @@ func (f *serverFlags) destinations(cmd *cobra.Command, port uint16) (list []ipvs
 		if err := ipvs.CheckText(d.Name, ipvs.MaxName); err != nil {
 			return nil, usagef("the name of server %q %w", text, err)
 		}
-		if d.Addr, err = parseDestination(strings.TrimSpace(text), port); err != nil {
+		if d.Addr, err = parseDestination(strings.TrimSpace(text), s.Key.Port); err != nil {
 			return nil, err
 		}
 		list = append(list, d)

@@ -205,8 +205,9 @@ age of the copy on standard error.
 
 -o ipvsadm prints services and destinations as commands for ipvsadm -R. Unlike ipvsadm
 -Sn, it includes the connection limits (-x and -y). Names, comments, timeouts, sync
-settings and VIPs have no equivalent there and are left out. -o name prints the key of
-each service.
+settings and VIPs have no equivalent there and are left out. So are port lists and
+snat, each with a comment and a note on standard error. -o name prints the key of each
+service.
 
 A user without rights gets (withheld) in place of what the health checks send, expect and
 pass to commands. A note on standard error then says so, and apply refuses the output.`,
@@ -238,6 +239,11 @@ pass to commands. A note on standard error then says so, and apply refuses the o
 				case "name":
 					return printLines(out, doc.Services, func(s ipvs.Service) string { return s.Key.String() })
 				case "ipvsadm":
+					for i := range doc.Services {
+						if note := ipvsadm.Omission(&doc.Services[i]); note != "" {
+							fmt.Fprintln(cmd.ErrOrStderr(), "ipvs-ha: "+note)
+						}
+					}
 					return ipvsadm.Write(out, ipvs.TableOf(doc.Services...))
 				case "yaml":
 					fmt.Fprintf(out, "# revision %d%s\n%s", view.Revision, only, drainsComment(ctx, client))

@@ -175,8 +175,26 @@ func (o *options) edit(cmd *cobra.Command, text string, change func(ipvs.Service
 		if c.Op == ipvs.SetService || c.Op == ipvs.SetDestination {
 			w.IfRevision = &revision
 		}
-		return o.writeWith(ctx, cmd, client, w, describe(c, service))
+		detail := describe(c, service)
+		if more := masquerade(c, service); len(more) > 0 {
+			w.Changes, detail = append(w.Changes, more...), fmt.Sprintf("%s; forward is now masq for %d of %d destinations", detail, len(more), len(service.Destinations))
+		}
+		return o.writeWith(ctx, cmd, client, w, detail)
 	})
+}
+
+// masquerade returns the changes that the destinations of before need if c turns on source NAT.
+func masquerade(c ipvs.Change, before ipvs.Service) (changes []ipvs.Change) {
+	if c.Op != ipvs.SetService || c.Service.SNAT.IsZero() {
+		return nil
+	}
+	for _, d := range before.Destinations {
+		if d.Forward != ipvs.Masq {
+			d.Forward, d.Tunnel = ipvs.Masq, ipvs.TunnelOptions{}
+			changes = append(changes, ipvs.Change{Op: ipvs.SetDestination, Key: c.Key, Destination: &d})
+		}
+	}
+	return changes
 }
 
 // describe returns the object of c and its changed settings. before is the service as it was

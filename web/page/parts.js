@@ -40,9 +40,9 @@ export const button = (right, text, about, data) => may(right) &&
  * @param {string} service its key
  * @returns {string} the fragment of the URL that shows it
  */
-export const serviceURL = (service) => "#service=" + encodeURIComponent(service).replace(/%3A/g, ":").replace(/%2F/g, "/");
+export const serviceURL = (service) => "#service=" + encodeURIComponent(service).replace(/%3A/g, ":").replace(/%2F/g, "/").replace(/%2C/g, ",");
 
-const addresses = /((?:[a-z]+:\/\/)?(?:\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\]|\b[\da-f]{1,4}:(?:[\da-f]{0,4}:){1,6}[\da-f]{1,4}\b)(?::\d+|\/\d+)?|\bfwmark6?:\/\/\d+)/;
+const addresses = /((?:[a-z+]+:\/\/)?(?:\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\]|\b[\da-f]{1,4}:(?:[\da-f]{0,4}:){1,6}[\da-f]{1,4}\b)(?::\d+(?:[,-]\d+(?!\.?\d))*|\/\d+)?|\bfwmark6?:\/\/\d+)/;
 
 /**
  * Returns a text in which no line breaks inside an address, and services are links.
@@ -51,7 +51,7 @@ const addresses = /((?:[a-z]+:\/\/)?(?:\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\]|\b[\da-
  */
 export const prose = (text) => (text ?? "").split(addresses).map((part, i) => {
   if (i % 2 === 0) return part;
-  return /^(tcp|udp|sctp|fwmark6?):/.test(part) ? el("a", { class: "address", href: serviceURL(part) }, part) : el("span", { class: "address" }, part);
+  return /^(tcp|udp|tcp\+udp|sctp|fwmark6?):/.test(part) ? el("a", { class: "address", href: serviceURL(part) }, part) : el("span", { class: "address" }, part);
 });
 
 /**

@@ -18,7 +18,7 @@ function bits(address) {
  * @returns {boolean}
  */
 export function covers(area, service) {
-  const host = service.match(/:\/\/\[?(.*?)\]?:\d+$/)?.[1];
+  const host = service.match(/:\/\/\[?(.*?)\]?:[\d,-]+$/)?.[1];
   if (area.includes("://") || !host) return area === service;
   const [network, length] = area.split("/"), wanted = bits(network), have = bits(host);
   return wanted.length === have.length && have.startsWith(wanted.slice(0, Number(length)));

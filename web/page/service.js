@@ -25,6 +25,7 @@ function settings(s) {
   return facts([
     ["Scheduler", (s.scheduler ?? "") + (s.flags?.length ? ` (${s.flags.join(", ")})` : "")],
     ["Forwarding", [...new Set(servers.map((d) => methods[d.forward] ?? d.forward))].join(", ")],
+    ["Source NAT", s.snat && (s.snat === "auto" ? "servers see the service's address" : prose(`servers see ${s.snat.join(", ")}`))],
     ["Checks", [s.checks?.join(", "), own && "some servers have their own"].filter(Boolean).join("; ") || el("span", { class: "warn" }, "none")],
     ["Persistence", settingsText(s.persistence)], ["Health", settingsText(s.health)], ["Comment", prose(s.comment)],
   ]);

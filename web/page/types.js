@@ -40,7 +40,7 @@
  * }} ServiceState
  * @typedef {{revision: number, total: number, trouble: number, services: ServiceState[], unknown?: string[]}} Report
  * @typedef {{address: string, forward: string, comment?: string, upper?: number, checks?: string[]}} Destination
- * @typedef {{scheduler?: string, flags?: string[], comment?: string, checks?: string[], persistence?: object, health?: object, destinations?: Destination[]}} Service
+ * @typedef {{scheduler?: string, flags?: string[], snat?: "auto" | string[], comment?: string, checks?: string[], persistence?: object, health?: object, destinations?: Destination[]}} Service
  * @typedef {{state?: ServiceState, table?: Service, revision?: number, problem?: string}} OpenService revision: of table
  *
  * @typedef {{lines: string[], more?: number}} ChangeLines

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -291,6 +292,10 @@ func (c change) line() string {
 	service := trio(c.service.Addr, c.service.Port)
 	if c.service.FWMark != 0 {
 		protocol, service = "none", fmt.Sprintf("FWM %d", c.service.FWMark)
+	} else if c.service.IsList() { // keepalived has none, so the protocols and ports are those of the key
+		key := c.service.String()
+		protocol, _, _ = strings.Cut(key, ":")
+		service = fmt.Sprintf("[%s]:%s%s", c.service.Addr, protocol, key[strings.LastIndex(key, ":"):])
 	}
 	if c.server.IsValid() {
 		return "RS " + trio(c.server.Addr(), c.server.Port()) + " " + service + " " + state

@@ -40,7 +40,7 @@ func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (counts serve
 		} else if table.Spread(key) {
 			c = &counts.Spread
 		}
-		entries, err := m.sampler.counter.Destinations(ctx, key)
+		entries, err := m.sampler.counter.Destinations(ctx, table.KernelKey(key))
 		if errors.Is(err, os.ErrNotExist) && !errors.Is(err, kernel.ErrNoModule) { // the kernel has refused the service
 			continue
 		}
@@ -63,8 +63,8 @@ func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (counts serve
 }
 
 // openConnections returns the number of connections that a client may still use. Inactive TCP and SCTP connections
-// are closed, and only wait for late packets. UDP has only inactive ones. Firewall-mark services may have both, so
-// all of theirs count.
+// are closed, and only wait for late packets. UDP has only inactive ones. Firewall-mark services and tcp+udp lists
+// may have both, so all of theirs count.
 func openConnections(key ipvs.ServiceKey, active, inactive uint32) uint64 {
 	open := uint64(active)
 	if key.Protocol != ipvs.TCP && key.Protocol != ipvs.SCTP {

@@ -76,7 +76,7 @@ var orders = map[api.ServicesOrder]func(a, b *api.ServiceState) int{
 
 // state returns the state of a service of the operator's table, without its destinations.
 func (l load) state(s *ipvs.Service) api.ServiceState {
-	traffic, verdict := l.others.with(s.Key, ofService(l.traffic[s.Key]), l.others.services[s.Key]), l.effective.Verdicts().Of(s.Key)
+	traffic, verdict := l.others.with(s.Key, ofService(l.traffic[l.effective.Table().KernelKey(s.Key)]), l.others.services[s.Key]), l.effective.Verdicts().Of(s.Key)
 	one := api.ServiceState{
 		Service: s.Key, Name: s.Name, Scheduler: s.Scheduler, Servers: len(s.Destinations), States: l.counts[s.Key],
 		ConnectionsPerSecond: traffic.Connections, IncomingBytesPerSecond: traffic.In, OutgoingBytesPerSecond: traffic.Out,

@@ -98,7 +98,7 @@ func (m *Meter) describe(ctx context.Context, s *ipvs.Service, l load) (api.Serv
 	if err != nil {
 		return api.ServiceState{}, time.Time{}, err
 	}
-	entries, read := m.sampler.one(ctx, s.Key)
+	entries, read := m.sampler.one(ctx, l.effective.Table().KernelKey(s.Key))
 	l.counts = map[ipvs.ServiceKey]api.ServerCounts{s.Key: health.Count.States}
 	one := l.state(s)
 	for _, h := range health.Servers {

@@ -74,17 +74,18 @@ func (f figures) plus(o figures, synced bool) figures {
 func (m *Meter) OwnTraffic(ctx context.Context, q Question) (share Share, err error) {
 	var read time.Time
 	share.Owns = m.owns()
+	table := m.replica.State().Table()
 	if q.Service != nil {
 		var entries map[netip.AddrPort]ipvs.DestinationEntry
-		entries, read = m.sampler.one(ctx, *q.Service)
+		entries, read = m.sampler.one(ctx, table.KernelKey(*q.Service))
 		for address, e := range entries {
 			share.Destinations = append(share.Destinations, part[netip.AddrPort]{address, ofDestination(e)})
 		}
 	} else {
 		var traffic ipvs.Traffic
-		table := m.replica.State().Table()
 		traffic, read = m.all(ctx, table)
 		for key, t := range traffic {
+			key = table.WrittenKey(key)
 			if f := ofService(t); f != (figures{}) && table.Spread(key) {
 				share.Services = append(share.Services, part[ipvs.ServiceKey]{key, f})
 			}
