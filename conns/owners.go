@@ -1,6 +1,7 @@
 package conns
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net/netip"
 	"slices"
@@ -51,6 +52,30 @@ func (o *owners) of(t ipvs.Table) *owners {
 	return o
 }
 
+// marking returns the service to which the kernel gives packets of c's family with that mark, or nil.
+func (o *owners) marking(c *Connection, mark uint32) *ipvs.Service {
+	return o.table.Service(o.table.WrittenKey(ipvs.ServiceMarked(ipvs.FamilyOf(c.Client.Addr()), mark)))
+}
+
+// templateMark returns the mark in the address of a template without a protocol.
+func templateMark(c *Connection) uint32 { return binary.BigEndian.Uint32(c.Virtual.Addr().AsSlice()) }
+
+// list returns the port list of c, or nil. Unlike other marks, that of a list follows from the address and the port.
+func (o *owners) list(c *Connection) *ipvs.Service {
+	var s *ipvs.Service
+	switch {
+	case !o.table.UsesPortLists():
+	case c.Protocol == 0:
+		s = o.marking(c, templateMark(c))
+	case c.Flags&Template == 0:
+		s = o.table.ServiceFor(ipvs.Protocol(c.Protocol), c.Virtual)
+	}
+	if s == nil || !s.Key.IsList() {
+		return nil
+	}
+	return s
+}
+
 // addressed returns the service that gets the packets of c if they have no mark, or nil (ip_vs_service_find).
 func (o *owners) addressed(c *Connection) *ipvs.Service {
 	at := func(port uint16) *ipvs.Service {
@@ -75,7 +100,7 @@ func (o *owners) candidates(list []owner, c *Connection) []owner {
 			list = append(list, one)
 		}
 	}
-	if s := o.addressed(c); s != nil {
+	if s := cmp.Or(o.list(c), o.addressed(c)); s != nil {
 		i, _ := slices.BinarySearchFunc(s.Destinations, server, func(d ipvs.Destination, a netip.Addr) int { return d.Addr.Addr().Compare(a) })
 		for ; i < len(s.Destinations) && s.Destinations[i].Addr.Addr() == server; i++ {
 			consider(owner{s, s.Destinations[i]})
@@ -83,7 +108,7 @@ func (o *owners) candidates(list []owner, c *Connection) []owner {
 	}
 	for _, one := range o.marked[server] {
 		key := one.service.Key
-		named := c.Protocol == 0 && key.FWMark == binary.BigEndian.Uint32(c.Virtual.Addr().AsSlice()) // the address of its template
+		named := c.Protocol == 0 && key.FWMark == templateMark(c)
 		if key.Family == ipvs.FamilyOf(c.Client.Addr()) && (named || c.Flags&Template == 0) {
 			consider(one)
 		}
@@ -104,7 +129,7 @@ func differ(candidates []owner) (services, methods bool) {
 func (o *owners) binds(c *Connection) bool {
 	var s *ipvs.Service
 	if c.Mark != 0 {
-		s = o.table.Service(ipvs.ServiceMarked(ipvs.FamilyOf(c.Client.Addr()), c.Mark))
+		s = o.marking(c, c.Mark)
 	}
 	if s == nil {
 		if s = o.addressed(c); s == nil || s.Key.Port == ftpPort && c.Virtual.Port() == 0 {

@@ -89,7 +89,7 @@ func (l *lister) attribute(c *Connection) {
 		return
 	}
 	first := candidates[0]
-	c.Mark, c.Unbound = first.service.Key.FWMark, !l.knew(first.service, first.Destination)
+	c.Mark, c.Unbound = l.table.KernelKey(first.service.Key).FWMark, !l.knew(first.service, first.Destination)
 	c.Flags |= Flag(first.Forward)&methods | NoOutput.when(first.Forward != ipvs.Masq)
 	if c.Flags&Template != 0 { // it forwards nothing, and its address names its service
 		c.Timeout = uint32(first.service.Persistence.Timeout)

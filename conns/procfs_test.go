@@ -3,6 +3,7 @@ package conns
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/netip"
 	"runtime"
@@ -96,5 +97,37 @@ func TestPatience(t *testing.T) {
 	cancel()
 	if _, err := io.Copy(io.Discard, &patient{ctx, slow{}, time.Hour}); !errors.Is(err, context.Canceled) {
 		t.Errorf("the context has ended: %v", err)
+	}
+}
+
+// TestListerKnowsPortLists: the mark of a list is no guess, even if its server has other services.
+func TestListerKnowsPortLists(t *testing.T) {
+	service := func(name, server string) ipvs.Service {
+		key, err := ipvs.ParseServiceKey(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ipvs.Service{Key: key, Persistence: ipvs.Persistence{Timeout: 200}, Destinations: []ipvs.Destination{{Addr: netip.MustParseAddrPort(server), Forward: ipvs.Tunnel}}}
+	}
+	first, second := service("tcp://10.9.0.100:80,443", "10.9.0.21:0"), service("tcp+udp://10.9.0.100:53", "10.9.0.21:0")
+	table := ipvs.TableOf(first, second, service("tcp://10.9.0.100:22", "10.9.0.21:22"))
+	l, marks := newLister(table), []uint32{table.ListMark(first.Key), table.ListMark(second.Key), 0, table.ListMark(second.Key)}
+	lines := fmt.Sprintf(`
+TCP 0A090033 A0C4 0A090064 01BB 0A090015 01BB ESTABLISHED     899
+UDP 0A090033 A0C4 0A090064 0035 0A090015 0035 UDP             299
+TCP 0A090033 A0C4 0A090064 0016 0A090015 0016 ESTABLISHED     899
+IP  0A090033 0000 %08X 0000 0A090015 0000 NONE            100
+`, marks[3])
+	err := l.each(strings.NewReader(lines), func(c *Connection) error {
+		r, both := record(appendRecord(nil, c)), services{l.owners, l.owners}
+		ambiguous, detached := both.examine(r)
+		if c.Mark != marks[0] || c.Flags&methods != Tunnel || c.Guessed || c.Unbound || ambiguous || detached || both.fatal(r) {
+			t.Errorf("%+v, want the mark %d; ambiguous: %t, detached: %t", c, marks[0], ambiguous, detached)
+		}
+		marks = marks[1:]
+		return nil
+	})
+	if err != nil || len(marks) > 0 || l.overlap {
+		t.Errorf("%d entries are missing; needs BPF: %t; %v", len(marks), l.overlap, err)
 	}
 }

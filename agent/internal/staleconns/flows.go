@@ -61,8 +61,5 @@ func (f flowFilter) stranded(request, reply tuple, open bool) bool {
 
 // balanced reports whether IPVS forwards a connection.
 func (f flowFilter) balanced(request, reply tuple) bool {
-	has := func(port uint16) bool {
-		return f.table.Service(ipvs.ServiceAt(ipvs.Protocol(request.protocol), netip.AddrPortFrom(request.to.Addr(), port))) != nil
-	}
-	return f.marked[reply.from.Addr()] || has(request.to.Port()) || has(0)
+	return f.marked[reply.from.Addr()] || f.table.ServiceFor(ipvs.Protocol(request.protocol), request.to) != nil
 }

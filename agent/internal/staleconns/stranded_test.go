@@ -98,7 +98,12 @@ func TestWhichFlowsEnd(t *testing.T) {
 	at := func(s string) netip.AddrPort { return netip.MustParseAddrPort(names.Replace(s)) }
 	tcp := func(from, to string) tuple { return tuple{unix.IPPROTO_TCP, at(from), at(to)} }
 	f := flowFilter{vips: addresses{theVIP: true}, own: addresses{at("host:1").Addr(): true}, ended: map[tuple]bool{tcp("host:1", "vip:22"): true}}
+	list, err := ipvs.ParseServiceKey(names.Replace("tcp+udp://vip:7000-7009"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	f.setTable(ipvs.TableOf(
+		ipvs.Service{Key: list},
 		ipvs.Service{Key: ipvs.ServiceAt(unix.IPPROTO_TCP, at("vip:80"))},
 		ipvs.Service{Key: ipvs.ServiceMarked(ipvs.IPv4, 1), Destinations: []ipvs.Destination{{Addr: at("marked:0")}}},
 	))
@@ -112,6 +117,8 @@ func TestWhichFlowsEnd(t *testing.T) {
 		"inner:2 client:9 client:9 vip:2 open: source NAT":         true,
 		"vip:2 client:9 client:9 vip:2 open: from the VIP":         true,
 		"client:2 vip:80 inner:80 vip:2 open: a service":           false,
+		"client:2 vip:7009 inner:7009 vip:2 open: a port list":     false,
+		"client:2 vip:7010 inner:7010 vip:2 open: beside it":       true,
 		"client:2 vip:82 marked:82 client:2 open: a firewall mark": false,
 		"client:2 host:81 inner:81 client:2 open: no VIP":          false,
 	} {
