@@ -101,7 +101,9 @@ func (b *balancer) examine(ctx context.Context, q impact.Question) (impact.Answe
 
 // stream answers another agent's request for a stream.
 func (a *Agent) stream(ctx context.Context, _, method string, w io.Writer) error {
-	if method != peers.ConnectionStream && method != peers.GroupStream {
+	switch method {
+	case peers.ConnectionStream, peers.GroupStream, peers.TranslationStream, peers.GroupTranslationStream:
+	default:
 		return fmt.Errorf("unknown stream %q; is the peer a newer version?", method)
 	}
 	if a.balancer == nil {

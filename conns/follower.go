@@ -1,6 +1,7 @@
 package conns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,9 @@ type Follower struct {
 	// Uses is called for each round. Its result says what this host does with an entry of its kernel, of which it gets the
 	// addresses, Protocol, Flags, Mark and Local. Without Uses, all entries are copies.
 	Uses func() func(*Connection) Use
+	// Also is called at the end of each round, and compares what else the connections of the node with that id need. Its
+	// error is the round's. within limits the pause before the next round; 0 = it has had nothing to do.
+	Also func(ctx context.Context, id string) (within time.Duration, err error)
 
 	mu      sync.Mutex
 	target  Target
@@ -187,6 +191,16 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 		proven, err = f.repair(ctx, to, &s, c, began)
 	}
 	err = errors.Join(err, to.close())
+	var within time.Duration
+	if f.Also != nil {
+		cost, failure := timed(func() (err error) {
+			within, err = f.Also(ctx, target.Active)
+			return err
+		})
+		if err = cmp.Or(err, failure); within != 0 {
+			s.Pause = max(s.Pause, idleShare*cost)
+		}
+	}
 	s.Failure = err
 	switch {
 	case err != nil:
@@ -195,6 +209,9 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 		s.Began, s.Proven = began, began
 	default: // such as a template that had a different server
 		s.Began, s.Pause = began, max(minPause, s.Pause/10)
+	}
+	if within != 0 {
+		s.Pause = min(s.Pause, max(minPause, within))
 	}
 	s.Took = boottime.Now() - began
 	return s

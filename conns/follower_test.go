@@ -283,3 +283,25 @@ func TestFollowerHurries(t *testing.T) {
 		}
 	})
 }
+
+// TestAlso: a round proves nothing without it, and it limits the pause.
+func TestAlso(t *testing.T) {
+	own, failure := newKernel(t), errors.New("full")
+	f := &Follower{
+		Fetch: func(ctx context.Context, _ string) (io.ReadCloser, error) {
+			return stream(ctx, newKernel(t, tcp(1, serverA))), nil
+		},
+		Table: own, Empty: func() bool { return false }, Open: func(ipvs.Daemon) (Daemon, error) { return own, nil },
+		Also: func(context.Context, string) (time.Duration, error) { return 5 * time.Second, failure },
+	}
+	for range 4 {
+		f.Round(t.Context(), Target{"d1", backup})
+	}
+	if s := f.Status(); !errors.Is(s.Failure, failure) || s.Proven != 0 || s.Pause != 5*time.Second || len(own.servers()) != 1 {
+		t.Errorf("while it fails: %+v", s)
+	}
+	failure = nil
+	if s := f.Round(t.Context(), Target{"d1", backup}); s.Failure != nil || s.Proven == 0 {
+		t.Errorf("afterwards: %+v", s)
+	}
+}

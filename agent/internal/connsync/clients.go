@@ -1,7 +1,6 @@
 package connsync
 
 import (
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -29,10 +28,10 @@ type clients struct {
 // use returns what this host does with an entry of its kernel.
 func (h *clients) use(c *conns.Connection) conns.Use {
 	client := c.Client.Addr()
-	switch {
+	switch _, addressed := addressOf(h.table, c); {
 	case h.addresses[client]: // also with a copy, which a connection from before the service has found
 		return conns.Own
-	case c.Protocol == 0 && len(h.table.Groups()) > 0: // the mark may stand for an address that any director carries
+	case !addressed && len(h.table.Groups()) > 0: // the mark may stand for an address that any director carries
 		return conns.Own
 	case c.Local && (c.Flags&conns.Template == 0 && !h.vips[c.Virtual.Addr()] || h.behind(client)):
 		return conns.Own
@@ -73,14 +72,11 @@ func (s *Sync) uses() (use func(*conns.Connection) conns.Use) {
 
 // clients looks at the host.
 func (s *Sync) clients() (*clients, error) {
-	addresses, err := s.routes.Addresses()
+	addresses, err := s.localAddresses()
 	if err != nil {
-		return nil, fmt.Errorf("list the addresses of this host: %w", err)
+		return nil, err
 	}
-	h := &clients{table: s.replica.State().Table(), vips: map[netip.Addr]bool{}, addresses: map[netip.Addr]bool{}}
-	for _, a := range addresses {
-		h.addresses[a.Prefix.Addr()] = true
-	}
+	h := &clients{table: s.replica.State().Table(), vips: map[netip.Addr]bool{}, addresses: addresses}
 	for _, v := range h.table.OwnedVIPs() {
 		h.vips[v.Prefix.Addr()] = true
 	}

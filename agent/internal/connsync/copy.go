@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync/livesync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
@@ -34,13 +35,15 @@ func (s *Sync) openConnections() {
 		s.routes = routes
 	}
 	s.standby = &conns.Follower{
-		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.uses,
+		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.uses, Also: s.compareActive,
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
 	}
 	s.mesh.follower = &conns.Follower{
 		Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true, Originals: s.original, Services: services,
+		Also: s.compareOwner,
 	}
-	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true) })
+	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true); s.translations.Missed() })
+	s.receiver.Translations = s.translations.Take
 	s.sender = livesync.NewSender(livesync.Config{
 		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed, Serves: func() bool { return s.role.Get().Serves },
 		Faults: func() []fault.Fault { return s.loop.Status().Warnings }, Elsewhere: s.servedElsewhere,
@@ -55,7 +58,9 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 		return false
 	}
 	s.table.Observe(s.replica.State().Effective().Table())
-	if t := s.replica.State().Table(); len(t.Groups()) == 0 && (s.progress.synced || !s.Needed(t)) {
+	state := s.replica.State()
+	s.translations.Set(state.Table(), state.Slots(), s.leases())
+	if t := state.Table(); len(t.Groups()) == 0 && (s.progress.synced || !s.Needed(t)) {
 		s.mesh.whole = boottime.Now()
 	}
 	s.source = s.copies(active, daemons)
@@ -75,17 +80,36 @@ func (s *Sync) copies(active string, daemons syncd.Role) conns.Target {
 }
 
 // Stream writes this kernel's connections to w: those of groups for peers.GroupStream, and all others for
-// peers.ConnectionStream, which only the active director answers.
+// peers.ConnectionStream, which only the active director answers. Their translations have a stream each.
 func (s *Sync) Stream(ctx context.Context, stream string, w io.Writer) error {
 	ofGroups := stream == peers.GroupStream
 	switch {
 	case s.table == nil:
 		return ErrNoConnections
+	case stream == peers.TranslationStream:
+		return s.translations.Write(ctx, w, slot.Of(slot.Default))
+	case stream == peers.GroupTranslationStream:
+		return s.translations.Write(ctx, w, s.leases().Groups())
 	case !ofGroups && s.role.Lease(slot.Default) <= boottime.Now():
 		return errors.New("this director is not the active one")
 	}
-	o := s.owners(s.node.State())
-	return conns.Write(ctx, w, only{s.connections(ofGroups), func(c *conns.Connection) bool { return o.tells(c.Virtual.Addr()) }})
+	o, table := s.owners(s.node.State()), s.replica.State().Table()
+	return conns.Write(ctx, w, only{s.connections(ofGroups), func(c *conns.Connection) bool {
+		a, _ := addressOf(table, c)
+		return o.tells(a)
+	}})
+}
+
+// addressOf returns the address that an entry's clients use. The template of a port list has its mark in place of that.
+// The template of any other mark has none, and may be for any address.
+func addressOf(t ipvs.Table, c *conns.Connection) (a netip.Addr, known bool) {
+	if c.Protocol != 0 {
+		return c.Virtual.Addr(), true
+	}
+	if s := (ipvs.Connection{Virtual: c.Virtual}).Service(t); s != nil && s.Key.IsList() {
+		return s.Key.Addr, true
+	}
+	return netip.Addr{}, false
 }
 
 // connections returns a Reader of this kernel's connections to the addresses of groups, or of all others.
@@ -100,7 +124,7 @@ type part struct {
 func (p part) Each(ctx context.Context, each func(*conns.Connection) error) error {
 	table := p.replica.State().Table()
 	return p.table.Each(ctx, func(c *conns.Connection) error {
-		if c.Virtual == ipvs.NudgeAddress || (table.GroupOf(c.Virtual.Addr()) != nil) != p.ofGroups {
+		if a, _ := addressOf(table, c); c.Virtual == ipvs.NudgeAddress || (table.GroupOf(a) != nil) != p.ofGroups {
 			return nil
 		}
 		return each(c)

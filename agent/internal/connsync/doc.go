@@ -6,6 +6,7 @@
 //   - clients.go tells which entries belong to its own clients;
 //   - mesh.go does so for groups, which all directors carry, and warmth.go decides when one knows enough to serve them;
 //   - owners.go tells who has the originals of the groups with one owner;
+//   - translations.go lets package natsync use the stream and the comparisons for source NAT;
 //   - handover.go gives the newest ones to the next director in a planned move;
 //   - synced.go decides when a standby knows enough to be eligible;
 //   - guard.go is the only writer of the nftables table that says which hosts may send sync messages;

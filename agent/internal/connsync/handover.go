@@ -70,7 +70,8 @@ func (s *Sync) HandOverSlot(ctx context.Context, id slot.ID, next string, limit 
 	return s.heirs.handOver(ctx, id, next, func(slots slot.Set) bool {
 		moving := only{s.table, inSlots(s.replica.State().Table(), s.replica.State().Slots(), slots)}
 		if !s.sender.CanFlush(next) {
-			return s.give(ctx, next, moving, limit)
+			given := s.give(ctx, next, moving, limit)
+			return s.flushTranslations(ctx, next) && given
 		}
 		// The handshakes come first, because the daemon sends those that complete meanwhile.
 		given := s.give(ctx, next, conns.Opening(moving), limit/2)
@@ -81,21 +82,23 @@ func (s *Sync) HandOverSlot(ctx context.Context, id slot.ID, next string, limit 
 // inSlots returns a function that reports whether an entry belongs to one of the slots.
 func inSlots(t ipvs.Table, m *slot.Map, slots slot.Set) func(*conns.Connection) bool {
 	return func(c *conns.Connection) bool {
-		a := c.Virtual.Addr()
-		// The template of a firewall mark has no address, and may be for any slot.
-		return c.Protocol == 0 || c.Virtual != ipvs.NudgeAddress && t.AnycastOf(a) == nil && slots.Has(m.Home(a))
+		a, addressed := addressOf(t, c)
+		return !addressed || c.Virtual != ipvs.NudgeAddress && t.AnycastOf(a) == nil && slots.Has(m.Home(a))
 	}
 }
 
 // Flush makes the master daemon send what it holds, and reports whether the node with the id next has confirmed
-// that before ctx ended.
+// that, and the translations of source NAT, before ctx ended.
 func (s *Sync) Flush(ctx context.Context, next string) bool {
 	if s.sender == nil {
 		return false
 	}
 	one, leave := s.heirs.join(next)
 	defer leave()
-	confirmed, _ := one.flush.Ask(ctx, "", func() (bool, error) { return s.sender.Flush(ctx, next), nil })
+	confirmed, _ := one.flush.Ask(ctx, "", func() (bool, error) {
+		connections := s.sender.Flush(ctx, next)
+		return s.flushTranslations(ctx, next) && connections, nil
+	})
 	return confirmed
 }
 

@@ -41,7 +41,11 @@ func (s *Sync) Warm(inTouch bool) (warm bool, waits string) {
 	table := s.replica.State().Table()
 	t := touch{leader: inTouch, anycast: len(table.Anycast()) > 0, needed: s.Needed(table), daemon: s.backup() != (ipvs.Daemon{})}
 	t.owners = !inTouch && s.hearsOwners()
-	return s.mesh.warm(boottime.Now(), t)
+	warm, waits = s.mesh.warm(boottime.Now(), t)
+	if err := s.translations.Refusal(s.replica.State().Slots().InUse().Groups()); err != nil {
+		return false, err.Error()
+	}
+	return warm, waits
 }
 
 // A touch is what decides whether a director misses connections at the moment.
@@ -107,10 +111,15 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 			if synchronises(table) {
 				partners = s.partners(len(table.Anycast()) > 0)
 			}
+			untranslated, missed, lost := s.translations.Unproven(w.began), s.translations.Due(), m.lost.Load()
+			for i, p := range partners {
+				partners[i].untranslated = p.owns&untranslated != 0
+				lost = lost || p.owns&missed != 0 // until its turn has come
+			}
 			m.prove(s.leases(), now)
 			next := w.step(now, partners)
 			m.warmth.Store(&warmth{began: w.began, warm: w.warm, waits: w.waits})
-			due := now-ended >= pause || now-ended >= pause/10 && m.lost.Load()
+			due := now-ended >= pause || now-ended >= pause/10 && lost
 			if was && due {
 				next = after(partners, last)
 			}
@@ -168,9 +177,10 @@ func (s *Sync) partners(anycast bool) (list []partner) {
 // original implements conns.Follower.Originals: only the owner of a group chooses the servers of its connections. It
 // looks at the lease for each entry, because the group may move here during a comparison.
 func (s *Sync) original(partner string) func(*conns.Connection) bool {
-	o, use := s.owners(s.node.State()), s.uses()
+	o, use, table := s.owners(s.node.State()), s.uses(), s.replica.State().Table()
 	return func(c *conns.Connection) bool {
-		id := o.slots.Home(c.Virtual.Addr())
+		a, _ := addressOf(table, c)
+		id := o.slots.Home(a)
 		return o.others[partner].Has(id) && s.role.Lease(id) <= boottime.Now() && use(c) != conns.Own
 	}
 }

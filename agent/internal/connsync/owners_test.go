@@ -52,7 +52,9 @@ func syncOf(t *testing.T, table string, owners map[string]string) (*Sync, *owner
 			leases.SetLease(id, boottime.Now()+time.Hour)
 		}
 	}
-	return &Sync{node: n, replica: n.Replica, role: leases, receiver: livesync.NewReceiver(nil, nil, nil)}, n
+	s := &Sync{node: n, replica: n.Replica, role: leases, receiver: livesync.NewReceiver(nil, nil, nil)}
+	s.translations = s.newTranslations()
+	return s, n
 }
 
 func TestWhoTellsConnections(t *testing.T) {

@@ -34,6 +34,7 @@ func (s *Sync) Report(r role.Role) (report Report) {
 	if s.standby != nil {
 		f := s.knowledge(r)
 		report.Connections, report.Unproven = f.status(), f.fault()
+		report.Connections.SNAT = s.translations.Status()
 		if s.carries(r) {
 			report.Paths = s.sender.Paths()
 		}
@@ -79,6 +80,7 @@ type knowledge struct {
 	partners  int           // a comparison with its owner waits for those with the others
 	reception reception
 	reader    string
+	refusal   error // why the kernel lacks translations of source NAT
 	noBPF     error // why reader must be the list in /proc
 }
 
@@ -90,6 +92,7 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: s.received(),
 	}
 	f.reader, f.noBPF = s.table.Used()
+	f.refusal = s.translations.Refusal(s.replica.State().Slots().InUse())
 	if len(f.table.Groups()) > 0 {
 		f.merged = s.mesh.follower.Status()
 	}
@@ -110,7 +113,7 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 
 // known reports whether this kernel is proven to know all connections of the active director and of the groups.
 func (f knowledge) known() bool {
-	return f.table.Len() == 0 || f.merged.Failure == nil && f.knowsGroups() && f.knowsActive()
+	return f.table.Len() == 0 || f.refusal == nil && f.merged.Failure == nil && f.knowsGroups() && f.knowsActive()
 }
 
 func (f knowledge) knowsActive() bool {
@@ -137,8 +140,8 @@ func (f knowledge) problem() (message, remedy string) {
 		return "the table lists no VIPs, so another load balancer may have the connections", ""
 	case !f.daemon:
 		return "the sync daemon is not running", "see: ipvs-ha status"
-	case c.Failure != nil, f.merged.Failure != nil:
-		return strings.ReplaceAll(cmp.Or(c.Failure, f.merged.Failure).Error(), "\n", "; "), "" // the error includes the remedy
+	case f.refusal != nil, c.Failure != nil, f.merged.Failure != nil:
+		return strings.ReplaceAll(cmp.Or(f.refusal, c.Failure, f.merged.Failure).Error(), "\n", "; "), "" // the error includes the remedy
 	case !f.knowsGroups():
 		return "the connections of group " + f.group + " have not been compared with those of its owner lately", "check again in a moment"
 	case c.Began == 0:

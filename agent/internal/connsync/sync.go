@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync/livesync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync/natsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -59,6 +60,8 @@ type Sync struct {
 	sender   *livesync.Sender
 	receiver *livesync.Receiver
 
+	translations *natsync.Keeper // of source NAT; a fake kernel leaves its table empty
+
 	mesh     mesh
 	heirs    heirs
 	source   conns.Target // where this director copies connections from; Follow writes it
@@ -74,18 +77,20 @@ func New(c Config) *Sync {
 		cfg: c.Settings, node: c.Node, replica: c.Replica, role: c.Role, kernel: c.Kernel, loop: c.Loop, tracker: c.Tracker,
 		log: c.Logger, started: boottime.Now(),
 	}
+	s.translations = s.newTranslations()
 	if s.kernel != nil {
 		s.openConnections()
 	}
 	return s
 }
 
-// Start starts the goroutines of s in group. They run until ctx ends; the one that a handover needs, until host ends.
+// Start starts the goroutines of s in group. They run until ctx ends; those that a handover needs, until host ends.
 func (s *Sync) Start(ctx, host context.Context, group *errgroup.Group) {
 	if s.kernel == nil {
 		return
 	}
 	group.Go(func() error { return s.sender.Run(host) })
+	group.Go(func() error { return s.translations.Run(host) })
 	group.Go(func() error { return s.findMasters(ctx) })
 	group.Go(func() error { return s.standby.Run(ctx) })
 	group.Go(func() error { return s.mergeConnections(ctx) })

@@ -7,6 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -79,10 +80,15 @@ func (s *Sync) proof() (proven, wait time.Duration) {
 }
 
 // Poll checks whether the kernel knows the connections. It must be called every PollInterval.
-func (s *Sync) Poll() (synced bool) {
-	now := boottime.Now()
+func (s *Sync) Poll() (synced bool) { return s.poll(boottime.Now(), s.hears()) }
+
+func (s *Sync) poll(now time.Duration, hears bool) (synced bool) {
 	proven, wait := s.proof()
-	return s.progress.update(now, s.hears(), s.role.Lease(slot.Default) > now, proven, wait)
+	if s.translations.Unproven(s.progress.since - maxGap).Has(slot.Default) { // no daemon brings the older ones
+		wait = host.Forever
+	}
+	synced = s.progress.update(now, hears, s.role.Lease(slot.Default) > now, proven, wait)
+	return synced && s.translations.Refusal(slot.Of(slot.Default)) == nil
 }
 
 // Needed reports whether a standby must know the connections of t before it is eligible.

@@ -19,6 +19,8 @@ type partner struct {
 	linked   bool     // records travel in both directions
 	owns     slot.Set // groups with one owner
 	mayTell  bool     // the connections of such a group, whose owner is not known
+
+	untranslated bool // it has translations of source NAT that this director has not copied, and that no daemon brings
 }
 
 // useful reports whether p is worth a comparison. An owner is without a link too: nobody else gives its connections.
@@ -62,7 +64,10 @@ func (w *warmth) step(now time.Duration, partners []partner) (compare string) {
 	if w.failing {
 		patience = warmUp
 	}
-	if w.warm = len(lacking) == 0 || now-w.linked >= patience; w.warm {
+	if now-w.linked >= patience {
+		lacking = slices.DeleteFunc(lacking, func(p partner) bool { return !p.untranslated })
+	}
+	if w.warm = len(lacking) == 0; w.warm {
 		w.waits = ""
 		return ""
 	}

@@ -46,6 +46,11 @@ func TestWarmth(t *testing.T) {
 			{warmUp - 1, []partner{serving("a")}, "compare a", "failed"},
 			{warmUp, []partner{serving("a")}, "warm", ""},
 		},
+		"no daemon brings translations": {
+			{0, []partner{serving("a"), {id: "b", linked: true, owns: 2, untranslated: true}}, "compare a", "failed"},
+			{time.Hour, []partner{serving("a"), {id: "b", linked: true, owns: 2, untranslated: true}}, "compare b", "failed"},
+			{time.Hour, []partner{serving("a"), {id: "b", linked: true, owns: 2}}, "warm", ""},
+		},
 		"comparisons prove nothing": {
 			{0, []partner{serving("a")}, "compare a", ""},
 			{proofTime - 1, []partner{serving("a")}, "compare a", ""},

@@ -35,3 +35,10 @@ const ConnectionStream = "connections"
 // GroupStream is like ConnectionStream, but carries the connections of groups, which that one leaves out. Any director
 // answers it.
 const GroupStream = "group-connections"
+
+// TranslationStream carries the translations of source NAT that belong to ConnectionStream, and GroupTranslationStream
+// those of the groups that the director owns. See natsync.Keeper.Write.
+const (
+	TranslationStream      = "translations"
+	GroupTranslationStream = "group-translations"
+)

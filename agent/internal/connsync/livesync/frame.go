@@ -25,6 +25,9 @@ const (
 	// From both, every beat. That of a Sender has one byte of flags. That of a Receiver says why it cannot use
 	// messages, or is empty.
 	kindBeat kind = 6
+
+	kindTranslations kind = 7 // from the Sender: records of package conntrack
+	kindMark         kind = 8 // from the Sender: a number of one byte, which the Receiver returns after all earlier frames
 )
 
 // The flags of a Sender's beat.
@@ -32,6 +35,12 @@ const (
 	flagServes = 1 << iota // its director serves a group
 	flagWorks              // its records reach this Receiver's daemon
 )
+
+// A frame waits in the queue of a link.
+type frame struct {
+	kind    kind
+	content []byte
+}
 
 const (
 	beat = 500 * time.Millisecond

@@ -19,7 +19,7 @@ const (
 // A link carries messages to one director. A slow director fills only its own queue.
 type link struct {
 	id    string
-	queue chan []byte
+	queue chan frame
 	stop  context.CancelFunc
 
 	// session.mu guards these.
@@ -28,15 +28,21 @@ type link struct {
 	path      path
 	streaming bool // the last result of path.streams
 	gap       bool // messages were lost, and the director has not been told
+
+	marks, marked uint64 // the newest mark in the queue, and the newest that the director has returned
 }
 
 // offer queues a message if the director needs it. It does not block. The caller holds session.mu.
 func (l *link) offer(message []byte) {
-	if !l.streaming {
-		return
+	if l.streaming {
+		l.enqueue(frame{kindMessage, message})
 	}
+}
+
+// enqueue queues a frame, if there is room. The caller holds session.mu.
+func (l *link) enqueue(f frame) {
 	select {
-	case l.queue <- message:
+	case l.queue <- f:
 	default:
 		l.lose(1)
 	}
@@ -108,10 +114,11 @@ func (s *session) send(ctx context.Context, l *link, w *wire) error {
 			if w.write(kindBeat, s.flags(l)); s.takeGap(l) {
 				w.write(kindGap)
 			}
-		case message := <-l.queue:
-			w.write(kindMessage, message...)
+		case f := <-l.queue:
+			w.write(f.kind, f.content...)
 			for range len(l.queue) {
-				w.write(kindMessage, <-l.queue...)
+				f = <-l.queue
+				w.write(f.kind, f.content...)
 			}
 		}
 	}
@@ -149,6 +156,8 @@ func (s *session) hear(l *link, w *wire) error {
 				if l.path.refusal = string(content); len(content) == 0 {
 					l.path.beaten = now
 				}
+			case k == kindMark && len(content) == 1:
+				l.marked = l.marks - uint64(byte(l.marks)-content[0])
 			case (k == kindHeardMulticast || k == kindHeardStream) && len(content) == 1:
 				if p := s.probes[int(content[0])%len(s.probes)]; p.count != 0 {
 					l.path.confirm(p.count, p.sent, now, k == kindHeardMulticast)

@@ -137,3 +137,44 @@ func TestFlush(t *testing.T) {
 		})
 	}
 }
+
+// TestTranslations: they take the link also beside multicast, and Confirm waits until they are applied.
+func TestTranslations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "eth0", ipvs.Sync{})
+		taken := map[string]int{}
+		for name, h := range l.hosts {
+			h.receiver.Translations = func(records []byte) {
+				time.Sleep(time.Millisecond)
+				l.do(func() { taken[name] += len(records) })
+			}
+		}
+		l.hosts["d3"].down = true
+		l.start()
+		for i := range 300 { // more than there are marks
+			l.SendTranslations([]byte{1, 2})
+			confirmed := l.Confirm(t.Context(), "d2")
+			l.do(func() { confirmed = confirmed && taken["d2"] == 2*(i+1) })
+			if !confirmed || l.path("d2").Transport != "multicast" {
+				t.Fatalf("message %d is not confirmed, or not applied; %+v", i, l.path("d2"))
+			}
+		}
+		if l.Confirm(t.Context(), "d3") {
+			t.Error("a director that is down has confirmed")
+		}
+		l.do(func() { l.hosts["d3"].down, l.hosts["d2"].gaps = false, 0 })
+		time.Sleep(2 * beat)
+		l.do(func() {
+			if l.hosts["d3"].gaps == 0 || l.hosts["d2"].gaps != 0 {
+				t.Error("only the director that was down must compare")
+			}
+		})
+		l.Gap()
+		time.Sleep(2 * beat)
+		l.do(func() {
+			if l.hosts["d2"].gaps != 1 {
+				t.Errorf("%d comparisons after lost events", l.hosts["d2"].gaps)
+			}
+		})
+	})
+}

@@ -21,6 +21,9 @@ var errNoBackup = errors.New("its backup daemon is not running")
 // A Receiver gives streamed messages to this host's backup daemon, and confirms the probes that reach the daemon
 // either way. It holds sockets only while a Sender is linked. It is safe for concurrent use.
 type Receiver struct {
+	// Translations applies what Sender.SendTranslations was given, and keeps none of it. Set it before Serve.
+	Translations func(records []byte)
+
 	kernel Kernel
 	backup func() ipvs.Daemon
 	lost   func()
@@ -139,6 +142,13 @@ func (r *Receiver) receive(ctx context.Context, c *caller, w *wire) error {
 			return err
 		case k == kindGap:
 			r.lost()
+		case k == kindTranslations:
+			r.Translations(content)
+		case k == kindMark && len(content) == 1:
+			select {
+			case c.heard <- confirmation{kindMark, content[0]}:
+			default: // the link has stalled
+			}
 		case k == kindBeat:
 			if len(content) > 0 {
 				c.flags.Store(uint32(content[0]))

@@ -113,11 +113,16 @@ func (s *Sender) Flush(ctx context.Context, id string) bool {
 	case current.urgent <- struct{}{}:
 	default: // a probe is about to be sent
 	}
+	return current.await(ctx, l, func() bool { return l.path.newest > before })
+}
+
+// await reports whether done, which runs under the lock, is true before l fails or ctx ends. l may be nil.
+func (s *session) await(ctx context.Context, l *link, done func() bool) bool {
 	for l != nil {
-		changed := current.changed.Next()
-		current.mu.Lock()
-		linked, confirmed := l.path.linked, l.path.newest > before
-		current.mu.Unlock()
+		changed := s.changed.Next()
+		s.mu.Lock()
+		linked, confirmed := l.path.linked, done()
+		s.mu.Unlock()
 		if confirmed || !linked {
 			return confirmed
 		}

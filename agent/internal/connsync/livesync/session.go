@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
@@ -21,6 +22,7 @@ type session struct {
 	node      Node
 	serves    func() bool
 	elsewhere func(netip.Addr) bool
+	table     func() ipvs.Table
 	sender    uint16        // in the tokens
 	urgent    chan struct{} // asks for a probe at once
 	work      sync.WaitGroup
@@ -52,7 +54,7 @@ type capture struct {
 
 func newSession(c Config, o origin) *session {
 	return &session{
-		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, origin: o,
+		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, table: c.Table, origin: o,
 		sender: uint16(rand.Uint32()), urgent: make(chan struct{}, 1), links: map[string]*link{},
 	}
 }
@@ -123,7 +125,8 @@ func (s *session) followMembers(ctx context.Context) {
 			l := before[m.ID]
 			if delete(before, m.ID); l == nil {
 				ctx, stop := context.WithCancel(ctx)
-				l = &link{id: m.ID, queue: make(chan []byte, maxQueued), stop: stop, path: path{began: time.Now()}}
+				l = &link{id: m.ID, queue: make(chan frame, maxQueued), stop: stop, path: path{began: time.Now()}}
+				l.gap = s.table().UsesSNAT() // nothing repeats the translations from before the link
 				s.work.Go(func() { s.keep(ctx, l) })
 			}
 			l.name, l.reachable, s.links[m.ID] = m.Name, m.Reachable, l

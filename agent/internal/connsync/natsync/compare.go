@@ -1,0 +1,296 @@
+package natsync
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"net/netip"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+const (
+	// maxSnapshot is the size of the largest list that a director receives, in bytes: eight million entries over IPv4.
+	maxSnapshot = 256 << 20
+	// maxTouched is the number of tuples that the stream may change during one comparison.
+	maxTouched = 1 << 21
+	// maxPause is well below the time after which conntrack forgets a half-closed connection.
+	maxPause = 20 * time.Second
+	// defaultUDP is the timeout of IPVS for UDP.
+	defaultUDP = 300 * time.Second
+)
+
+var errMoved = errors.New("the owner has changed")
+
+// A key is the hash of an entry or of a tuple, which needs a tenth of their memory.
+type key uint64
+
+var seed = maphash.MakeSeed()
+
+func keyOf(t conntrack.Translation) key { return key(maphash.Comparable(seed, t.Identity())) }
+
+// tuples returns the keys of both directions. No two entries of a kernel share one.
+func tuples(t conntrack.Translation) (request, reply key) {
+	type tuple struct {
+		protocol uint8
+		from, to netip.AddrPort
+	}
+	return key(maphash.Comparable(seed, tuple{t.Protocol, t.Client, t.Service})), key(maphash.Comparable(seed, tuple{t.Protocol, t.Server, t.Source}))
+}
+
+// A round is a comparison that is under way.
+type round struct {
+	touched map[key]bool // the tuples about which the stream has said something newer than the owner's list; Keeper.mu guards it
+}
+
+// touch keeps the comparisons from undoing a record. The caller holds k.mu.
+func (k *Keeper) touch(t conntrack.Translation) {
+	for r := range k.rounds {
+		if request, reply := tuples(t); len(r.touched) < maxTouched {
+			r.touched[request], r.touched[reply] = true, true
+		}
+	}
+}
+
+// A state is what changes during the life of an entry.
+type state struct {
+	timeout         uint32
+	closed, assured bool
+	slot            slot.ID
+	told            bool // the owner has the entry too
+}
+
+// lags reports whether the copy needs the state of t. Its timeout may fall a little behind, so that a busy
+// connection is not written in each round.
+func (s state) lags(t conntrack.Translation) bool {
+	return s.closed != t.Closed() || t.Assured && !s.assured || t.Timeout > s.timeout && t.Timeout-s.timeout > max(t.Timeout/16, 2)
+}
+
+// Write sends the translations of those slots whose lease this host has to w: a slot.Set of eight bytes, then records.
+func (k *Keeper) Write(ctx context.Context, w io.Writer, ids slot.Set) error {
+	v, out := k.view.Load(), bufio.NewWriterSize(w, 64<<10)
+	held := k.holding(ids)
+	_, _ = out.Write(binary.BigEndian.AppendUint64(nil, uint64(held))) // Flush returns the error
+	if held&v.translating() != 0 {
+		err := k.each(ctx, v, held, func(t conntrack.Translation) error {
+			_, err := out.Write(conntrack.Record{Translation: t, Owner: true}.Append(out.AvailableBuffer()))
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if k.holding(held) != held {
+		return errMoved
+	}
+	return out.Flush()
+}
+
+// holding returns those of the slots whose lease this host has now.
+func (k *Keeper) holding(ids slot.Set) slot.Set {
+	for id := range ids.All() {
+		ids = ids.With(id, id < slot.Count && k.cfg.Holds(id))
+	}
+	return ids
+}
+
+// each calls f for this kernel's translations in these slots.
+func (k *Keeper) each(ctx context.Context, v *view, ids slot.Set, f func(conntrack.Translation) error) error {
+	kernel, err := k.opened()
+	if err != nil {
+		return err
+	}
+	return kernel.Each(func(t conntrack.Translation) error {
+		if err := ctx.Err(); err != nil || !ids.Has(v.slot(t)) || !v.has(t) {
+			return err
+		}
+		return f(t)
+	})
+}
+
+// Pause returns the longest time between two comparisons of a slot: only they keep a copy from expiring.
+func (k *Keeper) Pause() time.Duration {
+	return min(cmp.Or(time.Duration(k.view.Load().table.Timeouts().UDP)*time.Second, defaultUDP)/4, maxPause)
+}
+
+// Compare makes this kernel's translations in these slots like those of their owner. fetch opens what the owner's Write
+// sends. Compare returns nil if none is missing afterwards.
+func (k *Keeper) Compare(ctx context.Context, owner string, ids slot.Set, fetch func() (io.ReadCloser, error)) error {
+	k.due.And(^uint64(ids))
+	v, began := k.view.Load(), k.now()
+	if ids &= v.translating(); ids == 0 {
+		return nil
+	}
+	r := &round{touched: map[key]bool{}}
+	k.mu.Lock()
+	k.rounds[r] = true
+	k.mu.Unlock()
+	defer func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		delete(k.rounds, r)
+	}()
+	// This kernel comes first: what the owner lacks afterwards is not merely newer than its list.
+	own := map[key]state{}
+	err := k.each(ctx, v, ids, func(t conntrack.Translation) error {
+		own[keyOf(t)] = state{timeout: t.Timeout, closed: t.Closed(), assured: t.Assured, slot: v.slot(t)}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("read this host's translations of source NAT: %w", err)
+	}
+	asked := k.now()
+	told, err := receive(fetch, ids)
+	if err == nil {
+		err = k.repair(ctx, v, ids, r, own, told, asked)
+	}
+	if err == nil {
+		err = k.removeStale(ctx, v, owner, ids, own, asked)
+	}
+	if err != nil {
+		return fmt.Errorf("copy the owner's translations of source NAT: %w", err)
+	}
+	for id := range ids.All() {
+		c := &k.slots[id]
+		if last := c.refused.Load(); last != nil && (last.at >= began || !c.refused.CompareAndSwap(last, nil)) {
+			err = refused(last.err)
+		} else {
+			c.proven.Store(int64(began))
+		}
+	}
+	return err
+}
+
+// receive returns the records that Write has sent, if they cover these slots.
+func receive(fetch func() (io.ReadCloser, error), ids slot.Set) ([]byte, error) {
+	stream, err := fetch()
+	if err != nil {
+		return nil, err
+	}
+	var list bytes.Buffer
+	_, err = list.ReadFrom(io.LimitReader(stream, maxSnapshot))
+	switch err = errors.Join(err, stream.Close()); {
+	case err != nil:
+		return nil, err
+	case list.Len() == maxSnapshot:
+		return nil, fmt.Errorf("they take more than %d MiB", maxSnapshot>>20)
+	case list.Len() < 8 || ids&^slot.Set(binary.BigEndian.Uint64(list.Bytes())) != 0:
+		return nil, errMoved
+	}
+	return list.Bytes()[8:], nil
+}
+
+// repair gives the kernel the entries in told that it lacks, or that lag. asked is when the owner began its list.
+func (k *Keeper) repair(ctx context.Context, v *view, ids slot.Set, r *round, own map[key]state, told []byte, asked time.Duration) error {
+	put := func(id slot.ID, t conntrack.Translation) error {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		switch request, reply := tuples(t); {
+		case k.cfg.Holds(id):
+			return errMoved
+		case len(r.touched) >= maxTouched:
+			return errors.New("they change faster than this host compares them")
+		case !r.touched[request] && !r.touched[reply]:
+			k.put(id, t, true)
+		}
+		return ctx.Err()
+	}
+	for len(told) > 0 {
+		record, rest, err := conntrack.NextRecord(told)
+		if err != nil {
+			return err
+		}
+		t, id := record.Translation, v.slot(record.Translation)
+		if told = rest; !ids.Has(id) || !v.has(t) {
+			continue
+		}
+		s, found := own[keyOf(t)]
+		if s.told = true; found {
+			own[keyOf(t)] = s
+		}
+		if age := uint32((k.now() - asked) / time.Second); t.Timeout > age && (!found || s.lags(t)) {
+			t.Timeout -= age
+			if err := put(id, t); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeStale deletes the entries that the same owner has lacked for moveTime. A younger one may be the next owner's.
+// It is harmless until then, because repair has replaced all that share a tuple with one of the owner.
+func (k *Keeper) removeStale(ctx context.Context, v *view, owner string, ids slot.Set, own map[key]state, asked time.Duration) error {
+	var before, after [slot.Count]map[key]time.Duration
+	k.mu.Lock()
+	for id := range ids.All() {
+		if c := &k.slots[id]; c.owner == owner {
+			before[id] = c.absent
+		}
+		after[id] = map[key]time.Duration{}
+	}
+	k.mu.Unlock()
+	stale, now := map[key]bool{}, k.now()
+	for one, s := range own {
+		switch since, known := before[s.slot][one]; {
+		case s.told:
+		case !known:
+			after[s.slot][one] = now
+		case asked-since < moveTime:
+			after[s.slot][one] = since
+		default:
+			stale[one] = true
+		}
+	}
+	k.mu.Lock()
+	for id := range ids.All() {
+		k.slots[id].owner, k.slots[id].absent = owner, after[id]
+	}
+	k.mu.Unlock()
+	if len(stale) == 0 {
+		return nil
+	}
+	return k.each(ctx, v, ids, func(t conntrack.Translation) error {
+		if id := v.slot(t); stale[keyOf(t)] && !k.cfg.Holds(id) {
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			k.write(id, func(kernel Kernel) error { return kernel.Remove(t) })
+		}
+		return nil
+	})
+}
+
+// Unproven returns the slots with source NAT for which no comparison has succeeded that began after since.
+func (k *Keeper) Unproven(since time.Duration) slot.Set {
+	ids := k.view.Load().translating()
+	for id := range ids.All() {
+		proven := time.Duration(k.slots[id].proven.Load())
+		ids = ids.With(id, proven == 0 || proven < since)
+	}
+	return ids
+}
+
+// Refusal returns why this kernel lacks translations in one of these slots, or nil.
+func (k *Keeper) Refusal(ids slot.Set) error {
+	for id := range (ids & k.view.Load().translating()).All() {
+		if last := k.slots[id].refused.Load(); last != nil && !k.cfg.Holds(id) {
+			return refused(last.err)
+		}
+	}
+	return nil
+}
+
+func refused(err error) error {
+	if errors.Is(err, conntrack.ErrFull) {
+		return fmt.Errorf("its kernel refuses translations of source NAT: %w; raise net.netfilter.nf_conntrack_max", err)
+	}
+	return fmt.Errorf("its kernel refuses translations of source NAT, which need the modules nf_conntrack_netlink and nf_nat: %w", err)
+}

@@ -1,0 +1,258 @@
+// Package natsync keeps the translations of source NAT alike on all directors. IPVS does not know the port that a server
+// sees, so a connection survives a move only with its conntrack entry.
+//
+// The package has no transport and no schedule of its own:
+//   - events.go turns this kernel's changes into records, which livesync streams;
+//   - take.go decides what another director's record may change;
+//   - compare.go repairs the differences to an owner, in each round of a conns.Follower;
+//   - usage.go measures the limits, and reports the faults.
+//
+// No copy outlives its original by design: it would get the answers for the next client with that port.
+package natsync
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A Kernel is a *conntrack.Table.
+type Kernel interface {
+	Each(func(conntrack.Translation) error) error
+	Put(t conntrack.Translation, force bool) error
+	Remove(conntrack.Translation) error
+	Assure(conntrack.Translation) error
+	Count() (entries, limit int, err error)
+	Listen() (*conntrack.Events, error)
+	io.Closer
+}
+
+// Config holds what a Keeper needs. The functions must be quick, and all are required.
+type Config struct {
+	Open  func() (Kernel, error)
+	Local func() (map[netip.Addr]bool, error) // the addresses of this host
+	Holds func(slot.ID) bool                  // this host has the lease now
+	Send  func(records []byte)                // to all other directors; it may keep them
+	Gap   func()                              // tells them that records are missing
+	Hurry func()                              // asks for a comparison soon
+}
+
+// A Keeper is the only writer of this kernel's copies of translations. It opens no socket while the table has no source
+// NAT. It is safe for concurrent use.
+type Keeper struct {
+	cfg    Config
+	now    func() time.Duration
+	view   atomic.Pointer[view] // Set writes it
+	wake   notify.Ping          // the view has changed
+	due    atomic.Uint64        // a slot.Set: see Due
+	report atomic.Pointer[report]
+	events atomic.Pointer[listener] // nil = none; Run writes it
+	slots  [slot.Count]copies
+
+	mu     sync.Mutex // held for one entry, and never while the network is used
+	kernel Kernel     // nil = not open
+	local  map[netip.Addr]bool
+	rounds map[*round]bool // that are under way
+}
+
+// copies is the state of the copies of one slot.
+type copies struct {
+	proven  atomic.Int64            // when the last comparison that left none missing began, since boot
+	refused atomic.Pointer[refusal] // nil = the kernel has accepted all since such a comparison
+
+	// Keeper.mu guards these.
+	deferred   []conntrack.Record // wait for the end of this host's lease
+	deferredAt time.Duration
+	owner      string                // of the last comparison
+	absent     map[key]time.Duration // since when that owner has lacked these entries
+}
+
+// A refusal is an entry that the kernel has not accepted.
+type refusal struct {
+	err error
+	at  time.Duration
+}
+
+// New returns a Keeper with an empty table.
+func New(c Config) *Keeper {
+	k := &Keeper{cfg: c, now: boottime.Now, wake: notify.NewPing(), rounds: map[*round]bool{}}
+	k.view.Store(&view{services: newServices(ipvs.Table{})})
+	return k
+}
+
+// A view is what a Keeper knows about the cluster. It is immutable.
+type view struct {
+	*services
+	slots *slot.Map
+	held  slot.Set
+	since [slot.Count]time.Duration // of the leases in held
+}
+
+// services says which translations belong to a table.
+type services struct {
+	table     ipvs.Table
+	vips      func() map[netip.Addr]bool
+	addresses func() map[netip.Addr]bool // of the services with source NAT
+}
+
+func newServices(t ipvs.Table) *services {
+	return &services{t, sync.OnceValue(func() map[netip.Addr]bool {
+		vips := map[netip.Addr]bool{}
+		for _, v := range t.OwnedVIPs() {
+			vips[v.Prefix.Addr()] = true
+		}
+		return vips
+	}), sync.OnceValue(func() map[netip.Addr]bool {
+		addresses := map[netip.Addr]bool{}
+		for s := range t.Services() {
+			if !s.SNAT.IsZero() {
+				addresses[s.Key.Addr] = true
+			}
+		}
+		return addresses
+	})}
+}
+
+// has reports whether t is from a service with source NAT, and not from another program's rule. Its source may be one
+// that the service had earlier.
+func (s *services) has(t conntrack.Translation) bool {
+	service := s.table.ServiceFor(ipvs.Protocol(t.Protocol), t.Service)
+	if service == nil {
+		return false
+	}
+	source, translates := service.SourceAddress()
+	return translates && (source == t.Source.Addr() || s.vips()[t.Source.Addr()])
+}
+
+func (v *view) slot(t conntrack.Translation) slot.ID { return v.slots.Home(t.Service.Addr()) }
+
+// translating returns the slots that have a service with source NAT.
+func (v *view) translating() (ids slot.Set) {
+	if v.table.UsesSNAT() {
+		for a := range v.addresses() {
+			ids |= slot.Of(v.slots.Home(a))
+		}
+	}
+	return ids
+}
+
+// Set gives k the newest table, and the slots whose lease this host has. One goroutine calls it. It does not block.
+func (k *Keeper) Set(t ipvs.Table, slots *slot.Map, held slot.Set) {
+	old := k.view.Load()
+	same := old.table.Same(t)
+	if same && old.slots == slots && old.held == held {
+		return
+	}
+	v := &view{old.services, slots, held, old.since}
+	if !same {
+		v.services = newServices(t)
+	}
+	for id := range (held &^ old.held).All() {
+		v.since[id] = k.now()
+	}
+	k.view.Store(v)
+	if t.UsesSNAT() || old.table.UsesSNAT() {
+		k.wake.Send()
+		k.Missed() // records may have come before their service, or while this host had their lease
+	}
+}
+
+// Missed tells k that records of another director are missing.
+func (k *Keeper) Missed() {
+	if v := k.view.Load(); v.table.UsesSNAT() {
+		k.due.Or(uint64(v.slots.InUse() &^ v.held))
+		k.cfg.Hurry()
+	}
+}
+
+// Due returns the slots that should be compared soon.
+func (k *Keeper) Due() slot.Set { return slot.Set(k.due.Load()) & k.view.Load().translating() }
+
+// Run sends this kernel's changes, measures the limits, and deletes the translations of services that have lost source
+// NAT, until ctx ends. All other entries then stay. It returns nil.
+func (k *Keeper) Run(ctx context.Context) error {
+	defer k.close()
+	tended := k.view.Load().services // all its translations may still be in the kernel
+	var next time.Duration
+	for ctx.Err() == nil {
+		v, now := k.view.Load(), k.now()
+		if !v.table.UsesSNAT() && !tended.table.UsesSNAT() {
+			k.close()
+			next = 0
+			select {
+			case <-ctx.Done():
+			case <-k.wake:
+			}
+			continue
+		}
+		k.resume(v.slots.InUse())
+		if now >= next {
+			deaf := k.listen()
+			r, err := k.tend(ctx, v, tended)
+			if r.failure = errors.Join(err, deaf); err == nil {
+				tended = v.services
+			}
+			k.report.Store(&r)
+			if next = now + tendPause(k.now()-now); !tended.table.UsesSNAT() && !v.table.UsesSNAT() {
+				continue
+			}
+		}
+		k.wake.Sleep(ctx, quiet.UntilBeat(time.Second))
+	}
+	return nil
+}
+
+// open returns the kernel. The caller holds k.mu.
+func (k *Keeper) open() (Kernel, error) {
+	if k.kernel != nil {
+		return k.kernel, nil
+	}
+	local, err := k.cfg.Local()
+	if err != nil {
+		return nil, err
+	}
+	kernel, err := k.cfg.Open()
+	if err != nil {
+		return nil, err
+	}
+	k.kernel, k.local = kernel, local
+	return kernel, nil
+}
+
+// opened is open for a caller without k.mu.
+func (k *Keeper) opened() (Kernel, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.open()
+}
+
+// close closes the sockets, and forgets all about the copies.
+func (k *Keeper) close() {
+	if l := k.events.Swap(nil); l != nil {
+		_ = l.Close() // it only reads
+		<-l.ended
+	}
+	k.report.Store(nil)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.kernel != nil {
+		_ = k.kernel.Close() // nothing is buffered
+		k.kernel = nil
+	}
+	for i := range k.slots {
+		c := &k.slots[i]
+		c.deferred, c.absent = nil, nil
+		c.refused.Store(nil)
+	}
+}

@@ -1,0 +1,70 @@
+package connsync
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/netip"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync/natsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// newTranslations returns the Keeper of source NAT. It calls nothing of s before its table has a service with that.
+func (s *Sync) newTranslations() *natsync.Keeper {
+	return natsync.New(natsync.Config{
+		Open:  func() (natsync.Kernel, error) { return conntrack.Open(0) },
+		Local: s.localAddresses,
+		Holds: func(id slot.ID) bool { return s.role.Lease(id) > boottime.Now() },
+		Send:  func(records []byte) { s.sender.SendTranslations(records) },
+		Gap:   func() { s.sender.Gap() },
+		Hurry: func() { s.standby.Hurry() }, // the mesh asks what is due
+	})
+}
+
+// localAddresses returns the addresses of this host.
+func (s *Sync) localAddresses() (map[netip.Addr]bool, error) {
+	addresses, err := s.routes.Addresses()
+	if err != nil {
+		return nil, fmt.Errorf("list the addresses of this host: %w", err)
+	}
+	local := map[netip.Addr]bool{}
+	for _, a := range addresses {
+		local[a.Prefix.Addr()] = true
+	}
+	return local, nil
+}
+
+// compareActive implements conns.Follower.Also for the default group.
+func (s *Sync) compareActive(ctx context.Context, id string) (within time.Duration, err error) {
+	return s.compareTranslations(ctx, id, peers.TranslationStream, slot.Of(slot.Default), 1)
+}
+
+// compareOwner implements conns.Follower.Also for the mesh, which visits all partners before it returns to an owner.
+func (s *Sync) compareOwner(ctx context.Context, id string) (within time.Duration, err error) {
+	partners := s.partners(len(s.replica.State().Table().Anycast()) > 0)
+	return s.compareTranslations(ctx, id, peers.GroupTranslationStream, s.owners(s.node.State()).others[id], max(len(partners), 1))
+}
+
+func (s *Sync) compareTranslations(ctx context.Context, id, stream string, slots slot.Set, every int) (within time.Duration, err error) {
+	if !s.replica.State().Table().UsesSNAT() {
+		return 0, nil
+	}
+	err = s.translations.Compare(ctx, id, slots, func() (io.ReadCloser, error) { return s.node.Stream(ctx, id, stream) })
+	return s.translations.Pause() / time.Duration(every), err
+}
+
+// flushTranslations reports whether the node with the id next has confirmed all translations so far before ctx ended.
+func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
+	return !s.replica.State().Table().UsesSNAT() || s.translations.Drain(ctx) && s.sender.Confirm(ctx, next)
+}
+
+// Notices returns the functions that report the faults of s. Each returns nil if there is none.
+func (s *Sync) Notices() []func() *fault.Fault {
+	return []func() *fault.Fault{s.Fault, s.translations.SyncFault, s.translations.PortsFault, s.translations.TableFault}
+}
