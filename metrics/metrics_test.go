@@ -277,6 +277,7 @@ func TestRulesUseExistingMetrics(t *testing.T) {
 	all := read(t, identity, s)
 	maps.Copy(all, read(t, identity, withGroups(t, director(t, 0, 0))))
 	maps.Copy(all, read(t, identity, withOwners(t)))
+	maps.Copy(all, read(t, identity, translating(t)))
 	maps.Copy(all, judged(t, outage))
 	for series := range all {
 		name, _, _ := strings.Cut(series, " ")

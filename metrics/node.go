@@ -157,6 +157,9 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{beaconPath, syncTransport, syncDelay, syncDropped, syncBroken, groupServing, groupOneOwner, groupEligible, groupPrimary, groupVIPs, groupAnnounced, groupPackets, groupConnections} {
 		to <- d
 	}
+	for _, d := range []*prometheus.Desc{snatTranslations, snatPorts, snatPortLimit, conntrackEntries, conntrackLimit} {
+		to <- d
+	}
 }
 
 // Collect implements prometheus.Collector.
@@ -167,6 +170,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	}
 	collectGroups(to, &s)
 	collectSyncPaths(to, s.Status.SyncPaths)
+	collectSNAT(to, s.connections().SNAT)
 	for _, path := range s.Cluster.Pair.Paths {
 		to <- prometheus.MustNewConstMetric(beaconPath, gauge, number(path.Problem == ""), strings.ToValidUTF8(path.Name, "?"))
 	}

@@ -43,6 +43,9 @@ DELAY is the longest time that this takes, as last measured. A failure of the ac
 director may drop connections that are younger. With groups of anycast addresses, all
 directors send connections, and these columns show the worst path to each.
 
+If a service has snat, a second table shows the limits of source NAT: the entries of each
+conntrack table, and the ports in use towards the server that has the fewest left.
+
 --check is for monitoring: it prints only the standbys that may lack connections, or that
 new ones do not reach, and exits with status 1 if there are any. It ignores problems that
 clear within 2 s.`,
@@ -174,8 +177,36 @@ func (r syncReport) print(out io.Writer) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	if err := r.printSNAT(out); err != nil {
+		return err
+	}
 	printFaults(out, r.Faults)
 	return nil
+}
+
+// printSNAT prints how near the directors are to the limits of source NAT, if a service has that.
+func (r syncReport) printSNAT(out io.Writer) error {
+	w, head := newColumns(out), "\nNODE\tTRANSLATIONS\tCONNTRACK\tPORTS\tFULLEST\n"
+	for _, d := range r.Directors {
+		if d.Connections == nil || d.Connections.SNAT == nil {
+			continue
+		}
+		s, fullest := d.Connections.SNAT, "-"
+		if s.Ports > 0 {
+			fullest = s.Protocol + " from " + s.Source + " to " + s.Server
+		}
+		fmt.Fprintf(w, "%s%s\t%d\t%s\t%s\t%s\n", head, d.Name, s.Translations, useText(s.Entries, s.EntryLimit), useText(s.Ports, s.PortLimit), fullest)
+		head = ""
+	}
+	return w.Flush()
+}
+
+// useText says how much of a limit is used. 0 is no limit.
+func useText(used, limit int) string {
+	if limit == 0 {
+		return fmt.Sprint(used)
+	}
+	return fmt.Sprintf("%d of %d (%d %%)", used, limit, int64(used)*100/int64(limit))
 }
 
 // knowsText says whether a standby knows the connections of the active director.

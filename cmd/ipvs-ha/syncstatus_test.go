@@ -132,3 +132,17 @@ func TestStatusSyncCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusSyncShowsTheLimitsOfSNAT(t *testing.T) {
+	c := newCLI(t)
+	c.agent.status = synced()
+	c.agent.status.Nodes[0].Connections.SNAT = &api.SNATStatus{
+		Translations: 50_000, Ports: 32_256, PortLimit: 64_512, Protocol: "tcp", Source: "10.9.0.100", Server: "10.9.0.21:80", Entries: 52_429, EntryLimit: 65_536,
+	}
+	c.agent.status.Nodes[2].Connections.SNAT = &api.SNATStatus{PortLimit: 64_512, Entries: 7}
+	_, limits, _ := strings.Cut(c.must("", "status", "sync"), "\n\n")
+	c.want("the limits", `NODE  TRANSLATIONS  CONNTRACK              PORTS                  FULLEST
+d1    50000         52429 of 65536 (80 %)  32256 of 64512 (50 %)  tcp from 10.9.0.100 to 10.9.0.21:80
+d3    0             7                      0 of 64512 (0 %)       -
+`, limits)
+}

@@ -146,6 +146,21 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: new connections of {{ $labels.node }} do not reach {{ $labels.peer }}, and would end in a failover"
           description: "ipvs-ha status sync says why, with the remedy."
+      - alert: IpvsHaSNATPortsLow
+        # The standbys have the owner's entries.
+        expr: max by (cluster) (ipvs_ha_snat_ports / ipvs_ha_snat_ports_limit) >= 0.8
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: source NAT uses {{ $value | humanizePercentage }} of its ports for one server"
+          description: "New connections fail near the limit. ipvs-ha status sync names the server. Add servers, or give its services different snat addresses."
+      - alert: IpvsHaConntrackTableFilling
+        expr: ipvs_ha_conntrack_entries / ipvs_ha_conntrack_entries_limit >= 0.8
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: the conntrack table of {{ $labels.node }} is {{ $value | humanizePercentage }} full"
+          description: "At the limit, new connections fail, and a standby cannot take over. Raise net.netfilter.nf_conntrack_max on all directors."
       - alert: IpvsHaNoFailureTolerated
         expr: min by (cluster) (ipvs_ha_failures_tolerated) < 1 and max by (cluster) (ipvs_ha_voters) > 2
         for: 10m

@@ -402,3 +402,32 @@ tests:
             exp_annotations:
               summary: "lb: no standby can take over group web"
               description: "ipvs-ha status says why each director is not eligible."
+
+  - name: source NAT nears its limits
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_snat_ports{cluster="lb",node="d1"}', values: '51000x4 58060.8x10'}
+      - {series: 'ipvs_ha_snat_ports{cluster="lb",node="d2"}', values: '51000x4 58000x10'}
+      - {series: 'ipvs_ha_snat_ports_limit{cluster="lb",node="d1"}', values: '64512x15'}
+      - {series: 'ipvs_ha_snat_ports_limit{cluster="lb",node="d2"}', values: '64512x15'}
+      - {series: 'ipvs_ha_conntrack_entries{cluster="lb",node="d1"}', values: '51000x4 58000x10'}
+      - {series: 'ipvs_ha_conntrack_entries{cluster="lb",node="d2"}', values: '51000x4 57344x10'}
+      - {series: 'ipvs_ha_conntrack_entries_limit{cluster="lb",node="d1"}', values: '262144x15'}
+      - {series: 'ipvs_ha_conntrack_entries_limit{cluster="lb",node="d2"}', values: '65536x15'}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: IpvsHaSNATPortsLow}
+      - {eval_time: 6m, alertname: IpvsHaConntrackTableFilling}
+      - eval_time: 8m
+        alertname: IpvsHaSNATPortsLow
+        exp_alerts:
+          - exp_labels: {cluster: lb, severity: page}
+            exp_annotations:
+              summary: "lb: source NAT uses 90% of its ports for one server"
+              description: "New connections fail near the limit. ipvs-ha status sync names the server. Add servers, or give its services different snat addresses."
+      - eval_time: 8m
+        alertname: IpvsHaConntrackTableFilling
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d2, severity: page}
+            exp_annotations:
+              summary: "lb: the conntrack table of d2 is 87.5% full"
+              description: "At the limit, new connections fail, and a standby cannot take over. Raise net.netfilter.nf_conntrack_max on all directors."

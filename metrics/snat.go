@@ -1,0 +1,29 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// A director has these series while a service has source NAT.
+var (
+	snatTranslations = prometheus.NewDesc("ipvs_ha_snat_translations", "Conntrack entries of services with source NAT, closed connections included.", nil, nil)
+	snatPorts        = prometheus.NewDesc("ipvs_ha_snat_ports", "Ports in use for the fullest combination of protocol, source address and server.", nil, nil)
+	snatPortLimit    = prometheus.NewDesc("ipvs_ha_snat_ports_limit", "Ports that each combination of protocol, source address and server has.", nil, nil)
+	conntrackEntries = prometheus.NewDesc("ipvs_ha_conntrack_entries", "Entries of the whole conntrack table.", nil, nil)
+	conntrackLimit   = prometheus.NewDesc("ipvs_ha_conntrack_entries_limit", "The sysctl net.netfilter.nf_conntrack_max. Missing if there is no limit.", nil, nil)
+)
+
+func collectSNAT(to chan<- prometheus.Metric, s *api.SNATStatus) {
+	if s == nil {
+		return
+	}
+	to <- prometheus.MustNewConstMetric(snatTranslations, gauge, float64(s.Translations))
+	to <- prometheus.MustNewConstMetric(snatPorts, gauge, float64(s.Ports))
+	to <- prometheus.MustNewConstMetric(snatPortLimit, gauge, float64(s.PortLimit))
+	to <- prometheus.MustNewConstMetric(conntrackEntries, gauge, float64(s.Entries))
+	if s.EntryLimit > 0 {
+		to <- prometheus.MustNewConstMetric(conntrackLimit, gauge, float64(s.EntryLimit))
+	}
+}
