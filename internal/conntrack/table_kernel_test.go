@@ -1,8 +1,11 @@
 package conntrack
 
 import (
+	"errors"
+	"fmt"
 	"net"
 	"net/netip"
+	"os/exec"
 	"slices"
 	"testing"
 	"time"
@@ -206,5 +209,32 @@ func TestKernelEvents(t *testing.T) {
 	must(t, other.Remove(one))
 	if b, err = events.Read(room); err != nil || b.Lost || len(b.Events) != 1 || !b.Events[0].Gone {
 		t.Errorf("after the loss was reported: %+v: %v", b, err)
+	}
+}
+
+// TestKernelFullTable: it evicts no assured entry, and says that it is full.
+func TestKernelFullTable(t *testing.T) {
+	testenv.Need(t, testenv.Guest, testenv.EachKernel)
+	table := isolated(t)
+	_, before, err := table.Count()
+	must(t, err)
+	limit := func(entries int) { // for all namespaces of the guest, and only the first may set it
+		set := fmt.Sprintf("echo %d >/proc/sys/net/netfilter/nf_conntrack_max", entries)
+		must(t, exec.Command("busybox", "nsenter", "-t", "1", "-n", "sh", "-c", set).Run())
+	}
+	const room = 500
+	limit(room)
+	defer limit(before)
+	one, refused := samples()[0], 0
+	for p := range 4 * room {
+		one.Client, one.Source = port(one.Client, 2000+p), port(one.Source, 2000+p)
+		if err := table.Put(one, true); errors.Is(err, ErrFull) {
+			refused++
+		} else {
+			must(t, errors.Join(err, table.Assure(one)))
+		}
+	}
+	if entries, limit, _ := table.Count(); refused != 3*room || entries != room || limit != room {
+		t.Errorf("refused %d, and has %d of %d entries", refused, entries, limit)
 	}
 }

@@ -119,7 +119,7 @@ func (l limited) Put(t conntrack.Translation, force bool) error {
 
 // newLab returns three running directors. The first has the lease of the default group, and the second the other one.
 func newLab(t testing.TB) (d1, d2, d3 *director) {
-	testenv.Need(t, testenv.Netns, testenv.EachKernel)
+	testenv.Need(t, testenv.Netns)
 	all, skipped := []*director{{}, {}, {}}, &atomic.Int64{}
 	for i, d := range all {
 		testenv.Isolate(t)
