@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// eventBuffer is the room for events that wait, in bytes. The kernel doubles it, and needs about 1,300 for each.
+// eventBuffer is the room for events that wait, in bytes. The kernel doubles it, and needs roughly a kilobyte for each.
 const eventBuffer = 16 << 20
 
 // An Event is a change of a Translation. One that leaves the state of TCP as it is has the State 0.

@@ -16,11 +16,20 @@ import (
 // ErrFull is matched by the error about an entry for which the table has no room.
 var ErrFull = errors.New("the conntrack table is full")
 
+const (
+	// fullAt is the share of nf_conntrack_max, in percent, up to which Put fills the table. The host's own connections,
+	// such as those of the cluster, need the rest.
+	fullAt = 95
+	// recount is the number of new entries after which Put counts again.
+	recount = 256
+)
+
 // A Table reads and writes the translations of one kernel. It is safe for concurrent use.
 type Table struct {
 	netns  int
 	mu     sync.Mutex
 	socket *socket
+	room   int // for new entries, until the next count
 }
 
 // Open returns the Table of the network namespace with that descriptor; 0 = that of the caller. Its first use loads
@@ -38,9 +47,13 @@ func (t *Table) Close() error { return t.socket.Close() }
 
 // Count returns the number of entries of all kinds, and nf_conntrack_max; 0 = no limit.
 func (t *Table) Count() (entries, limit int, err error) {
-	const ofEntries, ofLimit = 1, 2
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.count()
+}
+
+func (t *Table) count() (entries, limit int, err error) {
+	const ofEntries, ofLimit = 1, 2
 	err = t.socket.ask(msgCount, 0, make([]byte, nl.SizeofNfgenmsg), func(answer []byte) error {
 		list := answer[min(len(answer), nl.SizeofNfgenmsg):]
 		entries, limit = int(number(find(list, ofEntries))), int(number(find(list, ofLimit)))
@@ -94,8 +107,7 @@ func unlessMissing(err error) error {
 func (t *Table) Put(one Translation, force bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	err := t.write(one, true)
-	if !errors.Is(err, unix.EEXIST) {
+	if err := t.create(one); !errors.Is(err, unix.EEXIST) && !errors.Is(err, ErrFull) { // a full table must lose wrong entries too
 		return err
 	}
 	var inTheWay [][]byte
@@ -120,10 +132,31 @@ func (t *Table) Put(one Translation, force bool) error {
 			return err
 		}
 	}
-	if err := t.write(one, true); !errors.Is(err, unix.EEXIST) || force {
+	if err := t.create(one); !errors.Is(err, unix.EEXIST) || force {
 		return err
 	}
 	return nil // a packet was quicker
+}
+
+// create adds an entry, if there is room.
+func (t *Table) create(one Translation) error {
+	if t.room <= 0 {
+		entries, limit, err := t.count()
+		if err != nil {
+			return err
+		}
+		if t.room = recount; limit > 0 {
+			t.room = int(min(recount, int64(limit)*fullAt/100-int64(entries)))
+		}
+		if t.room <= 0 {
+			return ErrFull
+		}
+	}
+	err := t.write(one, true)
+	if err == nil {
+		t.room--
+	}
+	return err
 }
 
 // write creates or updates an entry.

@@ -212,7 +212,7 @@ func TestKernelEvents(t *testing.T) {
 	}
 }
 
-// TestKernelFullTable: it evicts no assured entry, and says that it is full.
+// TestKernelFullTable: Put leaves the host some room, and the kernel evicts no assured entry.
 func TestKernelFullTable(t *testing.T) {
 	testenv.Need(t, testenv.Guest, testenv.EachKernel)
 	table := isolated(t)
@@ -225,16 +225,30 @@ func TestKernelFullTable(t *testing.T) {
 	const room = 500
 	limit(room)
 	defer limit(before)
-	one, refused := samples()[0], 0
-	for p := range 4 * room {
+	flow := func(p int) Translation {
+		one := samples()[0]
 		one.Client, one.Source = port(one.Client, 2000+p), port(one.Source, 2000+p)
-		if err := table.Put(one, true); errors.Is(err, ErrFull) {
-			refused++
-		} else {
-			must(t, errors.Join(err, table.Assure(one)))
+		return one
+	}
+	next := 0
+	fill := func(want int, add func(Translation) error) {
+		t.Helper()
+		for range room {
+			if next++; !errors.Is(add(flow(next)), ErrFull) {
+				must(t, table.Assure(flow(next)))
+			}
+		}
+		if entries, limit, _ := table.Count(); entries != want || limit != room {
+			t.Errorf("%d of %d entries, want %d", entries, limit, want)
 		}
 	}
-	if entries, limit, _ := table.Count(); refused != 3*room || entries != room || limit != room {
-		t.Errorf("refused %d, and has %d of %d entries", refused, entries, limit)
+	fill(room*fullAt/100, func(one Translation) error { return table.Put(one, true) })
+	fill(room, func(one Translation) error { return table.write(one, true) })
+	successor := flow(1)
+	successor.Client = port(successor.Client, 1000)
+	err = table.Put(successor, true)
+	if left := all(t, table); !errors.Is(err, ErrFull) || slices.Contains(left, flow(1).Identity()) || len(left) != room-1 || !slices.Contains(left, flow(2).Identity()) {
+		t.Errorf("%d entries are left, want all but the former client of a port: %v", len(left), err)
 	}
+	must(t, table.Put(flow(2), true))
 }

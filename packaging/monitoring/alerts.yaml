@@ -160,7 +160,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: the conntrack table of {{ $labels.node }} is {{ $value | humanizePercentage }} full"
-          description: "At the limit, new connections fail, and a standby cannot take over. Raise net.netfilter.nf_conntrack_max on all directors."
+          description: "Near the limit, new connections fail, and a standby cannot take over. Raise net.netfilter.nf_conntrack_max on all directors."
       - alert: IpvsHaNoFailureTolerated
         expr: min by (cluster) (ipvs_ha_failures_tolerated) < 1 and max by (cluster) (ipvs_ha_voters) > 2
         for: 10m

@@ -430,4 +430,4 @@ tests:
           - exp_labels: {cluster: lb, node: d2, severity: page}
             exp_annotations:
               summary: "lb: the conntrack table of d2 is 87.5% full"
-              description: "At the limit, new connections fail, and a standby cannot take over. Raise net.netfilter.nf_conntrack_max on all directors."
+              description: "Near the limit, new connections fail, and a standby cannot take over. Raise net.netfilter.nf_conntrack_max on all directors."

@@ -87,7 +87,7 @@ type refusal struct {
 // New returns a Keeper with an empty table.
 func New(c Config) *Keeper {
 	k := &Keeper{cfg: c, now: boottime.Now, wake: notify.NewPing(), rounds: map[*round]bool{}}
-	k.view.Store(&view{services: newServices(ipvs.Table{})})
+	k.view.Store(newView(newServices(ipvs.Table{}), nil))
 	return k
 }
 
@@ -97,13 +97,27 @@ type view struct {
 	slots *slot.Map
 	held  slot.Set
 	since [slot.Count]time.Duration // of the leases in held
+
+	translating func() slot.Set // the slots that have a service with source NAT
+}
+
+func newView(s *services, slots *slot.Map) *view {
+	return &view{services: s, slots: slots, translating: sync.OnceValue(func() (ids slot.Set) {
+		if s.table.UsesSNAT() {
+			for service := range s.table.Services() {
+				if !service.SNAT.IsZero() {
+					ids |= slot.Of(slots.Home(service.Key.Addr))
+				}
+			}
+		}
+		return ids
+	})}
 }
 
 // services says which translations belong to a table.
 type services struct {
-	table     ipvs.Table
-	vips      func() map[netip.Addr]bool
-	addresses func() map[netip.Addr]bool // of the services with source NAT
+	table ipvs.Table
+	vips  func() map[netip.Addr]bool
 }
 
 func newServices(t ipvs.Table) *services {
@@ -113,14 +127,6 @@ func newServices(t ipvs.Table) *services {
 			vips[v.Prefix.Addr()] = true
 		}
 		return vips
-	}), sync.OnceValue(func() map[netip.Addr]bool {
-		addresses := map[netip.Addr]bool{}
-		for s := range t.Services() {
-			if !s.SNAT.IsZero() {
-				addresses[s.Key.Addr] = true
-			}
-		}
-		return addresses
 	})}
 }
 
@@ -137,16 +143,6 @@ func (s *services) has(t conntrack.Translation) bool {
 
 func (v *view) slot(t conntrack.Translation) slot.ID { return v.slots.Home(t.Service.Addr()) }
 
-// translating returns the slots that have a service with source NAT.
-func (v *view) translating() (ids slot.Set) {
-	if v.table.UsesSNAT() {
-		for a := range v.addresses() {
-			ids |= slot.Of(v.slots.Home(a))
-		}
-	}
-	return ids
-}
-
 // Set gives k the newest table, and the slots whose lease this host has. One goroutine calls it. It does not block.
 func (k *Keeper) Set(t ipvs.Table, slots *slot.Map, held slot.Set) {
 	old := k.view.Load()
@@ -154,10 +150,12 @@ func (k *Keeper) Set(t ipvs.Table, slots *slot.Map, held slot.Set) {
 	if same && old.slots == slots && old.held == held {
 		return
 	}
-	v := &view{old.services, slots, held, old.since}
+	services := old.services
 	if !same {
-		v.services = newServices(t)
+		services = newServices(t)
 	}
+	v := newView(services, slots)
+	v.held, v.since = held, old.since
 	for id := range (held &^ old.held).All() {
 		v.since[id] = k.now()
 	}

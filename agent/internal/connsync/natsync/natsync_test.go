@@ -61,7 +61,9 @@ func TestKernelHeedsOnlyTheOwner(t *testing.T) {
 	d2.end(a)
 	d2.end(b)
 	d2.open(closed(c))
-	d2.has("after deletions", a, b, closed(c))
+	restored := a
+	restored.Timeout = maxRestored
+	d2.has("after deletions", restored, b, closed(c))
 	kernel, err := d2.opened()
 	must(t, errors.Join(err, kernel.Remove(a), kernel.Remove(b))) // unnoticed
 	d2.open(tcp(9, 2001), udp(9, 2002), udp(8, 2008))

@@ -14,6 +14,9 @@ const (
 	moveTime = 3 * time.Second
 	// maxDeferred is the number of records of one slot that wait for the end of this host's lease.
 	maxDeferred = 1 << 15
+	// maxRestored limits the timeout of a restored copy, in seconds. A comparison renews it if the owner has the original.
+	// Otherwise nothing else would delete it, because IPVS has forgotten the connection.
+	maxRestored = 300
 )
 
 // Take applies the records that another director has sent.
@@ -78,6 +81,7 @@ func (k *Keeper) resume(ids slot.Set) {
 func (k *Keeper) restore(t conntrack.Translation) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	t.Timeout = min(t.Timeout, maxRestored)
 	k.put(k.view.Load().slot(t), t, false)
 }
 

@@ -118,7 +118,7 @@ func (k *Keeper) TableFault() *fault.Fault {
 		return nil
 	}
 	return &fault.Fault{Code: fault.ConntrackFull, Message: fmt.Sprintf(
-		"the conntrack table has %d %% or more of its %d entries; at the limit, new connections fail, also those of this host", warnAt, s.EntryLimit)}
+		"the conntrack table has %d %% or more of its %d entries, and services with snat refuse new connections near the limit", warnAt, s.EntryLimit)}
 }
 
 // SyncFault returns why translations would be lost in a move to or from this director, or nil.
