@@ -76,6 +76,8 @@ func TestLimitsAreDocumented(t *testing.T) {
 		{"virtual services", ipvs.MaxServices, ""},
 		{"destinations of all services", ipvs.MaxDestinations, ""},
 		{"destinations of one service", ipvs.MaxServiceDestinations, ""},
+		{"port lists", ipvs.MaxPortLists, ""},
+		{"ports and ranges of one list", ipvs.MaxPortRanges, ""},
 		{"virtual addresses in `vips`", ipvs.MaxVIPs, ""},
 		{"anycast groups", ipvs.MaxGroups, ""},
 		{"groups with one owner", ipvs.MaxOwnedGroups, ""},

@@ -41,6 +41,12 @@ services:
     destinations:
       - {address: "[2001:db8::21]:8443", forward: masq, upper: 2000, lower: 1500}
 
+  # A port list with source NAT: the servers need no preparation.
+  - service: tcp+udp://10.9.0.100:853,7000-7009
+    snat: auto
+    destinations:
+      - {address: 10.9.0.24}
+
   # DNS: each packet is scheduled on its own.
   - service: udp://10.9.0.100:53
     scheduler: rr

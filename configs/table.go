@@ -152,11 +152,12 @@ func serviceKeys(s *ipvs.Service) []key {
 	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, fresh, "address", ofService)})
 }
 
-// snat reads auto, or a list of one address.
+// snat reads auto, off, or a list of one address.
 func snat(to *ipvs.SNAT) reader {
 	const want = "want auto or a list of one VIP, such as [10.9.0.101]"
-	auto := taking(among("auto"), scalar(func(s string) error {
-		if to.Auto = strings.EqualFold(s, "auto"); !to.Auto {
+	auto := taking(among("auto", "off"), scalar(func(s string) error {
+		on, isBool := typed.Bool(s)
+		if to.Auto = strings.EqualFold(s, "auto"); !to.Auto && (on || !isBool) {
 			return fmt.Errorf("%s, not %q", want, s)
 		}
 		return nil

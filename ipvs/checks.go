@@ -176,7 +176,7 @@ func (s *Service) checkReferences(defined Checks) error {
 			err = s.ChecksOf(d).checkThrough(defined, s, d)
 		}
 		if err == nil && d.Addr.Port() == 0 {
-			err = s.ChecksOf(d).needPort(defined, d)
+			err = s.ChecksOf(d).needPort(defined, s, d)
 		}
 		if err != nil { // in a large table, paths cost more than all checks
 			f.add(fmt.Sprintf("destinations[%d].checks", i), err)
@@ -186,10 +186,14 @@ func (s *Service) checkReferences(defined Checks) error {
 }
 
 // needPort reports a check that has no port for d, whose port is 0.
-func (n CheckNames) needPort(defined Checks, d Destination) error {
+func (n CheckNames) needPort(defined Checks, s *Service, d Destination) error {
 	for _, name := range n.List() {
 		c, found := defined.Find(name)
-		if found && c.Port == 0 && c.Ping == nil && c.Exec == nil {
+		switch {
+		case !found || c.Port != 0 || c.Ping != nil || c.Exec != nil:
+		case s.Key.IsList():
+			return fmt.Errorf("check %q needs a port, because a port list has several: define it with port, or use service add --check-port", name)
+		default:
 			return fmt.Errorf("check %q needs a port, because the destination %s has none", name, d.Addr.Addr())
 		}
 	}

@@ -175,6 +175,10 @@ func TestEqualSeesEveryField(t *testing.T) {
 		case reflect.Slice:
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		case reflect.Struct:
+			if v.Type() == reflect.TypeFor[ipvs.SNAT]() {
+				b.SNAT.Auto = true
+				break
+			}
 			v.FieldByNameFunc(func(n string) bool { return n == "Timeout" || n == "FWMark" || n == "SlowStart" }).SetUint(1)
 		default:
 			t.Fatalf("field %s: extend this test to %s", typ.Field(i).Name, v.Kind())

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +20,7 @@ func addServiceCommand(o *options) *cobra.Command {
 	var f serviceFlags
 	var servers serverFlags
 	var path string
+	var port uint16
 	cmd := &cobra.Command{
 		Use:   "add SERVICE",
 		Short: "Add a virtual service, with its servers and health checks",
@@ -28,10 +31,10 @@ func addServiceCommand(o *options) *cobra.Command {
 A server is [NAME=]ADDRESS[:PORT]; without a port it gets the service's. With the default
 method, droute, each server needs the VIP on lo, and must not answer ARP for it. With
 --snat, a server needs nothing, but the directors need IP forwarding. The servers of a port
-list have no port, and its checks must name one.`,
+list have no port, so its checks must name one, as with --check-port.`,
 		Example: `  ipvs-ha service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --checks tcp
   ipvs-ha service add tcp://10.9.0.100:80 --server web1=10.1.0.21:8080 --forward masq --check-http /healthz
-  ipvs-ha service add tcp://10.9.0.100:80,443 --server 10.9.0.21,10.9.0.22 --snat
+  ipvs-ha service add tcp://10.9.0.100:80,443 --server 10.9.0.21,10.9.0.22 --snat --check-port 80
   ipvs-ha service add udp://[2001:db8::100]:53 --flags one-packet
   ipvs-ha service add fwmark://7 --persistence-timeout 5m`,
 		Args: namedArgs,
@@ -53,17 +56,23 @@ list have no port, and its checks must name one.`,
 				w.Changes = append(w.Changes, ipvs.Change{Op: ipvs.AddDestination, Key: key, Destination: &d})
 			}
 			detail := key.String() + " added" + withDestinations(destinations)
-			if !cmd.Flags().Changed("check-http") {
+			check := ipvs.Check{Name: httpCheckName(path), Port: port, HTTP: &ipvs.HTTPCheck{Path: path}}
+			switch http := cmd.Flags().Changed("check-http"); {
+			case !http && port == 0:
 				return o.write(cmd, w, detail)
-			}
-			if !strings.HasPrefix(path, "/") {
+			case !http:
+				check = ipvs.Check{Name: "tcp", Port: port, TCP: &ipvs.TCPCheck{}}
+			case !strings.HasPrefix(path, "/"):
 				return usagef("--check-http: %q is not a path, such as /healthz", path)
 			}
-			check := ipvs.Check{Name: httpCheckName(path), HTTP: &ipvs.HTTPCheck{Path: path}}
+			others := slices.DeleteFunc(s.Checks.List(), func(name string) bool { return name == check.Name })
+			if port != 0 {
+				check.Name += fmt.Sprint("-port-", port)
+			}
 			if err := check.Validate(); err != nil {
 				return usagef("--check-http: %w", err)
 			}
-			s.Checks = ipvs.CheckNamesOf(append(s.Checks.List(), check.Name)...)
+			s.Checks = ipvs.CheckNamesOf(append(others, check.Name)...)
 			return o.writeDefining(cmd, check, w, detail)
 		},
 	}
@@ -72,6 +81,7 @@ list have no port, and its checks must name one.`,
 	cmd.Flags().StringSliceVar(&servers.backups, "backup", nil, "`servers` that get connections only if the others are down")
 	cmd.Flags().StringVar(&servers.forward, "forward", "droute", "forwarding method of the servers: masq (or nat), droute (dr) or tunnel (tun)")
 	cmd.Flags().StringVar(&path, "check-http", "", "check the servers with a GET of this `path`, which must return a status from 200 to 299")
+	numberFlag(cmd.Flags(), &port, "check-port", "", 0, 1, math.MaxUint16, "check the servers at this `port`: with --check-http, or else with a TCP connection")
 	return cmd
 }
 
@@ -141,7 +151,11 @@ func (o *options) writeDefining(cmd *cobra.Command, check ipvs.Check, w api.Writ
 			w.Changes = append([]ipvs.Change{{Op: ipvs.SetChecks, Checks: &checks}}, w.Changes...)
 			return o.writeWith(ctx, cmd, client, w, detail+"; check "+check.Name+" added")
 		} else if !have.Equal(check) {
-			return fmt.Errorf("--check-http: the table has a different check with the name %s; to use that one, write: --checks %[1]s", check.Name)
+			flag := "--check-http"
+			if check.HTTP == nil {
+				flag = "--check-port"
+			}
+			return fmt.Errorf("%s: the table has a different check with the name %s; to use that one, write: --checks %[2]s", flag, check.Name)
 		}
 		return o.writeWith(ctx, cmd, client, w, detail)
 	})

@@ -59,10 +59,11 @@ func duration(s string) string {
 	return text
 }
 
-// Service is ipvs.ParseServiceKey with the protocol in any letter case.
+// Service is ipvs.ParseServiceKey with the protocol in any letter case, and with spaces after the commas of a
+// port list.
 func Service(s string) (ipvs.ServiceKey, error) {
 	if scheme, rest, ok := strings.Cut(s, "://"); ok {
-		s = strings.ToLower(scheme) + "://" + rest
+		s = strings.ToLower(scheme) + "://" + strings.ReplaceAll(rest, ", ", ",")
 	}
 	return ipvs.ParseServiceKey(s)
 }

@@ -1,0 +1,30 @@
+package main
+
+import "testing"
+
+func TestSNATAndPortListsInCommands(t *testing.T) {
+	c := newCLI(t)
+	c.step("service add tcp://10.9.0.100:443,80 --name web --server 10.9.0.21 --snat --checks tcp --check-port 80", exitOK,
+		"tcp://10.9.0.100:80,443 added, with 10.9.0.21:0; check tcp-port-80 added")
+	c.step("destination add web 10.9.0.22", exitOK, "10.9.0.22:0 added")
+	c.step("get web", exitOK, `    snat: auto
+    checks: [tcp-port-80]
+    destinations:
+      - {address: "10.9.0.21:0", forward: masq, weight: 1}
+      - {address: "10.9.0.22:0", forward: masq, weight: 1}
+`)
+	c.step("destination add web 10.9.0.23 --forward droute", exitFailed, "snat needs masq")
+	c.step("destination add web 10.9.0.23:80", exitFailed, "has no port")
+	c.step("service add tcp://10.9.0.100:25 --server 10.9.0.21 --snat --forward dr", exitUsage, "leave out --forward")
+	c.step("service add tcp://10.9.0.100:25,587 --server 10.9.0.21 --check-http /", exitFailed, "--check-port")
+
+	c.must("", "service", "add", "tcp://10.9.0.100:25", "--name", "mail", "--server", "10.9.0.21")
+	c.step("service set mail --snat", exitOK, "snat none -> auto; forward is now masq for 1 of 1 destinations")
+	c.step("ipvsadm -E -t 10.9.0.100:25 -s rr", exitOK, "")
+	c.want("the rules", `# tcp://10.9.0.100:80,443 is left out: ipvsadm has no port lists
+# tcp://10.9.0.100:25 lacks its source NAT to 10.9.0.100: ipvsadm cannot express it
+-A -t 10.9.0.100:25 -s rr
+-a -t 10.9.0.100:25 -r 10.9.0.21:25 -m -w 1
+`, c.must("", "get", "-o", "ipvsadm"))
+	c.step("service set mail --snat=no", exitOK, "snat auto -> none")
+}
