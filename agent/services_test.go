@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -89,4 +90,29 @@ func TestServices(t *testing.T) {
 	if _, err := nodes[0].client.Services(t.Context(), api.ServicesQuery{Service: "shop"}); api.KindOf(err) != api.Refused || !strings.Contains(err.Error(), other.String()) {
 		t.Errorf("a name of two services: %v", err)
 	}
+}
+
+// TestAListIsShownAsWritten checks that the traffic and the connections of a port list come from its mark.
+func TestAListIsShownAsWritten(t *testing.T) {
+	t.Parallel()
+	n := start(t, memkernel.New())[0]
+	list, _ := ipvs.ParseServiceKey("tcp+udp://10.9.0.100:53,853")
+	server := ipvs.Destination{Addr: netip.MustParseAddrPort("10.9.0.21:0"), Forward: ipvs.DRoute, Weight: 1}
+	n.open.Store(7)
+	doc := &ipvs.Document{Services: []ipvs.Service{{Key: list, NoVIP: true, Destinations: []ipvs.Destination{server}}}}
+	if written, err := n.client.Write(t.Context(), api.Write{Replace: doc}); err != nil || len(written.Pending) > 0 {
+		t.Fatalf("%+v: %v", written, err)
+	}
+	await(t, "the traffic of the list", func(ctx context.Context) error {
+		all, errAll := n.client.Services(ctx, api.ServicesQuery{})
+		one, errOne := n.client.Services(ctx, api.ServicesQuery{Service: list.String()})
+		c, errConnections := n.client.Connections(ctx, ipvs.Target{Address: server.Addr.Addr(), Service: list})
+		if err := errors.Join(errAll, errOne, errConnections); err != nil {
+			return err
+		}
+		if s := all.Services[0]; s.Service != list || s.IncomingBytesPerSecond != 7 || one.Services[0].Destinations[0].Active != 7 || c.Open != 107 {
+			return fmt.Errorf("%+v, %+v, %+v", all, one, c)
+		}
+		return nil
+	})
 }

@@ -362,3 +362,18 @@ func TestSyncPaths(t *testing.T) {
 		t.Error("a path that is broken or not measured has a delay")
 	}
 }
+
+func TestAListHasTheCountersOfItsMark(t *testing.T) {
+	s := director(t, 0, 0)
+	list, _ := ipvs.ParseServiceKey("tcp://10.9.0.1:80,443")
+	server := netip.MustParseAddrPort("10.8.0.1:0")
+	s.Table = ipvs.TableOf(ipvs.Service{Key: list, Name: "web", Destinations: []ipvs.Destination{{Addr: server}}})
+	s.Director.Effective = ipvs.Effective{}.WithTable(s.Table)
+	s.Director.Kernel.Traffic[ipvs.ServiceMarked(ipvs.IPv4, ipvs.FirstListMark)] = ipvs.ServiceTraffic{
+		Totals: ipvs.Totals{Connections: 10}, Destinations: []ipvs.DestinationTraffic{{Addr: server, ActiveConnections: 3}},
+	}
+	values := read(t, identity, s, api.ScopeService, api.ScopeDestination)
+	if values["ipvs_ha_service_connections_total tcp://10.9.0.1:80,443 web"] != 10 || values["ipvs_ha_destination_connections_active tcp://10.9.0.1:80,443 web 10.8.0.1:0"] != 3 {
+		t.Error(values)
+	}
+}

@@ -204,7 +204,7 @@ func (c *cluster) Table(context.Context, bool) (api.TableView, error) {
 	defer c.mu.Unlock()
 	var d ipvs.Document
 	for _, s := range c.services {
-		d.Services = append(d.Services, ipvs.Service{Key: s.Service, Name: s.Name, Scheduler: s.Scheduler})
+		d.Services = append(d.Services, ipvs.Service{Key: s.Service, Name: s.Name, Scheduler: s.Scheduler, SNAT: ipvs.SNAT{Auto: s.Service.IsList()}})
 	}
 	table, err := d.Table()
 	return api.TableView{Table: table, Revision: c.status.Revision}, err

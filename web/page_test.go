@@ -26,6 +26,7 @@ func TestPage(t *testing.T) {
 	t.Run("judgement", func(t *testing.T) { testJudgement(t, browser) })
 	t.Run("VIPs", func(t *testing.T) { testVIPs(t, browser) })
 	t.Run("read only", func(t *testing.T) { testReadOnly(t, browser) })
+	t.Run("port list", func(t *testing.T) { testPortList(t, browser) })
 	t.Run("many services", func(t *testing.T) { testManyServices(t, browser) })
 }
 
@@ -220,6 +221,21 @@ func testReadOnly(t *testing.T, browser *chromium) {
 	p.shows("#history", "120")
 	const changes = "document.querySelectorAll('[data-do]').length"
 	p.await(changes, "0")
+	finish(t, p, link)
+}
+
+func testPortList(t *testing.T, browser *chromium) {
+	const key = "tcp+udp://10.9.0.1:53,80,443,853,993,995,5060-5061,8080,8443,9000,9090,10000-20000"
+	c := newCluster(2)
+	c.services[0].Service, _ = ipvs.ParseServiceKey(key)
+	c.status.Faults = []api.Fault{{Code: "refused", Severity: api.Attention, Nodes: []string{"d2"}, Message: key + ": no scheduler"}}
+	link := c.link(t)
+	p := browser.open(t, link)
+	p.resize(390, 800)
+	p.await("document.querySelector('a.address')?.textContent", key)
+	p.eval("document.querySelector('a.address').click()")
+	p.shows("#services .more", "servers see the service's address")
+	p.await("document.documentElement.scrollWidth", "390")
 	finish(t, p, link)
 }
 

@@ -28,3 +28,12 @@ func TestSNATAndPortListsInCommands(t *testing.T) {
 `, c.must("", "get", "-o", "ipvsadm"))
 	c.step("service set mail --snat=no", exitOK, "snat auto -> none")
 }
+
+func TestTheVIPOfSNATStays(t *testing.T) {
+	c := newCLI(t)
+	c.must(`{vips: [10.9.0.100, 10.9.0.101], services: [{service: "tcp://10.9.0.100:80", vip: false, snat: auto}, {service: "tcp://10.9.0.100:81", snat: [10.9.0.101]}]}`, "apply", "-f", "-")
+	c.step("vip add 10.9.0.102", exitOK, "10.9.0.102")
+	c.step("vip delete 10.9.0.101", exitFailed, "tcp://10.9.0.100:81: snat: 10.9.0.101 is not a VIP")
+	c.step("vip add 10.9.0.101 --group web --one-owner", exitFailed, "put both addresses into one group")
+	c.step("vip add 10.9.0.100 10.9.0.101 --group web --one-owner", exitOK, "web")
+}

@@ -82,7 +82,7 @@ var harmlessKeys = regexp.MustCompile(`^(` + strings.Join([]string{
 	`track\.(file|gateway|groups|interface|process|status|tcp|unit)`,
 	`checks\.NAME\.(address|network|source|dns\.(name|type)|exec\.run|grpc\.(host|service)|http\.(md5|method|status)|smtp\.helo)`,
 	`checks\.NAME\.(grpc\.|http\.)?tls\.(alpn|ca|cert|server_name)|groups\.NAME\.prefer`,
-	`services\.(destinations\.)?(checks|comment|name)|services\.(destinations(\.address)?|persistence\.(engine|netmask))`,
+	`services\.(destinations\.)?(checks|comment|name)|services\.(destinations(\.address)?|persistence\.(engine|netmask)|snat)`,
 	`(groups\.NAME\.)?vips(\.(address|label|network|routes\.(source|to|via)|rules\.(from|to)))?`,
 }, "|") + `)$`)
 

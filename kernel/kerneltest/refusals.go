@@ -119,6 +119,8 @@ func refusedBeforeSent(t *testing.T, k Kernel) {
 	ctx := t.Context()
 	must(t, k.AddService(ctx, service(keyV4)))
 	mapped := netip.MustParseAddrPort("[::ffff:10.9.0.21]:80")
+	list, err := ipvs.ParseServiceKey("tcp://10.9.0.100:80,443")
+	must(t, err)
 	changed := func(change func(s *ipvs.Service)) ipvs.Service {
 		s := service(keyV6)
 		change(&s)
@@ -129,6 +131,7 @@ func refusedBeforeSent(t *testing.T, k Kernel) {
 		"zone":               service(ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("[fe80::1%eth0]:80"))),
 		"no key":             {Scheduler: "rr"},
 		"mark 0":             service(ipvs.ServiceMarked(ipvs.IPv4, 0)),
+		"port list":          service(list),
 		"mark and address":   service(ipvs.ServiceKey{Family: ipvs.IPv4, FWMark: 1, Addr: keyV4.Addr}),
 		"family of another":  service(ipvs.ServiceKey{Family: ipvs.IPv4, Protocol: ipvs.TCP, Addr: keyV6.Addr, Port: 80}),
 		"no scheduler":       {Key: keyV6},

@@ -42,7 +42,13 @@ export const button = (right, text, about, data) => may(right) &&
  */
 export const serviceURL = (service) => "#service=" + encodeURIComponent(service).replace(/%3A/g, ":").replace(/%2F/g, "/").replace(/%2C/g, ",");
 
-const addresses = /((?:[a-z+]+:\/\/)?(?:\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\]|\b[\da-f]{1,4}:(?:[\da-f]{0,4}:){1,6}[\da-f]{1,4}\b)(?::\d+(?:[,-]\d+(?!\.?\d))*|\/\d+)?|\bfwmark6?:\/\/\d+)/;
+const addresses = /((?:[a-z+]+:\/\/)?(?:\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\]|\b[\da-f]{1,4}:(?:[\da-f]{0,4}:){1,6}[\da-f]{1,4}\b)(?::\d+(?:[,-]\d+(?!\.?\d|:[\da-f:]))*|\/\d+)?|\bfwmark6?:\/\/\d+)/;
+
+/**
+ * @param {string} text
+ * @returns {string} the class of an address; only a port list may have line breaks, because it can be very long
+ */
+export const addressClass = (text) => (text.includes(",") ? "address list" : "address");
 
 /**
  * Returns a text in which no line breaks inside an address, and services are links.
@@ -51,14 +57,14 @@ const addresses = /((?:[a-z+]+:\/\/)?(?:\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\]|\b[\da
  */
 export const prose = (text) => (text ?? "").split(addresses).map((part, i) => {
   if (i % 2 === 0) return part;
-  return /^(tcp|udp|tcp\+udp|sctp|fwmark6?):/.test(part) ? el("a", { class: "address", href: serviceURL(part) }, part) : el("span", { class: "address" }, part);
+  return /^(tcp|udp|tcp\+udp|sctp|fwmark6?):/.test(part) ? el("a", { class: addressClass(part), href: serviceURL(part) }, part) : el("span", { class: "address" }, part);
 });
 
 /**
  * @param {string} text
  * @returns {Element}
  */
-export const address = (text) => el("code", { class: "address" }, text);
+export const address = (text) => el("code", { class: addressClass(text) }, text);
 
 /**
  * Returns a state with its mark, whose shape differs too.

@@ -1,6 +1,6 @@
 // The list of virtual services.
 import { amount, el, fill, say, trend } from "./draw.js";
-import { $, address, count, mark, prose, serviceURL, withFoot } from "./parts.js";
+import { $, address, addressClass, count, mark, prose, serviceURL, withFoot } from "./parts.js";
 import { serviceDetails } from "./service.js";
 import { servicesAreFresh, trendSpan, view } from "./view.js";
 
@@ -26,7 +26,7 @@ function serversText({ states: counts, up, servers }) {
 function rows(s) {
   const open = view.open.get(s.service), level = !s.fault ? "good" : s.up === 0 ? "bad" : "warn";
   const row = el("tr", { "data-key": s.service },
-    el("th", { scope: "row" }, el("a", { class: s.name ? "fold" : "fold address", href: serviceURL(s.service), "data-open": s.service, "aria-expanded": String(Boolean(open)) }, s.name || s.service), " ",
+    el("th", { scope: "row" }, el("a", { class: s.name ? "fold" : `fold ${addressClass(s.service)}`, href: serviceURL(s.service), "data-open": s.service, "aria-expanded": String(Boolean(open)) }, s.name || s.service), " ",
       s.name && el("span", { class: "soft" }, address(s.service)), s.fault && el("div", { class: `fault ${level}` }, prose(s.fault))),
     el("td", { class: "servers" }, mark(servicesAreFresh() && (s.fault || (s.states?.up ?? !s.states)) ? level : "soft", serversText(s))), el("td", { class: "wide soft" }, s.scheduler),
     el("td", { class: "number wide" }, amount(s.open)), el("td", { class: "number" }, amount(s.connections_per_second)),

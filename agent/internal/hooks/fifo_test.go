@@ -1,6 +1,7 @@
 package hooks
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // fifoReader opens a FIFO, and returns a function that returns its new lines two seconds later.
@@ -116,4 +118,13 @@ func TestFIFOLeavesOtherFilesAlone(t *testing.T) {
 		}
 		h.shows("")
 	})
+}
+
+func TestLineOfAList(t *testing.T) {
+	list, _ := ipvs.ParseServiceKey("tcp+udp://[2001:db8::100]:53,7000-7009")
+	var c change
+	c.service, c.server = list, netip.MustParseAddrPort("[2001:db8::21]:0")
+	if want := "RS [2001:db8::21]:tcp+udp:0 [2001:db8::100]:tcp+udp:53,7000-7009 DOWN"; c.line() != want {
+		t.Errorf("%s, want %s", c.line(), want)
+	}
 }

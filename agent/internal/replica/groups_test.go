@@ -43,3 +43,26 @@ func TestGroupsWithOlderMember(t *testing.T) {
 		t.Errorf("after the upgrade: %v, groups %v", err, machine.State().Table().Groups())
 	}
 }
+
+func TestSNATAndListsWithOlderMember(t *testing.T) {
+	for _, service := range []string{`{"service":"tcp://10.9.0.100:80","snat":"auto"}`, `{"service":"tcp://10.9.0.100:80,443"}`} {
+		machine, level := fsm.New(nil), 5
+		r := New(Config{Node: upgrading{firstRelease{t: t, machine: machine}, &level}, Machine: machine, Logger: slog.New(slog.DiscardHandler)})
+		var table ipvs.Table
+		if err := table.UnmarshalJSON([]byte(`{"services":[` + service + `]}`)); err != nil {
+			t.Fatal(err)
+		}
+		edit := api.Write{ID: "a", Wait: api.WaitNone, Force: true, Changes: ipvs.Diff(ipvs.Table{}, table)}
+		_, edited := r.Write(t.Context(), edit)
+		_, planned := r.Plan(t.Context(), api.Proposal{Replace: new(table.Document())})
+		for _, err := range []error{edited, planned} {
+			if api.KindOf(err) != api.Refused || !strings.Contains(err.Error(), "source NAT or port lists, which need a newer release on every member:\nd2 runs an older release") {
+				t.Errorf("%s: %v, want a refusal that names d2", service, err)
+			}
+		}
+		level = fsm.MaxLevel
+		if _, err := r.Write(t.Context(), edit); err != nil || !machine.State().Table().Equal(table) {
+			t.Errorf("%s after the upgrade: %v", service, err)
+		}
+	}
+}

@@ -32,7 +32,7 @@ var (
 	)
 	tableKeys = paths(
 		`(sync|timeouts|vips|groups)(\..+)?`,
-		`services\.\d+\.(service|name|vip|scheduler|(persistence|flags|checks|health)(\..+)?)`,
+		`services\.\d+\.(service|name|vip|scheduler|(persistence|flags|snat|checks|health)(\..+)?)`,
 		`services\.\d+\.destinations\.\d+\.(address|name|forward|weight|upper|lower|backup|(tunnel|checks)(\..+)?)`,
 		`checks\..+\.(`+timing+`|address|port|network|mark|through|source)|checks\.\d+\.name`,
 		`checks\..+\.(http\.(method|status\.\d+)|tls\.(verify|ca|cert|alpn\.\d+)|dns\.(type|over)|exec\.run)`,

@@ -126,14 +126,14 @@ func (d *draft) changes(t ipvs.Table) ([]ipvs.Change, error) {
 		changes = append(changes, ipvs.Change{Op: ipvs.SetGroups, Groups: &groups}) // only then: older agents know no groups
 	}
 	implied, err := t.Apply(changes...)
-	if err != nil {
+	if err != nil && !t.UsesSNAT() { // source NAT may need the list, and the agent checks the result
 		return nil, err
 	}
 	slices.SortFunc(d.list, byAddress)
 	// A list that loses its last address becomes auto again: an empty one would leave the addresses of future
 	// services to another load balancer.
 	emptied := len(d.list) == 0 && len(t.VIPs()) > 0
-	if t.ListsVIPs() && !emptied || !slices.Equal(implied.VIPs(), d.list) {
+	if err != nil || t.ListsVIPs() && !emptied || !slices.Equal(implied.VIPs(), d.list) {
 		changes[0].VIPs = &ipvs.VIPs{Listed: true, List: d.list}
 	}
 	return changes, nil
