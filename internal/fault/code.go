@@ -15,6 +15,10 @@ const (
 	Disk        Code = "disk"         // the ownership record cannot be written
 	Record      Code = "record"       // a file in the data directory was damaged, and was replaced
 
+	NATRules     Code = "nat-rules"     // a service lacks the rules or sysctls for snat or for its port list
+	NATUpkeep    Code = "nat-upkeep"    // such rules or sysctls cannot be undone, or wrong conntrack entries cannot be deleted
+	NoForwarding Code = "no-forwarding" // a service has snat, but IP forwarding is off
+
 	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service of prompt sync
 	Reader       Code = "reader"         // the BPF program cannot read the connection table
 	Guessed      Code = "guessed"        // the service or the forwarding method of some copied connections is a guess

@@ -107,6 +107,10 @@ var rules = map[Code]Rule{
 	Sysctl:      {Severity: Attention, Hinders: true, Scope: OfServices, AlertAfter: brief},
 	Record:      {Severity: Note},
 
+	NATRules:     {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
+	NATUpkeep:    {Severity: Attention, Scope: OfServices, AlertAfter: brief},
+	NoForwarding: {Severity: Attention, Scope: OfServices, Class: ClassIncomplete, CountsAfter: brief},
+
 	NoPromptSync: {Severity: Note, Scope: OfServices, Remedy: "set sync: {prompt: false} in the table"},
 	Reader:       {Severity: Note, Remedy: "give the BPF reader what it lacks, if there are many connections or services with marks"},
 	Guessed:      {Severity: Note, Remedy: "let each director use the reader bpf, which needs a current release"},

@@ -162,7 +162,7 @@ func (f *Client) Verify(want func() Layout) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := want().verify(conn); err != nil {
+	if err := want().verify(conn, f.socket); err != nil {
 		return err
 	}
 	f.gen = gen

@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
 )
 
 // MaxElements bounds the set elements in one message, whose attribute cannot exceed 64 KiB.
@@ -115,6 +117,21 @@ func (all Contents) Remove(c *nftables.Conn) error {
 	return nil
 }
 
+// EditSet removes elements from a set or map, and then adds others.
+func EditSet(c *nftables.Conn, s *nftables.Set, remove, add []nftables.SetElement) error {
+	for chunk := range slices.Chunk(remove, MaxElements) {
+		if err := c.SetDeleteElements(s, chunk); err != nil {
+			return err
+		}
+	}
+	for chunk := range slices.Chunk(add, MaxElements) {
+		if err := c.SetAddElements(s, chunk); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // ReadKeys returns the keys of a set, sorted.
 func ReadKeys(c *nftables.Conn, s *nftables.Set) ([][]byte, error) {
 	list, err := c.GetSetElements(s)
@@ -137,7 +154,7 @@ type Layout struct {
 }
 
 // verify returns an error that matches os.ErrNotExist if another program has changed the tables.
-func (l Layout) verify(c *nftables.Conn) error {
+func (l Layout) verify(c *nftables.Conn, socket *netlink.Conn) error {
 	for _, t := range slices.Concat(l.Tables, l.Absent) {
 		found, err := FindTable(c, t)
 		switch wanted := slices.Contains(l.Tables, t); {
@@ -150,12 +167,11 @@ func (l Layout) verify(c *nftables.Conn) error {
 		}
 	}
 	for _, ch := range l.Chains {
-		rules, err := c.GetRules(ch.Table, ch.Chain)
+		ours, others, err := countRules(socket, ch.Chain)
 		if err != nil {
 			return fmt.Errorf("read chain %s: %w", ch.Name, err)
 		}
-		foreign := slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return !bytes.Equal(r.UserData, signature) })
-		if foreign || len(rules) != len(ch.Rules) {
+		if others > 0 || ours != len(ch.Rules) {
 			return fmt.Errorf("chain %s %s lacks the agent's rules, or has others: %w", ch.Table.Name, ch.Name, os.ErrNotExist)
 		}
 	}
@@ -169,6 +185,31 @@ func (l Layout) verify(c *nftables.Conn) error {
 		}
 	}
 	return nil
+}
+
+// countRules counts the rules of a chain with and without the signature. The library would decode their expressions, and
+// fails at those that name a direction of a conntrack entry.
+func countRules(socket *netlink.Conn, ch *nftables.Chain) (ours, others int, err error) {
+	names := netlink.NewAttributeEncoder()
+	names.String(unix.NFTA_RULE_TABLE, ch.Table.Name)
+	names.String(unix.NFTA_RULE_CHAIN, ch.Name)
+	request, err := names.Encode()
+	if err != nil {
+		return 0, 0, err
+	}
+	rules, err := socket.Execute(netlink.Message{
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE, Flags: netlink.Request | netlink.Dump},
+		Data:   append([]byte{byte(ch.Table.Family), 0, 0, 0}, request...), // struct nfgenmsg
+	})
+	for _, r := range rules {
+		attributes, _ := netlink.UnmarshalAttributes(r.Data[min(4, len(r.Data)):])
+		if slices.ContainsFunc(attributes, func(a netlink.Attribute) bool {
+			return a.Type == unix.NFTA_RULE_USERDATA && bytes.Equal(a.Data, signature)
+		}) {
+			ours++
+		}
+	}
+	return ours, len(rules) - ours, err
 }
 
 // FindTable returns the kernel's table, or nil if there is none.

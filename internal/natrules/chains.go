@@ -1,0 +1,182 @@
+package natrules
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// The source ports. Without a range, clients whose ports are below it would share a few hundred.
+const firstPort, lastPort = 1024, 65535
+
+// Priorities of chains.
+const (
+	first           = -500
+	beforeConntrack = -300
+	beforeFirewall  = -140
+	beforeIPVS      = 97 // in input; it has 98 and 99
+	afterIPVS       = 101
+	beforeLocalIPVS = -99 // in output; it takes requests at -98
+	afterLocalIPVS  = -97
+	beforeOtherNAT  = 99
+)
+
+// A shape says which sets of a family exist. They are those with elements, and those that the kernel fills.
+type shape map[*nftables.Set]bool
+
+func (s shape) has(p portSet) bool { return s[p.single] || s[p.blocks] }
+
+// chains returns the chains for a shape, each after those that it names.
+func (f *family) chains(s shape) (all []nft.Chain) {
+	if s.has(f.marks) {
+		all = append(all, f.listChains(s.has(f.snat))...)
+	}
+	if s.has(f.direct) {
+		all = append(all, f.untrackChains()...)
+	}
+	if s.has(f.snat) {
+		all = slices.Concat(all, f.natChains(), f.guardChains(), f.checkChains())
+	}
+	for i, ch := range all {
+		all[i].Rules = slices.DeleteFunc(slices.Clone(ch.Rules), func(r rule) bool { // they could never match
+			return slices.ContainsFunc(r, func(e expr.Any) bool {
+				lookup, ok := e.(*expr.Lookup)
+				return ok && slices.ContainsFunc(f.sets, func(set *nftables.Set) bool { return set.Name == lookup.SetName && !s[set] })
+			})
+		})
+	}
+	return all
+}
+
+func (f *family) chain(name string, rules ...[]rule) nft.Chain {
+	return nft.Chain{Chain: &nftables.Chain{Table: f.table, Name: name}, Rules: slices.Concat(rules...)}
+}
+
+func (f *family) hook(name string, hook *nftables.ChainHook, priority nftables.ChainPriority, rules ...[]rule) nft.Chain {
+	return nft.Chain{Chain: nft.BaseChain(f.table, name, hook, priority), Rules: slices.Concat(rules...)}
+}
+
+func one(parts ...rule) []rule { return []rule{join(parts...)} }
+
+// listChains give the packets of port lists their marks for as long as IPVS looks at them.
+func (f *family) listChains(snat bool) []nft.Chain {
+	// Packets for the real server on this host, and probes, have their service already.
+	set := one(markBetween(ipvs.FirstProbeMark, ipvs.ForwardedMark), accept)
+	if snat { // a server on this host may answer to a source port that is also in a list
+		set = append(set, join(isReply, accept))
+	}
+	set = append(set, f.marks.rules(nil, f.ends().to, setMark, accept)...)
+	unset := one(
+		mark.and(native(^uint32(ipvs.LastListMark-ipvs.FirstListMark))).is(native(ipvs.FirstListMark)...),
+		rule{&expr.Immediate{Register: nft.Register, Data: native(0)}}, setMark,
+	)
+	return []nft.Chain{
+		f.hook("mark-remote", nftables.ChainHookInput, beforeIPVS, set),
+		f.hook("unmark-delivered", nftables.ChainHookInput, afterIPVS, unset),
+		f.hook("unmark-forwarded", nftables.ChainHookOutput, first, unset),
+		f.hook("mark-local", nftables.ChainHookOutput, beforeLocalIPVS, one(forwarded, accept), set),
+		f.hook("unmark-local", nftables.ChainHookOutput, afterLocalIPVS, unset),
+	}
+}
+
+// untrackChains keep conntrack away from services whose answers it never sees. With net.ipv4.vs.conntrack, their
+// connections would fill its table, and be invalid after the first packet.
+func (f *family) untrackChains() []nft.Chain {
+	e := f.ends()
+	untrack := f.chain("untrack",
+		f.tracked.rules(nil, e.to, accept), // beside a service for every port
+		f.answers.rules(in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}, accept), // to a source port
+		one(rule{&expr.Notrack{}}),
+	)
+	return []nft.Chain{untrack, f.hook("arriving", nftables.ChainHookPrerouting, beforeConntrack, f.direct.rules(nil, e.to, nft.GoTo(untrack.Chain)))}
+}
+
+// natChains choose the source of new connections.
+func (f *family) natChains() (all []nft.Chain) {
+	e := f.ends()
+	rules := slices.Concat(
+		one(fromThisHost, accept),       // a standby balances its own programs too, and must get the answers itself
+		f.snat.rules(nil, e.to, accept), // IPVS has not taken it: a standby routes it to the owner
+		forEachProtocol(f.sources.rules(nil, e.service, rule{
+			&expr.Immediate{Register: unix.NFT_REG_2, Data: binary.BigEndian.AppendUint16(nil, firstPort)},
+			&expr.Immediate{Register: unix.NFT_REG_3, Data: binary.BigEndian.AppendUint16(nil, lastPort)},
+			&expr.NAT{
+				Type: expr.NATTypeSourceNAT, Family: uint32(f.table.Family), FullyRandom: true, Specified: true,
+				RegAddrMin: nft.Register, RegProtoMin: unix.NFT_REG_2, RegProtoMax: unix.NFT_REG_3,
+			},
+		})),
+	)
+	all = []nft.Chain{
+		f.hook("translate", nftables.ChainHookPostrouting, beforeOtherNAT, rules),
+		f.hook("translate-local", nftables.ChainHookInput, beforeOtherNAT, rules), // for a server on this host
+	}
+	for _, ch := range all {
+		ch.Type = nftables.ChainTypeNAT
+	}
+	return all
+}
+
+// guardChains drop what arrives without a conntrack entry and cannot get one. The host must not reset or reject the
+// packet of a server: another director may have its entry, as in a planned move. Nor may IPVS take it for a new connection.
+func (f *family) guardChains() []nft.Chain {
+	e := f.ends()
+	known := one(state.hasAny(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED|expr.CtStateBitUNTRACKED), accept)
+	fromServer, answer := in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}
+	stray := f.chain("stray",
+		one(tcpFlags(syn|ack, syn), accept), one(hasSocket, accept), // the server is a client of this host
+		f.answers.rules(nil, answer, nft.Drop),
+	)
+	early := f.chain("early-stray",
+		f.answers.rules(tcpFlags(syn|ack, syn|ack), answer, nft.Drop),
+		f.tracked.rules(nil, e.to, accept), f.direct.rules(nil, e.to, accept), // only IPVS knows whether the server is its client
+		one(nft.GoTo(stray.Chain)),
+	)
+	return []nft.Chain{
+		stray, early,
+		f.hook("guard", nftables.ChainHookInput, beforeFirewall, known,
+			f.snat.rules(state.hasAny(expr.CtStateBitINVALID), e.to, nft.Drop), // it would leave with the client's address
+			f.snat.rules(join(in(f.full, transport), status.hasNone(confirmed)), e.to, nft.Drop),
+			one(fromServer, nft.GoTo(early.Chain)),
+		),
+		f.hook("late-guard", nftables.ChainHookInput, afterIPVS, known, one(fromServer, nft.GoTo(stray.Chain))),
+	}
+}
+
+// checkChains stop packets about which IPVS and conntrack disagree, because one of them has lost a connection. The
+// source port of an entry may belong to another client on any other server than the one that the entry names.
+func (f *family) checkChains() []nft.Chain {
+	e := f.ends()
+	translated, begins := status.hasAny(sourceNAT), status.hasNone(confirmed)
+	unmatched := f.chain("unmatched",
+		one(fromThisHost, accept),
+		// In the middle of a connection, a new port could only be wrong.
+		one(begins, tcpFlags(syn, 0), rule{&expr.Counter{}, &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}),
+		one(begins, accept),
+		one(transport.is(unix.IPPROTO_TCP), status.hasNone(sourceNAT), accept), // it is older than the rules
+		// A flow would keep its entry alive for ever.
+		forEachProtocol(one(load(transport, e.client.address, e.client.port, e.service.address, e.service.port),
+			rule{&expr.Dynset{SrcRegKey: nft.Register, SetName: f.stale.Name, Operation: unix.NFT_DYNSET_OP_ADD}})),
+		one(nft.Drop),
+	)
+	return []nft.Chain{
+		unmatched,
+		f.hook("check-requests", nftables.ChainHookOutput, beforeFirewall,
+			forEachProtocol(one(translated, in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept)),
+			forEachProtocol(one(translated, isRequest, in(f.samePort, e.to.address, e.to.port, e.to.address, e.to.port), nft.GoTo(unmatched.Chain))), // its server may be in a list too
+			one(translated, in(f.sameHost, e.service.address, e.to.address, e.server.address), accept),
+			forEachProtocol(f.snat.rules(isRequest, e.service, nft.GoTo(unmatched.Chain))),
+		),
+		// An answer that IPVS has not taken would show the server's address. Other programs' DNAT is undone only later.
+		f.hook("check-answers", nftables.ChainHookForward, afterIPVS,
+			one(status.and(native(sourceNAT|destinationNAT)).isNot(native(sourceNAT)...), accept),
+			f.snat.rules(nil, e.from, accept),
+			forEachProtocol(f.snat.rules(isReply, e.service, nft.Drop)),
+		),
+	}
+}

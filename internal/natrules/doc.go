@@ -1,0 +1,17 @@
+// Package natrules gives a director what source NAT and port lists need beside IPVS: nftables rules and sysctls. A table
+// without those keys needs nothing.
+//
+// The rules are a pure function of the operator's table. Services only add elements to hash sets (elements.go), and the
+// rules depend only on which sets have elements (chains.go), so a packet's cost does not grow with the services. Each
+// address family has its own nftables table, which spares the rules a test, and the other family connection tracking.
+//
+// A client's packet passes these hooks:
+//
+//	prerouting  -300  services without masq are not tracked, because conntrack would call their packets invalid
+//	input       -140  packets that cannot be translated are dropped
+//	input         97  a port list sets its mark, after the host's routing and firewall have seen their own
+//	input         99  IPVS chooses a server
+//	output      -500  the mark is cleared
+//	output      -140  the translation must name the same server as IPVS
+//	postrouting  nat  the first packet gets a source address and port
+package natrules

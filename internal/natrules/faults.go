@@ -1,0 +1,87 @@
+package natrules
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Faults returns why services lack their rules or sysctls, why this host cannot serve others all the same, and what else
+// is wrong. The faults have no time.
+func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
+	t := k.rules.table
+	warn := func(err error, remedy string) {
+		if err != nil {
+			warnings = append(warnings, fault.Fault{Code: fault.NATUpkeep, Message: firstLine(err), Remedy: remedy})
+		}
+	}
+	warn(k.restoreErr, "make /proc/sys writable for the agent")
+	if t.UsesSNAT() {
+		warn(k.entriesErr, "load the kernel module nf_conntrack_netlink")
+	}
+	if !needsRules(t) && k.rulesErr != nil {
+		warn(fmt.Errorf("remove the nftables tables %s: %w", TableName, k.rulesErr), "")
+		return nil, nil, warnings
+	}
+	off := func(f ipvs.Family) bool {
+		return k.noForwarding[f] != "" && k.rules.shape(familyOf(f))[familyOf(f).stale]
+	}
+	if k.rulesErr == nil && k.lacking.cause == nil && !off(ipvs.IPv4) && !off(ipvs.IPv6) {
+		return nil, nil, warnings
+	}
+	rules, sysctls := k.rulesFault(), k.sysctlFault()
+	for s := range t.Services() {
+		of := func(f fault.Fault) fault.Fault {
+			f.Service, f.Object = s.Key, s.Key.String()
+			return f
+		}
+		snat := !s.SNAT.IsZero()
+		if k.rulesErr != nil && (snat || s.Key.IsList()) {
+			refused = append(refused, of(rules))
+		} else if k.lacking.cause != nil && snat {
+			refused = append(refused, of(sysctls))
+		}
+		if name := k.noForwarding[s.Key.Family]; name != "" && snat {
+			unfit = append(unfit, of(fault.Fault{
+				Code: fault.NoForwarding, Message: "snat needs " + name + ", which is off: this director drops the servers' answers",
+				Remedy: "run sysctl -w " + name + "=1 on each director, and add it to a file in /etc/sysctl.d",
+			}))
+		}
+	}
+	return refused, unfit, warnings
+}
+
+func (k *Keeper) rulesFault() fault.Fault {
+	f := fault.Fault{Code: fault.NATRules, Remedy: "let the kernel load nf_tables, and for snat nft_ct, nft_nat, nft_chain_nat, nft_fib_ipv4, nft_reject_ipv4, the same for ipv6, and nft_socket"}
+	cause := k.rulesErr
+	switch {
+	case cause == nil:
+		return f
+	case errors.Is(cause, errTooLarge):
+		f.Remedy = "use fewer services with snat, or fewer ranges of ports"
+	case errors.Is(cause, os.ErrPermission):
+		f.Remedy = fault.Capability.Rule().Remedy
+	}
+	f.Message = "cannot install the nftables rules: " + firstLine(cause)
+	return f
+}
+
+// firstLine returns the first of several errors. The library has one for each part of a transaction.
+func firstLine(err error) string {
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return line
+}
+
+func (k *Keeper) sysctlFault() fault.Fault {
+	f := fault.Fault{Code: fault.NATRules, Message: fmt.Sprintf("snat needs the sysctls%s: %v", k.lacking.assignments, k.lacking.cause)}
+	f.Remedy = "make /proc/sys writable for the agent"
+	if errors.Is(k.lacking.cause, errSysctlsOff) {
+		f.Remedy = "set reconcile.sysctls to true and restart the agent"
+	}
+	f.Remedy += ", or run: sysctl -w" + k.lacking.assignments
+	return f
+}

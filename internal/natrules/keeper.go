@@ -1,0 +1,218 @@
+package natrules
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/sysctlnote"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// interval is the time between checks, and so between attempts after a failure.
+const interval = time.Second
+
+// Config configures a Keeper.
+type Config struct {
+	DataDir string // for the notes of the sysctls
+	Sysctls bool   // the Keeper may change them
+	Logger  *slog.Logger
+}
+
+// A Keeper maintains the rules and sysctls in the network namespace of the calling thread, for one goroutine: the converge
+// loop. It implements reconcile.Rules.
+type Keeper struct {
+	cfg   Config
+	notes sysctlnote.Notes
+	count func() (entries, limit int, err error) // of conntrack
+
+	rules    writer
+	timeouts ipvs.Timeouts
+	used     bool      // this process has wanted rules, and has not yet undone all of it
+	trimmed  bool      // since the table has changed
+	refusing time.Time // when new connections were last refused; zero: they are not
+
+	due       notify.Ping
+	timer     *time.Timer // nil while nothing needs a check
+	stopWatch func()
+
+	rulesErr, entriesErr, restoreErr error
+	lacking                          sysctlError
+	noForwarding                     map[ipvs.Family]string // the sysctls that are off
+}
+
+// New returns a Keeper. It does not touch the host.
+func New(c Config) *Keeper {
+	return &Keeper{cfg: c, notes: sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: c.DataDir}, count: conntrack.Count, due: notify.NewPing()}
+}
+
+func needsRules(t ipvs.Table) bool { return t.UsesSNAT() || t.UsesPortLists() }
+
+// Extend adds what the operator's table t needs, with these timeouts of IPVS. What earlier tables needed stays until Trim,
+// except for the rules of an earlier process.
+func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
+	if t.Same(k.rules.table) && timeouts == k.timeouts {
+		return
+	}
+	retune := t.UsesSNAT() != k.rules.table.UsesSNAT() || timeouts != k.timeouts
+	k.rules.follow(t)
+	k.timeouts, k.trimmed = timeouts, k.trimmed && !k.used && !needsRules(t)
+	if !needsRules(t) {
+		k.rulesErr, k.lacking = nil, sysctlError{}
+		return
+	}
+	k.watch()
+	k.rulesErr = k.rules.write(false)
+	if retune {
+		if changed := k.tune(); len(changed) > 0 {
+			k.cfg.Logger.Info("set sysctls for snat", "sysctls", changed)
+		}
+	}
+}
+
+// tune sets the sysctls that the table needs, and returns those that it has changed.
+func (k *Keeper) tune() (changed []string) {
+	k.lacking, k.noForwarding = sysctlError{}, map[ipvs.Family]string{}
+	if !k.rules.table.UsesSNAT() {
+		return nil
+	}
+	for _, f := range []ipvs.Family{ipvs.IPv4, ipvs.IPv6} {
+		if name, on := forwarding(k.notes, f); !on {
+			k.noForwarding[f] = name
+		}
+	}
+	changed, k.lacking = tune(k.notes, k.timeouts, k.cfg.Sysctls)
+	return changed
+}
+
+// Trim takes away what the table of the last Extend does not need, also what an earlier process has left.
+func (k *Keeper) Trim() {
+	if k.trimmed {
+		return
+	}
+	t := k.rules.table
+	k.trimmed, k.restoreErr = true, nil
+	if !t.UsesSNAT() && k.cfg.Sysctls {
+		var changed []string
+		if changed, k.restoreErr = restore(k.notes); len(changed) > 0 {
+			k.cfg.Logger.Info("restored the sysctls that snat had needed", "sysctls", changed)
+		}
+	}
+	if k.rulesErr == nil || !needsRules(t) {
+		k.rulesErr = k.rules.write(true)
+	}
+	if !needsRules(t) && (errors.Is(k.rulesErr, os.ErrPermission) || nft.IsUnsupported(k.rulesErr)) {
+		k.rulesErr = nil // such a host has no rules
+	}
+	if needsRules(t) || k.rulesErr != nil || k.restoreErr != nil {
+		k.watch()
+	} else {
+		k.Close()
+	}
+}
+
+// watch makes Due fire until Close.
+func (k *Keeper) watch() {
+	if k.used {
+		return
+	}
+	k.used, k.timer = true, time.AfterFunc(interval, k.due.Send)
+	k.stopWatch, _ = nft.Watch(TableName, k.due.Send) // if it fails, the timer finds the same
+}
+
+// Due receives a value when Check should be called. It never does while the table needs nothing.
+func (k *Keeper) Due() <-chan struct{} { return k.due }
+
+// Check repairs what other programs have changed, and tries again what has failed. It returns the number of repairs, and
+// whether Faults may have another result.
+func (k *Keeper) Check() (repaired int, changed bool) {
+	if !k.used {
+		return 0, false
+	}
+	before := k.causes()
+	k.timer.Reset(quiet.UntilBeat(interval))
+	if !needsRules(k.rules.table) {
+		if k.trimmed { // in vain
+			k.trimmed = false
+			k.Trim()
+		}
+		return 0, k.causes() != before
+	}
+	drift := k.rules.verify()
+	if k.rulesErr = k.rules.write(k.trimmed); drift != nil && k.rulesErr == nil {
+		k.cfg.Logger.Warn("another program changed the rules for snat and port lists; repaired", "change", drift)
+		repaired++
+	}
+	failed := k.lacking.cause != nil
+	if set := k.tune(); len(set) > 0 && !failed {
+		k.cfg.Logger.Warn("another program changed the sysctls for snat; restored", "sysctls", set)
+		repaired += len(set)
+	}
+	k.entriesErr = nil
+	if k.rules.table.UsesSNAT() && k.rulesErr == nil {
+		k.entriesErr = cmp.Or(k.keepRoom(), k.rules.forgetStale())
+	}
+	return repaired, k.causes() != before
+}
+
+// causes describes all that Faults depends on, except for the table.
+func (k *Keeper) causes() string {
+	return fmt.Sprint(k.rulesErr, k.entriesErr, k.restoreErr, k.lacking.cause, k.lacking.assignments, k.noForwarding)
+}
+
+// keepRoom refuses new connections while the conntrack table is almost full.
+func (k *Keeper) keepRoom() error {
+	entries, limit, err := k.count()
+	if err != nil || limit == 0 { // 0 means no limit
+		return err
+	}
+	share := int64(entries) * 100 / int64(limit)
+	if share >= crowded {
+		k.timer.Reset(interval / 10)
+	}
+	switch refused := !k.refusing.IsZero(); {
+	case share >= full && time.Since(k.refusing) > fullFor/4:
+		k.refusing = time.Now()
+		return k.rules.refuseNew(true)
+	case share < full && refused:
+		k.refusing = time.Time{}
+		return k.rules.refuseNew(false)
+	}
+	return nil
+}
+
+// Close ends the checks, and leaves the rules and sysctls. The Keeper can still be used.
+func (k *Keeper) Close() {
+	if k.used {
+		k.timer.Stop()
+	}
+	if k.stopWatch != nil {
+		k.stopWatch()
+	}
+	k.used, k.stopWatch = false, nil
+	k.rules.nft.Close()
+}
+
+// Remove removes the rules and their conntrack entries from this host, and restores the sysctls that are noted in dataDir.
+// No Keeper may be running. If there is nothing to remove, it returns nil.
+func Remove(dataDir string) error {
+	var w writer
+	defer w.nft.Close()
+	_, err := restore(sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: dataDir})
+	addresses := w.translatedAddresses()
+	if failed := w.write(true); failed != nil {
+		return errors.Join(err, fmt.Errorf("remove the nftables tables %s: %w", TableName, failed))
+	}
+	if len(addresses) > 0 {
+		_, failed := conntrack.DeleteTranslations(func(t conntrack.Translation) bool { return addresses[t.Service.Addr()] })
+		err = errors.Join(err, failed)
+	}
+	return err
+}

@@ -1,0 +1,88 @@
+package natrules
+
+import (
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// TableName is the name of the nftables tables, of the families ip and ip6.
+const TableName = "ipvs-ha-nat"
+
+// blockSize is the number of ports for which one element can stand.
+const blockSize = 256
+
+// A portSet holds addresses with a protocol and ranges of ports. It consists of two hash sets, because a lookup in a set
+// of ranges takes longer with each element. The port comes first, because nft reads a mask only there.
+type portSet struct{ single, blocks *nftables.Set }
+
+// A family is the nftables table of IPv4 or IPv6.
+type family struct {
+	table                *nftables.Table
+	from, to, addressLen uint32 // of the addresses in a header
+	sets                 []*nftables.Set
+
+	marks   portSet // port lists, each with its mark
+	snat    portSet // services with SNAT
+	sources portSet // the same, each with its source address
+	direct  portSet // services that only use droute or tunnel, while any has SNAT
+	tracked portSet // the other services
+
+	servers *nftables.Set // source address and server
+	answers portSet       // source address, and the ports from which its servers answer
+
+	// A rule cannot compare two values, so these have each server twice.
+	samePort *nftables.Set // with its port
+	sameHost *nftables.Set // after the address of its list
+
+	// The kernel fills stale, and both expire.
+	stale *nftables.Set // conntrack entries that the Keeper must delete: protocol, client and service
+	full  *nftables.Set // protocols that get no new entries
+}
+
+// maxStale bounds the entries that are deleted at a time.
+const maxStale = 1024
+
+var (
+	family4  = newFamily(nftables.TableFamilyIPv4, nftables.TypeIPAddr, 12)
+	family6  = newFamily(nftables.TableFamilyIPv6, nftables.TypeIP6Addr, 8)
+	families = []*family{family4, family6}
+)
+
+func familyOf(f ipvs.Family) *family {
+	if f == ipvs.IPv4 {
+		return family4
+	}
+	return family6
+}
+
+func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint32) *family {
+	f := &family{table: &nftables.Table{Name: TableName, Family: of}, from: from, to: from + address.Bytes, addressLen: address.Bytes}
+	set := func(name string, key ...nftables.SetDatatype) *nftables.Set {
+		s := &nftables.Set{ID: uint32(of)<<8 + uint32(len(f.sets)), Table: f.table, Name: name, KeyType: key[0], KeyByteOrder: binaryutil.BigEndian}
+		if len(key) > 1 {
+			s.KeyType = nftables.MustConcatSetType(key...)
+		}
+		f.sets = append(f.sets, s)
+		return s
+	}
+	protocol, port := nftables.TypeInetProto, nftables.TypeInetService
+	ports := func(name string) portSet {
+		return portSet{set(name, port, protocol, address), set(name+"-blocks", port, protocol, address)}
+	}
+	mapOf := func(name string, value nftables.SetDatatype) portSet {
+		p := ports(name)
+		p.single.IsMap, p.single.DataType, p.blocks.IsMap, p.blocks.DataType = true, value, true, value
+		return p
+	}
+	f.marks, f.sources = mapOf("marks", nftables.TypeMark), mapOf("sources", address)
+	f.snat, f.direct, f.tracked, f.answers = ports("translated"), ports("direct"), ports("tracked"), ports("answers")
+	f.servers, f.samePort, f.sameHost = set("servers", address, address), set("same-port", address, port, address, port), set("same-host", address, address, address)
+	f.stale, f.full = set("stale", protocol, address, port, address, port), set("full", protocol)
+	f.stale.Dynamic, f.stale.HasTimeout, f.stale.Timeout, f.stale.Size = true, true, 5*time.Second, maxStale
+	f.full.HasTimeout = true
+	return f
+}
