@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -68,7 +69,7 @@ func (k *defaultOnly) PrepareSlot(id slot.ID, until time.Duration) {
 
 func (k *defaultOnly) SlotUplinks(slot.ID) []vip.Uplink { return k.Uplinks() }
 
-func (k *defaultOnly) RelaySlot(ctx context.Context, id slot.ID, to []vip.Uplink) error {
+func (k *defaultOnly) RelayTranslated(ctx context.Context, id slot.ID, to []vip.Uplink, _ []netip.Addr) error {
 	if id != slot.Default {
 		return errNoGroups
 	}

@@ -200,7 +200,12 @@ func (k *Keeper) Relay(ctx context.Context, to []Uplink) error {
 
 // RelaySlot is Relay for a slot. The relays of different slots are independent.
 func (k *Keeper) RelaySlot(ctx context.Context, id slot.ID, to []Uplink) error {
-	return k.call(ctx, func() error { return k.relayNew(id, to) })
+	return k.RelayTranslated(ctx, id, to, nil)
+}
+
+// RelayTranslated is RelaySlot for directors with source NAT to the addresses in sources; see fence.Relay.
+func (k *Keeper) RelayTranslated(ctx context.Context, id slot.ID, to []Uplink, sources []netip.Addr) error {
+	return k.call(ctx, func() error { return k.relayNew(id, to, sources) })
 }
 
 // Receive makes the fence of this host, which is prepared, admit packets that the owner relays. The
@@ -236,7 +241,7 @@ func (k *Keeper) ReceiveSlot(ctx context.Context, id slot.ID, from []Uplink) ([]
 	}
 }
 
-func (k *Keeper) relayNew(id slot.ID, to []Uplink) error {
+func (k *Keeper) relayNew(id slot.ID, to []Uplink, sources []netip.Addr) error {
 	switch {
 	case k.relay.kernel == nil:
 		return errNoRelay
@@ -260,7 +265,12 @@ func (k *Keeper) relayNew(id slot.ID, to []Uplink) error {
 	if len(vips) == 0 {
 		return errors.New("the next director has no VIP on an interface of this host")
 	}
-	if err := k.relay.begin(id, fence.Relay{VIPs: vips, Ports: slices.Collect(maps.Values(ports))}); err != nil {
+	sources = slices.DeleteFunc(slices.Clone(sources), func(a netip.Addr) bool {
+		on, held := k.held[a]
+		_, relayed := ports[on.Interface]
+		return !held || !relayed || k.slotOf(a) != id
+	})
+	if err := k.relay.begin(id, fence.Relay{VIPs: vips, Sources: sources, Ports: slices.Collect(maps.Values(ports))}); err != nil {
 		return err
 	}
 	k.relay.of[id].lease = k.newestRequest().leases[id].end

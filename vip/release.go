@@ -119,12 +119,14 @@ func removeOurs(known policy, covered []netip.Addr, n network) (serves bool, err
 	return len(p.served) > 0, errors.Join(errs...)
 }
 
-// translated selects the conntrack entries that send packets for these addresses elsewhere, as to a container.
+// translated selects the conntrack entries that send packets for these addresses elsewhere, as to a container. It spares
+// those that also have one of them as their new source: they belong to services with SNAT, and stay like the IPVS table.
 type translated map[netip.Addr]bool
 
 // MatchConntrackFlow implements vlink.CustomConntrackFilter.
 func (vips translated) MatchConntrackFlow(flow *vlink.ConntrackFlow) bool {
-	return vips[host.Addr(flow.Forward.DstIP)] && !flow.Forward.DstIP.Equal(flow.Reverse.SrcIP)
+	return vips[host.Addr(flow.Forward.DstIP)] && !flow.Forward.DstIP.Equal(flow.Reverse.SrcIP) &&
+		(!vips[host.Addr(flow.Reverse.DstIP)] || flow.Forward.SrcIP.Equal(flow.Reverse.DstIP))
 }
 
 // endTranslated deletes these entries. Without the fence they would go on serving, although the host has lost the addresses.

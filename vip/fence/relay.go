@@ -25,6 +25,10 @@ import (
 type Relay struct {
 	VIPs  []netip.Addr
 	Ports []Port
+	// Sources are those of the VIPs that real servers see in place of their clients. Only conntrack knows whose connection
+	// an answer to them belongs to. So both directors get the answers of new connections, and the one without an entry
+	// must drop them.
+	Sources []netip.Addr
 }
 
 // A Port is an interface of this host through which VIPs are reached.
@@ -52,11 +56,15 @@ func relayFamilies(t *nftables.Table) (v4, v6 *relayFamily) {
 	return &relayFamily{
 		etherType: unix.ETH_P_IP, source: source4, destination: destination4, port: unix.NFT_REG32_01,
 		vips: timedSet(t, 20, "vips4", nftables.TypeIPAddr), all: timedSet(t, 21, "all4", nftables.TypeIPAddr),
-		moved: movedSet(t, 22, "moved4", nftables.TypeIPAddr),
+		moved:     movedSet(t, 22, "moved4", nftables.TypeIPAddr, nftables.TypeInetService),
+		sources:   timedSet(t, 26, "sources4", nftables.TypeIPAddr),
+		answering: movedSet(t, 27, "answering4", nftables.TypeIPAddr, nftables.TypeInetService, nftables.TypeInetService),
 	}, &relayFamily{
 		etherType: unix.ETH_P_IPV6, source: source6, destination: destination6, port: unix.NFT_REG32_04,
 		vips: timedSet(t, 23, "vips6", nftables.TypeIP6Addr), all: timedSet(t, 24, "all6", nftables.TypeIP6Addr),
-		moved: movedSet(t, 25, "moved6", nftables.TypeIP6Addr),
+		moved:     movedSet(t, 25, "moved6", nftables.TypeIP6Addr, nftables.TypeInetService),
+		sources:   timedSet(t, 28, "sources6", nftables.TypeIP6Addr),
+		answering: movedSet(t, 29, "answering6", nftables.TypeIP6Addr, nftables.TypeInetService, nftables.TypeInetService),
 	}
 }
 
@@ -69,27 +77,31 @@ type relayFamily struct {
 	vips  *nftables.Set // the next director gets their new connections
 	all   *nftables.Set // the next director gets all their packets
 	moved *nftables.Set // addresses and ports of clients whose connections the next director has
+
+	// These exist only in a relay with Sources.
+	sources   *nftables.Set
+	answering *nftables.Set // addresses and ports of servers, and the ports whose handshakes they have answered
 }
 
 func timedSet(t *nftables.Table, id uint32, name string, of nftables.SetDatatype) *nftables.Set {
 	return &nftables.Set{ID: id, Table: t, Name: name, KeyType: of, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
 }
 
-func movedSet(t *nftables.Table, id uint32, name string, address nftables.SetDatatype) *nftables.Set {
-	s := timedSet(t, id, name, nftables.MustConcatSetType(address, nftables.TypeInetService))
+func movedSet(t *nftables.Table, id uint32, name string, key ...nftables.SetDatatype) *nftables.Set {
+	s := timedSet(t, id, name, nftables.MustConcatSetType(key...))
 	s.Concatenation, s.Dynamic, s.Size = true, true, maxMoved
 	return s
 }
 
 // rules returns the rules of one family for packets that arrive at p.
 func (r *relayFamily) rules(id slot.ID, p Port) [][]expr.Any {
-	family := nft.MetaIs(expr.MetaKeyPROTOCOL, byte(r.etherType>>8), byte(r.etherType))
+	family := r.family()
 	// client loads the address and the port of a client. It is the source of a packet to a VIP, and
 	// the destination of a reply from a real server behind NAT.
 	client := func(address []expr.Any, port uint32) []expr.Any {
 		return rule(address, []expr.Any{&expr.Payload{DestRegister: r.port, Base: l4, Offset: port, Len: 2}})
 	}
-	move := []expr.Any{&expr.Dynset{SrcRegKey: nft.Register, SetID: r.moved.ID, SetName: r.moved.Name, Operation: unix.NFT_DYNSET_OP_UPDATE}}
+	move := remember(r.moved)
 	reply := rule(client(r.destination, 2), nft.InSet(r.moved))
 	if id != slot.Default {
 		// The next director may relay another slot to this host, and know the same client. The reply must not go round.
@@ -105,19 +117,50 @@ func (r *relayFamily) rules(id slot.ID, p Port) [][]expr.Any {
 	}
 }
 
-// newConnection matches TCP packets with SYN set and ACK clear.
-var newConnection = rule(protocol(expr.CmpOpEq, unix.IPPROTO_TCP), load(l4, 13, 1), []expr.Any{
-	&expr.Bitwise{SourceRegister: nft.Register, DestRegister: nft.Register, Len: 1, Mask: []byte{0x12}, Xor: []byte{0}},
-}, equal([]byte{0x02}))
+// answerRules returns the rules that follow those of rules if the relay has Sources.
+func (r *relayFamily) answerRules(p Port) [][]expr.Any {
+	toSource := rule(r.family(), r.destination, nft.InSet(r.sources))
+	flow := rule(r.source, []expr.Any{
+		&expr.Payload{DestRegister: r.port, Base: l4, Offset: 0, Len: 2},
+		&expr.Payload{DestRegister: r.port + 1, Base: l4, Offset: 2, Len: 2},
+	})
+	return [][]expr.Any{
+		rule(toSource, tcpFlags(syn|ack, syn|ack), flow, remember(r.answering)),
+		rule(toSource, protocol(expr.CmpOpEq, unix.IPPROTO_TCP), flow, nft.InSet(r.answering), p.copy(), nft.Accept),
+		rule(toSource, tcpFlags(rst|ack, rst|ack), p.copy(), nft.Accept), // the server refuses
+	}
+}
+
+func (r *relayFamily) family() []expr.Any {
+	return nft.MetaIs(expr.MetaKeyPROTOCOL, byte(r.etherType>>8), byte(r.etherType))
+}
+
+// remember adds the key that was loaded last to s.
+func remember(s *nftables.Set) []expr.Any {
+	return []expr.Any{&expr.Dynset{SrcRegKey: nft.Register, SetID: s.ID, SetName: s.Name, Operation: unix.NFT_DYNSET_OP_UPDATE}}
+}
+
+const syn, rst, ack = 0x02, 0x04, 0x10
+
+// tcpFlags matches TCP packets that have, of the flags in mask, those in set.
+func tcpFlags(mask, set byte) []expr.Any {
+	return rule(protocol(expr.CmpOpEq, unix.IPPROTO_TCP), load(l4, 13, 1), []expr.Any{
+		&expr.Bitwise{SourceRegister: nft.Register, DestRegister: nft.Register, Len: 1, Mask: []byte{mask}, Xor: []byte{0}},
+	}, equal([]byte{set}))
+}
+
+var newConnection = tcpFlags(syn|ack, syn)
 
 // send sends a packet to the next director. A copy leaves the host, and the packet itself is dropped.
-func (p Port) send() []expr.Any {
-	return rule([]expr.Any{
+func (p Port) send() []expr.Any { return rule(p.copy(), nft.Drop) }
+
+func (p Port) copy() []expr.Any {
+	return []expr.Any{
 		&expr.Immediate{Register: nft.Register, Data: slices.Concat(p.Next[:], p.MAC[:])},
 		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: nft.Register, Base: l2, Offset: 0, Len: 12},
 		&expr.Immediate{Register: nft.Register, Data: native32(uint32(p.Index))},
 		&expr.Dup{RegDev: nft.Register, IsRegDevSet: true},
-	}, nft.Drop)
+	}
 }
 
 // TryRelay returns nil if the kernel can relay packets. It makes the kernel load the modules for that,
@@ -142,8 +185,12 @@ func (f *NFT) RelayNewOf(id slot.ID, r Relay, d time.Duration) error {
 		nft.RemoveTable(c, table)
 		c.AddTable(table)
 		for _, of := range []*relayFamily{relay4, relay6} {
-			of.moved.Timeout = d
-			for _, s := range []*nftables.Set{of.vips, of.all, of.moved} {
+			of.moved.Timeout, of.answering.Timeout = d, d
+			sets := []*nftables.Set{of.vips, of.all, of.moved}
+			if len(r.Sources) > 0 {
+				sets = append(sets, of.sources, of.answering)
+			}
+			for _, s := range sets {
 				if err := c.AddSet(s, nil); err != nil {
 					return err
 				}
@@ -155,7 +202,14 @@ func (f *NFT) RelayNewOf(id slot.ID, r Relay, d time.Duration) error {
 			// An interface in promiscuous mode also receives packets for other hosts. The packet's type does
 			// not tell, because the BPF fence changes it.
 			others := rule(load(l2, 0, 6), compare(expr.CmpOpNeq, p.MAC[:]), pass)
-			nft.Chain{Chain: ch, Rules: slices.Concat([][]expr.Any{others}, relay4.rules(id, p), relay6.rules(id, p))}.Add(c)
+			rules := slices.Concat([][]expr.Any{others}, relay4.rules(id, p), relay6.rules(id, p))
+			if len(r.Sources) > 0 {
+				rules = slices.Concat(rules, relay4.answerRules(p), relay6.answerRules(p))
+			}
+			nft.Chain{Chain: ch, Rules: rules}.Add(c)
+		}
+		if err := addressKeys(r.Sources, relay4.sources, relay6.sources).Add(c, d); err != nil {
+			return err
 		}
 		return addressKeys(r.VIPs, relay4.vips, relay6.vips).Add(c, d)
 	})

@@ -119,7 +119,7 @@ func New(c Config) *Director {
 		d.owners[id] = &owner{
 			slot: id, path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,
 			fitness: func() cluster.Fitness { return d.explainedFitness(d.share(d.hostState(d.role.Get()), id)) },
-			record:  c.Record, handOver: c.Connections.HandOverSlot, flush: c.Connections.Flush, leased: d.wake.Tell,
+			record:  c.Record, handOver: c.Connections.HandOverSlot, flush: c.Connections.Flush, leased: d.wake.Tell, sources: d.sources,
 		}
 	}
 	return d

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +40,7 @@ type owner struct {
 	length  time.Duration
 	fitness func() cluster.Fitness
 	record  func(slot.ID, cluster.Tenure)
+	sources func() []netip.Addr // of SNAT
 	// handOver gives the connections that the next owner does not know yet to the node with that
 	// id, and reports whether it gave all of them within limit.
 	handOver func(ctx context.Context, id slot.ID, next string, limit time.Duration) bool
@@ -99,7 +103,7 @@ func (o *owner) Hold(until time.Duration) {
 // serves them until Release. If the next owner cannot receive relayed packets, Leave does nothing.
 func (o *owner) Leave(ctx context.Context, next string) {
 	o.handedOver.Store(false)
-	if !o.path.Relay(ctx, o.slot, next) {
+	if !o.path.Relay(ctx, o.slot, next, o.sources()) {
 		return
 	}
 	end, _ := ctx.Deadline()
@@ -186,6 +190,20 @@ func (o *owner) push() {
 		until = o.role.Lease(o.slot)
 	}
 	o.path.Serve(o.slot, until)
+}
+
+// sources returns the addresses that real servers see in place of their clients.
+func (d *Director) sources() []netip.Addr {
+	t, found := d.replica.State().Table(), map[netip.Addr]bool{}
+	if !t.UsesSNAT() {
+		return nil
+	}
+	for s := range t.Services() {
+		if a, ok := s.SourceAddress(); ok {
+			found[a] = true
+		}
+	}
+	return slices.Collect(maps.Keys(found))
 }
 
 // ReceiveRelayed makes this host admit the packets that the owner of the VIPs relays to it.

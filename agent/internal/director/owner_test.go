@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -26,10 +27,10 @@ type fakePath struct {
 	changed  notify.Change
 }
 
-func (p *fakePath) TakesVIPs() bool                             { return true }
-func (p *fakePath) Prepared(slot.ID) bool                       { return p.prepared }
-func (p *fakePath) Relay(context.Context, slot.ID, string) bool { return p.relay() }
-func (p *fakePath) Changed() <-chan struct{}                    { return p.changed.Next() }
+func (p *fakePath) TakesVIPs() bool                                           { return true }
+func (p *fakePath) Prepared(slot.ID) bool                                     { return p.prepared }
+func (p *fakePath) Relay(context.Context, slot.ID, string, []netip.Addr) bool { return p.relay() }
+func (p *fakePath) Changed() <-chan struct{}                                  { return p.changed.Next() }
 
 func (p *fakePath) Serve(_ slot.ID, until time.Duration) { p.until = until }
 func (p *fakePath) Status() vip.Status                   { return vip.Status{Owner: p.serves, Fence: p.fence} }
@@ -101,7 +102,8 @@ func TestOwnerHandsOverOnce(t *testing.T) {
 	for relays, want := range map[bool]string{true: "relay hand-over left", false: "relay left hand-over"} {
 		var steps []string
 		o := &owner{
-			path: &fakePath{relay: func() bool { steps = append(steps, "relay"); return relays }},
+			sources: func() []netip.Addr { return nil },
+			path:    &fakePath{relay: func() bool { steps = append(steps, "relay"); return relays }},
 			handOver: func(context.Context, slot.ID, string, time.Duration) bool {
 				steps = append(steps, "hand-over")
 				return true
@@ -134,6 +136,7 @@ func TestOwnerLingers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var flushed time.Time
 			o := &owner{
+				sources:  func() []netip.Addr { return nil },
 				flush:    func(context.Context, string) bool { flushed = time.Now(); return true },
 				path:     &fakePath{serves: true, relay: func() bool { return true }},
 				handOver: func(context.Context, slot.ID, string, time.Duration) bool { return complete },

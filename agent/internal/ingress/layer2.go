@@ -24,7 +24,7 @@ type Keeper interface {
 	SetRealServer(r vip.RealServer)
 	PrepareSlot(id slot.ID, until time.Duration)
 	SlotUplinks(id slot.ID) []vip.Uplink
-	RelaySlot(ctx context.Context, id slot.ID, to []vip.Uplink) error
+	RelayTranslated(ctx context.Context, id slot.ID, to []vip.Uplink, sources []netip.Addr) error
 	ReceiveSlot(ctx context.Context, id slot.ID, from []vip.Uplink) ([]vip.Uplink, error)
 	Status() vip.Status
 	Changed() <-chan struct{}

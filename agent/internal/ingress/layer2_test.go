@@ -33,7 +33,7 @@ func (k *fakeKeeper) SetRealServer(r vip.RealServer)      { k.real = r }
 func (k *fakeKeeper) Status() vip.Status                  { return k.status }
 func (k *fakeKeeper) SlotUplinks(slot.ID) []vip.Uplink    { return k.own }
 
-func (k *fakeKeeper) RelaySlot(_ context.Context, _ slot.ID, to []vip.Uplink) error {
+func (k *fakeKeeper) RelayTranslated(_ context.Context, _ slot.ID, to []vip.Uplink, _ []netip.Addr) error {
 	k.others = to
 	return nil
 }
@@ -102,14 +102,14 @@ func TestRelay(t *testing.T) {
 			return paths[id].Receive(ctx, slot.Default, from)
 		})
 	})
-	if NewLayer2(configs.VIP{}, from, node, discard).Relay(t.Context(), slot.Default, "d2") || from.others != nil {
+	if NewLayer2(configs.VIP{}, from, node, discard).Relay(t.Context(), slot.Default, "d2", nil) || from.others != nil {
 		t.Error("relays without a fence")
 	}
 	path := NewLayer2(fenced, from, node, discard)
-	if path.Relay(t.Context(), slot.Default, "d3") || from.others != nil {
+	if path.Relay(t.Context(), slot.Default, "d3", nil) || from.others != nil {
 		t.Error("relays to a director that takes no VIPs")
 	}
-	if !path.Relay(t.Context(), slot.Default, "d2") || !slices.Equal(from.others, to.own) || !slices.Equal(to.others, from.own) {
+	if !path.Relay(t.Context(), slot.Default, "d2", nil) || !slices.Equal(from.others, to.own) || !slices.Equal(to.others, from.own) {
 		t.Errorf("relays to %v, which receives from %v", from.others, to.others)
 	}
 }

@@ -40,15 +40,15 @@ func (None) Receive(context.Context, slot.ID, []vip.Uplink) ([]vip.Uplink, error
 
 // The other methods of Path have nothing to do.
 
-func (None) Run(context.Context) error                              { return nil }
-func (None) TakesVIPs() bool                                        { return false }
-func (None) Set(*Placement)                                         {}
-func (None) Serve(slot.ID, time.Duration)                           {}
-func (None) ServeLocally([]netip.Addr, []cluster.Member)            {}
-func (None) Prepare(slot.ID, time.Duration)                         {}
-func (None) Prepared(slot.ID) bool                                  { return true }
-func (None) Relay(context.Context, slot.ID, string) bool            { return false }
-func (None) Status() vip.Status                                     { return vip.Status{} }
-func (None) Changed() <-chan struct{}                               { return nil }
-func (None) Resigned() <-chan struct{}                              { return nil }
-func (None) Rival(context.Context, vip.Address) (*vip.Rival, error) { return nil, nil }
+func (None) Run(context.Context) error                                 { return nil }
+func (None) TakesVIPs() bool                                           { return false }
+func (None) Set(*Placement)                                            {}
+func (None) Serve(slot.ID, time.Duration)                              {}
+func (None) ServeLocally([]netip.Addr, []cluster.Member)               {}
+func (None) Prepare(slot.ID, time.Duration)                            {}
+func (None) Prepared(slot.ID) bool                                     { return true }
+func (None) Relay(context.Context, slot.ID, string, []netip.Addr) bool { return false }
+func (None) Status() vip.Status                                        { return vip.Status{} }
+func (None) Changed() <-chan struct{}                                  { return nil }
+func (None) Resigned() <-chan struct{}                                 { return nil }
+func (None) Rival(context.Context, vip.Address) (*vip.Rival, error)    { return nil, nil }

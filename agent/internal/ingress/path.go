@@ -46,8 +46,8 @@ type Path interface {
 	// Prepared reports whether there is nothing left to do in advance.
 	Prepared(id slot.ID) bool
 	// Relay makes this host relay new connections to the node with the id next, and all packets to the
-	// slot's VIPs once this host has left them. It reports whether that succeeded.
-	Relay(ctx context.Context, id slot.ID, next string) bool
+	// slot's VIPs once this host has left them. It reports whether that succeeded. sources are the addresses of SNAT.
+	Relay(ctx context.Context, id slot.ID, next string, sources []netip.Addr) bool
 	// Receive is the other end of Relay: it answers the request peers.Receive on a host that is prepared.
 	Receive(ctx context.Context, id slot.ID, from []vip.Uplink) ([]vip.Uplink, error)
 
