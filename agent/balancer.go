@@ -68,6 +68,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.loop, err = reconcile.New(reconcile.Config{
 		Kernel:        k.ipvs,
 		Sysctls:       k.sysctls(cfg),
+		Rules:         k.rules(cfg, log.With("part", "reconcile")),
 		DataDir:       cfg.DataDir,
 		Exclusive:     cfg.Ownership == configs.Exclusive,
 		DriftInterval: cfg.Reconcile.Interval,

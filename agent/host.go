@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -57,6 +59,14 @@ func (k hostKernel) sysctls(cfg configs.Config) reconcile.Sysctls {
 		return nil
 	}
 	return reconcile.HostSysctls{}
+}
+
+// rules returns the keeper of this host's rules for source NAT and port lists, or nil if the kernel is a fake.
+func (k hostKernel) rules(cfg configs.Config, log *slog.Logger) reconcile.Rules {
+	if !k.onHost() {
+		return nil
+	}
+	return natrules.New(natrules.Config{DataDir: cfg.DataDir, Sysctls: cfg.Reconcile.Sysctls, Logger: log})
 }
 
 // onHost reports whether openKernel has opened this host's kernel.

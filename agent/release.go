@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -32,7 +33,8 @@ import (
 // groups, but stays in reserve for them. With vip.attach, the fence stays while another program has a VIP on this host.
 func Release(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, false) }
 
-// ReleaseAll is like Release, but the host also stops announcing and accepting the addresses of groups.
+// ReleaseAll is like Release, but the host also stops announcing and accepting the addresses of groups, and
+// loses the rules, sysctls and conntrack entries for source NAT and port lists.
 func ReleaseAll(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, true) }
 
 func release(ctx context.Context, cfg configs.Config, all bool) error {
@@ -46,7 +48,7 @@ func release(ctx context.Context, cfg configs.Config, all bool) error {
 	}
 	released = errors.Join(released, unlessWitness(cfg.Role, anycast.Release(all)))
 	if all { // a director in reserve still gets connections from the others
-		released = errors.Join(released, unlessWitness(cfg.Role, resetguard.Remove()))
+		released = errors.Join(released, unlessWitness(cfg.Role, resetguard.Remove()), unlessWitness(cfg.Role, natrules.Remove(cfg.DataDir)))
 	}
 	var guard fence.SyncGuard
 	defer guard.Close()

@@ -24,7 +24,8 @@
 // batches, and the newest role is applied between batches. Each scan also returns the traffic
 // counters, which are part of Status.
 //
-// A service is written to the ownership record before it is added to the kernel.
+// A service is written to the ownership record, and gets its Rules, before it is added to the kernel. It loses them
+// after it is deleted.
 //
 // A connection that arrives by sync before its service exists is never assigned to a destination. The
 // Loop therefore writes the table before it starts the first backup daemon. If the table fits into one

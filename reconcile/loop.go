@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -36,7 +35,7 @@ type Kernel interface {
 // Desired is the state that the kernel of this host must have.
 type Desired struct {
 	Table     ipvs.Table
-	Written   ipvs.Table // the operator's table, before verdicts and drains; needed with groups and internal services
+	Written   ipvs.Table // the operator's table, before verdicts and drains; needed with groups, internal services and Rules
 	Revision  uint64     // of Table
 	Role      syncd.Role
 	Interface string // for the sync daemons; an empty name is an error while sync is enabled
@@ -56,6 +55,7 @@ type Config struct {
 	Kernel        Kernel
 	Interfaces    syncd.Interfaces // nil = the host's
 	Sysctls       Sysctls          // sysctls of Kernel; nil = the Loop does not change sysctls
+	Rules         Rules            // for source NAT and port lists; nil = another program makes them
 	DataDir       string           // directory of the ownership record; must exist
 	Exclusive     bool             // remove foreign services
 	DriftInterval time.Duration    // time between scans; 0 = DefaultDriftInterval; each scan is up to a quarter of it early
@@ -65,14 +65,15 @@ type Config struct {
 // Loop makes a kernel match the newest Desired. Run is the only writer of the kernel and of the
 // ownership record. The other methods are safe for concurrent use.
 type Loop struct {
-	kernel     Kernel
-	sysctls    Sysctls // nil: not changed
-	sloppyPath string  // see sloppyNote
-	exclusive  bool
-	interval   time.Duration
-	jitter     func(time.Duration) time.Duration // shortens by up to a quarter, so that hosts do not scan in step
-	log        *slog.Logger
-	wake       notify.Ping
+	kernel    Kernel
+	sysctls   Sysctls // nil: not changed
+	rules     Rules
+	dataDir   string // for the notes of sysctls
+	exclusive bool
+	interval  time.Duration
+	jitter    func(time.Duration) time.Duration // shortens by up to a quarter, so that hosts do not scan in step
+	log       *slog.Logger
+	wake      notify.Ping
 
 	// The fields up to mu belong to Run.
 	ownership   *ownershipRecord
@@ -110,6 +111,9 @@ func New(c Config) (*Loop, error) {
 	if c.Interfaces == nil {
 		c.Interfaces = syncd.Host{}
 	}
+	if c.Rules == nil {
+		c.Rules = noRules{}
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -123,7 +127,7 @@ func New(c Config) (*Loop, error) {
 	l := &Loop{
 		kernel: c.Kernel, sysctls: c.Sysctls, exclusive: c.Exclusive, interval: c.DriftInterval, log: c.Logger,
 		jitter: func(d time.Duration) time.Duration { return d - rand.N(d/4+1) },
-		wake:   notify.NewPing(), ownership: record, sloppyPath: filepath.Join(c.DataDir, sloppyName),
+		wake:   notify.NewPing(), ownership: record, rules: c.Rules, dataDir: c.DataDir,
 		applied: appliedState{written: written{}, failing: map[ipvs.ServiceKey]bool{}, unapplied: unapplied{}},
 		syncer:  syncd.New(c.Kernel, c.Interfaces, record.starts, record.saveStarts),
 	}
@@ -169,6 +173,7 @@ func (l *Loop) Now(ctx context.Context) error {
 // called once.
 func (l *Loop) Run(ctx context.Context) error {
 	defer l.ownership.close()
+	defer l.rules.Close()
 	defer l.readers.Wait()
 	defer l.cancelScan()
 	for {
@@ -180,6 +185,11 @@ func (l *Loop) Run(ctx context.Context) error {
 			found, l.scanning = l.scanning, nil
 		case <-l.wake:
 		case <-timer.C:
+		case <-l.rules.Due():
+			if !l.checkRules() {
+				timer.Stop()
+				continue
+			}
 		}
 		timer.Stop()
 		if ctx.Err() != nil {

@@ -41,6 +41,8 @@ type appliedState struct {
 	needs     needs                    // of the table for which the sysctls were set last
 	tuned     map[string]bool          // sysctls that have had the wanted value since the last repair
 	warnings  []fault.Fault            // sysctls that could not be set
+	unfit     []fault.Fault            // see Rules.Faults
+	timeouts  ipvs.Timeouts            // as last read for Rules
 
 	daemonsTried  bool // the syncer has been called; the fields below belong to its last call
 	role          syncd.Role
@@ -100,6 +102,7 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	}
 	firstBackup := !l.applied.known && !scanned && !l.applied.daemonsTried && d.Role == syncd.Standby // see applyNewestRole
 	var o outcome
+	l.extendRules(ctx, d)
 	if daemons && !run {
 		l.reconcileDaemons(ctx, d)
 	}
@@ -148,6 +151,7 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	}
 	o.refused = asWritten(d.Table, o.refused)
 	o.open, o.known = b.openServices()
+	l.trimRules(&o)
 	o.daemons, o.daemon = b.daemonStatus.Daemons, b.daemonFault()
 	return o
 }

@@ -11,12 +11,17 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/sysctlnote"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // SyncRefresh is the interval at which the master sync daemon sends an active connection
 // again. Standbys lose connections whose timeout is not a few seconds longer.
 const SyncRefresh = 10 * time.Second
+
+// Unlike the other sysctls, sloppyTCP must go off again: with another scheduler than mh, it sends an unknown connection
+// to the wrong server.
+const sloppyTCP = "sloppy_tcp"
 
 // A sysctl is a setting under net.ipv4.vs and its value.
 type sysctl struct{ name, value string }
@@ -95,12 +100,12 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 	if l.sysctls == nil {
 		return
 	}
-	n, kernel := l.needsOf(table), sloppyNote{l.sysctls, l.sloppyPath}
+	n, notes := l.needsOf(table), sysctlnote.Notes{Sysctls: l.sysctls, Dir: l.dataDir}
 	var faults []fault.Fault
 	var changed, restored []string
 	tuned := map[string]bool{}
 	if !n.sloppy {
-		if set, err := kernel.revert(); err != nil {
+		if set, err := notes.Restore(sloppyTCP); err != nil {
 			faults = append(faults, fault.Fault{
 				Code: fault.Sysctl, Object: "sysctl net.ipv4.vs." + sloppyTCP,
 				Message: fmt.Sprintf("%v: connections that move to this director may go to the wrong server", err),
@@ -115,6 +120,10 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 			continue
 		}
 		for _, s := range t.sysctls {
+			kernel := l.sysctls
+			if s.name == sloppyTCP {
+				kernel = notes
+			}
 			set, err := s.reconcile(kernel)
 			if err != nil {
 				remedy := "make /proc/sys writable for the agent, or run: sysctl -w" + assignments(t.sysctls)

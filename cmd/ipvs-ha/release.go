@@ -29,7 +29,9 @@ If this host is a real server too, its VIPs on lo and the fence also stay.
 
 The host stops serving groups of anycast addresses, but stays in reserve: routers use it if no
 director serves. With --all it announces nothing, as is right for a host that leaves for good,
-such as one that was removed from the cluster while its agent was stopped.`,
+such as one that was removed from the cluster while its agent was stopped.
+
+The rules, sysctls and conntrack entries for snat and port lists stay, except with --all.`,
 		Example: "  ipvs-ha release --config /etc/ipvs-ha/config.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,6 +48,6 @@ such as one that was removed from the cluster while its agent was stopped.`,
 		},
 	}
 	configFlag(cmd, &file)
-	cmd.Flags().BoolVar(&all, "all", false, "also remove the reserve addresses of groups, and their nftables table")
+	cmd.Flags().BoolVar(&all, "all", false, "also remove the reserve addresses of groups, their nftables table, and what snat and port lists need")
 	return cmd
 }
