@@ -227,6 +227,7 @@ func testReadOnly(t *testing.T, browser *chromium) {
 func testPortList(t *testing.T, browser *chromium) {
 	const key = "tcp+udp://10.9.0.1:53,80,443,853,993,995,5060-5061,8080,8443,9000,9090,10000-20000"
 	c := newCluster(2)
+	c.caller = `{"caller":"anna","role":"read","may":[]}`
 	c.services[0].Service, _ = ipvs.ParseServiceKey(key)
 	c.status.Faults = []api.Fault{{Code: "refused", Severity: api.Attention, Nodes: []string{"d2"}, Message: key + ": no scheduler"}}
 	link := c.link(t)
