@@ -124,10 +124,10 @@ func (r request) tuple(kind uint16, from, to netip.AddrPort) {
 	})
 }
 
-// nat adds a range for NAT that has one address and port.
-func (r request) nat(kind uint16, to netip.AddrPort) {
-	const minIPv4, ports, minIPv6, minPort, maxPort = 1, 3, 4, 1, 2
-	r.nest(kind, func(r request) {
+// sourceNAT adds CTA_NAT_SRC, with a range of one address and port.
+func (r request) sourceNAT(to netip.AddrPort) {
+	const source, minIPv4, ports, minIPv6, minPort, maxPort = 6, 1, 3, 4, 1, 2
+	r.nest(source, func(r request) {
 		r.addresses(minIPv4, minIPv6, to.Addr(), to.Addr())
 		r.nest(ports, func(r request) {
 			r.Uint16(minPort, to.Port())

@@ -163,12 +163,9 @@ func (t *Table) create(one Translation) error {
 func (t *Table) write(one Translation, create bool) error {
 	r, flags := about(one.Protocol, one.Client, one.Service), netlink.HeaderFlags(0)
 	if create {
-		// The reply tuple is the one that IPVS makes: only NAT that changes it sets the bit that translates packets. Without
-		// a range for the destination, the kernel would change the server's port if another entry has that tuple.
-		const ofSource, ofDestination = 6, 13
+		// The reply tuple is the one that IPVS makes: only NAT that changes it sets the bit that translates packets.
 		r.tuple(nl.CTA_TUPLE_REPLY, one.Server, one.Client)
-		r.nat(ofSource, one.Source)
-		r.nat(ofDestination, one.Server)
+		r.sourceNAT(one.Source)
 		flags = netlink.Create | netlink.Excl
 	}
 	if create || one.Assured { // no update may clear a bit
