@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -93,7 +94,7 @@ func (rs *resources) getService(w http.ResponseWriter, r *http.Request) error {
 	}
 	service := view.Table.Service(key)
 	if service == nil {
-		return NewProblem(NotFound, fmt.Sprintf("no virtual service %s", key))
+		return NewProblem(NotFound, typed.NoService(view.Table, key))
 	}
 	w.Header().Set("ETag", etag(view.Revision))
 	return writeJSON(w, service)

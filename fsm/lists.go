@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -48,14 +49,13 @@ func restoredMarks(current, saved, next ipvs.Table) ipvs.ListMarks {
 
 // withFollowedDrains returns s, whose table has replaced before, with the drains of each edited list under its new key.
 func (s State) withFollowedDrains(before ipvs.Table) State {
-	list := s.effective.Drains().List()
-	moves := func(d ipvs.Drain) bool { return s.table.Successor(before, d.Service) != d.Service }
-	if !before.UsesPortLists() || !slices.ContainsFunc(list, moves) {
+	list, edited := s.effective.Drains().List(), s.table.EditedLists(before)
+	if len(list) == 0 || len(edited) == 0 {
 		return s
 	}
 	list = slices.Clone(list)
 	for i, d := range list {
-		list[i].Service = s.table.Successor(before, d.Service)
+		list[i].Service = cmp.Or(edited[d.Service], d.Service)
 	}
 	if drains, err := ipvs.DrainsOf(list...); err == nil { // they are as valid and as many as before
 		s.effective = s.effective.WithDrains(drains)

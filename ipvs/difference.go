@@ -1,12 +1,15 @@
 package ipvs
 
-import "net/netip"
+import (
+	"cmp"
+	"net/netip"
+)
 
 // Difference counts the differences between two tables.
 type Difference struct {
 	Settings bool `json:"settings"` // sync, timeouts, vips, groups or checks differ
 	Added    int  `json:"added"`    // services that only the second table has
-	Changed  int  `json:"changed"`  // services that both have, with different settings or destinations
+	Changed  int  `json:"changed"`  // services that both have, with different settings or destinations; and lists with different ports
 	Deleted  int  `json:"deleted"`  // services that only the first table has
 }
 
@@ -23,6 +26,8 @@ func (t Table) Difference(next Table) Difference {
 			d.Changed++
 		}
 	}
+	edited := len(next.EditedLists(t))
+	d.Added, d.Changed, d.Deleted = d.Added-edited, d.Changed+edited, d.Deleted-edited
 	return d
 }
 
@@ -38,9 +43,9 @@ func (l Losses) Total() int { return l.Deleted + l.Cut }
 // Losses counts the services of t that clients cannot use in next.
 func (t Table) Losses(next Table) Losses {
 	var l Losses
-	released := t.releasedVIPs(next)
+	released, edited := t.releasedVIPs(next), next.EditedLists(t)
 	for have := range t.Services() {
-		want := next.Service(next.Successor(t, have.Key))
+		want := next.Service(cmp.Or(edited[have.Key], have.Key))
 		switch {
 		case want == nil:
 			l.Deleted++

@@ -1,6 +1,7 @@
 package ipvs
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"net/netip"
@@ -91,13 +92,39 @@ func (t Table) WrittenKey(k ServiceKey) ServiceKey {
 	return k
 }
 
-// Successor returns the key in t of the service that had the key k in before, from which t follows. It differs from k
-// only for a port list whose ports have been edited.
+// Successor returns the key in t of the service that had the key k in before. It differs from k only for a port list
+// whose ports have been edited: k is gone, and a new list shares a port with it.
 func (t Table) Successor(before Table, k ServiceKey) ServiceKey {
-	if next := t.WrittenKey(before.KernelKey(k)); next.IsList() && next.Addr == k.Addr && t.Service(k) == nil {
-		return next
+	if !k.IsList() || t.ListMark(k) != 0 {
+		return k
 	}
-	return k
+	return cmp.Or(t.lists.heirs(before.lists.at(k.Addr))[k], k)
+}
+
+// heirs gives each of the former lists that x lacks the first new list that shares a port with it. former is sorted.
+func (x *listIndex) heirs(former []ServiceKey) map[ServiceKey]ServiceKey {
+	heirs, taken := map[ServiceKey]ServiceKey{}, map[ServiceKey]bool{}
+	for _, k := range former {
+		taken[k] = true
+	}
+	for _, k := range former {
+		now := x.at(k.Addr)
+		if slices.Contains(now, k) {
+			continue
+		}
+		if i := slices.IndexFunc(now, func(o ServiceKey) bool { return !taken[o] && o.overlaps(k) }); i >= 0 {
+			heirs[k], taken[now[i]] = now[i], true
+		}
+	}
+	return heirs
+}
+
+// EditedLists returns the Successor of each list of before whose ports differ in t.
+func (t Table) EditedLists(before Table) map[ServiceKey]ServiceKey {
+	if !before.UsesPortLists() || t.lists == before.lists {
+		return nil
+	}
+	return t.lists.heirs(before.lists.keys)
 }
 
 // ForKernel returns t with each port list under its KernelKey. The result still translates keys, but must not be edited.
@@ -120,7 +147,7 @@ func (t Table) ForKernel() Table {
 }
 
 // WithListMarks returns t as the successor of a table that had the marks in before. A list keeps its own mark, or
-// inherits that of a list which has gone and shared a port with it. It visits all services if t has lists.
+// inherits that of the list whose Successor it is. It visits all services if t has lists.
 func (t Table) WithListMarks(before ListMarks) Table {
 	if t.counts.lists == 0 && t.lists == nil && before.IsZero() {
 		return t
@@ -150,13 +177,13 @@ func (x *listIndex) assign(before map[ServiceKey]uint32, reserved map[uint32]boo
 	for _, k := range x.keys {
 		give(k, before[k])
 	}
-	for _, former := range slices.SortedFunc(maps.Keys(before), ServiceKey.Compare) {
-		for _, k := range x.byAddress[former.Addr] {
-			if x.Marks[k] == 0 && k.overlaps(former) {
-				give(k, before[former])
-			}
+	former := slices.SortedFunc(maps.Keys(before), ServiceKey.Compare)
+	heirs := x.heirs(former)
+	for _, k := range former {
+		if heir, found := heirs[k]; found {
+			give(heir, before[k])
 		}
-		reserved[before[former]] = true
+		reserved[before[k]] = true
 	}
 	for _, k := range x.keys {
 		for tries := LastListMark - FirstListMark; x.Marks[k] == 0 && tries >= 0; tries-- {

@@ -168,8 +168,12 @@ func TestMarksOfLists(t *testing.T) {
 		t.Errorf("the mark after the last one is %d: %v", next.ListMark(list), err)
 	}
 	have := ipvs.TableOf(ipvs.Service{Key: list})
-	if lost := have.Losses(have.Replace(ipvs.TableOf(ipvs.Service{Key: mustKey(t, "tcp://10.9.0.1:80,443,8443")}))); lost.Total() != 0 {
-		t.Errorf("a new port loses %+v", lost)
+	for ports, lost := range map[string]int{"80,443,8443": 0, "8080,8443": 1} { // as a client sees them, without the cluster's marks
+		k := mustKey(t, "tcp://10.9.0.1:"+ports)
+		next := ipvs.TableOf(ipvs.Service{Key: k})
+		if d := have.Difference(next); have.Losses(next).Total() != lost || d != (ipvs.Difference{Added: lost, Changed: 1 - lost, Deleted: lost}) || (next.Successor(have, list) == k) != (lost == 0) {
+			t.Errorf("%s: %+v, %+v", ports, d, have.Losses(next))
+		}
 	}
 	template := ipvs.Connection{Protocol: "IP", Virtual: netip.MustParseAddrPort("105.113.0.0:0")}
 	if s := template.Service(have); s == nil || s.Key != list {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -42,7 +44,7 @@ func findService(t ipvs.Table, text string) (*ipvs.Service, error) {
 		if s := t.Service(key); s != nil {
 			return s, nil
 		}
-		return nil, fmt.Errorf("no virtual service %s", key)
+		return nil, errors.New(typed.NoService(t, key))
 	}
 	var found *ipvs.Service
 	var keys []ipvs.ServiceKey

@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestSNATAndPortListsInCommands(t *testing.T) {
 	c := newCLI(t)
@@ -27,6 +30,12 @@ func TestSNATAndPortListsInCommands(t *testing.T) {
 -a -t 10.9.0.100:25 -r 10.9.0.21:25 -m -w 1
 `, c.must("", "get", "-o", "ipvsadm"))
 	c.step("service set mail --snat=no", exitOK, "snat auto -> none")
+
+	c.step("get tcp://10.9.0.100:443", exitFailed, "did you mean tcp://10.9.0.100:80,443?")
+	plan := c.must(strings.Replace(c.must("", "get"), "80,443", "80,443,8443", 1), "plan", "-f", "-")
+	if !strings.HasPrefix(plan, "-  - service: tcp://10.9.0.100:80,443\n+  - service: tcp://10.9.0.100:80,443,8443\n#") || !strings.Contains(plan, "0 services added, 1 changed, 0 deleted") {
+		t.Errorf("the plan for a new port:\n%s", plan)
+	}
 }
 
 func TestTheVIPOfSNATStays(t *testing.T) {

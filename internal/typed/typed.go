@@ -123,3 +123,15 @@ func Server(s string, port uint16) (netip.AddrPort, error) {
 	}
 	return netip.AddrPortFrom(addr, port), nil
 }
+
+// NoService says that t lacks the service k, and names the port list that was probably meant.
+func NoService(t ipvs.Table, k ipvs.ServiceKey) string {
+	for list := range t.Lists() {
+		for _, p := range k.Protocols() {
+			if list.Covers(p, netip.AddrPortFrom(k.Addr, k.PortRanges()[0].First)) {
+				return fmt.Sprintf("no virtual service %s; did you mean %s?", k, list)
+			}
+		}
+	}
+	return fmt.Sprintf("no virtual service %s", k)
+}

@@ -37,7 +37,7 @@ func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQ
 func findService(t ipvs.Table, text string) (ipvs.ServiceKey, error) {
 	if key, err := typed.Service(text); err == nil {
 		if t.Service(key) == nil {
-			return key, api.NewProblem(api.NotFound, fmt.Sprintf("no virtual service %s", key))
+			return key, api.NewProblem(api.NotFound, typed.NoService(t, key))
 		}
 		return key, nil
 	}

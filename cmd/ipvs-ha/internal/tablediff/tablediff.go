@@ -4,6 +4,7 @@ package tablediff
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,8 +16,17 @@ import (
 // the number of differences.
 func Print(out io.Writer, have, want ipvs.Table) ipvs.Difference {
 	printDifference(out, lines(have.Settings()), lines(want.Settings()))
+	edited := want.EditedLists(have)
+	heirs := slices.Collect(maps.Values(edited))
 	for h, w := range ipvs.Unshared(have, want) {
-		if h != nil && w != nil {
+		switch {
+		case h == nil && slices.Contains(heirs, w.Key): // it is shown with its former key
+			continue
+		case w == nil:
+			if heir, found := edited[h.Key]; found {
+				w = want.Service(heir)
+			}
+		case h != nil:
 			if h.Equal(w) {
 				continue
 			}
