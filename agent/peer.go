@@ -12,6 +12,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
 
@@ -95,6 +97,9 @@ func (b *balancer) examine(ctx context.Context, q impact.Question) (impact.Answe
 	}
 	if cfg := b.settings.Get(); err == nil && !q.Owned.IsZero() {
 		q.Owned.Examine(impact.Settings{BackupOnly: b.kernel.onHost() && host.BackupOnly(), Holds: cfg.Cluster.OnQuorumLoss == configs.Hold, Sources: cfg.Checks.Sources}, answer)
+	}
+	if err == nil && b.kernel.onHost() {
+		q.Forwarding.Examine(func(f ipvs.Family) bool { _, on := natrules.Forwarding(f); return on }, answer)
 	}
 	return answer, err
 }

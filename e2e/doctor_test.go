@@ -246,8 +246,11 @@ func TestDoctorAndRealServers(t *testing.T) {
   - {service: "tcp://[2001:db8::100]:80", destinations: [{address: "[2001:db8::21]:80"}, {address: "[2001:db8::22]:80"}]}
   - {service: "tcp://192.0.2.1:80", destinations: [{address: "10.9.0.26:80", forward: masq}, {address: "10.9.0.27:80", forward: masq}]}
   - {service: "fwmark://7", destinations: [{address: "10.9.0.28:0"}]}
+  - {service: "tcp://192.0.2.1:81", snat: auto, destinations: ["10.9.0.26:80", "10.9.0.27:80"]}
+  - {service: "tcp://10.9.0.101:80,443", destinations: [10.9.0.22]}
 `)
 	want := []string{
+		"10.9.0.27:80*but not 192.0.2.1, from which the clients of tcp://192.0.2.1:81 come", "not at 10.9.0.101:80 by droute",
 		"!10.9.0.21", "!2001:db8::21", "!real servers*10.9.0.26",
 		"server-setup: 10.9.0.22:80*add 10.9.0.100 to lo", "server-setup: 10.9.0.22:53", "server-setup: [2001:db8::22]:80",
 		"server-answers: 10.9.0.23*ARP for 10.9.0.100*arp_ignore=1", "!server-setup: 10.9.0.23",

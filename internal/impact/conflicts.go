@@ -91,7 +91,7 @@ func (c *conflicts) forwarding() {
 		"unless the traffic is one-way, remove the flag, or use droute or tunnel")
 	c.fails(c.any(func(d ipvs.Destination) bool { return masq(d) && d.Addr.Addr().IsLoopback() }),
 		"masq takes no packets from other hosts to a loopback address", "use droute for that server")
-	if !c.persistent || c.Key.Port != 0 {
+	if !c.persistent || c.Key.Port != 0 || c.Key.IsList() {
 		return
 	}
 	// The templates of a mark and of port 0 have no server port.
@@ -110,6 +110,9 @@ func (c *conflicts) needsTemplates() bool {
 }
 
 func (c *conflicts) ftp() {
+	if c.Key.IsList() && c.Key.Covers(ipvs.TCP, netip.AddrPortFrom(c.Key.Addr, 21)) && !c.persistent && c.servers > 1 && !c.uses("sh", "mh") {
+		c.found = append(c.found, Conflict{FTP, "without persistence, the data connections of FTP may reach another server than their session", "add persistence; see docs/ftp.md", false})
+	}
 	if c.Key.Protocol != ipvs.TCP || c.Key.Port != 21 {
 		return
 	}
@@ -126,7 +129,7 @@ func (c *conflicts) ftp() {
 	default:
 		return
 	}
-	c.found = append(c.found, Conflict{FTP, effect, "use a persistent fwmark service for all ports of FTP; see docs/ftp.md", !c.persistent && !c.any(masq)})
+	c.found = append(c.found, Conflict{FTP, effect, "use a persistent port list, or a fwmark service, for all ports of FTP; see docs/ftp.md", !c.persistent && !c.any(masq)})
 }
 
 func (c *conflicts) balancing() {
@@ -193,7 +196,7 @@ func (c *conflicts) health() {
 	} else {
 		up := int64(c.Health.Quorum) + int64(c.Health.Hysteresis)
 		c.fails(c.servers > 0 && up > c.weight, "the weights add up to less than health.quorum and hysteresis, so the service cannot come up", "lower these, or raise the weights")
-		c.fails(c.Key.Protocol == ipvs.UDP && !c.onePacket && c.Health.WhenDown == ipvs.WhenDownDrain,
+		c.fails(c.Key.Has(ipvs.UDP) && !c.onePacket && c.Health.WhenDown == ipvs.WhenDownDrain,
 			"with when_down: drain, UDP clients that keep sending stay with a server that is down", "remove when_down")
 	}
 	c.add(c.any(func(d ipvs.Destination) bool { return d.Backup }) && c.any(func(d ipvs.Destination) bool {
@@ -208,7 +211,7 @@ func (c *conflicts) health() {
 // foreignCheck returns the name of a check that probes the port of a destination with another protocol, or "".
 func (c *conflicts) foreignCheck() string {
 	const dns = 53 // whose servers have both protocols
-	if c.Key.FWMark != 0 || c.Key.Port == dns {
+	if c.Key.FWMark != 0 || c.Key.IsList() || c.Key.Port == dns {
 		return ""
 	}
 	var last ipvs.CheckNames

@@ -157,7 +157,7 @@ func addsMasq(old, next ipvs.Table) bool {
 	for have, want := range ipvs.Unshared(old, next) {
 		if want != nil && slices.ContainsFunc(want.Destinations, func(d ipvs.Destination) bool {
 			was, found := cmp.Or(have, &ipvs.Service{}).Destination(d.Addr)
-			return masq(d) && (!found || !masq(was))
+			return masq(d) && (!found || !masq(was) || sourceOf(have).IsValid())
 		}) {
 			return true
 		}
@@ -170,7 +170,9 @@ func detours(t ipvs.Table) map[netip.Addr]string {
 	users, served := map[netip.Addr][]string{}, map[netip.Addr]bool{}
 	for s := range t.Services() {
 		group := ownerOf(t, s.Key.Addr)
-		served[s.Key.Addr] = true
+		if served[s.Key.Addr] = true; sourceOf(s).IsValid() { // the replies go to an address of its group
+			continue
+		}
 		for _, d := range s.Destinations {
 			if a := d.Addr.Addr(); masq(d) && s.Key.FWMark == 0 && !slices.Contains(users[a], group) { // a mark may stand for any group
 				users[a] = append(users[a], group)
@@ -181,7 +183,7 @@ func detours(t ipvs.Table) map[netip.Addr]string {
 	texts := map[netip.Addr]string{}
 	for server, groups := range users {
 		if slices.Sort(groups); len(groups) > 1 {
-			texts[server] = "the " + named("group", groups) + " may have different owners, but with masq all replies go to the server's one gateway; use one group, or a server address for each, or droute"
+			texts[server] = "the " + named("group", groups) + " may have different owners, but with masq all replies go to the server's one gateway; use one group, or a server address for each, or snat or droute"
 			continue
 		}
 		gateway := slices.IndexFunc(subnets, func(v ipvs.VIP) bool { return v.Prefix.Contains(server) && !served[v.Prefix.Addr()] })

@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -39,6 +40,9 @@ func Of(before, after State) api.Plan {
 			if text := oddForward(have, want); text != "" {
 				w.add(want.Key, api.Warning{Code: MixedForward, Message: text})
 			}
+			if text := otherSource(have, want); text != "" {
+				w.add(want.Key, api.Warning{Code: NewSource, Message: text})
+			}
 			if plan.VIPs != nil {
 				_, unserved = slices.BinarySearchFunc(plan.VIPs.Removed, want.Key.Addr, netip.Addr.Compare)
 			}
@@ -56,24 +60,27 @@ func Of(before, after State) api.Plan {
 			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add, unless another program provides it"})
 		}
 	}
+	formers := formerLists(old, next)
 	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 || !old.Checks().Equal(next.Checks()) ||
 		!slices.Equal(before.Effective().Drains().List(), after.Effective().Drains().List()) {
 		for want := range next.Services() { // unchanged services may suffer too
-			compare(old.Service(want.Key), want)
+			compare(cmp.Or(old.Service(want.Key), formers[want.Key]), want)
 		}
 	} else {
 		for have, want := range ipvs.Unshared(old, next) {
 			if want != nil {
-				compare(have, want)
+				compare(cmp.Or(have, formers[want.Key]), want)
 			}
 		}
 	}
+	warnOfLostConnections(&w, old, next)
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)
 	plan.Warnings = append(plan.Warnings, addedDrained(old, next, after.Effective().Drains())...)
 	plan.Warnings = append(plan.Warnings, oddSync(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddAnycast(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddReplies(old, next)...)
+	plan.Warnings = append(plan.Warnings, hostWide(old, next)...)
 	return plan
 }
 

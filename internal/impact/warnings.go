@@ -34,6 +34,10 @@ const (
 	NoGroup      = "no-group"      // a director's settings rule out a group with one owner
 	OddGroup     = "odd-group"     // a group with one owner works badly with a setting, or with another group
 	NoMember     = "no-member"     // a name is not that of a director
+	NoForwarding = "no-forwarding" // a director lacks the IP forwarding that snat needs
+	HostWide     = "host-wide"     // the first use of a feature changes all traffic of the directors
+	NewSource    = "new-source"    // the servers of a service see another source address
+	NewService   = "new-service"   // ports pass between a port list and another service
 	Silent       = "silent"        // a director does not answer, so no address can change groups
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
 )

@@ -6,9 +6,15 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// WayBack says how to prepare a real server so that its replies for the virtual address reach the client.
-func WayBack(server ipvs.Destination, virtual, client string) string {
-	host := server.Addr.Addr()
+// WayBack says how to prepare a real server of s so that its replies reach the client.
+func WayBack(s *ipvs.Service, server ipvs.Destination, client string) string {
+	host, virtual := server.Addr.Addr(), "the virtual address"
+	if s.Key.FWMark == 0 {
+		virtual = s.Key.Addr.String()
+	}
+	if source, ok := s.SourceAddress(); ok {
+		return fmt.Sprintf("on %s, check the route to %s, that no firewall drops that source, and that the host does not have that address itself", host, source)
+	}
 	switch server.Forward {
 	case ipvs.Masq:
 		return fmt.Sprintf("on %s, route packets to %s through a virtual address of the directors", host, client)

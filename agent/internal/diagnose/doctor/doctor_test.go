@@ -173,10 +173,19 @@ func TestAnswersOfAServer(t *testing.T) {
 	direct := way{index: 2, direct: true, mac: net.HardwareAddr{1}}
 	accepts, resets := &echo{index: 2, mac: direct.mac}, &echo{reset: true}
 	tcp := func(forward ipvs.Forward) use {
-		return use{ipvs.ServiceAt(ipvs.TCP, virtual), ipvs.Destination{Addr: server, Forward: forward, Weight: 1}}
+		return use{&ipvs.Service{Key: ipvs.ServiceAt(ipvs.TCP, virtual)}, ipvs.Destination{Addr: server, Forward: forward, Weight: 1}}
 	}
 	droute, udp, idle := tcp(ipvs.DRoute), tcp(ipvs.DRoute), tcp(ipvs.DRoute)
-	udp.service.Protocol, idle.Weight = ipvs.UDP, 0
+	udp.service.Key.Protocol, idle.Weight = ipvs.UDP, 0
+	snat := tcp(ipvs.Masq)
+	snat.service.SNAT.Address = netip.MustParseAddr("10.9.0.101")
+	list := func(ports string) use {
+		u := tcp(ipvs.DRoute)
+		if err := u.service.Key.UnmarshalText([]byte("tcp://10.9.0.100:" + ports)); err != nil {
+			t.Fatal(err)
+		}
+		return u
+	}
 	for name, c := range map[string]struct {
 		use        use
 		got        *echo
@@ -184,17 +193,21 @@ func TestAnswersOfAServer(t *testing.T) {
 		drained    bool
 		want, part string
 	}{
-		"it works":             {droute, accepts, portcheck.Open, false, "", ""},
-		"masq works":           {tcp(ipvs.Masq), accepts, portcheck.Open, false, "", ""},
-		"no VIP on lo":         {droute, nil, portcheck.Open, false, "server-setup attention", "add 10.9.0.100 to lo"},
-		"no tunnel":            {tcp(ipvs.Tunnel), nil, portcheck.Refused, false, "server-setup attention", "tunnel interface"},
-		"only its own address": {droute, resets, portcheck.Open, false, "server-setup attention", "listens only"},
-		"no program":           {droute, resets, portcheck.Refused, false, "server-silent attention", "no program listens on port 80"},
-		"down":                 {droute, nil, portcheck.Dropped, false, "server-silent attention", "neither"},
-		"down and drained":     {droute, nil, portcheck.Dropped, true, "server-silent note", ""},
-		"down with weight 0":   {idle, nil, portcheck.Dropped, false, "server-silent note", ""},
-		"UDP, and a reset":     {udp, resets, portcheck.Refused, false, "", ""},
-		"UDP, and no TCP":      {udp, nil, portcheck.Dropped, false, "unchecked note", "it drops TCP"},
+		"it works":               {droute, accepts, portcheck.Open, false, "", ""},
+		"masq works":             {tcp(ipvs.Masq), accepts, portcheck.Open, false, "", ""},
+		"snat by another way":    {snat, &echo{index: 3}, portcheck.Open, false, "", ""},
+		"snat, no way back":      {snat, nil, portcheck.Open, false, "server-setup attention", "but not 10.9.0.101"},
+		"a list, no program":     {list("80,443"), resets, portcheck.Refused, false, "server-silent attention", "no program listens on port 80"},
+		"a range, a closed port": {list("80-89"), resets, portcheck.Refused, false, "", ""},
+		"no VIP on lo":           {droute, nil, portcheck.Open, false, "server-setup attention", "add 10.9.0.100 to lo"},
+		"no tunnel":              {tcp(ipvs.Tunnel), nil, portcheck.Refused, false, "server-setup attention", "tunnel interface"},
+		"only its own address":   {droute, resets, portcheck.Open, false, "server-setup attention", "listens only"},
+		"no program":             {droute, resets, portcheck.Refused, false, "server-silent attention", "no program listens on port 80"},
+		"down":                   {droute, nil, portcheck.Dropped, false, "server-silent attention", "neither"},
+		"down and drained":       {droute, nil, portcheck.Dropped, true, "server-silent note", ""},
+		"down with weight 0":     {idle, nil, portcheck.Dropped, false, "server-silent note", ""},
+		"UDP, and a reset":       {udp, resets, portcheck.Refused, false, "", ""},
+		"UDP, and no TCP":        {udp, nil, portcheck.Dropped, false, "unchecked note", "it drops TCP"},
 	} {
 		e := director()
 		if c.drained {

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -164,10 +165,7 @@ func (e *exam) sysctls(context.Context) (l findings) {
 	seen := map[string]bool{}
 	for s := range e.table.Services() {
 		for _, d := range s.Destinations {
-			name := "net.ipv4.ip_forward"
-			if d.Addr.Addr().Is6() {
-				name = "net.ipv6.conf.all.forwarding"
-			}
+			name := impact.ForwardingSysctl(d.Addr.Addr())
 			if d.Forward != ipvs.Masq || seen[name] || host.IsLocal(d.Addr.Addr()) {
 				continue
 			}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -31,8 +32,24 @@ const (
 
 // A use is a destination of a service.
 type use struct {
-	service ipvs.ServiceKey
+	service *ipvs.Service
 	ipvs.Destination
+}
+
+// ports returns the addresses of the service and of the server with which doctor tries u. A list has its first port.
+func (u use) ports() (virtual, server netip.AddrPort) {
+	k := u.service.Key
+	if !k.IsList() {
+		return netip.AddrPortFrom(k.Addr, k.Port), u.Addr
+	}
+	port := k.PortRanges()[0].First
+	return netip.AddrPortFrom(k.Addr, port), netip.AddrPortFrom(u.Addr.Addr(), port)
+}
+
+// listens reports whether the server must accept TCP at that port. A range may have ports that are open only at times.
+func (u use) listens() bool {
+	k := u.service.Key
+	return k.Has(ipvs.TCP) && (!k.IsList() || k.PortRanges()[0].First == k.PortRanges()[0].Last)
 }
 
 // servers sends each real server a first packet as a client's would arrive, and looks at the answer.
@@ -51,7 +68,7 @@ func (e *exam) servers(ctx context.Context) (l findings) {
 	for s := range e.table.Services() {
 		for _, d := range s.Destinations {
 			if left--; left >= 0 {
-				uses[d.Addr.Addr()] = append(uses[d.Addr.Addr()], use{s.Key, d})
+				uses[d.Addr.Addr()] = append(uses[d.Addr.Addr()], use{s, d})
 			}
 		}
 	}
@@ -118,7 +135,7 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 			continue
 		}
 		l = append(l, e.destination(ctx, u)...)
-		if a := u.service.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == address.Is4() && a != address && !slices.Contains(hidden, a) {
+		if a := u.service.Key.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == address.Is4() && a != address && !slices.Contains(hidden, a) {
 			hidden = append(hidden, a)
 		}
 	}
@@ -141,16 +158,17 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 // destination checks a server for one service. It uses TCP for every service: a reset shows as well as a SYN-ACK that
 // the server has an address.
 func (e *exam) destination(ctx context.Context, u use) (l findings) {
-	who, address, virtual, tcp := u.Addr.String(), u.Addr.Addr(), u.service.Addr, u.service.Protocol == ipvs.TCP
+	who, address, virtual, tcp := u.Addr.String(), u.Addr.Addr(), u.service.Key.Addr, u.listens()
+	front, back := u.ports()
 	switch {
-	case u.service.FWMark != 0 || u.Addr.Port() == 0:
+	case u.service.Key.FWMark != 0 || back.Port() == 0:
 		l.beyond(who, "a service for a firewall mark or for all ports has no address and port to try", tryClient)
 		return l
 	case virtual.Is4() != address.Is4() || u.Tunnel.Type != ipvs.IPIP:
 		l.beyond(who, "doctor tries only ipip tunnels within one address family", tryClient)
 		return l
 	}
-	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "tcp", who)
+	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "tcp", back.String())
 	if err == nil {
 		conn.Close()
 	}
@@ -169,16 +187,17 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 	}
 
 	// A masq server gets packets from the client's address. The VIP stands for that, if it is this host's.
-	p := syn{from: way.source, to: netip.AddrPortFrom(virtual, u.service.Port), hops: 1}
+	p := syn{from: way.source, to: front, hops: 1}
 	if u.Forward == ipvs.Masq {
-		switch p = (syn{from: virtual, to: u.Addr, hops: 64}); {
+		source, translated := u.service.SourceAddress()
+		switch p = (syn{from: cmp.Or(source, virtual), to: back, hops: 64, lowPort: translated}); {
 		case tcp && own != portcheck.Open:
 			e.silent(&l, u, "it does not accept connections: %v", err)
 			return l
-		case !host.IsLocal(virtual):
+		case !host.IsLocal(p.from):
 			l.beyond(who, "only the director that has the VIP sees the route back", e.runOnOwner(virtual))
 			return l
-		case way.sameNetwork(virtual):
+		case !translated && way.sameNetwork(virtual):
 			l.beyond(who, "the route back, because the server is in the VIP's network", tryClient)
 			return l
 		}
@@ -196,19 +215,23 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 
 // judgeEcho judges a server by its answer to a SYN for to, or nil, and by the state of the port at its own address.
 func (e *exam) judgeEcho(u use, way way, to netip.AddrPort, got *echo, own portcheck.State) (l findings) {
-	who, virtual, tcp := u.Addr.String(), u.service.Addr, u.service.Protocol == ipvs.TCP
-	remedy := impact.WayBack(u.Destination, virtual.String(), "clients")
+	who, virtual, tcp := u.Addr.String(), u.service.Key.Addr, u.listens()
+	remedy := impact.WayBack(u.service, u.Destination, "clients")
+	source, translated := u.service.SourceAddress()
 	tracks, _ := host.Sysctl("net/ipv4/vs/conntrack")
 	switch {
 	case got == nil && own != portcheck.Open && own != portcheck.Refused && tcp:
 		e.silent(&l, u, "it answers neither at its own address nor at %s", to)
 	case got == nil && own != portcheck.Open && own != portcheck.Refused:
 		l.beyond(who, "it drops TCP, with which doctor tries a server", tryClient)
+	case translated && got == nil:
+		l.add(fault.ServerSetup, who, "it answers this director's own address, but not %s, from which the clients of %s come", source, u.service.Key).Remedy = remedy
+	case translated: // any way back leads to the owner of the address
 	case u.Forward == ipvs.Masq && got != nil && got.index == way.index && (!way.direct || way.noARP || slices.Equal(got.mac, way.mac)):
-	case u.Forward == ipvs.Masq && tracks == "1":
+	case u.Forward == ipvs.Masq && tracks == "1" && !e.table.UsesSNAT(): // with snat, the agent sets it
 		l.beyond(who, "it has no route back, which it does not need if this director rewrites source addresses", tryClient)
 	case u.Forward == ipvs.Masq:
-		l.add(fault.ServerSetup, who, "its replies for %s do not come back through this director", u.service).Remedy = remedy
+		l.add(fault.ServerSetup, who, "its replies for %s do not come back through this director", u.service.Key).Remedy = remedy
 	case got == nil:
 		l.add(fault.ServerSetup, who, "it answers at its own address, but not at %s by %s", to, u.Forward).Remedy = remedy
 	case got.reset && tcp && own == portcheck.Open:
@@ -222,7 +245,7 @@ func (e *exam) judgeEcho(u use, way way, to netip.AddrPort, got *echo, own portc
 // silent adds that a server does not answer. That is only a note if it is to get no new connections.
 func (e *exam) silent(l *findings, u use, format string, args ...any) {
 	f := l.add(fault.ServerSilent, u.Addr.String(), format, args...)
-	if u.Weight == 0 || slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Target().Covers(u.service, u.Addr) }) {
+	if u.Weight == 0 || slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Target().Covers(u.service.Key, u.Addr) }) {
 		f.Severity = api.Note
 	}
 }

@@ -67,6 +67,8 @@ type syn struct {
 	to     netip.AddrPort
 	hops   uint8      // 1: a server that lacks the address cannot pass the packet on
 	tunnel netip.Addr // its far end; invalid: none
+	// lowPort makes it come from a port below 1024. Source NAT gives the others to clients, whose connections it would disturb.
+	lowPort bool
 }
 
 // An echo is the answer to a syn.
@@ -87,6 +89,9 @@ func (p syn) send(ctx context.Context, w way) (*echo, error) {
 	}
 	defer free.Close()
 	port, sequence := uint16(free.Addr().(*net.TCPAddr).Port), rand.Uint32()
+	if p.lowPort {
+		port = 600 + port%400
+	}
 	header, protocol := 20, rawip.EtherType(p.from)
 	if p.from.Is6() {
 		header = 40

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -46,12 +47,12 @@ type Finding struct {
 type filter struct {
 	who     string // see Config.Who
 	rules   *ruleset.Ruleset
-	legacy  [2][]string // tables of iptables-legacy and ip6tables-legacy
-	tracked bool        // net.ipv4.vs.conntrack: IPVS keeps the entries of conntrack
-	strict  bool        // nf_conntrack_tcp_loose is off
-
-	route func(netip.Addr) (link ruleset.Link, local bool) // the zero Link: unknown
-	work  int                                              // so far
+	legacy  [2][]string                                      // tables of iptables-legacy and ip6tables-legacy
+	tracked bool                                             // net.ipv4.vs.conntrack: IPVS keeps the entries of conntrack
+	strict  bool                                             // nf_conntrack_tcp_loose is off
+	snat    bool                                             // the table uses snat, and so the agent's own rules leave some services untracked
+	route   func(netip.Addr) (link ruleset.Link, local bool) // the zero Link: unknown
+	work    int                                              // so far
 }
 
 func (h *filter) legacyOf(ipv6 bool) []string {
@@ -96,13 +97,29 @@ func (h *filter) judge(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judg
 // examine judges the packets between a client and the service with that key. A client with the zero address stands
 // for all. s is nil if a program on the host has the port.
 //
+// A port list is judged by the first port of each range.
+func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
+	if !key.IsList() {
+		return h.examinePort(key, key, s, client, links)
+	}
+	for _, protocol := range key.Protocols() {
+		for _, ports := range key.PortRanges() {
+			found = append(found, h.examinePort(key, ipvs.ServiceAt(protocol, netip.AddrPortFrom(key.Addr, ports.First)), s, client, links)...)
+		}
+	}
+	return found
+}
+
+// examinePort is examine for the protocol and the port of key, which the service with the key name has.
+//
 // Unless net.ipv4.vs.conntrack is set, IPVS discards conntrack's entry with each packet. Conntrack then takes every
 // packet for the first of a connection: a SYN or an ACK is new, and a FIN or a SYN-ACK is invalid. If it is set,
-// conntrack follows a connection with masq, but otherwise waits for a SYN-ACK that it never sees.
-func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
+// conntrack follows a connection with masq, but otherwise waits for a SYN-ACK that it never sees. The rules of snat
+// therefore exempt the services that have no masq server from tracking.
+func (h *filter) examinePort(name, key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
 	note := func(kind Kind, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) {
 		if j.Fate != ruleset.Accepted {
-			found = append(found, h.describe(kind, key, server, p, j))
+			found = append(found, h.describe(kind, name, server, p, j))
 		}
 	}
 	p := ruleset.Packet{
@@ -112,6 +129,10 @@ func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr
 	if s == nil {
 		p.Way = ruleset.ToProgram
 	}
+	exempt := s != nil && h.snat && natrules.Untracked(s)
+	if exempt {
+		p.State = ruleset.Untracked
+	}
 	var first ruleset.Judgement
 	if key.FWMark == 0 { // otherwise the addresses and ports are unknown
 		first = h.judge(p, links)
@@ -119,6 +140,12 @@ func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr
 	}
 	if s == nil || first.Fate == ruleset.Diverted {
 		return found
+	}
+	if first.State == ruleset.Untracked && !s.SNAT.IsZero() {
+		return append(found, Finding{
+			Kind: Opening, Cause: Drops, Message: "a rule exempts the packets to " + name.String() + " from connection tracking, which snat needs",
+			Remedy: "remove the rule with notrack or NOTRACK for that address and port; nft list ruleset shows it",
+		})
 	}
 	tracked := h.tracked || key.Port == 21 // ip_vs_ftp does so for its connections
 	var remote, oneWay bool
@@ -134,6 +161,9 @@ func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr
 		reply := ruleset.Packet{
 			Way: ruleset.Through, IPv6: p.IPv6, Protocol: p.Protocol, From: d.Addr.Addr(), FromPort: d.Addr.Port(), To: client,
 			Flags: ruleset.SYN | ruleset.ACK, In: link,
+		}
+		if name.IsList() {
+			reply.FromPort = key.Port
 		}
 		switch {
 		case tracked && first.State != ruleset.Untracked:
@@ -155,6 +185,9 @@ func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr
 	if h.tracked || h.strict {
 		later.State = ruleset.Invalid
 	}
+	if exempt {
+		later.State, closing.State = ruleset.Untracked, ruleset.Untracked
+	}
 	for i, p := range []ruleset.Packet{later, closing} {
 		if j := h.judge(p, links); j.Fate == ruleset.Dropped && (first.Fate != ruleset.Dropped || j.Place != first.Place) {
 			note(Later+Kind(i), netip.AddrPort{}, p, j)
@@ -167,7 +200,7 @@ func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr
 // describe words a judgement.
 func (h *filter) describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) Finding {
 	owner := ownerOf(j.Place, kind)
-	f := Finding{Kind: kind, Server: server, Remedy: remedy(owner, kind, p, j.Place)}
+	f := Finding{Kind: kind, Server: server, Remedy: remedy(owner, kind, key, p, j.Place)}
 	packets := map[Kind]string{
 		Opening: "new connections to " + key.String(),
 		Later:   "the packets to " + key.String() + " that follow the SYN",

@@ -79,6 +79,13 @@ func TestKernelRemedies(t *testing.T) {
 		{"forward", chain("forward", stateful), "tcp://10.9.0.100:80", ipvs.Masq, []Kind{Replies}, "the replies of 10.9.1.21:80"},
 		{"forward, mark", chain("forward", "policy drop"), "fwmark://7", ipvs.Masq, []Kind{Replies}, "the replies of"},
 		{"Docker", dockerRules, "tcp://10.9.0.100:80", ipvs.Masq, []Kind{Replies}, "Docker's forward policy drops"},
+		{"a list", chain("input", stateful+"; tcp dport 80 accept"), "tcp://10.9.0.100:80,7000-7009", ipvs.DRoute, []Kind{Opening}, "new connections to tcp://10.9.0.100:80,7000-7009"},
+		{"a list, iptables", "iptables-nft -A FORWARD -p tcp --sport 7000:7009 -j DROP", "tcp+udp://10.9.0.100:7000-7009", ipvs.Masq, []Kind{Replies}, "the replies of"},
+		{"snat, stateful", chain("forward", stateful), "tcp://10.9.0.100:80", ipvs.Masq, nil, ""},
+		{"snat, Docker", dockerRules, "tcp://10.9.0.100:80", ipvs.Masq, []Kind{Replies}, "Docker's forward policy drops"},
+		{"snat, not tracked", raw + "ip daddr 10.9.0.100 notrack; }; }'", "tcp://10.9.0.100:80", ipvs.Masq, []Kind{Opening}, "which snat needs"},
+		{"beside snat, invalid", chain("input", "ct state invalid drop"), "tcp://10.9.0.100:80", ipvs.DRoute, nil, ""},
+		{"beside snat, only new", chain("input", stateful+"; ct state new accept"), "tcp://10.9.0.100:80", ipvs.DRoute, []Kind{Opening}, "new connections"},
 		{"Docker, droute", dockerRules, "tcp://10.9.0.100:80", ipvs.DRoute, nil, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -96,7 +103,12 @@ func TestKernelRemedies(t *testing.T) {
 				t.Fatal(err)
 			}
 			server := netip.MustParseAddr(either(key.Family == ipvs.IPv6, "fd01::21", "10.9.1.21"))
-			table := ipvs.TableOf(ipvs.Service{Key: key, Destinations: []ipvs.Destination{{Addr: netip.AddrPortFrom(server, key.Port), Forward: tt.forward}}})
+			services := []ipvs.Service{{Key: key, Destinations: []ipvs.Destination{{Addr: netip.AddrPortFrom(server, key.Port), Forward: tt.forward}}}}
+			services[0].SNAT.Auto = strings.HasPrefix(tt.name, "snat")
+			if strings.HasPrefix(tt.name, "beside snat") {
+				services = append(services, ipvs.Service{Key: ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(key.Addr, 81)), SNAT: ipvs.SNAT{Auto: true}})
+			}
+			table := ipvs.TableOf(services...)
 			w := New(Config{Table: func() ipvs.Table { return table }, VIPs: func() []vip.Address { return nil }})
 			defer w.reader.Close()
 			look := func() (kinds []Kind, list []fault.Fault) {
@@ -117,7 +129,10 @@ func TestKernelRemedies(t *testing.T) {
 				t.Fatalf("%v %+v, want %v %q", kinds, list, tt.want, tt.message)
 			}
 			for _, f := range list {
-				_, command, _ := strings.Cut(f.Remedy, "run: ")
+				_, command, ok := strings.Cut(f.Remedy, "run: ")
+				if !ok { // the operator must find the rule
+					command = "nft delete table ip raw"
+				}
 				shell(command)
 			}
 			if _, left := look(); len(left) > 0 {

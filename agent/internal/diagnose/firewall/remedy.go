@@ -43,7 +43,7 @@ func ownerOf(at ruleset.Place, kind Kind) owner {
 // A selector describes the packets of a service, or those of a real server, in the words of each program.
 type selector struct {
 	address, protocol string // protocol is empty if it is unknown
-	port              uint16 // 0: all
+	port, last        uint16 // port 0: all; last 0: only that port
 	reply, ipv6       bool
 	afterSYN          bool
 }
@@ -55,10 +55,15 @@ func either[T any](first bool, a, b T) T {
 	return b
 }
 
+// ports returns the port, or the range with that sign between its ends.
+func (s selector) ports(sign string) string {
+	return fmt.Sprint(s.port) + either(s.last > s.port, fmt.Sprint(sign, s.last), "")
+}
+
 func (s selector) nft() string {
 	text := fmt.Sprintf("%s %s %s", either(s.ipv6, "ip6", "ip"), either(s.reply, "saddr", "daddr"), s.address)
 	if s.port != 0 {
-		text += fmt.Sprintf(" %s %s %d", s.protocol, either(s.reply, "sport", "dport"), s.port)
+		text += fmt.Sprintf(" %s %s %s", s.protocol, either(s.reply, "sport", "dport"), s.ports("-"))
 	} else if s.protocol != "" {
 		text += " meta l4proto " + s.protocol
 	}
@@ -67,22 +72,27 @@ func (s selector) nft() string {
 
 func (s selector) iptables() string {
 	text := either(s.reply, "-s ", "-d ") + s.address + either(s.protocol != "", " -p "+s.protocol, "")
-	return text + either(s.port != 0, fmt.Sprintf(" --%s %d", either(s.reply, "sport", "dport"), s.port), "")
+	return text + either(s.port != 0, fmt.Sprintf(" --%s %s", either(s.reply, "sport", "dport"), s.ports(":")), "")
 }
 
 func (s selector) ufw() string {
 	text := either(s.protocol != "", "proto "+s.protocol+" ", "") + either(s.reply, "from ", "to ") + s.address
-	return text + either(s.port != 0, fmt.Sprintf(" port %d", s.port), "")
+	return text + either(s.port != 0, " port "+s.ports(":"), "")
 }
 
 // untrackReplies leaves out the answers to health checks, which need tracking.
 const untrackReplies = " -m addrtype ! --dst-type LOCAL -j CT --notrack"
 
-// remedy says how to let p pass the place that drops it.
-func remedy(o owner, kind Kind, p ruleset.Packet, at ruleset.Place) string {
+// remedy says how to let p, a packet of the service with that key, pass the place that drops it.
+func remedy(o owner, kind Kind, key ipvs.ServiceKey, p ruleset.Packet, at ruleset.Place) string {
 	s := selector{address: p.To.String(), port: p.ToPort, ipv6: p.IPv6, afterSYN: kind == Later || kind == Closing}
 	if kind == Replies {
 		s.address, s.port, s.reply = p.From.String(), p.FromPort, true
+	}
+	for _, ports := range key.PortRanges() {
+		if key.IsList() && ports.First == s.port {
+			s.last = ports.Last
+		}
 	}
 	if p.Protocol == 0 {
 		s.port = 0
@@ -113,7 +123,7 @@ func remedy(o owner, kind Kind, p ruleset.Packet, at ruleset.Place) string {
 // firewalld drops invalid packets before it looks at any setting, so only notrack gets them through.
 func (s selector) firewalld(at ruleset.Place) string {
 	family := either(s.ipv6, "ipv6", "ipv4")
-	port := either(s.port == 0, "1-65535", fmt.Sprint(s.port))
+	port := either(s.port == 0, "1-65535", s.ports("-"))
 	notrack := fmt.Sprintf("--direct --add-rule %s raw PREROUTING 0 %s", family, s.iptables())
 	var steps []string
 	switch {

@@ -89,9 +89,10 @@ func (w *Watcher) read() (*filter, error) {
 	w.kubeTable.Store(w.rules.HasTable(kubeTable))
 	h := &filter{who: w.cfg.Who, rules: w.rules}
 	if !h.rules.Empty() {
+		h.snat = w.cfg.Table != nil && w.cfg.Table().UsesSNAT()
 		tracked, _ := host.Sysctl("net/ipv4/vs/conntrack") // without its module, a sysctl has no effect
 		loose, _ := host.Sysctl("net/netfilter/nf_conntrack_tcp_loose")
-		h.tracked, h.strict = tracked == "1", loose == "0"
+		h.tracked, h.strict = tracked == "1" || h.snat, loose == "0"
 	}
 	return h, nil
 }

@@ -112,6 +112,7 @@ func (d diagnosis) judge() api.WhyService {
 		if k := d.kubeProxy; k != nil {
 			f.cause(api.CauseKubeProxy, k.Message, k.Remedy)
 		}
+		d.judgeSource(f, s)
 		assigned := d.judgeFlows(f, s)
 		if d.missing != nil {
 			f.cause(api.CauseNotServed, fmt.Sprintf("the kernel of %s does not have the service: %v", d.node, d.missing), seeStatus)
@@ -231,7 +232,7 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 				d.doubt(f, firewall.Replies, destination.Addr)
 			}
 			f.cause(api.CauseNoAnswer, fmt.Sprintf("the client gets no replies from %s: its connections stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"]),
-				d.wayBack(destination, health))
+				d.wayBack(s, destination, health))
 		case one.all("CLOSE"):
 			f.cause(api.CauseReset, fmt.Sprintf("%s or the client resets their connections (%d CLOSE)", one.Server, one.states["CLOSE"]),
 				fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s", one.Server))
@@ -262,19 +263,12 @@ func (d diagnosis) judgeDeleted(f *findings, one flow) {
 }
 
 // wayBack describes how a real server's replies reach the client.
-func (d diagnosis) wayBack(server ipvs.Destination, health api.ServerHealth) string {
-	host, virtual := server.Addr.Addr(), "the virtual address"
-	if d.key.FWMark == 0 {
-		virtual = d.key.Addr.String()
+func (d diagnosis) wayBack(s *ipvs.Service, server ipvs.Destination, health api.ServerHealth) string {
+	if server.Forward == ipvs.Masq && !d.sysctls.forwards {
+		return "run on each director: sysctl -w " + impact.ForwardingSysctl(server.Addr.Addr()) + "=1"
 	}
-	switch {
-	case server.Forward == ipvs.Masq && !d.sysctls.forwards && host.Is4():
-		return "run on each director: sysctl -w net.ipv4.ip_forward=1"
-	case server.Forward == ipvs.Masq && !d.sysctls.forwards:
-		return "run on each director: sysctl -w net.ipv6.conf.all.forwarding=1"
-	}
-	remedy := impact.WayBack(server, virtual, d.client.String())
-	if health.State != api.ServerUp && d.key.Protocol == ipvs.TCP {
+	remedy := impact.WayBack(s, server, d.client.String())
+	if health.State != api.ServerUp && d.key.Protocol == ipvs.TCP && !d.key.IsList() {
 		remedy = fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s; if so, %s", server.Addr, remedy)
 	}
 	return remedy

@@ -60,6 +60,11 @@ func New(c Config) *Explainer { return &Explainer{cfg: c, listing: make(chan str
 // Ask asks the owner of the service's address. It asks all directors if the client may use several, or if this node knows
 // no owner of a group.
 func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.WhyQuery) (why api.Why, err error) {
+	if k := query.Service; k != nil && t.Service(*k) == nil { // one port of a list
+		if s := t.ServiceFor(k.Protocol, netip.AddrPortFrom(k.Addr, k.Port)); s != nil && s.Key.IsList() {
+			query.Service = new(s.Key)
+		}
+	}
 	if len(t.Groups()) > 0 && (query.Service == nil || t.Spread(*query.Service)) {
 		ctx, cancel := context.WithTimeout(ctx, opinionTime)
 		defer cancel()
@@ -145,6 +150,9 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) erro
 		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key), e.cfg.Others.KubeProxy()
 	}
 	balanced := to.table.Service(to.key) != nil
+	if !balanced && to.key.IsList() { // no program has a list
+		return nil
+	}
 	if !balanced && !slices.ContainsFunc(to.table.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == to.key.Addr }) {
 		return nil
 	}

@@ -1,0 +1,100 @@
+package impact
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// ForwardingSysctl names the sysctl without which a director drops the replies of a masq server with the address a.
+func ForwardingSysctl(a netip.Addr) string {
+	if a.Is6() {
+		return "net.ipv6.conf.all.forwarding"
+	}
+	return "net.ipv4.ip_forward"
+}
+
+// A ForwardingQuestion asks a director whether it routes packets. It has one address of source NAT for each family.
+type ForwardingQuestion []netip.Addr
+
+// askForwarding asks about the services to which the change gives an address for source NAT and, if all is set, about
+// the others too.
+func askForwarding(before, after ipvs.Table, all bool) (q ForwardingQuestion) {
+	if !after.UsesSNAT() {
+		return nil
+	}
+	if all {
+		before = ipvs.Table{}
+	}
+	for have, want := range ipvs.Unshared(before, after) {
+		a := sourceOf(want)
+		if a.IsValid() && a != sourceOf(have) && !slices.ContainsFunc(q, func(o netip.Addr) bool { return o.Is4() == a.Is4() }) {
+			q = append(q, a)
+		}
+	}
+	return q
+}
+
+// sourceOf returns the address that the servers of s see instead of the clients', if there is one. s may be nil.
+func sourceOf(s *ipvs.Service) netip.Addr {
+	if s == nil {
+		return netip.Addr{}
+	}
+	a, _ := s.SourceAddress()
+	return a
+}
+
+// Examine adds the findings of a director to answer. forwards says whether it routes the packets of a family.
+func (q ForwardingQuestion) Examine(forwards func(ipvs.Family) bool, answer Answer) {
+	for _, a := range q {
+		if f := answer[a]; !forwards(ipvs.FamilyOf(a)) {
+			f.NoForwarding = true
+			answer[a] = f
+		}
+	}
+}
+
+func (q ForwardingQuestion) judge(members []Member) (list []api.Warning) {
+	for _, a := range q {
+		if nodes := having(members, a, func(f Finding) bool { return f.NoForwarding }); nodes != "" {
+			list = append(list, api.Warning{Code: NoForwarding, Message: fmt.Sprintf(
+				"snat needs IP forwarding, which is off on %s; run there: sysctl -w %s=1, and add that to a file in /etc/sysctl.d", nodes, ForwardingSysctl(a))})
+		}
+		var silent reasons
+		for _, m := range members {
+			silent.add(m.Name, m.Silent)
+		}
+		if len(silent) > 0 {
+			list = append(list, api.Warning{Code: Unchecked, Message: fmt.Sprintf("snat needs the sysctl %s, which was not checked on every director (%s)", ForwardingSysctl(a), silent)})
+		}
+	}
+	return list
+}
+
+// hostWide names what the first service with snat, and the first port list, change for all traffic of the directors.
+func hostWide(old, next ipvs.Table) (list []api.Warning) {
+	if next.UsesSNAT() && !old.UsesSNAT() {
+		list = append(list, api.Warning{Code: HostWide, Message: "with the first snat service, each director turns on connection tracking, which makes all packets cost more, " +
+			"and sets net.ipv4.vs.conntrack and conntrack's sysctls for TCP windows and timeouts; see docs/snat.md"})
+	}
+	if next.UsesPortLists() && !old.UsesPortLists() {
+		list = append(list, api.Warning{Code: HostWide, Message: "with the first port list, each director adds nftables rules, which make all packets to it cost more, " +
+			"and replace the firewall marks of the list's packets; see docs/port-lists.md"})
+	}
+	return list
+}
+
+// otherSource describes what it does to the connections of have if its servers see another address, or returns "".
+func otherSource(have, want *ipvs.Service) string {
+	if sourceOf(have) == sourceOf(want) || len(have.Destinations) == 0 {
+		return ""
+	}
+	seen := "the clients' addresses"
+	if a := sourceOf(want); a.IsValid() {
+		seen = a.String()
+	}
+	return "the servers will see " + seen + " as the source, so open connections may break"
+}

@@ -1,0 +1,68 @@
+package impact
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func natService(key, keys string) string {
+	return "- {service: '" + key + "', destinations: [{address: 10.1.0.21, forward: masq}, {address: 10.1.0.22, forward: masq}], " + keys + "}\n"
+}
+
+func TestWarningsAboutSNATAndLists(t *testing.T) {
+	const services = "services:\n"
+	snat, list := natService("tcp://10.9.0.100:25", "snat: auto"), natService("tcp://10.9.0.100:80,443", "")
+	plain := natService("tcp://10.9.0.100:81", "")
+	for name, tt := range map[string]struct{ before, after, want string }{
+		"the first snat":     {noServices, services + snat, "host-wide with the first snat service"},
+		"another one":        {services + snat, services + snat + natService("tcp://10.9.0.100:26", "snat: auto"), ""},
+		"the first list":     {noServices, services + list, "host-wide with the first port list"},
+		"snat is added":      {services + snat + plain, services + snat + natService("tcp://10.9.0.100:81", "snat: auto"), "new-source service tcp://10.9.0.100:81: the servers will see 10.9.0.100"},
+		"snat is removed":    {services + snat, services + natService("tcp://10.9.0.100:25", ""), "the servers will see the clients' addresses"},
+		"the same address":   {services + snat, services + natService("tcp://10.9.0.100:25", "snat: [10.9.0.100]"), ""},
+		"a list grows":       {services + list, services + natService("tcp://10.9.0.100:80,443,8443", ""), ""},
+		"it takes a service": {services + list + plain, services + natService("tcp://10.9.0.100:80,81,443", ""), "new-service service tcp://10.9.0.100:80-81,443: it takes ports from tcp://10.9.0.100:81"},
+		"one port is left":   {services + list, services + natService("tcp://10.9.0.100:443", ""), "new-service service tcp://10.9.0.100:443"},
+		"FTP":                {services + list, services + list + natService("tcp://10.9.0.100:21,30000-30009", ""), "ftp service tcp://10.9.0.100:21,30000-30009: without persistence"},
+		"persistent FTP":     {services + list, services + list + natService("tcp://10.9.0.100:21,30000-30009", "persistence: {timeout: 10m}"), ""},
+		"servers in two groups": {
+			webGroup + services + snat, webGroup + services + snat + natService("tcp://10.9.0.101:80", "snat: auto"), "",
+		},
+	} {
+		before := table(t, tt.before)
+		expect(t, name, Of(state{before}, state{before.Replace(table(t, tt.after))}).Warnings, tt.want)
+	}
+}
+
+func TestAnEditedListIsOneLine(t *testing.T) {
+	before := table(t, "services:\n"+natService("tcp://10.9.0.100:80,443", "name: web"))
+	after := before.Replace(table(t, "services:\n"+natService("tcp://10.9.0.100:80,443,8443", "name: web")))
+	want := []string{`web: service "tcp://10.9.0.100:80,443" -> "tcp://10.9.0.100:80,443,8443"`}
+	if got := Lines(before, after, nil).Lines; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestDirectorsAboutForwarding(t *testing.T) {
+	const vips = "vips: [10.9.0.100, 'fd09::100']\nservices:\n"
+	plain, snat := natService("tcp://10.9.0.100:80", ""), natService("tcp://10.9.0.100:80", "snat: auto")
+	for name, tt := range map[string]struct {
+		before, after string
+		all           bool
+		off           ipvs.Family
+		want          string
+	}{
+		"off":            {plain, snat, false, ipvs.IPv4, "no-forwarding snat needs IP forwarding, which is off on d1; run there: sysctl -w net.ipv4.ip_forward=1"},
+		"another family": {plain, snat, false, ipvs.IPv6, ""},
+		"unchanged":      {snat, snat, false, ipvs.IPv4, ""},
+		"a whole table":  {snat, snat, true, ipvs.IPv4, "off on d1"},
+		"without snat":   {plain, plain, true, ipvs.IPv4, ""},
+	} {
+		before := table(t, vips+tt.before)
+		q, answer := Ask(before, before.Replace(table(t, vips+tt.after)), tt.all), Answer{}
+		q.Forwarding.Examine(func(f ipvs.Family) bool { return f != tt.off }, answer)
+		expect(t, name, q.Judge([]Member{{Name: "d1", Answer: answer}, {Name: "d2", Answer: Answer{}}}), tt.want)
+	}
+}
