@@ -90,11 +90,13 @@ func (f *family) listChains(snat bool) []nft.Chain {
 func (f *family) untrackChains() []nft.Chain {
 	e := f.ends()
 	untrack := f.chain("untrack",
-		f.tracked.rules(nil, e.to, accept), // beside a service for every port
 		f.answers.rules(in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}, accept), // to a source port
 		one(rule{&expr.Notrack{}}),
 	)
-	return []nft.Chain{untrack, f.hook("arriving", nftables.ChainHookPrerouting, beforeConntrack, f.direct.rules(nil, e.to, nft.GoTo(untrack.Chain)))}
+	// A service for every port, which has only blocks, shares its address with others.
+	inBlock := f.chain("untrack-block", f.tracked.rules(nil, e.to, accept), one(nft.GoTo(untrack.Chain)))
+	single, block := f.direct.rules(in(f.directPorts, e.to.port), e.to, nft.GoTo(untrack.Chain))[:1], f.direct.rules(nil, e.to, nft.GoTo(inBlock.Chain))[1:]
+	return []nft.Chain{untrack, inBlock, f.hook("arriving", nftables.ChainHookPrerouting, beforeConntrack, single, block)}
 }
 
 // natChains choose the source of new connections.
@@ -126,7 +128,7 @@ func (f *family) natChains() (all []nft.Chain) {
 // packet of a server: another director may have its entry, as in a planned move. Nor may IPVS take it for a new connection.
 func (f *family) guardChains() []nft.Chain {
 	e := f.ends()
-	known := one(state.hasAny(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED|expr.CtStateBitUNTRACKED), accept)
+	known := []rule{join(status.hasAny(confirmed), accept), join(untracked, accept)}
 	fromServer, answer := in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}
 	stray := f.chain("stray",
 		one(tcpFlags(syn|ack, syn), accept), one(hasSocket, accept), // the server is a client of this host
@@ -152,25 +154,31 @@ func (f *family) guardChains() []nft.Chain {
 // source port of an entry may belong to another client on any other server than the one that the entry names.
 func (f *family) checkChains() []nft.Chain {
 	e := f.ends()
-	translated, begins := status.hasAny(sourceNAT), status.hasNone(confirmed)
+	begins := status.hasNone(confirmed)
 	unmatched := f.chain("unmatched",
 		one(fromThisHost, accept),
 		// In the middle of a connection, a new port could only be wrong.
 		one(begins, tcpFlags(syn, 0), rule{&expr.Counter{}, &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}),
 		one(begins, accept),
-		one(transport.is(unix.IPPROTO_TCP), status.hasNone(sourceNAT), accept), // it is older than the rules
 		// A flow would keep its entry alive for ever.
 		forEachProtocol(one(load(transport, e.client.address, e.client.port, e.service.address, e.service.port),
 			rule{&expr.Dynset{SrcRegKey: nft.Register, SetName: f.stale.Name, Operation: unix.NFT_DYNSET_OP_ADD}})),
 		one(nft.Drop),
 	)
+	ofService := forEachProtocol(f.snat.rules(isRequest, e.service, nft.GoTo(unmatched.Chain)))
+	compare := f.chain("compare",
+		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept)),
+		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.to.address, e.to.port), isRequest, nft.GoTo(unmatched.Chain))), // its server may be in a list too
+		one(in(f.sameHost, e.service.address, e.to.address, e.server.address), accept),
+		ofService,
+	)
 	return []nft.Chain{
-		unmatched,
+		unmatched, compare,
 		f.hook("check-requests", nftables.ChainHookOutput, beforeFirewall,
-			forEachProtocol(one(translated, in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept)),
-			forEachProtocol(one(translated, isRequest, in(f.samePort, e.to.address, e.to.port, e.to.address, e.to.port), nft.GoTo(unmatched.Chain))), // its server may be in a list too
-			one(translated, in(f.sameHost, e.service.address, e.to.address, e.server.address), accept),
-			forEachProtocol(f.snat.rules(isRequest, e.service, nft.GoTo(unmatched.Chain))),
+			one(status.hasAny(sourceNAT), nft.GoTo(compare.Chain)),
+			one(untracked, accept),
+			one(transport.is(unix.IPPROTO_TCP), status.hasAny(confirmed), accept), // of another service, or older than the rules
+			ofService,
 		),
 		// An answer that IPVS has not taken would show the server's address. Other programs' DNAT is undone only later.
 		f.hook("check-answers", nftables.ChainHookForward, afterIPVS,

@@ -62,7 +62,11 @@ func snatElements(s *ipvs.Service, add func(element)) {
 	source, translated := s.SourceAddress()
 	// Services with masq stay tracked: the operator may translate their source too.
 	if !translated && len(s.Destinations) > 0 && !slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return d.Forward == ipvs.Masq }) {
-		f.direct.elements(k.Addr, k, ranges, "", add)
+		f.direct.elements(k.Addr, k, ranges, "", func(e element) {
+			if add(e); e.set == f.direct.single {
+				add(element{place: place{f.directPorts, e.key[:2]}})
+			}
+		})
 		return
 	}
 	f.tracked.elements(k.Addr, k, ranges, "", add)

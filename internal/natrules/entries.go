@@ -25,6 +25,7 @@ const fullFor = 2 * time.Second
 
 // refuseNew makes services with SNAT refuse new connections for the time fullFor, or admit them.
 func (w *writer) refuseNew(refuse bool) error {
+	defer w.nft.Forget() // a transaction that changes nothing has no generation
 	return w.nft.Commit(func(c *nftables.Conn) error {
 		for f, s := range w.shapes {
 			if s[f.full] {
@@ -52,6 +53,7 @@ func (w *writer) forgetStale() (failed error) {
 		}
 		if len(keys) > 0 {
 			err = errors.Join(err, w.nft.Commit(func(c *nftables.Conn) error { c.FlushSet(f.stale); return nil }))
+			w.nft.Forget() // as in refuseNew
 		}
 		failed = errors.Join(failed, err)
 	}

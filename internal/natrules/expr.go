@@ -108,6 +108,8 @@ var (
 
 	isRequest, isReply = direction.is(original), direction.is(reply)
 
+	untracked = state.hasAny(expr.CtStateBitUNTRACKED)
+
 	// accept does not count, because most packets meet it.
 	accept  = rule{&expr.Verdict{Kind: expr.VerdictAccept}}
 	setMark = rule{&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: nft.Register}}

@@ -31,6 +31,8 @@ type family struct {
 	direct  portSet // services that only use droute or tunnel, while any has SNAT
 	tracked portSet // the other services
 
+	directPorts *nftables.Set // the single ports in direct: a bitmap, which turns most packets away sooner
+
 	servers *nftables.Set // source address and server
 	answers portSet       // source address, and the ports from which its servers answer
 
@@ -81,6 +83,7 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	f.marks, f.sources = mapOf("marks", nftables.TypeMark), mapOf("sources", address)
 	f.snat, f.direct, f.tracked, f.answers = ports("translated"), ports("direct"), ports("tracked"), ports("answers")
 	f.servers, f.samePort, f.sameHost = set("servers", address, address), set("same-port", address, port, address, port), set("same-host", address, address, address)
+	f.directPorts = set("direct-ports", port)
 	f.stale, f.full = set("stale", protocol, address, port, address, port), set("full", protocol)
 	f.stale.Dynamic, f.stale.HasTimeout, f.stale.Timeout, f.stale.Size = true, true, 5*time.Second, maxStale
 	f.full.HasTimeout = true

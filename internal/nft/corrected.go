@@ -3,6 +3,7 @@ package nft
 import (
 	"bytes"
 	"encoding/binary"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -15,6 +16,7 @@ import (
 func (f *Client) CommitCorrected(fill func(*nftables.Conn) error) error {
 	return f.Commit(func(*nftables.Conn) error {
 		c := &nftables.Conn{TestDial: func(batch []netlink.Message) ([]netlink.Message, error) {
+			_ = f.socket.SetDeadline(time.Now().Add(netlinkTimeout)) // a large transaction takes longer than that as a whole
 			if len(batch) == 0 {
 				return f.socket.Receive()
 			}
