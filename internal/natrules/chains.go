@@ -99,8 +99,9 @@ func (f *family) untrackChains() []nft.Chain {
 	return []nft.Chain{untrack, inBlock, f.hook("arriving", nftables.ChainHookPrerouting, beforeConntrack, single, block)}
 }
 
-// natChains choose the source of new connections.
-func (f *family) natChains() (all []nft.Chain) {
+// natChains choose the source of new connections. A server on this host keeps seeing its client: a UDP socket that
+// listens on all addresses would answer the source address from that same address.
+func (f *family) natChains() []nft.Chain {
 	e := f.ends()
 	rules := slices.Concat(
 		one(fromThisHost, accept),       // a standby balances its own programs too, and must get the answers itself
@@ -114,14 +115,9 @@ func (f *family) natChains() (all []nft.Chain) {
 			},
 		})),
 	)
-	all = []nft.Chain{
-		f.hook("translate", nftables.ChainHookPostrouting, beforeOtherNAT, rules),
-		f.hook("translate-local", nftables.ChainHookInput, beforeOtherNAT, rules), // for a server on this host
-	}
-	for _, ch := range all {
-		ch.Type = nftables.ChainTypeNAT
-	}
-	return all
+	translate := f.hook("translate", nftables.ChainHookPostrouting, beforeOtherNAT, rules)
+	translate.Type = nftables.ChainTypeNAT
+	return []nft.Chain{translate}
 }
 
 // guardChains drop what arrives without a conntrack entry and cannot get one. The host must not reset or reject the
