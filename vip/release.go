@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/bpffence"
 )
@@ -119,25 +120,27 @@ func removeOurs(known policy, covered []netip.Addr, n network) (serves bool, err
 	return len(p.served) > 0, errors.Join(errs...)
 }
 
-// translated selects the conntrack entries that send packets for these addresses elsewhere, as to a container. It spares
-// those that also have one of them as their new source: they belong to services with SNAT, and stay like the IPVS table.
-type translated map[netip.Addr]bool
+// translated selects the conntrack entries that send packets for VIPs elsewhere, as to a container.
+type translated struct {
+	vips   map[netip.Addr]bool
+	spared natrules.Services // their entries stay, like the IPVS table
+}
 
 // MatchConntrackFlow implements vlink.CustomConntrackFilter.
-func (vips translated) MatchConntrackFlow(flow *vlink.ConntrackFlow) bool {
-	return vips[host.Addr(flow.Forward.DstIP)] && !flow.Forward.DstIP.Equal(flow.Reverse.SrcIP) &&
-		(!vips[host.Addr(flow.Reverse.DstIP)] || flow.Forward.SrcIP.Equal(flow.Reverse.DstIP))
+func (t translated) MatchConntrackFlow(flow *vlink.ConntrackFlow) bool {
+	to := netip.AddrPortFrom(host.Addr(flow.Forward.DstIP), flow.Forward.DstPort)
+	return t.vips[to.Addr()] && !flow.Forward.DstIP.Equal(flow.Reverse.SrcIP) && !t.spared.Cover(flow.Forward.Protocol, to)
 }
 
 // endTranslated deletes these entries. Without the fence they would go on serving, although the host has lost the addresses.
 func endTranslated(addresses map[Address]bool) error {
-	vips := translated{}
+	vips := map[netip.Addr]bool{}
 	for a := range addresses {
 		vips[a.Addr()] = true
 	}
 	if len(vips) == 0 {
 		return nil
 	}
-	_, err := conntrack.Delete(vips)
+	_, err := conntrack.Delete(translated{vips, natrules.ReadServices()})
 	return err
 }

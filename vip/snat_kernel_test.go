@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
@@ -9,9 +10,8 @@ import (
 	"testing"
 	"time"
 
-	vlink "github.com/vishvananda/netlink"
-
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
@@ -107,16 +107,31 @@ func TestKernelRelayWithSNAT(t *testing.T) {
 	})
 }
 
-func TestReleaseSparesSNAT(t *testing.T) {
-	client, vip, server, own := net.IP{10, 9, 0, 50}, net.IP{10, 9, 0, 100}, net.IP{10, 9, 0, 21}, net.IP{10, 9, 0, 11}
-	vips := translated{netip.AddrFrom4([4]byte(vip)): true}
-	for _, c := range []struct {
-		from, seen net.IP
-		ends       bool
-	}{{client, client, true}, {client, own, true}, {vip, vip, true}, {client, vip, false}} {
-		flow := vlink.ConntrackFlow{Forward: vlink.IPTuple{SrcIP: c.from, DstIP: vip}, Reverse: vlink.IPTuple{SrcIP: server, DstIP: c.seen}}
-		if ends := vips.MatchConntrackFlow(&flow); ends != c.ends {
-			t.Errorf("from %s, seen as %s: it ends: %t", c.from, c.seen, ends)
+// A release ends the operator's own translations to a VIP, but not those of a service with SNAT.
+func TestKernelReleaseSparesSNAT(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	testenv.Isolate(t)
+	v := address(vip4)
+	list, _ := ipvs.ParseServiceKey(fmt.Sprintf("udp://%s:53,7168-7423", v.Addr()))
+	rules := natrules.New(natrules.Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	rules.Extend(ipvs.TableOf(ipvs.Service{Key: list, SNAT: ipvs.SNAT{Auto: true}}), ipvs.Timeouts{})
+	rules.Close()
+	entries, err := conntrack.Open(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer entries.Close()
+	client, server := netip.MustParseAddrPort("10.9.0.50:4000"), netip.MustParseAddr("10.9.0.21")
+	for port, stays := range map[uint16]bool{53: true, 7200: true, 54: false, 7424: false} {
+		one := conntrack.Translation{
+			Protocol: uint8(ipvs.UDP), Timeout: 100, Client: client, Service: netip.AddrPortFrom(v.Addr(), port),
+			Server: netip.AddrPortFrom(server, port), Source: netip.AddrPortFrom(v.Addr(), 5000),
+		}
+		if err := cmp.Or(entries.Put(one, true), endTranslated(map[Address]bool{v: true})); err != nil {
+			t.Fatal(err)
+		}
+		if _, found, err := conntrack.Lookup(one.Protocol, client, one.Service); found != stays || err != nil {
+			t.Errorf("port %d: the entry stays: %t, %v", port, found, err)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package natrules
 import (
 	"encoding/binary"
 	"net/netip"
-	"slices"
 
 	"github.com/google/nftables"
 
@@ -60,8 +59,7 @@ func snatElements(s *ipvs.Service, add func(element)) {
 	}
 	k, f, ranges := s.Key, familyOf(s.Key.Family), s.Key.PortRanges()
 	source, translated := s.SourceAddress()
-	// Services with masq stay tracked: the operator may translate their source too.
-	if !translated && len(s.Destinations) > 0 && !slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return d.Forward == ipvs.Masq }) {
+	if Untracked(s) {
 		f.direct.elements(k.Addr, k, ranges, "", func(e element) {
 			if add(e); e.set == f.direct.single {
 				add(element{place: place{f.directPorts, e.key[:2]}})

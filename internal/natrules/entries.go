@@ -74,17 +74,27 @@ func (w *writer) keys(s *nftables.Set) (keys [][]byte, err error) {
 	return keys, err
 }
 
-// translatedAddresses returns the addresses of the services that have SNAT in the kernel's rules.
-func (w *writer) translatedAddresses() map[netip.Addr]bool {
-	addresses := map[netip.Addr]bool{}
+// Services are those that have SNAT in a kernel's rules.
+type Services map[place]bool
+
+// ReadServices returns the Services of this host. It has none if its rules cannot be read.
+func ReadServices() Services {
+	var w writer
+	defer w.nft.Close()
+	found := Services{}
 	for _, f := range families {
 		for _, s := range []*nftables.Set{f.snat.single, f.snat.blocks} {
 			keys, _ := w.keys(s) // it exists only with elements
 			for _, key := range keys {
-				a, _ := netip.AddrFromSlice(key[8:])
-				addresses[a] = true
+				found[place{s, string(key)}] = true
 			}
 		}
 	}
-	return addresses
+	return found
+}
+
+// Cover reports whether a packet is for one of the services.
+func (s Services) Cover(proto uint8, to netip.AddrPort) bool {
+	sets, rest := familyOf(ipvs.FamilyOf(to.Addr())).snat, protocol(ipvs.Protocol(proto))+address(to.Addr())
+	return s[place{sets.single, port(to.Port()) + rest}] || s[place{sets.blocks, port(to.Port()&^(blockSize-1)) + rest}]
 }

@@ -206,12 +206,12 @@ func Remove(dataDir string) error {
 	var w writer
 	defer w.nft.Close()
 	_, err := restore(sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: dataDir})
-	addresses := w.translatedAddresses()
+	services := ReadServices()
 	if failed := w.write(true); failed != nil {
 		return errors.Join(err, fmt.Errorf("remove the nftables tables %s: %w", TableName, failed))
 	}
-	if len(addresses) > 0 {
-		_, failed := conntrack.DeleteTranslations(func(t conntrack.Translation) bool { return addresses[t.Service.Addr()] })
+	if len(services) > 0 {
+		_, failed := conntrack.DeleteTranslations(func(t conntrack.Translation) bool { return services.Cover(t.Protocol, t.Service) })
 		err = errors.Join(err, failed)
 	}
 	return err
