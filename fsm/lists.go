@@ -63,6 +63,19 @@ func (s State) withFollowedDrains(before ipvs.Table) State {
 	return s
 }
 
+// withFollowedVerdicts does the same for the verdicts of before. Otherwise failed servers would get clients until the next report.
+func (s State) withFollowedVerdicts(before State) State {
+	var moved []ipvs.ServiceVerdict
+	for old, heir := range s.table.EditedLists(before.table) {
+		moved = append(moved, ipvs.ServiceVerdict{Key: heir, Verdict: before.effective.Verdicts().Of(old)})
+	}
+	if len(moved) > 0 {
+		slices.SortFunc(moved, func(a, b ipvs.ServiceVerdict) int { return a.Key.Compare(b.Key) })
+		s.effective = s.effective.WithVerdicts(moved...)
+	}
+	return s
+}
+
 // translates reports whether the document form of s, which may be nil, needs levelNAT.
 func translates(s *ipvs.Service) bool { return s != nil && (s.Key.IsList() || !s.SNAT.IsZero()) }
 

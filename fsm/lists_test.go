@@ -76,6 +76,21 @@ func TestListsAndSNATNeedTheirLevel(t *testing.T) {
 	}
 }
 
+func TestAnEditedListKeepsItsVerdicts(t *testing.T) {
+	checked := func(ports string) Replace {
+		r := lists(ports)
+		r.Services[0].Checks = "ping"
+		return r
+	}
+	m := machineWith(t, 1, Raise(levelNAT), checked("80,443"))
+	down := ipvs.Verdict{Shares: []ipvs.Share{{Address: listServer}}}
+	submit(t, m, Command{Request: Report{Term: 1, Services: []ipvs.ServiceVerdict{{Key: listKey("80,443"), Verdict: down}}}})
+	submit(t, m, Command{Request: checked("80,443,8443")})
+	if got := m.State().Effective().Verdicts().Of(listKey("80,443,8443")); !got.Equal(down) {
+		t.Errorf("the verdict is %+v, want %+v", got, down)
+	}
+}
+
 func TestMarksAreReplicated(t *testing.T) {
 	m := machineWith(t, 1, Raise(levelNAT), lists("21,23", "80,443")) // submit passes through a snapshot at each step
 	first := m.State().Revision()

@@ -67,7 +67,11 @@ list have no port, so its checks must name one, as with --check-port.`,
 			}
 			others := slices.DeleteFunc(s.Checks.List(), func(name string) bool { return name == check.Name })
 			if port != 0 {
-				check.Name += fmt.Sprint("-port-", port)
+				suffix := fmt.Sprint("-port-", port)
+				if len(check.Name+suffix) > ipvs.MaxName {
+					check.Name = fmt.Sprintf("http-%08x", crc32.ChecksumIEEE([]byte(path)))
+				}
+				check.Name += suffix
 			}
 			if err := check.Validate(); err != nil {
 				return usagef("--check-http: %w", err)
