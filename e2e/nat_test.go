@@ -233,7 +233,7 @@ func TestNATFullTable(t *testing.T) {
 	const limit = 1000
 	s := newNATLab(t, aPair, "")
 	restore := s.limitConntrack(limit)
-	active := s.start(natTable)
+	active := s.start(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
 	held := s.openFlows(natHeld)
 	s.address(s.client, "eth0", "10.9.0.65/24")
 	answered := s.programs.flood(natAddress(0, 65), s.targets()[0], 2*limit)
@@ -244,6 +244,19 @@ func TestNATFullTable(t *testing.T) {
 	out, _ := active.ha("status")
 	t.Log(out)
 	s.mustWork("full table", held)
+	// The agents' own connections must not need room: health checks, those to a restarted peer, and writes.
+	standby := s.others(active)[0]
+	standby.kill(syscall.SIGTERM)
+	standby.start()
+	s.await("change through "+standby.name, func() error {
+		if out, code := standby.ha("vip", "add", "10.9.0.104", "--wait", "none"); code != 0 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	if out := active.ipvsadm("-Sn"); strings.Count(out, " -w 1") != 12 || s.awaitLeader() != active {
+		s.fail("the full table has cost a server its weight, or %s its role:\n%s", active.name, out)
+	}
 
 	restore()
 	active = s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
