@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -88,7 +89,9 @@ func TestNATJoin(t *testing.T) {
 	s.awaitServed()
 	held := s.openFlows(natHeld)
 	flood := func(when string) {
+		began := time.Now()
 		answered := s.programs.flood(natAddress(0, 65), s.targets()[0], flows)
+		t.Logf("%s: %d answers in %v", when, answered, time.Since(began).Round(time.Millisecond))
 		if seen := s.programs.flooded(); answered != flows || seen != flows {
 			s.fail("%s: %d of %d flows have had an answer, and the servers have seen %d", when, answered, flows, seen)
 		}
@@ -114,9 +117,13 @@ func TestNATJoin(t *testing.T) {
 	s.checkMessages()
 }
 
+// syncRules guard the sync daemons, with any table.
+var syncRules = regexp.MustCompile(`(?ms)^table inet ipvs-ha-sync \{.*?^\}\n`)
+
 // natState returns all that source NAT and port lists may change on a host.
 func (n *node) natState() string {
-	return n.lab.runIn(n.ns, "sh", "-c", "cd /proc/sys/net && grep . ipv4/vs/conntrack ipv4/vs/snat_reroute ipv4/ip_forward netfilter/nf_conntrack_tcp_* netfilter/nf_conntrack_udp_* netfilter/nf_conntrack_events") + n.ruleset()
+	return n.lab.runIn(n.ns, "sh", "-c", "cd /proc/sys/net && grep . ipv4/vs/conntrack ipv4/vs/snat_reroute ipv4/ip_forward netfilter/nf_conntrack_tcp_* netfilter/nf_conntrack_udp_* netfilter/nf_conntrack_events") +
+		syncRules.ReplaceAllString(n.ruleset(), "")
 }
 
 func (n *node) awaitNATState(when, want string) {
@@ -158,7 +165,9 @@ func TestNATLeavesNothing(t *testing.T) {
 		s.awaitServed()
 		s.mustWork("with the keys", s.openFlows(48))
 	}
-	t.Log(active.mustApply(full, "plan", "-f", "-"))
+	if out := active.mustApply(full, "plan", "-f", "-"); !strings.Contains(out, "net.ipv4.vs.conntrack") {
+		t.Errorf("plan does not name what changes for the whole host:\n%s", out)
+	}
 	use()
 	active.kill(syscall.SIGTERM) // the next agent must know the former values too
 	active.start()
@@ -369,8 +378,8 @@ func TestNATPortLists(t *testing.T) {
 			}
 			for _, n := range s.nodes { // other software sets a mark, and requires it
 				s.runIn(n.ns, "nft", `table inet other {
-					chain set { type filter hook prerouting priority mangle; meta mark set 7; }
-					chain filter { type filter hook input priority filter; tcp dport { 82, 7000-7010 } meta mark != 7 drop; }; }`)
+					chain marking { type filter hook prerouting priority mangle; meta mark set 7; }
+					chain requiring { type filter hook input priority filter; tcp dport { 82, 7000-7010 } meta mark != 7 drop; }; }`)
 			}
 			table := func(ports string) string {
 				text := "services:\n"

@@ -1,0 +1,38 @@
+package e2e_test
+
+import (
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+)
+
+// TestNATReusedPorts: clients use their ports again, and get other servers. A standby's IPVS then replaces its copies,
+// and deletes the new translations with them. The connections survive a host loss before the next comparison.
+func TestNATReusedPorts(t *testing.T) {
+	onlyInNATTest(t)
+	s := newNATLab(t, threeNodes, "")
+	s.ports = s.ports[:1]
+	active := s.start(natPortTable)
+	open := func() (flows []*natFlow) {
+		for i := range 15 { // an odd number, so that rr changes each server
+			flows = append(flows, s.mustOpen(&natFlow{
+				network: "tcp", from: netip.AddrPortFrom(natAddress(0, 61), uint16(10_000+i)), to: s.targets()[0], serverFirst: i%2 == 0,
+			}))
+		}
+		return flows
+	}
+	first := open()
+	time.Sleep(safeAge)
+	for _, f := range first {
+		_ = f.conn.(*net.TCPConn).SetLinger(0)
+	}
+	closeFlows(first)
+	second := open()
+	for i, f := range second {
+		if s.programs.farEnd(f).server == s.programs.farEnd(first[i]).server {
+			t.Fatalf("%s has the same server again", f)
+		}
+	}
+	s.lose(active, second)
+}
