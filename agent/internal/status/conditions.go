@@ -89,10 +89,11 @@ func (r *review) trackedFault(n api.NodeStatus, t api.Tracked) *api.Fault {
 }
 
 // deadProgram returns the tracked object whose failure leaves the clients of n without an answer, or nil. Clients
-// may not need an interface or a gateway. A file stands for the program only if nothing else tells of it.
-func (v view) deadProgram(n api.NodeStatus) *api.Tracked {
+// may not need an interface or a gateway. A file stands for the program only if nothing else tells of it: neither
+// another object, nor one of the services at the addresses in question.
+func deadProgram(n api.NodeStatus, services int) *api.Tracked {
 	program := func(t api.Tracked) bool { return t.Kind != "interface" && t.Kind != "gateway" && t.Kind != "file" }
-	onlyFiles := v.table.services == 0 && !slices.ContainsFunc(n.Track, program)
+	onlyFiles := services == 0 && !slices.ContainsFunc(n.Track, program)
 	for i, t := range n.Track {
 		if t.State == api.TrackedFailing && (program(t) || onlyFiles && t.Kind == "file") {
 			return &n.Track[i]
@@ -103,7 +104,7 @@ func (v view) deadProgram(n api.NodeStatus) *api.Tracked {
 
 // judgeProgram finds the outage of an owner whose program is dead. IPVS may go on without the program.
 func (r *review) judgeProgram() {
-	if t := r.deadProgram(*r.owner); t != nil {
+	if t := deadProgram(*r.owner, r.table.services); t != nil {
 		r.loseOwner(r.trackedFault(*r.owner, *t), r.table.services == 0, t.Cause)
 	}
 }

@@ -88,7 +88,7 @@ func (r *review) announced() string {
 			if len(s.Unknown) > 0 {
 				f.Message = "no reachable director serves it, so routers may use the reserves (" + r.reasons(s) + ")"
 			}
-			if why := r.uselessReserves(s); r.table.services == 0 && why != "" {
+			if why := r.uselessReserves(s); why != "" {
 				r.loseGroup(&f, s, why+" ("+r.reasons(s)+")")
 			}
 		default:
@@ -116,13 +116,17 @@ func (r *review) loseGroup(f *api.Fault, s api.GroupSummary, reason string) {
 
 // uselessReserves says why no reserve of a group can serve its clients, or returns "".
 func (v view) uselessReserves(s api.GroupSummary) string {
+	services := v.table.anycast[s.Name]
+	if services > 0 { // IPVS may go on without the program
+		return ""
+	}
 	why := "the program is dead on every director that announces it"
 	for _, n := range v.nodes {
 		switch own := n.For(s.Name); {
 		case !slices.Contains(s.Reserve, n.Name):
 		case slices.ContainsFunc(own.Track, func(t api.Tracked) bool { return t.Primary && t.State == api.TrackedFailing }):
 			why = "no director that announces it is a working primary"
-		case v.deadProgram(own) == nil:
+		case deadProgram(own, services) == nil:
 			return ""
 		}
 	}

@@ -73,3 +73,44 @@ func TestGroups(t *testing.T) {
 		}
 	}
 }
+
+// IPVS may go on without a tracked program, but only at the addresses that have services.
+func TestServicesCountOnlyForTheirGroup(t *testing.T) {
+	const edge, others = "NOBODY SERVES group edge", "NOBODY SERVES the VIPs outside groups"
+	for service, want := range map[string][]string{
+		"tcp://10.9.0.100:80": {edge},
+		"tcp://10.9.2.1:80":   {others},
+		"fwmark://7":          nil,
+		"fwmark6://7":         {edge},
+	} {
+		table := parse(t, fmt.Sprintf(`{vips: [10.9.0.100, 10.9.0.101], groups: {edge: {everywhere: true, vips: [10.9.2.1]}}, services: [{service: %q}]}`, service))
+		for _, kind := range []string{"process", "file"} {
+			v := serve("d1", "d2").inGroup(api.GroupReserve, api.GroupReserve).with(failing(kind, "dead", api.Attention), "d1", "d2")
+			v.groups, v.table = table.Anycast(), outlineOf(table, ipvs.Effective{}.WithTable(table), table, 9, nil)
+			var s api.Status
+			var got []string
+			v.judge(&s)
+			for _, f := range s.Faults {
+				if strings.HasPrefix(f.Impact, nobodyServes) {
+					got = append(got, f.Impact)
+				}
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("%s, and a failing %s (-want +got)\n%s", service, kind, diff)
+			}
+		}
+	}
+}
+
+func TestVIPsWithoutAService(t *testing.T) {
+	for service, want := range map[string]string{
+		`{service: "tcp://10.9.0.100:80"}`:                     "[10.9.0.101 fd00::1]",
+		`{service: "tcp://10.9.0.100:80", snat: [10.9.0.101]}`: "[fd00::1]",
+		`{service: "fwmark://7"}`:                              "[fd00::1]",
+	} {
+		table := parse(t, `{vips: [10.9.0.100, 10.9.0.101, "fd00::1"], services: [`+service+`]}`)
+		if got := fmt.Sprint(outlineOf(table, ipvs.Effective{}, table, 1, nil).bare); got != want {
+			t.Errorf("%s: %s, want %s", service, got, want)
+		}
+	}
+}

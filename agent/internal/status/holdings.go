@@ -39,7 +39,7 @@ func LeaseOf(state cluster.State, group string) cluster.State {
 // lease and the members' roles are those of that group, so that the same rules judge all.
 func (v view) holdings() []view {
 	ungrouped := v.table
-	ungrouped.services -= ungrouped.inOwned
+	ungrouped.services -= ungrouped.grouped
 	v.vacant = len(v.owned) > 0 && len(v.groups)+v.vips+ungrouped.services == 0
 	list := []view{v.of(api.DefaultGroup, ungrouped, v.vips)}
 	for _, g := range v.owned {

@@ -176,20 +176,22 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 	}
 }
 
-func TestOutlineOfGroups(t *testing.T) {
-	parse := func(text string) ipvs.Table {
-		doc, err := configs.ParseTable([]byte(text), "table")
-		if err != nil {
-			t.Fatal(err)
-		}
-		table, err := doc.Table()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return table
+func parse(t *testing.T, text string) ipvs.Table {
+	t.Helper()
+	doc, err := configs.ParseTable([]byte(text), "table")
+	if err != nil {
+		t.Fatal(err)
 	}
-	before := parse(`{vips: [10.0.0.1, 10.0.0.3], groups: {a: {vips: [10.0.0.2]}}, services: []}`)
-	after := parse(`{vips: [10.0.0.1], groups: {a: {vips: [10.0.0.2, 10.0.0.3, 10.0.0.4]}}, services: [{service: "tcp://10.0.0.2:80", scheduler: rr}]}`)
+	table, err := doc.Table()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return table
+}
+
+func TestOutlineOfGroups(t *testing.T) {
+	before := parse(t, `{vips: [10.0.0.1, 10.0.0.3], groups: {a: {vips: [10.0.0.2]}}, services: []}`)
+	after := parse(t, `{vips: [10.0.0.1], groups: {a: {vips: [10.0.0.2, 10.0.0.3, 10.0.0.4]}}, services: [{service: "tcp://10.0.0.2:80", scheduler: rr}]}`)
 	v := view{owned: after.Owned(), table: outlineOf(after, ipvs.Effective{}, before, 1, []netip.Addr{netip.MustParseAddr("10.0.0.4")})}
 	var got []string
 	for _, h := range v.holdings() {

@@ -19,9 +19,10 @@ type outline struct {
 	waiting   []netip.Addr       // the VIPs that are changing groups
 	changed   bool               // the VIPs or their groups were different a moment ago
 	owned     map[string]outline // of the groups with one owner: their addresses, and the number of their services
+	anycast   map[string]int     // the number of services of each other group
 
 	services int
-	inOwned  int          // they are at an address of a group with one owner
+	grouped  int          // they are at an address of a group
 	closed   someServices // they have destinations, but none gets new connections
 	ignored  int          // no server passes its checks, so all get connections
 	empty    someServices // they have no destination
@@ -61,16 +62,19 @@ func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, r
 		return o
 	}
 	o := place(table.VIPs(), nil)
-	o.services, o.owned = table.Len(), map[string]outline{}
+	o.services, o.owned, o.anycast = table.Len(), map[string]outline{}, map[string]int{}
 	var served []netip.Addr
-	marks := 0 // a firewall mark may stand for any address
+	marks := map[ipvs.Family]int{} // a firewall mark may stand for any address of its family
 	services := map[string]int{}
 	for s := range table.Services() {
 		if served = append(served, s.Key.Addr); s.Key.FWMark != 0 {
-			marks++
-		} else if g := table.GroupOf(s.Key.Addr); g != nil && !g.Everywhere {
-			o.inOwned++
+			marks[s.Key.Family]++
+		} else if g := table.GroupOf(s.Key.Addr); g != nil {
+			o.grouped++
 			services[g.Name]++
+		}
+		if a := s.SNAT.Address; a.IsValid() {
+			served = append(served, a)
 		}
 		if len(s.Destinations) == 0 {
 			o.empty.add(s)
@@ -85,14 +89,19 @@ func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, r
 	all := slices.Concat(o.addresses, o.waiting)
 	for _, g := range table.Groups() {
 		part := place(g.Detailed(), &g)
-		part.services = services[g.Name] + marks
-		if all, o.waiting = append(all, g.VIPs...), append(o.waiting, part.waiting...); !g.Everywhere {
+		part.services = services[g.Name]
+		for family, count := range marks {
+			if slices.ContainsFunc(g.VIPs, func(a netip.Addr) bool { return ipvs.FamilyOf(a) == family }) {
+				part.services += count
+			}
+		}
+		if all, o.waiting = append(all, g.VIPs...), append(o.waiting, part.waiting...); g.Everywhere {
+			o.anycast[g.Name] = part.services
+		} else {
 			o.owned[g.Name] = part
 		}
 	}
-	if marks == 0 {
-		o.bare = without(all, slices.Compact(served))
-	}
+	o.bare = without(slices.DeleteFunc(all, func(a netip.Addr) bool { return marks[ipvs.FamilyOf(a)] > 0 }), slices.Compact(served))
 	return o
 }
 
