@@ -85,8 +85,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
 	}
 	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "track")})
-	b.attacher = attach.New(cfg, b.path, current, log.With("part", "attach"))
-	b.attacher.State = node.State
+	b.attacher = attach.New(cfg, b.path, current, node.State, log.With("part", "attach"))
 	b.sweeper = staleconns.New(staleconns.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
 		Members: func() []cluster.Member { return node.State().Members }, Table: func() ipvs.Table { return r.State().Table() },

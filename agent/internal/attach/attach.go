@@ -52,12 +52,10 @@ type Attacher struct {
 	cfg     configs.Config
 	host    Host
 	role    role.Reader
+	state   func() cluster.State
 	log     *slog.Logger
 	checker checker
 	report  atomic.Pointer[report]
-
-	// State returns the cluster's. It may be nil, and must not change after Run has begun.
-	State func() cluster.State
 }
 
 // A report is what Run has concluded from a status of the host.
@@ -67,8 +65,8 @@ type report struct {
 }
 
 // New returns the Attacher that cfg describes.
-func New(cfg configs.Config, host Host, r role.Reader, log *slog.Logger) *Attacher {
-	a := &Attacher{cfg: cfg, host: host, role: r, log: log, checker: command.NewClient(cfg.Checks.Socket, health.ErrNoResult)}
+func New(cfg configs.Config, host Host, r role.Reader, state func() cluster.State, log *slog.Logger) *Attacher {
+	a := &Attacher{cfg: cfg, host: host, role: r, state: state, log: log, checker: command.NewClient(cfg.Checks.Socket, health.ErrNoResult)}
 	a.report.Store(&report{})
 	return a
 }
@@ -125,7 +123,9 @@ func (a *Attacher) Run(ctx context.Context) error {
 		changed, roles := a.host.Changed(), a.role.Changed()
 		s, current, now := a.host.Status(), a.role.Get(), time.Now()
 		r.set(now, claims(current, s), current.Term)
-		r.cutOff = slices.ContainsFunc(r.list, func(v *address) bool { return v.taken }) && a.State != nil && cutOff(a.State())
+		if slices.ContainsFunc(r.list, func(v *address) bool { return v.taken }) { // rarely, and the state is costly
+			r.setCutOff(cutOff(a.state(), current.VIPs.Addresses))
+		}
 		for j, kill := range running {
 			if !r.wants(j) {
 				kill()
@@ -157,9 +157,17 @@ func (a *Attacher) Run(ctx context.Context) error {
 	}
 }
 
-// cutOff reports whether this half of a pair has lost both its peer and a gateway.
-func cutOff(s cluster.State) bool {
-	return s.Pair.Peer != "" && !s.Pair.HearsPeer && slices.ContainsFunc(s.Isolated, func(i cluster.Isolation) bool { return i.NoGateway })
+// cutOff returns the VIPs that clients cannot reach on this half of a pair, which has lost both its peer and a gateway:
+// those on an interface that hears nothing. One that has never had a gateway counts too, since the whole host may be cut off.
+func cutOff(s cluster.State, vips []vip.Address) map[netip.Addr]bool {
+	if s.Pair.Peer == "" || s.Pair.HearsPeer || !slices.ContainsFunc(s.Isolated, func(i cluster.Isolation) bool { return i.NoGateway }) {
+		return nil
+	}
+	lost := map[netip.Addr]bool{}
+	for _, v := range vips {
+		lost[v.Addr()] = slices.ContainsFunc(s.Isolated, func(i cluster.Isolation) bool { return i.Interface == v.Interface })
+	}
+	return lost
 }
 
 // claims returns the VIPs of the table. One that the host refuses, as outside vip.allow, is not owned: the table
@@ -187,7 +195,7 @@ func (a *Attacher) finish(r *rules, res result) {
 	case state.attached && !before.attached:
 		a.log.Info("the provider has attached the VIP", "vip", res.vip, "took", now.Sub(before.since).Round(time.Millisecond))
 	case before.attached && !state.attached:
-		a.log.Warn("the provider has moved the VIP away; attaching it again, unless this host has lost its network", "vip", res.vip)
+		a.log.Warn("the provider has moved the VIP away; attaching it again, unless its interface has lost its network", "vip", res.vip)
 	case res.problem != "" && res.problem != before.problem && res.problem != before.refusal:
 		a.log.Warn("a command for the provider failed", "vip", res.vip, "error", res.problem)
 	}

@@ -3,12 +3,18 @@ package attach
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -33,10 +39,10 @@ func settings() configs.Config {
 
 func TestOwnerIsAttachingBeforeRunHasLooked(t *testing.T) {
 	owner := fixedHost{Owner: true, Held: []netip.Addr{vip1}, HeldCount: 1}
-	if got := New(settings(), owner, fixedRole{}, nil).Faults(); len(got) != 1 || got[0].Code != fault.Attaching {
+	if got := New(settings(), owner, fixedRole{}, nil, nil).Faults(); len(got) != 1 || got[0].Code != fault.Attaching {
 		t.Errorf("with vip.attach: %v", got)
 	}
-	if got := New(configs.Default(), owner, fixedRole{}, nil).Faults(); len(got) > 0 {
+	if got := New(configs.Default(), owner, fixedRole{}, nil, nil).Faults(); len(got) > 0 {
 		t.Errorf("without: %v", got)
 	}
 }
@@ -75,5 +81,53 @@ func TestExitStatuses(t *testing.T) {
 		if got := a.execute(t.Context(), job{verb: tt.verb, vip: vip1, term: 7}); got.answer != tt.answer || got.problem != tt.problem {
 			t.Errorf("%+v: got %+v", tt, got)
 		}
+	}
+}
+
+func TestOnlyAddressesOfALostNetworkStayAway(t *testing.T) {
+	lost, silent := cluster.Isolation{Interface: "eth0", NoGateway: true}, cluster.Isolation{Interface: "eth1", Mutual: true}
+	half := func(hears bool, isolated ...cluster.Isolation) cluster.State {
+		return cluster.State{Pair: cluster.PairState{Peer: "d2", HearsPeer: hears}, Isolated: isolated}
+	}
+	for name, tt := range map[string]struct {
+		state      cluster.State
+		eth0, eth1 bool // their addresses are taken back
+	}{
+		"one network is lost":              {half(false, lost), false, true},
+		"the other has no gateway to tell": {half(false, lost, silent), false, false},
+		"only the peer is lost":            {half(false, silent), true, true},
+		"the peer is heard":                {half(true, lost), true, true},
+		"no pair":                          {cluster.State{Isolated: []cluster.Isolation{lost}}, true, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var current role.Current
+			current.Set(role.Role{VIPs: &ingress.Placement{Addresses: []vip.Address{
+				{Prefix: netip.PrefixFrom(vip1, 32), Interface: "eth0"}, {Prefix: netip.PrefixFrom(vip2, 32), Interface: "eth1"},
+			}}})
+			cfg, owner := settings(), fixedHost{Owner: true, Held: []netip.Addr{vip1, vip2}, HeldCount: 2}
+			cfg.DataDir = t.TempDir()
+			a := New(cfg, owner, &current, func() cluster.State { return tt.state }, slog.New(slog.DiscardHandler))
+			var attached sync.Map
+			a.checker = checkerFunc(func(name string, env []string) (int, error) {
+				v := netip.MustParseAddr(strings.TrimPrefix(env[0], "IPVS_HA_VIP="))
+				if cfg.Commands()[name][1] == "attach" {
+					attached.Store(v, true)
+				} else if _, is := attached.Load(v); !is {
+					return 1, errors.New("exit status 1")
+				}
+				return 0, nil
+			})
+			time.AfterFunc(time.Second, attached.Clear) // the peer takes both
+			ctx, cancel := context.WithTimeout(t.Context(), 4*watchInterval)
+			defer cancel()
+			if err := a.Run(ctx); err != nil {
+				t.Fatal(err)
+			}
+			_, eth0 := attached.Load(vip1)
+			_, eth1 := attached.Load(vip2)
+			if eth0 != tt.eth0 || eth1 != tt.eth1 {
+				t.Errorf("%s: taken back on eth0: %t, on eth1: %t", name, eth0, eth1)
+			}
+		})
 	}
 }

@@ -81,7 +81,7 @@ func TestFailureSurvivesARestart(t *testing.T) {
 		cfg.DataDir = t.TempDir()
 		// life runs an agent for a second, and reports whether it knows of a failure.
 		life := func(owner bool, answer error) bool {
-			a := New(cfg, fixedHost{Owner: owner, Held: []netip.Addr{vip1}, HeldCount: 1}, fixedRole{}, slog.New(slog.DiscardHandler))
+			a := New(cfg, fixedHost{Owner: owner, Held: []netip.Addr{vip1}, HeldCount: 1}, fixedRole{}, nil, slog.New(slog.DiscardHandler))
 			a.checker = checkerFunc(func(string, []string) (int, error) { return 1, answer })
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()

@@ -46,7 +46,7 @@ func TestOnlyTheOwnerOfAGroupAttaches(t *testing.T) {
 	if want := []claim{{vip1, false, 0}, {vip2, true, 1}, {vip3, false, 1}}; !slices.Equal(list, want) {
 		t.Errorf("claims %v, want %v", list, want)
 	}
-	a := New(settings(), fixedHost(s), &current, nil)
+	a := New(settings(), fixedHost(s), &current, nil, nil)
 	if got := a.Faults(); len(got) != 1 || got[0].Code != fault.Attaching || got[0].Address != vip2 {
 		t.Errorf("before Run has looked: %v", got)
 	}

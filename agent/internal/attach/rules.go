@@ -79,6 +79,8 @@ type address struct {
 
 	attached  bool      // owned, and the last clear answer since then is here
 	taken     bool      // owned, and the provider has moved it away since it was attached
+	cutOff    bool      // taken, perhaps by the other half of a pair, and clients cannot reach it here
+	askedAt   time.Time // when verify last ended
 	hereAt    time.Time // when it was last taken to be here; zero: the provider has denied it since, or it is long ago
 	answer    answer    // the last one since owned changed
 	unknowns  int       // in a row
@@ -108,9 +110,6 @@ type rules struct {
 	// failed has the VIPs whose last attempt has failed, or is failing. A standby cannot try run, so neither time nor
 	// verify ends that: only the arrival of the address does.
 	failed map[netip.Addr]bool
-	// cutOff means that the other half of a pair may serve too, and that clients cannot reach this one. It then takes no
-	// address back.
-	cutOff bool
 }
 
 // newRules returns the rules of a director whose last attempts have failed for the given VIPs.
@@ -142,6 +141,16 @@ func (r *rules) set(now time.Time, claims []claim, term uint64) {
 	// A standby keeps all: it may not know the table yet, or lack an interface for a while.
 	if slices.ContainsFunc(claims, func(c claim) bool { return c.owned }) {
 		maps.DeleteFunc(r.failed, func(v netip.Addr, _ bool) bool { return r.byVIP[v] == nil })
+	}
+}
+
+// setCutOff takes the VIPs whose network this host has lost. Those that were taken away are not taken back.
+func (r *rules) setCutOff(lost map[netip.Addr]bool) {
+	for _, a := range r.list {
+		if a.cutOff && !lost[a.vip] {
+			a.job = 0 // a command that began without a network may hang
+		}
+		a.cutOff = a.taken && lost[a.vip]
 	}
 }
 
@@ -192,9 +201,9 @@ func (r *rules) step(now time.Time) (start []job) {
 		if a.refusal != "" || !a.began.IsZero() && now.Sub(a.began) >= min(settleTime, r.timeout) {
 			r.failed[a.vip] = true
 		}
-		if a.job != 0 {
+		if _, due := a.plan(); a.job != 0 {
 			free--
-		} else if !now.Before(a.due) && !(a.taken && r.cutOff) {
+		} else if !now.Before(due) {
 			ready = append(ready, a)
 		}
 	}
@@ -202,12 +211,21 @@ func (r *rules) step(now time.Time) (start []job) {
 	for _, a := range ready[:min(len(ready), free)] {
 		r.jobs++
 		a.job = r.jobs
-		if a.next == run && a.began.IsZero() { // the wait for a turn does not count
+		next, _ := a.plan()
+		if next == run && a.began.IsZero() { // the wait for a turn does not count
 			a.began = now
 		}
-		start = append(start, job{id: a.job, verb: a.next, vip: a.vip, slot: a.slot, term: r.term})
+		start = append(start, job{id: a.job, verb: next, vip: a.vip, slot: a.slot, term: r.term})
 	}
 	return start
+}
+
+// plan returns the next command, and its time. While run is held back, verify notices if the address returns.
+func (a *address) plan() (verb, time.Time) {
+	if a.cutOff && a.next == run {
+		return verify, a.askedAt.Add(watchInterval)
+	}
+	return a.next, a.due
 }
 
 // rank orders the commands that are due: first those of addresses whose timeout is running, last the routine.
@@ -270,9 +288,10 @@ func (r *rules) finish(now time.Time, res result) {
 	case a.attached:
 		a.due = now.Add(a.watchPause(now))
 	case a.answer == here:
-		a.attached, a.taken, a.since, a.attempt, a.failedAt = true, false, now, attempt{}, time.Time{}
+		a.attached, a.taken, a.cutOff, a.since, a.attempt, a.failedAt = true, false, false, now, attempt{}, time.Time{}
 		delete(r.failed, a.vip)
-		a.due = now.Add(watchInterval)
+		a.next, a.due = verify, now.Add(watchInterval)
+	case a.next == run: // it was held back, and stays due
 	default:
 		a.retry(now)
 	}
@@ -290,7 +309,7 @@ func (a *address) ran(now time.Time, refusal string) {
 
 // note records the answer of verify.
 func (a *address) note(now time.Time, res result) {
-	a.answer, a.problem = res.answer, res.problem
+	a.answer, a.problem, a.askedAt = res.answer, res.problem, now
 	switch res.answer {
 	case here:
 		a.hereAt, a.unknowns = now, 0

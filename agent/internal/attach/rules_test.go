@@ -31,6 +31,7 @@ type world struct {
 	slow   bool                // run succeeds, and moves nothing
 	down   bool                // both commands fail
 	hangs  bool                // no command ends
+	cutOff map[netip.Addr]bool
 }
 
 func newWorld(t *testing.T, vips ...netip.Addr) *world {
@@ -72,6 +73,7 @@ func (w *world) pass(d time.Duration) {
 			}
 			w.running = nil
 		}
+		w.rules.setCutOff(w.cutOff)
 		for _, j := range w.rules.step(w.now) {
 			w.started[j.verb]++
 			w.running = append(w.running, j)
@@ -209,7 +211,7 @@ func TestLateRequestIsRepaired(t *testing.T) {
 
 func TestAHalfWithoutANetworkTakesNothingBack(t *testing.T) {
 	w := newWorld(t, vip1)
-	w.rules.cutOff = true
+	w.cutOff = map[netip.Addr]bool{vip1: true}
 	w.own(true)
 	if w.pass(time.Second); !w.here[vip1] {
 		t.Fatal("it makes no first attempt, although its peer may be dead")
@@ -219,7 +221,22 @@ func TestAHalfWithoutANetworkTakesNothingBack(t *testing.T) {
 		t.Fatal("it takes the address from its peer")
 	}
 	w.want(fault.Attaching)
-	w.rules.cutOff = false
+	w.wantStarted(run, 0, 0)
+	w.wantStarted(verify, 30, 36)
+
+	w.here[vip1] = true // an operator moves it back
+	w.pass(2 * watchInterval)
+	w.want()
+	w.wantStarted(run, 0, 0)
+
+	w.here[vip1] = false
+	w.pass(2 * watchInterval)
+	w.hangs = true
+	w.pass(2 * watchInterval)
+	w.cutOff = nil
+	w.pass(tick)
+	w.wantStarted(run, 1, 1)
+	w.hangs = false
 	if w.pass(time.Second); !w.here[vip1] {
 		t.Error("it does not attach the address when its network is back")
 	}
