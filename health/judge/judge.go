@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -37,8 +38,15 @@ func (j *Judge) SetTable(t ipvs.Table, d ipvs.Drains, now time.Time) {
 	before := j.table
 	j.table = t
 	var edited []*service // may have duplicates, which do no harm
+	heirs := t.EditedLists(before)
+	for old, heir := range heirs {
+		j.rename(old, heir)
+	}
 	for have, want := range ipvs.Unshared(before, t) {
-		edited = append(edited, j.service(have, want))
+		k := cmp.Or(have, want).Key
+		if _, renamed := heirs[k]; !renamed {
+			edited = append(edited, j.service(k))
+		}
 	}
 	redefined := j.redefine(before.Checks(), t.Checks(), now)
 	if redefined {
@@ -70,14 +78,20 @@ func (j *Judge) SetTable(t ipvs.Table, d ipvs.Drains, now time.Time) {
 	j.decide(edited, now)
 }
 
-// service returns the state of a service, given its two forms, one of which may be nil.
-func (j *Judge) service(have, want *ipvs.Service) *service {
-	if have != nil {
-		return j.services[have.Key]
+// service returns the state of a service, which may be new.
+func (j *Judge) service(k ipvs.ServiceKey) *service {
+	if j.services[k] == nil {
+		j.services[k] = &service{key: k}
 	}
-	s := &service{key: want.Key}
-	j.services[want.Key] = s
-	return s
+	return j.services[k]
+}
+
+// rename gives the state of a port list to the key that it has after an edit of its ports.
+func (j *Judge) rename(old, heir ipvs.ServiceKey) {
+	s := j.services[old]
+	delete(j.services, old)
+	s.key, j.services[heir] = heir, s
+	j.verdicts = j.verdicts.With(ipvs.ServiceVerdict{Key: old}, ipvs.ServiceVerdict{Key: heir, Verdict: s.verdict})
 }
 
 // same reports whether a and b are the same object.

@@ -46,8 +46,10 @@ func (w *serverWatch) look(s *survey, now time.Time) (event *api.Event, more boo
 	for addr, one := range w.told {
 		if current, down := s.down[addr]; down {
 			if one.server.Since.IsZero() { // reported by the former active director
-				w.told[addr] = current
+				one.server = current.server
 			}
+			one.service = current.service // it may have been deleted, or be a list with other ports now
+			w.told[addr] = one
 		} else if s.wanted(one.service, addr) {
 			groups[serverChange{up: true}] = append(groups[serverChange{up: true}], addr)
 		} else { // removed or drained

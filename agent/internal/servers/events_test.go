@@ -81,3 +81,15 @@ func TestRestlessServers(t *testing.T) {
 		t.Errorf("%d events in 10 minutes", count)
 	}
 }
+
+func TestAServerOfAnEditedListComesUp(t *testing.T) {
+	const list = `{checks: {tcp: {tcp: {}, port: 80}}, services: [{service: "tcp://10.9.0.100:%s", checks: [tcp], destinations: [{address: 10.9.0.21}, {address: 10.9.0.22}]}]}`
+	w := newWard(t, fmt.Sprintf(list, "80,443"))
+	var watch serverWatch
+	watch.begin(w.probe(""))
+	w.tell(&watch, "21=timeout")
+	w.apply(fmt.Sprintf(list, "80,443,8443"))
+	if got := w.tell(&watch, "21=timeout") + w.tell(&watch, ""); !strings.HasPrefix(got, "servers-up 10.9.0.21") {
+		t.Errorf("the events are %q", got)
+	}
+}
