@@ -54,6 +54,16 @@ func TestServicesShareAnHTTPCheck(t *testing.T) {
 	c.step("get tcp://10.9.0.101:80", exitOK, "checks: [http-healthz, ping]")
 }
 
+func TestTheNameOfACheckFitsWithItsPort(t *testing.T) {
+	c := newCLI(t)
+	long := strings.Repeat("/"+strings.Repeat("a", 16), 3)
+	name := "http" + strings.ReplaceAll(long, "/", "-")
+	c.step("service add tcp://10.9.0.100:80 --check-port 443 --check-http "+long, exitOK, "check "+name+"-port-443 added") // just fits
+	c.step("service add tcp://10.9.0.101:80 --check-port 8443 --check-http "+long, exitOK, "-port-8443 added")
+	c.step("service add tcp://10.9.0.102:80 --check-port 8443 --check-http "+long[:len(long)-1]+"b", exitOK, "-port-8443 added")
+	c.step("service add tcp://10.9.0.103:80 --check-port 8443 --check-http "+long, exitOK, "tcp://10.9.0.103:80 added\n")
+}
+
 func TestUsualForms(t *testing.T) {
 	c := newCLI(t)
 	c.must(smallTable, "apply", "-f", "-")
