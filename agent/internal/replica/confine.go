@@ -26,15 +26,28 @@ func confine(granted ipvs.Scope, before, after ipvs.Table, plan api.Plan) error 
 	return nil
 }
 
-// overreach describes how a change of the services in granted takes an address or a name from the others, or returns "".
+// overreach describes how a change of the services in granted takes an address or a name from the others, or changes their
+// hosts, or returns "".
 func overreach(granted ipvs.Scope, before, after ipvs.Table) string {
-	return cmp.Or(foreignSource(granted, before, after), nameClash(granted, before, after))
+	if len(granted) == 0 {
+		return ""
+	}
+	return cmp.Or(firstSNAT(before, after), foreignSource(granted, before, after), nameClash(granted, before, after))
+}
+
+// firstSNAT describes a change that turns source NAT on, or returns "".
+func firstSNAT(before, after ipvs.Table) string {
+	if before.UsesSNAT() || !after.UsesSNAT() {
+		return ""
+	}
+	return "may not add the table's first snat, which changes the directors' sysctls and connection tracking for all services; " +
+		"add the first one with a token without limits, or on a node"
 }
 
 // foreignSource describes a new address for source NAT outside granted, or returns "". It would become a VIP, or use
 // up the ports of another team's.
 func foreignSource(granted ipvs.Scope, before, after ipvs.Table) string {
-	if len(granted) == 0 || !after.UsesSNAT() {
+	if !after.UsesSNAT() {
 		return ""
 	}
 	had := map[netip.Addr]bool{}
@@ -57,9 +70,6 @@ func foreignSource(granted ipvs.Scope, before, after ipvs.Table) string {
 // nameClash describes a new name in granted that already stands for one service or one server outside, or returns "".
 func nameClash(granted ipvs.Scope, before, after ipvs.Table) string {
 	const harm = "; commands that use the name would fail, so choose another"
-	if len(granted) == 0 {
-		return ""
-	}
 	services, servers := map[string]bool{}, map[string][]netip.AddrPort{}
 	for have, want := range ipvs.Unshared(before, after) {
 		if want == nil {

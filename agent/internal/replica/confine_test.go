@@ -2,6 +2,7 @@ package replica
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -30,6 +31,27 @@ func TestALimitedCallerTakesNoOtherAddressForSNAT(t *testing.T) {
 	for source, forbidden := range map[string]bool{"10.9.0.66": false, "10.9.0.100": false, "10.9.0.101": true} {
 		if err := confine(scope, before, with("tcp://10.9.0.65:80,443,8443", source), api.Plan{}); (err != nil) != forbidden {
 			t.Errorf("%s: %v", source, err)
+		}
+	}
+}
+
+func TestALimitedCallerDoesNotTurnSNATOn(t *testing.T) {
+	scope, _ := ipvs.ParseScope("10.9.0.64/28")
+	service := func(address string, snat bool) ipvs.Service {
+		return ipvs.Service{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort(address)), SNAT: ipvs.SNAT{Auto: snat}}
+	}
+	plain, own, foreign := service("10.9.0.65:80", false), service("10.9.0.65:80", true), service("10.9.0.100:80", true)
+	err := confine(scope, ipvs.TableOf(plain), ipvs.TableOf(own), api.Plan{})
+	if api.KindOf(err) != api.Forbidden || !strings.Contains(err.Error(), "a token without limits") {
+		t.Errorf("the first snat: %v", err)
+	}
+	for name, clash := range map[string]string{
+		"an unlimited caller": overreach(nil, ipvs.TableOf(plain), ipvs.TableOf(own)),
+		"the second snat":     overreach(scope, ipvs.TableOf(plain, foreign), ipvs.TableOf(own, foreign)),
+		"the end of the last": overreach(scope, ipvs.TableOf(own), ipvs.TableOf(plain)),
+	} {
+		if clash != "" {
+			t.Errorf("%s: %s", name, clash)
 		}
 	}
 }
