@@ -58,7 +58,7 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 		saved.history = s.history[:len(s.history)-1]
 		last := saved.history[len(saved.history)-1]
 		origin.Unconfirmed, saved.table, saved.revision = s.revision, last.Table.WithListMarks(s.table.ListMarks()), last.Number
-		saved = saved.withFollowedDrains(s.table)
+		saved.effective = saved.effective.WithDrains(s.effective.WithTable(saved.table).Drains()) // a list may have had other ports
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)

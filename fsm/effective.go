@@ -21,5 +21,5 @@ func (s State) withTable(table ipvs.Table) State {
 	}
 	before := s
 	s.table, s.effective, s.revision = table, s.effective.WithTable(table), s.index+s.ahead
-	return s.withFollowedDrains(before.table).withFollowedVerdicts(before).withSlots(before)
+	return s.withSlots(before)
 }

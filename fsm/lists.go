@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -45,35 +44,6 @@ func restoredMarks(current, saved, next ipvs.Table) ipvs.ListMarks {
 		}
 	}
 	return m
-}
-
-// withFollowedDrains returns s, whose table has replaced before, with the drains of each edited list under its new key.
-func (s State) withFollowedDrains(before ipvs.Table) State {
-	list, edited := s.effective.Drains().List(), s.table.EditedLists(before)
-	if len(list) == 0 || len(edited) == 0 {
-		return s
-	}
-	list = slices.Clone(list)
-	for i, d := range list {
-		list[i].Service = cmp.Or(edited[d.Service], d.Service)
-	}
-	if drains, err := ipvs.DrainsOf(list...); err == nil { // they are as valid and as many as before
-		s.effective = s.effective.WithDrains(drains)
-	}
-	return s
-}
-
-// withFollowedVerdicts does the same for the verdicts of before. Otherwise failed servers would get clients until the next report.
-func (s State) withFollowedVerdicts(before State) State {
-	var moved []ipvs.ServiceVerdict
-	for old, heir := range s.table.EditedLists(before.table) {
-		moved = append(moved, ipvs.ServiceVerdict{Key: heir, Verdict: before.effective.Verdicts().Of(old)})
-	}
-	if len(moved) > 0 {
-		slices.SortFunc(moved, func(a, b ipvs.ServiceVerdict) int { return a.Key.Compare(b.Key) })
-		s.effective = s.effective.WithVerdicts(moved...)
-	}
-	return s
 }
 
 // translates reports whether the document form of s, which may be nil, needs levelNAT.

@@ -1,6 +1,7 @@
 package ipvs
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -109,6 +110,21 @@ func DrainsOf(list ...Drain) (Drains, error) {
 		d.byAddress[one.Address] = append(d.byAddress[one.Address], one.Target())
 	}
 	return d, nil
+}
+
+// following returns d with the drains of each edited port list under its new key.
+func (d Drains) following(edited map[ServiceKey]ServiceKey) Drains {
+	if len(d.list) == 0 || len(edited) == 0 {
+		return d
+	}
+	list := slices.Clone(d.list)
+	for i, one := range list {
+		list[i].Service = cmp.Or(edited[one.Service], one.Service)
+	}
+	if moved, err := DrainsOf(list...); err == nil { // they are as valid and as many as before
+		return moved
+	}
+	return d
 }
 
 // List returns the drains, sorted by target. It must not be modified.

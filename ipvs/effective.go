@@ -36,10 +36,15 @@ func (e Effective) ProbeMark(service ServiceKey, destination netip.AddrPort) uin
 }
 
 // WithTable returns e with the operator's table replaced. Verdicts for destinations that the table lacks,
-// or that have no checks in it, are dropped.
+// or that have no checks in it, are dropped. A port list whose ports are edited keeps its verdict and its drains.
 func (e Effective) WithTable(t Table) Effective {
 	var keys []ServiceKey
-	var dropped []ServiceVerdict
+	var changed []ServiceVerdict
+	edited := t.EditedLists(e.written)
+	e.drains = e.drains.following(edited)
+	for old, heir := range edited {
+		changed = append(changed, ServiceVerdict{heir, e.verdicts.Of(old).within(t.Service(heir))})
+	}
 	probes := !t.checks.Equal(e.written.checks)
 	for have, want := range Unshared(e.written, t) {
 		probes = probes || changesProbeServices(have, want, e.written.checks, t.checks)
@@ -47,10 +52,10 @@ func (e Effective) WithTable(t Table) Effective {
 		keys = append(keys, k)
 		before := e.verdicts.Of(k)
 		if after := before.within(want); !after.Equal(before) {
-			dropped = append(dropped, ServiceVerdict{k, after})
+			changed = append(changed, ServiceVerdict{k, after})
 		}
 	}
-	e.verdicts = e.verdicts.With(dropped...)
+	e.verdicts = e.verdicts.With(changed...)
 	if probes {
 		before := e.probes
 		e.probes = t.probeServices()

@@ -10,10 +10,8 @@ import (
 // formerLists returns the port lists of old whose ports the change edits, by their keys in next.
 func formerLists(old, next ipvs.Table) map[ipvs.ServiceKey]*ipvs.Service {
 	formers := map[ipvs.ServiceKey]*ipvs.Service{}
-	for k := range old.Lists() {
-		if successor := next.Successor(old, k); successor != k {
-			formers[successor] = old.Service(k)
-		}
+	for k, heir := range next.EditedLists(old) {
+		formers[heir] = old.Service(k)
 	}
 	return formers
 }
