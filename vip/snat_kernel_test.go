@@ -130,7 +130,9 @@ func TestKernelReleaseSparesSNAT(t *testing.T) {
 		if err := cmp.Or(entries.Put(one, true), endTranslated(map[Address]bool{v: true})); err != nil {
 			t.Fatal(err)
 		}
-		if _, found, err := conntrack.Lookup(one.Protocol, client, one.Service); found != stays || err != nil {
+		found := false
+		err := entries.Each(func(have conntrack.Translation) error { found = found || have.Service == one.Service; return nil })
+		if found != stays || err != nil {
 			t.Errorf("port %d: the entry stays: %t, %v", port, found, err)
 		}
 	}

@@ -223,16 +223,6 @@ func using(what string, do func(*Table) error) error {
 	return nil
 }
 
-// Lookup returns the translation of a client's connection to a service.
-func Lookup(protocol uint8, client, service netip.AddrPort) (one Translation, found bool, err error) {
-	err = using("look up a conntrack entry", func(t *Table) error {
-		message, err := t.holder(protocol, client, service)
-		one, found = readTranslation(message)
-		return err
-	})
-	return one, found && one.Client == client, err
-}
-
 // Forget deletes the entry of a client's connection to a service, if there is one.
 func Forget(protocol uint8, client, service netip.AddrPort) error {
 	return using("delete a conntrack entry", func(t *Table) error {

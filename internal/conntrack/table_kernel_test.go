@@ -52,7 +52,8 @@ func TestKernelKeepsTranslations(t *testing.T) {
 	for _, one := range samples() {
 		check := func(step string) {
 			t.Helper()
-			got, found, err := Lookup(one.Protocol, one.Client, one.Service)
+			message, err := table.holder(one.Protocol, one.Client, one.Service)
+			got, found := readTranslation(message)
 			if got.Timeout <= one.Timeout && got.Timeout+100 > one.Timeout {
 				got.Timeout = one.Timeout
 			}
