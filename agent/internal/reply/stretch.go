@@ -12,8 +12,8 @@ var stretchCauses = map[lease.Cause]string{
 	lease.SlowVoters: "the voters did not answer in time",
 	lease.SlowLeader: "this node was stalled, or too busy to renew it in time",
 	lease.NoLeader:   "raft's messages did not get through",
-	lease.Failover:   "the former active director has failed",
-	lease.Inherited:  "it was stretched on the former active director",
+	lease.Failover:   "the former owner has failed",
+	lease.Inherited:  "it was stretched on the former owner",
 }
 
 // Stretched says how far the lease is stretched, and why.
