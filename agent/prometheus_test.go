@@ -57,7 +57,8 @@ func TestPrometheus(t *testing.T) {
 		t.Fatal(err)
 	}
 	for panel, queries := range dashboard(t) {
-		if panel == "Delay of connection sync" || panel == "Owner of each group" || strings.HasPrefix(panel, "Anycast:") { // fake kernels send and announce nothing; package metrics tests the names
+		// Fake kernels send, announce and translate nothing; package metrics tests the names.
+		if panel == "Delay of connection sync" || panel == "Owner of each group" || strings.HasPrefix(panel, "Anycast:") || strings.HasPrefix(panel, "Source NAT:") {
 			continue
 		}
 		for _, query := range queries {
