@@ -6,16 +6,9 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// ForwardingSysctl names the sysctl without which a director drops the replies of a masq server with the address a.
-func ForwardingSysctl(a netip.Addr) string {
-	if a.Is6() {
-		return "net.ipv6.conf.all.forwarding"
-	}
-	return "net.ipv4.ip_forward"
-}
 
 // A ForwardingQuestion asks a director whether it routes packets. It has one address of source NAT for each family.
 type ForwardingQuestion []netip.Addr
@@ -61,14 +54,14 @@ func (q ForwardingQuestion) judge(members []Member) (list []api.Warning) {
 	for _, a := range q {
 		if nodes := having(members, a, func(f Finding) bool { return f.NoForwarding }); nodes != "" {
 			list = append(list, api.Warning{Code: NoForwarding, Message: fmt.Sprintf(
-				"snat needs IP forwarding, which is off on %s; run there: sysctl -w %s=1, and add that to a file in /etc/sysctl.d", nodes, ForwardingSysctl(a))})
+				"snat needs IP forwarding, which is off on %s; run there: sysctl -w %s=1, and add that to a file in /etc/sysctl.d", nodes, forwarding.Sysctl(ipvs.FamilyOf(a)))})
 		}
 		var silent reasons
 		for _, m := range members {
 			silent.add(m.Name, m.Silent)
 		}
 		if len(silent) > 0 {
-			list = append(list, api.Warning{Code: Unchecked, Message: fmt.Sprintf("snat needs the sysctl %s, which was not checked on every director (%s)", ForwardingSysctl(a), silent)})
+			list = append(list, api.Warning{Code: Unchecked, Message: fmt.Sprintf("snat needs the sysctl %s, which was not checked on every director (%s)", forwarding.Sysctl(ipvs.FamilyOf(a)), silent)})
 		}
 	}
 	return list

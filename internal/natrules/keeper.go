@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
@@ -84,7 +86,7 @@ func (k *Keeper) tune() (changed []string) {
 		return nil
 	}
 	for _, f := range []ipvs.Family{ipvs.IPv4, ipvs.IPv6} {
-		if name, on := forwarding(k.notes, f); !on {
+		if name, on := forwards(k.notes, f); !on {
 			k.noForwarding[f] = name
 		}
 	}
@@ -131,19 +133,19 @@ func (k *Keeper) watch() {
 func (k *Keeper) Due() <-chan struct{} { return k.due }
 
 // Check repairs what other programs have changed, and tries again what has failed. It returns the number of repairs, and
-// whether Faults may have another result.
+// whether Faults has another result.
 func (k *Keeper) Check() (repaired int, changed bool) {
 	if !k.used {
 		return 0, false
 	}
-	before := k.causes()
+	before := k.allFaults()
 	k.timer.Reset(quiet.UntilBeat(interval))
 	if !needsRules(k.rules.table) {
 		if k.trimmed { // in vain
 			k.trimmed = false
 			k.Trim()
 		}
-		return 0, k.causes() != before
+		return 0, !slices.Equal(k.allFaults(), before)
 	}
 	drift := k.rules.verify()
 	if k.rulesErr = k.rules.write(k.trimmed); drift != nil && k.rulesErr == nil {
@@ -159,13 +161,10 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 	if k.rules.table.UsesSNAT() && k.rulesErr == nil {
 		k.entriesErr = cmp.Or(k.keepRoom(), k.rules.forgetStale())
 	}
-	return repaired, k.causes() != before
+	return repaired, !slices.Equal(k.allFaults(), before)
 }
 
-// causes describes all that Faults depends on, except for the table.
-func (k *Keeper) causes() string {
-	return fmt.Sprint(k.rulesErr, k.entriesErr, k.restoreErr, k.lacking.cause, k.lacking.assignments, k.noForwarding)
-}
+func (k *Keeper) allFaults() []fault.Fault { return slices.Concat(k.Faults()) }
 
 // keepRoom refuses new connections while the conntrack table is almost full.
 func (k *Keeper) keepRoom() error {

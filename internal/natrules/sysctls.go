@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/sysctlnote"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -89,13 +90,10 @@ func restore(notes sysctlnote.Notes) (changed []string, failed error) {
 }
 
 // Forwarding reports whether this host forwards the packets of a family, and names the sysctl for that.
-func Forwarding(f ipvs.Family) (sysctl string, on bool) { return forwarding(hostSysctls{}, f) }
+func Forwarding(f ipvs.Family) (sysctl string, on bool) { return forwards(hostSysctls{}, f) }
 
-func forwarding(kernel sysctlnote.Sysctls, f ipvs.Family) (sysctl string, on bool) {
-	sysctl = "net.ipv4.ip_forward"
-	if f == ipvs.IPv6 {
-		sysctl = "net.ipv6.conf.all.forwarding"
-	}
+func forwards(kernel sysctlnote.Sysctls, f ipvs.Family) (sysctl string, on bool) {
+	sysctl = forwarding.Sysctl(f)
 	value, err := kernel.Sysctl(sysctl)
 	return sysctl, err == nil && value != "0"
 }

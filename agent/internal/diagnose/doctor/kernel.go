@@ -15,8 +15,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
-	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -165,12 +165,13 @@ func (e *exam) sysctls(context.Context) (l findings) {
 	seen := map[string]bool{}
 	for s := range e.table.Services() {
 		for _, d := range s.Destinations {
-			name := impact.ForwardingSysctl(d.Addr.Addr())
+			family := ipvs.FamilyOf(d.Addr.Addr())
+			name := forwarding.Sysctl(family)
 			if d.Forward != ipvs.Masq || seen[name] || host.IsLocal(d.Addr.Addr()) {
 				continue
 			}
 			seen[name] = true
-			if value, _ := host.Sysctl(strings.ReplaceAll(name, ".", "/")); value != "1" {
+			if value, _ := host.Sysctl(forwarding.Path(family)); value != "1" {
 				l.add(fault.Sysctl, name, "it is off, so this director drops the replies of masq servers such as %s", d.Addr).
 					Remedy = "run sysctl -w " + name + "=1 on each director, and add it to a file in /etc/sysctl.d"
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -265,7 +266,7 @@ func (d diagnosis) judgeDeleted(f *findings, one flow) {
 // wayBack describes how a real server's replies reach the client.
 func (d diagnosis) wayBack(s *ipvs.Service, server ipvs.Destination, health api.ServerHealth) string {
 	if server.Forward == ipvs.Masq && !d.sysctls.forwards {
-		return "run on each director: sysctl -w " + impact.ForwardingSysctl(server.Addr.Addr()) + "=1"
+		return "run on each director: sysctl -w " + forwarding.Sysctl(ipvs.FamilyOf(server.Addr.Addr())) + "=1"
 	}
 	remedy := impact.WayBack(s, server, d.client.String())
 	if health.State != api.ServerUp && d.key.Protocol == ipvs.TCP && !d.key.IsList() {

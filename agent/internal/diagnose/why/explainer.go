@@ -24,6 +24,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -249,11 +250,7 @@ func (e *Explainer) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr
 
 // readSysctls reads the settings of this host that affect a client's connections.
 func readSysctls(client netip.Addr) sysctls {
-	forwarding := "net/ipv4/ip_forward"
-	if client.Is6() {
-		forwarding = "net/ipv6/conf/all/forwarding"
-	}
-	forwards, _ := host.Sysctl(forwarding)
+	forwards, _ := host.Sysctl(forwarding.Path(ipvs.FamilyOf(client)))
 	ends, _ := host.Sysctl("net/ipv4/vs/expire_nodest_conn") // a sysctl that this host lacks is off
 	leaves, _ := host.Sysctl("net/ipv4/vs/expire_quiescent_template")
 	return sysctls{endsDeleted: ends == "1", leavesZero: leaves == "1", forwards: forwards != "0"}
