@@ -205,14 +205,30 @@ func TestUncommittedRemovalIsNoVerdict(t *testing.T) {
 	if _, err := leader.ReadIndex(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	// The disks stall within the removal's task: any other work of the leader loop would wait for them, and keep it out.
+	begun, stalled, removed := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	go func() {
+		_, err := onLeader(t.Context(), leader.base, func(ctx context.Context) (any, error) {
+			close(begun)
+			<-stalled
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			return nil, leader.members.remove(ctx, followers[1].ID())
+		})
+		removed <- err
+	}()
+	select {
+	case <-begun:
+	case err := <-removed:
+		t.Fatal(err)
+	}
 	resume := stall(t, followers[0].Node)
 	defer resume()
 	// Raft sends the removal before it counts by the new voters, so a quick answer of the old ones would commit it.
 	answer := stall(t, followers[1].Node)
 	defer answer()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	if err := leader.RemoveMember(ctx, followers[1].ID()); !errors.Is(err, ErrUnknown) {
+	close(stalled)
+	if err := <-removed; !errors.Is(err, ErrUnknown) {
 		t.Errorf("remove with a hanging disk: %v, want ErrUnknown", err)
 	}
 	eventually(t, "the removal in the leader's log", func() bool { _, ok := leader.raft.server(followers[1].ID()); return !ok }, leader)
