@@ -74,8 +74,8 @@ demo-anycast: build guest ## three active directors behind a router with BIRD; o
 	$(GUEST) --file bin/ipvs-ha $(routing-files) -- e2e/demo-anycast
 
 KERNELS ?= default 6.12
-test: ## everything that CI runs, with a summary; the kernel tests run on each of KERNELS
-	@tools/test $(KERNELS)
+test: ## everything that CI runs, with a summary; the kernel tests run on each of KERNELS; LONG=yes adds the long tests
+	@IPVS_HA_NOT_LONG=$(if $(LONG),,yes) tools/test $(KERNELS)
 
 lint: ## the linters for Go, shell and JavaScript, and whether THIRD_PARTY_LICENSES is current
 	go vet ./...

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
@@ -29,6 +30,7 @@ func largeDocument(destinations int, weight int32) *ipvs.Document {
 // leadership has moved during the write. Every reader must see either the old or the new table as a
 // whole.
 func TestLargeApplyWhileTheLeaderChanges(t *testing.T) {
+	testenv.Need(t, testenv.Long)
 	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New())
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

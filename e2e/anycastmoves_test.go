@@ -16,7 +16,7 @@ const silenceLimit = 400 * time.Millisecond
 
 // TestAnycastMoves tries what the clients notice when the routes change.
 func TestAnycastMoves(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
+	testenv.Need(t, testenv.IPVS, testenv.Long)
 	runAnycastParts(t, []anycastPart{
 		{"rolling restart", (*anycastLab).checkRollingRestart},
 		{"host loss", onlyInAnycastTest((*anycastLab).checkHostLoss)},

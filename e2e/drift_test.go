@@ -13,7 +13,7 @@ import (
 // TestDriftIsRepaired changes the kernel of one director by hand, and checks that the agent repairs
 // and counts each change.
 func TestDriftIsRepaired(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
+	testenv.Need(t, testenv.IPVS, testenv.Long)
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.slow()

@@ -226,7 +226,7 @@ func (c checkedLab) awaitTraffic(through *node, open uint64) {
 // TestCutOffFromServers: a director hands over if only it cannot reach the real servers, and all
 // servers keep their weight when no director reaches them.
 func TestCutOffFromServers(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
+	testenv.Need(t, testenv.IPVS, testenv.Long)
 	c, directors := startChecked(t)
 	owner := c.owner()
 	for _, n := range c.nodes {

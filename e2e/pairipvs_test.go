@@ -14,7 +14,7 @@ import (
 // TestTakeoverByAPair follows "Take over on the same hosts" in docs/migration.md. The connections that were opened
 // through keepalived must survive that, and then the loss of either host.
 func TestTakeoverByAPair(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l := newLab(t, "k1", "k2")
 	k1, k2 := l.nodes[0], l.nodes[1]
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
@@ -67,7 +67,7 @@ func TestTakeoverByAPair(t *testing.T) {
 // TestLoneDirectorChecksAndRunsHooks checks that a director without a majority takes a failed real server out and
 // puts it back, and runs its hooks once for each change of its role.
 func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
+	testenv.Need(t, testenv.IPVS, testenv.Long)
 	l := newLab(t, "d1", "d2")
 	p := l.routed()
 	for _, n := range l.nodes {

@@ -38,7 +38,7 @@ func TestUnnoticedMoves(t *testing.T) {
 // TestUnnoticedMovesOfServices does the same with IPVS and services of each forwarding method.
 // Only a guest with PACE=0 is fast enough for the profile lan and 2,000 connections a second.
 func TestUnnoticedMovesOfServices(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	profile, every := "wan", 50*time.Millisecond
 	if os.Getenv("IPVS_HA_PACE") == "0" {
 		profile, every = "lan", 450*time.Microsecond

@@ -70,7 +70,7 @@ func (l *lab) leaseMessages(nodes []*node) (rate float64) {
 
 // TestSixteenDirectors grows a cluster from 5 to 16 directors, replaces a voter, and makes a non-voter active.
 func TestSixteenDirectors(t *testing.T) {
-	testenv.Need(t, testenv.Netns)
+	testenv.Need(t, testenv.Netns, testenv.Long)
 	var names []string
 	for i := range 16 {
 		names = append(names, fmt.Sprintf("d%d", i+1))

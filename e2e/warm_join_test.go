@@ -34,7 +34,7 @@ func TestWarmJoin(t *testing.T) {
 // TestColdJoin is the control of TestWarmJoin. The active director cannot read its large table, so no idle
 // session survives. The standby reports the reason, and takes over nevertheless.
 func TestColdJoin(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	w := newWarmLab(t, func(n *node) { n.sync = ", reader: proc" })
 	w.openIdle(20)
 	opened := time.Now()

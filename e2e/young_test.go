@@ -38,7 +38,7 @@ func TestSyncWithoutSettings(t *testing.T) {
 
 // TestSyncTransports changes the network and the table under directors that have sync.interface and a secret.
 func TestSyncTransports(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
+	testenv.Need(t, testenv.IPVS, testenv.Long)
 	s := newSyncLab(t, "", false)
 	secret := s.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
 	for _, n := range s.nodes {

@@ -31,6 +31,8 @@ const (
 	Paced Requirement = "paced"
 	// Slow is more than a second or two. go test -short does not offer that.
 	Slow Requirement = "slow"
+	// Long is time that make test offers only with LONG=yes. The target of a single stage always offers it.
+	Long Requirement = "long"
 
 	// EachKernel labels a test of something that depends on the version of Linux.
 	EachKernel Requirement = "each-kernel"
@@ -60,6 +62,8 @@ func Offered(r Requirement) bool {
 		return Offered(Guest) && set("IPVS_HA_PACE")
 	case Slow:
 		return !testing.Short()
+	case Long:
+		return !testing.Short() && !set("IPVS_HA_NOT_LONG")
 	}
 	return true
 }
@@ -78,6 +82,9 @@ func Need(t testing.TB, needs ...Requirement) {
 		}
 		if r == Root {
 			Skip(t, "needs root")
+		}
+		if r == Long {
+			Skip(t, "only in make test LONG=yes")
 		}
 		t.Skipf("needs %s; see CONTRIBUTING.md", r)
 	}

@@ -29,7 +29,7 @@ func try(t *testing.T, name string, test func(testing.TB)) *recorder {
 
 func stage(t *testing.T, variables string) {
 	t.Cleanup(selected.Clear)
-	for name := range strings.FieldsSeq("REAL_KERNEL NATIVE GUEST PACE ONLY PROGRAMS") {
+	for name := range strings.FieldsSeq("REAL_KERNEL NATIVE GUEST PACE ONLY PROGRAMS NOT_LONG") {
 		t.Setenv("IPVS_HA_"+name, "")
 	}
 	for variable := range strings.FieldsSeq(variables) {
@@ -87,6 +87,16 @@ func TestMissingProgram(t *testing.T) {
 		}
 		if path := Program(t, "no-such-program", "sh"); !strings.HasSuffix(path, "/sh") {
 			t.Errorf("the second choice is %q", path)
+		}
+	}
+}
+
+func TestLongIsAnExcuse(t *testing.T) {
+	Need(t, Slow)
+	for variables, want := range map[string]string{"": "pass", "NOT_LONG=y": "skip only in make test LONG=yes"} {
+		stage(t, variables)
+		if r := try(t, "", func(t testing.TB) { Need(t, Long) }); strings.TrimSpace(r.end+" "+r.excuse) != want {
+			t.Errorf("with %q: %+v, want %s", variables, r, want)
 		}
 	}
 }
