@@ -41,7 +41,7 @@ func (f *family) chains(s shape) (all []nft.Chain) {
 		all = append(all, f.untrackChains()...)
 	}
 	if s.has(f.snat) {
-		all = slices.Concat(all, f.natChains(), f.guardChains(), f.checkChains())
+		all = slices.Concat(all, f.natChains(), f.guardChains(), f.checkChains(), f.ownServerChains())
 	}
 	for i, ch := range all {
 		all[i].Rules = slices.DeleteFunc(slices.Clone(ch.Rules), func(r rule) bool { // they could never match
@@ -74,7 +74,7 @@ func (f *family) listChains(snat bool) []nft.Chain {
 	set = append(set, f.marks.rules(nil, f.ends().to, setMark, accept)...)
 	unset := one(
 		mark.and(native(^uint32(ipvs.LastListMark-ipvs.FirstListMark))).is(native(ipvs.FirstListMark)...),
-		rule{&expr.Immediate{Register: nft.Register, Data: native(0)}}, setMark,
+		markWith(0),
 	)
 	return []nft.Chain{
 		f.hook("mark-remote", nftables.ChainHookInput, beforeIPVS, set),
@@ -118,6 +118,18 @@ func (f *family) natChains() []nft.Chain {
 	translate := f.hook("translate", nftables.ChainHookPostrouting, beforeOtherNAT, rules)
 	translate.Type = nftables.ChainTypeNAT
 	return []nft.Chain{translate}
+}
+
+// ownServerChains let a program on a standby reach the server on that host. IPVS changes the destination, but keeps the
+// route to the owner. The kernel looks for a new route if the mark changes, to any value.
+func (f *family) ownServerChains() []nft.Chain {
+	misrouted := join(isRequest, meta(expr.MetaKeyOIFTYPE, 2).isNot(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_LOOPBACK)...))
+	reroute := f.hook("own-server", nftables.ChainHookOutput, afterLocalIPVS+1,
+		one(forwarded, accept),
+		forEachProtocol(f.snat.rules(misrouted, f.ends().service, toThisHost, markWith(ipvs.FirstListMark))),
+	)
+	reroute.Type = nftables.ChainTypeRoute
+	return []nft.Chain{reroute}
 }
 
 // guardChains drop what arrives without a conntrack entry and cannot get one. The host must not reset or reject the

@@ -114,9 +114,9 @@ var (
 	accept  = rule{&expr.Verdict{Kind: expr.VerdictAccept}}
 	setMark = rule{&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: nft.Register}}
 
-	fromThisHost = field{4, func(to uint32) rule {
-		return rule{&expr.Fib{Register: to, FlagSADDR: true, ResultADDRTYPE: true}}
-	}}.is(native(unix.RTN_LOCAL)...)
+	fromThisHost = join(rule{&expr.Fib{Register: nft.Register, FlagSADDR: true, ResultADDRTYPE: true}}, isLocal)
+	toThisHost   = join(rule{&expr.Fib{Register: nft.Register, FlagDADDR: true, ResultADDRTYPE: true}}, isLocal)
+	isLocal      = rule{&expr.Cmp{Register: nft.Register, Data: native(unix.RTN_LOCAL)}}
 
 	hasSocket = field{1, func(to uint32) rule {
 		return rule{&expr.Socket{Key: expr.SocketKeyTransparent, Register: to}}
@@ -128,6 +128,10 @@ var (
 
 func tcpFlags(mask, value byte) rule {
 	return join(transport.is(unix.IPPROTO_TCP), payload(expr.PayloadBaseTransportHeader, 13, 1).and([]byte{mask}).is(value))
+}
+
+func markWith(value uint32) rule {
+	return join(rule{&expr.Immediate{Register: nft.Register, Data: native(value)}}, setMark)
 }
 
 func markBetween(first, last uint32) rule {

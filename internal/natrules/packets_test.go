@@ -212,6 +212,7 @@ func TestKernelPackets(t *testing.T) {
 			l.serve(
 				translated("tcp://@9.100:80", "@9.21:8080"), translated("udp://@9.100:53", "@9.21:5353"), translated("tcp+udp://@9.100:82,7000-7999", "@9.21"),
 				translated("tcp://@9.100:81", "@9.11:8081"), translated("udp://@9.100:54", "@9.22:5353"), translated("udp://@9.100:55", "@2.11:5355"),
+				translated("tcp://@9.103:81", "@9.11:8081"), translated("tcp://@9.103:8081-8082", "@9.11"), // another director has this VIP
 				`{service: "udp://@9.100:20000-20009", destinations: [{address: "@9.22"}]}`,
 			)
 			dns := l.listen("server", "@9.21:5353")
@@ -236,6 +237,9 @@ func (l *lab) testTranslation(dns *net.UDPConn) {
 	near, far := l.connect("client", "@9.100:81", director, "@9.11:8081")
 	l.sees("a server on the director", peer(far), "@1.2")
 	l.download(near, far)
+	for _, ofStandby := range []string{"@9.103:81", "@9.103:8081"} {
+		l.download(l.connect(director, ofStandby, director, "@9.11:8081"))
+	}
 	everywhere := must(net.ListenUDP("udp", &net.UDPAddr{Port: 5355}))
 	defer everywhere.Close()
 	_ = everywhere.SetDeadline(time.Now().Add(patience))
