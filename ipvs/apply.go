@@ -28,7 +28,7 @@ func (t Table) Apply(changes ...Change) (Table, error) {
 		return Table{}, err
 	}
 	if e.movesMarks(t) {
-		next = next.WithListMarks(t.ListMarks())
+		next = next.withListMarks(t.ListMarks(), t)
 	}
 	for _, k := range e.order {
 		if s := e.touched[k]; s.before == nil && s.now != nil {

@@ -1,7 +1,6 @@
 package ipvs
 
 import (
-	"cmp"
 	"iter"
 	"maps"
 	"net/netip"
@@ -92,41 +91,6 @@ func (t Table) WrittenKey(k ServiceKey) ServiceKey {
 	return k
 }
 
-// Successor returns the key in t of the service that had the key k in before. It differs from k only for a port list
-// whose ports have been edited: k is gone, and a new list shares a port with it.
-func (t Table) Successor(before Table, k ServiceKey) ServiceKey {
-	if !k.IsList() || t.ListMark(k) != 0 {
-		return k
-	}
-	return cmp.Or(t.lists.heirs(before.lists.at(k.Addr))[k], k)
-}
-
-// heirs gives each of the former lists that x lacks the first new list that shares a port with it. former is sorted.
-func (x *listIndex) heirs(former []ServiceKey) map[ServiceKey]ServiceKey {
-	heirs, taken := map[ServiceKey]ServiceKey{}, map[ServiceKey]bool{}
-	for _, k := range former {
-		taken[k] = true
-	}
-	for _, k := range former {
-		now := x.at(k.Addr)
-		if slices.Contains(now, k) {
-			continue
-		}
-		if i := slices.IndexFunc(now, func(o ServiceKey) bool { return !taken[o] && o.overlaps(k) }); i >= 0 {
-			heirs[k], taken[now[i]] = now[i], true
-		}
-	}
-	return heirs
-}
-
-// EditedLists returns the Successor of each list of before whose ports differ in t.
-func (t Table) EditedLists(before Table) map[ServiceKey]ServiceKey {
-	if !before.UsesPortLists() || t.lists == before.lists {
-		return nil
-	}
-	return t.lists.heirs(before.lists.keys)
-}
-
 // ForKernel returns t with each port list under its KernelKey. The result still translates keys, but must not be edited.
 // It is t itself if there are no lists, and otherwise takes time proportional to their number.
 func (t Table) ForKernel() Table {
@@ -147,8 +111,11 @@ func (t Table) ForKernel() Table {
 }
 
 // WithListMarks returns t as the successor of a table that had the marks in before. A list keeps its own mark, or
-// inherits that of the list whose Successor it is. It visits all services if t has lists.
-func (t Table) WithListMarks(before ListMarks) Table {
+// inherits that of a former one; see EditedLists. It visits all services if t has lists.
+func (t Table) WithListMarks(before ListMarks) Table { return t.withListMarks(before, Table{}) }
+
+// withListMarks is WithListMarks for a caller that has the former services too.
+func (t Table) withListMarks(before ListMarks, services Table) Table {
 	if t.counts.lists == 0 && t.lists == nil && before.IsZero() {
 		return t
 	}
@@ -159,7 +126,8 @@ func (t Table) WithListMarks(before ListMarks) Table {
 				next.keys, next.byAddress[k.Addr] = append(next.keys, k), append(next.byAddress[k.Addr], k)
 			}
 		}
-		next.assign(before.Marks, t.ownMarks())
+		former := slices.SortedFunc(maps.Keys(before.Marks), ServiceKey.Compare)
+		next.assign(before.Marks, heirs(services, t, former, next.keys), t.ownMarks())
 	}
 	if !next.Equal(t.ListMarks()) {
 		t.lists = next
@@ -168,7 +136,7 @@ func (t Table) WithListMarks(before ListMarks) Table {
 }
 
 // assign gives each list a mark that is not reserved.
-func (x *listIndex) assign(before map[ServiceKey]uint32, reserved map[uint32]bool) {
+func (x *listIndex) assign(before map[ServiceKey]uint32, heirs map[ServiceKey]ServiceKey, reserved map[uint32]bool) {
 	give := func(k ServiceKey, mark uint32) {
 		if _, taken := x.byMark[mark]; !taken && !reserved[mark] && isListMark(mark) && x.Marks[k] == 0 {
 			x.Marks[k], x.byMark[mark] = mark, k
@@ -177,9 +145,7 @@ func (x *listIndex) assign(before map[ServiceKey]uint32, reserved map[uint32]boo
 	for _, k := range x.keys {
 		give(k, before[k])
 	}
-	former := slices.SortedFunc(maps.Keys(before), ServiceKey.Compare)
-	heirs := x.heirs(former)
-	for _, k := range former {
+	for _, k := range slices.SortedFunc(maps.Keys(before), ServiceKey.Compare) {
 		if heir, found := heirs[k]; found {
 			give(heir, before[k])
 		}

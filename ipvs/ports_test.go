@@ -136,7 +136,7 @@ func TestMarksOfLists(t *testing.T) {
 		for _, step := range []struct{ keys, settings, want string }{
 			{first + " tcp://10.9.0.1:80,443 udp://10.9.0.1:5-9", "", "1 2"},
 			{first + " tcp://10.9.0.1:80,443,8443 udp://10.9.0.1:5-9", "", "1 2"},
-			{"tcp://10.9.0.1:21,23 tcp://10.9.0.1:80,82 tcp://10.9.0.1:443,8443", "", "3 1 4"}, // split; 2 is not reused
+			{"tcp://10.9.0.1:21,23 tcp://10.9.0.1:80,82 tcp://10.9.0.1:443,8443", "", "3 4 1"}, // split; 2 is not reused
 			{"tcp+udp://10.9.0.1:23 tcp://10.9.0.2:80,82", "", "3 5"},
 			{"", "", ""},
 			{"tcp://10.9.0.1:80,443", "", "6"},
@@ -171,13 +171,44 @@ func TestMarksOfLists(t *testing.T) {
 	for ports, lost := range map[string]int{"80,443,8443": 0, "8080,8443": 1} { // as a client sees them, without the cluster's marks
 		k := mustKey(t, "tcp://10.9.0.1:"+ports)
 		next := ipvs.TableOf(ipvs.Service{Key: k})
-		if d := have.Difference(next); have.Losses(next).Total() != lost || d != (ipvs.Difference{Added: lost, Changed: 1 - lost, Deleted: lost}) || (next.Successor(have, list) == k) != (lost == 0) {
+		if d := have.Difference(next); have.Losses(next).Total() != lost || d != (ipvs.Difference{Added: lost, Changed: 1 - lost, Deleted: lost}) || (next.EditedLists(have)[list] == k) != (lost == 0) {
 			t.Errorf("%s: %+v, %+v", ports, d, have.Losses(next))
 		}
 	}
 	template := ipvs.Connection{Protocol: "IP", Virtual: netip.MustParseAddrPort("105.113.0.0:0")}
 	if s := template.Service(have); s == nil || s.Key != list {
 		t.Errorf("the template of the list belongs to %v", s)
+	}
+}
+
+func TestPortsPassBetweenLists(t *testing.T) {
+	const a, b = `,"name":"a"`, `,"name":"b"`
+	const x, y = `,"destinations":[{"address":"10.8.0.1:0"}]`, `,"destinations":[{"address":"10.8.0.2:0"}]`
+	for name, tt := range map[string][2]struct{ before, after, keys string }{
+		"a port moves":         {{"443,8443", "80,443,8443", ""}, {"80,8080,9000", "8080,9000", ""}},
+		"half a list moves":    {{"443,8443", "80-81,443,8443", ""}, {"80-81,8080-8081", "8080-8081", ""}},
+		"most of a list moves": {{"80,443", "80,443,7000-7009", a}, {"21,23,7000-7009", "21,23", b}},
+		"a swap":               {{"80,82,84", "82,84,90", ""}, {"90,92,94", "80,92,94", ""}},
+		"a swap, by name":      {{"80,8080", "443,8080", a + x}, {"443,8443", "80,8443", b + x}},
+		"a swap, by servers":   {{"80,8080", "443,8080", x}, {"443,8443", "80,8443", y}},
+	} {
+		const at = "tcp://10.9.0.1:"
+		both := func(first, second string) ipvs.Table {
+			return table(t, fmt.Sprintf(`{"services":[{"service":%q%s},{"service":%q%s}]}`, at+first, tt[0].keys, at+second, tt[1].keys))
+		}
+		have, want := both(tt[0].before, tt[1].before), both(tt[0].after, tt[1].after)
+		applied, err := have.Apply(ipvs.Diff(have, want)...)
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		for _, next := range []ipvs.Table{applied, have.Replace(want)} {
+			for _, list := range tt {
+				from, to := mustKey(t, at+list.before), mustKey(t, at+list.after)
+				if heir := next.EditedLists(have)[from]; heir != to || next.ListMark(to) != have.ListMark(from) {
+					t.Errorf("%s: %s becomes %s, want %s; the marks are %v, then %v", name, from, heir, to, have.ListMarks(), next.ListMarks())
+				}
+			}
+		}
 	}
 }
 

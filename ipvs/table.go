@@ -197,5 +197,5 @@ func (t Table) Replace(o Table) Table {
 	if moved {
 		next.hosts = o.hosts
 	}
-	return next.WithListMarks(t.ListMarks())
+	return next.withListMarks(t.ListMarks(), t)
 }

@@ -43,12 +43,13 @@ func Lines(before, after ipvs.Table, vips *api.VIPChange) *api.ChangeLines {
 	if vips != nil && len(vips.Removed) > 0 { // first, because it stops traffic
 		l.say("%s", Describe(&api.VIPChange{Removed: vips.Removed}))
 	}
-	formers := formerLists(before, after)
+	edited := after.EditedLists(before)
+	formers := formerLists(before, edited)
 	for have, want := range ipvs.Unshared(before, after) {
 		switch {
 		case have == nil && formers[want.Key] != nil:
 			l.service(*formers[want.Key], *want)
-		case want == nil && after.Successor(before, have.Key) != have.Key:
+		case want == nil && edited[have.Key].IsList():
 		case have == nil:
 			l.add(func() string { return wholeService(want, "added") })
 		case want == nil:

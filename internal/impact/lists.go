@@ -7,10 +7,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// formerLists returns the port lists of old whose ports the change edits, by their keys in next.
-func formerLists(old, next ipvs.Table) map[ipvs.ServiceKey]*ipvs.Service {
+// formerLists returns the port lists of old that a change edits, by their new keys. edited is the result of EditedLists.
+func formerLists(old ipvs.Table, edited map[ipvs.ServiceKey]ipvs.ServiceKey) map[ipvs.ServiceKey]*ipvs.Service {
 	formers := map[ipvs.ServiceKey]*ipvs.Service{}
-	for k, heir := range next.EditedLists(old) {
+	for k, heir := range edited {
 		formers[heir] = old.Service(k)
 	}
 	return formers
@@ -18,7 +18,7 @@ func formerLists(old, next ipvs.Table) map[ipvs.ServiceKey]*ipvs.Service {
 
 // warnOfLostConnections warns of the ports that pass between a port list and another service. For the kernel that is a
 // new service, though the operator may take it for an edit.
-func warnOfLostConnections(w *warnings, old, next ipvs.Table) {
+func warnOfLostConnections(w *warnings, old, next ipvs.Table, edited map[ipvs.ServiceKey]ipvs.ServiceKey) {
 	if !old.UsesPortLists() && !next.UsesPortLists() {
 		return
 	}
@@ -26,8 +26,7 @@ func warnOfLostConnections(w *warnings, old, next ipvs.Table) {
 		if want != nil || len(have.Destinations) == 0 {
 			continue
 		}
-		successor := next.Successor(old, have.Key)
-		if heir := heirOf(have.Key, successor, next); heir != nil && (heir.Key.IsList() || have.Key.IsList()) {
+		if heir := heirOf(have.Key, edited[have.Key], next); heir != nil && (heir.Key.IsList() || have.Key.IsList()) {
 			w.add(heir.Key, api.Warning{Code: NewService, Message: "it takes ports from " + have.Key.String() + ", whose connections and persistence on them may be lost"})
 		}
 	}

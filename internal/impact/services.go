@@ -60,7 +60,8 @@ func Of(before, after State) api.Plan {
 			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add, unless another program provides it"})
 		}
 	}
-	formers := formerLists(old, next)
+	edited := next.EditedLists(old)
+	formers := formerLists(old, edited)
 	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 || !old.Checks().Equal(next.Checks()) ||
 		!slices.Equal(before.Effective().Drains().List(), after.Effective().Drains().List()) {
 		for want := range next.Services() { // unchanged services may suffer too
@@ -73,7 +74,7 @@ func Of(before, after State) api.Plan {
 			}
 		}
 	}
-	warnOfLostConnections(&w, old, next)
+	warnOfLostConnections(&w, old, next, edited)
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)
 	plan.Warnings = append(plan.Warnings, addedDrained(old, next, after.Effective().Drains())...)
