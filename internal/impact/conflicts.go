@@ -16,6 +16,11 @@ type Conflict struct {
 
 // Conflicts returns the conflicts of s, which is a service of t, or nil.
 func Conflicts(t ipvs.Table, s *ipvs.Service) []Conflict {
+	return append(heldSources(t, s), ownConflicts(t, s)...)
+}
+
+// ownConflicts returns those that do not need a visit to all services.
+func ownConflicts(t ipvs.Table, s *ipvs.Service) []Conflict {
 	if s == nil || len(s.Destinations) == 0 {
 		return nil
 	}
@@ -34,13 +39,13 @@ func Conflicts(t ipvs.Table, s *ipvs.Service) []Conflict {
 	return c.found
 }
 
-// newConflicts returns the conflicts that want has in next, and have did not have in old.
+// newConflicts returns the ownConflicts that want has in next, and have did not have in old.
 func newConflicts(old, next ipvs.Table, have, want *ipvs.Service) []Conflict {
-	found := Conflicts(next, want)
+	found := ownConflicts(next, want)
 	if len(found) == 0 {
 		return nil
 	}
-	known := Conflicts(old, have)
+	known := ownConflicts(old, have)
 	if have == nil || !slices.ContainsFunc(want.Destinations, func(d ipvs.Destination) bool {
 		before, _ := have.Destination(d.Addr)
 		return d.Weight == 0 && before.Weight > 0

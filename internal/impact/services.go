@@ -74,6 +74,7 @@ func Of(before, after State) api.Plan {
 			}
 		}
 	}
+	warnOfHeldSources(&w, old, next, formers)
 	warnOfLostConnections(&w, old, next, edited)
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)

@@ -1,9 +1,12 @@
 package impact
 
 import (
+	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -33,6 +36,37 @@ func TestWarningsAboutSNATAndLists(t *testing.T) {
 	} {
 		before := table(t, tt.before)
 		expect(t, name, Of(state{before}, state{before.Replace(table(t, tt.after))}).Warnings, tt.want)
+	}
+}
+
+func TestServersThatHaveTheSourceAddress(t *testing.T) {
+	const services = "services:\n- {service: 'tcp://10.9.0.9:25', snat: auto}\n"
+	direct := func(key, server string) string {
+		return "- {service: '" + key + "', destinations: [" + server + "]}\n"
+	}
+	snat, web := natService("tcp://10.9.0.100:25", "snat: auto"), direct("tcp://10.9.0.100:80", "10.1.0.21")
+	const is = "odd-keys service tcp://10.9.0.100:25: 10.1.0.21 has 10.9.0.100 itself for tcp://10.9.0.100:80"
+	for name, tt := range map[string]struct {
+		before, after, want string
+		fails               bool
+	}{
+		"snat comes":       {web, web + snat, is, true},
+		"droute comes":     {snat, web + snat, is, true},
+		"its server comes": {snat + direct("tcp://10.9.0.100:80", "10.1.0.23"), web + snat, is, true},
+		"it is known":      {web + snat, web + snat + direct("tcp://10.9.0.100:81", "10.1.0.21"), "", true},
+		"droute goes":      {web + snat, snat + direct("tcp://10.9.0.100:80", "10.1.0.23"), "", false},
+		"another source":   {web, web + natService("tcp://10.9.0.100:25", "snat: [10.9.0.101]"), "", false},
+		"another server":   {snat, snat + direct("tcp://10.9.0.100:80", "10.1.0.23"), "", false},
+		"it was droute":    {direct("tcp://10.9.0.100:25", "10.1.0.21"), snat, "new-source service tcp://10.9.0.100:25: 10.1.0.21 has needed 10.9.0.100", false},
+	} {
+		before := table(t, services+tt.before)
+		after := before.Replace(table(t, services+tt.after))
+		got := slices.DeleteFunc(Of(TableOnly(before), TableOnly(after)).Warnings, func(w api.Warning) bool { return strings.Contains(w.Message, "will see") })
+		expect(t, name, got, tt.want)
+		found := Conflicts(after, after.Service(ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:25"))))
+		if slices.ContainsFunc(found, func(c Conflict) bool { return c.Fails }) != tt.fails {
+			t.Errorf("%s: %+v", name, found)
+		}
 	}
 }
 

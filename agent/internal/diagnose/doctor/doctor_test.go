@@ -217,6 +217,24 @@ func TestAnswersOfAServer(t *testing.T) {
 	}
 }
 
+func TestDirectorsAreTriedOnlyForSNAT(t *testing.T) {
+	peer, own := netip.MustParseAddrPort("192.0.2.12:80"), netip.MustParseAddrPort("127.0.0.1:80")
+	for name, c := range map[string]struct {
+		server     netip.AddrPort
+		snat       bool
+		want, part string
+	}{
+		"a peer":            {peer, false, "", ""},
+		"a peer, with snat": {peer, true, "unchecked attention", "have used up"},
+		"this host":         {own, true, "", ""},
+	} {
+		e := director()
+		e.status, e.peers = &api.Status{}, []member{{address: peer}}
+		u := use{&ipvs.Service{SNAT: ipvs.SNAT{Auto: c.snat}}, ipvs.Destination{Addr: c.server, Forward: ipvs.Masq}}
+		want(t, name, e.server(t.Context(), c.server.Addr(), []use{u}, time.Time{}), c.want, c.part) // too late to send a packet
+	}
+}
+
 func TestChecksLeftOutForOneReasonAreJoined(t *testing.T) {
 	var l findings
 	for _, server := range []string{"a", "b", "b", "c", "d", "e"} {

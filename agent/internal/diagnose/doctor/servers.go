@@ -122,11 +122,15 @@ func (e *exam) runOnOwner(a netip.Addr) string {
 
 // server checks one host for all its services.
 func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadline time.Time) (l findings) {
-	if host.IsLocal(address) || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == address }) {
-		if e.status == nil { // otherwise status has the fault
+	if local := host.IsLocal(address); local || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == address }) {
+		// Like any server, another director must be able to answer to the source address of snat.
+		tried := slices.DeleteFunc(slices.Clone(uses), func(u use) bool { return local || u.service.SNAT.IsZero() })
+		if e.status == nil && len(tried) < len(uses) { // otherwise status has the fault
 			l.beyond(address.String(), "the agent prepares a director that is a real server", "run doctor again when it runs")
 		}
-		return l
+		if uses = tried; len(uses) == 0 {
+			return l
+		}
 	}
 	var hidden []netip.Addr // the VIPs for which it must not answer
 	for _, u := range uses {

@@ -1,0 +1,102 @@
+package impact
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A holding is a virtual address that a real server has itself, as droute and tunnel require. That server cannot answer
+// to the address, but passes its health checks, which come from another.
+type holding struct{ server, address netip.Addr }
+
+// holdings returns the first service of t that needs each holding.
+func holdings(t ipvs.Table) map[holding]ipvs.ServiceKey {
+	all := map[holding]ipvs.ServiceKey{}
+	for s := range t.Services() {
+		for _, d := range s.Destinations {
+			if masq(d) {
+				continue
+			}
+			if h := (holding{d.Addr.Addr(), s.Key.Addr}); all[h] == (ipvs.ServiceKey{}) {
+				all[h] = s.Key
+			}
+		}
+	}
+	return all
+}
+
+func (h holding) conflict(needs ipvs.ServiceKey) Conflict {
+	return Conflict{
+		OddKeys, fmt.Sprintf("%s has %s itself for %s, so it cannot answer to that source, though its health checks pass", h.server, h.address, needs),
+		"name another VIP in snat, or use snat for both services and remove the address from the server", true,
+	}
+}
+
+// heldSources returns a conflict for each server of s that has the source address of s.
+func heldSources(t ipvs.Table, s *ipvs.Service) (found []Conflict) {
+	source := sourceOf(s)
+	if !source.IsValid() {
+		return nil
+	}
+	all := holdings(t)
+	for _, d := range s.Destinations {
+		h := holding{d.Addr.Addr(), source}
+		if needs, held := all[h]; held {
+			found = append(found, h.conflict(needs))
+		}
+	}
+	return found
+}
+
+// warnOfHeldSources warns of the heldSources that a change brings in, also through another service, and of servers that
+// have needed their new source address until now.
+func warnOfHeldSources(w *warnings, old, next ipvs.Table, formers map[ipvs.ServiceKey]*ipvs.Service) {
+	if !next.UsesSNAT() || !mayHoldSources(old, next) {
+		return
+	}
+	before, after := holdings(old), holdings(next)
+	for want := range next.Services() {
+		source, have := sourceOf(want), old.Service(want.Key)
+		if !source.IsValid() {
+			continue
+		}
+		if have == nil {
+			have = formers[want.Key]
+		}
+		for _, d := range want.Destinations {
+			h := holding{d.Addr.Addr(), source}
+			needed, was := before[h]
+			needs, is := after[h]
+			switch {
+			case was && sourceOf(have) == source && hasServer(have, d): // nothing is worse
+			case is:
+				c := h.conflict(needs)
+				w.add(want.Key, api.Warning{Code: c.Code, Message: c.Effect + "; " + c.Remedy})
+			case was:
+				w.add(want.Key, api.Warning{Code: NewSource, Message: fmt.Sprintf(
+					"%s has needed %s itself for %s, and cannot answer to that source while it has it, though its health checks pass; remove the address there", h.server, source, needed)})
+			}
+		}
+	}
+}
+
+// mayHoldSources reports whether a service gains a source or a server. Other changes are spared a visit to all services.
+func mayHoldSources(old, next ipvs.Table) bool {
+	for have, want := range ipvs.Unshared(old, next) {
+		if want != nil && (have == nil || sourceOf(have) != sourceOf(want) ||
+			slices.ContainsFunc(want.Destinations, func(d ipvs.Destination) bool { return !hasServer(have, d) })) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasServer reports whether s has the address of d with the same forwarding method.
+func hasServer(s *ipvs.Service, d ipvs.Destination) bool {
+	own, found := s.Destination(d.Addr)
+	return found && own.Forward == d.Forward
+}
