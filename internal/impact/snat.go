@@ -72,12 +72,34 @@ func hostWide(old, next ipvs.Table) (list []api.Warning) {
 	if next.UsesSNAT() && !old.UsesSNAT() {
 		list = append(list, api.Warning{Code: HostWide, Message: "with the first snat service, each director turns on connection tracking, which makes all packets cost more, " +
 			"and sets net.ipv4.vs.conntrack and conntrack's sysctls for TCP windows and timeouts; see docs/snat.md"})
+		list = append(list, besideSNAT(next)...)
 	}
 	if next.UsesPortLists() && !old.UsesPortLists() {
 		list = append(list, api.Warning{Code: HostWide, Message: "with the first port list, each director adds nftables rules, which make all packets to it cost more, " +
 			"and replace the firewall marks of the list's packets; see docs/port-lists.md"})
 	}
 	return list
+}
+
+// besideSNAT names what connection tracking does to the services of t that have no snat.
+func besideSNAT(t ipvs.Table) []api.Warning {
+	var w warnings
+	for s := range t.Services() {
+		warn := func(text string) {
+			w.add(s.Key, api.Warning{Code: HostWide, Message: "beside snat, " + text})
+		}
+		switch {
+		case !s.SNAT.IsZero() || len(s.Destinations) == 0:
+			continue
+		case s.Key.FWMark == 0 && !slices.ContainsFunc(s.Destinations, masq): // natrules.Untracked, which needs Linux
+			warn("the packets are untracked, so a firewall that opens the port only for the state new drops them; see docs/other-software.md")
+			continue
+		case slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return !masq(d) }):
+			warn("the packets for droute and tunnel are invalid after the SYN, and ufw and firewalld drop those; see docs/other-software.md")
+		}
+		warn("each connection takes a conntrack entry, even when the table is 90 % full and snat is held back; check net.netfilter.nf_conntrack_max")
+	}
+	return w.list("service")
 }
 
 // otherSource describes what it does to the connections of have if its servers see another address, or returns "".

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -66,6 +67,36 @@ func TestServersThatHaveTheSourceAddress(t *testing.T) {
 		found := Conflicts(after, after.Service(ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:25"))))
 		if slices.ContainsFunc(found, func(c Conflict) bool { return c.Fails }) != tt.fails {
 			t.Errorf("%s: %+v", name, found)
+		}
+	}
+}
+
+func TestTheFirstSNATNamesOtherServices(t *testing.T) {
+	const untracked, invalid, entries = "are untracked", "are invalid", "takes a conntrack entry"
+	const direct, nat = "{address: '10.1.0.31:80', forward: tunnel}", "{address: '10.1.0.32:80', forward: masq}"
+	for _, tt := range []struct {
+		key, servers string
+		want         []string
+	}{
+		{"tcp://10.9.0.100:80", "", nil},
+		{"tcp://10.9.0.100:80", direct, []string{untracked}},
+		{"tcp://10.9.0.100:80", nat, []string{entries}},
+		{"tcp://10.9.0.100:80", direct + "," + nat, []string{invalid, entries}},
+		{"fwmark://7", direct, []string{invalid, entries}},
+		{"fwmark://7", nat, []string{entries}},
+	} {
+		text := "services:\n- {service: '" + tt.key + "', destinations: [" + tt.servers + "]}\n"
+		before := table(t, text)
+		got := Of(TableOnly(before), TableOnly(table(t, text+natService("tcp://10.9.0.101:25", "snat: auto")))).Warnings[1:]
+		if !slices.EqualFunc(got, tt.want, func(w api.Warning, part string) bool {
+			return w.Code == HostWide && strings.Contains(w.Message, tt.key) && strings.Contains(w.Message, part)
+		}) {
+			t.Errorf("%s with %s: %+v, want %q", tt.key, tt.servers, got, tt.want)
+		}
+		for s := range before.Services() {
+			if natrules.Untracked(s) != slices.Contains(tt.want, untracked) {
+				t.Errorf("%s with %s: the rules disagree", tt.key, tt.servers)
+			}
 		}
 	}
 }
