@@ -16,10 +16,14 @@ func (d diagnosis) judgeSource(f *findings, s *ipvs.Service) {
 		return
 	}
 	f.fact("the servers see the client as %s (snat)", source)
+	// A full table keeps a SYN from IPVS. Without a free port, it is dropped after IPVS has made a connection.
+	unseen := !d.partial && !slices.ContainsFunc(d.flows, func(one flow) bool { return !one.Template() })
+	halfOpen := slices.ContainsFunc(d.flows, func(one flow) bool { return one.states["SYN_RECV"] > 0 })
 	for _, one := range d.faults {
 		switch code := fault.Code(one.Code); {
 		case one.Blocks: // see judgeAddress
-		case code == fault.NATRules, code == fault.NoForwarding && !d.sysctls.forwards:
+		case code == fault.NATRules, code == fault.NoForwarding && !d.sysctls.forwards,
+			code == fault.ConntrackFull && unseen, code == fault.SNATPorts && halfOpen:
 			f.cause(api.CauseDirector, "on "+d.node+", "+one.Cause(), cmp.Or(one.Remedy, seeStatus))
 		case code == fault.SNATPorts, code == fault.ConntrackFull:
 			f.unexamined("whether the client gets a translation: on %s, %s", d.node, one.Cause())

@@ -27,11 +27,18 @@ func TestWhyWithSNAT(t *testing.T) {
 		"no forwarding": {"ESTABLISHED", false, fault.NoForwarding, api.CauseDirector, "a fault"},
 		"no rules":      {"ESTABLISHED", true, fault.NATRules, api.CauseDirector, "a fault"},
 		"few ports":     {"ESTABLISHED", true, fault.SNATPorts, "", "whether the client gets a translation"},
+		"no port":       {"SYN_RECV", true, fault.SNATPorts, api.CauseDirector, "a fault"},
+		"few entries":   {"ESTABLISHED", true, fault.ConntrackFull, "", "whether the client gets a translation"},
+		"no entry":      {"", true, fault.ConntrackFull, api.CauseDirector, "a fault"},
+		"no packet":     {"", true, fault.SNATPorts, api.CauseNoPacket, "the client's route"},
 	} {
 		d := diagnosis{
 			key: key, table: table, sysctls: sysctls{forwards: c.forwards}, servers: []ipvs.DestinationEntry{{Destination: server}},
 			flows:  []flow{{Connection: ipvs.Connection{Protocol: "TCP", Client: netip.MustParseAddrPort("192.0.2.7:4000"), Server: server.Addr}, states: map[string]int{c.state: 1}}},
 			faults: []api.Fault{{Code: string(c.fault), Message: "a fault"}},
+		}
+		if c.state == "" {
+			d.flows = nil
 		}
 		got, cause := d.judge(), api.Cause{}
 		if len(got.Causes) > 0 {
