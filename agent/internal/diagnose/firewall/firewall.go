@@ -97,14 +97,37 @@ func (h *filter) judge(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judg
 // examine judges the packets between a client and the service with that key. A client with the zero address stands
 // for all. s is nil if a program on the host has the port.
 //
-// A port list is judged by the first port of each range.
-func (h *filter) examine(key ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
+// A port list is judged by the first and the last port of each range, after the asked one if it has that.
+func (h *filter) examine(key, asked ipvs.ServiceKey, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
 	if !key.IsList() {
 		return h.examinePort(key, key, s, client, links)
 	}
+	var first []Finding
 	for _, protocol := range key.Protocols() {
-		for _, ports := range key.PortRanges() {
-			found = append(found, h.examinePort(key, ipvs.ServiceAt(protocol, netip.AddrPortFrom(key.Addr, ports.First)), s, client, links)...)
+		for _, r := range key.PortRanges() {
+			if asked.Protocol == protocol && r.First <= asked.Port && asked.Port <= r.Last {
+				first = h.examineRange(key, protocol, []uint16{asked.Port, r.First, r.Last}, s, client, links)
+			} else {
+				found = append(found, h.examineRange(key, protocol, []uint16{r.First, r.Last}, s, client, links)...)
+			}
+		}
+	}
+	return append(first, found...)
+}
+
+// examineRange is examine for some ports of one range of a list. They share their remedies, so findings are not repeated.
+func (h *filter) examineRange(list ipvs.ServiceKey, protocol ipvs.Protocol, ports []uint16, s *ipvs.Service, client netip.Addr, links []ruleset.Link) (found []Finding) {
+	type alike struct {
+		Kind
+		Cause
+		server netip.AddrPort
+	}
+	known := map[alike]bool{}
+	for _, port := range slices.Compact(ports) {
+		for _, f := range h.examinePort(list, ipvs.ServiceAt(protocol, netip.AddrPortFrom(list.Addr, port)), s, client, links) {
+			if a := (alike{f.Kind, f.Cause, f.Server}); !known[a] {
+				known[a], found = true, append(found, f)
+			}
 		}
 	}
 	return found
@@ -201,11 +224,15 @@ func (h *filter) examinePort(name, key ipvs.ServiceKey, s *ipvs.Service, client 
 func (h *filter) describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) Finding {
 	owner := ownerOf(j.Place, kind)
 	f := Finding{Kind: kind, Server: server, Remedy: remedy(owner, kind, key, p, j.Place)}
+	name := key.String()
+	if key.IsList() {
+		name += fmt.Sprintf(" on port %d/%s", either(kind == Replies, p.FromPort, p.ToPort), ipvs.Protocol(p.Protocol))
+	}
 	packets := map[Kind]string{
-		Opening: "new connections to " + key.String(),
-		Later:   "the packets to " + key.String() + " that follow the SYN",
-		Closing: "the packets that close connections to " + key.String() + ", which then stay ESTABLISHED",
-		Replies: fmt.Sprintf("the replies of %s for %s", server, key),
+		Opening: "new connections to " + name,
+		Later:   "the packets to " + name + " that follow the SYN",
+		Closing: "the packets that close connections to " + name + ", which then stay ESTABLISHED",
+		Replies: fmt.Sprintf("the replies of %s for %s", server, name),
 	}[kind]
 	switch j.Fate {
 	case ruleset.Dropped:

@@ -80,6 +80,7 @@ func TestKernelRemedies(t *testing.T) {
 		{"forward, mark", chain("forward", "policy drop"), "fwmark://7", ipvs.Masq, []Kind{Replies}, "the replies of"},
 		{"Docker", dockerRules, "tcp://10.9.0.100:80", ipvs.Masq, []Kind{Replies}, "Docker's forward policy drops"},
 		{"a list", chain("input", stateful+"; tcp dport 80 accept"), "tcp://10.9.0.100:80,7000-7009", ipvs.DRoute, []Kind{Opening}, "new connections to tcp://10.9.0.100:80,7000-7009"},
+		{"the end of a range", chain("input", stateful+"; tcp dport 80 accept"), "tcp://10.9.0.100:80,81", ipvs.DRoute, []Kind{Opening}, "tcp://10.9.0.100:80-81 on port 81/tcp"},
 		{"a list, iptables", "iptables-nft -A FORWARD -p tcp --sport 7000:7009 -j DROP", "tcp+udp://10.9.0.100:7000-7009", ipvs.Masq, []Kind{Replies}, "the replies of"},
 		{"snat, stateful", chain("forward", stateful), "tcp://10.9.0.100:80", ipvs.Masq, nil, ""},
 		{"snat, Docker", dockerRules, "tcp://10.9.0.100:80", ipvs.Masq, []Kind{Replies}, "Docker's forward policy drops"},
@@ -139,6 +140,28 @@ func TestKernelRemedies(t *testing.T) {
 				t.Errorf("after %+v: %+v", list, left)
 			}
 		})
+	}
+}
+
+func TestKernelAskedPort(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	testenv.Program(t, "nft")
+	testenv.Isolate(t)
+	const rules = "nft 'table inet filter { chain input { type filter hook input priority 0; tcp dport { 80, 7005 } drop; }; }'"
+	if out, err := exec.Command("sh", "-ec", links+rules).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	list, err := ipvs.ParseServiceKey("tcp://10.9.0.100:80,7000-7009")
+	if err != nil {
+		t.Fatal(err)
+	}
+	table := ipvs.TableOf(ipvs.Service{Key: list})
+	w := New(Config{Table: func() ipvs.Table { return table }, VIPs: func() []vip.Address { return nil }})
+	defer w.Close()
+	found := w.Examine(netip.MustParseAddr("10.9.0.7"), list, ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(list.Addr, 7005)))
+	found = slices.DeleteFunc(found, func(f Finding) bool { return f.Cause != Drops })
+	if len(found) != 2 || !strings.Contains(found[0].Message, "on port 7005/tcp") || !strings.Contains(found[0].Remedy, "dport 7000-7009 ") {
+		t.Errorf("%+v, want the asked port with a remedy for its range, and then port 80", found)
 	}
 }
 

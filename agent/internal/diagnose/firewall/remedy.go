@@ -90,8 +90,8 @@ func remedy(o owner, kind Kind, key ipvs.ServiceKey, p ruleset.Packet, at rulese
 		s.address, s.port, s.reply = p.From.String(), p.FromPort, true
 	}
 	for _, ports := range key.PortRanges() {
-		if key.IsList() && ports.First == s.port {
-			s.last = ports.Last
+		if key.IsList() && ports.First <= s.port && s.port <= ports.Last {
+			s.port, s.last = ports.First, ports.Last
 		}
 	}
 	if p.Protocol == 0 {

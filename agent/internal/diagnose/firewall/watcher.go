@@ -199,7 +199,7 @@ func (w *Watcher) look(last survey) (survey, error) {
 		if link := own(service.Key.Addr); outer != nil && link.Name != "" {
 			links = ahead(link, outer) // the remedy is for the first
 		}
-		for _, f := range h.examine(service.Key, service, netip.Addr{}, links) {
+		for _, f := range h.examine(service.Key, service.Key, service, netip.Addr{}, links) {
 			if f.Cause == Drops && s.faults[f.Kind].Code == "" {
 				s.faults[f.Kind] = fault.Fault{Code: fault.Firewall, Message: f.Message, Remedy: f.Remedy}
 			} else if f.Cause == Drops {
@@ -235,22 +235,22 @@ func (w *Watcher) vipLinks() func(netip.Addr) ruleset.Link {
 }
 
 // Examine says what the firewall does now with the packets between a client and a service, or a port of a VIP. The
-// findings include doubts.
-func (w *Watcher) Examine(client netip.Addr, key ipvs.ServiceKey) []Finding {
+// findings include doubts. asked is key, or one port of that list.
+func (w *Watcher) Examine(client netip.Addr, key, asked ipvs.ServiceKey) []Finding {
 	service, own := w.cfg.Table().Service(key), w.vipLinks()(key.Addr)
 	if service == nil && own.Name == "" || client.Is6() != (key.Family == ipvs.IPv6) {
 		return nil
 	}
-	return w.follow(client, key, service, own)
+	return w.follow(client, key, asked, service, own)
 }
 
 // ExamineProgram is like Examine for the port of a program on this host.
 func (w *Watcher) ExamineProgram(client netip.Addr, port ipvs.ServiceKey) []Finding {
-	return w.follow(client, port, nil, ruleset.Link{})
+	return w.follow(client, port, port, nil, ruleset.Link{})
 }
 
 // follow judges the packets of a client. own is the interface of the VIP, or the zero Link.
-func (w *Watcher) follow(client netip.Addr, key ipvs.ServiceKey, service *ipvs.Service, own ruleset.Link) []Finding {
+func (w *Watcher) follow(client netip.Addr, key, asked ipvs.ServiceKey, service *ipvs.Service, own ruleset.Link) []Finding {
 	h, err := w.read()
 	if err != nil {
 		return w.cannot(Unreadable, err.Error())
@@ -263,7 +263,7 @@ func (w *Watcher) follow(client netip.Addr, key ipvs.ServiceKey, service *ipvs.S
 	if own.Name != "" {
 		links = ahead(own, links)
 	}
-	found := h.examine(key, service, client, links)
+	found := h.examine(key, asked, service, client, links)
 	if len(h.legacyOf(client.Is6())) > 0 {
 		found = append(found, w.cannot(Legacy, fmt.Sprintf("read the rules of %s-legacy, which this host may have", either(client.Is6(), "ip6tables", "iptables")))...)
 	}

@@ -28,7 +28,8 @@ type diagnosis struct {
 	node    string // that director
 	client  netip.Addr
 	key     ipvs.ServiceKey
-	table   ipvs.Table // the operator's
+	asked   ipvs.ServiceKey // key, or one port of that list
+	table   ipvs.Table      // the operator's
 	drains  ipvs.Drains
 	history []*fsm.Revision
 

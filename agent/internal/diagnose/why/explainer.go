@@ -3,6 +3,7 @@
 package why
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,11 +62,6 @@ func New(c Config) *Explainer { return &Explainer{cfg: c, listing: make(chan str
 // Ask asks the owner of the service's address. It asks all directors if the client may use several, or if this node knows
 // no owner of a group.
 func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.WhyQuery) (why api.Why, err error) {
-	if k := query.Service; k != nil && t.Service(*k) == nil { // one port of a list
-		if s := t.ServiceFor(k.Protocol, netip.AddrPortFrom(k.Addr, k.Port)); s != nil && s.Key.IsList() {
-			query.Service = new(s.Key)
-		}
-	}
 	if len(t.Groups()) > 0 && (query.Service == nil || t.Spread(*query.Service)) {
 		ctx, cancel := context.WithTimeout(ctx, opinionTime)
 		defer cancel()
@@ -124,13 +120,13 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 	keys := slices.SortedFunc(maps.Keys(known), ipvs.ServiceKey.Compare)
 	others := keys
 	if query.Service != nil {
-		keys = []ipvs.ServiceKey{*query.Service}
+		keys = []ipvs.ServiceKey{serviceOf(state.Table(), *query.Service)}
 	}
 	why.Services = make([]api.WhyService, min(len(keys), api.MaxWhyServices))
 	group, ctx := errgroup.WithContext(ctx)
 	for n := range why.Services {
 		d := diagnosis{
-			now: time.Now(), node: e.cfg.Name, client: query.Client, key: keys[n],
+			now: time.Now(), node: e.cfg.Name, client: query.Client, key: keys[n], asked: *cmp.Or(query.Service, &keys[n]),
 			table: state.Table(), drains: state.Effective().Drains(), history: state.History(),
 			flows: known[keys[n]], partial: err != nil, others: others, sysctls: readSysctls(query.Client),
 		}
@@ -145,10 +141,18 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 	return o, err
 }
 
+// serviceOf returns the list of t that has the port k, or else k.
+func serviceOf(t ipvs.Table, k ipvs.ServiceKey) ipvs.ServiceKey {
+	if s := t.ServiceFor(k.Protocol, netip.AddrPortFrom(k.Addr, k.Port)); s != nil && s.Key.IsList() {
+		return s.Key
+	}
+	return k
+}
+
 // examine adds to d the state of a service on this host. owner means that the host has the group of its address.
 func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) error {
 	if e.cfg.OnHost {
-		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key), e.cfg.Others.KubeProxy()
+		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key, to.asked), e.cfg.Others.KubeProxy()
 	}
 	balanced := to.table.Service(to.key) != nil
 	if !balanced && to.key.IsList() { // no program has a list

@@ -1,11 +1,16 @@
 package why
 
 import (
+	"context"
+	"encoding/json"
 	"net/netip"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -45,5 +50,32 @@ func TestFaultOfAnAddressIsFoundByItsSubject(t *testing.T) {
 				t.Errorf("%s, worded %q: %+v, want the fault %q", name, object, d.address, c.want)
 			}
 		}
+	}
+}
+
+// askedNode knows an active director, and keeps the query for it.
+type askedNode struct {
+	peers.Node
+	query api.WhyQuery
+}
+
+func (*askedNode) State() cluster.State { return cluster.State{Active: "d1"} }
+
+func (n *askedNode) Call(_ context.Context, _, _ string, body []byte) ([]byte, error) {
+	return []byte("{}"), json.Unmarshal(body, &n.query)
+}
+
+func TestTheOwnerLearnsTheAskedPort(t *testing.T) {
+	list, err := ipvs.ParseServiceKey("tcp://10.9.0.100:7000-7009")
+	if err != nil {
+		t.Fatal(err)
+	}
+	table, port := ipvs.TableOf(ipvs.Service{Key: list}), ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(list.Addr, 7005))
+	var node askedNode
+	if _, err := Ask(t.Context(), &node, table, api.WhyQuery{Service: &port}); err != nil || *node.query.Service != port {
+		t.Errorf("the owner is asked for %v: %v", node.query.Service, err)
+	}
+	if got := serviceOf(table, port); got != list {
+		t.Errorf("the port belongs to %s", got)
 	}
 }
