@@ -64,7 +64,7 @@ status is 1 if a service or a real server is left out, or if FILE sets up nothin
 			if left := before - len(doc.Services); left > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s: left out: services that ipvs-ha directors add themselves (%d)\n", name, left)
 			}
-			if slices.ContainsFunc(doc.Services, func(s ipvs.Service) bool { return addedByDirectors(s.Key) }) {
+			if slices.ContainsFunc(doc.Services, func(s ipvs.Service) bool { return hasListMark(s.Key) }) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s: the marks from %d to %d stand for port lists, whose ports only ipvs-ha get shows\n", name, ipvs.FirstListMark, ipvs.LastListMark)
 			}
 			text, err := configs.FormatTable(doc, format)

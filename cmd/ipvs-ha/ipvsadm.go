@@ -84,25 +84,27 @@ func (o *options) ipvsadm(cmd *cobra.Command, c *ipvsadm.Command) error {
 	case ipvsadm.SetTimeouts:
 		return o.ipvsadmTimeouts(cmd, c)
 	}
-	if skipsInternal(cmd, c) {
+	if skipsInternal(cmd, c, ipvs.Table{}) {
 		return nil
 	}
 	return o.ipvsadmChange(cmd, c)
 }
 
-// skipsInternal reports whether c would add a service that directors add themselves, or one of its servers, and
-// says so. The rules that ipvsadm saves on a director have such lines.
-func skipsInternal(cmd *cobra.Command, c *ipvsadm.Command) bool {
-	skip := addedByDirectors(c.Service.Key) && (c.Verb == ipvsadm.AddService || c.Verb == ipvsadm.AddServer)
+// skipsInternal reports whether c would add a service that directors with the table t add themselves, or one of its
+// servers, and says so. The rules that ipvsadm saves on a director have such lines. The API does not tell the marks of
+// port lists, so any mark of their block stands for one if t has lists, but no service for that mark.
+func skipsInternal(cmd *cobra.Command, c *ipvsadm.Command, t ipvs.Table) bool {
+	k := c.Service.Key
+	skip := (k.IsInternal() || hasListMark(k) && t.UsesPortLists() && t.Service(k) == nil) && (c.Verb == ipvsadm.AddService || c.Verb == ipvsadm.AddServer)
 	if skip {
-		fmt.Fprintf(cmd.ErrOrStderr(), "ipvsadm: left out: the directors add %s and its servers themselves\n", c.Service.Key)
+		fmt.Fprintf(cmd.ErrOrStderr(), "ipvsadm: left out: the directors add %s and its servers themselves\n", k)
 	}
 	return skip
 }
 
-// addedByDirectors reports whether k is the key of an internal service, or stands for a port list in a kernel.
-func addedByDirectors(k ipvs.ServiceKey) bool {
-	return k.IsInternal() || k.FWMark >= ipvs.FirstListMark && k.FWMark <= ipvs.LastListMark
+// hasListMark reports whether k may stand for a port list in a kernel.
+func hasListMark(k ipvs.ServiceKey) bool {
+	return k.FWMark >= ipvs.FirstListMark && k.FWMark <= ipvs.LastListMark
 }
 
 // explainDaemons prints that the agents run the sync daemons. The exit status stays 0, because scripts
@@ -139,6 +141,11 @@ func kernelCommand(cmd *cobra.Command, c *ipvsadm.Command) error {
 // ipvsadmChange changes one service or one of its destinations.
 func (o *options) ipvsadmChange(cmd *cobra.Command, c *ipvsadm.Command) error {
 	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		if hasListMark(c.Service.Key) {
+			if view, err := client.Table(ctx, false); err != nil || skipsInternal(cmd, c, view.Table) {
+				return err
+			}
+		}
 		for try := 1; ; try++ {
 			var have *ipvs.Service
 			service, revision, err := client.Service(ctx, c.Service.Key)

@@ -198,3 +198,23 @@ func TestSavedRulesOfADirector(t *testing.T) {
 		}
 	}
 }
+
+func TestIpvsadmWithMarksOfLists(t *testing.T) {
+	c := newCLI(t)
+	add := func(mark string, added bool) {
+		t.Helper()
+		_, single, _ := c.run("", "ipvsadm", "-A", "-f", mark+"0")
+		_, restored, _ := c.run("-A -f "+mark+"1\n", "ipvsadm", "-R")
+		if table := c.must("", "get"); strings.Count(table, mark) != map[bool]int{true: 2}[added] || strings.Count(single+restored, "left out") != map[bool]int{false: 2}[added] {
+			t.Errorf("%s: want added: %t\n%s%s%s", mark, added, single, restored, table)
+		}
+	}
+	add("176901330", true)
+	c.must("", "service", "add", "tcp://10.9.0.100:80,443")
+	add("176901325", false)
+	c.must("", "ipvsadm", "-a", "-f", "1769013300", "-r", "10.9.0.21")
+	c.must("-a -f 1769013301 -r 10.9.0.21\n", "ipvsadm", "-R")
+	if table := c.must("", "get"); strings.Count(table, "10.9.0.21") != 2 {
+		t.Errorf("the operator's marks lack their servers:\n%s", table)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -63,9 +64,7 @@ func (o *options) ipvsadmRestore(cmd *cobra.Command) error {
 			explainDaemons(cmd)
 			continue
 		}
-		if !skipsInternal(cmd, line.Command) {
-			lines = append(lines, line)
-		}
+		lines = append(lines, line)
 	}
 	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 		for try := 1; ; try++ {
@@ -73,6 +72,7 @@ func (o *options) ipvsadmRestore(cmd *cobra.Command) error {
 			if err != nil {
 				return err
 			}
+			lines = slices.DeleteFunc(lines, func(l ipvsadm.Line) bool { return skipsInternal(cmd, l.Command, view.Table) })
 			r := restoration{table: view.Table}
 			for _, line := range lines {
 				r.run(line, name)
