@@ -44,6 +44,16 @@ func exampleCommands(text string) (commands [][]string) {
 	return commands
 }
 
+func TestTheFirstServiceInTheHelpUsesSNAT(t *testing.T) {
+	first := regexp.MustCompile(`ipvs-ha service add tcp.*`)
+	for _, args := range []string{"--help", "service add --help"} {
+		help := newCLI(t).must("", strings.Fields(args)...)
+		if !strings.Contains(first.FindString(help), "--snat") || !strings.Contains(help, "net.ipv4.ip_forward=1") {
+			t.Errorf("%s: want --snat in the first service, and its sysctl:\n%s", args, help)
+		}
+	}
+}
+
 func TestExamplesParse(t *testing.T) {
 	var check func(c *cobra.Command)
 	check = func(c *cobra.Command) {

@@ -128,7 +128,8 @@ func newRoot() *cobra.Command {
 		Short: "Run and manage highly available IPVS load balancers",
 		Example: `  ipvs-ha setup
   ipvs-ha vip add 10.9.0.100
-  ipvs-ha service add tcp://10.9.0.100:80 --server 10.9.0.21,10.9.0.22 --checks tcp
+  sysctl -w net.ipv4.ip_forward=1   # on each director, for --snat
+  ipvs-ha service add tcp://10.9.0.100:80 --server 10.9.0.21,10.9.0.22 --checks tcp --snat
   ipvs-ha status`,
 		SilenceErrors: true,
 		SilenceUsage:  true,

@@ -32,7 +32,8 @@ A server is [NAME=]ADDRESS[:PORT]; without a port it gets the service's. With th
 method, droute, each server needs the VIP on lo, and must not answer ARP for it. With
 --snat, a server needs nothing, but the directors need IP forwarding. The servers of a port
 list have no port, so its checks must name one, as with --check-port.`,
-		Example: `  ipvs-ha service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --checks tcp
+		Example: `  sysctl -w net.ipv4.ip_forward=1   # on each director, for --snat
+  ipvs-ha service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --checks tcp --snat
   ipvs-ha service add tcp://10.9.0.100:80 --server web1=10.1.0.21:8080 --forward masq --check-http /healthz
   ipvs-ha service add tcp://10.9.0.100:80,443 --server 10.9.0.21,10.9.0.22 --snat --check-port 80
   ipvs-ha service add udp://[2001:db8::100]:53 --flags one-packet
