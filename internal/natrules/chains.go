@@ -91,7 +91,7 @@ func (f *family) untrackChains() []nft.Chain {
 	e := f.ends()
 	untrack := f.chain("untrack",
 		f.answers.rules(in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}, accept), // to a source port
-		one(rule{&expr.Notrack{}}),
+		one(toThisHost, rule{&expr.Notrack{}}), // a standby may masquerade the packets that it routes to the owner
 	)
 	// A service for every port, which has only blocks, shares its address with others.
 	inBlock := f.chain("untrack-block", f.tracked.rules(nil, e.to, accept), one(nft.GoTo(untrack.Chain)))

@@ -213,11 +213,13 @@ func TestKernelPackets(t *testing.T) {
 				translated("tcp://@9.100:80", "@9.21:8080"), translated("udp://@9.100:53", "@9.21:5353"), translated("tcp+udp://@9.100:82,7000-7999", "@9.21"),
 				translated("tcp://@9.100:81", "@9.11:8081"), translated("udp://@9.100:54", "@9.22:5353"), translated("udp://@9.100:55", "@2.11:5355"),
 				translated("tcp://@9.103:81", "@9.11:8081"), translated("tcp://@9.103:8081-8082", "@9.11"), // another director has this VIP
+				`{service: "udp://@9.22:54", destinations: [{address: "@9.21"}]}`,
 				`{service: "udp://@9.100:20000-20009", destinations: [{address: "@9.22"}]}`,
 			)
 			dns := l.listen("server", "@9.21:5353")
 			l.testTranslation(dns)
 			l.testLists()
+			l.testRouted()
 			l.testWrongEntries(older, dns)
 			l.testStrays(dns)
 			l.testLostEntry()
@@ -267,6 +269,13 @@ func (l *lab) testLists() {
 	if leaked() != "0" || untracked() != "1" {
 		l.Errorf("%s packets leave with a list's mark; %s of droute are untracked", leaked(), untracked())
 	}
+}
+
+// A container on a standby reaches a service with droute on the owner, for which a server stands.
+func (l *lab) testRouted() {
+	l.sh("nft 'table IP host { chain containers { type nat hook postrouting priority 100; udp dport 54 snat to @9.11; }; }'")
+	l.sees("a masqueraded client", l.exchange(must(l.dial("client", "udp", "", "@9.22:54")), l.listen("server", "@9.22:54")), "@9.11")
+	l.sh("nft flush chain IP host containers")
 }
 
 // An entry without a translation, or for another server, is deleted.
