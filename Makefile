@@ -179,7 +179,7 @@ anycast-test: build guest ## all tests of anycast in the guest, also those that 
 
 nat-test: build guest ## all tests of source NAT and port lists in the guest, also those that make test leaves out
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_NAT=all $(call report,testname) \
-		e2e/guest/test --guest --timeout 1500 $(lab-files) -- ./e2e '-test.run=$(or $(RUN),^TestNAT)'
+		e2e/guest/test --guest --timeout 1500 $(lab-files) --file $(CURDIR)/agent/internal/diagnose/firewall/testdata -- ./e2e '-test.run=$(or $(RUN),^TestNAT)'
 
 doctor-test: build guest ## doctor with IPVS and tunnels, in the guest; make test runs its other cases
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_DOCTOR=all $(call report,testname) \

@@ -182,13 +182,17 @@ func TestNATLeavesNothing(t *testing.T) {
 
 	use()
 	for _, n := range s.nodes {
+		used := n.natState()
 		n.kill(syscall.SIGTERM)
 		s.runIn(n.ns, n.binary(), "release", "--config", n.dir+".yaml")
-		if n.natState() == untouched[n] || n.tracked() < 48 {
-			t.Errorf("a stop of %s has left %d conntrack entries, and\n%s", n.name, n.tracked(), n.natState())
+		if n.natState() != used || n.translated() < 48 {
+			t.Errorf("a stop of %s has left %d translations, and\n%s", n.name, n.translated(), n.natState())
 		}
 		t.Log(s.runIn(n.ns, n.binary(), "release", "--all", "--config", n.dir+".yaml"))
 		n.awaitNATState("after release --all", untouched[n])
+		if left := n.translated(); left > 0 {
+			t.Errorf("release --all has left %d translations on %s", left, n.name)
+		}
 	}
 }
 

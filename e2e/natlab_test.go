@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -331,6 +332,23 @@ func (n *node) setting(path string) string {
 func (n *node) tracked() int {
 	n.lab.t.Helper()
 	count, err := strconv.Atoi(n.setting("net/netfilter/nf_conntrack_count"))
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return count
+}
+
+// translated returns the number of those that have a translated source.
+func (n *node) translated() (count int) {
+	n.lab.t.Helper()
+	err := inNamespace(n.ns, func() error {
+		table, err := conntrack.Open(0)
+		if err != nil {
+			return err
+		}
+		defer table.Close()
+		return table.Each(func(conntrack.Translation) error { count++; return nil })
+	})
 	if err != nil {
 		n.lab.t.Fatal(err)
 	}

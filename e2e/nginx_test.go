@@ -43,16 +43,17 @@ func TestNginx(t *testing.T) {
 	t.Log(first.mustHA(strings.Fields("service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --snat --check-http /")...))
 	active := l.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
 	active.awaitCheck()
-	for _, command := range []string{"status", "service show web", "doctor --config " + active.dir + ".yaml"} {
-		var out string
-		_ = inNamespace(active.ns, func() error { out, _ = active.ha(strings.Fields(command)...); return nil })
-		t.Logf("ipvs-ha %s\n%s", command, out)
-	}
+	t.Log(active.mustHA("status"), active.mustHA("service", "show", "web"))
+	active.consult(0).finds(0, "!server-")
+	// A mistake that the health checks do not notice: a server is still prepared for droute.
+	l.runIn(l.prefix+"r22", "sh", "-c", "sysctl -qw net.ipv4.conf.all.arp_ignore=1 && ip address add 10.9.0.100/32 dev lo")
+	active.consult(0).finds(1, "server-setup*10.9.0.22*10.9.0.100", "!server-setup*10.9.0.21")
+	l.runIn(l.prefix+"r22", "ip", "address", "del", "10.9.0.100/32", "dev", "lo")
 
 	downloads := map[string]*exec.Cmd{}
 	for i := range 4 {
 		file := filepath.Join(l.dir, fmt.Sprint("download", i))
-		downloads[file] = exec.CommandContext(t.Context(), "busybox", "wget", "-q", "-T", "30", "-O", file, "http://10.9.0.100/file")
+		downloads[file] = exec.CommandContext(t.Context(), "busybox", "timeout", "90", "busybox", "wget", "-q", "-O", file, "http://10.9.0.100/file")
 		if err := inNamespace(p.far, downloads[file].Start); err != nil {
 			t.Fatal(err)
 		}
