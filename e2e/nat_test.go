@@ -348,6 +348,7 @@ func TestNATOnDirectors(t *testing.T) {
 			t.Logf("%d of %d flows to the former and the present owner are lost", len(s.programs.lost(moved)), len(moved))
 			closeFlows(moved)
 			open("after the transfer")
+			heir.consult(0).finds(0, "!server-")
 
 			s.servers = nil // a director's own connections are not translated
 			for _, n := range s.nodes {
