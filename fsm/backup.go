@@ -57,7 +57,7 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	if s.Unconfirmed() != nil {
 		saved.history = s.history[:len(s.history)-1]
 		last := saved.history[len(saved.history)-1]
-		origin.Unconfirmed, saved.table, saved.revision = s.revision, last.Table.WithListMarks(s.table.ListMarks()), last.Number
+		origin.Unconfirmed, saved.table, saved.revision = s.revision, s.table.Replace(last.Table), last.Number
 		saved.effective = saved.effective.WithDrains(s.effective.WithTable(saved.table).Drains()) // a list may have had other ports
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.

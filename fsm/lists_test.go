@@ -121,6 +121,21 @@ func TestMarksAreReplicated(t *testing.T) {
 	}
 }
 
+func TestABackupPairsListsAsAnUndoDoes(t *testing.T) {
+	named := func(web, app string) Replace {
+		r := lists(web, app)
+		r.Services[0].Name, r.Services[1].Name = "web", "app"
+		return r
+	}
+	m := machineWith(t, 1, Raise(levelNAT), named("80,443", "1000-1100,2000"))
+	before := m.State().Table().ListMarks()
+	submit(t, m, Command{Request: named("80,443,1000-1100", "2000,2002"), Confirm: 60})
+	if saved := backupOf(t, m.State(), "id").State.Table(); saved.ListMark(listKey("80,443")) != m.State().Table().ListMark(listKey("80,443,1000-1100")) ||
+		saved.ListMark(listKey("1000-1100,2000")) != m.State().Table().ListMark(listKey("2000,2002")) {
+		t.Errorf("the backup has the marks %v, and the table had %v", saved.ListMarks(), before)
+	}
+}
+
 func TestABackupWithoutListsNeedsNoNewRelease(t *testing.T) {
 	s := machineWith(t, 1, Raise(levelNAT), lists("80,443"), Replace{}).State()
 	s.history = nil // as after many changes
