@@ -163,8 +163,15 @@ func (w *networkWatch) verdicts() []isolation.Verdict {
 	return nil
 }
 
-// addTo adds the verdicts to a State that has its Pair.
+// addTo adds the gateways and the verdicts to a State that has its Pair.
 func (w *networkWatch) addTo(state *State) {
+	if report := w.report.Load(); report != nil {
+		for _, l := range report.Links {
+			if l.Answers {
+				state.Routed = append(state.Routed, l.Name)
+			}
+		}
+	}
 	for _, v := range w.verdicts() {
 		state.Isolated = append(state.Isolated, describeIsolation(v, cmp.Or(w.book.get(v.Other).Name, v.Other), state.Pair))
 		if state.Pair.Peer != "" {

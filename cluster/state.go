@@ -58,6 +58,8 @@ type State struct {
 	DiskStalled time.Time
 	// Isolated lists the VIP interfaces that have lost their network. See Config.WatchNetworks.
 	Isolated []Isolation
+	// Routed lists the VIP interfaces whose gateway answers.
+	Routed []string
 	// Groups has an entry for each result of Config.Groups.
 	Groups []GroupState
 }

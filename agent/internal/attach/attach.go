@@ -158,14 +158,14 @@ func (a *Attacher) Run(ctx context.Context) error {
 }
 
 // cutOff returns the VIPs that clients cannot reach on this half of a pair, which has lost both its peer and a gateway:
-// those on an interface that hears nothing. One that has never had a gateway counts too, since the whole host may be cut off.
+// those on an interface without a gateway that answers. One that has never had any counts too: the whole host may be cut off.
 func cutOff(s cluster.State, vips []vip.Address) map[netip.Addr]bool {
 	if s.Pair.Peer == "" || s.Pair.HearsPeer || !slices.ContainsFunc(s.Isolated, func(i cluster.Isolation) bool { return i.NoGateway }) {
 		return nil
 	}
 	lost := map[netip.Addr]bool{}
 	for _, v := range vips {
-		lost[v.Addr()] = slices.ContainsFunc(s.Isolated, func(i cluster.Isolation) bool { return i.Interface == v.Interface })
+		lost[v.Addr()] = !slices.Contains(s.Routed, v.Interface)
 	}
 	return lost
 }

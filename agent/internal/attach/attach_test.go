@@ -89,12 +89,14 @@ func TestOnlyAddressesOfALostNetworkStayAway(t *testing.T) {
 	half := func(hears bool, isolated ...cluster.Isolation) cluster.State {
 		return cluster.State{Pair: cluster.PairState{Peer: "d2", HearsPeer: hears}, Isolated: isolated}
 	}
+	routed := half(false, lost)
+	routed.Routed = []string{"eth1"}
 	for name, tt := range map[string]struct {
 		state      cluster.State
 		eth0, eth1 bool // their addresses are taken back
 	}{
-		"one network is lost":              {half(false, lost), false, true},
-		"the other has no gateway to tell": {half(false, lost, silent), false, false},
+		"one network is lost":              {routed, false, true},
+		"the other has no gateway to tell": {half(false, lost), false, false},
 		"only the peer is lost":            {half(false, silent), true, true},
 		"the peer is heard":                {half(true, lost), true, true},
 		"no pair":                          {cluster.State{Isolated: []cluster.Isolation{lost}}, true, true},
