@@ -20,6 +20,13 @@ const (
 	full    = 90
 )
 
+func reaches(entries, limit, percent int) bool {
+	return limit > 0 && int64(entries)*100 >= int64(limit)*int64(percent)
+}
+
+// Refuses reports whether services with SNAT refuse new connections when conntrack has so many entries, and that limit.
+func Refuses(entries, limit int) bool { return reaches(entries, limit, full) }
+
 // fullFor is how long the kernel refuses new connections without hearing from the agent again.
 const fullFor = 2 * time.Second
 

@@ -172,15 +172,14 @@ func (k *Keeper) keepRoom() error {
 	if err != nil || limit == 0 { // 0 means no limit
 		return err
 	}
-	share := int64(entries) * 100 / int64(limit)
-	if share >= crowded {
+	if reaches(entries, limit, crowded) {
 		k.timer.Reset(interval / 10)
 	}
 	switch refused := !k.refusing.IsZero(); {
-	case share >= full && time.Since(k.refusing) > fullFor/4:
+	case Refuses(entries, limit) && time.Since(k.refusing) > fullFor/4:
 		k.refusing = time.Now()
 		return k.rules.refuseNew(true)
-	case share < full && refused:
+	case !Refuses(entries, limit) && refused:
 		k.refusing = time.Time{}
 		return k.rules.refuseNew(false)
 	}

@@ -69,6 +69,7 @@ type sysctls struct {
 	endsDeleted bool // net.ipv4.vs.expire_nodest_conn: connections to deleted destinations end
 	leavesZero  bool // net.ipv4.vs.expire_quiescent_template: persistence ignores destinations of weight 0
 	forwards    bool // the director routes packets of the client's address family
+	refuses     bool // conntrack is so near nf_conntrack_max that services with SNAT get no new connections
 }
 
 // findings collects the result of a diagnosis.

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -27,6 +28,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -257,5 +259,12 @@ func readSysctls(client netip.Addr) sysctls {
 	forwards, _ := host.Sysctl(forwarding.Path(ipvs.FamilyOf(client)))
 	ends, _ := host.Sysctl("net/ipv4/vs/expire_nodest_conn") // a sysctl that this host lacks is off
 	leaves, _ := host.Sysctl("net/ipv4/vs/expire_quiescent_template")
-	return sysctls{endsDeleted: ends == "1", leavesZero: leaves == "1", forwards: forwards != "0"}
+	number := func(name string) int {
+		text, _ := host.Sysctl("net/netfilter/nf_conntrack_" + name)
+		n, _ := strconv.Atoi(text)
+		return n
+	}
+	return sysctls{
+		endsDeleted: ends == "1", leavesZero: leaves == "1", forwards: forwards != "0", refuses: natrules.Refuses(number("count"), number("max")),
+	}
 }

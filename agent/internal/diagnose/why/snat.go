@@ -23,7 +23,7 @@ func (d diagnosis) judgeSource(f *findings, s *ipvs.Service) {
 		switch code := fault.Code(one.Code); {
 		case one.Blocks: // see judgeAddress
 		case code == fault.NATRules, code == fault.NoForwarding && !d.sysctls.forwards,
-			code == fault.ConntrackFull && unseen, code == fault.SNATPorts && halfOpen:
+			code == fault.ConntrackFull && d.sysctls.refuses && unseen, code == fault.SNATPorts && halfOpen:
 			f.cause(api.CauseDirector, "on "+d.node+", "+one.Cause(), cmp.Or(one.Remedy, seeStatus))
 		case code == fault.SNATPorts, code == fault.ConntrackFull:
 			f.unexamined("whether the client gets a translation: on %s, %s", d.node, one.Cause())

@@ -30,10 +30,11 @@ func TestWhyWithSNAT(t *testing.T) {
 		"no port":       {"SYN_RECV", true, fault.SNATPorts, api.CauseDirector, "a fault"},
 		"few entries":   {"ESTABLISHED", true, fault.ConntrackFull, "", "whether the client gets a translation"},
 		"no entry":      {"", true, fault.ConntrackFull, api.CauseDirector, "a fault"},
+		"room left":     {"", true, fault.ConntrackFull, api.CauseNoPacket, "the client's route"},
 		"no packet":     {"", true, fault.SNATPorts, api.CauseNoPacket, "the client's route"},
 	} {
 		d := diagnosis{
-			key: key, table: table, sysctls: sysctls{forwards: c.forwards}, servers: []ipvs.DestinationEntry{{Destination: server}},
+			key: key, table: table, sysctls: sysctls{forwards: c.forwards, refuses: name != "room left"}, servers: []ipvs.DestinationEntry{{Destination: server}},
 			flows:  []flow{{Connection: ipvs.Connection{Protocol: "TCP", Client: netip.MustParseAddrPort("192.0.2.7:4000"), Server: server.Addr}, states: map[string]int{c.state: 1}}},
 			faults: []api.Fault{{Code: string(c.fault), Message: "a fault"}},
 		}
