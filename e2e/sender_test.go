@@ -130,7 +130,7 @@ func (s *sender) cheapest(b *testing.B, c packetCase) float64 {
 		if n != burstSize {
 			b.Fatalf("sendmmsg has sent %d of %d frames: %v", int(n), burstSize, errno)
 		}
-		time.Sleep(time.Millisecond) // the turn of ksoftirqd and the agents
+		time.Sleep(20 * time.Millisecond) // the turn of ksoftirqd, and of the agents, which handle each new translation
 	}
 	if len(times) < bursts/2 {
 		b.Fatalf("the kernel has received only %d of %d bursts within the system call", len(times), bursts)
