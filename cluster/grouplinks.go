@@ -41,7 +41,11 @@ func (g *groupRunner) Ask(to string, a grouplease.Ask) {
 	if k.waiting == 0 {
 		k.waiting = now
 	}
-	g.send(to, &groupMessage{kind: groupAsk, ask: a}, now-k.waiting >= g.cfg.Profile.Interval()*3/4)
+	most := a.Length / 2
+	if a.Wants == 0 { // no lease is at stake
+		most = g.cfg.Profile.Stretch / 2
+	}
+	g.send(to, &groupMessage{kind: groupAsk, ask: a}, now-k.waiting >= g.late.patience(to, now, g.cfg.Profile.Interval()*3/4, most))
 }
 
 // Answer implements grouplease.Node.
@@ -98,6 +102,9 @@ func (g *groupRunner) hear(from string, datagram []byte) {
 	g.step(func() {
 		if m.kind == groupAnswer {
 			g.link(from).waiting = 0
+			if m.answer.Run == g.runID {
+				g.late.note(from, m.answer.Sent, g.now())
+			}
 		}
 		g.handle(from, &m)
 	})

@@ -18,6 +18,7 @@ import (
 type groupRunner struct {
 	*leaseRunner
 	leases *grouplease.Machine
+	runID  uint64      // see grouplease.Config.Run
 	owners notify.Ping // wakes groupMover.run: an owner or the list has changed
 
 	outdated atomic.Bool             // see Node.GroupsChanged
@@ -41,13 +42,13 @@ type groupView struct {
 }
 
 func newGroupRunner(l *leaseRunner, notBefore time.Duration) *groupRunner {
-	g := &groupRunner{leaseRunner: l, owners: notify.NewPing(), links: map[string]*groupLink{}}
+	g := &groupRunner{leaseRunner: l, runID: rand.Uint64(), owners: notify.NewPing(), links: map[string]*groupLink{}}
 	var displacedUntil time.Duration
 	if l.copies.displaced() {
 		displacedUntil = l.cfg.Now() + hostPatience
 	}
 	g.leases = grouplease.New(grouplease.Config{
-		ID: l.id, Run: rand.Uint64(), Timing: l.cfg.Profile, Witness: l.cfg.Witness, NotBefore: notBefore, Note: l.identity.Get().GroupNote,
+		ID: l.id, Run: g.runID, Timing: l.cfg.Profile, Witness: l.cfg.Witness, NotBefore: notBefore, Note: l.identity.Get().GroupNote,
 		Now: l.now, Raft: leaseRaft{l.raft}, Node: g, Longest: l.raft.longestLease, DisplacedUntil: displacedUntil,
 	})
 	return g

@@ -17,11 +17,12 @@ const maxByTCP = 3
 
 // An ask is a lease request or a poll that a voter has not answered yet. It is sent as a datagram
 // first. If there is no answer when the next request is due, it is also sent over TCP: a firewall may
-// drop datagrams, and older releases do not support them. The first answer counts.
+// drop datagrams, and older releases do not support them. See lateness for the exception. The first answer counts.
 type ask struct {
 	leaseMessage
 	voter  string
 	round  uint64        // of a poll
+	sent   time.Duration // since boot
 	repeat time.Duration // when to send it over TCP, since boot; 0: sent, or left to the datagram
 	until  time.Duration // when an answer becomes useless, since boot
 	byTCP  bool
@@ -44,9 +45,9 @@ func (l *leaseRunner) ask(a ask, timeout time.Duration) {
 	}
 	now := l.now()
 	l.asked++
-	a.number, a.until = l.asked, now+timeout
+	a.number, a.sent, a.until = l.asked, now, now+timeout
 	if l.tell(a.voter, &a.leaseMessage) {
-		a.repeat = now + l.cfg.Profile.Interval()
+		a.repeat = now + l.late.patience(a.voter, now, l.cfg.Profile.Interval(), timeout/2)
 	} else {
 		l.askByTCP(&a)
 	}

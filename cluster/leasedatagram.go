@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/ipvs-ha/ipvs-ha/cluster/lease"
+import (
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+)
 
 // tell sends a message to a node as a datagram. It returns false if a datagram cannot reach the
 // node. The caller must hold mu.
@@ -81,6 +85,9 @@ func (l *leaseRunner) handle(m *lease.Machine, from string, message *leaseMessag
 	case leaseRelease:
 		m.HandleRelease(from, message.release)
 	default:
+		if i := slices.IndexFunc(l.asks, func(a ask) bool { return a.number == message.number && a.voter == from }); i >= 0 {
+			l.late.note(from, l.asks[i].sent, l.now())
+		}
 		l.answered(m, from, message)
 	}
 }

@@ -37,6 +37,7 @@ type leaseRunner struct {
 	after    []func()       // calls that do makes after it has unlocked mu
 	transfer *transfer      // in progress; nil: none
 	asks     []ask          // in flight
+	late     lateness       // of the answers to those, and to the groups' asks
 	asked    uint64         // the number of the newest ask; it starts at a random value
 	encoded  []byte         // the datagram that tell sends
 	sending  sync.WaitGroup // no goroutine is added once closed is true
@@ -44,7 +45,7 @@ type leaseRunner struct {
 }
 
 func newLeaseRunner(b *base, t *transport, pair *pairOwner, datagram func(to string, message []byte) bool, notBefore time.Duration) *leaseRunner {
-	l := &leaseRunner{base: b, transport: t, pair: pair, owner: pair.leaders(), datagram: datagram, asked: rand.Uint64()}
+	l := &leaseRunner{base: b, transport: t, pair: pair, owner: pair.leaders(), datagram: datagram, asked: rand.Uint64(), late: lateness{}}
 	l.promises = &promiseKeeper{base: b, lease: l, changed: notify.NewPing(), noted: notify.NewPing()}
 	l.machine = lease.New(lease.Config{
 		ID: b.id, Timing: b.cfg.Profile, Witness: b.cfg.Witness, Hold: b.cfg.Hold, NoSuccession: b.cfg.NoSuccession,
