@@ -74,7 +74,8 @@ func (m *Machine) ask() bool {
 	}
 	a, r := m.compose(), &m.renewal
 	due, early := r.Asked+m.cfg.Timing.Interval(), time.Duration(0)
-	if !slices.ContainsFunc(m.voters, func(v *voter) bool { return v.Sent < m.said.Sent }) {
+	// A stretched lease has time for many asks, and its voters may be overloaded.
+	if r.Stretched != 0 || !slices.ContainsFunc(m.voters, func(v *voter) bool { return v.Sent < m.said.Sent }) {
 		due = r.Asked + m.cfg.Timing.CalmInterval()
 		early = (due - r.Asked) / 4 // the directors fall into step, and an idle node wakes less often
 	}
