@@ -14,6 +14,7 @@ import (
 // datagrams bring no answer, and answers while its asks come that way.
 type groupLink struct {
 	waiting  time.Duration     // since when no datagram has answered an ask; 0: none is open
+	answered time.Duration     // when the newest ask that a datagram has answered was sent
 	tcpUntil time.Duration     // until then answers go over TCP too
 	answer   grouplease.Answer // the newest one to the node
 	sending  int               // messages on their way over TCP; at most maxByTCP
@@ -41,7 +42,7 @@ func (g *groupRunner) Ask(to string, a grouplease.Ask) {
 	if k.waiting == 0 {
 		k.waiting = now
 	}
-	most := a.Length / 2
+	most := g.left.spare(a.Wants, a.Usual, a.Length/2)
 	if a.Wants == 0 { // no lease is at stake
 		most = g.cfg.Profile.Stretch / 2
 	}
@@ -101,8 +102,9 @@ func (g *groupRunner) hear(from string, datagram []byte) {
 	}
 	g.step(func() {
 		if m.kind == groupAnswer {
-			g.link(from).waiting = 0
-			if m.answer.Run == g.runID {
+			k := g.link(from)
+			if k.waiting = 0; m.answer.Run == g.runID && m.answer.Sent > k.answered { // a second answer is news, and not late
+				k.answered = m.answer.Sent
 				g.late.note(from, m.answer.Sent, g.now())
 			}
 		}

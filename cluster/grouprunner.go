@@ -182,7 +182,10 @@ func (g *groupRunner) Store(note grouplease.Note) {
 }
 
 // Hold implements grouplease.Node.
-func (g *groupRunner) Hold(id slot.ID, until time.Duration) { g.pair.slots[id].Hold(until) }
+func (g *groupRunner) Hold(id slot.ID, until time.Duration) {
+	g.left[id] = max(until-g.now(), 0)
+	g.pair.slots[id].Hold(until)
+}
 
 // Tenure implements grouplease.Node.
 func (g *groupRunner) Tenure(id slot.ID, t lease.Tenure) { g.pair.slots[id].Record(t) }

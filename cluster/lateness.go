@@ -3,6 +3,8 @@ package cluster
 import (
 	"maps"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // lateMemory is how long a late answer counts.
@@ -31,4 +33,18 @@ func (l lateness) patience(id string, now, least, most time.Duration) time.Durat
 		return max(least, min(4*worst.took, most))
 	}
 	return least
+}
+
+// leftAtRenewal has, by slot, how long this node's lease had left when it was last renewed; 0: it has none.
+type leftAtRenewal [slot.Count]time.Duration
+
+// spare returns how long the renewal of these leases may wait for a datagram, up to most. A lease of the usual length has
+// no time to spare, even if the request is for a longer one.
+func (l *leftAtRenewal) spare(ids slot.Set, usual, most time.Duration) time.Duration {
+	for id := range ids.All() {
+		if l[id] > 0 {
+			most = min(most, max(l[id]-usual, 0)/2)
+		}
+	}
+	return most
 }

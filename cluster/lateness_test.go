@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 func TestTCPWaitsOnlyForANodeThatIsLate(t *testing.T) {
@@ -30,5 +32,17 @@ func TestTCPWaitsOnlyForANodeThatIsLate(t *testing.T) {
 	}
 	if l.note("b", now+lateMemory, now+lateMemory); len(l) != 1 {
 		t.Errorf("a node that has left is remembered: %v", l)
+	}
+}
+
+func TestOnlyAStretchedLeaseWaitsForLateAnswers(t *testing.T) {
+	const ms, usual, most = time.Millisecond, 300 * time.Millisecond, 1250 * time.Millisecond
+	left := leftAtRenewal{1: 297 * ms, 2: 2400 * ms, 3: 400 * ms}
+	for ids, want := range map[slot.Set]time.Duration{
+		slot.Of(0): most, slot.Of(1): 0, slot.Of(2): 1050 * ms, slot.Of(3): 50 * ms, slot.Of(1) | slot.Of(2): 0,
+	} {
+		if got := left.spare(ids, usual, most); got != want {
+			t.Errorf("slots %b: %v, want %v", ids, got, want)
+		}
 	}
 }

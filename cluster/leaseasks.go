@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // maxByTCP bounds the unanswered lease requests to one voter over TCP, each of which needs a connection. With more
@@ -47,7 +48,8 @@ func (l *leaseRunner) ask(a ask, timeout time.Duration) {
 	l.asked++
 	a.number, a.sent, a.until = l.asked, now, now+timeout
 	if l.tell(a.voter, &a.leaseMessage) {
-		a.repeat = now + l.late.patience(a.voter, now, l.cfg.Profile.Interval(), timeout/2)
+		most := l.left.spare(slot.Of(slot.Default), l.cfg.Profile.Lease, timeout/2)
+		a.repeat = now + l.late.patience(a.voter, now, l.cfg.Profile.Interval(), most)
 	} else {
 		l.askByTCP(&a)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // A leaseRunner runs this node's lease.Machine: it sends the machine's requests, calls the
@@ -38,6 +39,7 @@ type leaseRunner struct {
 	transfer *transfer      // in progress; nil: none
 	asks     []ask          // in flight
 	late     lateness       // of the answers to those, and to the groups' asks
+	left     leftAtRenewal  // limits the wait for late answers
 	asked    uint64         // the number of the newest ask; it starts at a random value
 	encoded  []byte         // the datagram that tell sends
 	sending  sync.WaitGroup // no goroutine is added once closed is true
@@ -205,7 +207,10 @@ func (l *leaseRunner) tellChange(before, now leaseView) {
 }
 
 // Hold implements lease.Node.
-func (l *leaseRunner) Hold(until time.Duration) { l.owner.Hold(until) }
+func (l *leaseRunner) Hold(until time.Duration) {
+	l.left[slot.Default] = max(until-l.now(), 0)
+	l.owner.Hold(until)
+}
 
 // Backed implements lease.Node.
 func (l *leaseRunner) Backed(took time.Duration) { l.cfg.OnGrant(took) }

@@ -74,8 +74,7 @@ func (m *Machine) ask() bool {
 	}
 	a, r := m.compose(), &m.renewal
 	due, early := r.Asked+m.cfg.Timing.Interval(), time.Duration(0)
-	// A stretched lease has time for many asks, and its voters may be overloaded.
-	if r.Stretched != 0 || !slices.ContainsFunc(m.voters, func(v *voter) bool { return v.Sent < m.said.Sent }) {
+	if !slices.ContainsFunc(m.voters, m.needsRepeat) {
 		due = r.Asked + m.cfg.Timing.CalmInterval()
 		early = (due - r.Asked) / 4 // the directors fall into step, and an idle node wakes less often
 	}
@@ -103,6 +102,13 @@ func (m *Machine) ask() bool {
 		}
 	}
 	return true
+}
+
+// needsRepeat reports whether the last ask to v, or its answer, may be lost. A voter that answers late is rather
+// overloaded, and a stretched lease can wait for it.
+func (m *Machine) needsRepeat(v *voter) bool {
+	slow := v.arrived-v.Sent > m.cfg.Timing.Interval() || m.now-v.arrived > m.cfg.Timing.Lease
+	return v.Sent < m.said.Sent && (m.renewal.Stretched == 0 || !slow)
 }
 
 // compose returns what this director has to say. Its Words are valid until the next call.
