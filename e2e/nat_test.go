@@ -67,6 +67,20 @@ func TestNATMoves(t *testing.T) {
 	}
 }
 
+// TestNATReturn moves the VIPs to a restarted director as soon as it is eligible, as a rolling restart does. Its
+// absences differ, so that it returns at different times between the owner's attempts to link to it.
+func TestNATReturn(t *testing.T) {
+	onlyInNATTest(t)
+	s := newNATLab(t, aPair, "")
+	former := s.start(natTable)
+	for i := range 6 {
+		boot := s.lose(former, nil)
+		time.Sleep(time.Duration(i) * 170 * time.Millisecond)
+		boot()
+		s.transfer(api.DefaultGroup, former, nil)
+	}
+}
+
 // TestNATJoin: a new director is not eligible before it has the translations of 50,000 flows, and then keeps them all.
 func TestNATJoin(t *testing.T) {
 	onlyInNATTest(t)

@@ -73,6 +73,10 @@ func (s *Sync) proof() (proven, wait time.Duration) {
 		return 0, warmUp
 	}
 	c := s.standby.Status()
+	// Only the link brings the translations that follow a comparison. A new link asks for another one.
+	if s.replica.State().Table().UsesSNAT() && !s.receiver.LinkedSince(c.Active, c.Proven) {
+		c.Proven = 0
+	}
 	if c.Failure != nil || s.source == (conns.Target{}) {
 		return c.Proven, warmUp
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -48,6 +49,7 @@ type sockets struct {
 // A caller is the link from one Sender.
 type caller struct {
 	conn    net.Conn
+	opened  time.Duration // since boot
 	sender  uint16
 	heard   chan confirmation
 	last    map[kind]uint8         // the last confirmations; Receiver.mu guards it
@@ -91,6 +93,14 @@ func (r *Receiver) Senders() map[string]Peer {
 	return peers
 }
 
+// LinkedSince reports whether the link from the member with that id has been open since that boot time.
+func (r *Receiver) LinkedSince(id string, since time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c := r.callers[id]
+	return c != nil && c.opened <= since
+}
+
 // Serve serves the link from the member with the id from, until it fails or ctx ends.
 func (r *Receiver) Serve(ctx context.Context, from string, conn net.Conn) {
 	group, ctx := errgroup.WithContext(ctx)
@@ -100,7 +110,10 @@ func (r *Receiver) Serve(ctx context.Context, from string, conn net.Conn) {
 	if err != nil || k != kindHello || len(hello) < 2 {
 		return
 	}
-	c := &caller{conn: conn, sender: binary.BigEndian.Uint16(hello), heard: make(chan confirmation, syncd.TokenNumbers), last: map[kind]uint8{}}
+	c := &caller{
+		conn: conn, opened: boottime.Now(), sender: binary.BigEndian.Uint16(hello),
+		heard: make(chan confirmation, syncd.TokenNumbers), last: map[kind]uint8{},
+	}
 	r.add(from, c)
 	defer r.remove(from, c)
 	c.note(r.feed(ctx, nil))
