@@ -264,7 +264,7 @@ func TestNATFullTable(t *testing.T) {
 	held := s.openFlows(natHeld)
 	s.address(s.client, "eth0", "10.9.0.65/24")
 	answered := s.programs.flood(natAddress(0, 65), s.targets()[0], 2*limit)
-	if answered == 0 || answered > limit {
+	if answered == 0 || answered > limit || active.tracked() >= limit {
 		t.Errorf("%d of %d new flows have had an answer, and %s has %d entries", answered, 2*limit, active.name, active.tracked())
 	}
 	active.awaitAnswer(1, "nf_conntrack_max", "status", "--check")

@@ -33,7 +33,7 @@ type shape map[*nftables.Set]bool
 func (s shape) has(p portSet) bool { return s[p.single] || s[p.blocks] }
 
 // chains returns the chains for a shape, each after those that it names.
-func (f *family) chains(s shape) (all []nft.Chain) {
+func (f *family) chains(s shape, a allowance) (all []nft.Chain) {
 	if s.has(f.marks) {
 		all = append(all, f.listChains(s.has(f.snat))...)
 	}
@@ -41,7 +41,7 @@ func (f *family) chains(s shape) (all []nft.Chain) {
 		all = append(all, f.untrackChains()...)
 	}
 	if s.has(f.snat) {
-		all = slices.Concat(all, f.natChains(), f.guardChains(), f.checkChains(), f.ownServerChains())
+		all = slices.Concat(all, f.natChains(), f.guardChains(f.admitChain(a)), f.checkChains(), f.ownServerChains())
 	}
 	for i, ch := range all {
 		all[i].Rules = slices.DeleteFunc(slices.Clone(ch.Rules), func(r rule) bool { // they could never match
@@ -134,7 +134,7 @@ func (f *family) ownServerChains() []nft.Chain {
 
 // guardChains drop what arrives without a conntrack entry and cannot get one. The host must not reset or reject the
 // packet of a server: another director may have its entry, as in a planned move. Nor may IPVS take it for a new connection.
-func (f *family) guardChains() []nft.Chain {
+func (f *family) guardChains(admit nft.Chain) []nft.Chain {
 	e := f.ends()
 	known := []rule{join(status.hasAny(confirmed), accept), join(untracked, accept)}
 	fromServer, answer := in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}
@@ -148,10 +148,11 @@ func (f *family) guardChains() []nft.Chain {
 		one(nft.GoTo(stray.Chain)),
 	)
 	return []nft.Chain{
-		stray, early,
+		stray, early, admit,
 		f.hook("guard", nftables.ChainHookInput, beforeFirewall, known,
 			f.snat.rules(state.hasAny(expr.CtStateBitINVALID), e.to, nft.Drop), // it would leave with the client's address
 			f.snat.rules(join(in(f.full, transport), status.hasNone(confirmed)), e.to, nft.Drop),
+			f.snat.rules(status.hasNone(confirmed), e.to, rule{&expr.Verdict{Kind: expr.VerdictJump, Chain: admit.Name}}),
 			one(fromServer, nft.GoTo(early.Chain)),
 		),
 		f.hook("late-guard", nftables.ChainHookInput, afterIPVS, known, one(fromServer, nft.GoTo(stray.Chain))),

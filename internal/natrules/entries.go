@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/netip"
-	"time"
 
 	"github.com/google/nftables"
 
@@ -12,41 +11,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// Shares of nf_conntrack_max, in percent. A full table drops the host's own new connections too, such as those of health
-// checks and of the cluster. So services with SNAT leave them the rest.
-const (
-	crowded = 60 // the count is read more often
-	full    = 90
-)
-
-func reaches(entries, limit, percent int) bool {
-	return limit > 0 && int64(entries)*100 >= int64(limit)*int64(percent)
-}
-
-// Refuses reports whether services with SNAT refuse new connections when conntrack has so many entries, and that limit.
-func Refuses(entries, limit int) bool { return reaches(entries, limit, full) }
-
-// fullFor is how long the kernel refuses new connections without hearing from the agent again.
-const fullFor = 2 * time.Second
-
-// refuseNew makes services with SNAT refuse new connections for the time fullFor, or admit them.
-func (w *writer) refuseNew(refuse bool) error {
-	defer w.nft.Forget() // a transaction that changes nothing has no generation
-	return w.nft.Commit(func(c *nftables.Conn) error {
-		for f, s := range w.shapes {
-			if s[f.full] {
-				c.FlushSet(f.full)
-			}
-			if s[f.full] && refuse {
-				if err := nft.AddKeys(c, f.full, [][]byte{{byte(ipvs.TCP)}, {byte(ipvs.UDP)}}, fullFor); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	})
-}
 
 // forgetStale deletes the conntrack entries that the rules have found wrong. The next packet of each flow gets a new one.
 func (w *writer) forgetStale() (failed error) {

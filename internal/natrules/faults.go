@@ -56,7 +56,7 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 }
 
 func (k *Keeper) rulesFault() fault.Fault {
-	f := fault.Fault{Code: fault.NATRules, Remedy: "let the kernel load nf_tables, and for snat nft_ct, nft_nat, nft_chain_nat, nft_fib_ipv4, nft_reject_ipv4, the same for ipv6, and nft_socket"}
+	f := fault.Fault{Code: fault.NATRules, Remedy: "let the kernel load nf_tables, and for snat nft_ct, nft_limit, nft_nat, nft_chain_nat, nft_fib_ipv4, nft_reject_ipv4, the same for ipv6, and nft_socket"}
 	cause := k.rulesErr
 	switch {
 	case cause == nil:

@@ -166,26 +166,6 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 
 func (k *Keeper) allFaults() []fault.Fault { return slices.Concat(k.Faults()) }
 
-// keepRoom refuses new connections while the conntrack table is almost full.
-func (k *Keeper) keepRoom() error {
-	entries, limit, err := k.count()
-	if err != nil || limit == 0 { // 0 means no limit
-		return err
-	}
-	if reaches(entries, limit, crowded) {
-		k.timer.Reset(interval / 10)
-	}
-	switch refused := !k.refusing.IsZero(); {
-	case Refuses(entries, limit) && time.Since(k.refusing) > fullFor/4:
-		k.refusing = time.Now()
-		return k.rules.refuseNew(true)
-	case !Refuses(entries, limit) && refused:
-		k.refusing = time.Time{}
-		return k.rules.refuseNew(false)
-	}
-	return nil
-}
-
 // Close ends the checks, and leaves the rules and sysctls. The Keeper can still be used.
 func (k *Keeper) Close() {
 	if k.used {

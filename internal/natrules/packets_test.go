@@ -372,6 +372,17 @@ func (l *lab) testFullTable(dns *net.UDPConn) {
 	})
 	l.exchange(old, dns)
 	l.exchange(must(l.dial(director, "udp", "", "@9.21:5353")), dns)
+	l.keeper.count = func() (int, int, error) { return 0, 40, nil }
+	l.keeper.Check()
+	l.awaitDrop("admit", func() { // before the agent counts again
+		for range 200 {
+			flood := must(l.dial("client", "udp", "", "@9.100:53"))
+			must(flood.Write([]byte("flood")))
+		}
+	})
+	_ = dns.Close() // it holds the flood
+	dns = l.listen("server", "@9.21:5353")
+	l.exchange(old, dns)
 	l.keeper.count = conntrack.Count
 	l.keeper.Check()
 	l.exchange(young, dns)

@@ -30,6 +30,8 @@ type writer struct {
 
 	contents map[*nftables.Set]map[string]string // what the kernel should have, by key; no set is empty
 	shapes   map[*family]shape                   // what it has; nil: unknown, so the next write replaces the tables
+
+	allowance allowance
 }
 
 // follow makes t the table that the next writes are for.
@@ -152,7 +154,7 @@ func (w *writer) commit(ed edit) error {
 			if len(want) == 0 {
 				continue
 			}
-			if err := f.reshape(c, have, want); err != nil {
+			if err := f.reshape(c, have, want, w.allowance); err != nil {
 				return err
 			}
 			for set := range want {
@@ -170,7 +172,7 @@ func (w *writer) commit(ed edit) error {
 }
 
 // reshape changes the sets and chains of a table, or adds it.
-func (f *family) reshape(c *nftables.Conn, have, want shape) error {
+func (f *family) reshape(c *nftables.Conn, have, want shape, a allowance) error {
 	if maps.Equal(have, want) {
 		return nil
 	}
@@ -182,7 +184,7 @@ func (f *family) reshape(c *nftables.Conn, have, want shape) error {
 			}
 		}
 	}
-	before, after := f.chains(have), f.chains(want)
+	before, after := f.chains(have, a), f.chains(want, a)
 	for _, ch := range after {
 		ch.Replace(c)
 	}
@@ -210,7 +212,7 @@ func (w *writer) verify() error {
 			if s := w.shapes[f]; len(s) == 0 {
 				l.Absent = append(l.Absent, f.table)
 			} else {
-				l.Tables, l.Chains = append(l.Tables, f.table), append(l.Chains, f.chains(s)...)
+				l.Tables, l.Chains = append(l.Tables, f.table), append(l.Chains, f.chains(s, w.allowance)...)
 			}
 		}
 		for set, values := range w.contents {

@@ -1,0 +1,126 @@
+package natrules
+
+import (
+	"errors"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/nft"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Shares of nf_conntrack_max, in percent. A full table drops the host's own new connections too, such as those of health
+// checks and of the cluster. So services with SNAT leave them the rest.
+const (
+	crowded = 60 // the count is read more often
+	full    = 90
+	ceiling = 95 // for a flood between two counts
+)
+
+func reaches(entries, limit, percent int) bool {
+	return limit > 0 && int64(entries)*100 >= int64(limit)*int64(percent)
+}
+
+// Refuses reports whether services with SNAT refuse new connections when conntrack has so many entries, and that limit.
+func Refuses(entries, limit int) bool { return reaches(entries, limit, full) }
+
+// fullFor is how long the kernel refuses new connections without hearing from the agent again.
+const fullFor = 2 * time.Second
+
+// refuseNew makes services with SNAT refuse new connections for the time fullFor, or admit them.
+func (w *writer) refuseNew(refuse bool) error {
+	defer w.nft.Forget() // a transaction that changes nothing has no generation
+	return w.nft.Commit(func(c *nftables.Conn) error {
+		for f, s := range w.shapes {
+			if s[f.full] {
+				c.FlushSet(f.full)
+			}
+			if s[f.full] && refuse {
+				if err := nft.AddKeys(c, f.full, [][]byte{{byte(ipvs.TCP)}, {byte(ipvs.UDP)}}, fullFor); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// keepRoom refuses new connections while the conntrack table is almost full.
+func (k *Keeper) keepRoom() error {
+	entries, limit, err := k.count()
+	if err != nil {
+		return err
+	}
+	if reaches(entries, limit, crowded) {
+		k.timer.Reset(interval / 10)
+	}
+	switch refused := !k.refusing.IsZero(); {
+	case Refuses(entries, limit) && time.Since(k.refusing) > fullFor/4:
+		k.refusing = time.Now()
+		err = k.rules.refuseNew(true)
+	case !Refuses(entries, limit) && refused:
+		k.refusing = time.Time{}
+		err = k.rules.refuseNew(false)
+	}
+	return errors.Join(err, k.rules.allow(entries, limit))
+}
+
+// An allowance is the token bucket for the new connections of one family. The kernel enforces it, because a flood
+// can fill the table between two counts. The zero value limits nothing.
+type allowance struct{ burst, perSecond int }
+
+// allowanceFor returns the largest allowance with which these families stay below ceiling until the next count.
+func allowanceFor(entries, limit, families int) allowance {
+	if limit == 0 {
+		return allowance{}
+	}
+	room := int(int64(limit)*ceiling/100) - entries
+	half := max(room/max(families, 1)/2, 2)
+	if reaches(entries, limit, crowded) {
+		return allowance{half, 4 * half} // the next count may be a little late
+	}
+	return allowance{half, half}
+}
+
+// follow returns a, unless it is above most or far below. The margin keeps the ruleset from changing with each count.
+func (a allowance) follow(most allowance) allowance {
+	if a.burst <= most.burst && a.perSecond <= most.perSecond && a.perSecond > most.perSecond/3*2 && a.burst > most.burst/3*2 {
+		return a
+	}
+	return allowance{most.burst - most.burst/8, most.perSecond - most.perSecond/8}
+}
+
+// admitChain drops the new connections beyond an allowance.
+func (f *family) admitChain(a allowance) nft.Chain {
+	if a == (allowance{}) {
+		return f.chain("admit")
+	}
+	over := &expr.Limit{Type: expr.LimitTypePkts, Over: true, Rate: uint64(a.perSecond), Unit: expr.LimitTimeSecond, Burst: uint32(a.burst)}
+	return f.chain("admit", one(rule{over}, nft.Drop))
+}
+
+// allow adapts the allowance to a count of conntrack.
+func (w *writer) allow(entries, limit int) error {
+	var translating []*family
+	for f, s := range w.shapes {
+		if s.has(f.snat) {
+			translating = append(translating, f)
+		}
+	}
+	next := w.allowance.follow(allowanceFor(entries, limit, len(translating)))
+	if next == w.allowance || len(translating) == 0 {
+		return nil
+	}
+	err := w.nft.Commit(func(c *nftables.Conn) error {
+		for _, f := range translating {
+			f.admitChain(next).Rewrite(c)
+		}
+		return nil
+	})
+	if err == nil {
+		w.allowance = next
+	}
+	return err
+}
