@@ -47,7 +47,7 @@ bench-native: build ## failovers and idle directors in namespaces of this host, 
 	IPVS_HA_FENCE=$(FENCE) $(with-old) $(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
 		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
 
-bench-pair: build ## a pair beside a keepalived pair, RUNS times each fault, in namespaces of this host; needs no ip_vs; prints a table
+bench-pair: build ## a pair beside keepalived with default and tuned timers, RUNS times each fault, in namespaces of this host; needs no ip_vs; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-pair RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_RUNS=$(RUNS) $(on-lab) -run '^$$' -bench 'BenchmarkPair$$' -benchtime 1x -timeout 2h \

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -39,8 +40,8 @@ type duelRound struct {
 	two bool          // owners, during the fault or at its repair
 }
 
-// BenchmarkPair compares a pair with a keepalived pair, both with default settings. They suffer each fault at
-// the same time, so that other load on the machine hits both alike. It prints tables for docs/benchmarks.md,
+// BenchmarkPair compares a pair with two keepalived pairs, of which one has tuned timers. They suffer each fault at
+// the same time, so that other load on the machine hits all alike. It prints tables for docs/benchmarks.md,
 // and fails if the pair has two owners. Its aim is a quarter of keepalived's gap after the loss of a host.
 func BenchmarkPair(b *testing.B) {
 	n, err := strconv.Atoi(os.Getenv("IPVS_HA_RUNS"))
@@ -49,29 +50,30 @@ func BenchmarkPair(b *testing.B) {
 	}
 	hurry(b)
 	b.ReportMetric(0, "ns/op")
-	idles := idlePair(b, "two voters without `cluster.pair`", ", allow_two_voters: true") + idlePair(b, "a pair", ", pair: true")
-
 	p := newPairLab(b)
 	p.vips = []string{pairVIP}
-	l := newLab(b, "k1", "k2")
-	l.vipOnly = true
-	for _, n := range l.nodes {
-		l.serve(n.ns)
+	ours, theirs := newDuellist("ipvs-ha", p, p), keepalivedDuellist(b, "1")
+	all := []*duellist{theirs, keepalivedDuellist(b, "0.1"), ours}
+	var idles string
+	for _, d := range all {
+		shares := idleShares(d.system)
+		idles += fmt.Sprintf("| %s | %.2f %% | %.2f %% |\n", d.title, shares[0], shares[1])
 	}
-	ours, theirs := newDuellist("ipvs-ha", p, p), newDuellist("keepalived", l.keepalived("1"), l.routed())
-	events := []event{hostLoss, kill9, sigstop, firewalled, oneWayLoss}
-	defer printDuel(b, events, idles, ours, theirs)
+	events := []event{sigterm, hostLoss, kill9, sigstop, firewalled, oneWayLoss}
+	defer printDuel(b, events, idles, all...)
 	for _, what := range events {
 		for i := range n {
-			ours.prepare()
-			theirs.prepare()
+			for _, d := range slices.Backward(all) { // ours may take long
+				d.prepare()
+			}
 			if what == hostLoss { // keepalived's gap depends on the time since its last advertisement
 				time.Sleep(time.Duration(i) * time.Second / time.Duration(n))
 			}
-			theirs.begin(what)
-			ours.begin(what)
+			for _, d := range all {
+				d.begin(what)
+			}
 			time.Sleep(duelFault)
-			endDuel(what, theirs, ours)
+			endDuel(what, all...)
 		}
 		if runs := ours.twoOwners(what); runs > 0 {
 			b.Errorf("%s: the pair had two owners in %d runs", what, runs)
@@ -83,17 +85,14 @@ func BenchmarkPair(b *testing.B) {
 	}
 }
 
-// idlePair returns a row with the processor time of two idle directors, which have these keys of "cluster".
-func idlePair(b *testing.B, title, keys string) string {
-	p := newPairLab(b)
-	p.vips = []string{pairVIP}
-	for _, n := range p.nodes {
-		n.cluster = keys
+// keepalivedDuellist starts a keepalived pair that advertises at this interval, in seconds.
+func keepalivedDuellist(b *testing.B, interval string) *duellist {
+	l := newLab(b, "k1", "k2")
+	l.vipOnly = true
+	for _, n := range l.nodes {
+		l.serve(n.ns)
 	}
-	p.start()
-	defer p.killAll()
-	shares := idleShares(p)
-	return fmt.Sprintf("| %s | %.2f %% | %.2f %% |\n", title, shares[0], shares[1])
+	return newDuellist("keepalived, "+interval+" s", l.keepalived(interval), l.routed())
 }
 
 func newDuellist(title string, s system, network *pairLab) *duellist {
