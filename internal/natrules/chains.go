@@ -41,7 +41,8 @@ func (f *family) chains(s shape, a allowance) (all []nft.Chain) {
 		all = append(all, f.untrackChains()...)
 	}
 	if s.has(f.snat) {
-		all = slices.Concat(all, f.natChains(), f.guardChains(f.admitChain(a)), f.checkChains(), f.ownServerChains())
+		admit := f.admitChain(a)
+		all = slices.Concat(all, []nft.Chain{admit}, f.natChains(), f.guardChains(admit), f.checkChains(admit), f.ownServerChains())
 	}
 	for i, ch := range all {
 		all[i].Rules = slices.DeleteFunc(slices.Clone(ch.Rules), func(r rule) bool { // they could never match
@@ -148,27 +149,29 @@ func (f *family) guardChains(admit nft.Chain) []nft.Chain {
 		one(nft.GoTo(stray.Chain)),
 	)
 	return []nft.Chain{
-		stray, early, admit,
+		stray, early,
 		f.hook("guard", nftables.ChainHookInput, beforeFirewall, known,
 			f.snat.rules(state.hasAny(expr.CtStateBitINVALID), e.to, nft.Drop), // it would leave with the client's address
 			f.snat.rules(join(in(f.full, transport), status.hasNone(confirmed)), e.to, nft.Drop),
-			f.snat.rules(status.hasNone(confirmed), e.to, rule{&expr.Verdict{Kind: expr.VerdictJump, Chain: admit.Name}}),
 			one(fromServer, nft.GoTo(early.Chain)),
 		),
-		f.hook("late-guard", nftables.ChainHookInput, afterIPVS, known, one(fromServer, nft.GoTo(stray.Chain))),
+		f.hook("late-guard", nftables.ChainHookInput, afterIPVS, known,
+			one(fromServer, nft.GoTo(stray.Chain)),
+			forEachProtocol(f.snat.rules(nil, e.service, nft.GoTo(admit.Chain))), // for the server on this host
+		),
 	}
 }
 
 // checkChains stop packets about which IPVS and conntrack disagree, because one of them has lost a connection. The
 // source port of an entry may belong to another client on any other server than the one that the entry names.
-func (f *family) checkChains() []nft.Chain {
+func (f *family) checkChains(admit nft.Chain) []nft.Chain {
 	e := f.ends()
 	begins := status.hasNone(confirmed)
 	unmatched := f.chain("unmatched",
 		one(fromThisHost, accept),
 		// In the middle of a connection, a new port could only be wrong.
 		one(begins, tcpFlags(syn, 0), rule{&expr.Counter{}, &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}),
-		one(begins, accept),
+		one(begins, nft.GoTo(admit.Chain)),
 		// A flow would keep its entry alive for ever.
 		forEachProtocol(one(load(transport, e.client.address, e.client.port, e.service.address, e.service.port),
 			rule{&expr.Dynset{SrcRegKey: nft.Register, SetName: f.stale.Name, Operation: unix.NFT_DYNSET_OP_ADD}})),

@@ -1,7 +1,8 @@
 // Package natrules gives a director what source NAT and port lists need beside IPVS: nftables rules and sysctls. A table
 // without those keys needs nothing.
 //
-// The rules are a pure function of the operator's table. Services only add elements to hash sets (elements.go), and the
+// The rules are a pure function of the operator's table, apart from one limit (room.go).
+// Services only add elements to hash sets (elements.go), and the
 // rules depend only on which sets have elements (chains.go), so a packet's cost does not grow with the services. Each
 // address family has its own nftables table, which spares the rules a test, and the other family connection tracking.
 //

@@ -21,7 +21,12 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 	}
 	warn(k.restoreErr, "make /proc/sys writable for the agent")
 	if t.UsesSNAT() {
-		warn(k.entriesErr, "load the kernel module nf_conntrack_netlink")
+		warn(k.entriesErr, "load the kernel modules nf_conntrack_netlink and nft_limit")
+		if k.flooded {
+			warnings = append(warnings, fault.Fault{
+				Code: fault.ConntrackFull, Message: "services with snat drop new connections, because so many arrive that they could fill the conntrack table",
+			})
+		}
 	}
 	if !needsRules(t) && k.rulesErr != nil {
 		warn(fmt.Errorf("remove the nftables tables %s: %w", TableName, k.rulesErr), "")

@@ -40,6 +40,7 @@ type Keeper struct {
 	used     bool      // this process has wanted rules, and has not yet undone all of it
 	trimmed  bool      // since the table has changed
 	refusing time.Time // when new connections were last refused; zero: they are not
+	flooded  bool      // the kernel has just dropped some beyond the allowance
 
 	due       notify.Ping
 	timer     *time.Timer // nil while nothing needs a check
@@ -157,7 +158,7 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 		k.cfg.Logger.Warn("another program changed the sysctls for snat; restored", "sysctls", set)
 		repaired += len(set)
 	}
-	k.entriesErr = nil
+	k.entriesErr, k.flooded = nil, false
 	if k.rules.table.UsesSNAT() && k.rulesErr == nil {
 		k.entriesErr = cmp.Or(k.keepRoom(), k.rules.forgetStale())
 	}

@@ -189,9 +189,11 @@ func TestKernelRepairs(t *testing.T) {
 	isolate(t)
 	k, saved := newKeeper(t, t.TempDir(), defaultSysctls()), filepath.Join(t.TempDir(), "saved")
 	k.apply(t, tableOf(examples...))
+	k.count = func() (int, int, error) { return 1, 1000, nil }
+	k.Check()
 	want := ruleset(t)
-	if !strings.Contains(want, ": 0x6971000") {
-		t.Errorf("nft does not show the marks: %s", want)
+	if !strings.Contains(want, ": 0x6971000") || !strings.Contains(want, "@flooded") {
+		t.Errorf("nft does not show the marks and the allowance: %s", want)
 	}
 	shell(t, "nft list ruleset >"+saved)
 	for _, damage := range []string{

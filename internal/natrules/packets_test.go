@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -374,12 +375,21 @@ func (l *lab) testFullTable(dns *net.UDPConn) {
 	l.exchange(must(l.dial(director, "udp", "", "@9.21:5353")), dns)
 	l.keeper.count = func() (int, int, error) { return 0, 40, nil }
 	l.keeper.Check()
-	l.awaitDrop("admit", func() { // before the agent counts again
-		for range 200 {
-			flood := must(l.dial("client", "udp", "", "@9.100:53"))
-			must(flood.Write([]byte("flood")))
+	flood := func(to string) { // before the agent counts again
+		for range 100 {
+			must(must(l.dial("client", "udp", "", to)).Write([]byte("flood")))
 		}
-	})
+	}
+	warnings := func() []fault.Fault { l.keeper.Check(); return l.keeper.allFaults() }
+	l.sh("nft 'table IP wall { chain c { type filter hook input priority 0; udp dport 54 drop; }; }'")
+	if flood("@9.100:54"); len(warnings()) > 0 {
+		l.Errorf("a flood that the firewall drops: %+v", warnings())
+	}
+	l.awaitDrop("admit", func() { flood("@9.100:53") })
+	l.awaitDrop("admit", func() { flood("@9.100:55") }) // its server is on the director
+	if got := warnings(); len(got) != 1 || got[0].Code != fault.ConntrackFull {
+		l.Errorf("after a flood: %+v", got)
+	}
 	_ = dns.Close() // it holds the flood
 	dns = l.listen("server", "@9.21:5353")
 	l.exchange(old, dns)

@@ -2,10 +2,12 @@ package natrules
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -64,7 +66,9 @@ func (k *Keeper) keepRoom() error {
 		k.refusing = time.Time{}
 		err = k.rules.refuseNew(false)
 	}
-	return errors.Join(err, k.rules.allow(entries, limit))
+	flooded, unknown := k.rules.flooded()
+	k.flooded = flooded
+	return errors.Join(err, unknown, k.rules.allow(entries, limit))
 }
 
 // An allowance is the token bucket for the new connections of one family. The kernel enforces it, because a flood
@@ -92,13 +96,28 @@ func (a allowance) follow(most allowance) allowance {
 	return allowance{most.burst - most.burst/8, most.perSecond - most.perSecond/8}
 }
 
-// admitChain drops the new connections beyond an allowance.
+// admitChain drops the new connections beyond an allowance. It comes after the host's firewall and IPVS, so that
+// the packets that they refuse cost no tokens.
 func (f *family) admitChain(a allowance) nft.Chain {
 	if a == (allowance{}) {
 		return f.chain("admit")
 	}
 	over := &expr.Limit{Type: expr.LimitTypePkts, Over: true, Rate: uint64(a.perSecond), Unit: expr.LimitTimeSecond, Burst: uint32(a.burst)}
-	return f.chain("admit", one(rule{over}, nft.Drop))
+	note := &expr.Dynset{SrcRegKey: nft.Register, SetName: f.flooded.Name, Operation: unix.NFT_DYNSET_OP_UPDATE}
+	return f.chain("admit", one(rule{over}, load(transport), rule{note}, nft.Drop))
+}
+
+// flooded reports whether the allowance has been exceeded in the last seconds.
+func (w *writer) flooded() (bool, error) {
+	for f, s := range w.shapes {
+		if !s[f.flooded] {
+			continue
+		}
+		if keys, err := w.keys(f.flooded); len(keys) > 0 || err != nil {
+			return len(keys) > 0, err
+		}
+	}
+	return false, nil
 }
 
 // allow adapts the allowance to a count of conntrack.
@@ -119,8 +138,9 @@ func (w *writer) allow(entries, limit int) error {
 		}
 		return nil
 	})
-	if err == nil {
-		w.allowance = next
+	if err != nil {
+		return fmt.Errorf("limit the new connections with snat: %w", err)
 	}
-	return err
+	w.allowance = next
+	return nil
 }

@@ -40,9 +40,10 @@ type family struct {
 	samePort *nftables.Set // with its port
 	sameHost *nftables.Set // after the address of its list
 
-	// The kernel fills stale, and both expire.
-	stale *nftables.Set // conntrack entries that the Keeper must delete: protocol, client and service
-	full  *nftables.Set // protocols that get no new entries
+	// The kernel fills stale and flooded, and all three expire.
+	stale   *nftables.Set // conntrack entries that the Keeper must delete: protocol, client and service
+	full    *nftables.Set // protocols that get no new entries
+	flooded *nftables.Set // protocols that have exceeded the allowance
 }
 
 // maxStale bounds the entries that are deleted at a time.
@@ -87,5 +88,7 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	f.stale, f.full = set("stale", protocol, address, port, address, port), set("full", protocol)
 	f.stale.Dynamic, f.stale.HasTimeout, f.stale.Timeout, f.stale.Size = true, true, 5*time.Second, maxStale
 	f.full.HasTimeout = true
+	f.flooded = set("flooded", protocol)
+	f.flooded.Dynamic, f.flooded.HasTimeout, f.flooded.Timeout, f.flooded.Size = true, true, 10*time.Second, 256
 	return f
 }
