@@ -1329,7 +1329,7 @@ components:
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}
         settled_revision: {type: integer, description: "The revision that the node has known for a few seconds, so that all members should have it."}
         role: {type: string, enum: [director, witness]}
-        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
+        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and in the answers of older releases."}
         state: {type: string, enum: [active, standby, witness, unreachable]}
         eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves, unless its primary is no or unknown."}
         primary: {type: string, enum: ["yes", "no", unknown], description: "Whether the tracked objects that mark the primary pass. Absent if the director has none."}
@@ -1736,7 +1736,7 @@ components:
         voter: {type: boolean}
         leader: {type: boolean}
         reachable: {type: boolean}
-        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
+        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and in the answers of older releases."}
         waiting: {type: string, description: "Why the node is not a member yet."}
         groups: {type: array, items: {type: string}, description: "The groups with one owner that it has, as far as the answering node knows."}
     Problem:

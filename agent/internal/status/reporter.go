@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
@@ -161,6 +162,8 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	}
 	if err != nil {
 		status = r.silent(m, "", err.Error())
+	} else {
+		status.Version = release.OfMember(status.Version, m.Level, m.Reachable)
 	}
 	status.Complete()
 	status.Voter, status.Address = m.Voter, m.Address
@@ -191,7 +194,7 @@ func (r *Reporter) silent(m cluster.Member, object, message string) api.NodeStat
 		absent = int64(time.Since(m.AbsentSince) / time.Second)
 	}
 	return api.NodeStatus{
-		Name: m.Name, Address: m.Address, Version: m.Version, Role: RoleName(m.Witness), State: api.StateUnreachable,
+		Name: m.Name, Address: m.Address, Version: versionOf(m), Role: RoleName(m.Witness), State: api.StateUnreachable,
 		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference, AbsentSeconds: absent,
 		SyncDaemons: []ipvs.Daemon{}, VIPs: []netip.Addr{}, Faults: []api.Fault{}, Errors: []api.ObjectError{{Object: object, Message: message}},
 	}
@@ -261,13 +264,15 @@ func stage(running time.Duration) string {
 	return api.StageRunning
 }
 
+func versionOf(m cluster.Member) string { return release.OfMember(m.Version, m.Level, m.Reachable) }
+
 // Members returns the members as the API lists them.
 func Members(state cluster.State) []api.Member {
 	members := make([]api.Member, 0, len(state.Members))
 	for _, m := range state.Members {
 		members = append(members, api.Member{
 			ID: m.ID, Name: m.Name, Address: m.Address, Role: RoleName(m.Witness),
-			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: m.Version, Groups: ownedBy(state, m.ID),
+			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: versionOf(m), Groups: ownedBy(state, m.ID),
 		})
 	}
 	return members
