@@ -56,9 +56,9 @@ func TestAnsible(t *testing.T) {
 			t.Errorf("lb3 is not a witness that votes:\n%s", out)
 		}
 
-		// Only a start shows that sshd has this port. The witness restarts first.
+		// Only a start shows that the unit forbids this directory. The witness restarts first.
 		agents := a.agents()
-		out, err := a.play("-e", `{"ipvs_ha_config": {"api": {"metrics": "127.0.0.1:22"}}}`)
+		out, err := a.play("-e", `{"ipvs_ha_config": {"data_dir": "/usr/ipvs-ha"}}`)
 		if now := a.agents(); err == nil || now[2] == agents[2] || !slices.Equal(now[:2], agents[:2]) {
 			t.Fatalf("a failed restart must spare the directors: %v, the agents %q have become %q\n%s", err, agents, now, out[max(0, len(out)-8000):])
 		}
