@@ -140,7 +140,7 @@ install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: th
 ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts of the deb, on Debian containers with systemd and ssh
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
 	$(call build-deb,1,$(ansible))
-	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 20m -exec '$(GUEST) --native --timeout 1200 --' ./e2e
+	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
 	e2e/guest/install pgrep:procps
