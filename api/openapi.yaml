@@ -1326,6 +1326,7 @@ components:
         address: {type: string, description: "HOST:PORT in the cluster. Missing for older releases."}
         stage: {type: string, description: "How long its agent has run: starting, under 10 s; warming, under a minute; or running. Missing for older releases."}
         gateway_lost: {type: boolean, description: "The director hears nothing on a VIP interface, not even a gateway that used to answer."}
+        initial_vips: {type: array, items: {type: string}, description: "vip.initial of the node's configuration, sorted, as ADDRESS/LENGTH."}
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}
         settled_revision: {type: integer, description: "The revision that the node has known for a few seconds, so that all members should have it."}
         role: {type: string, enum: [director, witness]}

@@ -127,6 +127,10 @@ vip:
   # to be active if the table lists them in vips.
   interface: eth0
 
+  # The first VIPs of a new cluster, such as [10.9.0.100]. The key has no effect once
+  # the cluster has had a table: then use "ipvs-ha vip add".
+  initial: []
+
   # The interface for each network name that a virtual address uses. This director cannot
   # take an address whose network is missing here. The default is none.
   networks: {inside: eth1}

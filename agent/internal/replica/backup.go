@@ -71,9 +71,12 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 
 // Restore implements api.Archiver. The guard treats a restore like a new table.
 func (a Archive) Restore(ctx context.Context, w api.Write, restore api.Restore) (api.WriteResult, error) {
-	b, _, plan, err := a.open(ctx, restore)
+	b, now, plan, err := a.open(ctx, restore)
 	if err != nil {
 		return api.WriteResult{}, err
+	}
+	if w.AllowDeletes == nil && onlyInitialized(now) { // a rebuilt cluster has nothing to lose
+		w.AllowDeletes = new(len(now.Table().VIPs()))
 	}
 	w.Replace = new(b.State.Table().Document())
 	w.Message = withReason(fmt.Sprintf("restore of revision %d of cluster %s, saved %s", b.State.Revision(), b.Cluster, b.Time.UTC().Format(time.RFC3339)), w.Message)

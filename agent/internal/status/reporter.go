@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/initialvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -48,6 +49,7 @@ type Config struct {
 	Pace     *Pace
 	Outbox   *outbox.Faults
 	File     func() []fault.Fault // of the configuration file; may be nil
+	Initial  *initialvips.Writer  // may be nil
 }
 
 // A Reporter answers API requests for the status of the cluster, and judges it.
@@ -61,13 +63,14 @@ type Reporter struct {
 	pace     *Pace
 	outbox   *outbox.Faults
 	file     func() []fault.Fault
+	initial  *initialvips.Writer
 	past     past
 	started  time.Duration // since boot
 }
 
 // New returns a Reporter.
 func New(c Config) *Reporter {
-	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox, file: c.File, started: boottime.Now()}
+	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox, file: c.File, initial: c.Initial, started: boottime.Now()}
 }
 
 // Status implements api.Agent. It asks every member for its status.
@@ -110,6 +113,7 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
+	status.Faults = append(status.Faults, initialDiffers(status)...)
 	status.Faults = append(status.Faults, api.MixedVersions(Members(state))...)
 	for _, f := range status.Faults {
 		if len(f.Nodes) == 0 {
@@ -228,6 +232,9 @@ func (r *Reporter) Own() api.NodeStatus {
 	own := r.outbox.List()
 	if r.file != nil {
 		own = append(own, r.file()...)
+	}
+	if r.initial != nil {
+		status.InitialVIPs, own = r.initial.List(), append(own, r.initial.Faults()...)
 	}
 	if !state.DiskStalled.IsZero() {
 		own = append(own, fault.Fault{
