@@ -110,7 +110,7 @@ cluster:
 sync:
   # The interface on which the kernel's sync daemons multicast connections. Without
   # it (the default), connections are synced over the cluster port. It is needed to
-  # take over from keepalived, beside directors of release 0d464c9 or older, and with
+  # take over from keepalived, beside directors of version 0.2.0 or older, and with
   # sync: {transport: multicast} in the table.
   interface: eth0
 
