@@ -1090,6 +1090,7 @@ components:
       required: [restored]
       properties:
         restored: {$ref: "#/components/schemas/Restored"}
+        only_initial: {type: boolean, description: "Only vip.initial has changed the table, so the restore needs no allow_deletes."}
         vips: {$ref: "#/components/schemas/VIPChange"}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
     Proposal:

@@ -125,7 +125,7 @@ func (w *Writer) attempt(ctx context.Context, list []netip.Prefix) *fault.Fault 
 	members := w.c.Replica.AskDirectors(ctx, q)
 	warnings := q.Judge(members)
 	if i := slices.IndexFunc(warnings, func(w api.Warning) bool { return w.Blocks }); i >= 0 {
-		return waits(warnings[i].Message, correct)
+		return waits(warnings[i].Message, "repair that, or "+correct)
 	}
 	if f := heldElsewhere(list, members); f != nil {
 		w.held = time.Now()

@@ -23,7 +23,7 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) error {
 	if err != nil {
 		return reply.Problem(err)
 	}
-	if r.machine.State().Revision() > 0 { // a new cluster has no release to return to
+	if s := r.machine.State(); s.Revision() > 0 && !onlyInitialized(s) { // a new cluster has no release to return to
 		r.log.Info("the cluster begins to use the features of a higher level; this matters only for a downgrade", "level", level)
 	}
 	return nil

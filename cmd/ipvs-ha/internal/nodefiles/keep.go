@@ -97,7 +97,8 @@ func mergeText(old []byte, fresh string) (before, after string, err error) {
 func merge(to, from *yaml.Node, prefix string) {
 	var content []*yaml.Node
 	for pair := range slices.Chunk(to.Content, 2) {
-		path, value, fresh := prefix+pair[0].Value, pair[1], take(from, pair[0].Value)
+		key := strings.ToLower(pair[0].Value)
+		path, value, fresh := prefix+key, pair[1], take(from, key)
 		switch isSection := slices.Contains(sections, path); {
 		case isSection && value.Kind == yaml.AliasNode: // replacing it would lose its other keys
 		case isSection && value.Kind == yaml.MappingNode:
