@@ -1694,7 +1694,7 @@ components:
       required: [events, silent]
       properties:
         events: {type: array, items: {$ref: "#/components/schemas/Event"}}
-        silent: {type: array, items: {$ref: "#/components/schemas/SilentNode"}, description: "Members whose events are missing."}
+        silent: {type: array, items: {$ref: "#/components/schemas/SilentNode"}, description: "Members that did not answer. The list of events may have copies of their earlier ones."}
     SilentNode:
       type: object
       required: [node, reason]
