@@ -43,8 +43,10 @@ func testAlone(t *testing.T, browser *chromium) {
 func testPhone(t *testing.T, browser *chromium) {
 	c := newCluster(2)
 	c.status.Nodes[2].Name, c.status.Nodes[2].Drained = "director-3.example.org", true
+	c.events[0].TotalMS = 0 // which JSON leaves out
 	p := browser.open(t, c.link(t))
 	p.resize(390, 800)
+	p.shows("#events", "0 ms: elected")
 	p.click("d1")
 	p.shows("#nodes .more", "10.9.0.11")
 	p.await("document.documentElement.scrollWidth", "390")
