@@ -159,6 +159,7 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	})
 	group.Go(func() error { defer recorded(); return a.tenure.Run(ctx, host.Done()) })
 	group.Go(func() error { return a.file.Run(recording) })
+	group.Go(func() error { return a.collector.Run(ctx) })
 	group.Go(func() error { return a.pace.Run(ctx) })
 	group.Go(func() error { return a.reporter.Run(ctx) })
 	group.Go(func() error { return a.turns.Run(ctx) })
