@@ -1,5 +1,5 @@
 # Targets install any missing tools; Go itself must already be installed.
-VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION := $(shell sed -n 's/^const Version = "\(.*\)"$$/\1/p' internal/release/release.go)
 GUEST   := $(CURDIR)/e2e/guest/run
 
 # A pipeline fails when any of its parts does.
@@ -62,8 +62,9 @@ help: ## this list
 build: ## bin/ipvs-ha, static
 	go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ipvs-ha ./cmd/ipvs-ha
 
-package: build ## deb, rpm and the container image for witnesses, for amd64 and arm64, in bin/packages
-	packaging/build '$(VERSION)' amd64 arm64
+ARCH = amd64 arm64
+package: build ## deb, rpm, container images and SHA256SUMS, in bin/packages; ARCH=amd64 or ARCH=arm64 builds only one
+	packaging/build '$(VERSION)' $(ARCH)
 
 demo: build guest ## three directors on a real kernel, from bootstrap to failover
 	$(GUEST) --file bin/ipvs-ha --file e2e/demo -- e2e/demo
@@ -136,10 +137,10 @@ install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: th
 	$(if $(filter TestPackage,$(RUN)),,IPVS_HA_PACE=1 $(installed) -run '$(or $(RUN),TestReadme)')
 	$(if $(filter TestReadme%,$(RUN)),,$(installed) -run 'TestPackage$$')
 
-ansible-test: build $(ansible)/debian.tar ## the Ansible example, twice, and the scripts of the deb, on Debian containers with systemd and ssh
+ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts of the deb, on Debian containers with systemd and ssh
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
 	$(call build-deb,1,$(ansible))
-	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 20m -exec '$(GUEST) --native --timeout 1200 --' ./e2e
+	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e
 
 native: build guest ## the VIPs and clusters without services, in namespaces of this host
 	e2e/guest/install pgrep:procps

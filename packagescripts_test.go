@@ -23,6 +23,7 @@ action=$1; shift
 case $action in
 is-active) [ -e "$ROOT/$1" ] && [ ! -s "$ROOT/$1" ] || { cat "$ROOT/$1" 2>/dev/null; exit 3; } ;;
 start | restart) echo "$action $*" >>"$ROOT/calls"; : >"$ROOT/$1" ;;
+reset-failed) echo "$action" >>"$ROOT/calls"; exit 1 ;; # as for a unit that is not loaded
 stop) [ ! -e "$ROOT/unstoppable" ] || exit 1; echo stop >>"$ROOT/calls"; cd "$ROOT" && rm -f "$@" ;;
 esac`,
 	"deb-systemd-invoke": `[ -e "$ROOT/usr/sbin/policy-rc.d" ] || systemctl "$@"`,
@@ -89,7 +90,7 @@ func TestPackageScripts(t *testing.T) {
 		"removal and installation": func(t *testing.T) {
 			h := newScriptHost(t, agent, checker)
 			h.run("deb/prerm remove", "stop, release", "")
-			h.run("deb/postrm remove", "", "")
+			h.run("deb/postrm remove", "reset-failed", "")
 			h.run("deb/postinst configure 1", "start "+checker+", start "+agent, "")
 
 			// The administrator stops both.
@@ -101,6 +102,12 @@ func TestPackageScripts(t *testing.T) {
 			h.run("deb/prerm remove", "stop, release", "")
 			h.run("deb/postinst configure 1", "", "systemctl start ipvs-ha")
 			h.run("rpm/post 1", "", "systemctl enable --now ipvs-ha")
+		},
+		"removal of a failed agent": func(t *testing.T) {
+			h := newScriptHost(t)
+			h.run("deb/postrm upgrade 2", "", "")
+			h.run("deb/postrm purge", "reset-failed", "")
+			h.run("rpm/postun 0", "reset-failed", "")
 		},
 		"removal that is aborted": func(t *testing.T) {
 			h := newScriptHost(t, agent)

@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/initialvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox/mail"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox/webhook"
@@ -48,6 +49,7 @@ type Agent struct {
 	tenure    *roleevents.Watcher
 	reporter  *status.Reporter
 	turns     *turns.Keeper
+	initial   *initialvips.Writer
 	prompter  vip.Prompter // from the rules of a pair to the keeper
 	balancer  *balancer    // nil on a witness
 }
@@ -80,9 +82,10 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	}
 	a.reloader = a.newReloader(opts)
 	a.turns = turns.New(cfg.DataDir, turnDirector{a.replica, a, cfg.Node}, opts.Logger.With("part", "turns"))
+	a.initial = initialvips.New(initialvips.Config{Settings: settings, Node: a.node, Replica: a.replica, Logger: opts.Logger.With("part", "vip")})
 	a.reporter = status.New(status.Config{
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
-		Outbox: a.unsent, File: a.reloader.Faults,
+		Outbox: a.unsent, File: a.reloader.Faults, Initial: a.initial,
 	})
 	return a, nil
 }
@@ -159,9 +162,11 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	})
 	group.Go(func() error { defer recorded(); return a.tenure.Run(ctx, host.Done()) })
 	group.Go(func() error { return a.file.Run(recording) })
+	group.Go(func() error { return a.collector.Run(ctx) })
 	group.Go(func() error { return a.pace.Run(ctx) })
 	group.Go(func() error { return a.reporter.Run(ctx) })
 	group.Go(func() error { return a.turns.Run(ctx) })
+	group.Go(func() error { return a.initial.Run(ctx) })
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
 	group.Go(func() error { return a.replica.EndWaits(ctx) })
 	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })

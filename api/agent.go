@@ -230,6 +230,8 @@ type NodeStatus struct {
 	OccupiedVIPs []netip.Addr `json:"occupied_vips,omitempty"`
 	// GatewayLost means that the director hears nothing on a VIP interface, not even a gateway that used to answer.
 	GatewayLost bool `json:"gateway_lost,omitempty"`
+	// InitialVIPs is vip.initial of the node's configuration, sorted.
+	InitialVIPs []netip.Prefix `json:"initial_vips,omitempty"`
 	// Stage is StageStarting, StageWarming or StageRunning; empty: an older release.
 	Stage string `json:"stage,omitempty"`
 	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown, or an older release.

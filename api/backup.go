@@ -61,6 +61,8 @@ type RestorePlan struct {
 	Restored Restored   `json:"restored"`
 	VIPs     *VIPChange `json:"vips,omitempty"` // nil: the addresses stay the same
 	Warnings []Warning  `json:"warnings,omitempty"`
+	// OnlyInitial means that only vip.initial has changed the table, so the restore may remove its VIPs.
+	OnlyInitial bool `json:"only_initial,omitempty"`
 }
 
 const (

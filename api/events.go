@@ -29,7 +29,7 @@ type EventQuery struct {
 // agent restarts.
 type Events struct {
 	Events []Event      `json:"events"`
-	Silent []SilentNode `json:"silent"` // members whose events are missing
+	Silent []SilentNode `json:"silent"` // members that did not answer; Events may have copies of their earlier events
 }
 
 // SilentNode is a member that did not return its events.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/release"
 )
 
 // Agents of the first release send neither serving, faults nor changed. This file derives these fields,
@@ -160,7 +161,8 @@ func MixedVersions(members []Member) []Fault {
 	names := map[string][]string{}
 	for _, m := range members {
 		if m.Version != "" || m.Reachable {
-			names[m.Version] = append(names[m.Version], m.Name)
+			version := release.Name(m.Version)
+			names[version] = append(names[version], m.Name)
 		}
 	}
 	if len(names) < 2 {
@@ -169,8 +171,8 @@ func MixedVersions(members []Member) []Fault {
 	var parts []string
 	for _, version := range slices.Sorted(maps.Keys(names)) {
 		nodes := strings.Join(names[version], ", ")
-		if version == "" {
-			version = "an older release, whose table cannot be compared,"
+		if release.LacksDigest(version) {
+			version = cmp.Or(version, "an older release") + ", whose table cannot be compared,"
 		}
 		parts = append(parts, fmt.Sprintf("%s on %s", version, nodes))
 	}

@@ -1090,6 +1090,7 @@ components:
       required: [restored]
       properties:
         restored: {$ref: "#/components/schemas/Restored"}
+        only_initial: {type: boolean, description: "Only vip.initial has changed the table, so the restore needs no allow_deletes."}
         vips: {$ref: "#/components/schemas/VIPChange"}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
     Proposal:
@@ -1326,10 +1327,11 @@ components:
         address: {type: string, description: "HOST:PORT in the cluster. Missing for older releases."}
         stage: {type: string, description: "How long its agent has run: starting, under 10 s; warming, under a minute; or running. Missing for older releases."}
         gateway_lost: {type: boolean, description: "The director hears nothing on a VIP interface, not even a gateway that used to answer."}
+        initial_vips: {type: array, items: {type: string}, description: "vip.initial of the node's configuration, sorted, as ADDRESS/LENGTH."}
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}
         settled_revision: {type: integer, description: "The revision that the node has known for a few seconds, so that all members should have it."}
         role: {type: string, enum: [director, witness]}
-        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
+        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and in the answers of older releases."}
         state: {type: string, enum: [active, standby, witness, unreachable]}
         eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves, unless its primary is no or unknown."}
         primary: {type: string, enum: ["yes", "no", unknown], description: "Whether the tracked objects that mark the primary pass. Absent if the director has none."}
@@ -1694,7 +1696,7 @@ components:
       required: [events, silent]
       properties:
         events: {type: array, items: {$ref: "#/components/schemas/Event"}}
-        silent: {type: array, items: {$ref: "#/components/schemas/SilentNode"}, description: "Members whose events are missing."}
+        silent: {type: array, items: {$ref: "#/components/schemas/SilentNode"}, description: "Members that did not answer. The list of events may have copies of their earlier ones."}
     SilentNode:
       type: object
       required: [node, reason]
@@ -1736,7 +1738,7 @@ components:
         voter: {type: boolean}
         leader: {type: boolean}
         reachable: {type: boolean}
-        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and for older releases."}
+        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and in the answers of older releases."}
         waiting: {type: string, description: "Why the node is not a member yet."}
         groups: {type: array, items: {type: string}, description: "The groups with one owner that it has, as far as the answering node knows."}
     Problem:

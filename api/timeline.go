@@ -58,23 +58,28 @@ type stint struct {
 	freed time.Time // by then the predecessor had stopped serving
 }
 
-const unrecordedEnd = "the agent recorded no end: it was killed, or its host went down"
+const (
+	unrecordedEnd = "the agent recorded no end: it was killed, or its host went down"
+	unheardEnd    = "its later events are missing"
+)
 
 // timelineOf derives the timeline from all events, and from the present status.
 func timelineOf(events Events, status Status, now time.Time) Timeline {
 	t := Timeline{Now: now, Periods: []Period{}, Silent: orEmpty(events.Silent)}
-	owned := map[string][]stint{"": nil} // by group; "" is the default group
-	for _, s := range stintsOf(events.Events) {
-		if s.Group == "" || s.OneOwner {
-			owned[s.Group] = append(owned[s.Group], s)
-		} else {
-			t.Groups = append(t.Groups, s.Period)
-		}
-	}
 	owners := map[string]*Serving{"": status.Serving}
 	for _, g := range status.Groups {
 		if g.OneOwner {
 			owners[g.Name] = g.Owner
+		}
+	}
+	stints := stintsOf(events.Events)
+	endSilent(stints, events.Silent, status.Nodes, owners, now)
+	owned := map[string][]stint{"": nil} // by group; "" is the default group
+	for _, s := range stints {
+		if s.Group == "" || s.OneOwner {
+			owned[s.Group] = append(owned[s.Group], s)
+		} else {
+			t.Groups = append(t.Groups, s.Period)
 		}
 	}
 	for group, s := range owners {
@@ -84,7 +89,7 @@ func timelineOf(events Events, status Status, now time.Time) Timeline {
 			owned[group] = append(owned[group], stint{Period: Period{State: PeriodServing, Node: s.Node, Start: start, Cause: s.Cause}, freed: start})
 		}
 	}
-	complete := completeSince(events, status, now)
+	complete := completeness(events, status)
 	for _, group := range slices.Sorted(maps.Keys(owned)) {
 		_, exists := owners[group]
 		for _, p := range periodsOf(owned[group], complete, len(status.Nodes) > 2) {
@@ -100,6 +105,24 @@ func timelineOf(events Events, status Status, now time.Time) Timeline {
 	return t
 }
 
+// endSilent ends the open stints of silent nodes at their last answer, unless they are known to go on.
+func endSilent(stints []stint, silent []SilentNode, nodes []NodeStatus, owners map[string]*Serving, now time.Time) {
+	for i, s := range stints {
+		if !s.End.IsZero() || !slices.ContainsFunc(silent, func(n SilentNode) bool { return n.Node == s.Node }) {
+			continue
+		}
+		succeeded := slices.ContainsFunc(stints[i+1:], func(o stint) bool { return o.Group == s.Group })
+		if owner := owners[s.Group]; owner != nil && owner.Node == s.Node && !succeeded {
+			continue
+		}
+		heard := now
+		if at := slices.IndexFunc(nodes, func(n NodeStatus) bool { return n.Name == s.Node }); at >= 0 {
+			heard = now.Add(-time.Duration(nodes[at].AbsentSeconds) * time.Second)
+		}
+		stints[i].End, stints[i].EndCause = slices.MaxFunc([]time.Time{s.Start, heard}, time.Time.Compare), unheardEnd
+	}
+}
+
 // newest drops the oldest periods beyond MaxPeriods, but those that go on last: a group that has never moved keeps its lane.
 func newest(list []Period) []Period {
 	excess := len(list) - MaxPeriods
@@ -113,19 +136,19 @@ func newest(list []Period) []Period {
 	return list[max(0, excess):]
 }
 
-// periodsOf returns the stints of one group, and the gaps between them. No events are missing since complete. With terms,
+// periodsOf returns the stints of one group, and the gaps between them. complete is from completeness. With terms,
 // each owner of the default group has a term of its own.
-func periodsOf(stints []stint, complete time.Time, terms bool) (list []Period) {
+func periodsOf(stints []stint, complete func(from, to time.Time) bool, terms bool) (list []Period) {
 	slices.SortStableFunc(stints, func(a, b stint) int { return a.Start.Compare(b.Start) })
 	var last stint // of those so far, the one that ends last
 	for i, s := range stints {
-		if s.EndEstimated && i+1 < len(stints) && stints[i+1].freed.Before(s.End) {
+		if (s.EndEstimated || s.EndCause == unheardEnd) && i+1 < len(stints) && stints[i+1].freed.Before(s.End) {
 			s.End = slices.MaxFunc([]time.Time{s.Start, stints[i+1].freed}, time.Time.Compare)
 		}
 		if !last.End.IsZero() && last.End.Before(s.Start) {
 			// Each term has one leader, but half of a pair serves without a term of its own.
 			adjacent := s.term != 0 && last.term != 0 && s.term-last.term <= 1 && terms
-			gap := gapAfter(last, s.Start, adjacent || !last.End.Before(complete))
+			gap := gapAfter(last, s.Start, adjacent || complete(last.End, s.Start))
 			if last.heir == s.Node && s.Start.Sub(last.End) < maxMove {
 				gap = Period{State: PeriodMoving, Start: last.End, End: s.Start, Cause: "a planned move from " + last.Node + " to " + s.Node}
 			}
@@ -137,13 +160,16 @@ func periodsOf(stints []stint, complete time.Time, terms bool) (list []Period) {
 		}
 	}
 	if !last.End.IsZero() {
-		list = append(list, gapAfter(last, time.Time{}, !last.End.Before(complete)))
+		list = append(list, gapAfter(last, time.Time{}, complete(last.End, time.Time{})))
 	}
 	return list
 }
 
 // gapAfter returns the period from the end of s to end. certain says that no unknown director served in it.
 func gapAfter(s stint, end time.Time, certain bool) Period {
+	if s.EndCause == unheardEnd {
+		return Period{State: PeriodUnknown, Start: s.End, End: end, Cause: s.Node + " no longer answers, so it is not known how long it went on serving"}
+	}
 	if !certain {
 		return Period{State: PeriodUnknown, Start: s.End, End: end, Cause: "the events of a director that may have served are missing"}
 	}
@@ -191,22 +217,24 @@ func stintsOf(events []Event) (list []stint) {
 	return list
 }
 
-// completeSince returns the time from which no director's events are missing.
-func completeSince(events Events, status Status, now time.Time) (since time.Time) {
-	seen := map[string]bool{}
+// completeness returns a function that reports whether no director's events are missing in a span. A zero end is now.
+func completeness(events Events, status Status) func(from, to time.Time) bool {
+	var since time.Time
+	seen, last := map[string]bool{}, map[string]time.Time{}
 	for _, n := range status.Nodes {
 		seen[n.Name] = n.Role == RoleWitness
 	}
-	if slices.ContainsFunc(events.Silent, func(n SilentNode) bool { return !seen[n.Node] }) {
-		return now
-	}
+	silent := slices.DeleteFunc(slices.Clone(events.Silent), func(n SilentNode) bool { return seen[n.Node] })
 	for _, e := range events.Events {
+		last[e.Node] = e.Time
 		forgotten := !seen[e.Node] && e.Kind != "started"
 		if seen[e.Node] = true; forgotten || e.Kind == EventMemberRemoved || e.Kind == EventMemberReplaced || e.Kind == "recovered" {
 			since = e.Time
 		}
 	}
-	return since
+	return func(from, to time.Time) bool {
+		return !from.Before(since) && !slices.ContainsFunc(silent, func(n SilentNode) bool { return to.IsZero() || to.After(last[n.Node]) })
+	}
 }
 
 // timeline asks agent for the status, and for as many events as limit allows.

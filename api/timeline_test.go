@@ -27,10 +27,14 @@ func TestTimeline(t *testing.T) {
 		{"a silent witness", "1 d1 active 2, 10 d1 standby 2, 30 d1 active 4", "w", "d1", "d1 1-10, nobody 10-30, d1 30-"},
 		{"a removed member", "1 d1 active 2, 10 d1 standby 2, 30 d1 active 4, 40 d1 member-removed", "", "d1", "d1 1-10, unknown 10-30, d1 30-"},
 		{"a silent one serves", "1 d1 active 2, 10 d1 standby 2", "d2", "d2", "d1 1-10, unknown 10-90, d2 90-"},
+		{"copies of a dead one", "1 d1 active 2, 10 d1 standby 2, 11 d2 active 5, 30 d1 active 6", "d2", "d1", "d1 1-10, nobody 10-11, d2 11-29, unknown 29-30, d1 30-"},
+		{"a dead one without a successor", "1 d2 active 2, 2 d2 serving a", "d2", "", "d2 1-60, unknown 60-, a:d2 2-60"},
+		{"a silent one goes on", "1 d2 active 2", "d2", "d2", "d2 1-"},
+		{"a silent one serves again", "1 d2 active 2, 20 d1 active 3, 30 d1 standby 3", "d2", "d2", "d2 1-19, unknown 19-20, d1 20-30, unknown 30-90, d2 90-"},
 		{"both serve", "1 d1 active 2, 5 d2 active 2, 8 d2 standby 2", "", "d1", "d1 1-, d2 5-8"},
 		{"groups", "1 d1 serving a, 2 d2 serving a, 3 d1 serving b, 5 d1 reserve a, 9 d2 started", "", "", "a:d1 1-5, a:d2 2-9?, b:d1 3-"},
 	} {
-		status := Status{Nodes: []NodeStatus{{Name: "d1", Role: RoleDirector}, {Name: "d2", Role: RoleDirector}, {Name: "w", Role: RoleWitness}}}
+		status := Status{Nodes: []NodeStatus{{Name: "d1", Role: RoleDirector}, {Name: "d2", Role: RoleDirector, AbsentSeconds: 40}, {Name: "w", Role: RoleWitness}}}
 		if c.serving != "" {
 			status.Serving = &Serving{Node: c.serving, Seconds: 10}
 		}

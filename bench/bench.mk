@@ -11,7 +11,7 @@ host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/
 # Run in rounds, so that a burst of other load affects only one run of each benchmark.
 COUNT ?= 6
 bench: guest ## package kernel against a bare netlink loop, other libraries and ipvsadm, and all that against stored figures
-	@printf 'date: %s\ncommit: %s\nhost: %s\n' "$$(LC_ALL=C date -u '+%-d %B %Y')" '$(VERSION)' "$(host)" >bench/new.txt
+	@printf 'date: %s\ncommit: %s\nhost: %s\n' "$$(LC_ALL=C date -u '+%-d %B %Y')" "$$(git describe --always --dirty 2>/dev/null || echo $(VERSION))" "$(host)" >bench/new.txt
 	go test -run '^$$' -bench . -benchtime 0.2s -count $(COUNT) ./kernel ./reconcile | tee -a bench/new.txt
 	for i in $$(seq $(COUNT)); do \
 		go -C bench test -count 1 -run '^$$' -bench . -benchtime 1x -timeout 10m -exec '$(GUEST) --timeout 600 --' . || exit; \

@@ -144,6 +144,7 @@ type VIP struct {
 	Allow     []netip.Prefix    // masked, at most 64; empty: the subnets of the interface
 	Fence     Fence
 	Attach    Attach
+	Initial   []netip.Prefix // the VIPs of a cluster that has never had a table; unmasked, at most 64
 }
 
 // Tracked is an object that a director needs to be eligible. Either one of the first four fields is set,

@@ -110,7 +110,7 @@ cluster:
 sync:
   # The interface on which the kernel's sync daemons multicast connections. Without
   # it (the default), connections are synced over the cluster port. It is needed to
-  # take over from keepalived, beside directors of release 0d464c9 or older, and with
+  # take over from keepalived, beside directors of version 0.2.0 or older, and with
   # sync: {transport: multicast} in the table.
   interface: eth0
 
@@ -126,6 +126,10 @@ vip:
   # takes none, reports that in its status if the table has any, and is not eligible
   # to be active if the table lists them in vips.
   interface: eth0
+
+  # The first VIPs of a new cluster, such as [10.9.0.100]. The key has no effect once
+  # the cluster has had a table: then use "ipvs-ha vip add".
+  initial: []
 
   # The interface for each network name that a virtual address uses. This director cannot
   # take an address whose network is missing here. The default is none.

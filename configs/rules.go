@@ -72,6 +72,7 @@ func (c *Config) check(f *file) {
 		f.failf("vip.interface", "is for directors: a witness takes no virtual addresses")
 	}
 	c.checkAttach(f)
+	c.checkInitial(f)
 	c.Mail.check(f)
 	if c.Role == Witness && len(c.Track) > 0 {
 		f.failf("track", "is for directors: a witness is never active")

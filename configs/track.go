@@ -21,7 +21,7 @@ import (
 )
 
 // trackMeaning documents the key "track".
-const trackMeaning = "What this director needs to be eligible, such as `[{interface: eth1}, {gateway: 10.9.0.1}, {process: haproxy}]`; at most 32. [All forms](tracking.md#what-a-director-needs)."
+const trackMeaning = "The tracked checks that this director must pass to be eligible, such as `[{interface: eth1}, {gateway: 10.9.0.1}, {process: haproxy}]`; at most 32. [All forms](tracking.md#what-a-director-needs)."
 
 // trackForms are the keys of which each tracked object has one.
 var trackForms = []string{"interface", "gateway", "process", "unit", "tcp", "http", "exec", "file"}

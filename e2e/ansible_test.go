@@ -6,13 +6,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// TestAnsible runs the example with ansible-playbook, over ssh, on fresh Debian containers that know each other by
+// TestAnsible runs the role with ansible-playbook, over ssh, on fresh Debian containers that know each other by
 // name. Run it with: make ansible-test
 func TestAnsible(t *testing.T) {
 	files := testenv.Given(t, "IPVS_HA_ANSIBLE", "make ansible-test")
@@ -20,11 +21,16 @@ func TestAnsible(t *testing.T) {
 		a := newAnsibleLab(t, files, "lb1", "lb2")
 		a.playTwice()
 
-		const track = `{"ipvs_ha_flags": ["--track", "process=systemd"]}`
-		if out, err := a.play("-e", track); err == nil || !strings.Contains(out, "+ track:") || !strings.Contains(out, "add --force") {
-			t.Fatalf("a different configuration does not stop the play: %v\n%s", err, out)
+		agents := a.agents()
+		a.mustStop([]string{"+ track:", "ipvs_ha_force=true"}, "-e", `{"ipvs_ha_flags": ["--track", "process=systemd"]}`)
+		a.mustStop([]string{"metrcs", "failed to validate"}, "-e", `{"ipvs_ha_config": {"api": {"metrcs": "127.0.0.1:7403"}}}`)
+		a.mustStop([]string{"process absent"}, "-e", `{"ipvs_ha_director_config": {"track": [{"process": "absent"}]}}`)
+
+		reloadable := `{"ipvs_ha_flags": ["--track", "process=systemd"], "ipvs_ha_director_config": {"hooks": {"active": ["/bin/true"]}}}`
+		a.mustPlay("3", "-e", reloadable, "-e", "ipvs_ha_force=true") // the file, the checker and the reload
+		if now := a.agents(); !slices.Equal(now, agents) {
+			t.Errorf("a reload was enough, but the agents %q have become %q", agents, now)
 		}
-		a.mustPlay("2", "-e", track, "-e", "ipvs_ha_force=true") // setup, and the restart
 		a.onEach(func(n *node) {
 			a.await("the tracked process", func() error {
 				if s, err := n.sees(n); err != nil || len(s.Track) != 1 {
@@ -33,6 +39,14 @@ func TestAnsible(t *testing.T) {
 				return nil
 			})
 		})
+
+		a.mustPlay("1", "-e", reloadable, "-e", ansibleMetrics, "--check")
+		a.mustPlay("2", "-e", reloadable, "-e", ansibleMetrics) // the file and the restart
+		a.mustServeMetrics()
+		a.mustPlay("0", "-e", reloadable, "-e", ansibleMetrics)
+
+		a.nodes[1].sh("echo 'reconcile: {interval: 7s}' >>/etc/ipvs-ha/config.yaml")
+		a.mustStop([]string{"- reconcile:", "ipvs_ha_force=true"}, "-e", reloadable)
 	})
 	t.Run("three", func(t *testing.T) {
 		a := newAnsibleLab(t, files, "lb1", "lb2", "lb3")
@@ -41,7 +55,62 @@ func TestAnsible(t *testing.T) {
 		if out := a.nodes[0].sh("ipvs-ha members"); !regexp.MustCompile(`(?m)^lb3 .* witness +yes`).MatchString(out) {
 			t.Errorf("lb3 is not a witness that votes:\n%s", out)
 		}
+
+		// Only a start shows that the unit forbids this directory. The witness restarts first.
+		agents := a.agents()
+		out, err := a.play("-e", `{"ipvs_ha_config": {"data_dir": "/usr/ipvs-ha"}}`)
+		if now := a.agents(); err == nil || now[2] == agents[2] || !slices.Equal(now[:2], agents[:2]) {
+			t.Fatalf("a failed restart must spare the directors: %v, the agents %q have become %q\n%s", err, agents, now, out[max(0, len(out)-8000):])
+		}
+		a.mustPlay("[1-3]", "-e", ansibleMetrics, "-e", `{"ipvs_ha_table": {"vips": [{"address": "10.9.0.100"}, {"address": "10.9.0.101"}], "services": []}}`)
+		a.mustServeMetrics()
+		a.newProbe("10.9.0.101").awaitOwner(a.lab, "")
+
+		a.run("sh", "-c", "head -c 32 /dev/urandom | base64 >>"+a.example+"/secret")
+		a.mustStop([]string{"contains a different secret"}, "-e", ansibleMetrics)
+		a.mustPlay("3", "-e", ansibleMetrics, "-e", "ipvs_ha_force=true ipvs_ha_table= ipvs_ha_package=") // the note, the secret and the restart
+
+		a.nodes[0].sh("ipvs-ha members remove lb3")
+		a.await("the end of the removed agent", func() error {
+			_, err := a.nodes[2].try("systemctl is-failed ipvs-ha")
+			return err
+		})
+		a.nodes[2].sh("apt-get purge -y ipvs-ha")
+		a.nodes[2].mustSay("", "systemctl list-units --failed --no-legend 'ipvs-ha*'")
 	})
+}
+
+// ansibleMetrics sets a key that needs a restart, and for which setup has no flag.
+const ansibleMetrics = `{"ipvs_ha_config": {"api": {"metrics": "127.0.0.1:7403"}}}`
+
+func (a ansibleLab) mustServeMetrics() {
+	a.t.Helper()
+	a.onEach(func(n *node) { n.sh(`bash -c ': </dev/tcp/127.0.0.1/7403'`) })
+}
+
+// outputs runs a command on each node.
+func (a ansibleLab) outputs(command string) (all []string) {
+	for _, n := range a.nodes {
+		all = append(all, n.sh(command))
+	}
+	return all
+}
+
+func (a ansibleLab) agents() []string { return a.outputs("systemctl show -P InvocationID ipvs-ha") }
+
+// mustStop fails the test unless the play fails, says all of these texts, and leaves the nodes' files as they were.
+func (a ansibleLab) mustStop(texts []string, args ...string) {
+	a.t.Helper()
+	const files = "sha256sum /etc/ipvs-ha/*"
+	before := a.outputs(files)
+	out, err := a.play(args...)
+	_, failure, _ := strings.Cut(out, "\nfatal: ")
+	if err == nil || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(failure, text) }) {
+		a.t.Fatalf("%q: want a failure with %q: %v\n%s", args, texts, err, out[max(0, len(out)-8000):])
+	}
+	if after := a.outputs(files); !slices.Equal(after, before) {
+		a.t.Fatalf("%q has changed the files from %q to %q", args, before, after)
+	}
 }
 
 // ansibleLab has a control node with a copy of the example.

@@ -1,17 +1,21 @@
 package e2e_test
 
 import (
+	"fmt"
+	"io"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// TestReadme gives two fresh Debian hosts the commands of the README's first screen, and nothing else. They must
+// TestReadme gives two Debian hosts with haproxy the commands of the README's first screen, and nothing else. They must
 // then serve the VIP, and fail over. Run it with: make install-test RUN=TestReadme
 func TestReadme(t *testing.T) {
 	files := testenv.Given(t, "IPVS_HA_PACKAGES", "make install-test")
@@ -35,19 +39,21 @@ func TestReadme(t *testing.T) {
 // follow runs each step where its comment says; without a comment, on the first host.
 func follow(t *testing.T, files string, steps []string) {
 	const vip, checkout = "10.9.0.100", "/root/ipvs-ha"
-	if len(steps) > 6 {
-		t.Errorf("the first host needs %d commands, want at most 6", len(steps))
+	if len(steps) > 5 {
+		t.Errorf("the first host needs %d commands, want at most 5", len(steps))
 	}
 	l := newLab(t, "d1", "d2")
 	l.mountCgroups()
 	l.onEach(func(n *node) {
 		n.boot(files)
-		l.run("mkdir", "-p", n.dir+checkout+"/bin/packages")
+		l.run("mkdir", "-p", n.dir+checkout)
+		n.sh(`printf 'frontend web\n bind :80\n http-request return content-type text/plain string %s\n' ` + n.name +
+			" >>/etc/haproxy/haproxy.cfg && systemctl restart haproxy")
 	})
 	first, second := l.nodes[0], l.nodes[1]
 	// typed runs a command on a terminal.
-	typed := func(n *node, command, answers string) string {
-		out := n.sh("cd " + checkout + " && printf '" + answers + "' | script -qec '" + strings.ReplaceAll(command, "'", `'\''`) + "' /dev/null")
+	typed := func(n *node, command string) string {
+		out := n.sh("cd " + checkout + " && : | script -qec '" + strings.ReplaceAll(command, "'", `'\''`) + "' /dev/null")
 		t.Logf("%s# %s\n%s", n.name, command, out)
 		return out
 	}
@@ -56,19 +62,19 @@ func follow(t *testing.T, files string, steps []string) {
 		command = strings.TrimSpace(command)
 		gobin := regexp.MustCompile(`^GOBIN=(\S+) go install ./cmd/ipvs-ha$`).FindStringSubmatch(command)
 		switch {
-		case command == "make package": // the guest has no compiler, so the Makefile has run this step and the next
-			l.onEach(func(n *node) { n.sh("cp /ipvs-ha_1_amd64.deb " + checkout + "/bin/packages") })
+		case command == "make package ARCH=amd64": // the guest has no compiler, so the Makefile has run this step and the next
+			l.onEach(func(n *node) { n.sh("cp /ipvs-ha_1_amd64.deb " + checkout) })
 		case gobin != nil:
 			l.onEach(func(n *node) { l.run("cp", filepath.Join(files, "ipvs-ha"), n.dir+gobin[1]) })
 		case strings.Contains(where, "prints the line to run on the second"):
-			out := typed(first, command, `\n\n\n`+second.address+`\n\n\n`) // all other answers are the defaults
+			out := typed(first, command)
 			line := regexp.MustCompile(`ipvs-ha setup .*--secret \S+`).FindString(out)
-			typed(second, line, "")
+			typed(second, line)
 			second.mustSay("no change", line)
 		case strings.HasPrefix(where, "on both"):
-			l.onEach(func(n *node) { typed(n, command, "") })
+			l.onEach(func(n *node) { typed(n, command) })
 		default:
-			typed(first, command, "")
+			typed(first, command)
 		}
 		if t.Failed() {
 			t.FailNow()
@@ -82,7 +88,29 @@ func follow(t *testing.T, files string, steps []string) {
 		l.awaitEligible(n, "")
 		n.mustSay("enabled ipvs-ha 0", "echo $(systemctl is-enabled ipvs-ha; stat -c %U /proc/$(systemctl show -P MainPID ipvs-ha); systemctl show -P NRestarts ipvs-ha)")
 	})
-	l.cable(active.ns, "down")
-	active.kill(syscall.SIGKILL)
-	t.Logf("%s is lost, and %s serves", active.name, probe.awaitOwner(l, active.name))
+	client, standby := l.prefix+"c", l.others(active)[0]
+	l.host(client, "10.9.0.51")
+	awaitAnswer := func(from *node) {
+		l.await("answer of the haproxy on "+from.name, func() error {
+			conn, err := connect(client, netip.MustParseAddrPort(vip+":80"))
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			_ = conn.SetDeadline(time.Now().Add(attemptTime))
+			_, _ = io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n") // the read fails too
+			if answer, err := io.ReadAll(conn); !strings.HasSuffix(string(answer), "\r\n\r\n"+from.name) {
+				return fmt.Errorf("%q, %v", answer, err)
+			}
+			return nil
+		})
+	}
+	awaitAnswer(active)
+	active.sh("systemctl stop haproxy")
+	awaitAnswer(standby)
+	active.sh("systemctl start haproxy")
+	l.awaitEligible(active, "")
+	l.cable(standby.ns, "down")
+	standby.kill(syscall.SIGKILL)
+	awaitAnswer(active)
 }

@@ -38,7 +38,7 @@ contents:
 
   - {src: "${STAGE}/manual", dst: /usr/share/doc/ipvs-ha, type: tree, expand: true}
   - {src: "${STAGE}/changelog.gz", dst: /usr/share/doc/ipvs-ha/changelog.gz, expand: true, packager: deb}
-  - {src: "packaging/ansible/*.yaml", dst: /usr/share/doc/ipvs-ha/examples/ansible/}
+  - {src: "${STAGE}/ansible", dst: /usr/share/doc/ipvs-ha/examples/ansible, type: tree, expand: true}
   - {src: configs/reference.yaml, dst: /usr/share/doc/ipvs-ha/examples/config.yaml}
   - {src: configs/table.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/table.yaml}
   - {src: configs/pair.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/pair.yaml}

@@ -38,7 +38,7 @@ type cluster struct {
 }
 
 func newCluster(services int) *cluster {
-	c := &cluster{status: api.Status{Cluster: "lb", Revision: 128, Services: services, VIPCount: 4}}
+	c := &cluster{status: api.Status{Cluster: "lb", Leader: "d1", Revision: 128, Services: services, VIPCount: 4}}
 	for _, name := range []string{"d1", "d2", "d3"} {
 		c.status.Nodes = append(c.status.Nodes, api.NodeStatus{
 			Name: name, Role: api.RoleDirector, State: api.StateStandby, Eligible: true, Voter: true, AppliedRevision: 128,

@@ -24,6 +24,9 @@ func TestPage(t *testing.T) {
 	t.Run("groups", func(t *testing.T) { testGroups(t, browser) })
 	t.Run("owners", func(t *testing.T) { testOwners(t, browser) })
 	t.Run("judgement", func(t *testing.T) { testJudgement(t, browser) })
+	t.Run("alone", func(t *testing.T) { testAlone(t, browser) })
+	t.Run("phone", func(t *testing.T) { testPhone(t, browser) })
+	t.Run("faulty services", func(t *testing.T) { testFaultyServices(t, browser) })
 	t.Run("VIPs", func(t *testing.T) { testVIPs(t, browser) })
 	t.Run("read only", func(t *testing.T) { testReadOnly(t, browser) })
 	t.Run("port list", func(t *testing.T) { testPortList(t, browser) })
@@ -244,11 +247,11 @@ func testManyServices(t *testing.T, browser *chromium) {
 	c := newCluster(20000)
 	c.set(19999, 0, api.ServerDown, "connection refused")
 	p := browser.open(t, c.link(t))
-	p.await("document.querySelectorAll('#services tbody tr').length", "200")
+	p.await("document.querySelectorAll('#services [data-open]').length", "200")
 	p.shows("#services tbody tr", "1 of 2 servers down") // the worst first
 	p.await("document.querySelector('#count').value.replace(/[^0-9a-z ]/g, '')", "200 of 20000 services 1 faulty")
 	p.eval("document.forms.filter.match.value = '10.9.79.250'; document.forms.filter.dispatchEvent(new Event('input'))")
-	p.await("document.querySelectorAll('#services tbody tr').length", "1")
+	p.await("document.querySelectorAll('#services [data-open]').length", "1")
 	p.shows("#serving.weak", "web: 1 of 2 servers down") // whatever the filter selects
 	p.eval("location.hash = 'service=tcp://10.9.0.4:25'")
 	p.shows("#services .more", "10.1.3.21:25")
@@ -278,7 +281,6 @@ func TestScreenshots(t *testing.T) {
 		p := browser.open(t, c.link(t))
 		p.call("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]string{"name": "prefers-color-scheme", "value": s.scheme}}}, nil)
 		p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": s.width, "height": 900, "deviceScaleFactor": 1, "mobile": s.width < 500}, nil)
-		p.click("shop")
 		p.shows("#services .more", "10.1.4.21:443")
 		shots[i].tab = p
 	}

@@ -186,6 +186,9 @@ func TestTeam(t *testing.T) {
 		t.Errorf("the weight is %d after the restore, want 1", got)
 	}
 
+	// The page has opened shop while it was faulty, and folds it with the next report.
+	p.eval("import('./view.js').then((m) => { window.view = m.view })")
+	p.await(fmt.Sprintf("view.worst.revision > %d && view.worst.trouble === 0", third), "true")
 	p.resize(1280, 800)
 	p.await("document.querySelector('#services tbody tr').getBoundingClientRect().bottom + scrollY < 650", "true")
 	p.resize(390, 800)

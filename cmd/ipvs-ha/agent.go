@@ -25,7 +25,7 @@ import (
 
 func agentCommand() *cobra.Command {
 	var file, level, format string
-	var dev, check, testMail bool
+	var dev, check, testMail, supervised bool
 	cmd := &cobra.Command{
 		Use:   "agent [--config FILE | --dev]",
 		Short: "Run this node's agent",
@@ -39,6 +39,10 @@ balanced. The next --dev loads the same table again from a directory under /tmp.
 agents can run with --dev; each prints the address of its socket. With --dev, SIGHUP stops
 the agent.
 
+--supervise is for containers, which lack the systemd unit. It runs the agent as a child
+process, aborts it if it hangs for 30 s, does what "ipvs-ha release" does when it has ended,
+and exits. Before it exits with status 5, it waits to be stopped, so that no restart follows.
+
 Exit status:
   5  do not start this node again with its data directory: the node was removed from
      its cluster, or the directory is damaged or a copy
@@ -51,6 +55,9 @@ Exit status:
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dev && file != "" {
 				return usagef("agent: takes either --config FILE or --dev")
+			}
+			if dev && supervised {
+				return usagef("agent: takes either --supervise or --dev")
 			}
 			log, err := newLogger(cmd.ErrOrStderr(), level, format)
 			if err != nil {
@@ -85,6 +92,9 @@ Exit status:
 				}
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", cmp.Or(file, "--dev"))
 				return err
+			}
+			if supervised {
+				return superviseAgent(cmd, cfg, log, "--config", file, "--log-level", level, "--log-format", format)
 			}
 			queue := newLogQueue()
 			if log, err = newLogger(queue, level, format); err != nil {
@@ -121,6 +131,7 @@ Exit status:
 	cmd.Flags().BoolVar(&dev, "dev", false, "run a single director without a configuration file")
 	cmd.Flags().BoolVar(&check, "check", false, "check the configuration and exit")
 	cmd.Flags().BoolVar(&testMail, "test-mail", false, "send a test mail with the configuration's settings and exit")
+	cmd.Flags().BoolVar(&supervised, "supervise", false, "in a container: run the agent as a child process, and clean up when it ends")
 	logFlags(cmd, &level, &format)
 	return cmd
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -21,13 +22,13 @@ func eventsCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events",
 		Short: "Show recent events, such as failovers with their causes",
-		Long: `Show recent events of all nodes, oldest first: role changes with their cause and the
-duration of each step, real servers that fail their checks or return, VIPs and fences that
-another program removed, and other hosts that use a VIP. Timestamps come from the clock of
-the node that reports the event.
+		Long: `Show recent events of all nodes, oldest first: role changes with their cause, real servers
+that fail their checks or return, VIPs and fences that another program removed, and other
+hosts that use a VIP. Timestamps come from the clock of the node that reports the event.
+-o wide adds raft's term and the duration of each step of a role change.
 
 Each node keeps its newest 1,000 events, even across restarts, and writes every event to
-its log.
+its log. For a node that cannot be reached, the agent shows the events that it has copied.
 
 --follow then prints new events as they happen, until you interrupt it. It reconnects when
 the agent restarts, and misses no events. With -o json it prints one event per line.`,
@@ -44,43 +45,50 @@ the agent restarts, and misses no events. With -o json it prints one event per l
 				return usagef("--limit has no effect with --follow; use --since")
 			}
 			if follow && f.format == "yaml" {
-				return usagef("-o yaml: with --follow, the format must be table or json")
+				return usagef("-o yaml: with --follow, the format must be table, wide or json")
 			}
 			if follow {
-				return o.followEvents(cmd, query, f.format == "json")
+				return o.followEvents(cmd, query, f.format)
 			}
 			get := func(client *api.Client, ctx context.Context) (api.Events, error) { return client.Events(ctx, query) }
 			return show(o, cmd, &f, get, func(out io.Writer, events api.Events) error {
-				return printEvents(out, cmd.ErrOrStderr(), events)
+				return printEvents(out, cmd.ErrOrStderr(), events, f.format == "wide")
 			})
 		},
 	}
-	f.add(cmd, "table", "json", "yaml")
-	cmd.Flags().StringVar(&query.Node, "node", "", "show only the events of this `node` (default all reachable nodes)")
+	f.add(cmd, "table", "wide", "json", "yaml")
+	cmd.Flags().StringVar(&query.Node, "node", "", "show only the events of this `node` (default all nodes)")
 	cmd.Flags().StringVar(&since, "since", "", "show all events after the one with this `id`; -o json shows ids")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events")
 	numberFlag(cmd.Flags(), &query.Limit, "limit", "", api.DefaultEvents, 1, api.MaxEvents, "maximum number of events, 1 to 2000; the newest are shown")
 	return cmd
 }
 
-func printEvents(out, errOut io.Writer, events api.Events) error {
+func printEvents(out, errOut io.Writer, events api.Events, wide bool) error {
 	w := newColumns(out)
 	fmt.Fprintln(w, "TIME\tNODE\tEVENT\tCAUSE")
 	for _, e := range events.Events {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Time.Format(eventTime), e.Node, e.Kind, fullCause(e))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Time.Format(eventTime), e.Node, e.Kind, eventCause(e, wide))
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
 	for _, n := range events.Silent {
-		fmt.Fprintf(errOut, "no events from %s: %s\n", n.Node, n.Reason)
+		if slices.ContainsFunc(events.Events, func(e api.Event) bool { return e.Node == n.Node }) {
+			fmt.Fprintf(errOut, "the newest events of %s may be missing: %s\n", n.Node, n.Reason)
+		} else {
+			fmt.Fprintf(errOut, "no events from %s: %s\n", n.Node, n.Reason)
+		}
 	}
 	return nil
 }
 
-// fullCause returns the cause of e with its term and steps.
-func fullCause(e api.Event) string {
+// eventCause returns the cause of e. wide adds its term and steps.
+func eventCause(e api.Event, wide bool) string {
 	cause := e.Cause
+	if !wide {
+		return cause
+	}
 	if e.Term != 0 {
 		cause = fmt.Sprintf("term %d; %s", e.Term, cause)
 	}

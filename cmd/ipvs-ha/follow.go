@@ -18,7 +18,7 @@ var reconnectPause = time.Second
 
 // followEvents prints the events that query selects, and new ones until the command is interrupted or
 // --timeout expires.
-func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, asJSON bool) error {
+func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, format string) error {
 	client, ctx, cancel, err := o.client(cmd)
 	if err != nil {
 		return err
@@ -29,14 +29,14 @@ func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, asJSON 
 	}
 	out := cmd.OutOrStdout()
 	show := func(e api.Event) error {
-		if asJSON {
+		if format == "json" {
 			line, err := json.Marshal(e)
 			if err == nil {
 				_, err = fmt.Fprintf(out, "%s\n", source.EscapeQuoted(line))
 			}
 			return err
 		}
-		_, err := fmt.Fprintf(out, "%s  %s  %s  %s\n", e.Time.Format(eventTime), e.Node, e.Kind, source.EscapeLines(fullCause(e)))
+		_, err := fmt.Fprintf(out, "%s  %s  %s  %s\n", e.Time.Format(eventTime), e.Node, e.Kind, source.EscapeLines(eventCause(e, format == "wide")))
 		return err
 	}
 	for failed := false; ; {

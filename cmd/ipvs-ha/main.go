@@ -6,10 +6,12 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/release"
 )
 
-// version is set by the linker.
-var version = "devel"
+// version can be replaced by the linker: -X main.version=TEXT.
+var version = release.Version
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

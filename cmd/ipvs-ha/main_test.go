@@ -821,7 +821,7 @@ func TestStatusCheck(t *testing.T) {
 
 func TestEvents(t *testing.T) {
 	c := newCLI(t)
-	out, errOut, _ := c.run("", "events", "--node", "d9", "--limit", "5")
+	out, errOut, _ := c.run("", "events", "-o", "wide", "--node", "d9", "--limit", "5")
 	c.want("events", `TIME                      NODE  EVENT     CAUSE
 2001-09-09T01:46:40.000Z  d1    stopping  asked to
 2001-09-09T01:46:40.005Z  d2    active    term 7; d1 gave leadership to this node; lease ended -> elected 3 ms -> VIPs up 4 ms (total 7 ms)

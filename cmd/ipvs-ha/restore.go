@@ -179,7 +179,7 @@ func (o *options) showRestore(cmd *cobra.Command, restore api.Restore, want ipvs
 		if needsForce(api.Plan{Warnings: p.Warnings}) {
 			text += "# restore refuses this, unless you add --force\n"
 		}
-		if lost := impact.Deleted(p.have, want); lost.Exceed(lost.DefaultLimit(want.Document()), p.have.Len()) {
+		if lost := impact.Deleted(p.have, want); !p.OnlyInitial && lost.Exceed(lost.DefaultLimit(want.Document()), p.have.Len()) {
 			text += fmt.Sprintf("# restore refuses this in a script, unless you add --allow-deletes %d\n", lost.Total())
 		}
 		_, err := io.WriteString(out, text)

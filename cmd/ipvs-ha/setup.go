@@ -35,6 +35,9 @@ terminal, --others is required, and the other questions get their default answer
 Two machines fail over without a third one if they are a pair. The dialogue offers that;
 without a terminal, add --pair.
 
+--initial-vip gives a new cluster its first VIP, so that you need not run "ipvs-ha vip add".
+It has no effect on a cluster that has had a table. --vip names the interface.
+
 If a program on the directors, such as haproxy, takes the connections, name it with
 --track or in the dialogue. Otherwise the VIP stays on a host where it has stopped.
 
@@ -46,12 +49,14 @@ The secret is in the file "secret" next to the configuration. An existing secret
 unless --secret or --secret-file gives another. With --secret-file, it is never printed.
 
 You can run the command again. If nothing differs, it says "no change". Otherwise it shows
-the difference, and replaces no file unless you add --force.
+the difference, and replaces no file unless you add --force. With --keep, keys for which
+setup has no flag, such as api.metrics, are no difference, and --force keeps them.
 
 If systemd runs this host and has no unit for ipvs-ha, as after go install, the command
 also installs the program and its units in /usr/local, and creates the user ipvs-ha.`,
 		Example: `  ipvs-ha setup
   ipvs-ha setup --interface eth0 --others 10.9.0.12 --pair
+  ipvs-ha setup --others 10.9.0.12 --pair --track process=haproxy --initial-vip 10.9.0.100
   ipvs-ha setup --interface eth0 --others lb2,lb3 --track process=haproxy
   ipvs-ha setup --join lb1,lb2,lb3 --cluster lb --secret-file ./secret --exit-code
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET
@@ -82,12 +87,14 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags := cmd.Flags()
 	flags.StringVar(&s.File, "config", nodefiles.DefaultConfig, "configuration `file` to write")
 	flags.BoolVar(&s.Force, "force", false, "replace existing files that differ")
+	flags.BoolVar(&s.Keep, "keep", false, "accept and keep the keys of an existing configuration for which setup has no flag")
 	flags.BoolVar(&exitCode, "exit-code", false, "exit with status 7 if anything was changed")
 	flags.BoolVar(&serviceOnly, "service-only", false, "without a package: install or update only the program, its units and its user")
 	flags.StringVar(&s.Name, "node", "", "`name` of this node (default the host name)")
 	flags.StringVar(&s.Cluster, "cluster", "", "`name` of the cluster (default lb)")
 	flags.StringVar(&s.Interface, "interface", "", "`interface` to the other nodes (default: that of the default route, or of an address in --join)")
 	flags.StringVar(&s.VIP, "vip", "", "`interface` for virtual addresses, or none (default: the same interface)")
+	flags.StringArrayVar(&s.Initial, "initial-vip", nil, "an `address` that a new cluster takes as a VIP, or none; may be repeated")
 	flags.StringVar(&s.Sync, "sync-interface", "", "`interface` for connection sync by multicast, or none (default: that of a running sync daemon, else none)")
 	flags.StringVar(&s.Others, "others", "", "on the first node: `addresses` or host names of the other nodes, separated by commas, or none")
 	flags.StringVar(&s.Witness, "witness-address", "", "on the first node of two directors: `address` or host name of the witness, or none (default none)")

@@ -21,7 +21,8 @@ func topCommand(o *options) *cobra.Command {
 		Use:   "top",
 		Short: "Watch the active director, faults and the traffic of services and servers",
 		Long: `Watch the active director, faults and the traffic of services and servers, updated every
-2 s. Without a terminal, top prints them once.
+2 s. Without a terminal, top prints them once. Without services, it shows the nodes, the
+VIPs and the tracked checks.
 
 Keys:
   up, down, k, j   select a service; top shows its servers
@@ -40,7 +41,7 @@ Keys:
 				return t.err
 			}
 			if !canAsk(cmd) {
-				head, table, _ := t.lines(time.Now())
+				head, table, _ := t.lines(time.Now(), 0)
 				_, err := io.WriteString(cmd.OutOrStdout(), strings.Join(append(head, table...), "\n")+"\n")
 				return err
 			}
@@ -82,7 +83,8 @@ func (t *topView) run(ctx context.Context, s *screen.Screen, look func(focus) si
 	refresh := time.NewTicker(topInterval)
 	defer refresh.Stop()
 	for {
-		if err := s.Draw(t.lines(time.Now())); err != nil {
+		width, _ := s.Size()
+		if err := s.Draw(t.lines(time.Now(), width)); err != nil {
 			return err
 		}
 		due := true

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/screen"
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -75,8 +77,8 @@ func (t *topView) press(key string) (quit bool) {
 }
 
 // lines returns the text of the view: its head, the rows of its table with the column names first,
-// and the index of the selected service's row.
-func (t *topView) lines(now time.Time) (head, table []string, selected int) {
+// and the index of the selected service's row. width is that of the terminal; 0: there is none.
+func (t *topView) lines(now time.Time, width int) (head, table []string, selected int) {
 	head = headlines(t.status)
 	head = head[:min(len(head), topFaults)]
 	faults := slices.DeleteFunc(t.status.NeedsAttention(), func(f api.Fault) bool { return f.Severity == api.Outage }) // in the headline
@@ -98,36 +100,78 @@ func (t *topView) lines(now time.Time) (head, table []string, selected int) {
 		}
 		head = append(append(head, ""), rows...)
 	}
+	if t.status.Services == 0 && len(t.services.Services) == 0 {
+		return append(head, ""), t.nodeRows(), 0
+	}
 	order := map[api.ServicesOrder]string{
 		api.OrderConnections: "most connections first", api.OrderBytes: "most bytes first", api.OrderTrouble: "faults first",
 	}[t.order]
 	head = append(head, "", servicesSummary(t.services, now)+"; "+order, "")
+	rows, reasons, marked := t.serviceRows()
+	table, selected = withFaults(rows, reasons, marked, width)
+	return head, table, selected
+}
 
+// nodeRows returns the table of a cluster without services: its nodes, VIPs and tracked checks.
+func (t *topView) nodeRows() []string {
 	var text strings.Builder // never fails
 	w := newColumns(&text)
-	fmt.Fprintln(w, "  SERVICE\tNAME\tSERVERS\tOPEN\tCONN/S\tIN/S\tOUT/S\tFAULT")
+	printNodes(w, t.status)
+	_ = w.Flush()
+	_ = printHeld(&text, t.status, false)
+	_ = printTracked(&text, t.status.Nodes, false)
+	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
+}
+
+// serviceRows returns the table of services in rows of equal width, the last column apart, and the index of the selected row.
+func (t *topView) serviceRows() (rows, faults []string, selected int) {
+	faults = []string{"FAULT"}
+	var text strings.Builder // never fails
+	w := newColumns(&text)
+	fmt.Fprintln(w, "  SERVICE\tNAME\tSERVERS\tOPEN\tCONN/S\tIN/S\tOUT/S\t")
 	marked := t.find(t.selected)
 	for i, s := range t.services.Services {
 		mark := " "
 		if i == marked {
 			mark = ">"
 		}
-		fmt.Fprintf(w, "%s %s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", mark, s.Service, orDash(s.Name), serversText(s), s.Open,
-			s.ConnectionsPerSecond, bytesText(s.IncomingBytesPerSecond), bytesText(s.OutgoingBytesPerSecond), s.Fault)
+		fmt.Fprintf(w, "%s %s\t%s\t%s\t%d\t%d\t%s\t%s\t\n", mark, s.Service, orDash(s.Name), serversText(s), s.Open,
+			s.ConnectionsPerSecond, bytesText(s.IncomingBytesPerSecond), bytesText(s.OutgoingBytesPerSecond))
+		faults = append(faults, source.Escape(s.Fault))
 		if i != marked {
 			continue
 		}
 		for _, d := range t.busiest() {
-			fmt.Fprintf(w, "    %s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", d.Address, orDash(d.Name), stateText(d.State, d.Serving, d.Backup), d.Active,
-				d.ConnectionsPerSecond, bytesText(d.IncomingBytesPerSecond), bytesText(d.OutgoingBytesPerSecond), d.Reason)
+			fmt.Fprintf(w, "    %s\t%s\t%s\t%d\t%d\t%s\t%s\t\n", d.Address, orDash(d.Name), stateText(d.State, d.Serving, d.Backup), d.Active,
+				d.ConnectionsPerSecond, bytesText(d.IncomingBytesPerSecond), bytesText(d.OutgoingBytesPerSecond))
+			faults = append(faults, source.Escape(d.Reason))
 		}
 	}
 	_ = w.Flush()
-	table = strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
-	for i, line := range table {
-		table[i] = strings.TrimRight(line, " ")
+	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"), faults, marked + 1
+}
+
+// withFaults puts the faults beside their rows if all fit in width, and otherwise below them. It returns the new
+// index of the marked row.
+func withFaults(rows, faults []string, marked, width int) (table []string, selected int) {
+	const indent = "      "
+	beside := width <= len(indent) || !slices.ContainsFunc(faults, func(f string) bool { return len(rows[0])+len(f) > width })
+	for i, fault := range faults {
+		if i == marked {
+			selected = len(table)
+		}
+		if beside {
+			table = append(table, strings.TrimRight(rows[i]+fault, " "))
+			continue
+		}
+		table = append(table, strings.TrimRight(rows[i], " "))
+		if i > 0 && fault != "" {
+			for _, line := range screen.Wrap([]string{fault}, width-len(indent)) {
+				table = append(table, indent+line)
+			}
+		}
 	}
-	return head, table, marked + 1
+	return table, selected
 }
 
 // busiest returns the servers of the selected service in the order of the view.

@@ -6,10 +6,11 @@ import (
 	"os"
 	"regexp"
 	"runtime"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/release"
 )
 
 func versionCommand() *cobra.Command {
@@ -24,27 +25,18 @@ func versionCommand() *cobra.Command {
 	}
 }
 
-func currentVersion() string {
-	info, _ := debug.ReadBuildInfo()
-	return versionOf(version, info)
-}
+func currentVersion() string { return cmp.Or(version, release.Version) }
 
-// versionOf prefers the version from the linker. go install sets none, but records that of the module.
-func versionOf(linked string, info *debug.BuildInfo) string {
-	if linked != "devel" || info == nil || info.Main.Version == "" || info.Main.Version == "(devel)" {
-		return linked
-	}
-	return info.Main.Version
-}
-
-// pseudoVersion matches the version that go install gives an untagged commit. Columns show only the commit.
+// pseudoVersion matches the version of an older agent that go install has built. Columns show only the commit.
 var pseudoVersion = regexp.MustCompile(`^v.*\d{14}-([0-9a-f]{12})`)
 
 // versionColumn returns a function that formats a cell of the column VERSION. An older agent reports
 // no versions, and the column is then left out.
 func versionColumn[T any](rows []T, of func(T) string) func(text string) string {
 	cell := optionalColumn(rows, of)
-	return func(text string) string { return cell(cmp.Or(pseudoVersion.ReplaceAllString(text, "$1"), "unknown")) }
+	return func(text string) string {
+		return cell(cmp.Or(pseudoVersion.ReplaceAllString(release.Name(text), "$1"), "unknown"))
+	}
 }
 
 func versionText() string {

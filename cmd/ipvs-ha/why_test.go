@@ -21,6 +21,7 @@ attention: connections of the client may be missing: the kernel has too many con
 `},
 		{"10.9.0.51", exitOK, "d2 has no connection of 10.9.0.51; name a service to learn more: ipvs-ha why 10.9.0.51 SERVICE\n"},
 		{"10.9.0.51 tcp://10.9.0.100:80 -o json", exitOK, `"code": "weight-0"`},
+		{"10.9.0.51 10.9.0.100:80", exitOK, "tcp://10.9.0.100:80 (web)"},
 		{"client", exitUsage, `client "client": must be an IP address`},
 		{"10.9.0.51 -o table", exitUsage, "must be text, json or yaml"},
 	} {

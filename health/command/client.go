@@ -54,7 +54,7 @@ func (c *Client) Tell(ctx context.Context, name string, args, env []string) erro
 	if err != nil {
 		return c.mark(err)
 	}
-	return c.mark(end.failure())
+	return c.mark(end.failure(maxHookQuote))
 }
 
 // Ask is like Tell, and also returns the exit status. That is 0 with an error if the command did not exit by itself.
@@ -64,7 +64,7 @@ func (c *Client) Ask(ctx context.Context, name string, env []string) (status int
 		return 0, c.mark(err)
 	}
 	end.Output = strings.TrimSpace(end.Output) // an error message may follow an empty line
-	return end.Status, c.mark(end.failure())
+	return end.Status, c.mark(end.failure(maxQuote))
 }
 
 // mark makes errors whose cause is on this host match noResult.

@@ -241,6 +241,10 @@ func TestTell(t *testing.T) {
 	if err := c.Tell(t.Context(), "sh", []string{"echo no; exit 3"}, env); err == nil || errors.Is(err, errNoResult) || err.Error() != `exit status 3: "no"` {
 		t.Errorf("a failure: %v", err)
 	}
+	const denied = "/etc/keepalived/notify.sh: 3: cannot create /var/run/keepalived.INSTANCE.VI_1.state: Permission denied"
+	if err := c.Tell(t.Context(), "sh", []string{"echo " + denied + "; exit 2"}, env); err == nil || !strings.Contains(err.Error(), denied) {
+		t.Errorf("the cause is cut off: %v", err)
+	}
 	if err := c.Tell(t.Context(), "gone", nil, env); !errors.Is(err, errNoResult) {
 		t.Errorf("a missing program: %v", err)
 	}

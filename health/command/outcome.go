@@ -91,7 +91,7 @@ func (e hostError) Is(target error) bool { return target == e.is }
 // share returns the percentage of its weight that the server gets, 1 to 100. It returns a
 // hostError if the command says nothing about the server.
 func (o outcome) share() (uint8, error) {
-	if err := o.failure(); err != nil {
+	if err := o.failure(maxQuote); err != nil {
 		return 0, err
 	}
 	line := firstLine(o.Output)
@@ -103,15 +103,15 @@ func (o outcome) share() (uint8, error) {
 	share, err := strconv.ParseUint(number, 10, 8)
 	switch {
 	case err != nil || !isPercent || share > 100:
-		return 0, hostErrorf("the command wrote %s, want weight=0%% to weight=100%%", quote(line))
+		return 0, hostErrorf("the command wrote %s, want weight=0%% to weight=100%%", quote(line, maxQuote))
 	case share == 0:
 		return 0, errors.New("the command set weight=0%")
 	}
 	return uint8(share), nil
 }
 
-// failure returns why a command failed.
-func (o outcome) failure() error {
+// failure returns why a command failed, with at most that many bytes of its output.
+func (o outcome) failure(most int) error {
 	line := firstLine(o.Output)
 	switch signal := syscall.Signal(o.Signal); {
 	case signal == syscall.SIGKILL: // the kernel does so when it runs out of memory
@@ -121,7 +121,7 @@ func (o outcome) failure() error {
 	case o.Status != 0 && line == "":
 		return fmt.Errorf("exit status %d", o.Status)
 	case o.Status != 0:
-		return fmt.Errorf("exit status %d: %s", o.Status, quote(line))
+		return fmt.Errorf("exit status %d: %s", o.Status, quote(line, most))
 	}
 	return nil
 }
@@ -134,10 +134,13 @@ func firstLine(text string) string {
 // maxQuote is the largest part of a command's output in an error, in bytes.
 const maxQuote = 80
 
+// maxHookQuote is maxQuote for hooks. A shell names the script and a file before it gives the cause.
+const maxHookQuote = 300
+
 // quote returns the beginning of text in quotes, without control characters.
-func quote(text string) string {
-	if len(text) > maxQuote {
-		text = strings.ToValidUTF8(text[:maxQuote], "") + "..."
+func quote(text string, most int) string {
+	if len(text) > most {
+		text = strings.ToValidUTF8(text[:most], "") + "..."
 	}
 	return strconv.Quote(text)
 }

@@ -38,6 +38,7 @@ const (
 	VIPRouting       Code = "vip-routing"       // this host cannot have a route or rule of a VIP
 	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
 	VIPWaits         Code = "vip-waits"         // a new VIP has not started, because another program has the address on a director
+	InitialWaits     Code = "initial-waits"     // the table of a new cluster does not have the addresses of vip.initial yet
 	VIPRelay         Code = "vip-relay"         // the kernel cannot relay packets in a planned move
 	VIPCopied        Code = "vip-copied"        // another program also has a VIP on its interface, behind the fence
 	VIPReclaimed     Code = "vip-reclaimed"     // another program has lately made the owner's VIP permanent
@@ -178,6 +179,7 @@ const (
 	StretchLimited Code = "stretch-limited" // a voter keeps the lease from stretching
 	Timings        Code = "timings"         // two nodes have different timings
 	TrackDiffers   Code = "track-differs"   // two directors track different objects
+	InitialDiffers Code = "initial-differs" // two directors have different lists in vip.initial, which no longer applies
 	Unpunctual     Code = "unpunctual"      // a node is too slow for the leases of its profile
 	OldRelease     Code = "old-release"     // a member's release does not understand all changes
 	Holding        Code = "holding"         // a director holds the VIPs without a quorum

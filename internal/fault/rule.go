@@ -130,6 +130,7 @@ var rules = map[Code]Rule{
 	VIPCopied:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP, Remedy: "remove it there; " + cloudHelpers},
 	VIPReclaimed:     {Severity: Note, Scope: OfVIPs, Group: VIP, Remedy: cloudHelpers},
 	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself"},
+	InitialWaits:     {Severity: Attention, Shared: true},
 	VIPRelay:         {Severity: Note, Scope: OfVIPs},
 
 	Attaching:     {Severity: Note, Scope: OfVIPs, Remedy: lookAgain},
@@ -197,6 +198,7 @@ var rules = map[Code]Rule{
 	TwoPrimaries:   {Severity: Attention, Remedy: "demote all but one, or correct track in the configuration"},
 	NotEligible:    {Severity: Note},
 	TrackDiffers:   {Severity: Attention, Remedy: "give all directors the same track, and reload their agents"},
+	InitialDiffers: {Severity: Note, Remedy: "give the directors the same list or none, and run there: " + reload},
 	Failback:       {Severity: Note, Shared: true},
 	MovePaused:     {Severity: Note, Shared: true, Remedy: "repair the cause; to try one of them at once: ipvs-ha transfer NODE"},
 	Stretched:      {Severity: Note},

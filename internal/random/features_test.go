@@ -41,6 +41,7 @@ var features = []feature{
 	{name: "cluster-network", odds: 0.5, choose: func(r *run) { r.clusterNetwork = true }},
 	{name: "nft", odds: 0.35, director: func(_ *run, h *host) { h.section("vip")["fence"] = "nft" }},
 	{name: "failback", odds: 0.4, director: func(_ *run, h *host) { h.section("cluster")["failback"] = "3s" }, check: failedBack},
+	{name: "initial", odds: 0.5, fits: func(r *run) bool { return !r.short }, director: func(_ *run, h *host) { h.section("vip")["initial"] = []string{mainVIP} }},
 	{name: "track", odds: 0.7, director: trackProgram},
 	{
 		name: "primary", odds: 0.15,

@@ -133,6 +133,9 @@ func (r *run) form() {
 	r.await("the cluster forms", 300*time.Millisecond, func() bool {
 		return !r.some(func(h *host) bool { v := h.verdict(); return v.Leader == "" || len(v.Nodes) < r.size })
 	})
+	if r.has("initial") {
+		r.await("the table has the initial VIP", time.Second, func() bool { return strings.Contains(r.insist("get"), mainVIP) })
+	}
 	table := filepath.Join(r.dir, "table.yaml")
 	r.writeJSON(table, r.table)
 	r.insist("apply", "-f", table, "--wait", "none")

@@ -13,6 +13,10 @@ ipvs_ha:
     ipvs_ha_pair: true
     # More flags of ipvs-ha setup, such as [--track, process=haproxy].
     ipvs_ha_flags: []
+    # Any keys of the configuration: for all nodes, such as {cluster: {profile: fast}},
+    ipvs_ha_config: {}
+    # and for the directors only, such as {track: [{process: haproxy}]}.
+    ipvs_ha_director_config: {}
     # Files on the control node, next to the playbook.
     ipvs_ha_package: ipvs-ha.deb
     ipvs_ha_secret_file: secret

@@ -1,5 +1,6 @@
 // The banner: the agent's judgement of the cluster, and its totals.
 import { amount, el, fill, say, span } from "./draw.js";
+import { aloneInBanner } from "./faults.js";
 import { groupsHeadline } from "./groups.js";
 import { judgeOlder } from "./older.js";
 import { $, prose } from "./parts.js";
@@ -38,6 +39,8 @@ function present(s, j) {
   const look = looks[j.service] ?? "unknown", state = j.state !== "ok" && look !== "failing" ? "weak" : look;
   if (title) return { state, headline: title, reason: sentence };
   if (j.service === "idle") return { state, headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
+  const alone = aloneInBanner(s);
+  if (alone) return { state, headline: who, reason: `${why ? why + "; changes are refused" : alone.message} – ${alone.remedy}` };
   return { state, headline: who, reason: why };
 }
 

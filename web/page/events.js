@@ -18,5 +18,5 @@ export function drawEvents() {
     el("td", { class: "nowrap" }, clock(e.time), el("div", { class: "soft narrow" }, e.node)), el("td", { class: "wide nowrap" }, e.node),
     el("td", { class: `wide nowrap ${lookOf(e)}` }, e.kind),
     el("td", { class: "rest" }, el("div", { class: `narrow ${lookOf(e)}` }, e.kind), prose(e.cause),
-      e.steps && el("div", { class: "soft" }, `${e.total_ms} ms: `, e.steps.map((s) => `${s.name} ${s.ms} ms`).join(", "))))), more, 4));
+      e.steps && el("div", { class: "soft" }, `${e.total_ms ?? 0} ms: `, e.steps.map((s) => `${s.name} ${s.ms} ms`).join(", "))))), more, 4));
 }

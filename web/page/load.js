@@ -1,5 +1,6 @@
 // Keeps the view up to date. A stream brings the status, the services and the events; the rest is fetched when these change.
 import { follow, Refusal, request } from "./agent.js";
+import { unfoldFaulty } from "./unfold.js";
 import { trendMemory, view } from "./view.js";
 
 /** @import {ClusterEvent, Fault, Report, Status} from "./types.js" */
@@ -147,6 +148,7 @@ export async function keepLoading(onChange) {
       } else if (kind === "services") {
         [view.worst, view.reported, view.problem] = [data, Date.now(), ""];
         recordTrends(data);
+        unfoldFaulty(data);
         loadSelected();
         loadOpen();
       } else if (kind === "problem") view.problem = data.detail;

@@ -1,12 +1,14 @@
 // The nodes: one line each, and details on request.
 import { el, fill } from "./draw.js";
-import { outageOf } from "./faults.js";
+import { lostPeer, outageOf } from "./faults.js";
 import { pathTo, servedGroups } from "./groups.js";
 import { $, address, button, facts, mark, prose } from "./parts.js";
 import { view } from "./view.js";
 
 /** @import {Member, Status, SyncPath} from "./types.js" */
 /** @import {Child} from "./parts.js" */
+
+const hostOf = (/** @type {Member} */ n) => (n.address ?? view.addresses.get(n.name) ?? "").replace(/^\[?(.*?)\]?:\d+$/, "$1");
 
 /**
  * Says how new connections reach a standby. The status is sent again only when a delay moves to another step of 0.2 s.
@@ -41,6 +43,8 @@ function summary(n, status) {
  */
 function ability(n, status) {
   const groups = servedGroups(n, false), bad = (/** @type {string} */ text) => el("span", { class: "bad" }, prose(text));
+  const lost = lostPeer(status);
+  if (lost?.nodes?.includes(n.name)) return bad(lost.message);
   if (n.state === "unreachable") return bad(n.errors[0]?.message ?? "no answer");
   if (n.role === "witness") return "votes; takes no traffic";
   const outage = n.serving && outageOf(status, n.name);
@@ -62,7 +66,7 @@ function ability(n, status) {
 function details(n, status) {
   const director = n.role === "director" && n.state !== "unreachable";
   return facts([
-    ["Version", n.version], ["Raft", n.raft], ["API", n.api && address(n.api)], ["Preference", director && String(n.preference)], ["Primary", n.primary],
+    ["Address", hostOf(n) && address(hostOf(n))], ["Version", n.version], ["Raft", n.raft], ["API", n.api && address(n.api)], ["Preference", director && String(n.preference)], ["Primary", n.primary],
     ["Table", n.state !== "unreachable" && `revision ${n.applied_revision}`], ["Fence", n.fence && n.fence + (n.fence_kind ? ` (${n.fence_kind})` : "")],
     ["Connection sync", director && (n.sync_daemons.map((d) => d.state).join(" and ") || "off")], ["New connections", pathText(pathTo(status, n.name))],
     ["Beacons", (n.pair?.paths ?? []).map((p) => el("div", {}, mark(p.problem ? "bad" : "good", p.name + (p.problem ? `: ${p.problem}` : ""))))],
@@ -76,16 +80,16 @@ export function drawNodes(status) {
     const state = n.state === "active" && !serves ? "not serving" : n.state === "standby" && serves ? "serving" : n.state;
     const unfit = n.state === "standby" && !n.eligible && n.primary !== "no";
     const look = n.state === "unreachable" || state === "not serving" || serves && outageOf(status, n.name) ? "bad" : n.drained || unfit ? "warn" : serves ? "good" : "soft";
-    const buttons = () => n.role === "director" && [
+    const buttons = n.role === "director" && [
       n.state === "standby" && n.eligible && button("transfer", "Make active", n.name, { node: n.name }), " ",
       button("drain-director", n.drained ? "Undrain" : "Drain", n.name, { do: n.drained ? "undrain-director" : "drain-director", node: n.name })];
     const row = el("tr", { "data-key": n.name, class: state.replace(" ", "-") },
       el("th", { scope: "row" }, el("button", { class: "text fold", "data-unfold": key, "aria-expanded": String(open) }, n.name)),
       el("td", { class: "nowrap" }, mark(look, state + (n.drained ? ", drained" : ""))),
-      el("td", {}, address((n.address ?? view.addresses.get(n.name) ?? "").replace(/^\[?(.*?)\]?:\d+$/, "$1"))),
-      el("td", { class: "version soft", title: n.version }, n.version ?? "unknown"),
-      el("td", { class: "wide rest" }, summary(n, status)), el("td", { class: "action wide" }, buttons()));
+      el("td", { class: "wide" }, address(hostOf(n))),
+      el("td", { class: "version soft wide", title: n.version }, n.version ?? "unknown"),
+      el("td", { class: "wide rest" }, summary(n, status)), el("td", { class: "action" }, buttons));
     return !open ? [row] : [row, el("tr", { "data-key": n.name + " details", class: "more" }, el("td", { colspan: 6 },
-      el("p", { class: "narrow" }, summary(n, status)), details(n, status), el("p", { class: "narrow" }, buttons())))];
+      el("p", { class: "narrow" }, summary(n, status)), details(n, status)))];
   }));
 }

@@ -13,6 +13,7 @@ import { $, input, serviceURL } from "./parts.js";
 import { drawServices } from "./services.js";
 import { admit } from "./signin.js";
 import { drawTimeline } from "./timeline.js";
+import { toggleAll } from "./unfold.js";
 import { view } from "./view.js";
 import { drawTracked, drawVIPs } from "./vips.js";
 
@@ -103,6 +104,7 @@ for (const th of sortable) {
 }
 $("#filter").addEventListener("input", select);
 $("#filter").addEventListener("submit", (submit) => submit.preventDefault());
+$("#all-servers").addEventListener("click", () => { toggleAll(); loadOpen(); });
 document.addEventListener("click", act);
 addEventListener("hashchange", arrive);
 setInterval(redraw, 1000); // ages grow, and what is old becomes unknown

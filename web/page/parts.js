@@ -1,6 +1,6 @@
 // Small pieces that all sections of the page use.
 import { el } from "./draw.js";
-import { may, view } from "./view.js";
+import { may, takesChanges, view } from "./view.js";
 
 /** @typedef {Element | string | false | null | undefined} Child */
 
@@ -26,14 +26,15 @@ export const input = (selector) => /** @type {HTMLInputElement} */ ($(selector))
 export const count = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? "" : "s"}`;
 
 /**
- * Returns a button for a change, or nothing if the caller lacks the right. The agent decides; the page only hides buttons.
+ * Returns a button for a change, or nothing if the caller lacks the right or the cluster would refuse it.
+ * The agent decides; the page only hides buttons.
  * @param {string} right as the agent names it
  * @param {string} text
  * @param {string} about the rest of its name, for assistive software
  * @param {Record<string, string | number>} data do names the change, unless right does
  * @returns {Child}
  */
-export const button = (right, text, about, data) => may(right) &&
+export const button = (right, text, about, data) => may(right) && takesChanges() &&
   el("button", { "aria-label": `${text} ${about}`, ...Object.fromEntries(Object.entries({ do: right, ...data }).map(([key, value]) => ["data-" + key, value])) }, text);
 
 /**

@@ -2,6 +2,7 @@
 import { amount, el, fill, say, trend } from "./draw.js";
 import { $, address, addressClass, count, mark, prose, serviceURL, withFoot } from "./parts.js";
 import { serviceDetails } from "./service.js";
+import { toggleAllText } from "./unfold.js";
 import { servicesAreFresh, trendSpan, view } from "./view.js";
 
 /** @import {ServiceState, Status} from "./types.js" */
@@ -42,6 +43,8 @@ export function drawServices(status) {
   $("#services").classList.toggle("stale", !servicesAreFresh());
   say($("#count"), !report ? "" : (list.length === report.total ? "" : `${list.length} of `) + `${count(report.total, "service")}, ${report.trouble || "none"} faulty` +
     (report.unknown ? `; the traffic of ${report.unknown.join(", ")} is unknown and not included` : ""));
+  say($("#all-servers"), toggleAllText());
+  $("#all-servers").hidden = !toggleAllText();
   const all = list.flatMap(rows);
   if (linked && !list.some((s) => s.service === view.linked)) { // filtered out, or beyond the limit
     all.unshift(...(linked.state ? rows(linked.state) : withFoot([], linked.problem && el("span", { class: "bad", "data-open": view.linked }, linked.problem), columns)));

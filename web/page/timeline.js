@@ -71,7 +71,7 @@ export function drawTimeline(status) {
   fill($("#lanes"), [...shownLanes.flatMap((lane) => [el("span", {}, lane),
     el("svg", { role: "img", "aria-label": `periods of ${lane}` }, periods.filter((p) => laneOf(p) === lane).sort(gapsLast).flatMap((p) => bar(p, from, now)))]),
   el("span", {}, moreLanes), el("p", { class: "soft" }, clock(new Date(from).toISOString()), el("span", {}, "now"))]);
-  const missing = t.silent.length > 0 && ` The events of ${t.silent.map((n) => n.node).join(", ")} are missing.`;
+  const missing = t.silent.length > 0 && ` Events of ${t.silent.map((n) => n.node).join(", ")} may be missing.`;
   fill($("#timeline tbody"), withFoot(shown.map((p) => el("tr", { "data-key": `${nameOf(p)} ${p.start}` },
     el("td", { class: "nowrap" }, clock(p.start)), el("td", { class: "nowrap" }, mark(lookOf(p), nameOf(p))), el("td", { class: "nowrap wide" }, length(p, now)),
     el("td", { class: "rest" }, el("div", { class: "soft narrow" }, length(p, now)), prose(outageIn(p) || (p.group && !p.one_owner && p.end_cause ? `ended: ${p.end_cause}` : p.cause))))), (more || missing) && el("span", {}, more, missing), 4));

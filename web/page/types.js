@@ -26,7 +26,7 @@
  *   sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[], pair?: {peer: string, paths: {name: string, problem?: string}[]}
  * }} Member
  * @typedef {{
- *   cluster: string, revision: number, services: number, vip_count: number, faults: Fault[], nodes: Member[],
+ *   cluster: string, leader: string, revision: number, services: number, vip_count: number, faults: Fault[], nodes: Member[],
  *   serving?: Serving, groups?: Group[], vips?: VIP[], judgement?: Judgement
  * }} Status
  *

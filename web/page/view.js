@@ -44,6 +44,9 @@ export const view = {
   unfolded: new Set(),
 };
 
+/** @returns {boolean} whether the cluster has the majority that every change needs */
+export const takesChanges = () => Boolean(view.status?.leader) && !view.status?.serving?.alone;
+
 /**
  * @param {string} action as the agent names it
  * @returns {boolean}

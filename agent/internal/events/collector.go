@@ -19,7 +19,8 @@ const eventsTimeout = time.Second
 // A Collector answers API requests for the events of all members.
 type Collector struct {
 	node   peers.Node
-	events *Log // of this node
+	events *Log     // of this node
+	copies sync.Map // a *Log for the id of each other member; Run writes it
 }
 
 // NewCollector returns the Collector of the node that has the events e.
@@ -60,6 +61,7 @@ func (c *Collector) Events(ctx context.Context, query api.EventQuery) (api.Event
 			defer mu.Unlock()
 			if err != nil {
 				answer.Silent = append(answer.Silent, api.SilentNode{Node: m.Name, Reason: err.Error()})
+				list = c.copyOf(m).last(query.Since.Of(m.Name), query.Limit)
 			}
 			answer.Events = append(answer.Events, list...)
 		})

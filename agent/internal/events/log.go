@@ -160,7 +160,7 @@ func (e *Log) remember(added api.Event) {
 	}
 }
 
-// restore adds the events from previous runs, oldest first. The list must be empty.
+// restore adds the events from previous runs, or those of another member, oldest first. It must not follow Add.
 func (e *Log) restore(list []api.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

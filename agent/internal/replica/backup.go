@@ -71,9 +71,12 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 
 // Restore implements api.Archiver. The guard treats a restore like a new table.
 func (a Archive) Restore(ctx context.Context, w api.Write, restore api.Restore) (api.WriteResult, error) {
-	b, _, plan, err := a.open(ctx, restore)
+	b, now, plan, err := a.open(ctx, restore)
 	if err != nil {
 		return api.WriteResult{}, err
+	}
+	if w.AllowDeletes == nil && plan.OnlyInitial { // a rebuilt cluster has nothing to lose
+		w.AllowDeletes = new(len(now.Table().VIPs()))
 	}
 	w.Replace = new(b.State.Table().Document())
 	w.Message = withReason(fmt.Sprintf("restore of revision %d of cluster %s, saved %s", b.State.Revision(), b.Cluster, b.Time.UTC().Format(time.RFC3339)), w.Message)
@@ -111,6 +114,7 @@ func (a Archive) open(ctx context.Context, restore api.Restore) (b *fsm.Backup, 
 		return nil, now, plan, api.NewProblem(api.Refused, "nothing was changed: a restore needs a newer release on every member:\n"+strings.Join(old, "\n"))
 	}
 	plan.Restored = api.Restored{Backup: impact.OfBackup(b), Changes: impact.OfRestore(now, b.State, restore.KeepTokens)}
+	plan.OnlyInitial = onlyInitialized(now)
 	for _, d := range b.State.Directors() {
 		if !slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name == d.Node }) {
 			plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.NoMember, Message: fmt.Sprintf(

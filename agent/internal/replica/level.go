@@ -23,7 +23,9 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) error {
 	if err != nil {
 		return reply.Problem(err)
 	}
-	r.log.Info("the cluster has a new level: its members can no longer return to an older release", "level", level)
+	if s := r.machine.State(); s.Revision() > 0 && !onlyInitialized(s) { // a new cluster has no release to return to
+		r.log.Info("the cluster begins to use the features of a higher level; this matters only for a downgrade", "level", level)
+	}
 	return nil
 }
 

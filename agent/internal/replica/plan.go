@@ -72,7 +72,7 @@ func (r *Replica) rehearse(ctx context.Context, before, after fsm.State, all boo
 func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool) api.Plan {
 	plan := impact.Of(before, after)
 	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
-		plan.Warnings = append(q.Judge(r.askDirectors(ctx, q)), plan.Warnings...)
+		plan.Warnings = append(q.Judge(r.AskDirectors(ctx, q)), plan.Warnings...)
 	}
 	return plan
 }
@@ -85,7 +85,8 @@ func askLimit(ctx context.Context) time.Duration {
 	return examineTimeout
 }
 
-func (r *Replica) askDirectors(ctx context.Context, q impact.Question) []impact.Member {
+// AskDirectors returns all members, and the directors' answers to q.
+func (r *Replica) AskDirectors(ctx context.Context, q impact.Question) []impact.Member {
 	ctx, cancel := context.WithTimeout(ctx, askLimit(ctx))
 	defer cancel()
 	members := r.node.State().Members

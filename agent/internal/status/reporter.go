@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/initialvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -19,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
@@ -48,6 +50,7 @@ type Config struct {
 	Pace     *Pace
 	Outbox   *outbox.Faults
 	File     func() []fault.Fault // of the configuration file; may be nil
+	Initial  *initialvips.Writer  // may be nil
 }
 
 // A Reporter answers API requests for the status of the cluster, and judges it.
@@ -61,13 +64,14 @@ type Reporter struct {
 	pace     *Pace
 	outbox   *outbox.Faults
 	file     func() []fault.Fault
+	initial  *initialvips.Writer
 	past     past
 	started  time.Duration // since boot
 }
 
 // New returns a Reporter.
 func New(c Config) *Reporter {
-	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox, file: c.File, started: boottime.Now()}
+	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox, file: c.File, initial: c.Initial, started: boottime.Now()}
 }
 
 // Status implements api.Agent. It asks every member for its status.
@@ -110,6 +114,7 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
+	status.Faults = append(status.Faults, initialDiffers(status)...)
 	status.Faults = append(status.Faults, api.MixedVersions(Members(state))...)
 	for _, f := range status.Faults {
 		if len(f.Nodes) == 0 {
@@ -161,6 +166,8 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	}
 	if err != nil {
 		status = r.silent(m, "", err.Error())
+	} else {
+		status.Version = release.OfMember(status.Version, m.Level, m.Reachable)
 	}
 	status.Complete()
 	status.Voter, status.Address = m.Voter, m.Address
@@ -191,7 +198,7 @@ func (r *Reporter) silent(m cluster.Member, object, message string) api.NodeStat
 		absent = int64(time.Since(m.AbsentSince) / time.Second)
 	}
 	return api.NodeStatus{
-		Name: m.Name, Address: m.Address, Version: m.Version, Role: RoleName(m.Witness), State: api.StateUnreachable,
+		Name: m.Name, Address: m.Address, Version: versionOf(m), Role: RoleName(m.Witness), State: api.StateUnreachable,
 		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference, AbsentSeconds: absent,
 		SyncDaemons: []ipvs.Daemon{}, VIPs: []netip.Addr{}, Faults: []api.Fault{}, Errors: []api.ObjectError{{Object: object, Message: message}},
 	}
@@ -229,6 +236,9 @@ func (r *Reporter) Own() api.NodeStatus {
 	if r.file != nil {
 		own = append(own, r.file()...)
 	}
+	if r.initial != nil {
+		status.InitialVIPs, own = r.initial.List(), append(own, r.initial.Faults()...)
+	}
 	if !state.DiskStalled.IsZero() {
 		own = append(own, fault.Fault{
 			Code: fault.Disk, Since: state.DiskStalled, Message: "the disk of the data directory stalls, so this node stores no change",
@@ -261,13 +271,15 @@ func stage(running time.Duration) string {
 	return api.StageRunning
 }
 
+func versionOf(m cluster.Member) string { return release.OfMember(m.Version, m.Level, m.Reachable) }
+
 // Members returns the members as the API lists them.
 func Members(state cluster.State) []api.Member {
 	members := make([]api.Member, 0, len(state.Members))
 	for _, m := range state.Members {
 		members = append(members, api.Member{
 			ID: m.ID, Name: m.Name, Address: m.Address, Role: RoleName(m.Witness),
-			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: m.Version, Groups: ownedBy(state, m.ID),
+			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: versionOf(m), Groups: ownedBy(state, m.ID),
 		})
 	}
 	return members

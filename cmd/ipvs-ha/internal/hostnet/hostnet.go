@@ -116,6 +116,9 @@ func ForVIPs(name string) (string, error) {
 		return "", nil
 	}
 	if _, err := host.LinkNamed(name); err != nil {
+		if _, err := netip.ParseAddr(strings.Split(name, "/")[0]); err == nil {
+			return "", fmt.Errorf("no interface %q for virtual addresses: name an interface here, and give the address with --initial-vip", name)
+		}
 		return "", fmt.Errorf("no interface %q for virtual addresses", name)
 	}
 	return name, nil

@@ -29,6 +29,7 @@ type File struct {
 	text  string
 	mode  fs.FileMode
 	means func(old string) bool // whether another text is just as good; may be nil
+	kept  *original             // nil: nothing of the existing file is kept
 }
 
 // Change is a file that must be written.
@@ -66,6 +67,9 @@ func (f File) difference(old string) string {
 		return f.Path + " contains a different secret\n"
 	case executable:
 		return f.Path + " is another build of the program\n"
+	}
+	if f.kept != nil {
+		old = f.kept.text
 	}
 	text := f.Path + " differs (- now, + new):\n"
 	only := func(sign, in, notIn string) {
@@ -122,6 +126,9 @@ func (f File) Write() error {
 	_, err = temp.WriteString(f.text)
 	if uid, _, ok := agent(); err == nil && ok && f.mode == private {
 		err = temp.Chown(uid, -1)
+	}
+	if err == nil && f.kept != nil {
+		f.mode, err = fs.FileMode(f.kept.info.Mode).Perm(), temp.Chown(int(f.kept.info.Uid), int(f.kept.info.Gid))
 	}
 	if err = errors.Join(err, temp.Chmod(f.mode), temp.Sync(), temp.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", f.Path, err)

@@ -28,6 +28,9 @@ func (n Node) JoinLine(iface string, witness bool) string {
 	for _, entry := range n.Track {
 		line += " --track " + Quote(entry)
 	}
+	for _, address := range n.Initial {
+		line += " --initial-vip " + Quote(address)
+	}
 	if n.Sync != "" {
 		line += " --sync-interface " + Quote(n.Sync)
 	}
@@ -58,11 +61,8 @@ func Quote(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// written are the keys that setup writes, or that other nodes do not need.
-var written = []string{
-	"node", "role", "track", "data_dir", "cluster.name", "cluster.address", "cluster.join", "cluster.expect", "cluster.pair",
-	"cluster.allow_two_voters", "cluster.secret_file", "sync.interface", "vip.interface",
-}
+// unneeded are the keys without a flag that other nodes do not need.
+var unneeded = []string{"data_dir", "cluster.allow_two_voters"}
 
 // Load returns the node that a configuration file describes, and the keys in it that a JoinLine does not pass on.
 func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
@@ -77,12 +77,15 @@ func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
 		Name: cfg.Node, Cluster: cfg.Cluster.Name, Address: cfg.Cluster.Address, Join: cfg.Cluster.Join, Expect: cfg.Cluster.Expect,
 		IsWitness: cfg.Role == configs.Witness, Pair: cfg.Cluster.Pair, Sync: cfg.Sync.Interface, VIP: cfg.VIP.Interface,
 	}
+	for _, p := range cfg.VIP.Initial {
+		n.Initial = append(n.Initial, strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
+	}
 	var keys map[string]any
 	if err := yaml.Unmarshal(data, &keys); err != nil {
 		return n, cfg, nil, fmt.Errorf("%s: %w", file, err)
 	}
 	for key, value := range keys {
-		if section, ok := value.(map[string]any); ok && slices.Contains([]string{"cluster", "sync", "vip"}, key) {
+		if section, ok := value.(map[string]any); ok && slices.Contains(sections, key) {
 			for inner := range section {
 				left = append(left, key+"."+inner)
 			}
@@ -90,7 +93,7 @@ func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
 			left = append(left, key)
 		}
 	}
-	left = slices.DeleteFunc(left, func(key string) bool { return slices.Contains(written, key) })
+	left = slices.DeleteFunc(left, func(key string) bool { return isDecided(key) || slices.Contains(unneeded, key) })
 	if len(cfg.Track) > 0 {
 		track, err := yaml.Marshal(keys["track"])
 		if err != nil || n.SetTrack([]string{string(track)}) != nil || len(n.Track) != len(cfg.Track) {

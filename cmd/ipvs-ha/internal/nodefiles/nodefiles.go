@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -33,6 +34,8 @@ type Node struct {
 	Sync      string   // interface; empty: none
 	VIP       string   // interface; empty: none
 	Track     []string // entries, as YAML
+	Initial   []string // addresses; they need VIP
+	Keep      bool     // the other keys of an existing file stay
 }
 
 // config returns the configuration file.
@@ -59,7 +62,13 @@ func (n Node) config(secretFile string) string {
 	if n.Sync != "" {
 		fmt.Fprintf(&b, "sync: {interface: %q}\n", n.Sync)
 	}
-	if n.VIP != "" {
+	if len(n.Initial) > 0 {
+		quoted := make([]string, len(n.Initial))
+		for i, a := range n.Initial {
+			quoted[i] = strconv.Quote(a)
+		}
+		fmt.Fprintf(&b, "vip: {interface: %q, initial: [%s]}\n", n.VIP, strings.Join(quoted, ", "))
+	} else if n.VIP != "" {
 		fmt.Fprintf(&b, "vip: {interface: %q}\n", n.VIP)
 	}
 	if len(n.Track) > 0 {
@@ -73,7 +82,11 @@ func SecretFile(file string) string { return filepath.Join(filepath.Dir(file), "
 
 // CheckNames returns an error if the agent does not accept the name of the node or of the cluster.
 func CheckNames(node, cluster string) error {
-	n := Node{Name: node, Cluster: cluster, Address: netip.IPv6Loopback(), Expect: 1}
+	return Node{Name: node, Cluster: cluster, Address: netip.IPv6Loopback(), Expect: 1}.check()
+}
+
+// check returns the first mistake in the configuration.
+func (n Node) check() error {
 	if _, err := configs.Parse([]byte(n.config("/secret")), "-"); err != nil {
 		line, _, _ := strings.Cut(err.Error(), "\n") // without the excerpt and the place: the file does not exist
 		_, problem, _ := strings.Cut(line, ": ")
@@ -129,13 +142,14 @@ func (n Node) Files(file, secret string) ([]File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("nothing was written: %w", err)
 	}
-	return []File{
-		secretNextTo(file, secret),
-		{file, config, public, func(old string) bool { // comments and layout do not count
-			has, err := configs.Parse([]byte(old), file)
-			return err == nil && reflect.DeepEqual(has, cfg)
-		}},
-	}, nil
+	f := File{Path: file, text: config, mode: public, means: func(old string) bool { // comments and layout do not count
+		has, err := configs.Parse([]byte(old), file)
+		return err == nil && reflect.DeepEqual(has, cfg)
+	}}
+	if n.Keep {
+		f, err = f.keeping(cfg)
+	}
+	return []File{secretNextTo(file, secret), f}, err
 }
 
 // ExistingSecret returns the secret next to a configuration file, if there is one.
@@ -148,5 +162,5 @@ func ExistingSecret(file string) ([]File, error) {
 }
 
 func secretNextTo(file, text string) File {
-	return File{SecretFile(file), text + "\n", private, func(old string) bool { return slices.Equal(secretLines(old), secretLines(text)) }}
+	return File{Path: SecretFile(file), text: text + "\n", mode: private, means: func(old string) bool { return slices.Equal(secretLines(old), secretLines(text)) }}
 }

@@ -68,13 +68,18 @@ func (s *Screen) read() {
 	}
 }
 
+// Size returns the columns and rows of the terminal.
+func (s *Screen) Size() (width, height int) {
+	if size, err := unix.IoctlGetWinsize(int(s.out.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 && size.Row > 0 {
+		return int(size.Col), int(size.Row)
+	}
+	return 80, 24
+}
+
 // Draw shows head, and below it as many rows of table as fit, including the selected one. The first row holds
 // the column names.
 func (s *Screen) Draw(head, table []string, selected int) error {
-	width, height := 80, 24
-	if size, err := unix.IoctlGetWinsize(int(s.out.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 && size.Row > 0 {
-		width, height = int(size.Col), int(size.Row)
-	}
+	width, height := s.Size()
 	lines := fit(head, table, selected, width, height)
 	text := "\x1b[H\x1b[K" + strings.Join(lines, "\r\n\x1b[K") // each line is cleared before it is written
 	if len(lines) < height {
@@ -86,7 +91,7 @@ func (s *Screen) Draw(head, table []string, selected int) error {
 
 // fit returns the lines that Draw shows on a screen of the given size.
 func fit(head, table []string, selected, width, height int) []string {
-	lines := append(wrap(head, width), table[0])
+	lines := append(Wrap(head, width), table[0])
 	rows, room := table[1:], max(height-len(lines), 0)
 	first := min(max(selected-1-room/2, 0), max(len(rows)-room, 0))
 	lines = append(lines, rows[first:min(first+room, len(rows))]...)
@@ -98,8 +103,8 @@ func fit(head, table []string, selected, width, height int) []string {
 	return lines[:min(len(lines), height)]
 }
 
-// wrap breaks lines that are longer than width, at spaces if possible.
-func wrap(lines []string, width int) (wrapped []string) {
+// Wrap breaks lines that are longer than width, at spaces if possible.
+func Wrap(lines []string, width int) (wrapped []string) {
 	for _, line := range lines {
 		for len(line) > width {
 			end := strings.LastIndexByte(line[:width+1], ' ')

@@ -33,6 +33,7 @@ only votes, runs on any machine that both directors can reach, and needs no ip_v
 type Setup struct {
 	File      string
 	Force     bool
+	Keep      bool
 	Name      string
 	Cluster   string
 	Interface string // to the other nodes
@@ -41,6 +42,7 @@ type Setup struct {
 	Others    string // on the first node: the other nodes, or none
 	Witness   string // on the first node: the witness, or none
 	Track     []string
+	Initial   []string // the first VIPs
 	Pair      bool
 
 	Join       string // on the other nodes: all nodes
@@ -105,7 +107,7 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	if e := host.OtherVRF(node.Address); e != nil {
 		return false, fmt.Errorf("this node's address %w; %s", e, e.Remedy())
 	}
-	node.Name = name
+	node.Name, node.Keep = name, s.Keep
 	if node.Sync, err = s.syncInterface(ctx); err != nil {
 		return false, err
 	}
@@ -116,6 +118,11 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 		fmt.Fprintln(s.Out, "--track is left out: a witness tracks nothing")
 	} else if err := node.SetTrack(s.Track); err != nil {
 		return false, flagf("--track: %w", err)
+	}
+	if s.IsWitness && len(s.Initial) > 0 {
+		fmt.Fprintln(s.Out, "--initial-vip is left out: a witness takes no virtual addresses")
+	} else if err := node.SetInitial(s.Initial); err != nil {
+		return false, flagf("--initial-vip: %w", err)
 	}
 	files, err := node.Files(s.File, text)
 	if err != nil {

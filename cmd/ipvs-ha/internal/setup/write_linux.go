@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
@@ -110,7 +111,9 @@ func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 		start = "ipvs-ha agent --config " + nodefiles.Quote(s.File)
 	}
 	fmt.Fprintf(out, "\nStart each node, in any order, and look at the cluster:\n  %s\n  ipvs-ha status\n", start)
-	if s.Join == "" && n.VIP != "" {
+	if len(n.Initial) > 0 {
+		fmt.Fprintf(out, "A new cluster takes %s by itself. One that has had a table keeps its VIPs.\n", strings.Join(n.Initial, ", "))
+	} else if s.Join == "" && n.VIP != "" {
 		fmt.Fprintln(out, "Then give it a virtual address:\n  ipvs-ha vip add ADDRESS")
 	}
 }

@@ -1,0 +1,80 @@
+package initialvips
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+)
+
+const (
+	lookAgain = "check again in a moment"
+	correct   = "correct vip.initial on the directors, and run there: ipvs-ha reload"
+	vacate    = "remove the address there, and the VIPs start by themselves; or " + correct
+)
+
+func waits(reason, remedy string) *fault.Fault {
+	return &fault.Fault{Code: fault.InitialWaits, Message: "vip.initial is not applied yet: " + reason, Remedy: remedy}
+}
+
+// Difference names the nodes' lists if they differ, and is "" otherwise. A node without a list contradicts nobody.
+func Difference(nodes []api.NodeStatus) string {
+	having := map[string][]string{}
+	for _, n := range nodes {
+		var texts []string
+		for _, p := range n.InitialVIPs {
+			texts = append(texts, strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
+		}
+		if list := strings.Join(texts, ", "); list != "" {
+			having[list] = append(having[list], n.Name)
+		}
+	}
+	if len(having) < 2 {
+		return ""
+	}
+	var parts []string
+	for list, names := range having {
+		slices.Sort(names)
+		parts = append(parts, fmt.Sprintf("[%s] on %s", list, strings.Join(names, ", ")))
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, " and ")
+}
+
+// heldElsewhere reports an address that another program has where package newvips would not wait for it.
+func heldElsewhere(list []netip.Prefix, members []impact.Member) *fault.Fault {
+	for _, p := range list {
+		for _, m := range members {
+			switch f := m.Answer[p.Addr()]; {
+			case f.Rival != "":
+				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), vacate)
+			case f.Present && !f.Occupied:
+				return waits(fmt.Sprintf("another program has put %s on %s", p.Addr(), m.Name), vacate)
+			}
+		}
+	}
+	return nil
+}
+
+// unexamined reports an address of which no director knows whether it is free.
+func unexamined(list []netip.Prefix, members []impact.Member) *fault.Fault {
+	for _, p := range list {
+		known, reason := false, ""
+		for _, m := range members {
+			f := m.Answer[p.Addr()]
+			known = known || m.Answer != nil && (f.Occupied || f.Obstacle+f.Unasked == "")
+			if why := cmp.Or(m.Silent, f.Unasked); why != "" {
+				reason = fmt.Sprintf(" (%s: %s)", m.Name, why)
+			}
+		}
+		if !known {
+			return waits(fmt.Sprintf("no director can tell whether %s is free%s", p.Addr(), reason), "repair that, or run: ipvs-ha vip add ADDRESS")
+		}
+	}
+	return nil
+}

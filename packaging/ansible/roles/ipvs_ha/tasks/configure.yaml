@@ -1,0 +1,48 @@
+# All hosts include this file for each node, because only then does Ansible keep the order.
+- name: Configure one node
+  when: inventory_hostname == _ipvs_ha_node
+  any_errors_fatal: true
+  block:
+    # The checker has another user than the agent, and reads the file too.
+    - name: Write the configuration of {{ _ipvs_ha_node }}
+      ansible.builtin.copy:
+        content: "{{ _ipvs_ha_text }}"
+        dest: "{{ _ipvs_ha_file }}"
+        mode: "0644"
+      register: _ipvs_ha_written
+
+    - name: Start the checker of {{ _ipvs_ha_node }}
+      ansible.builtin.systemd:
+        name: ipvs-ha-checker
+        enabled: true
+        state: started
+      when: _ipvs_ha_has_commands | bool
+
+    - name: Reload {{ _ipvs_ha_node }}
+      ansible.builtin.command: ipvs-ha reload -o json --config {{ _ipvs_ha_file }}
+      register: _ipvs_ha_reload
+      when:
+        - _ipvs_ha_runs and not ansible_check_mode
+        - >-
+          _ipvs_ha_written is changed or not _ipvs_ha_self
+          or _ipvs_ha_self.faults | selectattr('code', 'in', ['config-changed', 'config-invalid', 'restart-needed']) | list is truthy
+      changed_when: _ipvs_ha_reload.rc == 0 and (_ipvs_ha_reload.stdout | from_json).changed is truthy
+      failed_when: false
+
+    # The next restart would otherwise apply what the agent has refused.
+    - name: Put back the configuration of {{ _ipvs_ha_node }}
+      ansible.builtin.copy:
+        content: "{{ _ipvs_ha_old_text }}"
+        dest: "{{ _ipvs_ha_file }}"
+        mode: "0644"
+      when: _ipvs_ha_reload.rc | default(0) != 0 and _ipvs_ha_old_text is truthy
+
+    - name: Report why the reload has failed
+      ansible.builtin.fail:
+        msg: "{{ _ipvs_ha_reload.stderr_lines + _ipvs_ha_reload.stdout_lines }}"
+      when: _ipvs_ha_reload.rc | default(0) != 0
+
+    - name: Note whether the reload was enough
+      ansible.builtin.set_fact:
+        _ipvs_ha_needs_restart: "{{ (_ipvs_ha_reload.stdout | from_json).restart is truthy }}"
+      when: _ipvs_ha_reload is not skipped

@@ -1,0 +1,92 @@
+# The agents say what is not in effect yet, so a run completes what an interrupted one has left.
+- name: See whether the agent runs
+  ansible.builtin.systemd:
+    name: ipvs-ha
+    enabled: true
+  register: _ipvs_ha_unit
+
+- name: Ask the agent for its state
+  ansible.builtin.command: ipvs-ha status -o json
+  register: _ipvs_ha_before
+  when: _ipvs_ha_unit.status.ActiveState == 'active'
+  changed_when: false
+  failed_when: false
+  check_mode: false
+
+# The active director reloads first, or a standby could rank higher for a moment. Only a primary is removed there last.
+- name: Choose the order of the nodes
+  ansible.builtin.set_fact:
+    _ipvs_ha_runs: "{{ _ipvs_ha_unit.status.ActiveState == 'active' }}"
+    _ipvs_ha_rank: "{{ 1 if _ipvs_ha_self.state | default('') != 'active' else 2 if 'primary' in _ipvs_ha_self and not _ipvs_ha_has_primary | bool else 0 }}"
+    _ipvs_ha_needs_restart: false
+
+- name: Note that the agent must restart for the secret
+  ansible.builtin.file:
+    path: "{{ _ipvs_ha_new_secret }}"
+    state: touch
+    follow: false
+    mode: "0600"
+  when: _ipvs_ha_runs and _ipvs_ha_secrets.rc != 0
+
+- name: Write the secret
+  ansible.builtin.copy:
+    content: "{{ lookup('file', ipvs_ha_secret_file) }}\n"
+    dest: "{{ _ipvs_ha_secret }}"
+    owner: ipvs-ha
+    mode: "0600"
+  diff: false
+  no_log: true
+
+- name: Configure one node at a time
+  ansible.builtin.include_tasks: configure.yaml
+  loop: "{{ _ipvs_ha_order }}"
+  loop_control: {loop_var: _ipvs_ha_node}
+
+- name: Start the agent
+  ansible.builtin.systemd:
+    name: ipvs-ha
+    state: started
+  when: not _ipvs_ha_runs
+
+- name: See whether the agent has an old secret
+  ansible.builtin.stat:
+    path: "{{ _ipvs_ha_new_secret }}"
+  register: _ipvs_ha_note
+
+# With throttle, the other nodes would go on after a failure.
+- name: Restart one node at a time
+  ansible.builtin.include_tasks: restart.yaml
+  loop: "{{ _ipvs_ha_order | reverse | list }}"
+  loop_control: {loop_var: _ipvs_ha_node}
+
+- name: Wait for the cluster, and compare the table
+  ansible.builtin.command:
+    cmd: ipvs-ha plan --exit-code -f -
+    stdin: "{{ _ipvs_ha_table }}"
+  register: _ipvs_ha_plan
+  when: ipvs_ha_table is truthy and (_ipvs_ha_runs or not ansible_check_mode)
+  until: _ipvs_ha_plan.rc in [0, 7]
+  retries: 10
+  delay: 3
+  changed_when: ansible_check_mode and _ipvs_ha_plan.rc == 7
+  failed_when: _ipvs_ha_plan.rc not in [0, 7]
+  check_mode: false
+  run_once: true
+
+- name: Apply the table
+  ansible.builtin.command:
+    argv: "{{ ['ipvs-ha', 'apply', '--yes', '--message', 'Ansible', '-f', '-'] + ipvs_ha_apply_flags }}"
+    stdin: "{{ _ipvs_ha_table }}"
+  when: _ipvs_ha_plan.rc | default(0) == 7
+  changed_when: true
+  run_once: true
+
+- name: Wait until nothing needs attention
+  ansible.builtin.command: ipvs-ha status --check
+  register: _ipvs_ha_after
+  when: not ansible_check_mode
+  until: _ipvs_ha_after.rc == 0
+  retries: 10
+  delay: 3
+  changed_when: false
+  run_once: true
