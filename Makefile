@@ -120,6 +120,7 @@ suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debi
 # Contains Debian roots, which stay until make clean, two versions of the package, and the result of go install.
 install := $(CURDIR)/bin/install-test/$(suite)
 ansible := $(CURDIR)/bin/ansible-test/$(suite)
+$(install)/debian.tar: INCLUDE = ,haproxy
 $(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
 $(install)/debian.tar $(ansible)/debian.tar:
 	e2e/guest/install mmdebstrap:mmdebstrap
@@ -260,4 +261,4 @@ licenses: ## THIRD_PARTY_LICENSES, from the modules that are linked
 clean: ## remove build output, including the guest image
 	rm -rf bin .guest
 
-include bench/bench.mk
+include bench/bench.mk packaging/containers.mk

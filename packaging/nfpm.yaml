@@ -39,6 +39,8 @@ contents:
   - {src: "${STAGE}/manual", dst: /usr/share/doc/ipvs-ha, type: tree, expand: true}
   - {src: "${STAGE}/changelog.gz", dst: /usr/share/doc/ipvs-ha/changelog.gz, expand: true, packager: deb}
   - {src: "${STAGE}/ansible", dst: /usr/share/doc/ipvs-ha/examples/ansible, type: tree, expand: true}
+  - {src: packaging/containers/compose.yaml, dst: /usr/share/doc/ipvs-ha/examples/compose.yaml}
+  - {src: packaging/containers/static-pod.yaml, dst: /usr/share/doc/ipvs-ha/examples/static-pod.yaml}
   - {src: configs/reference.yaml, dst: /usr/share/doc/ipvs-ha/examples/config.yaml}
   - {src: configs/table.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/table.yaml}
   - {src: configs/pair.example.yaml, dst: /usr/share/doc/ipvs-ha/examples/pair.yaml}
