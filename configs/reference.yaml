@@ -1,6 +1,6 @@
 # Configuration of an ipvs-ha agent: all keys. Copy the keys that you need, not the whole
-# file: join, expect, secret_file, networks, allow, track, checks, hooks and notify have
-# examples, not defaults.
+# file: names, addresses, interfaces, commands and the paths of your own files are
+# examples, not defaults, and so are expect and track.
 # Keys marked "required" have no default. The agent refuses a file with other keys.
 
 # This node's name, unique in the cluster: 1 to 63 characters from a-z, 0-9, '.' and '-'.
@@ -42,14 +42,14 @@ cluster:
 
   # true on both directors of a cluster of two: they fail over without a witness. If
   # they lose all contact, both may serve. Leave out expect, on_quorum_loss and
-  # allow_two_voters then; see docs/pairs.md.
+  # allow_two_voters then; see docs/pairs.md. A witness refuses true.
   pair: false
 
   # Election timings, the same on all nodes: rack or fast (one rack), lan or
   # wan.
   profile: lan
 
-  # What the active director does with the virtual addresses when it loses the
+  # What the active director does with the VIPs when it loses the
   # majority.
   # release: it releases them.
   # hold:    it keeps them in a cluster of exactly two voters, both directors,
@@ -89,7 +89,7 @@ cluster:
     # off. 2.5s with lan, and 6s with wan. It is off with fast, rack, or a lease of
     # your own. The shortest value among the voters counts.
     stretch: 2.5s
-    # How long a follower waits for a heartbeat before raft itself calls an
+    # How long a follower waits for the leader before raft itself calls an
     # election. At least 2.3 times lease.
     heartbeat: 700ms
     # How long an election may take before the next one begins. At least heartbeat.
@@ -115,14 +115,13 @@ sync:
   interface: eth0
 
   # How this director reads its connection table, which standbys copy.
-  # auto: from /proc, and before Linux 6.14 with a BPF program if there are more than
-  #       about 10,000 connections.
+  # auto: from /proc, or with a BPF program where that list is too slow or lacks marks.
   # proc: only from /proc, which before Linux 6.14 works for about 20,000 connections
   #       at most.
   reader: auto
 
 vip:
-  # The interface for virtual addresses. Without it (the default), this director
+  # The interface for VIPs. Without it (the default), this director
   # takes none, reports that in its status if the table has any, and is not eligible
   # to be active if the table lists them in vips.
   interface: eth0
@@ -131,16 +130,16 @@ vip:
   # the cluster has had a table: then use "ipvs-ha vip add".
   initial: []
 
-  # The interface for each network name that a virtual address uses. This director cannot
+  # The interface for each network name that a VIP uses. This director cannot
   # take an address whose network is missing here. The default is none.
   networks: {inside: eth1}
 
-  # The prefixes of virtual addresses that this director may take. It refuses all
+  # The prefixes of VIPs that this director may take. It refuses all
   # other addresses in the table. The default, [], means the subnets of the
   # interface.
   allow: [10.9.0.0/24, 10.1.0.0/24]
 
-  # What drops packets to virtual addresses while this director does not own them.
+  # What drops packets to VIPs while this director does not own them.
   # auto: bpf if the host allows it, otherwise nft.
   # bpf:  tc filters.
   # nft:  nftables.
@@ -157,9 +156,9 @@ vip:
     # How long an address may take to arrive before this director hands over. 1s to 10m.
     timeout: 90s
 
-# What this director needs to be eligible, at most 32 objects. The default is none. A
-# director that lacks one of them hands over to one that lacks none; if all lack it,
-# nothing moves.
+# The tracked checks that this director must pass to be eligible, at most 32. The default
+# is none. If one fails, the VIPs move to a director that ranks higher; if it fails on
+# all directors, nothing moves.
 track:
   - {interface: eth1}                 # exists, is up and has a carrier
   - {gateway: 10.9.0.1}               # answers pings; fails after three lost in a row
@@ -179,7 +178,7 @@ track:
   # timeout:  of one probe, 10ms to 1m.
   # retry_interval: between probes while failures are counted, 100ms to interval, which it needs.
   # rise:     successes in a row that end a failure.
-  # fall:     failures in a row that count as one. 1 for processes, units and files.
+  # fall:     failures in a row after which the check fails. 1 for processes, units and files.
   - {exec: [/usr/local/bin/check-db, primary], interval: 1s, timeout: 1s, rise: 2, fall: 3}
 
 # What the agent does with virtual services in the kernel that are not in the table.
@@ -224,7 +223,7 @@ checks:
 
 # Commands to run when this director's role changes. "ipvs-ha checker" runs them.
 hooks:
-  # This director has become active, and has the virtual addresses. The default is
+  # This director has become active, and has the VIPs. The default is
   # none.
   active: [/usr/local/bin/announce, up]
   # It is no longer active, or has started. The default is none.
