@@ -18,13 +18,13 @@ type action struct {
 
 // actions may come in any order, and on top of each other.
 var actions = []action{
-	{"stop", 4, true, nil, on((*host).running, func(r *run, h *host) { r.stop(h, syscall.SIGTERM) })},
-	{"kill", 4, true, nil, on((*host).running, crashAgent)},
-	{"power-off", 4, true, nil, on((*host).running, (*run).powerOff)},
+	{"stop", 4, true, nil, on((*host).mortal, func(r *run, h *host) { r.stop(h, syscall.SIGTERM) })},
+	{"kill", 4, true, nil, on((*host).mortal, crashAgent)},
+	{"power-off", 4, true, nil, on((*host).mortal, (*run).powerOff)},
 	{"pause", 3, true, nil, on((*host).awake, func(r *run, h *host) { r.pause(h, true) })},
 	{"stall", 2, false, nil, on((*host).awake, stall)},
 	{"start", 4, false, nil, on(func(h *host) bool { return !h.running() }, (*run).start)},
-	{"restart", 4, true, nil, on((*host).running, restart)},
+	{"restart", 4, true, nil, on((*host).mortal, restart)},
 	{"power-cut", 1, false, nil, powerCut},
 
 	{"unplug", 2, false, nil, on((*host).running, func(r *run, h *host) { r.cable(h, false) })},
@@ -41,7 +41,7 @@ var actions = []action{
 	{"program-dies", 5, true, with("track"), on(hasProgram, (*run).killProgram)},
 	{"programs-die", 3, true, with("track"), programsDie},
 	{"switchover", 5, true, with("primary"), on((*host).director, (*run).promote)},
-	{"narrow-allow", 3, false, with("group"), on(func(h *host) bool { return h.director() && h.running() }, narrowAllow)},
+	{"narrow-allow", 3, false, with("group"), on(func(h *host) bool { return h.director() && h.mortal() }, narrowAllow)},
 	{"group-fails", 4, false, with("owners"), on(func(h *host) bool { return h.director() && !h.failsGroup }, func(r *run, h *host) { r.failGroup(h, true) })},
 	{"transfer-group", 4, false, with("owners"), on((*host).director, transferGroup)},
 	{"regroup", 4, false, with("owners"), regroup},
@@ -51,7 +51,7 @@ var actions = []action{
 	{"prefer", 3, false, nil, on((*host).director, func(r *run, h *host) { r.try("prefer", h.name, oneOf(r, "30", "50", "70", "90")) })},
 	{"transfer", 4, true, nil, on((*host).director, func(r *run, h *host) { r.try("transfer", h.name) })},
 	{"repair-state", 1, false, nil, on(anyHost, func(r *run, h *host) { r.try("members", "repair", h.name, "--from", r.otherDirector(h).name) })},
-	{"retime", 1, false, notPair, on((*host).running, retime)},
+	{"retime", 1, false, notPair, on((*host).mortal, retime)},
 	{"reload", 1, false, nil, on((*host).answers, func(r *run, h *host) { r.operate(h, "reload", "--timeout", "3s") })},
 }
 
@@ -129,7 +129,7 @@ func stall(r *run, h *host) {
 }
 
 func powerCut(r *run) {
-	hosts := r.where((*host).running)
+	hosts := r.where((*host).mortal)
 	for _, h := range hosts {
 		r.powerOff(h)
 	}

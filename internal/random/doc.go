@@ -11,6 +11,7 @@
 //	stories_test.go   procedures of several steps, about pairs, members and VIPs
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
+//	lasting_test.go   a cluster that lasts for the whole campaign, to show leaks
 //	random_test.go    the tests and their variables
 //
 // Two owners, a panic and an unexpected exit are findings at once. The other rules describe stable states: one is

@@ -24,6 +24,7 @@ type host struct {
 	name    string
 	number  int // the last byte of its addresses
 	witness bool
+	spared  bool // its agent runs to the end
 	dir     string
 	config  object
 

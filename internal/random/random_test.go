@@ -55,24 +55,32 @@ func campaign(t *testing.T, target, minutes string, ipvs bool) {
 			t.Fatalf("ACTIONS: %s is neither an action nor a story", name)
 		}
 	}
-	sizes := strings.Fields(os.Getenv("IPVS_HA_SIZES"))
+	lasting := strings.Fields(os.Getenv("IPVS_HA_LASTING"))
+	if len(lasting) > 0 && length <= 0 {
+		t.Fatal("LASTING needs MINUTES above 0")
+	}
+	sizes := slices.Concat(lasting, strings.Fields(os.Getenv("IPVS_HA_SIZES")))
 	if len(sizes) == 0 || slices.ContainsFunc(sizes, func(s string) bool { return s != "2" && s != "3" && s != "7" }) {
-		t.Fatalf("SIZES: %q: use some of 2, 3 and 7", sizes)
+		t.Fatalf("SIZES and LASTING: %q: use some of 2, 3 and 7", sizes)
 	}
 	var lanes sync.WaitGroup
-	for _, size := range sizes {
+	for i, size := range sizes {
 		p := plan{seed: first, episodes: 6, hold: 3 * time.Second, maxStalls: 4 * time.Minute, ipvs: ipvs, only: only}
 		p.size, _ = strconv.Atoi(size)
 		if length > 0 {
 			p.until = time.Now().Add(length)
 		}
+		name, again := size, "MINUTES=0 SIZES="+size
+		if i < len(lasting) {
+			p, name, again = p.forever(), "lasting-"+size, "MINUTES="+minutes+" SIZES= LASTING="+size
+		}
 		lanes.Go(func() {
 			for ; p.seed == first || time.Now().Before(p.until); p.seed++ {
-				p.repeat = fmt.Sprintf("make %s MINUTES=0 SIZES=%d SEED=%d", target, p.size, p.seed)
+				p.repeat = fmt.Sprintf("make %s %s SEED=%d", target, again, p.seed)
 				if len(only) > 0 {
 					p.repeat += fmt.Sprintf(" ACTIONS='%s'", strings.Join(only, " "))
 				}
-				t.Run(fmt.Sprintf("%d-%d", p.size, p.seed), p.run)
+				t.Run(fmt.Sprintf("%s-%d", name, p.seed), p.run)
 			}
 		})
 	}

@@ -25,6 +25,7 @@ type plan struct {
 	hold      time.Duration // how long the rules must hold after a step
 	maxStalls time.Duration // in total, before the test gives up
 	short     bool          // only actions with a certain outcome
+	lasting   bool          // see forever
 	ipvs      bool
 	only      []string // names of actions and stories; empty: all
 	repeat    string   // the command that repeats it
@@ -72,10 +73,12 @@ func (p plan) run(t *testing.T) {
 	hurry(t)
 	r.every(tickInterval, func() { r.watch.tick(time.Now(), crowded()) })
 	r.form()
+	r.logUsage()
 	episodes := 0
 	for episodes < p.episodes && (episodes == 0 || p.until.IsZero() || time.Now().Before(p.until)) {
 		episodes++
 		r.episode(episodes)
+		r.logUsage()
 	}
 	r.writer.use(nil)
 	t.Logf("%s: %d episodes, %d steps, %d acknowledged writes", r, episodes, r.steps, r.writer.acks)
@@ -118,6 +121,7 @@ func (r *run) form() {
 	for i := range r.size - r.witnesses {
 		r.addHost(fmt.Sprint("d", i+1))
 	}
+	r.hosts[0].spared = r.lasting
 	for i := range r.witnesses {
 		r.addHost(fmt.Sprint("w", i+1))
 	}
@@ -184,7 +188,7 @@ func (r *run) episode(number int) {
 	}
 	stories, actions := r.fitting(stories), r.fitting(actions)
 	switch {
-	case len(stories) > 0 && (len(actions) == 0 || draw.IntN(2) == 0):
+	case !r.lasting && len(stories) > 0 && (len(actions) == 0 || draw.IntN(2) == 0):
 		perform(weighted(draw, stories))
 	case len(actions) > 0:
 		for range 2 + draw.IntN(2+r.size/5) {
