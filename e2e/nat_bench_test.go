@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BenchmarkNAT measures source NAT, and prints a table for docs/benchmarks.md.
+// BenchmarkNAT measures source NAT, and prints a table for bench/results.md.
 func BenchmarkNAT(b *testing.B) {
 	timed(b)
 	var f figureTable
