@@ -125,6 +125,7 @@ func (c *codec) encode(b []byte, p *packet) []byte {
 	return append(b, c.tag(c.keys[0], b)...)
 }
 
+// decode reads a beacon. With errSecret, the packet has only the names that the sender claims.
 func (c *codec) decode(b []byte) (packet, error) {
 	if len(b) < fixedSize || !bytes.HasPrefix(b, c.prefix) {
 		return packet{}, errMalformed
@@ -139,7 +140,9 @@ func (c *codec) decode(b []byte) (packet, error) {
 			return parse(body)
 		}
 	}
-	return packet{}, errSecret
+	var claimed packet
+	parseTexts(body[fixedSize:], claimed.texts(), maxText)
+	return claimed, errSecret
 }
 
 // parse reads an authentic beacon of at least fixedSize bytes, without its tag.

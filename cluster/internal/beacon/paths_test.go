@@ -145,3 +145,17 @@ func TestMemoryIsBounded(t *testing.T) {
 		t.Errorf("%d messages from %d, and %d senders; the peer's is %d", len(got), got[0], len(b.senders.byID), a.number)
 	}
 }
+
+func TestOnlyThePeerCountsAsRejected(t *testing.T) {
+	for address, want := range map[string]bool{"127.0.0.1:7400": true, "127.0.0.2:7400": false} {
+		n := openPortOnly(t, "a", t.TempDir())
+		frame := newCodec("lb", keys(2)).encode(nil, &packet{Message: Message{From: "b"}, path: path{kind: byLink}, address: address})
+		n.hear() // sets the time
+		n.mu.Lock()
+		n.receive(frame, true, noSlot)
+		n.mu.Unlock()
+		if got := n.Status(0, time.Second).OtherSecret; got != want || n.hear() != nil {
+			t.Errorf("a frame of %s with another secret: the peer counts as rejected: %t", address, got)
+		}
+	}
+}

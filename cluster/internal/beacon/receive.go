@@ -48,7 +48,9 @@ func (p *Paths) slotOf(index int) int {
 // the last Drain. The caller holds p.mu.
 func (p *Paths) receive(b []byte, isFrame bool, slot int) bool {
 	in, err := p.codec.decode(b)
-	if err == errSecret {
+	// Another cluster on the link may have the same name, but it sends no datagrams here.
+	fromPeer := !isFrame || in.address == p.peerAddress.String()
+	if err == errSecret && fromPeer {
 		p.wrongSecret = p.now
 	}
 	if err != nil || isFrame != (in.path.kind == byLink) {
@@ -62,9 +64,8 @@ func (p *Paths) receive(b []byte, isFrame bool, slot int) bool {
 	}
 	s := p.senders.get(in.From, 0, p.peer)
 	news := p.senders.admit(p.now, s, &in, slot)
-	// Another cluster on the link may have the same name and no secret, but it sends no datagrams here.
 	// Even an old beacon names the peer: one that has lost its numbers needs the echo.
-	if (!isFrame || in.address == p.peerAddress.String()) && !p.peer.inContact(p.now) {
+	if fromPeer && !p.peer.inContact(p.now) {
 		p.peer = s
 	}
 	if in.to == p.cfg.Self {
