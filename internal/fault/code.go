@@ -132,6 +132,7 @@ const (
 	Behind       Code = "behind"        // a member lacks the current table
 	NoStandby    Code = "no-standby"    // no other director can take over, and no fault says why
 	NoSecret     Code = "no-secret"     // the cluster has no secret
+	PreferAbsent Code = "prefer-absent" // a group prefers a host that is no director
 	VIPUnwatched Code = "vip-unwatched" // a VIP has neither a service nor a tracked object
 )
 

@@ -127,9 +127,9 @@ var rules = map[Code]Rule{
 	VIPRouting:       {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
 	VIPServer:        {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
 	VIPAnswers:       {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
-	VIPCopied:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP, Remedy: "remove it there; " + cloudHelpers},
+	VIPCopied:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP, Remedy: "remove it there, and stop the program that added it, such as keepalived; " + cloudHelpers},
 	VIPReclaimed:     {Severity: Note, Scope: OfVIPs, Group: VIP, Remedy: cloudHelpers},
-	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself"},
+	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself. If it is keepalived, stop its standby first"},
 	InitialWaits:     {Severity: Attention, Shared: true},
 	VIPRelay:         {Severity: Note, Scope: OfVIPs},
 
@@ -231,6 +231,7 @@ var rules = map[Code]Rule{
 	Behind:       {Severity: Attention, Remedy: "check again in a moment; then look for errors in the agent's log there"},
 	NoStandby:    {Severity: Attention, Remedy: "run ipvs-ha doctor on the other directors"},
 	NoSecret:     {Severity: Note, Remedy: "set cluster.secret_file on all nodes, and restart their agents"},
+	PreferAbsent: {Severity: Note, Remedy: "unless that host will join, correct the group's prefer: ipvs-ha edit"},
 	VIPUnwatched: {Severity: Note, Remedy: "name the program under track in each director's configuration, as in track: [{process: haproxy}], and run there: " + reload},
 
 	ServesAlone: {Severity: Attention, Remedy: startAgents},

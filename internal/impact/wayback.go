@@ -15,11 +15,15 @@ func WayBack(s *ipvs.Service, server ipvs.Destination, client string) string {
 	if source, ok := s.SourceAddress(); ok {
 		return fmt.Sprintf("on %s, check the route to %s, that no firewall drops that source, and that the host does not have that address itself", host, source)
 	}
+	hide := "" // a server that answers ARP for the VIP takes all clients past the directors
+	if host.Is4() {
+		hide = "first set net.ipv4.conf.all.arp_ignore=1 and arp_announce=2, then "
+	}
 	switch server.Forward {
 	case ipvs.Masq:
 		return fmt.Sprintf("on %s, route packets to %s through a virtual address of the directors", host, client)
 	case ipvs.Tunnel:
-		return fmt.Sprintf("on %s, set up the tunnel interface with rp_filter=0, add %s to it or to lo, and check the route to %s", host, virtual, client)
+		return fmt.Sprintf("on %s, %sset up the tunnel interface with rp_filter=0, add %s to it or to lo, and check the route to %s", host, hide, virtual, client)
 	}
-	return fmt.Sprintf("on %s, add %s to lo, and check the route to %s", host, virtual, client)
+	return fmt.Sprintf("on %s, %sadd %s to lo, and check the route to %s", host, hide, virtual, client)
 }

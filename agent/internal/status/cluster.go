@@ -313,6 +313,9 @@ func (v view) clusterFaults() (list []api.Fault) {
 		add(fault.OneDirector, "not highly available: there is one director")
 	case voters == 2 && !paired:
 		add(fault.TwoVoters, "not highly available: with two voters the loss of either ends changes and failover")
+		if v.state.Pair.Wanted && v.state.Pair.Obstacle == "" {
+			list[len(list)-1].Remedy = "the two become a pair once they have met, if both have cluster.pair"
+		}
 	}
 	if v.hold && (voters > 2 || voters == 2 && witnesses > 0) {
 		add(fault.HoldIgnored, "cluster.on_quorum_loss: hold is ignored: it needs exactly two voters, both directors, but %d of the %d voters are witnesses", witnesses, voters)

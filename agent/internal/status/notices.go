@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
@@ -62,6 +63,27 @@ func (v view) advice() (list []api.Fault) {
 		f := reply.Fault(fault.VIPUnwatched, fmt.Sprintf(message, shorten.SomeOf(bare)))
 		f.Address, f.More = bare[0], len(bare)-1
 		list = append(list, f)
+	}
+	if absent := v.absentPreferred(); len(absent) > 0 {
+		list = append(list, reply.Fault(fault.PreferAbsent, shorten.AndMore(absent[0], len(absent))))
+	}
+	return list
+}
+
+// absentPreferred describes the entries of the groups' prefer that name no director, as after a host has been replaced.
+func (v view) absentPreferred() (list []string) {
+	if slices.ContainsFunc(v.state.Members, func(m cluster.Member) bool { return m.Name == m.ID }) {
+		return nil // that member's name is not known
+	}
+	for _, g := range v.owned {
+		for _, entry := range g.Prefer {
+			if !slices.ContainsFunc(v.state.Members, func(m cluster.Member) bool {
+				address, _ := netip.ParseAddrPort(m.Address)
+				return !m.Witness && ipvs.NamesDirector(entry, m.Name, address)
+			}) {
+				list = append(list, fmt.Sprintf("group %s prefers %s, which is no director of this cluster", g.Name, entry))
+			}
+		}
 	}
 	return list
 }

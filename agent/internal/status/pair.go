@@ -41,7 +41,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 			f := reply.Fault(fault.BeaconPath, path.Problem)
 			f.Object = "beacon path " + path.Name
 			if path.Gateway { // many healthy networks lack it, such as a separate cluster network
-				f.Severity, f.Remedy = api.Note, "if you can, let the gateway route UDP to cluster.port between the two directors"
+				f.Severity, f.Remedy = api.Note, "if you can, let the gateway route UDP to cluster.port between the two directors. If it does not even answer, a failover takes seconds"
 			} else if cloud && path.Link {
 				f.Severity, f.Remedy = api.Note, "most clouds lack this path, so prefer a witness to a pair"
 			}

@@ -39,7 +39,7 @@ note: d1: no VIP interface has a default gateway: a takeover is slower, and the 
 		"one path": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, Paths: broken}), healthy + `
 attention: d1: beacon path link eth0: silent; repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5`},
 		"no way through a router": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, Paths: []cluster.PairPath{{Name: "router", Problem: "silent", Gateway: true}}}), healthy + `
-note: d1: beacon path router: silent; if you can, let the gateway route UDP to cluster.port between the two directors`},
+note: d1: beacon path router: silent; if you can, let the gateway route UDP to cluster.port between the two directors. If it does not even answer, a failover takes seconds`},
 		"just begun": {cast("d1", "d2").paired(cluster.PairState{Starting: true, Paths: broken}), healthy + `
 note: d1: the beacons have just begun, and not all paths have been heard yet`},
 		"one key": {oneKey, healthy + `

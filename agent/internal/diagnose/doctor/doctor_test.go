@@ -199,7 +199,7 @@ func TestAnswersOfAServer(t *testing.T) {
 		"snat, no way back":      {snat, nil, portcheck.Open, false, "server-setup attention", "but not 10.9.0.101"},
 		"a list, no program":     {list("80,443"), resets, portcheck.Refused, false, "server-silent attention", "no program listens on port 80"},
 		"a range, a closed port": {list("80-89"), resets, portcheck.Refused, false, "", ""},
-		"no VIP on lo":           {droute, nil, portcheck.Open, false, "server-setup attention", "add 10.9.0.100 to lo"},
+		"no VIP on lo":           {droute, nil, portcheck.Open, false, "server-setup attention", "arp_ignore=1 and arp_announce=2, then add 10.9.0.100 to lo"},
 		"no tunnel":              {tcp(ipvs.Tunnel), nil, portcheck.Refused, false, "server-setup attention", "tunnel interface"},
 		"only its own address":   {droute, resets, portcheck.Open, false, "server-setup attention", "listens only"},
 		"no program":             {droute, resets, portcheck.Refused, false, "server-silent attention", "no program listens on port 80"},

@@ -71,7 +71,7 @@ func TestKernelRemedies(t *testing.T) {
 		{"open on another interface", chain("input", stateful+"; iif eth1 accept"), "tcp://10.9.0.100:80", ipvs.DRoute, nil, ""},
 		{"open for some clients", chain("input", stateful+"; ip saddr 192.0.2.0/24 accept"), "tcp://10.9.0.100:80", ipvs.DRoute, nil, ""},
 		{"after IPVS", strings.Replace(chain("input", stateful), "priority 0", "priority 100", 1), "tcp://10.9.0.100:80", ipvs.DRoute, nil, ""},
-		{"invalid", chain("input", "ct state invalid drop"), "tcp://10.9.0.100:80", ipvs.Tunnel, []Kind{Closing}, "stay ESTABLISHED (rule 2 in"},
+		{"invalid", chain("input", "ct state invalid drop"), "tcp://10.9.0.100:80", ipvs.Tunnel, []Kind{Closing}, "stay ESTABLISHED (nft handle 2 in"},
 		{"invalid, UDP", chain("input", "ct state invalid drop"), "udp://10.9.0.100:53", ipvs.DRoute, nil, ""},
 		{"invalid, not tracked", chain("input", "ct state invalid drop") + raw + "ip daddr 10.9.0.100 notrack; }; }'", "tcp://10.9.0.100:80", ipvs.DRoute, nil, ""},
 		{"only new, not tracked", chain("input", stateful+"; ct state new accept") + raw + "notrack; }; }'", "tcp://10.9.0.100:80", ipvs.DRoute, []Kind{Opening}, "new connections"},

@@ -235,7 +235,7 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 				d.doubt(f, firewall.Replies, destination.Addr)
 			}
 			f.cause(api.CauseNoAnswer, fmt.Sprintf("the client gets no replies from %s: its connections stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"]),
-				d.wayBack(s, destination, health))
+				d.wayBack(s, destination, health)+". These connections stay listed for a minute after a repair")
 		case one.all("CLOSE"):
 			f.cause(api.CauseReset, fmt.Sprintf("%s or the client resets their connections (%d CLOSE)", one.Server, one.states["CLOSE"]),
 				fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s", one.Server))

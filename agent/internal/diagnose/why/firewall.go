@@ -15,7 +15,7 @@ func (d diagnosis) judgeFirewall(f *findings, kinds ...firewall.Kind) {
 		list := slices.DeleteFunc(slices.Clone(d.firewall), func(one firewall.Finding) bool { return one.Kind != kind || one.Cause != firewall.Drops })
 		if len(list) > 0 {
 			message := shorten.AndMore("on "+d.node+", "+list[0].Message, len(list))
-			f.Causes = append(f.Causes, api.Cause{Code: api.CauseFirewall, Message: message, Remedy: "on each director, " + list[0].Remedy})
+			f.Causes = append(f.Causes, api.Cause{Code: api.CauseFirewall, Message: message, Remedy: "if all clients should pass, then on each director, " + list[0].Remedy})
 		}
 	}
 }

@@ -30,8 +30,9 @@ const (
 
 // listeners are the sockets of this host that wait for clients of one protocol.
 type listeners struct {
-	at  []netip.AddrPort
-	err error // why at may be incomplete
+	at     []netip.AddrPort
+	queued map[netip.AddrPort]uint64 // TCP connections that the program has not accepted yet
+	err    error                     // why at may be incomplete
 }
 
 // readListeners reads /proc/net, which unlike sock_diag needs no kernel module.
@@ -44,6 +45,7 @@ func readListeners(protocol ipvs.Protocol) (l listeners) {
 	default:
 		return listeners{err: errors.New("only TCP and UDP sockets are listed")}
 	}
+	l.queued = map[netip.AddrPort]uint64{}
 	for _, family := range []string{"", "6"} {
 		f, err := os.Open(name + family)
 		if err == nil {
@@ -66,7 +68,7 @@ func (l *listeners) read(list io.Reader, state string) error {
 		switch {
 		case n == maxSockets:
 			return fmt.Errorf("the host has more than %d sockets", maxSockets)
-		case len(fields) < 4:
+		case len(fields) < 5:
 			return fmt.Errorf("unexpected line %q", lines.Text())
 		case fields[3] != state && state == tcpListen: // listeners come first, and a million connections may follow
 			return nil
@@ -83,7 +85,12 @@ func (l *listeners) read(list io.Reader, state string) error {
 		if !ok || err != nil {
 			return fmt.Errorf("unexpected address %q", fields[1])
 		}
-		l.at = append(l.at, netip.AddrPortFrom(address.Unmap(), uint16(number)))
+		at := netip.AddrPortFrom(address.Unmap(), uint16(number))
+		l.at = append(l.at, at)
+		_, queue, _ := strings.Cut(fields[4], ":")
+		if queued, _ := strconv.ParseUint(queue, 16, 32); queued > 0 && state == tcpListen {
+			l.queued[at] += queued
+		}
 	}
 	return lines.Err()
 }
@@ -103,6 +110,10 @@ func (d diagnosis) judgeListener(f *findings) (explained bool) {
 		case accepts(at.Addr(), d.key.Addr):
 			f.fact("the table has no service on this port, and a program on %s listens on %s", d.node, at)
 			f.fact("the network between the client and %s is not examined, nor what the program answers", d.node)
+			if n := d.listeners.queued[at]; n > 0 { // a busy program has a queue too, so this is no cause
+				f.fact("connections that the program has not accepted yet: %d", n)
+				f.Unexamined = addText(f.Unexamined, "whether the program on "+d.node+" hangs; connect to it there, and give it a tracked http check")
+			}
 			return true
 		case !slices.Contains(elsewhere, at):
 			elsewhere = append(elsewhere, at)

@@ -62,7 +62,7 @@ func (p Place) String() string {
 	if p.Handle == 0 {
 		return chain
 	}
-	return fmt.Sprintf("rule %d in %s", p.Handle, chain)
+	return fmt.Sprintf("nft handle %d in %s", p.Handle, chain) // not the rule's number in iptables
 }
 
 const (

@@ -164,7 +164,7 @@ func TestKernelLimits(t *testing.T) {
 	var r Reader
 	rules, ssh := read(t, &r), syn
 	ssh.ToPort = 22
-	if got := rules.Judge(ssh); got.Fate != Dropped || got.Place.String() != "rule 2 in chain c of table ip t" {
+	if got := rules.Judge(ssh); got.Fate != Dropped || got.Place.String() != "nft handle 2 in chain c of table ip t" {
 		t.Errorf("before the limit: %+v", got)
 	}
 	if got := rules.Judge(syn); got.Fate != Diverted {
