@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 )
@@ -16,7 +17,11 @@ const (
 	lookAgain = "check again in a moment"
 	correct   = "correct vip.initial on the directors, and run there: ipvs-ha reload"
 	vacate    = "remove the address there, and the VIPs start by themselves; or " + correct
+	proxied   = "; if the network itself answers, as with proxy ARP or in a cloud, run: ipvs-ha vip add ADDRESS"
 )
+
+// waitingLevel is the lowest cluster.Member.Level of an agent that has package newvips.
+const waitingLevel = 5
 
 func waits(reason, remedy string) *fault.Fault {
 	return &fault.Fault{Code: fault.InitialWaits, Message: "vip.initial is not applied yet: " + reason, Remedy: remedy}
@@ -46,14 +51,24 @@ func Difference(nodes []api.NodeStatus) string {
 	return strings.Join(parts, " and ")
 }
 
+// notFirst reports another cluster of this name. A node that has lost its data directory may have founded this one, and
+// its list may have addresses that the other has removed, or still uses.
+func notFirst(state cluster.State) *fault.Fault {
+	if len(state.OtherClusters) == 0 {
+		return nil
+	}
+	return waits("another cluster of the same name runs at "+strings.Join(state.OtherClusters, ", "), "stop the agents of the cluster that you do not want")
+}
+
 // heldElsewhere reports an address that another program has where package newvips would not wait for it.
-func heldElsewhere(list []netip.Prefix, members []impact.Member) *fault.Fault {
+func heldElsewhere(list []netip.Prefix, members []impact.Member, directors []cluster.Member) *fault.Fault {
+	older := slices.ContainsFunc(directors, func(m cluster.Member) bool { return m.Level < waitingLevel })
 	for _, p := range list {
 		for _, m := range members {
 			switch f := m.Answer[p.Addr()]; {
 			case f.Rival != "":
-				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), vacate)
-			case f.Present && !f.Occupied:
+				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), vacate+proxied)
+			case f.Present && (!f.Occupied || older):
 				return waits(fmt.Sprintf("another program has put %s on %s", p.Addr(), m.Name), vacate)
 			}
 		}

@@ -127,7 +127,11 @@ func (w *Writer) attempt(ctx context.Context, list []netip.Prefix) *fault.Fault 
 	if i := slices.IndexFunc(warnings, func(w api.Warning) bool { return w.Blocks }); i >= 0 {
 		return waits(warnings[i].Message, "repair that, or "+correct)
 	}
-	if f := heldElsewhere(list, members); f != nil {
+	state := w.c.Node.State()
+	if f := notFirst(state); f != nil {
+		return f
+	}
+	if f := heldElsewhere(list, members, peers.Directors(state)); f != nil {
 		w.held = time.Now()
 		return f
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -28,11 +30,27 @@ type world struct {
 	finding impact.Finding
 	ofD2    []netip.Prefix
 	silent  string
+	older   bool     // d3 runs 0.3.0
+	others  []string // the nodes of another cluster
 }
 
 type lab struct {
 	*Writer
 	world atomic.Pointer[world]
+}
+
+// nodeIn is a node that sees a world.
+type nodeIn struct {
+	peers.Node
+	world *atomic.Pointer[world]
+}
+
+func (n nodeIn) State() cluster.State {
+	state, w := n.Node.State(), n.world.Load()
+	if state.OtherClusters = w.others; w.older {
+		state.Members[2].Level = 4
+	}
+	return state
 }
 
 func newLab(w world) *lab {
@@ -50,7 +68,7 @@ func newLab(w world) *lab {
 		return json.Marshal(api.NodeStatus{Name: id, InitialVIPs: first})
 	})
 	node.Elect("d2", "") // the writer need not lead
-	l.Writer = New(Config{Settings: &notify.Value[configs.Config]{}, Node: node, Replica: node.Replica, Logger: slog.New(slog.DiscardHandler)})
+	l.Writer = New(Config{Settings: &notify.Value[configs.Config]{}, Node: nodeIn{node, &l.world}, Replica: node.Replica, Logger: slog.New(slog.DiscardHandler)})
 	l.c.Settings.Set(configs.Config{VIP: configs.VIP{Initial: first}})
 	return l
 }
@@ -76,6 +94,8 @@ func TestObstacles(t *testing.T) {
 	for message, w := range map[string]world{
 		"another host (mac) answers":                    {finding: impact.Finding{Rival: "mac"}},
 		"another program has put":                       {finding: impact.Finding{Present: true, Obstacle: "on lo"}},
+		"another program has put 10.9.0.100 on d1":      {finding: impact.Finding{Present: true, Occupied: true, Obstacle: "there"}, older: true},
+		"the same name runs at 10.9.0.12":               {others: []string{"10.9.0.12"}},
 		"no director can take":                          {finding: impact.Finding{Obstacle: "elsewhere"}},
 		"no director can tell":                          {finding: impact.Finding{Unasked: "no socket"}},
 		"[10.9.0.100] on d1, d3 and [10.9.0.101] on d2": {ofD2: []netip.Prefix{netip.MustParsePrefix("10.9.0.101/32")}},
@@ -84,7 +104,7 @@ func TestObstacles(t *testing.T) {
 			l := newLab(w)
 			go l.run(t)
 			l.expect(t, 2*patience, 0, message)
-			l.world.Store(&world{})
+			l.world.Store(&world{older: w.older})
 			if w.finding.Rival != "" {
 				l.expect(t, 4*time.Second, 0, "a moment ago")
 			}
@@ -143,5 +163,36 @@ func TestLaterChangesStay(t *testing.T) {
 			go l.run(t)
 			l.expect(t, time.Minute, 0, "")
 		})
+	}
+}
+
+func TestRemedyWhereTheNetworkAnswersForAll(t *testing.T) {
+	f := newLab(world{finding: impact.Finding{Rival: "mac"}}).attempt(t.Context(), first)
+	if f == nil || !strings.Contains(f.Remedy, "ipvs-ha vip add") {
+		t.Errorf("no way out of %+v", f)
+	}
+}
+
+func TestApplyWarnsOfALostInitialVIP(t *testing.T) {
+	for table, want := range map[string]bool{
+		`services: [{service: "tcp://10.9.0.101:80"}]`: true,
+		`services: [{service: "tcp://10.9.0.100:80"}]`: false,
+		`{vips: [10.9.0.101], services: []}`:           false,
+	} {
+		l := newLab(world{})
+		l.run(t)
+		doc, err := configs.ParseTable([]byte(table), "table")
+		if err != nil {
+			t.Fatal(err)
+		}
+		warns := func(list []api.Warning) bool {
+			return slices.ContainsFunc(list, func(w api.Warning) bool { return strings.Contains(w.Message, "vip.initial") })
+		}
+		if plan, err := l.c.Replica.Plan(t.Context(), api.Proposal{Replace: &doc}); err != nil || warns(plan.Warnings) != want {
+			t.Errorf("plan of %s: %v, %v", table, plan.Warnings, err)
+		}
+		if result, err := l.c.Replica.Write(t.Context(), api.Write{ID: "apply", Wait: api.WaitNone, Replace: &doc}); err != nil || warns(result.Warnings) != want {
+			t.Errorf("apply of %s: %v, %v", table, result.Warnings, err)
+		}
 	}
 }

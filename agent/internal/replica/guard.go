@@ -42,6 +42,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		return api.Plan{}, nil, api.NewProblem(api.Refused, "nothing was changed: "+silent)
 	}
 	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
+	plan.Warnings = append(plan.Warnings, lostInitial(c, before, plan.VIPs)...)
 	if err := confine(w.Granted, before.Table(), after.Table(), plan); err != nil {
 		return plan, nil, err
 	}

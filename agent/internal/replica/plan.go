@@ -46,6 +46,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 		return api.Plan{}, err
 	}
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
+	plan.Warnings = append(plan.Warnings, lostInitial(c, before, plan.VIPs)...)
 	plan.Alone = alone
 	if p.Rollback != nil { // the caller of any other change knows both tables
 		plan.Changes = impact.Lines(before.Table(), after.Table(), plan.VIPs)
