@@ -146,6 +146,8 @@ func (s Status) activeHeadline() string {
 		return fmt.Sprintf("nothing to serve: the table is empty; %s is ready", s.Serving.Node)
 	case s.Serving.Alone:
 		return fmt.Sprintf("%s serves alone: %s", s.Serving.Node, s.Serving.Cause)
+	case s.allVIPsWait():
+		return s.Serving.Node + " is ready to take over"
 	}
 	line := s.Serving.Node + " serves"
 	if s.Serving.Seconds > 0 {
@@ -155,6 +157,13 @@ func (s Status) activeHeadline() string {
 		line += ": " + s.Serving.Cause
 	}
 	return line
+}
+
+// allVIPsWait reports whether the active director has none of its VIPs, because another program still has them.
+func (s Status) allVIPsWait() bool {
+	return s.VIPCount > 0 &&
+		slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.Code == string(fault.VIPWaits) && f.More+1 >= s.VIPCount }) &&
+		slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Name == s.Serving.Node && n.VIPCount == 0 })
 }
 
 // Outage returns the first fault because of which clients get nothing, or a VIP has two owners, or nil. Serving may

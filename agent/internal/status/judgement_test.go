@@ -91,6 +91,7 @@ func TestJudgement(t *testing.T) {
 	}
 	rejected := func(v *view) { v.state.Members[len(v.nodes)-1].Rejection = "different cluster secret" }
 	emptied := func(v *view) { v.table.empty = someServices{"tcp://10.9.0.100:81", 1} }
+	onlyB := func(v *view) { v.vips, v.table.addresses, v.table.bare = 1, []netip.Addr{vipB}, []netip.Addr{vipB} }
 	occupied := func(n *api.NodeStatus) { n.OccupiedVIPs = []netip.Addr{vipB} }
 	dead := failing("process", "no process haproxy runs", api.Attention)
 	passing := func(n *api.NodeStatus) {
@@ -210,6 +211,7 @@ func TestJudgement(t *testing.T) {
 		{"no standby, and no reason", three().with(func(n *api.NodeStatus) { n.Eligible = false }, "d2", "d3"), "attention full; yes yes yes no", healthy},
 		{"another program has a VIP on the owner", serve("d1").with(holdingOnly(vipA), "d1").with(having(fault.VIP, api.Attention, "x"), "d1").with(occupied, "d1"), "attention full; no yes yes excused", healthy + "; 1 fault"},
 		{"and the owner lacks the other", serve("d1").with(holdingOnly(), "d1").with(having(fault.VIP, api.Attention, "x"), "d1").with(occupied, "d1"), "outage partial; no yes yes excused", "lb: NOBODY SERVES 10.9.0.100: "},
+		{"another program has the only VIP", three().also(onlyB).with(holdingOnly(), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes yes yes", "lb: another program has 10.9.0.101; d1 is ready to take over"},
 		{"another program has a new VIP", three().with(holdingOnly(vipA), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes yes yes", "lb: another program has 10.9.0.101; d1 has been"},
 		{"one service of two has no healthy server", three().also(services(2, 1)).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in tcp://10.9.0.100:80; d1 has been"},
 		{"the backups serve", three().also(services(1, 0)).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in "},
@@ -230,7 +232,7 @@ func TestJudgement(t *testing.T) {
 		{"an address that nobody can announce", anycast(serving, serving, serving).with(partly, "d1", "d2", "d3").with(having(fault.Anycast, api.Attention, "x"), "d1", "d2", "d3"), "outage partial; no yes yes no", "lb: NOBODY SERVES 10.9.0.101: no director can announce it"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Services: tt.view.table.services}
+			s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Services: tt.view.table.services, Nodes: tt.view.nodes}
 			tt.view.judge(&s)
 			j := s.Judgement
 			conditions := []string{j.OneOwner, j.Working, j.CurrentTable, j.Standby}
