@@ -85,4 +85,6 @@
       + _ipvs_ha_now | reject('in', _ipvs_ha_new) | map('regex_replace', '^', '- ') | list
       + _ipvs_ha_new | reject('in', _ipvs_ha_now) | map('regex_replace', '^', '+ ') | list
       + ['To keep a key, put it into ipvs_ha_config. To replace the file, add: -e ipvs_ha_force=true'] }}
-  when: not _ipvs_ha_replaceable | bool
+  when: # apart, because the second fails on a file that is not YAML
+    - not ipvs_ha_force | bool
+    - not _ipvs_ha_replaceable | bool

@@ -1,6 +1,7 @@
 # Values that the tasks derive. The settings are in defaults/main.yaml.
 _ipvs_ha_file: /etc/ipvs-ha/config.yaml
-_ipvs_ha_secret: /etc/ipvs-ha/secret
+_ipvs_ha_usual_secret: /etc/ipvs-ha/secret
+_ipvs_ha_secret: "{{ _ipvs_ha_wanted.cluster.secret_file | default(_ipvs_ha_usual_secret, true) }}"
 _ipvs_ha_drafts: /run/ipvs-ha-ansible
 # systemd deletes the directory when the agent stops, so this file lasts exactly as long as the old secret is in use.
 _ipvs_ha_new_secret: /run/ipvs-ha/new-secret
@@ -14,17 +15,25 @@ _ipvs_ha_arguments: >-
   + ipvs_ha_flags }}
 
 # The keys that setup gives this node, those that it should have, and those that it has.
-_ipvs_ha_basic: "{{ _ipvs_ha_draft.content | b64decode | from_yaml | combine({'cluster': {'secret_file': _ipvs_ha_secret}}, recursive=true) }}"
+_ipvs_ha_basic: "{{ _ipvs_ha_draft.content | b64decode | from_yaml | combine({'cluster': {'secret_file': _ipvs_ha_usual_secret}}, recursive=true) }}"
 _ipvs_ha_merged: >-
   {{ _ipvs_ha_basic | combine(ipvs_ha_config, {} if ipvs_ha_witness | bool else ipvs_ha_director_config, ipvs_ha_host_config, recursive=true) }}
 _ipvs_ha_old_text: "{{ _ipvs_ha_found.content | default('') | b64decode }}"
 _ipvs_ha_old: "{{ _ipvs_ha_old_text | from_yaml }}"
 
+# The entries of --track keep their text, because Ansible would turn a command's arguments on and 010 into true and 8.
+_ipvs_ha_track_pattern: '(?m)^track:(\n .*)+'
+_ipvs_ha_track_text: "{{ _ipvs_ha_draft.content | b64decode | regex_search(_ipvs_ha_track_pattern) | default('', true) }}"
 _ipvs_ha_text: |
   # Written by the Ansible role ipvs_ha. Checksum: {{ [_ipvs_ha_arguments, _ipvs_ha_wanted] | to_json(sort_keys=true) | hash('sha256') }}
+  {% if _ipvs_ha_track_text and _ipvs_ha_wanted.track == (_ipvs_ha_track_text | from_yaml).track %}
+  {{ _ipvs_ha_wanted | dict2items | rejectattr('key', 'eq', 'track') | list | items2dict | to_nice_yaml(indent=2) | trim }}
+  {{ _ipvs_ha_track_text }}
+  {% else %}
   {{ _ipvs_ha_wanted | to_nice_yaml(indent=2) | trim }}
+  {% endif %}
 _ipvs_ha_replaceable: >-
-  {{ ipvs_ha_force | bool or not _ipvs_ha_old_text or _ipvs_ha_old in [_ipvs_ha_basic, _ipvs_ha_wanted]
+  {{ not _ipvs_ha_old_text or _ipvs_ha_old in [_ipvs_ha_basic, _ipvs_ha_wanted]
   or [_ipvs_ha_arguments, _ipvs_ha_old] | to_json(sort_keys=true) | hash('sha256') in _ipvs_ha_old_text }}
 
 _ipvs_ha_has_commands: >-
