@@ -74,6 +74,9 @@ Exit status:
 				file = cmp.Or(file, defaultConfig)
 			}
 			if err != nil {
+				if supervised {
+					delayRestart(cmd.Context())
+				}
 				return err
 			}
 			if testMail {

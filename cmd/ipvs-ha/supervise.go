@@ -53,17 +53,20 @@ func superviseAgent(cmd *cobra.Command, cfg configs.Config, log *slog.Logger, fl
 	if err != nil {
 		log.Error("cannot clean up after the agent; run: ipvs-ha release", "error", err)
 	}
-	// Restart policies cannot exempt an exit status, and Podman's do not pause.
-	pause := time.After(restartPause)
-	if outcome.Status == exitRemoved {
+	if outcome.Status == exitRemoved { // restart policies cannot exempt an exit status
 		log.Error("the agent must not start again with this data directory; stop the container")
-		pause = nil
+		<-ctx.Done()
 	}
+	delayRestart(ctx)
+	return agentEnded(outcome.Status)
+}
+
+// delayRestart waits before the container ends with a failure, because Podman restarts it without a pause.
+func delayRestart(ctx context.Context) {
 	select {
-	case <-pause:
+	case <-time.After(restartPause):
 	case <-ctx.Done():
 	}
-	return agentEnded(outcome.Status)
 }
 
 // agentEnded is the exit status of a supervised agent.
