@@ -140,6 +140,7 @@ install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: th
 
 ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts of the deb, on Debian containers with systemd and ssh
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
+	packaging/test-role bin/ipvs-ha
 	$(call build-deb,1,$(ansible))
 	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e
 

@@ -1334,7 +1334,7 @@ components:
         version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and in the answers of older releases."}
         state: {type: string, enum: [active, standby, witness, unreachable]}
         eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves, unless its primary is no or unknown."}
-        primary: {type: string, enum: ["yes", "no", unknown], description: "Whether the tracked objects that mark the primary pass. Absent if the director has none."}
+        primary: {type: string, enum: ["yes", "no", unknown], description: "Whether the tracked checks that mark the primary pass. Absent if the director has none."}
         track:
           type: array
           description: "The entries of track in the director's configuration. Absent for a witness, an unreachable node and an older release."

@@ -100,7 +100,7 @@ func (c *converter) roleScripts(owner speaker) {
 			add(hook.name, s, slices.Concat(args, []string{owner.kind, owner.Arg(1), hook.state, strconv.FormatInt(owner.priority, 10)}))
 		}
 		if owner.kind == "INSTANCE" {
-			c.notes.add(Differs, s.Line, "notify", "the last argument is always the priority in this file, on each host, and whatever the weights of tracked objects are")
+			c.notes.add(Differs, s.Line, "notify", "the last argument is always the priority in this file, on each host, and whatever the weights of tracked checks are")
 		}
 	}
 	for _, s := range owner.All("notify_deleted", "notify_master_rx_lower_pri") {

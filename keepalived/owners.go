@@ -141,7 +141,7 @@ func (c *converter) noteGroups(shares []share) {
 	at := c.router.instances[0].Line
 	c.notes.add(Differs, at, "", "the instances move apart, so the table has a group with one owner for %s; see docs/groups.md. Take the table and all configurations from files whose imports have the same groups", some(names))
 	if slices.ContainsFunc(c.router.tracked, func(use trackUse) bool { return use.linkOf == nil && use.by.group != "" }) {
-		c.notes.add(Differs, at, "", "if a tracked object fails on all directors, one of them still has the group. Where only a host that passes may have the address, as with the writer of a database, add primary: true to the entry in track")
+		c.notes.add(Differs, at, "", "if a tracked check fails on all directors, one of them still has the group. Where only a host that passes may have the address, as with the writer of a database, add primary: true to the entry in track")
 	}
 }
 

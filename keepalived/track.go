@@ -224,9 +224,9 @@ func (t *tracking) noteWeight(kind, name string, w weight, i *instance) {
 	switch {
 	case w.value == 0:
 	case i != nil && !i.master && i.Has("nopreempt"):
-		t.notes.add(Differs, w.at, "weight", "with nopreempt, a weight of %d for %s takes the VIPs from no running host. Here they move to a director on which fewer tracked objects fail; if they should stay, delete the entry from track", w.value, name)
+		t.notes.add(Differs, w.at, "weight", "with nopreempt, a weight of %d for %s takes the VIPs from no running host. Here they move to a director on which fewer tracked checks fail; if they should stay, delete the entry from track", w.value, name)
 	case kind != "track_file":
-		t.notes.add(Differs, w.at, "weight", "in keepalived, %s moves the VIPs only if its weight of %d outweighs the difference of the priorities. Here all tracked objects weigh the same, and the VIPs move to a director on which fewer fail", name, w.value)
+		t.notes.add(Differs, w.at, "weight", "in keepalived, %s moves the VIPs only if its weight of %d outweighs the difference of the priorities. Here all tracked checks weigh the same, and the VIPs move to a director on which fewer fail", name, w.value)
 	}
 }
 

@@ -68,7 +68,7 @@ func (t *tracking) script(s *statement) *trackable {
 			t.notes.add(Differs, user.Line, "user", "the agent tests this itself, so no command runs as %s", user.Peek())
 		}
 		if initFail != nil {
-			t.notes.add(Differs, initFail.Line, "init_fail", "until its first result, a tracked object counts as unknown, and the director ranks below those on which it passes")
+			t.notes.add(Differs, initFail.Line, "init_fail", "until its first result, a tracked check counts as unknown, and the director ranks below those on which it passes")
 		}
 		if opensFile(args) && !runs {
 			t.notes.add(Differs, script.Line, "script", "keepalived gives this to /bin/sh, and it works only if that is bash. Here the agent connects to the port on any system")

@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -42,5 +43,12 @@ func testJudgement(t *testing.T, browser *chromium) {
 	judge(api.Judgement{State: api.JudgedAttention, Service: api.ServiceFull, Title: "1 fault needs attention"})
 	p.shows("#serving.weak", "1 fault needs attention")
 	p.shows("#reason", "d1 has been serving")
+
+	c.change(func() {
+		c.status.Nodes = slices.Clone(c.status.Nodes)
+		c.status.VIPCount, c.status.Nodes[0].VIPCount = 1, 0
+	})
+	judge(api.Judgement{State: api.JudgedAttention, Service: api.ServiceFull, Title: "another program has 10.9.0.100"}, api.Fault{Code: "vip-waits", Severity: api.Attention})
+	p.shows("#reason", "d1 is ready to take over")
 	finish(t, p, link)
 }

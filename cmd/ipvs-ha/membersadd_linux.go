@@ -26,7 +26,7 @@ func addMemberCommand(o *options) *cobra.Command {
 secret, so run this command as root on a node. It changes nothing: the new node joins when
 it starts.
 
-The line has the addresses of the members, and this node's tracked objects and interfaces.
+The line has the addresses of the members, and this node's tracked checks and interfaces.
 The command names the other keys of this node's configuration, which you must copy by hand.`,
 		Example: `  ipvs-ha members add
   ipvs-ha members add --witness`,
@@ -68,7 +68,7 @@ The command names the other keys of this node's configuration, which you must co
 				fmt.Fprintln(notes, "note: this line is for the other half of the pair; for a third node, see docs/pairs.md#from-a-pair-to-three-nodes")
 			}
 			if n.IsWitness && !witness {
-				fmt.Fprintln(notes, "note: a witness does not know the directors' interfaces and tracked objects; for those, run this command on a director")
+				fmt.Fprintln(notes, "note: a witness does not know the directors' interfaces and tracked checks; for those, run this command on a director")
 			}
 			if len(left) > 0 {
 				fmt.Fprintf(notes, "note: the line does not pass on these keys of %s; before the new node starts, add those that it needs: %s\n", file, strings.Join(left, ", "))

@@ -259,7 +259,7 @@ func TestAdvice(t *testing.T) {
 		}
 	}
 	three := func(kinds ...string) view { return serve("d1", "d2", "d3").with(track(kinds...), "d1", "d2", "d3") }
-	const unwatched = "10.9.0.100, 10.9.0.101 have neither a service nor a tracked object"
+	const unwatched = "10.9.0.100, 10.9.0.101 have neither a service nor a tracked check"
 	for name, tt := range map[string]struct {
 		view view
 		want string // the beginning of the only fault

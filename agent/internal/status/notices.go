@@ -56,9 +56,9 @@ func (v view) advice() (list []api.Fault) {
 		list = append(list, reply.Fault(fault.NoSecret, "the cluster has no secret, so any host that reaches the cluster port can join it and change the table"))
 	}
 	if bare := v.unwatched(); len(bare) > 0 {
-		message := "%s has neither a service nor a tracked object, so it stays on a director whose program has died"
+		message := "%s has neither a service nor a tracked check, so it stays on a director whose program has died"
 		if len(bare) > 1 {
-			message = "%s have neither a service nor a tracked object, so they stay on a director whose program has died"
+			message = "%s have neither a service nor a tracked check, so they stay on a director whose program has died"
 		}
 		f := reply.Fault(fault.VIPUnwatched, fmt.Sprintf(message, shorten.SomeOf(bare)))
 		f.Address, f.More = bare[0], len(bare)-1
