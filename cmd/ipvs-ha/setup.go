@@ -18,7 +18,7 @@ import (
 )
 
 func setupCommand() *cobra.Command {
-	var serviceOnly, exitCode bool
+	var serviceOnly, exitCode, yes bool
 	s := setup.Setup{Daemons: func(ctx context.Context) ([]ipvs.Daemon, error) {
 		daemons, err := runningDaemons(ctx)
 		return multicasting(daemons), err
@@ -29,11 +29,11 @@ func setupCommand() *cobra.Command {
 		Long: `Write the configuration of this node, and the cluster's secret.
 
 On the first node, the command asks at most six questions. It then prints the command
-line for the other nodes, which asks nothing. Each flag answers a question. Without a
-terminal, --others is required, and the other questions get their default answers.
+line for the other nodes, which asks nothing. Each flag answers a question. With --yes, or
+without a terminal, --others is required, and the other questions get their default answers.
 
 Two machines fail over without a third one if they are a pair. The dialogue offers that;
-without a terminal, add --pair.
+otherwise, add --pair.
 
 --initial-vip gives a new cluster its first VIP, so that you need not run "ipvs-ha vip add".
 It has no effect on a cluster that has had a table. --vip names the interface.
@@ -56,14 +56,14 @@ If systemd runs this host and has no unit for ipvs-ha, as after go install, the 
 also installs the program and its units in /usr/local, and creates the user ipvs-ha.`,
 		Example: `  ipvs-ha setup
   ipvs-ha setup --interface eth0 --others 10.9.0.12 --pair
-  ipvs-ha setup --others 10.9.0.12 --pair --track process=haproxy --initial-vip 10.9.0.100
+  ipvs-ha setup --yes --others 10.9.0.12 --pair --track process=haproxy --initial-vip 10.9.0.100
   ipvs-ha setup --interface eth0 --others lb2,lb3 --track process=haproxy
   ipvs-ha setup --join lb1,lb2,lb3 --cluster lb --secret-file ./secret --exit-code
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET --witness`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s.In, s.Out, s.Warnings, s.CanAsk = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr(), canAsk(cmd)
+			s.In, s.Out, s.Warnings, s.CanAsk = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr(), canAsk(cmd) && !yes
 			write, err := s.WriteNode, checkSetupFlags(cmd, &s)
 			if serviceOnly {
 				write, err = s.WriteService, checkServiceFlags(cmd)
@@ -87,6 +87,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags := cmd.Flags()
 	flags.StringVar(&s.File, "config", nodefiles.DefaultConfig, "configuration `file` to write")
 	flags.BoolVar(&s.Force, "force", false, "replace existing files that differ")
+	flags.BoolVarP(&yes, "yes", "y", false, "ask nothing, and take the default answers")
 	flags.BoolVar(&s.Keep, "keep", false, "accept and keep the keys of an existing configuration for which setup has no flag")
 	flags.BoolVar(&exitCode, "exit-code", false, "exit with status 7 if anything was changed")
 	flags.BoolVar(&serviceOnly, "service-only", false, "without a package: install or update only the program, its units and its user")

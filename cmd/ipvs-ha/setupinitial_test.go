@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -12,4 +13,15 @@ func TestSetupPassesInitialVIPsOn(t *testing.T) {
 	_, witness, _ := c.setUp(append(printed(t, out, false), "--witness")...)
 	const list = "[10.9.0.100/32 10.9.0.101/24 2001:db8::1/128] "
 	c.want("the lists", list+list+"[]", fmt.Sprint(one.VIP.Initial, two.VIP.Initial, witness.VIP.Initial))
+}
+
+func TestSetupWithYesAsksNothing(t *testing.T) {
+	dir := t.TempDir()
+	for _, list := range []string{"10.9.0.100,10.9.0.101", "10.9.0.101,10.9.0.100"} { // the order is no difference
+		screen, code := newCLI(t).onTerminal(nil, "setup", "--yes", "--keep", "--node", "n1", "--interface", "lo", "--others", "none",
+			"--initial-vip", list, "--config", dir+"/config.yaml")
+		if code != exitOK || strings.Contains(screen, "]: ") {
+			t.Fatalf("exit %d:\n%s", code, screen)
+		}
+	}
 }

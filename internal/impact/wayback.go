@@ -16,7 +16,7 @@ func WayBack(s *ipvs.Service, server ipvs.Destination, client string) string {
 		return fmt.Sprintf("on %s, check the route to %s, that no firewall drops that source, and that the host does not have that address itself", host, source)
 	}
 	hide := "" // a server that answers ARP for the VIP takes all clients past the directors
-	if host.Is4() {
+	if s.Key.Family == ipvs.IPv4 {
 		hide = "first set net.ipv4.conf.all.arp_ignore=1 and arp_announce=2, then "
 	}
 	switch server.Forward {

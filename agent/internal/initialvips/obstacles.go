@@ -17,7 +17,7 @@ const (
 	lookAgain = "check again in a moment"
 	correct   = "correct vip.initial on the directors, and run there: ipvs-ha reload"
 	vacate    = "remove the address there, and the VIPs start by themselves; or " + correct
-	proxied   = "; if the network itself answers, as with proxy ARP or in a cloud, run: ipvs-ha vip add ADDRESS"
+	proxied   = "; if the network itself answers, as with proxy ARP or in a cloud, run: "
 )
 
 // waitingLevel is the lowest cluster.Member.Level of an agent that has package newvips.
@@ -27,15 +27,22 @@ func waits(reason, remedy string) *fault.Fault {
 	return &fault.Fault{Code: fault.InitialWaits, Message: "vip.initial is not applied yet: " + reason, Remedy: remedy}
 }
 
+// byHand returns the command that adds the whole list: after any change, the rest would never be applied.
+func byHand(list []netip.Prefix) string { return "ipvs-ha vip add " + join(list, " ") }
+
+func join(list []netip.Prefix, separator string) string {
+	var texts []string
+	for _, p := range list {
+		texts = append(texts, strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
+	}
+	return strings.Join(texts, separator)
+}
+
 // Difference names the nodes' lists if they differ, and is "" otherwise. A node without a list contradicts nobody.
 func Difference(nodes []api.NodeStatus) string {
 	having := map[string][]string{}
 	for _, n := range nodes {
-		var texts []string
-		for _, p := range n.InitialVIPs {
-			texts = append(texts, strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
-		}
-		if list := strings.Join(texts, ", "); list != "" {
+		if list := join(n.InitialVIPs, ", "); list != "" {
 			having[list] = append(having[list], n.Name)
 		}
 	}
@@ -67,7 +74,7 @@ func heldElsewhere(list []netip.Prefix, members []impact.Member, directors []clu
 		for _, m := range members {
 			switch f := m.Answer[p.Addr()]; {
 			case f.Rival != "":
-				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), vacate+proxied)
+				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), vacate+proxied+byHand(list))
 			case f.Present && (!f.Occupied || older):
 				return waits(fmt.Sprintf("another program has put %s on %s", p.Addr(), m.Name), vacate)
 			}
@@ -88,7 +95,7 @@ func unexamined(list []netip.Prefix, members []impact.Member) *fault.Fault {
 			}
 		}
 		if !known {
-			return waits(fmt.Sprintf("no director can tell whether %s is free%s", p.Addr(), reason), "repair that, or run: ipvs-ha vip add ADDRESS")
+			return waits(fmt.Sprintf("no director can tell whether %s is free%s", p.Addr(), reason), "repair that, or run: "+byHand(list))
 		}
 	}
 	return nil

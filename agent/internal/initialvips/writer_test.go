@@ -167,8 +167,8 @@ func TestLaterChangesStay(t *testing.T) {
 }
 
 func TestRemedyWhereTheNetworkAnswersForAll(t *testing.T) {
-	f := newLab(world{finding: impact.Finding{Rival: "mac"}}).attempt(t.Context(), first)
-	if f == nil || !strings.Contains(f.Remedy, "ipvs-ha vip add") {
+	f := newLab(world{finding: impact.Finding{Rival: "mac"}}).attempt(t.Context(), []netip.Prefix{first[0], netip.MustParsePrefix("10.9.0.101/24")})
+	if f == nil || !strings.Contains(f.Remedy, "ipvs-ha vip add 10.9.0.100 10.9.0.101/24") {
 		t.Errorf("no way out of %+v", f)
 	}
 }

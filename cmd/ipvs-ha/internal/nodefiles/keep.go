@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/netip"
 	"os"
 	"reflect"
 	"slices"
@@ -23,7 +24,8 @@ func decided(c configs.Config) map[string]any {
 	return map[string]any{
 		"node": c.Node, "role": c.Role, "track": c.Track, "cluster.name": c.Cluster.Name, "cluster.address": c.Cluster.Address,
 		"cluster.join": c.Cluster.Join, "cluster.expect": c.Cluster.Expect, "cluster.pair": c.Cluster.Pair,
-		"cluster.secret_file": c.Cluster.SecretFile, "sync.interface": c.Sync.Interface, "vip.interface": c.VIP.Interface, "vip.initial": c.VIP.Initial,
+		"cluster.secret_file": c.Cluster.SecretFile, "sync.interface": c.Sync.Interface, "vip.interface": c.VIP.Interface,
+		"vip.initial": slices.SortedFunc(slices.Values(c.VIP.Initial), netip.Prefix.Compare),
 	}
 }
 

@@ -174,7 +174,7 @@ func (s *Setup) node(ctx context.Context) (nodefiles.Node, error) {
 		}
 		q.in = bufio.NewReader(s.In)
 	} else if s.Others == "" {
-		return nodefiles.Node{}, flagf("without a terminal, --others is required: the addresses of the other nodes, or none")
+		return nodefiles.Node{}, flagf("with --yes or without a terminal, --others is required: the addresses of the other nodes, or none")
 	}
 	return s.first(&q, hosts)
 }
