@@ -89,7 +89,8 @@ func failedBack(r *run, v *view) error {
 }
 
 func trackProgram(r *run, h *host) {
-	if r.source("form of track").IntN(2) == 0 {
+	// Beside a service, a missing file is no outage, so it cannot stand for the program.
+	if r.ipvs || r.source("form of track").IntN(2) == 0 {
 		h.track(object{"tcp": "127.0.0.1:80"})
 	} else {
 		h.track(object{"file": h.file("program.pid")})
