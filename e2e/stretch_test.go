@@ -113,7 +113,8 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 			}
 			next := o.probe.awaitOwner(o.lab, former.name)
 			if _, overlap := o.probe.moves(); overlap > 0 {
-				t.Errorf("%s: %d packets were taken while another director took them too", what, overlap)
+				o.logs()
+				t.Fatalf("%s: %d packets were taken while another director took them too:\n%s", what, overlap, aroundMoves(o.probe.between(began, time.Now())))
 			}
 			if !slices.ContainsFunc(o.probe.between(began, ends), func(a acceptance) bool { return a.director != former.name }) {
 				o.logs()
