@@ -6,22 +6,11 @@ import (
 	"net/netip"
 	"slices"
 
-	"go.yaml.in/yaml/v4"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func (c *Config) initialVIP(i int) reader {
-	return func(f *file, path string, n *yaml.Node) {
-		if i >= limits.Items {
-			f.failAt(n, path, fmt.Sprintf("more than %d addresses: put them into a table file", limits.Items))
-			return
-		}
-		var p netip.Prefix
-		prefix(&p, c.checkInitialVIP)(f, path, n)
-		c.VIP.Initial = append(c.VIP.Initial, p)
-	}
+	return prefixItem(&c.VIP.Initial, i, c.checkInitialVIP, "addresses: put them into a table file")
 }
 
 // checkInitialVIP returns why p cannot be the next entry of vip.initial.

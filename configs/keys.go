@@ -120,15 +120,18 @@ func (c *Config) network(name string) reader {
 	}
 }
 
-func (c *Config) allowed(i int) reader {
+func (c *Config) allowed(i int) reader { return prefixItem(&c.VIP.Allow, i, checkAllowed, "prefixes") }
+
+// prefixItem reads entry i of a list of prefixes. tooMany ends the error for a list that is too long.
+func prefixItem(to *[]netip.Prefix, i int, check func(netip.Prefix) error, tooMany string) reader {
 	return func(f *file, path string, n *yaml.Node) {
 		if i >= limits.Items {
-			f.failAt(n, path, fmt.Sprintf("more than %d prefixes", limits.Items))
+			f.failAt(n, path, fmt.Sprintf("more than %d %s", limits.Items, tooMany))
 			return
 		}
 		var p netip.Prefix
-		prefix(&p, checkAllowed)(f, path, n)
-		c.VIP.Allow = append(c.VIP.Allow, p)
+		prefix(&p, check)(f, path, n)
+		*to = append(*to, p)
 	}
 }
 

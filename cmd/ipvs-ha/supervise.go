@@ -62,12 +62,7 @@ func superviseAgent(cmd *cobra.Command, cfg configs.Config, log *slog.Logger, fl
 }
 
 // delayRestart waits before the container ends with a failure, because Podman restarts it without a pause.
-func delayRestart(ctx context.Context) {
-	select {
-	case <-time.After(restartPause):
-	case <-ctx.Done():
-	}
-}
+func delayRestart(ctx context.Context) { notify.Sleep(ctx, restartPause) }
 
 // agentEnded is the exit status of a supervised agent.
 type agentEnded int

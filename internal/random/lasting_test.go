@@ -1,12 +1,8 @@
 package random
 
 import (
-	"context"
 	"fmt"
-	"io"
 	"math"
-	"net"
-	"net/http"
 	"regexp"
 	"strconv"
 	"time"
@@ -28,12 +24,7 @@ func (r *run) logUsage() {
 		return
 	}
 	h := r.hosts[0]
-	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", h.socket()) }
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	answer, err := client.Get("http://agent/metrics")
-	r.must(err)
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	text, err := h.get("/metrics")
 	r.must(err)
 	metric := func(name string) float64 {
 		found := regexp.MustCompile(`(?m)^` + name + `\{.*\} (\S+)$`).FindSubmatch(text)
