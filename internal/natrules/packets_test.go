@@ -252,7 +252,11 @@ func (l *lab) testTranslation(dns *net.UDPConn) {
 func (l *lab) testLists() {
 	l.sh(`nft 'table IP host { chain own { type filter hook prerouting priority -150; meta mark set 5; }
 		chain require { type filter hook input priority 0; meta mark != 5 drop; }; }'`)
-	leaked := l.count("leaked", "postrouting priority 0", "meta mark > 5")
+	// Linux's own multicast reports seem to have a mark: sk_buff keeps their reserved tailroom in the same field.
+	leaked := l.count("leaked", "postrouting priority 0", "meta mark > 5 fib daddr type != multicast")
+	if l.ipv6 { // a new address causes such a report
+		l.sh("ip addr add @2.12/NET dev up0 preferred_lft 0")
+	}
 	for _, port := range []string{"82", "7000", "7300", "7999"} {
 		_, far := l.connect("client", "@9.100:"+port, "server", "@9.21:"+port)
 		l.sees("TCP to port "+port, peer(far), "@9.100")
