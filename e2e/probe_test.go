@@ -12,8 +12,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -179,16 +181,34 @@ func (p *probe) send() {
 			return
 		case due = <-tick.C:
 		}
+		frames := make([][]byte, len(p.names))
 		for i, name := range p.names {
-			p.mu.Lock()
-			p.sent[uint32(i)<<16|uint32(seq)] = time.Now()
-			p.mu.Unlock()
-			_, _ = unix.Write(p.fd, p.frame(p.to[name], uint16(i), seq)) // a full queue drops a packet
+			frames[i] = p.frame(p.to[name], uint16(i), seq)
 		}
+		p.mu.Lock()
+		for i := range p.names {
+			p.sent[uint32(i)<<16|uint32(seq)] = time.Now()
+		}
+		p.mu.Unlock()
+		sendAtOnce(p.fd, frames)
 		// movesOf takes closer requests for one round. A ticker would follow a late round too soon, and a
 		// whole planned move can fit between the two.
 		tick.Reset(max(p.every-time.Since(due), probeInterval/2))
 	}
+}
+
+// sendAtOnce sends a round without giving up the processor. A planned move can take less than 0.2 ms, and one that
+// falls between two requests of a round looks like two owners. The real-time priority, which only root gets, keeps
+// other threads away. Go preempts neither a nosplit function nor a raw system call, so no other code has that priority.
+//
+//go:nosplit
+func sendAtOnce(fd int, frames [][]byte) {
+	realTime, normal := int32(1), int32(0)
+	_, _, _ = syscall.RawSyscall(unix.SYS_SCHED_SETSCHEDULER, 0, unix.SCHED_FIFO, uintptr(unsafe.Pointer(&realTime)))
+	for _, frame := range frames { // a full queue drops a packet
+		_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(&frame[0])), uintptr(len(frame)))
+	}
+	_, _, _ = syscall.RawSyscall(unix.SYS_SCHED_SETSCHEDULER, 0, unix.SCHED_NORMAL, uintptr(unsafe.Pointer(&normal)))
 }
 
 // frame returns an ICMP echo request in IP in Ethernet.
