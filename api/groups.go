@@ -192,6 +192,8 @@ func (s Status) ownersHeadline() (parts []string) {
 		verb := " serves"
 		if len(g.Serving) == 0 { // it sent no report
 			verb = " may serve"
+		} else if g.Owner.VIPsWait {
+			verb = " is ready to take over"
 		} else if g.Owner.Alone {
 			verb = " alone serves"
 		}

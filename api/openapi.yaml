@@ -1240,6 +1240,7 @@ components:
         seconds: {type: integer, description: "Time since it began to serve."}
         cause: {type: string, description: "Why this director serves, as text. Empty when the cause is not known yet."}
         alone: {type: boolean, description: "Half of a pair serves without a majority, and refuses changes. cause then says why, and seconds is 0 if only its beacons are heard. Absent when false."}
+        vips_wait: {type: boolean, description: "The director has none of its VIPs yet, because another program still has them. Absent when false, and in the report of a single node."}
     PairStatus:
       type: object
       description: One director's half of a pair. Missing when the rules of a pair do not apply, and for an unreachable node.

@@ -85,6 +85,9 @@ type Serving struct {
 	// Alone means that half of a pair serves without a majority. Cause then says why. Seconds is 0 if only its
 	// beacons are heard.
 	Alone bool `json:"alone,omitempty"`
+	// VIPsWait means that the director has none of its VIPs yet, because another program still has them. Only
+	// Status.Serving and GroupSummary.Owner have it.
+	VIPsWait bool `json:"vips_wait,omitempty"`
 }
 
 // Headline returns the Judgement in one line. In an outage, the line gives the cause and the remedy. Otherwise it names
@@ -146,7 +149,7 @@ func (s Status) activeHeadline() string {
 		return fmt.Sprintf("nothing to serve: the table is empty; %s is ready", s.Serving.Node)
 	case s.Serving.Alone:
 		return fmt.Sprintf("%s serves alone: %s", s.Serving.Node, s.Serving.Cause)
-	case s.allVIPsWait():
+	case s.Serving.VIPsWait:
 		return s.Serving.Node + " is ready to take over"
 	}
 	line := s.Serving.Node + " serves"
@@ -157,13 +160,6 @@ func (s Status) activeHeadline() string {
 		line += ": " + s.Serving.Cause
 	}
 	return line
-}
-
-// allVIPsWait reports whether the active director has none of its VIPs, because another program still has them.
-func (s Status) allVIPsWait() bool {
-	return s.VIPCount > 0 &&
-		slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.Code == string(fault.VIPWaits) && f.More+1 >= s.VIPCount }) &&
-		slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Name == s.Serving.Node && n.VIPCount == 0 })
 }
 
 // Outage returns the first fault because of which clients get nothing, or a VIP has two owners, or nil. Serving may

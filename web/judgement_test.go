@@ -2,7 +2,6 @@ package web_test
 
 import (
 	"net/netip"
-	"slices"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -45,10 +44,14 @@ func testJudgement(t *testing.T, browser *chromium) {
 	p.shows("#reason", "d1 has been serving")
 
 	c.change(func() {
-		c.status.Nodes = slices.Clone(c.status.Nodes)
-		c.status.VIPCount, c.status.Nodes[0].VIPCount = 1, 0
+		ready, none := &api.Serving{Node: "d1", VIPsWait: true}, []string{}
+		c.status.VIPCount, c.status.Serving = 1, ready
+		c.status.Groups = []api.GroupSummary{{
+			Name: "a", VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.101")}, VIPCount: 1, OneOwner: true, Owner: ready,
+			Serving: []string{"d1"}, Reserve: none, Withdrawn: none, Unknown: none,
+		}}
 	})
 	judge(api.Judgement{State: api.JudgedAttention, Service: api.ServiceFull, Title: "another program has 10.9.0.100"}, api.Fault{Code: "vip-waits", Severity: api.Attention})
-	p.shows("#reason", "d1 is ready to take over")
+	p.shows("#reason", "d1 is ready to take over. d1 is ready to take over group a")
 	finish(t, p, link)
 }

@@ -10,16 +10,6 @@ import { agentIsLate, servicesAreFresh, view } from "./view.js";
 /** @typedef {{state: "outage" | "failing" | "weak" | "unknown" | "good", headline: string, reason: string}} Verdict */
 
 /**
- * Reports whether the active director has none of its VIPs, because another program still has them.
- * @param {Status} s
- * @returns {boolean}
- */
-function allVIPsWait(s) {
-  return s.vip_count > 0 && s.faults.some((f) => f.code === "vip-waits" && (f.more ?? 0) + 1 >= s.vip_count) &&
-    s.nodes.some((n) => n.name === s.serving?.node && n.vip_count === 0);
-}
-
-/**
  * Says who serves, and since when: as a headline with its reason, and in one sentence for below another headline.
  * @param {Status} s
  * @returns {{who: string, why: string, sentence: string}}
@@ -31,7 +21,7 @@ function whoServes(s) {
   const { node, alone } = s.serving, since = alone ? "" : `for ${span(Date.now() - view.begun)}`;
   const why = [[since, s.serving.cause].filter(Boolean).join(": "), groups].filter(Boolean).join(". ");
   if (alone) return { who: `${node} serves alone`, why, sentence: `${node} serves alone: ${why}` };
-  if (allVIPsWait(s)) return { who: `${node} is ready`, why: groups, sentence: [`${node} is ready to take over`, groups].filter(Boolean).join(". ") };
+  if (s.serving.vips_wait) return { who: `${node} is ready`, why: groups, sentence: [`${node} is ready to take over`, groups].filter(Boolean).join(". ") };
   return { who: `${node} serves`, why, sentence: `${node} has been serving ${why}` };
 }
 

@@ -22,8 +22,9 @@ const some = (list, separator, count = list.length) => [...list.slice(0, named),
  */
 export function groupsHeadline({ groups = [] }) {
   const weak = groups.filter((g) => g.serving.length === 0 && g.reserve.length > 0).map((g) => `Only reserves carry group ${g.name}`);
-  const served = groups.filter((g) => g.serving.length > 0).map(({ name, serving, reserve, withdrawn, unknown }) =>
-    (serving.length === 1 ? `${serving[0]} serves group ${name}` : `${serving.length} of ${[serving, reserve, withdrawn, unknown].flat().length} directors serve group ${name}`));
+  const served = groups.filter((g) => g.serving.length > 0).map(({ name, serving, reserve, withdrawn, unknown, owner }) =>
+    (serving.length === 1 ? `${serving[0]} ${owner?.vips_wait ? "is ready to take over" : "serves"} group ${name}`
+      : `${serving.length} of ${[serving, reserve, withdrawn, unknown].flat().length} directors serve group ${name}`));
   return { text: some([...weak, ...served], "; "), weak: weak.length > 0 };
 }
 

@@ -6,7 +6,7 @@
  *   service?: string, group?: string, more?: number, impact?: string
  * }} Fault
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
- * @typedef {{node: string, seconds: number, cause: string, alone?: boolean}} Serving
+ * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, vips_wait?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
  * @typedef {{kind: string, name: string, primary?: boolean, groups?: string[], state?: string, cause?: string}} Tracked
  * @typedef {{

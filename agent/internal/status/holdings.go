@@ -187,7 +187,7 @@ func (r *review) waitingVIPs(parts []*review) string {
 func (r *review) describe(g ipvs.Group) api.GroupSummary {
 	s := r.summary(g)
 	s.OneOwner, s.Prefer = true, g.Prefer
-	s.Owner, s.Waiting = r.serving, slices.DeleteFunc(slices.Clone(s.VIPs), func(a netip.Addr) bool { return !slices.Contains(r.table.waiting, a) })
+	s.Owner, s.Waiting = r.whoServes(), slices.DeleteFunc(slices.Clone(s.VIPs), func(a netip.Addr) bool { return !slices.Contains(r.table.waiting, a) })
 	for _, n := range r.nodes {
 		if n.Eligible && n.State == api.StateStandby {
 			s.Standby = append(s.Standby, n.Name)

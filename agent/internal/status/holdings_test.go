@@ -98,6 +98,11 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 		v.state.Groups[0] = b
 		return v
 	}
+	held := func(n *api.NodeStatus) {
+		f := reply.Fault(fault.VIPWaits, "x")
+		f.Address, f.Groups = groupVIP(1), ipvs.GroupNamesOf("b")
+		n.Faults, n.VIPs, n.VIPCount, n.Groups[1].Share.VIPCount = append(n.Faults, f), nil, 0, 0
+	}
 	unsure := func(v *view) { v.state.Members[1].Reachable = true }
 	for _, tt := range []struct {
 		name  string
@@ -120,6 +125,10 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 		{"the program of another group is dead", split().with(deadFor("a"), "d2"), "attention full; yes yes yes yes", both},
 		{"the owner sends no report", three().lose("d2").owning("b", "d2").also(unsure), "attention full; no no no yes", healthy + "; d2 may serve group b"},
 		{"each half serves alone", apart(cluster.GroupState{Owner: "d2", Alone: true, PeerServes: true}), "attention degraded; no no no no", "lb: d1 serves alone: "},
+		{
+			"another program has a group's only VIP", split().with(held, "d2"), "attention partial; no yes yes yes",
+			"lb: another program has 10.9.1.2; " + strings.TrimPrefix(healthy, "lb: ") + "; d1 serves group a; d2 is ready to take over group b",
+		},
 		{"a new group", three().owning("a", "").also(waits(true)), "ok full; excused yes yes excused", healthy},
 
 		{"a dead program", split().with(deadFor("b"), "d1", "d2", "d3"), "outage partial; yes no yes no", "lb: NOBODY SERVES group b: d2 has the VIP, but no process haproxy runs; start it"},

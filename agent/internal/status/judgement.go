@@ -60,7 +60,7 @@ func (v view) judge(s *api.Status) (mayBeAMove bool) {
 		CurrentTable: r.currentTable(),
 		Standby:      each((*review).standby),
 	}
-	r.serving, r.lostVIPs, s.Groups = parts[0].serving, parts[0].lostVIPs, v.summaries()
+	r.serving, r.lostVIPs, s.Groups = parts[0].whoServes(), parts[0].lostVIPs, v.summaries()
 	for i, p := range parts[1:] {
 		if s.Groups = append(s.Groups, p.describe(v.owned[i])); p.lostVIPs {
 			r.lostGroups++

@@ -47,6 +47,17 @@ func (r *review) oneOwner() string {
 	return r.ownsAll()
 }
 
+// whoServes returns the serving director as the status shows it, or nil.
+func (r *review) whoServes() *api.Serving {
+	f := r.find("", fault.VIPWaits)
+	if f == nil || r.owner == nil {
+		return r.serving
+	}
+	s := *r.serving // the owner's report has the original
+	s.VIPsWait = r.vips > 0 && r.owner.VIPCount == 0 && f.More+1 >= r.vips
+	return &s
+}
+
 // owners returns the directors that accept packets for the addresses of the group.
 func (v view) owners() (names []string) {
 	if v.onlyGroups() {
