@@ -144,7 +144,7 @@ func (d diagnosis) judgeAbsence(f *findings) {
 	if r := d.deletion(); r != nil {
 		message += "; it was deleted " + d.by(r)
 	}
-	remedy := "add the service"
+	remedy := "check the address and the port, or add the service"
 	if near := d.near(); len(near) > 0 {
 		remedy = "add the service, or have the client use another one at this address: " + shorten.SomeOf(near)
 	}
