@@ -115,7 +115,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.director = director.New(director.Config{
 		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
-		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.newVIPs.Fault, b.sweeper.Fault, b.strays.Fault}, b.connections.Notices(), b.others.Notices()),
+		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault}, b.connections.Notices(), b.others.Notices()),
 		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 		GroupsChanged: node.GroupsChanged,
 	})

@@ -147,10 +147,10 @@ func (s Status) activeHeadline() string {
 		return "NOBODY SERVES"
 	case s.Services+s.VIPCount+len(s.Groups) == 0:
 		return fmt.Sprintf("nothing to serve: the table is empty; %s is ready", s.Serving.Node)
-	case s.Serving.Alone:
-		return fmt.Sprintf("%s serves alone: %s", s.Serving.Node, s.Serving.Cause)
 	case s.Serving.VIPsWait:
 		return s.Serving.Node + " is ready to take over"
+	case s.Serving.Alone:
+		return fmt.Sprintf("%s serves alone: %s", s.Serving.Node, s.Serving.Cause)
 	}
 	line := s.Serving.Node + " serves"
 	if s.Serving.Seconds > 0 {

@@ -105,3 +105,43 @@ func TestNewVIPWaits(t *testing.T) {
 	owner.start()
 	holds(0, old, v4, free, v6)
 }
+
+// TestVIPsOfSeveralGroupsWait takes over from an active/active pair. The other program still serves, so there is no outage.
+func TestVIPsOfSeveralGroupsWait(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	alongside(t)
+	l := newLab(t, "d1", "d2", "w3")
+	l.vipOnly = true
+	for _, n := range l.nodes {
+		n.cluster = unhurried
+	}
+	d1, d2, witness := l.nodes[0], l.nodes[1], l.nodes[2]
+	d1.config, d2.config = "vip: {interface: eth0}\n", "vip: {interface: eth0}\n"
+	l.address(d1.ns, "eth0", "10.9.0.101/32")
+	l.address(d2.ns, "eth0", "10.9.0.102/32")
+	l.address(d2.ns, "eth0", "10.9.0.103/32")
+	l.startAll()
+	l.awaitLeader()
+	witness.mustHA("vip", "add", "10.9.0.101", "--group", "a", "--one-owner")
+	witness.mustHA("vip", "add", "10.9.0.102", "--group", "b", "--one-owner")
+	witness.mustHA("vip", "add", "10.9.0.103")
+
+	shows := func(title string, waiting ...string) {
+		t.Helper()
+		l.await(fmt.Sprint("status in which these groups wait: ", waiting), func() error {
+			s, err := witness.status()
+			if err != nil {
+				return err
+			}
+			for _, group := range []string{"a", "b", api.DefaultGroup} {
+				if owner := s.Owner(group); owner == nil || owner.VIPsWait != slices.Contains(waiting, group) || s.Judgement.Title != title {
+					return fmt.Errorf("%s: %v", s.Headline(), s.Faults)
+				}
+			}
+			return nil
+		})
+	}
+	shows("another program has 10.9.0.101 (and 2 more)", "a", "b", api.DefaultGroup)
+	l.run("ip", "-n", d1.ns, "addr", "del", "10.9.0.101/32", "dev", "eth0")
+	shows("another program has 10.9.0.102 (and 1 more)", "b", api.DefaultGroup)
+}

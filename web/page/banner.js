@@ -20,8 +20,8 @@ function whoServes(s) {
   if (!s.serving) return { who: "Nobody serves", why: "", sentence: "Nobody serves" };
   const { node, alone } = s.serving, since = alone ? "" : `for ${span(Date.now() - view.begun)}`;
   const why = [[since, s.serving.cause].filter(Boolean).join(": "), groups].filter(Boolean).join(". ");
-  if (alone) return { who: `${node} serves alone`, why, sentence: `${node} serves alone: ${why}` };
   if (s.serving.vips_wait) return { who: `${node} is ready`, why: groups, sentence: [`${node} is ready to take over`, groups].filter(Boolean).join(". ") };
+  if (alone) return { who: `${node} serves alone`, why, sentence: `${node} serves alone: ${why}` };
   return { who: `${node} serves`, why, sentence: `${node} has been serving ${why}` };
 }
 

@@ -72,10 +72,19 @@ func (c condition) faults() []api.Fault {
 	if c.master != nil {
 		add(*c.master, false)
 	}
-	for _, f := range slices.Concat(c.notices, c.servers, c.kernel.Warnings, c.vips.Warnings) {
+	for _, f := range slices.Concat(c.waiting(), c.notices, c.servers, c.kernel.Warnings, c.vips.Warnings) {
 		add(f, false)
 	}
 	return list
+}
+
+// waiting returns one fault for each group with VIPs that wait for another program. A fault counts only for the group
+// of its address.
+func (c condition) waiting() []fault.Fault {
+	if c.placed == nil {
+		return nil
+	}
+	return grouped(c.placed.Waiting, func(f fault.Fault) string { return c.slots.Name(c.slots.Home(f.Address)) })
 }
 
 // cold returns the fault of a director that lacks only the slot's connections. Otherwise it has other reasons not to

@@ -100,6 +100,7 @@ func (g *Gate) publish(start []netip.Addr, before, after holders) {
 		}
 		g.split()
 	}
+	passed := g.passed
 	g.mu.Unlock()
 	if !changed {
 		return
@@ -108,8 +109,8 @@ func (g *Gate) publish(start []netip.Addr, before, after holders) {
 	if freed := slices.DeleteFunc(start, func(a netip.Addr) bool { return before[a] == nil }); len(freed) > 0 {
 		g.c.Logger.Info("a VIP that has waited for another program starts", "vip", freed[0], "count", len(freed))
 	}
-	if f := g.Fault(); f != nil && !maps.EqualFunc(before, after, sameNodes) {
-		g.c.Logger.Warn("a new VIP waits", "vip", f.Address, "count", f.More+1, "reason", f.Message)
+	if waiting := passed.Waiting; len(waiting) > 0 && !maps.EqualFunc(before, after, sameNodes) {
+		g.c.Logger.Warn("a new VIP waits", "vip", waiting[0].Address, "count", len(waiting), "reason", waiting[0].Message)
 	}
 }
 

@@ -18,13 +18,11 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -54,7 +52,6 @@ type Gate struct {
 	c       Config
 	wake    notify.Ping
 	changed notify.Change
-	fault   atomic.Pointer[fault.Fault]
 
 	mu       sync.Mutex // never held during I/O
 	started  map[netip.Addr]bool
@@ -124,13 +121,6 @@ func (g *Gate) split() {
 		}
 	}
 	g.passed = &p
-	if len(p.Waiting) == 0 {
-		g.fault.Store(nil)
-		return
-	}
-	f := p.Waiting[0]
-	f.More = len(p.Waiting) - 1
-	g.fault.Store(&f)
 }
 
 // Changed returns a channel that is closed when Filter has a new result. To miss no change, call it first.
@@ -139,14 +129,6 @@ func (g *Gate) Changed() <-chan struct{} {
 		return nil
 	}
 	return g.changed.Next()
-}
-
-// Fault returns the fault of the VIPs that wait, or nil.
-func (g *Gate) Fault() *fault.Fault {
-	if g == nil {
-		return nil
-	}
-	return g.fault.Load()
 }
 
 // Answer serves the request peers.NewVIPs.

@@ -151,7 +151,7 @@ func (s *site) filter() string {
 	for _, a := range p.Addresses {
 		parts = append(parts, a.Addr().String())
 	}
-	if f := s.gate.Fault(); f != nil && len(p.Waiting) == f.More+1 {
+	for _, f := range p.Waiting {
 		parts = append(parts, "waits for "+f.Message[strings.LastIndex(f.Message, " on ")+4:])
 	}
 	if p.Undecided > 0 {

@@ -241,11 +241,22 @@ func (r *review) service() (service, title string) {
 	case t.empty.count > 0:
 		return unserved, "no server in " + t.empty.String()
 	case waits != nil:
-		return api.ServicePartial, "another program has " + shorten.AndMore(waits.Address.String(), waits.More+1)
+		return api.ServicePartial, "another program has " + shorten.AndMore(waits.Address.String(), r.heldByOthers())
 	case r.weakened(), r.find("", fault.FewHealthyServers, fault.ServersDown, fault.GroupPartial) != nil:
 		return api.ServiceDegraded, ""
 	}
 	return api.ServiceFull, ""
+}
+
+// heldByOthers returns the number of VIPs that wait for another program. Directors may differ about a group for a moment.
+func (r *review) heldByOthers() (count int) {
+	seen := map[ipvs.GroupNames]bool{}
+	for _, f := range r.faults {
+		if f.Code == string(fault.VIPWaits) && !seen[f.Groups] {
+			seen[f.Groups], count = true, count+f.More+1
+		}
+	}
+	return count
 }
 
 // weakened reports whether the words for who serves are bad news themselves.

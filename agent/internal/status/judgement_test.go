@@ -212,6 +212,7 @@ func TestJudgement(t *testing.T) {
 		{"another program has a VIP on the owner", serve("d1").with(holdingOnly(vipA), "d1").with(having(fault.VIP, api.Attention, "x"), "d1").with(occupied, "d1"), "attention full; no yes yes excused", healthy + "; 1 fault"},
 		{"and the owner lacks the other", serve("d1").with(holdingOnly(), "d1").with(having(fault.VIP, api.Attention, "x"), "d1").with(occupied, "d1"), "outage partial; no yes yes excused", "lb: NOBODY SERVES 10.9.0.100: "},
 		{"another program has the only VIP", three().also(onlyB).with(holdingOnly(), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes yes yes", "lb: another program has 10.9.0.101; d1 is ready to take over"},
+		{"and half of a pair is alone", alone(cluster.PairState{}).also(onlyB).with(holdingOnly(), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes no no", "lb: another program has 10.9.0.101; d1 is ready to take over"},
 		{"another program has a new VIP", three().with(holdingOnly(vipA), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes yes yes", "lb: another program has 10.9.0.101; d1 has been"},
 		{"one service of two has no healthy server", three().also(services(2, 1)).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in tcp://10.9.0.100:80; d1 has been"},
 		{"the backups serve", three().also(services(1, 0)).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in "},
