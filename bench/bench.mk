@@ -22,7 +22,7 @@ bench: guest ## package kernel against a bare netlink loop, other libraries and 
 # One event, with _ for a space: make bench-failover EVENT=lan/rolling_restart
 RUNS  ?= 10
 EVENT ?=
-bench-failover: build ## ipvs-ha compared with keepalived, in half an hour at most; prints a table
+bench-failover: build ## ipvs-ha compared with keepalived, which can take hours with PACE=1; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-failover RUNS=$(RUNS)$(if $(EVENT), EVENT=$(EVENT))' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
