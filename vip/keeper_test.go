@@ -144,6 +144,28 @@ func TestPrepare(t *testing.T) {
 			h.expect(t)
 		})
 	})
+	t.Run("the lease comes during a check of the fence", func(t *testing.T) {
+		bubble(t, nil, func(h *fakeHost, k *Keeper) {
+			all := addresses(vip4)
+			k.Set(all, 0)
+			time.Sleep(2 * minScanInterval)
+			h.take()
+			k.Prepare(h.now() + 300*time.Millisecond)
+			h.expect(t, "add "+vip4)
+			h.changed()
+			time.Sleep(2 * minScanInterval)
+			h.take()
+			h.mu.Lock()
+			h.delay["check"], h.delay["scan"] = 2*time.Millisecond, 50*time.Millisecond
+			h.mu.Unlock()
+			time.Sleep(preparedCheckInterval + time.Millisecond)
+			k.Set(all, h.now()+300*time.Millisecond)
+			time.Sleep(preparedCheckInterval)
+			if !h.open("10.9.0.100") {
+				t.Error("the takeover waits for a scan")
+			}
+		})
+	})
 	t.Run("in vain", func(t *testing.T) {
 		bubble(t, nil, func(h *fakeHost, k *Keeper) {
 			k.Set(addresses(vip4), 0)

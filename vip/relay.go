@@ -293,7 +293,7 @@ func (k *Keeper) receive(id slot.ID, from []Uplink) ([]Uplink, error) {
 		return nil, errNoRelay
 	case len(k.guard.admitted.VIPs) > 0:
 		return nil, errRealServer
-	case !(k.waiting() & k.guard.shutSlots()).Has(id) || !k.guard.reliable():
+	case !(k.waiting(&r) & k.guard.shutSlots()).Has(id) || !k.guard.reliable():
 		return nil, errNotPrepared
 	}
 	if a, held := k.held[k.newestIPv6[id]]; held && !k.network.Delivers(a.Addr(), k.host.Links[a.Interface].Index) {

@@ -126,7 +126,7 @@ func (k *Keeper) arrange(r request, active slot.Set) bool {
 	}
 	now := k.now()
 	leased, _ := r.at(now)
-	due := active != k.scanned || r.version != k.scannedVersion || now >= k.nextScan || now >= k.nextRequestedScan() ||
+	due := active != k.scanned || r.version != k.scannedVersion || now >= k.nextScan || now >= k.nextRequestedScan(&r) ||
 		(ended || active == 0) && len(k.heldOutside(active)) > 0 ||
 		// A renewal would hide a change that another program has made to an address, so the scan comes first.
 		leased&active != 0 && k.scanRequested() && k.renewalDue(&r, now) && k.failures[fault.VIPAddresses] == nil
@@ -255,18 +255,16 @@ func (k *Keeper) runBlocking(do func()) {
 }
 
 // waiting returns the slots for which this host has everything it needs, except the lease.
-func (k *Keeper) waiting() slot.Set {
-	if k.ready&^k.owned == 0 {
-		return 0
-	}
-	_, expected := k.requested()
+func (k *Keeper) waiting(r *request) slot.Set {
+	_, expected := r.at(k.now())
 	return k.ready & k.filled & expected &^ k.owned
 }
 
 // nextRequestedScan returns when a change of the host triggers a scan. It does not while the host owns nothing and waits
-// for a lease: many changes are its own, and a scan would delay the takeover.
-func (k *Keeper) nextRequestedScan() time.Duration {
-	if !k.scanRequested() || k.owned == 0 && k.waiting() != 0 {
+// for a lease: many changes are its own, and a scan would delay the takeover. r is the request that the round has acted
+// on: by a newer one, the wait would be over before the fence is open.
+func (k *Keeper) nextRequestedScan(r *request) time.Duration {
+	if !k.scanRequested() || k.owned == 0 && k.waiting(r) != 0 {
 		return host.Forever
 	}
 	return k.lastScan + minScanInterval
@@ -275,8 +273,8 @@ func (k *Keeper) nextRequestedScan() time.Duration {
 // nextChore returns when the next round is due for anything but a permit, unless a ping arrives first.
 func (k *Keeper) nextChore() time.Duration {
 	r, now := k.newestRequest(), k.now()
-	at := min(k.nextScan, k.nextRequestedScan(), k.nextAnnouncement(), k.relay.nextEnd())
-	if k.waiting() != 0 {
+	at := min(k.nextScan, k.nextRequestedScan(&r), k.nextAnnouncement(), k.relay.nextEnd())
+	if k.waiting(&r) != 0 {
 		at = min(at, now+preparedCheckInterval)
 	}
 	if k.guard.built && k.guard.unknown&^k.owned != 0 { // they must be shut

@@ -169,7 +169,7 @@ func (k *Keeper) publishOpening(ids slot.Set) {
 
 // describeSlots fills in what s says about each slot.
 func (k *Keeper) describeSlots(s *Status, r *request) {
-	prepared, shut, now := k.waiting(), k.guard.shutSlots(), k.now()
+	prepared, shut, now := k.waiting(r), k.guard.shutSlots(), k.now()
 	s.Fence = k.guard.state(slot.Default)
 	for id := range allSlots.All() {
 		g := SlotStatus{
