@@ -55,6 +55,15 @@ func (all seats) where(f func(seat) bool) seats {
 
 func (all seats) voters() seats { return all.where(func(s seat) bool { return s.voter }) }
 
+// rival reports whether s could succeed the leader.
+func (s seat) rival() bool { return s.voter && !s.leads && s.answers && !s.Witness }
+
+func (all seats) rivals() seats { return all.where(seat.rival) }
+
+func (all seats) outranksLeader(s seat) bool {
+	return slices.ContainsFunc(all, func(o seat) bool { return o.leads && s.fitness.Fitter(o.fitness) })
+}
+
 // before is the order in which the directors s and o should become active. A drain shows late in a fitness, and
 // not at all in that of a barred director.
 func (s seat) before(o seat) int {
@@ -70,7 +79,7 @@ func (all seats) first() seat {
 }
 
 // yields returns the voter that can best do without its vote: a silent one, else a drained one, else the least fit
-// director of those that the groups need least. It is never the leader, and no drain outweighs needFittest. It spares the member
+// director of those that are needed least. It is never the leader, and no drain outweighs needFittest. It spares the member
 // with the id in, which has just been promoted, if that answers.
 func (all seats) yields(in string) seat {
 	return slices.MaxFunc(all.where(func(s seat) bool { return s.voter && !s.leads }), func(a, b seat) int {
@@ -118,31 +127,30 @@ func (all seats) next(patience time.Duration) reseating {
 	if spare = spare.where(func(s seat) bool { return s.answers }); len(spare) == 0 {
 		return reseating{}
 	}
-	best := spare.first()
-	if lost := all.yields(""); lost.silent >= patience {
-		return reseating{promote: best.entry, why: cmp.Or(lost.Name, lost.ID) + " has not answered for " + patience.String()}
+	best, least := spare.first(), all.yields("")
+	if least.silent >= patience {
+		return reseating{promote: best.entry, why: cmp.Or(least.Name, least.ID) + " has not answered for " + patience.String()}
 	}
 	// Only a voter can succeed the leader, so the director that is first in line needs a vote.
-	rivals := voters.where(func(s seat) bool { return !s.leads && s.answers && !s.Witness })
+	rivals := all.rivals()
 	inLine := !best.Witness && (len(rivals) == 0 || best.before(rivals.first()) < 0)
 	succession := reseating{promote: best.entry, why: best.Name + " is first in line to become the active director"}
-	if inLine && slices.ContainsFunc(voters, func(s seat) bool { return s.leads && best.fitness.Fitter(s.fitness) }) {
+	if inLine && all.outranksLeader(best) {
 		return succession
 	}
 	if in, out, ok := all.relief(spare, rivals); ok {
 		return reseating{promote: in.entry, why: out.Name + " is drained", wait: drainDelay}
 	}
 	// Only a voter can own a group. The vote must come from a member that is needed less, or it would go round in a circle.
-	least := all.yields("").need
-	if in := slices.MaxFunc(spare, func(a, b seat) int { return cmp.Or(cmp.Compare(a.need, b.need), cmp.Compare(b.ID, a.ID)) }); in.need > least {
+	if in := slices.MaxFunc(spare, func(a, b seat) int { return cmp.Or(cmp.Compare(a.need, b.need), cmp.Compare(b.ID, a.ID)) }); in.need > least.need {
 		return reseating{promote: in.entry, why: in.Name + " is first in line to own the group " + in.needs, wait: swapDelay}
 	}
-	if least != needNone {
-		return reseating{}
-	}
-	if inLine {
+	if inLine && least.need <= needSuccessor {
 		succession.wait = swapDelay
 		return succession
+	}
+	if least.need != needNone || least.Witness && least.answers {
+		return reseating{}
 	}
 	witnesses := spare.where(func(s seat) bool { return s.Witness })
 	if len(witnesses) > 0 && len(voters.where(func(s seat) bool { return !s.Witness })) > votingDirectors {

@@ -43,6 +43,7 @@ func parseSeats(text string) (all seats) {
 		}
 		all = append(all, s)
 	}
+	all.weigh()
 	return all
 }
 
@@ -146,6 +147,7 @@ func TestSeatsSettle(t *testing.T) {
 				t.Fatalf("%s: %+v is to vote: %t", text, *s, votes)
 			}
 			s.voter = votes
+			all.weigh()
 		}
 		want := max(voters-1+voters%2, WantedVoters)
 		for step, next := 0, all.next(lostAfter); next != (reseating{}); step, next = step+1, all.next(lostAfter) {
