@@ -90,6 +90,9 @@ Exit status:
 			}
 			if check {
 				warnOf(log, cfg)
+				if cfg.Cluster.SecretFile == "" && !cfg.Cluster.Address.IsLoopback() {
+					log.Warn("cluster.secret_file is not set, so any host that reaches the cluster port can join and change the table; set it on all nodes")
+				}
 				if err := agent.Check(cfg); err != nil {
 					return err
 				}
