@@ -126,6 +126,7 @@ func (h harm) String() string {
 func (o *overloadLab) measure(load func(*overloadLab)) harm {
 	o.t.Helper()
 	from := time.Now()
+	o.awaitAccepted() // otherwise a load that stops the owner at once would hide the move
 	load(o)
 	o.awaitAccepted()
 	to := time.Now()
