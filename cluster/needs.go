@@ -65,7 +65,7 @@ func (all seats) weighGroups() {
 				continue
 			}
 			need := needOwner
-			if !slices.ContainsFunc(runners, func(o runner) bool { return o.voter && !o.Owns && !r.Fitness.Fitter(o.told()) }) {
+			if !slices.ContainsFunc(runners, func(o runner) bool { return o.voter && !o.Owns && !r.Fitness.Fitter(o.told().Expected()) }) {
 				need = needFittest
 			} else if r.Rank > 0 {
 				need = needPreferred
@@ -85,7 +85,7 @@ func (all seats) weighGroups() {
 			continue
 		case owner == nil || first.told().Helps(owner.Fitness):
 			need = needFittest
-		case first.drained: // relief would take the vote back
+		case first.drained && !first.voter: // relief would take the vote back
 			continue
 		}
 		if need > first.need || need == first.need && name < first.needs {

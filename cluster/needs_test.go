@@ -28,7 +28,7 @@ func TestVotesFollowTheGroups(t *testing.T) {
 }
 
 // withGroups returns these members with one group for each word. A word has a letter for each member: o owns the group, P owns it
-// and is preferred, p is preferred, r is ready, u is unfit, and - is barred.
+// and is preferred, p is preferred, r is ready, u is unfit, f has failed as its owner, and - is barred.
 func withGroups(members, groups string) seats {
 	all := parseSeats(members)
 	for n, word := range strings.Fields(groups) {
@@ -39,6 +39,8 @@ func withGroups(members, groups string) seats {
 				g.Rank = 1
 			case 'u':
 				g.Fitness.Class = 64
+			case 'f':
+				g.Fitness.Failed = &recentFailure
 			case '-':
 				g.Fitness = Fitness{Barred: true}.Bounded()
 			}
@@ -82,6 +84,9 @@ func TestNoVoteIsTakenBack(t *testing.T) {
 		{"a better successor replaces the present one", "A B# C# D# E- f", "-o---- --o--- ---o--", "f"},
 		{"a drained director waits while its group has an owner", "A B C D E f~", "-o---r", ""},
 		{"and votes when it has none", "A B C D E f~", "-----r", "f"},
+		{"a group's only standby is drained, and yields to no witness", "A B C D E~ f*", "-o--r-", ""},
+		{"a drained owner keeps its vote if its standby has failed", "A B C D E~ f", "-f--o-", ""},
+		{"a successor that has failed is not protected", "A- B% C- D- E- f-", "--o--- ---o-- ----o- -----r", "f"},
 	} {
 		if got := withGroups(tt.members, tt.groups).next(lostAfter).promote.ID; got != tt.promoted {
 			t.Errorf("%s: %q gets a vote, want %q", tt.name, got, tt.promoted)
@@ -91,7 +96,7 @@ func TestNoVoteIsTakenBack(t *testing.T) {
 
 // randomGroups returns arguments for withGroups. Five members vote, and only they own groups.
 func randomGroups(random *rand.Rand) (members, groups string) {
-	marks := []string{"", "", "", "", "", "*", "*", "+", "-", "~", "#", "=", "?", "*?"}
+	marks := []string{"", "", "", "", "", "*", "*", "+", "-", "~", "#", "=", "%", "?", "*?"}
 	members = "A" + []string{"", "-", "*", "~"}[random.IntN(4)]
 	for _, name := range "BCDEfghi"[:WantedVoters+random.IntN(4)] {
 		members += fmt.Sprintf(" %c%s", name, marks[random.IntN(len(marks))])
@@ -99,7 +104,7 @@ func randomGroups(random *rand.Rand) (members, groups string) {
 	for range 1 + random.IntN(5) {
 		owner := random.IntN(WantedVoters)
 		for i, s := range parseSeats(members) {
-			letters := "rrrrpu-"
+			letters := "rrrrpuf-"
 			if s.Witness || !s.answers {
 				letters = "-"
 			} else if i == owner {

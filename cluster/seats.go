@@ -61,7 +61,7 @@ func (s seat) rival() bool { return s.voter && !s.leads && s.answers && !s.Witne
 func (all seats) rivals() seats { return all.where(seat.rival) }
 
 func (all seats) outranksLeader(s seat) bool {
-	return slices.ContainsFunc(all, func(o seat) bool { return o.leads && s.fitness.Fitter(o.fitness) })
+	return slices.ContainsFunc(all, func(o seat) bool { return o.leads && s.fitness.Helps(o.fitness) })
 }
 
 // before is the order in which the directors s and o should become active. A drain shows late in a fitness, and
@@ -82,9 +82,10 @@ func (all seats) first() seat {
 // director of those that are needed least. It is never the leader, and no drain outweighs needFittest. It spares the member
 // with the id in, which has just been promoted, if that answers.
 func (all seats) yields(in string) seat {
+	leaves := func(s seat) bool { return s.drained && s.need != needSuccessor } // the successor would get its vote back
 	return slices.MaxFunc(all.where(func(s seat) bool { return s.voter && !s.leads }), func(a, b seat) int {
 		return cmp.Or(trueFirst(a.answers, b.answers), cmp.Compare(a.silent, b.silent), trueFirst(a.ID == in, b.ID == in),
-			trueFirst(a.need == needFittest, b.need == needFittest), trueFirst(!a.drained, !b.drained), cmp.Compare(b.need, a.need),
+			trueFirst(a.need == needFittest, b.need == needFittest), trueFirst(!leaves(a), !leaves(b)), cmp.Compare(b.need, a.need),
 			trueFirst(a.Witness, b.Witness), a.before(b), cmp.Compare(a.ID, b.ID))
 	})
 }

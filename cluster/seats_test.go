@@ -11,9 +11,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
+var recentFailure = lease.Failure{Fitness: Fitness{Class: 64}, Recent: true}
+
 // parseSeats reads members such as "A B! c". Capitals vote, and the first one leads. Marks: ! lost, ? silent
 // for a moment, < behind, - unfit, + preferred, * witness, ^ newer release, ~ drained, # broken, = barred, $ stopping,
-// 6 and 7 created with that many.
+// % failed as the active director, 6 and 7 created with that many.
 func parseSeats(text string) (all seats) {
 	for i, word := range strings.Fields(text) {
 		name := strings.ToLower(word[:1])
@@ -38,6 +40,8 @@ func parseSeats(text string) (all seats) {
 			s.fitness.Class = 1
 		case has("+"):
 			s.fitness.Preference = 1
+		case has("%"):
+			s.fitness.Failed = &recentFailure
 		case has("^"):
 			s.Level = 1
 		}
@@ -89,6 +93,7 @@ func TestNextSeat(t *testing.T) {
 		{"a drained replica", "A B=~+ C= D= E= f=", "promote f: b is drained, soon"},
 		{"a broken director can vote", "A B~ C D E f#", "promote f: b is drained, soon"},
 		{"the only successor keeps its vote", "A B~ C# D# E# f#", ""},
+		{"and keeps no witness waiting", "A B* C~ D# E# f*", "promote f: f is a witness"},
 		{"nobody can relieve it", "A B~ C D* E* f~ g? h< i$ j*", ""},
 	} {
 		next, got := parseSeats(tt.members).next(lostAfter), ""
