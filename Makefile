@@ -9,7 +9,8 @@ SHELL       := /bin/bash
 # To select tests within a target: make kernel RUN=TestRealConformance
 RUN     ?=
 SELECT  := $(if $(RUN),-run '$(RUN)' -v)
-select-in-test := $(if $(RUN),'-test.run=$(RUN)')
+# tools/test selects with TESTS, which keeps the output short, and leaves to other stages what they can run.
+select-in-test := $(if $(RUN)$(TESTS),'-test.run=$(or $(RUN),$(TESTS))')
 
 STATICCHECK := go tool -modfile=tools/staticcheck/go.mod staticcheck
 GOFUMPT     := go tool -modfile=tools/gofumpt/go.mod gofumpt
@@ -42,6 +43,17 @@ lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo --file $(CURD
 routing-files = --file $(CURDIR)/docs/anycast.md --file $(CURDIR)/.guest/bird2 \
 	$(if $(DEBIAN),--file $(CURDIR)/.guest/routing-$(DEBIAN),$(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr))
 
+server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/agent/internal/diagnose/firewall/testdata
+
+# Upgrades begin with FROM, the newest release. OLDER lacks features that a cluster must refuse beside it.
+FROM  ?= 0af5f87b
+OLDER := be7b6915
+commit  = $(shell git rev-parse --quiet --verify --short=12 '$(1)^{commit}' 2>/dev/null)
+release = $(CURDIR)/bin/_release/$(or $(call commit,$(1)),$(1))/ipvs-ha
+# Without the git history, the tests of upgrades are skipped, and the summary names them.
+releases := $(if $(IPVS_HA_NOT_LONG),,$(foreach r,$(FROM) $(OLDER),$(if $(call commit,$(r)),$(call release,$(r)))))
+with-releases = $(if $(word 2,$(releases)),IPVS_HA_OLD_BIN=$(word 1,$(releases)) IPVS_HA_OLDER_BIN=$(word 2,$(releases)))
+
 # A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
 export IPVS_HA_PACE = $(PACE)
 # The guest's version of Linux, if not the distribution's default: make e2e KERNEL=6.12
@@ -52,7 +64,7 @@ export IPVS_HA_ROUTING = $(ROUTING)
 export IPVS_HA_DEBIAN = $(DEBIAN)
 
 .NOTPARALLEL:
-.PHONY: help build package demo demo-anycast test quick lint browser unit readers package-test install-test ansible-test native oracle-test
+.PHONY: help build releases package demo demo-anycast test test-all quick lint browser unit readers package-test install-test ansible-test native oracle-test
 .PHONY: kernel precompile precompile-race e2e anycast-test nat-test doctor-test linearizability linearizability-long apidiff compat upgrade-test
 .PHONY: random random-short random-ipvs steady simulation guest fmt licenses clean
 
@@ -61,6 +73,13 @@ help: ## this list
 
 build: ## bin/ipvs-ha, static
 	go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ipvs-ha ./cmd/ipvs-ha
+
+releases: $(releases)
+$(CURDIR)/bin/_release/%/ipvs-ha:
+	rm -rf $(@D) && mkdir -p $(@D)/source
+	git archive $* | tar -x -C $(@D)/source
+	$(MAKE) -C $(@D)/source build VERSION=$*
+	mv $(@D)/source/bin/ipvs-ha $@ && rm -rf $(@D)/source
 
 ARCH = amd64 arm64
 package: build ## deb, rpm, container images and SHA256SUMS, in bin/packages; ARCH=amd64 or ARCH=arm64 builds only one
@@ -144,19 +163,17 @@ ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts o
 	$(call build-deb,1,$(ansible))
 	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e
 
-native: build guest ## the VIPs and clusters without services, in namespaces of this host
-	e2e/guest/install pgrep:procps
-	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) e2e/guest/test --native --tmpfs --timeout 900 -- \
+native: build guest releases ## the VIPs and clusters without services, in namespaces of this host
+	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call report,testname) e2e/guest/test --native --tmpfs --timeout 3000 -- \
 		$(call needing,Netns) ./e2e -test.parallel=6 $(select-in-test)
 
 oracle-test: ## every kind of track script, check and server script, and instances that move apart, with keepalived and with its import side by side
-	e2e/guest/install killall:psmisc curl:curl ping:iputils-ping nc:netcat-openbsd
-	IPVS_HA_ORACLE=all $(MAKE) native RUN='$(or $(RUN),^TestOracle(Track|Groups))'
-	IPVS_HA_ORACLE=all $(MAKE) e2e RUN='$(or $(RUN),^TestOracle(Checks|ServerScripts))'
+	$(MAKE) native RUN='$(or $(RUN),^TestOracle(Track|Groups))'
+	$(MAKE) e2e RUN='$(or $(RUN),^TestOracle(Checks|ServerScripts))'
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
-kernel e2e anycast-test nat-test doctor-test upgrade-test: PACE = 1
+kernel e2e: PACE = 1
 # Only what this host cannot run: make kernel NEEDS='ipvs guest'. Only what depends on the kernel's version: make kernel QUICK=yes
 NEEDS = $(if $(QUICK),each-kernel)
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
@@ -171,22 +188,19 @@ precompile:
 precompile-race:
 	CGO_ENABLED=1 go list -export -race -test $(raced) >/dev/null
 
-e2e: build guest ## whole clusters with IPVS, in the guest
-	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call only,ipvs guest paced) $(call report,testname) \
-		e2e/guest/test --guest --timeout 2730 $(lab-files) $(routing-files) $(keepalived-files) -- ./e2e \
-		-test.timeout=45m $(select-in-test)
+e2e: build guest releases ## whole clusters with IPVS, in the guest
+	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call only,ipvs guest paced) $(call report,testname) \
+		e2e/guest/test --guest --timeout 2730 $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(releases)) -- \
+		./e2e -test.timeout=3h $(select-in-test)
 
-anycast-test: build guest ## all tests of anycast in the guest, also those that make test leaves out
-	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ANYCAST=all $(call report,testname) \
-		e2e/guest/test --guest --timeout 1500 $(lab-files) $(routing-files) -- ./e2e '-test.run=$(or $(RUN),^TestAnycast)'
+anycast-test: ## the tests of anycast, in the guest
+	$(MAKE) e2e RUN='$(or $(RUN),^TestAnycast)'
 
-nat-test: build guest ## all tests of source NAT and port lists in the guest, also those that make test leaves out
-	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_NAT=all $(call report,testname) \
-		e2e/guest/test --guest --timeout 1500 $(lab-files) --file $(CURDIR)/agent/internal/diagnose/firewall/testdata -- ./e2e '-test.run=$(or $(RUN),^TestNAT)'
+nat-test: ## the tests of source NAT and port lists
+	$(MAKE) e2e RUN='$(or $(RUN),^TestNAT)'
 
-doctor-test: build guest ## doctor with IPVS and tunnels, in the guest; make test runs its other cases
-	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_DOCTOR=all $(call report,testname) \
-		e2e/guest/test --guest --timeout 600 $(lab-files) $(routing-files) -- ./e2e '-test.run=$(or $(RUN),^TestDoctorWith)'
+doctor-test: ## doctor with IPVS and tunnels
+	$(MAKE) e2e RUN='$(or $(RUN),^TestDoctorWith)'
 
 linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_SEED=$(SEED) IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
 	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults
@@ -225,21 +239,10 @@ apidiff: ## whether the exported Go API still has all that the releases had
 compat: apidiff ## all comparisons with the releases; they are also part of test
 	go test $(isolated) -run TestCompat ./internal/compat ./cmd/ipvs-ha ./reconcile ./vip
 
-FROM ?= be7b6915
-old  := $(CURDIR)/bin/_release
-# $(call build-release,COMMIT) builds $(old)/ipvs-ha.
-define build-release
-rm -rf $(old) && mkdir -p $(old)/source
-git archive $(1) | tar -x -C $(old)/source
-$(MAKE) -C $(old)/source build VERSION=$(1)
-mv $(old)/source/bin/ipvs-ha $(old)/ && rm -rf $(old)/source
-endef
-upgrade-test: build guest ## a rolling upgrade from the release FROM, under traffic and under overload; needs the git history
-	$(call build-release,$(FROM))
-	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
-		e2e/guest/test --native --tmpfs --timeout 600 -- ./e2e '-test.run=TestUpgradeUnderOverload$$|TestAnycastUpgrade$$|TestGroupUpgrade$$'
-	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_OLD_BIN=$(old)/ipvs-ha $(call report,standard-verbose) \
-		e2e/guest/test --guest --timeout 900 $(lab-files) --file $(old)/ipvs-ha -- ./e2e '-test.run=TestUpgrade$$|TestUpgradeGuessesMarks|TestNATUpgrade'
+upgrade-test: ## the tests with a release: rolling upgrades from FROM, under traffic and under overload; needs the git history
+	$(MAKE) $(call release,$(FROM))
+	$(MAKE) native RUN='$(or $(RUN),Upgrade)'
+	$(MAKE) e2e RUN='$(or $(RUN),^Test(Upgrade|UpgradeGuessesMarks|NATUpgrade)$$)'
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

@@ -30,7 +30,7 @@ bench-failover: build ## ipvs-ha compared with keepalived, which can take hours 
 
 # A release that bench-native, bench-overload and bench-packets measure in the same run: OLD=be7b6915
 OLD ?=
-with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(old)/ipvs-ha)
+with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(call release,$(OLD)))
 # $(call given,NAME...) is NAME=VALUE for each of these variables that has a value, each after a space.
 given = $(if $(strip $(foreach v,$(1),$($(v)))), $(strip $(foreach v,$(1),$(if $($(v)),$(v)=$($(v))))))
 
@@ -41,7 +41,7 @@ given = $(if $(strip $(foreach v,$(1),$($(v)))), $(strip $(foreach v,$(1),$(if $
 # CPU profiles of idle directors: IPVS_HA_PERF=DIRECTORY make bench-native PROFILE=lan EVENT=idle
 PROFILE ?=
 bench-native: build ## failovers and idle directors in namespaces of this host, compared with keepalived; needs no ip_vs; prints a table
-	$(if $(OLD),$(call build-release,$(OLD)))
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-native$(call given,RUNS PROFILE EVENT FENCE OLD)' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_FENCE=$(FENCE) $(with-old) $(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
@@ -59,11 +59,11 @@ overload = IPVS_HA_BENCH_COMMAND='make bench-overload$(call given,EVENT PART OLD
 	$(on-lab) -vet=off -v -parallel 5 -timeout 3h -run '^TestBenchOverload$$/$(EVENT)'
 bench-overload: build guest ## time without service under overload, for three nodes and a pair beside keepalived; prints two tables
 	$(if $(filter-out native guest,$(PART)),$(error PART=$(PART): bench-overload has the parts native and guest))
-	$(if $(OLD),$(call build-release,$(OLD)))
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
 	$(with-keepalived) && failed=0 && \
 	$(if $(filter guest,$(PART)),,{ $(overload) -exec "$(GUEST) --native --tmpfs --timeout 3600 --" ./e2e || failed=1; } &&) \
 	$(if $(filter native,$(PART)),,{ IPVS_HA_PACE=0 $(overload) -exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 \
-		--file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) $(keepalived-files) --" ./e2e || failed=1; } &&) \
+		--file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(call release,$(OLD))) $(keepalived-files) --" ./e2e || failed=1; } &&) \
 	exit $$failed
 
 # FENCE: default or nft. VIPS: 1, or 1000, which includes the rows with groups. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
@@ -71,10 +71,10 @@ bench-overload: build guest ## time without service under overload, for three no
 bench-packets: override PACE = 0
 bench-packets: build guest ## instructions for each forwarded packet and each new connection, compared with IPVS alone; prints a table
 	$(if $(filter-out default nft,$(FENCE)),$(error FENCE=$(FENCE): bench-packets measures default and nft))
-	$(if $(OLD),$(call build-release,$(OLD)))
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
 	IPVS_HA_BENCH_COMMAND='make bench-packets$(call given,FENCE VIPS PART OLD KERNEL)' $(with-old) $(on-lab) -vet=off -run '^$$' -benchtime 1x -timeout 30m \
 		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE)(_.*)?,.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
-		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 600 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(old)/ipvs-ha) --' ./e2e
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 600 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(call release,$(OLD))) --' ./e2e
 
 bench-idle-vips: build ## idle directors with one VIP and with 1,000; prints a table
 	$(on-lab) -run '^$$' -bench BenchmarkIdleVIPs -benchtime 1x -exec "$(GUEST) --native --tmpfs --timeout 600 --" ./e2e

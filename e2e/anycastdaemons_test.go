@@ -107,8 +107,7 @@ func (d *daemonLab) freeze() {
 
 // TestAnycastDaemons shows that the routing daemon follows every change of a director. Run it with each ROUTING and DEBIAN.
 func TestAnycastDaemons(t *testing.T) {
-	testenv.Need(t, testenv.Netns)
-	testenv.Given(t, "IPVS_HA_ANYCAST", "make anycast-test")
+	testenv.Need(t, testenv.Netns, testenv.Long)
 	withEachFallback(t, "", func(d *daemonLab) {
 		n := d.subject
 		d.awaitPaths()
@@ -172,7 +171,7 @@ func (d *daemonLab) release(n *node, flags ...string) {
 // TestAnycastUpgrade replaces a release under routing daemons that know its addresses.
 func TestAnycastUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	withEachFallback(t, testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test"), func(d *daemonLab) {
+	withEachFallback(t, released(t, newest), func(d *daemonLab) {
 		if d.fallback == "best" { // without a reserve, FRR 10 announces nothing for the release
 			d.awaitRoute(d.directors...)
 		}

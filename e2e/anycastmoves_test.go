@@ -19,10 +19,10 @@ func TestAnycastMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
 	runAnycastParts(t, []anycastPart{
 		{"rolling restart", (*anycastLab).checkRollingRestart},
-		{"host loss", onlyInAnycastTest((*anycastLab).checkHostLoss)},
-		{"ordinary VIPs", onlyInAnycastTest((*anycastLab).checkOrdinaryVIPs)},
-		{"fallback", onlyInAnycastTest((*anycastLab).checkFallback)},
-		{"serve one, drain and stop", onlyInAnycastTest((*anycastLab).checkServeOneLeaves)},
+		{"host loss", (*anycastLab).checkHostLoss},
+		{"ordinary VIPs", (*anycastLab).checkOrdinaryVIPs},
+		{"fallback", (*anycastLab).checkFallback},
+		{"serve one, drain and stop", (*anycastLab).checkServeOneLeaves},
 		{"serve one", (*anycastLab).checkServeOne}, // last: it leaves a table with one serving director
 	})
 }

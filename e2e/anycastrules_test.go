@@ -20,14 +20,6 @@ type anycastPart struct {
 	run  func(*anycastLab)
 }
 
-// onlyInAnycastTest leaves out of make test a slow part that checks no promise about connections of its own.
-func onlyInAnycastTest(run func(*anycastLab)) func(*anycastLab) {
-	return func(a *anycastLab) {
-		testenv.Given(a.t, "IPVS_HA_ANYCAST", "make anycast-test")
-		run(a)
-	}
-}
-
 // runAnycastParts runs the parts in one lab.
 func runAnycastParts(t *testing.T, parts []anycastPart) {
 	a := newAnycastLab(t, 3, 3)
@@ -46,15 +38,15 @@ func runAnycastParts(t *testing.T, parts []anycastPart) {
 
 // TestAnycastRules tries what must hold because a flow's packets may pass any director.
 func TestAnycastRules(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
+	testenv.Need(t, testenv.IPVS, testenv.Long)
 	runAnycastParts(t, []anycastPart{
-		{"comparisons only add", onlyInAnycastTest((*anycastLab).checkOnlyAdds)},
+		{"comparisons only add", (*anycastLab).checkOnlyAdds},
 		{"masq", (*anycastLab).checkMasq},
 		{"persistence", (*anycastLab).checkPersistence},
 		{"too big", (*anycastLab).checkTooBig},
 		{"moved handshake", (*anycastLab).checkMovedHandshake},
 		{"unknown packets", (*anycastLab).checkUnknownPackets},
-		{"one verdict", onlyInAnycastTest((*anycastLab).checkOneVerdict)},
+		{"one verdict", (*anycastLab).checkOneVerdict},
 	})
 }
 

@@ -24,16 +24,13 @@ const smallTableSaved = `-A -t 10.9.0.100:80 -s wrr
 -a -t 10.9.0.100:80 -r 10.9.0.22:80 -g -w 2
 `
 
-// TestDemo runs the demonstration, which checks its own output, with three directors and, in a
-// campaign, with two directors and a witness.
+// TestDemo runs the demonstration, which checks its own output, with three directors, and with
+// two directors and a witness.
 func TestDemo(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	variants := []string{""}
-	if _, campaign := runs(t); campaign {
-		variants = append(variants, "witness")
-	}
-	for _, variant := range variants {
+	for _, variant := range []string{"", "witness"} {
 		t.Run(variant, func(t *testing.T) {
+			longIf(t, variant != "")
 			out, err := exec.Command("./demo", variant).CombinedOutput()
 			t.Logf("%s", out)
 			if err != nil {
@@ -97,11 +94,7 @@ func TestWitnessNeedsNoRoot(t *testing.T) {
 
 func TestAllStartAtOnce(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	rounds := 2
-	if _, campaign := runs(t); campaign {
-		rounds = 50
-	}
-	for round := range rounds {
+	for round := range max(runs(t), 2) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			l := newLab(t, "d1", "d2", "d3")
 			l.startAll()
@@ -119,8 +112,7 @@ func TestAllStartAtOnce(t *testing.T) {
 
 // TestFourStartAtOnce starts one more node than the cluster expects.
 func TestFourStartAtOnce(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t) // package cluster tests the same in one process
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3", "d4")
 	l.startAll()

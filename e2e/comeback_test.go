@@ -18,8 +18,7 @@ import (
 )
 
 func TestWipedNodeComesBack(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t) // package cluster tests the same in one process
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
@@ -50,8 +49,7 @@ func TestWipedNodeComesBack(t *testing.T) {
 // TestWipedMajorityFoundsNoSecondCluster wipes two of three nodes. As long as the third one is
 // reachable, they must not bootstrap a new cluster.
 func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t) // package cluster tests the same in one process
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
 	leader := l.awaitLeader()
@@ -92,8 +90,7 @@ func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
 }
 
 func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t) // package cluster tests the same in one process
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
@@ -115,8 +112,7 @@ func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
 }
 
 func TestAddressChangesWithoutCeremony(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t) // package cluster tests the same in one process
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
@@ -139,11 +135,9 @@ func TestAddressChangesWithoutCeremony(t *testing.T) {
 }
 
 // TestFarBehind stops a node for 4,000 writes. The leader's log then begins after the end of the
-// node's log, so that the node needs a snapshot. It runs in the campaign, because an emulated kernel
-// takes minutes; package cluster tests the same with a shorter log.
+// node's log, so that the node needs a snapshot. Package cluster tests the same with a shorter log.
 func TestFarBehind(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
 	leader := l.awaitLeader()
@@ -235,8 +229,7 @@ func weightWrite(writer, turn int) api.Write {
 // TestAcknowledgedWritesSurviveKills sends 500 writes through varying nodes while agents are
 // killed, leaders first. Every kernel must have every acknowledged write.
 func TestAcknowledgedWritesSurviveKills(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l := newLab(t, "d1", "d2", "d3")
 	l.startAll()
 	l.awaitLeader().mustApply(smallTable, "apply", "-f", "-")

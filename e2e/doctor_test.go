@@ -342,10 +342,8 @@ func TestDoctorWithAnycast(t *testing.T) {
 	}
 }
 
-// TestDoctorWithServices runs in make doctor-test.
 func TestDoctorWithServices(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
-	testenv.Given(t, "IPVS_HA_DOCTOR", "make doctor-test")
+	testenv.Need(t, testenv.IPVS, testenv.Long)
 	c := newCluster(t, `services:
   - {service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]}
 `, "wan")

@@ -78,8 +78,7 @@ func (n *node) awaitStaleRemoved() {
 
 // TestOwnClients: the idle connections of a standby's programs last, also after it has been active.
 func TestOwnClients(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	testenv.Given(t, "IPVS_HA_RUNS", "make campaign")
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	w := newMarkedLab(t)
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
@@ -124,8 +123,7 @@ func TestOwnClients(t *testing.T) {
 
 // TestCopiedMarks: a new standby gives each connection its original's service, or does not say all.
 func TestCopiedMarks(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	testenv.Given(t, "IPVS_HA_RUNS", "make campaign")
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	for reader, knows := range map[string]string{"auto": "all 3,", "proc": "3 (2 guessed),"} {
 		t.Run(reader, func(t *testing.T) {
 			w := newMarkedLab(t, func(n *node) { n.sync = ", reader: " + reader })
@@ -158,7 +156,7 @@ func TestCopiedMarks(t *testing.T) {
 // TestUpgradeGuessesMarks: a standby does not say all of connections whose marks an older active director has guessed.
 func TestUpgradeGuessesMarks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
+	old := released(t, beforeGroups)
 	w := newMarkedLab(t, func(n *node) { n.program = old })
 	kept := []session{{conn: w.open(w.client, mark3)}, {conn: w.open(w.client, "10.9.0.101:80")}}
 	time.Sleep(mature)
@@ -175,8 +173,7 @@ func TestUpgradeGuessesMarks(t *testing.T) {
 
 // TestCopiedMethods: a new standby does not say all while a connection is older than a change of its forwarding method.
 func TestCopiedMethods(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	testenv.Given(t, "IPVS_HA_RUNS", "make campaign")
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	for reader, knows := range map[string]string{"auto": "(1 unlike)", "proc": "(1 guessed)"} {
 		t.Run(reader, func(t *testing.T) {
 			w := newWarmLab(t, func(n *node) { n.sync = ", reader: " + reader })

@@ -14,11 +14,11 @@ type fault struct {
 	moves  bool          // the fault lasts until another director owns the VIP
 	stays  bool          // no other director may take the VIP
 	only   string        // the fence that it applies to; empty = both
-	long   bool          // runs only in the campaign
+	long   bool          // make test leaves it out
 	alive  bool          // the agent itself removes its addresses, possibly late
 	shared bool          // affects the whole machine, not only the lab
 	alone  bool          // stalls nftables in other namespaces too, so no other test may run
-	apart  bool          // takes so long that the campaign runs it in a separate lab, in parallel
+	apart  bool          // takes so long that make test leaves it out, and that it gets a lab of its own
 
 	hitsAll bool // the owners of other groups may lose them too
 	hitsNFT bool // removes the nftables fence of the other directors, which interrupts their groups

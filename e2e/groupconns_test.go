@@ -10,11 +10,8 @@ import (
 // TestGroupConnections has a service in each of two groups with different owners. Planned moves must lose no connection,
 // and the loss of either owner none of safeAge.
 func TestGroupConnections(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	moves, losses := 2, 1
-	if n, campaign := runs(t); campaign {
-		moves, losses = max(n, 20), 4
-	}
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	moves, losses := max(runs(t), 2), 4 // each owner is lost while it leads, and while it does not
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			s := newSyncLab(t, ownedGroups, f == aPair)

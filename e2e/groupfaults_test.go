@@ -55,24 +55,22 @@ func groupFaults(fence string) (all []groupFault) {
 func TestGroupFaults(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	alongside(t)
-	n, campaign := runs(t)
+	n := runs(t)
 	for _, v := range []struct{ name, fence, keys string }{
 		{"lan", "bpf", unstretched(nil)}, {"lan_nft", "nft", unstretched(nil)}, {"lan_stretched", "bpf", ""},
 	} {
-		if !campaign && v.keys != "" { // on a busy machine, a healthy owner loses a lease that cannot stretch
-			continue
-		}
 		t.Run(v.name, func(t *testing.T) {
+			longIf(t, v.keys != "")
 			var labs errgroup.Group // unlike t.Parallel, it keeps the order, so that the longest faults do not begin last
 			labs.SetLimit(flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int))
 			for _, f := range groupFaults(v.fence) {
 				for role, leads := range map[string]bool{"leader": true, "follower": false} {
-					if !campaign && (leads && f.name != ownerLost.name || !leads && f.name != "kill -9") {
-						continue
-					}
 					name := fmt.Sprintf("%s %s: %s", f.formation, role, strings.ReplaceAll(f.name, ",", "")) // part of paths in YAML
 					labs.Go(func() error {
-						t.Run(name, func(t *testing.T) { f.start(t, v.fence, v.keys).campaign(t, "`"+v.name+"`, "+name, f, leads, n) })
+						t.Run(name, func(t *testing.T) {
+							longIf(t, leads && f.name != ownerLost.name || !leads && f.name != "kill -9")
+							f.start(t, v.fence, v.keys).campaign(t, "`"+v.name+"`, "+name, f, leads, n)
+						})
 						return nil
 					})
 				}

@@ -11,7 +11,8 @@ import (
 // TestGroupUpgrade: one member of a release without groups with one owner makes the cluster refuse them, whoever leads.
 // They work once it is upgraded.
 func TestGroupUpgrade(t *testing.T) {
-	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
+	testenv.Need(t, testenv.Netns)
+	old := released(t, beforeGroups)
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)

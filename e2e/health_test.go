@@ -63,16 +63,11 @@ func (l *lab) awaitPassed(n *node, address netip.AddrPort, servers int) {
 // TestHealthChecks: however a server fails, no client is sent to it once it is known to be dead, by
 // any director, and no healthy server is taken out by mistake.
 func TestHealthChecks(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	c, directors := startChecked(t)
 	owner := c.owner()
-	c.drain(c.servers[2], owner)        // first, because a failure leaves half-open connections, which count for a minute
-	failures := []failure{killedServer} // a server falls silent below
-	_, campaign := runs(t)
-	if campaign {
-		failures = append(failures, hungServer, silentServer)
-	}
-	for i, f := range failures {
+	c.drain(c.servers[2], owner) // first, because a failure leaves half-open connections, which count for a minute
+	for i, f := range []failure{killedServer, hungServer, silentServer} {
 		server := c.servers[i]
 		struck := time.Now()
 		f.strike(server.backend)
@@ -84,17 +79,15 @@ func TestHealthChecks(t *testing.T) {
 		f.heal(server.backend)
 		c.awaitWeights(c.without(nil), c.nodes...)
 	}
-	if campaign {
-		c.flap(c.servers[0], owner)
-		c.come.close() // the server must now pass for a minute
-		c.awaitWithin(2*patience, "return of the flapping server", func() error {
-			if got := owner.weights(c.vip); got != c.without(nil) {
-				return errors.New(got)
-			}
-			return nil
-		})
-		c.connect()
-	}
+	c.flap(c.servers[0], owner)
+	c.come.close() // the server must now pass for a minute
+	c.awaitWithin(2*patience, "return of the flapping server", func() error {
+		if got := owner.weights(c.vip); got != c.without(nil) {
+			return errors.New(got)
+		}
+		return nil
+	})
+	c.connect()
 
 	dead := c.servers[1]
 	silentServer.strike(dead.backend)
@@ -275,8 +268,7 @@ func TestCutOffFromServers(t *testing.T) {
 // TestStandbyMissesAServer: status names a server that the active director reaches and a standby does
 // not, before a failover takes it from the clients.
 func TestStandbyMissesAServer(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	c, _ := startChecked(t)
 	owner := c.owner()
 	standby := c.others(owner)[0]

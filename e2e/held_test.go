@@ -115,8 +115,7 @@ func (l *lab) sysctl(ns string, settings ...string) {
 // The leases are long, because the traffic keeps an emulated kernel busy, and this test does not
 // measure time.
 func TestHeldConnections(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	c := heldLab(t, "wan")
 	c.start()
 	client := c.prefix + "c2"

@@ -70,8 +70,7 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 
 // TestCopyLeavesTheGroups lets a copy of a director announce a group while the original is cut off.
 func TestCopyLeavesTheGroups(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign, testenv.Long)
 	l := newLab(t, "d1", "d2", "d3")
 	l.vipOnly = true
 	for _, n := range l.nodes {

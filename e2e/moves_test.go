@@ -33,8 +33,7 @@ const manyConfig = "vip: {interface: eth0, allow: [10.9.0.0/16, \"2001:db8::/32\
 // TestManyVIPs checks that 300 addresses move together, in every way. make bench-vips compares them
 // with one address.
 func TestManyVIPs(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l := newLab(t, "d1", "d2", "d3")
 	l.addIPv6()
 	for _, n := range l.nodes {
@@ -101,8 +100,7 @@ func (p *probe) gaps() []time.Duration {
 
 // TestRollingRestart restarts all directors, one after the other.
 func TestRollingRestart(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l, p := vipLab(t, "")
 	for _, n := range l.nodes {
 		owner := p.awaitOwner(l, "nobody")
@@ -118,8 +116,7 @@ func TestRollingRestart(t *testing.T) {
 // TestOrderOfARole polls the kernels while the role moves. With the sysctl backup_only, a kernel
 // with a backup daemon forwards no packets.
 func TestOrderOfARole(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l, p := vipLab(t, "")
 	ctx, cancel := context.WithCancel(t.Context())
 	var watching sync.WaitGroup

@@ -31,7 +31,7 @@ func TestNAT(t *testing.T) {
 // TestNATMoves does the same in each formation, with each fence, and with groups. It adds times of silence, and the
 // return of the lost director.
 func TestNATMoves(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const silence = 35 * time.Second // conntrack forgets a UDP flow after 30 s by default
 	for _, c := range []struct {
 		formation formation
@@ -70,7 +70,7 @@ func TestNATMoves(t *testing.T) {
 // TestNATReturn moves the VIPs to a restarted director as soon as it is eligible, as a rolling restart does. Its
 // absences differ, so that it returns at different times between the owner's attempts to link to it.
 func TestNATReturn(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	s := newNATLab(t, aPair, "")
 	former := s.start(natTable)
 	for i := range 6 {
@@ -83,7 +83,7 @@ func TestNATReturn(t *testing.T) {
 
 // TestNATJoin: a new director is not eligible before it has the translations of 50,000 flows, and then keeps them all.
 func TestNATJoin(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const flows = 50_000
 	l := newLab(t, "d1", "w1", "d2")
 	l.addIPv6()
@@ -153,7 +153,7 @@ func (n *node) awaitNATState(when, want string) {
 // TestNATLeavesNothing: a table without the keys changes no rule or sysctl of conntrack, and nothing is left after the
 // last service that has them, or after release --all.
 func TestNATLeavesNothing(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const plain = "vips: [10.9.0.100, 10.9.0.101, '2001:db8::100', '2001:db8::101']\nservices:\n  - {service: 'tcp://10.9.0.100:90', destinations: [{address: 10.9.0.23}]}\n"
 	s := newNATLab(t, aPair, "bpf")
 	s.serveOn(s.realServer("r23", "10.9.0.23", "10.9.0.100").ns, "90")
@@ -212,7 +212,7 @@ func TestNATLeavesNothing(t *testing.T) {
 
 // TestNATRepairs: flows survive flushed rulesets, and restarts of the agents.
 func TestNATRepairs(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
 			s := newNATLab(t, threeNodes, fence)
@@ -256,7 +256,7 @@ func TestNATRepairs(t *testing.T) {
 // TestNATFullTable fills the conntrack table. That shows in the status, breaks no flow, and gives no client another's
 // answers.
 func TestNATFullTable(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const limit = 1000
 	s := newNATLab(t, aPair, "")
 	restore := s.limitConntrack(limit)
@@ -293,7 +293,7 @@ func TestNATFullTable(t *testing.T) {
 
 // TestNATNeedsForwarding: plan, service add and status name a director that does not forward.
 func TestNATNeedsForwarding(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	s := newNATLab(t, aPair, "")
 	s.ports = nil
 	active := s.start(tableOfVIPs(pairVIP))
@@ -319,7 +319,7 @@ func TestNATNeedsForwarding(t *testing.T) {
 
 // TestNATOnDirectors makes each director a real server and a client.
 func TestNATOnDirectors(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
 			s := newNATLab(t, threeNodes, fence)
@@ -379,7 +379,7 @@ func TestNATOnDirectors(t *testing.T) {
 // TestNATPortLists: only the ports of a list answer, and a client keeps its server on all of them, also after moves
 // and after a change of the list.
 func TestNATPortLists(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, forward := range []string{"droute", "masq"} {
 		t.Run(forward, func(t *testing.T) {
 			s := newNATLab(t, threeNodes, "")
@@ -480,7 +480,7 @@ func TestNATPortLists(t *testing.T) {
 // whoever leads. They work once it is upgraded.
 func TestNATUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
+	old := released(t, beforeGroups)
 	s := newNATLab(t, threeNodes, "")
 	current, last := s.nodes[0], s.nodes[2]
 	last.program = old

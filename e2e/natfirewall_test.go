@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // openedFirewalls follows docs/other-software.md: firewalld opens the services' ports, and Docker's forward chain
@@ -18,7 +19,7 @@ table ip nat { chain POSTROUTING { type nat hook postrouting priority srcnat
 
 // TestNATBesideFirewalls moves flows between directors that have the recorded rules of firewalld, and rules like Docker's.
 func TestNATBesideFirewalls(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	s := newNATLab(t, threeNodes, "")
 	for _, n := range s.nodes {
 		s.runIn(n.ns, "nft", "-f", "../agent/internal/diagnose/firewall/testdata/firewalld-1.nft")

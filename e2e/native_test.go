@@ -58,8 +58,7 @@ func newWatchedVIPs(t *testing.T, profile, fence string) *lab {
 // have VIPs but no services. On a shared machine, it leaves out the faults that affect
 // the whole machine.
 func TestOneOwnerInEachProfile(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
 	for _, profile := range profiles {
 		t.Run(profile, func(t *testing.T) {
 			for _, fence := range fences {
@@ -72,12 +71,11 @@ func TestOneOwnerInEachProfile(t *testing.T) {
 	}
 }
 
-// TestNoNeedlessMoveWithVIPs watches directors without services on a busy machine, for ten minutes
-// in a campaign of 50 runs. It logs which profiles fit that machine.
+// TestNoNeedlessMoveWithVIPs watches directors without services on a busy machine, for 12 s
+// in each run. It logs which profiles fit that machine.
 func TestNoNeedlessMoveWithVIPs(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
-	onlyInCampaign(t)
-	n, _ := runs(t)
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
+	n := runs(t)
 	t.Run("lan", func(t *testing.T) {
 		l := newWatchedVIPs(t, "lan", "auto")
 		l.staysIn(busy, time.Duration(n)*12*time.Second)

@@ -71,13 +71,6 @@ type natLab struct {
 	drawn    int      // flows so far
 }
 
-// onlyInNATTest skips a test for which make test has no time.
-func onlyInNATTest(t *testing.T) {
-	t.Helper()
-	testenv.Need(t, testenv.IPVS, testenv.Paced)
-	testenv.Given(t, "IPVS_HA_NAT", "make nat-test")
-}
-
 // newNATLab returns three directors or a pair, which have not started. An empty fence is the default one.
 func newNATLab(t testing.TB, f formation, fence string) *natLab {
 	t.Helper()

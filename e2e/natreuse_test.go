@@ -5,12 +5,14 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestNATReusedPorts: clients use their ports again, and get other servers. A standby's IPVS then replaces its copies,
 // and deletes the new translations with them. The connections survive a host loss before the next comparison.
 func TestNATReusedPorts(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	s := newNATLab(t, threeNodes, "")
 	s.ports = s.ports[:1]
 	active := s.start(natPortTable)

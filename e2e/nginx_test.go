@@ -18,9 +18,9 @@ import (
 // TestNginx does what a new user does. One command puts two untouched hosts with nginx behind the VIP of a pair
 // with default settings. Downloads from behind a router then survive the loss of the active director.
 func TestNginx(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Guest)
-	nginx := testenv.Given(t, "IPVS_HA_NGINX", "e2e/nginx")
+	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
 	l := newLab(t, "d1", "d2")
+	nginx := l.unpacked("nginx/usr/sbin/nginx")
 	p := l.routed()
 	for _, n := range l.nodes {
 		n.makeHalf()

@@ -136,8 +136,7 @@ func TestOracleNotify(t *testing.T) {
 
 // TestOracleServerScripts has a server that fails and returns, on port 81, and one that never answers.
 func TestOracleServerScripts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
-	testenv.Given(t, "IPVS_HA_ORACLE", "make oracle-test")
+	testenv.Need(t, testenv.IPVS, testenv.Long)
 	conf := "global_defs {\nlvs_notify_fifo /run/fifo\n}\n" + oracleInstance("")
 	service := func(port int, settings string, servers ...int) (text string) {
 		for _, p := range servers {

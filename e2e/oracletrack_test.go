@@ -63,7 +63,7 @@ func TestOracleTrack(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, conf, prepare, flip string
-		always                    bool // the others run in make oracle-test
+		always                    bool // make test leaves out the others
 	}{
 		{"slow script", trackedScripts("", "/run/check\ninterval 4"), fmt.Sprintf(script, "sleep 1.2; ! test -e /run/off"), off, true},
 		// Without libmagic, as in Debian, keepalived regards a script without #! as passing, so that one cannot fail here.
@@ -93,9 +93,7 @@ func TestOracleTrack(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if !c.always {
-				testenv.Given(t, "IPVS_HA_ORACLE", "make oracle-test")
-			}
+			longIf(t, !c.always)
 			alongside(t)
 			o := newOracle(t, c.conf)
 			for _, h := range o.all() {

@@ -1,8 +1,10 @@
 package e2e_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -12,25 +14,22 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// runs returns how many times each fault is injected, and whether this is a campaign, which IPVS_HA_RUNS
-// selects.
-func runs(t *testing.T) (n int, campaign bool) {
+// runs returns how many times each fault is injected. That number is all that a campaign changes.
+func runs(t *testing.T) int {
 	t.Helper()
-	value := os.Getenv("IPVS_HA_RUNS")
-	if value == "" {
-		return 1, false
-	}
+	value := cmp.Or(os.Getenv("IPVS_HA_RUNS"), "1")
 	n, err := strconv.Atoi(value)
 	if err != nil || n < 1 {
 		t.Fatalf("IPVS_HA_RUNS=%s: must be a number of runs", value)
 	}
-	return n, true
+	return n
 }
 
-// onlyInCampaign skips a test that is slow on an emulated kernel and finds little that others do not.
-func onlyInCampaign(t *testing.T) {
-	t.Helper()
-	testenv.Given(t, "IPVS_HA_RUNS", "make campaign or campaign-native")
+// longIf leaves a case to make test-all.
+func longIf(t *testing.T, long bool) {
+	if long {
+		testenv.Need(t, testenv.Long)
+	}
 }
 
 // alongside runs a test in parallel, unless it needs all of an emulator's speed.
@@ -80,31 +79,35 @@ func TestOneOwnerInMachineFaults(t *testing.T) {
 	}
 }
 
-// oneOwner injects the faults on the owner of labs that start creates. A campaign injects the long ones
-// in parallel. The results have the names of the faults, after prefix.
+// oneOwner injects the faults on the owner of labs that start creates. The longest ones run in
+// parallel. The results have the names of the faults, after prefix.
 func oneOwner(t *testing.T, prefix string, faults []fault, start func(t *testing.T) *lab) {
-	n, campaign := runs(t)
+	n := runs(t)
 	for _, f := range faults {
-		if campaign && f.apart {
+		if f.apart {
 			t.Run(f.name, func(t *testing.T) {
+				testenv.Need(t, testenv.Long)
 				t.Parallel()
 				report(t, prefix+f.name, start(t).suffer(t, f, n))
 			})
 		}
 	}
 	t.Run("one after the other", func(t *testing.T) {
-		if campaign {
+		if slices.ContainsFunc(faults, func(f fault) bool { return f.apart }) {
 			t.Parallel()
 		}
 		var l *lab
 		for _, f := range faults {
 			switch {
-			case f.apart || f.long && !campaign:
+			case f.apart:
 				continue
 			case l == nil || t.Failed():
 				l = start(t)
 			}
-			t.Run(f.name, func(t *testing.T) { report(t, prefix+f.name, l.suffer(t, f, n)) })
+			t.Run(f.name, func(t *testing.T) {
+				longIf(t, f.long)
+				report(t, prefix+f.name, l.suffer(t, f, n))
+			})
 			if t.Failed() {
 				l.killAll()
 			}
@@ -135,11 +138,7 @@ func ownerLab(t *testing.T, fence string, cluster ...func(*lab) string) *lab {
 func TestProbeSeesTwoOwners(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)
-	n := 1
-	_, campaign := runs(t)
-	if campaign {
-		n = 10
-	}
+	n := min(runs(t), 10)
 	l, _ := vipLab(t, ", fence: off")
 	for _, f := range []fault{
 		{name: "kill -9", strike: killed, moves: true, lasts: time.Second},
@@ -147,10 +146,8 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 		{name: "cut off from the others", strike: cutFromAll(true, true), moves: true, alive: true},
 		{name: "cannot hear the others", strike: cutFromAll(true, false), moves: true, alive: true},
 	} {
-		if f.alive && !campaign {
-			continue
-		}
 		t.Run(f.name, func(t *testing.T) {
+			longIf(t, f.alive)
 			o := l.suffer(t, f, n)
 			results.add(f.name+", `fence: off`", o)
 			if o.overlap == 0 && !f.alive {
@@ -158,13 +155,12 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 			}
 		})
 	}
-	if campaign {
-		compareKeepalived(t, n)
-	}
+	t.Run("keepalived", func(t *testing.T) { compareKeepalived(t, n) })
 }
 
 // compareKeepalived injects some of the faults on a pair of keepalived directors.
 func compareKeepalived(t *testing.T, n int) {
+	testenv.Need(t, testenv.Long)
 	k := newKeepalived(t, "1")
 	k.start()
 	k.probe = k.newProbe("10.9.0.100")
@@ -179,7 +175,7 @@ func compareKeepalived(t *testing.T, n int) {
 			return func() { mend(); k.awaitWhole() }
 		}},
 	} {
-		t.Run("keepalived "+f.name, func(t *testing.T) {
+		t.Run(f.name, func(t *testing.T) {
 			k.t, k.probe.t = t, t
 			k.probe.forget()
 			for range n {

@@ -39,11 +39,7 @@ func TestTakeoverByAPair(t *testing.T) {
 
 	k.install(d1, firstDirector, "pair: true")
 	d1.start()
-	losses := 2
-	if n, campaign := runs(t); campaign {
-		losses = 2 * min(n, 5)
-	}
-	for range losses {
+	for range 2 * min(runs(t), 5) {
 		p.awaitWhole()
 		k.held.pause <- false
 		k.held.awaitMature()

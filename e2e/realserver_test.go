@@ -106,10 +106,7 @@ func TestDirectorsAreRealServers(t *testing.T) {
 
 	active := l.settle()
 	l.onlyAnswers(client, active)
-	began, requests := time.Now(), 300
-	if _, campaign := runs(t); campaign {
-		requests = 1000
-	}
+	began, requests := time.Now(), min(300*runs(t), 1000)
 	again, err := l.ask(client, requests, func(i int) {
 		if i == requests/3 {
 			active.kill(syscall.SIGKILL)

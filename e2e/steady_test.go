@@ -22,12 +22,25 @@ import (
 // TestReturningStandbyMovesNothing repeatedly cuts a standby off for a while. The role must not
 // move, because the other nodes always form a majority.
 func TestReturningStandbyMovesNothing(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)
-	times, timing, election := 5, unhurried, 2100*time.Millisecond
-	if _, campaign := runs(t); campaign {
-		times, timing, election = 30, "", 700*time.Millisecond
-	}
+	withEachTiming(t, returningStandby)
+}
+
+// withEachTiming runs a test with long timings, and with the default ones. A machine that stalls may move the VIPs with
+// those, so they need a clock that counts instructions.
+func withEachTiming(t *testing.T, test func(t *testing.T, timing string, election time.Duration)) {
+	t.Run("long timings", func(t *testing.T) {
+		testenv.Need(t, testenv.Netns, testenv.Campaign)
+		test(t, unhurried, 2100*time.Millisecond)
+	})
+	t.Run("default timings", func(t *testing.T) {
+		testenv.Need(t, testenv.Paced, testenv.Campaign, testenv.Long)
+		test(t, "", 700*time.Millisecond)
+	})
+}
+
+func returningStandby(t *testing.T, timing string, election time.Duration) {
+	times := min(5*runs(t), 30)
 	l, _ := vipLab(t, "", func(*lab) string { return timing })
 	owner := l.settle()
 	terms := l.terms()
@@ -58,24 +71,17 @@ func TestReturningStandbyMovesNothing(t *testing.T) {
 }
 
 func TestNoNeedlessMoveWhenBusy(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Campaign)
-	timing := unhurried
-	if _, campaign := runs(t); campaign {
-		timing = ""
-	}
-	noNeedlessMove(t, timing, busy)
+	withEachTiming(t, func(t *testing.T, timing string, _ time.Duration) { noNeedlessMove(t, timing, busy) })
 }
 
 func TestNoNeedlessMoveWithLoss(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	noNeedlessMove(t, ", profile: wan", lossy)
 }
 
-// noNeedlessMove watches a cluster under adverse conditions for half a minute, or for ten minutes in a
-// campaign of 50 runs.
+// noNeedlessMove watches a cluster under adverse conditions for 12 s in each run, and for half a minute at least.
 func noNeedlessMove(t *testing.T, timing string, trouble func(*lab) func()) {
-	n, _ := runs(t)
+	n := runs(t)
 	l, _ := vipLab(t, "", func(l *lab) string {
 		for _, n := range l.nodes {
 			n.nice = -10 // as in the systemd unit

@@ -61,7 +61,7 @@ func TestConnectionSync(t *testing.T) {
 	c.sendAsMaster(client, 141) // master of another cluster; detected while the next part runs
 
 	t.Run("standbys know slow connections", func(t *testing.T) {
-		onlyInCampaign(t)
+		testenv.Need(t, testenv.Long)
 		alone := c.others(owner)[0] // without its agent, this kernel depends on the sysctls alone
 		c.strike(kill9, alone)
 		defer c.awaitWarm(alone)

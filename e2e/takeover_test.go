@@ -32,11 +32,7 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 	l.host(client, "10.9.0.51")
 	k := takeover{keepalived: l.part(k1, k2).keepalived("1")}
 	k.start()
-	every := 10 * time.Millisecond
-	if os.Getenv("IPVS_HA_RUNS") == "" { // only a campaign judges the gap, and the clients are half of the emulator's work
-		every *= 5
-	}
-	k.come = l.newcomers(client, every, benchService)
+	k.come = l.newcomers(client, 25*time.Millisecond, benchService) // the clients are much of the emulator's work
 	k.held = k.hold(client, 200, benchService)
 	k.held.rests.Store(true)
 
@@ -133,8 +129,7 @@ func (k takeover) switchOver(director *node) time.Duration {
 
 // TestTakeoverByNewHosts compares the takeover with a failover of keepalived itself.
 func TestTakeoverByNewHosts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l := newLab(t, "d1", "d2", "d3", "k1", "k2")
 	c, k1, k2 := cluster{l.part(l.nodes[:3]...)}, l.node("k1"), l.node("k2")
 	k := l.takeover(k1, k2)
@@ -154,7 +149,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 	k2.kill(syscall.SIGTERM)
 	gap := k.switchOver(c.nodes[0])
 	t.Logf("a failover of keepalived: nobody new was served for %v", own)
-	if _, campaign := runs(t); campaign && gap >= own {
+	if gap >= own {
 		t.Errorf("nobody new was served for %v during the takeover, and for %v during a failover of keepalived", gap, own)
 	}
 	c.awaitWhole()
@@ -162,8 +157,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 
 // TestTakeoverOnTheSameHosts also checks that the last keepalived host becomes a director.
 func TestTakeoverOnTheSameHosts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	t.Parallel()
 	l := newLab(t, "k1", "k2", "w3")
 	k1, k2, w3 := l.nodes[0], l.nodes[1], l.nodes[2]

@@ -13,17 +13,21 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// TestUnnoticedMoves moves a VIP while clients connect continuously: at least 2,000 a second in a
-// native campaign. It needs no ip_vs. In its place, an nftables rule in the same hook forwards packets to one
-// real server.
+// TestUnnoticedMoves moves a VIP while clients connect continuously. It needs no ip_vs. In its place, an nftables rule
+// in the same hook forwards packets to one real server.
 func TestUnnoticedMoves(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
-	profile, every := "wan", 10*time.Millisecond // a move must end within one lease
-	if _, campaign := runs(t); !campaign {
-		alongside(t)
-	} else if native {
-		profile, every = "lan", 450*time.Microsecond // a late client leaves out some connections
-	}
+	alongside(t)
+	unnoticedMoves(t, "wan", 10*time.Millisecond) // a move must end within one lease
+}
+
+// TestUnnoticedMovesAtSpeed does the same with the default profile and at least 2,000 connections a second.
+func TestUnnoticedMovesAtSpeed(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
+	unnoticedMoves(t, "lan", 450*time.Microsecond) // a late client leaves out some connections
+}
+
+func unnoticedMoves(t *testing.T, profile string, every time.Duration) {
 	c := newVIPCluster(t, profile, "10.9.0.100")
 	c.realServer("r1", "10.9.0.21", "10.9.0.100")
 	for _, n := range c.nodes {
@@ -39,11 +43,9 @@ func TestUnnoticedMoves(t *testing.T) {
 // Only a guest with PACE=0 is fast enough for the profile lan and 2,000 connections a second.
 func TestUnnoticedMovesOfServices(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	profile, every := "wan", 50*time.Millisecond
+	profile, every := "wan", 50*time.Millisecond/time.Duration(min(runs(t), 5))
 	if os.Getenv("IPVS_HA_PACE") == "0" {
 		profile, every = "lan", 450*time.Microsecond
-	} else if _, campaign := runs(t); campaign {
-		every = 10 * time.Millisecond
 	}
 	w := newWarmLab(t, func(n *node) { n.cluster, n.nice = ", allow_two_voters: true, profile: "+profile, 0 })
 	w.lengthenBacklog()
@@ -100,7 +102,7 @@ func (l *lab) backlogDrops() (drops uint64) {
 func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
 	t.Helper()
 	ways, client := []event{transfer, drain, sigterm, upgrade}, c.prefix+"c2"
-	n, _ := runs(t)
+	n := runs(t)
 	moves, served := max(n, len(ways)), 0
 	var lasted time.Duration
 	dropped := c.backlogDrops()

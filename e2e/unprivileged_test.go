@@ -38,8 +38,7 @@ func (l *lab) addUnprivileged(name, address string) *node {
 
 // TestUnprivilegedContainers runs a pair on a kernel that has IPVS, but denies it to the agents.
 func TestUnprivilegedContainers(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l := newLab(t)
 	l.vipOnly = true
 	for i, name := range []string{"d1", "d2"} {

@@ -17,11 +17,23 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// These variables name the programs of releases, which make builds from the git history.
+const (
+	newest       = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
+	beforeGroups = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
+)
+
+func released(t *testing.T, variable string) string {
+	t.Helper()
+	testenv.Need(t, testenv.Long)
+	return testenv.Given(t, variable, "a clone with the git history")
+}
+
 // TestUpgrade replaces the binary of a release with this checkout's, one director at a time, while a client holds
 // connections and writes go through all nodes. Each version is active beside standbys of the other.
 func TestUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	old, current := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test"), os.Getenv("IPVS_HA_BIN")
+	old, current := released(t, newest), os.Getenv("IPVS_HA_BIN")
 	t.Setenv("IPVS_HA_BIN", old)
 	c := heldLab(t, "wan")
 	c.start()
@@ -103,7 +115,8 @@ func TestUpgrade(t *testing.T) {
 // TestUpgradeUnderOverload replaces the release one director at a time while the active one's link is full. In each
 // mixture, a director of each version is active during stalls, and is then cut off while its lease may be stretched.
 func TestUpgradeUnderOverload(t *testing.T) {
-	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
+	testenv.Need(t, testenv.Netns)
+	old := released(t, newest)
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)

@@ -18,8 +18,7 @@ services:
 
 // TestVRFs runs a pair whose cluster addresses are on eth0 and whose VIPs are on eth1, with either or both in a VRF.
 func TestVRFs(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	testenv.Given(t, "IPVS_HA_RUNS", "make campaign")
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	for name, members := range map[string]string{"cluster": "eth0", "VIPs": "eth1", "both": "eth0 eth1"} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, "d1", "d2")

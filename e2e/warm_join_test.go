@@ -20,7 +20,7 @@ import (
 func TestWarmJoin(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	const others = 100_000
-	n, _ := runs(t)
+	n := runs(t)
 	for round := range min(n, 3) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			w := newWarmLab(t)

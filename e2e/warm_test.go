@@ -207,15 +207,12 @@ func differences(own, active map[string]string) error {
 	return fmt.Errorf("%d differ:\n%s", len(lines), strings.Join(lines[:min(len(lines), 10)], "\n"))
 }
 
-// TestWarmPlannedMoves moves 100 idle connections four times, and opens 100 more meanwhile. A campaign has ten times
-// as many, and at least 20 moves.
+// TestWarmPlannedMoves moves 100 idle connections four times, and opens 100 more meanwhile. More runs mean
+// more of both.
 func TestWarmPlannedMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
-	connections, moves := 100, 4
-	if n, campaign := runs(t); campaign {
-		connections, moves = 1000, max(n, 20)
-	}
+	connections, moves := 100*min(runs(t), 10), max(runs(t), 4)
 	w := newWarmLab(t)
 	// Connections soon reuse the ports of earlier ones, so a stale entry does harm.
 	w.sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
@@ -338,8 +335,7 @@ func (o *opener) stop(count int) []session {
 // TestWarmWithoutMulticast: the standbys get no messages from the active director's kernel, and still
 // know slow connections. These survive a transfer and a failover.
 func TestWarmWithoutMulticast(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	t.Parallel()
 	c := newCluster(t, syncTable+"sync: {transport: multicast}\n", "wan")
 	for _, last := range []string{"21", "22"} {
