@@ -94,8 +94,12 @@ demo-anycast: build guest ## three active directors behind a router with BIRD; o
 	$(GUEST) --file bin/ipvs-ha $(routing-files) -- e2e/demo-anycast
 
 KERNELS ?= default 6.12
-test: ## everything that CI runs, with a summary; the kernel tests run on each of KERNELS; LONG=yes adds the long tests
-	@IPVS_HA_NOT_LONG=$(if $(LONG),,yes) tools/test $(KERNELS)
+test: ## all but the long tests, with a summary; the kernel tests run on each of KERNELS
+	@tools/test $(KERNELS)
+	@$(if $(LONG),tools/test --long)
+
+test-all: ## make test, and then every other test once, as in CI; the tests of upgrades need the git history
+	@$(MAKE) --no-print-directory test LONG=yes
 
 lint: ## the linters for Go, shell and JavaScript, and whether THIRD_PARTY_LICENSES is current
 	go vet ./...
@@ -121,7 +125,7 @@ READERS := . ./configs ./ipvsadm ./keepalived ./cmd/ipvs-ha/internal/bundle
 raced    = $(filter-out $(shell go list $(READERS)),$(shell go list ./...))
 unit: browser ## all tests that need no privilege, with the race detector; not the readers and the simulation, which have no goroutines
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call report,pkgname) \
-		go test -json -count=1 -race -vet=off -p 1 -parallel 3 $(isolated) $(or $(SELECT),-skip '^TestSimulation') $(raced)
+		go test -json -count=1 -race -vet=off -p 2 -parallel 3 $(isolated) $(or $(SELECT),$(if $(TESTS),-run '$(TESTS)'),-skip '^TestSimulation') $(or $(PACKAGES),$(raced))
 
 # The packages share one network, because go test caches no results with -exec.
 quick: ## the tests that need neither root nor much time, in about a minute; skips those whose programs are missing
@@ -184,7 +188,7 @@ kernel: guest ## the conformance suite, the converge loop and the VIPs on a real
 precompile:
 	go list -export -test $(call needing,Netns|IPVS|Guest) ./e2e >/dev/null
 
-# The same for make unit, which compiles and tests one package after the other.
+# The same for make unit.
 precompile-race:
 	CGO_ENABLED=1 go list -export -race -test $(raced) >/dev/null
 

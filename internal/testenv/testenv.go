@@ -31,7 +31,7 @@ const (
 	Paced Requirement = "paced"
 	// Slow is more than a second or two. go test -short does not offer that.
 	Slow Requirement = "slow"
-	// Long is time that make test offers only with LONG=yes. The target of a single stage always offers it.
+	// Long is time that make test does not offer. make test-all and the target of a single stage do.
 	Long Requirement = "long"
 
 	// EachKernel labels a test of something that depends on the version of Linux.
@@ -44,6 +44,9 @@ const (
 
 // Excuse is the key of an attribute of a skipped test. Its value says why no stage of make test runs the test.
 const Excuse = "excuse"
+
+// TooLong is the excuse of a test that needs Long.
+const TooLong = "only in make test-all"
 
 func set(variable string) bool { return os.Getenv(variable) != "" }
 
@@ -77,27 +80,27 @@ var selected sync.Map // the names of the running tests that IPVS_HA_ONLY has se
 func Need(t testing.TB, needs ...Requirement) {
 	t.Helper()
 	for _, r := range needs {
-		if Offered(r) {
+		if r == Long || Offered(r) {
 			continue
 		}
 		if r == Root {
 			Skip(t, "needs root")
 		}
-		if r == Long {
-			Skip(t, "only in make test LONG=yes")
-		}
 		t.Skipf("needs %s; see CONTRIBUTING.md", r)
 	}
 	only := strings.Fields(os.Getenv("IPVS_HA_ONLY"))
-	for name := t.Name(); len(only) > 0 && name != ""; name = name[:max(0, strings.LastIndexByte(name, '/'))] {
-		if _, ok := selected.Load(name); ok {
-			return
-		}
+	chosen := len(only) == 0 || slices.ContainsFunc(needs, func(r Requirement) bool { return slices.Contains(only, string(r)) })
+	for name := t.Name(); !chosen && name != ""; name = name[:max(0, strings.LastIndexByte(name, '/'))] {
+		_, chosen = selected.Load(name)
 	}
-	if len(only) > 0 && !slices.ContainsFunc(needs, func(r Requirement) bool { return slices.Contains(only, string(r)) }) {
+	if !chosen {
 		t.Skipf("this stage runs only tests with one of %v", only)
 	}
 	selected.Store(t.Name(), true)
+	// This comes last, because make test-all gives the test to the stage in which it had this excuse.
+	if slices.Contains(needs, Long) && !Offered(Long) {
+		Skip(t, TooLong)
+	}
 }
 
 // Program returns the path of the first of these programs that is installed. Without any, the test fails under make, and

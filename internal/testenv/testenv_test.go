@@ -93,8 +93,9 @@ func TestMissingProgram(t *testing.T) {
 
 func TestLongIsAnExcuse(t *testing.T) {
 	Need(t, Slow)
-	for variables, want := range map[string]string{"": "pass", "NOT_LONG=y": "skip only in make test LONG=yes"} {
+	for variables, want := range map[string]string{"": "pass", "NOT_LONG=y": "skip only in make test-all", "NOT_LONG=y ONLY=ipvs": "skip"} {
 		stage(t, variables)
+		selected.Clear()
 		if r := try(t, "", func(t testing.TB) { Need(t, Long) }); strings.TrimSpace(r.end+" "+r.excuse) != want {
 			t.Errorf("with %q: %+v, want %s", variables, r, want)
 		}

@@ -1,17 +1,20 @@
 // Command testsummary prints the last lines of make test, and decides its exit status.
 //
-//	testsummary DIRECTORY SECONDS
+//	testsummary [-all] DIRECTORY SECONDS
+//	testsummary -left STAGE DIRECTORY
 //
 // The directory has a file "stages", with the name, the exit status and the seconds of one stage in each
 // line. STAGE.json is the output of go test -json, if the stage has any.
 //
 // A test or subtest that one stage skips must pass in another, unless it has an excuse from package testenv.
+// With -all, its length is no excuse. -left lists the tests that a stage has left to make test-all.
 package main
 
 import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -28,22 +31,39 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) != 3 {
-		log.Fatal("usage: testsummary DIRECTORY SECONDS")
+	long, stage := flag.Bool("all", false, "the long tests have run too"), flag.String("left", "", "list the long tests of this `stage`")
+	flag.Parse()
+	var err error
+	if results := os.DirFS(flag.Arg(0)); *stage != "" {
+		err = left(os.Stdout, results, *stage)
+	} else if took, wrong := time.ParseDuration(flag.Arg(1) + "s"); wrong != nil {
+		log.Fatal("usage: testsummary [-all] DIRECTORY SECONDS")
+	} else {
+		err = summarize(os.Stdout, results, took, *long)
 	}
-	took, err := time.ParseDuration(os.Args[2] + "s")
 	if err != nil {
-		log.Fatal(err)
+		log.Fatalf("%v; the output of each stage is in %s", err, flag.Arg(0))
 	}
-	if err := summarize(os.Stdout, os.DirFS(os.Args[1]), took); err != nil {
-		log.Fatalf("%v; the output of each stage is in %s", err, os.Args[1])
+}
+
+// left prints the directory and the name of each test that was too long for a stage, or that has such a subtest.
+func left(w io.Writer, results fs.FS, stage string) error {
+	tests := outcomes{}
+	err := tests.read(results, stage)
+	for _, name := range slices.Sorted(maps.Keys(tests)) {
+		if o := tests[name]; o.excuse == testenv.TooLong {
+			test, _, _ := strings.Cut(strings.TrimPrefix(name, o.dir+"."), "/")
+			fmt.Fprintf(w, "./%s %s\n", o.dir, test)
+		}
 	}
+	return err
 }
 
 var logLine = regexp.MustCompile(`\.go:\d+: `)
 
 // outcome is what all stages together did with one test or subtest.
 type outcome struct {
+	dir     string
 	subtest bool
 	passed  bool
 	failed  []string // stages
@@ -57,13 +77,13 @@ const maxTold, maxToldOfPart = 24, 12
 type outcomes map[string]outcome
 
 // summarize prints the summary, and returns an error unless everything has passed.
-func summarize(w io.Writer, results fs.FS, took time.Duration) error {
+func summarize(w io.Writer, results fs.FS, took time.Duration, long bool) error {
 	stages, err := fs.ReadFile(results, "stages")
 	if err != nil {
 		return err
 	}
 	tests, ok := outcomes{}, true
-	fmt.Fprintf(w, "\nmake test took %s; some stages ran at the same time\n", took)
+	fmt.Fprintf(w, "\nThe %s took %s; some stages ran at the same time\n", map[bool]string{false: "tests", true: "long tests"}[long], took)
 	for line := range strings.Lines(string(stages)) {
 		var stage string
 		var status, seconds int
@@ -79,8 +99,8 @@ func summarize(w io.Writer, results fs.FS, took time.Duration) error {
 			return fmt.Errorf("results of %s: %w", stage, err)
 		}
 	}
-	if failed := tests.print(w); failed > 0 || !ok {
-		return errors.New("make test has failed")
+	if failed := tests.print(w, long); failed > 0 || !ok {
+		return errors.New("the tests have failed")
 	}
 	return nil
 }
@@ -103,7 +123,8 @@ func (all outcomes) read(results fs.FS, stage string) error {
 			continue
 		}
 		test, subtest, _ := strings.Cut(e.Test, "/")
-		name := strings.TrimPrefix(e.Package, "github.com/ipvs-ha/ipvs-ha/") + "." + test
+		dir := strings.TrimPrefix(e.Package, "github.com/ipvs-ha/ipvs-ha/")
+		name := dir + "." + test
 		o := all[name]
 		switch part := name + "/" + subtest; {
 		case logLine.MatchString(e.Output):
@@ -125,39 +146,40 @@ func (all outcomes) read(results fs.FS, stage string) error {
 		case e.Action == "fail":
 			o.failed = append(o.failed, stage)
 		case e.Action == "attr" && e.Key == testenv.Excuse:
-			o.excuse = e.Value
+			o.dir, o.excuse = dir, e.Value
 		}
 		all[name] = o
 	}
 	return nil
 }
 
-// print names the tests that failed or did not run, counts the others, and returns the number of failures.
-func (all outcomes) print(w io.Writer) (failed int) {
-	passed, skipped, left := 0, 0, map[string]int{}
+// print names the tests that did not run or failed, counts the others, and returns the number of failures.
+func (all outcomes) print(w io.Writer, long bool) (failed int) {
+	passed, skipped, left := 0, 0, map[string][]string{}
+	var failures strings.Builder // they come last, because a CI service may keep only the end
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		switch o := all[name]; {
 		case len(o.failed) > 0:
 			failed++
-			fmt.Fprintf(w, "FAILED in %s: %s\n", strings.Join(o.failed, ", "), name)
+			fmt.Fprintf(&failures, "FAILED in %s: %s\n", strings.Join(o.failed, ", "), name)
 			for _, line := range o.told[:min(len(o.told), maxTold)] {
-				fmt.Fprintf(w, "    %.300s\n", line)
+				fmt.Fprintf(&failures, "    %.300s\n", line)
 			}
 		case o.passed:
 			if !o.subtest {
 				passed++
 			}
-		case o.excuse != "":
+		case o.excuse != "" && (!long || o.excuse != testenv.TooLong):
 			skipped++
-			left[o.excuse]++
+			left[o.excuse] = append(left[o.excuse], name)
 		default:
 			failed++
-			fmt.Fprintf(w, "FAILED, skipped or unfinished in every stage: %s\n", name)
+			fmt.Fprintf(&failures, "FAILED, skipped or unfinished in every stage: %s\n", name)
 		}
 	}
 	for _, excuse := range slices.Sorted(maps.Keys(left)) {
-		fmt.Fprintf(w, "skipped %d: %s\n", left[excuse], excuse)
+		fmt.Fprintf(w, "skipped %d, %s: %s\n", len(left[excuse]), excuse, strings.Join(left[excuse], " "))
 	}
-	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", passed, failed, skipped)
+	fmt.Fprintf(w, "%s%d passed, %d failed, %d skipped\n", &failures, passed, failed, skipped)
 	return failed
 }
