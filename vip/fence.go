@@ -43,15 +43,14 @@ type guard struct {
 	open            slot.Set // they have got a permit, and were not shut since
 	unknown         slot.Set // the kernel has refused a change for them
 	permits         [slot.Count]permit
-	placement       placement           // the newest that Run has seen
-	covered         fence.Slots         // addresses in the fence, each in its slot of the placement
-	leftovers       map[netip.Addr]bool // those that the previous process may have left on the host
-	leftoversEnd    time.Duration       // the addresses of the previous process have expired by then
-	admitted        fence.RealServer    // for the real server on this host
-	distrustedUntil time.Duration       // the fence is unreliable until then: see distrustTime
-	rebuilt         uint64              // how many times another program removed the fence, or a part of it
-	lapses          uint64              // how many times a permit ended although the lease went on
-	lapse           time.Duration       // how late the last of them was noticed
+	placement       placement        // the newest that Run has seen
+	covered         fence.Slots      // addresses in the fence, each in its slot of the placement
+	leftovers       leftovers        // among those that the fence covered when it was last adopted
+	admitted        fence.RealServer // for the real server on this host
+	distrustedUntil time.Duration    // the fence is unreliable until then: see distrustTime
+	rebuilt         uint64           // how many times another program removed the fence, or a part of it
+	lapses          uint64           // how many times a permit ended although the lease went on
+	lapse           time.Duration    // how late the last of them was noticed
 }
 
 // adopt builds a fence before the first Set. It covers the addresses that the previous process left
@@ -62,23 +61,18 @@ func (g *guard) adopt(recorded map[Address]bool) {
 		g.failures.set(fault.VIPFence, err)
 		return
 	}
-	g.leftovers, g.leftoversEnd = map[netip.Addr]bool{}, g.now()+maxAddressLifetime+lifetimeMargin
-	covered := fence.Slots{}
-	for _, a := range slices.AppendSeq(addrs, maps.Keys(g.covered)) {
-		covered[a], g.leftovers[a] = g.placement.of(a), true
-	}
-	g.covered = covered
+	g.covered = g.placement.assign(slices.AppendSeq(addrs, maps.Keys(g.covered)))
+	g.leftovers = leftovers{suspects: maps.Clone(g.covered), end: g.now() + leftoverTime}
 	if err == nil { // connections to the real server on this host continue
 		if g.admitted, err = g.fence.Admitted(); err != nil {
 			g.failures.set(fault.VIPFence, err)
 			return
 		}
 	}
-	for _, a := range g.admitted.VIPs { // they are on lo for good, and a BPF fence does not tell that it covers them
-		covered[a] = g.placement.of(a)
-	}
+	// The real server's VIPs are on lo for good, and a BPF fence does not tell that it covers them.
+	maps.Copy(g.covered, g.placement.assign(g.admitted.VIPs))
 	for a := range recorded {
-		covered[a.Addr()] = g.placement.of(a.Addr())
+		g.covered[a.Addr()] = g.placement.of(a.Addr())
 	}
 	g.build()
 }
@@ -261,10 +255,7 @@ func (g *guard) build() bool {
 // place moves the covered addresses to their slots in p. If the kernel refuses that, the next fence has them there.
 func (g *guard) place(p placement) {
 	g.placement = p
-	next := make(fence.Slots, len(g.covered))
-	for a := range g.covered {
-		next[a] = p.of(a)
-	}
+	next := p.assign(slices.Collect(maps.Keys(g.covered)))
 	if g.built {
 		g.change(next)
 	}
@@ -307,13 +298,13 @@ func (g *guard) cover(r request, p plan) bool {
 	for _, a := range p.ours {
 		keep(a.Addr())
 	}
-	// Without the ownership record, a VIP of the previous process looks foreign until it expires.
-	maps.DeleteFunc(g.leftovers, func(a netip.Addr, _ bool) bool { return g.now() >= g.leftoversEnd || !slices.Contains(p.expiring, a) })
-	for a := range g.covered {
-		if p.served[a] || g.leftovers[a] {
+	for a := range p.served {
+		if g.covers(a) {
 			keep(a)
 		}
 	}
+	g.leftovers.suspects = g.placement.assign(g.leftovers.in(p, g.now())) // one that returns is another program's
+	maps.Copy(next, g.leftovers.suspects)
 	return g.change(next)
 }
 

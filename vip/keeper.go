@@ -120,7 +120,7 @@ func New(c Config) (*Keeper, error) {
 		onDistrust: func() { k.nextScan = k.now() }, onBuild: k.restorePermits,
 		unknown: allSlots, covered: fence.Slots{},
 	}
-	k.heldFor, k.inheritedEnd = map[netip.Addr]slot.ID{}, c.Now()+maxAddressLifetime+lifetimeMargin
+	k.heldFor, k.inheritedEnd = map[netip.Addr]slot.ID{}, c.Now()+leftoverTime
 	k.prompter = cmp.Or(c.Prompter, &Prompter{})
 	k.prompter.wake.Store(&k.wake)
 	k.relay = relay{now: c.Now, log: c.Logger}

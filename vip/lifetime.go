@@ -1,12 +1,14 @@
 package vip
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // The valid lifetime of a VIP on the host cleans up after a crash; the fence stops packets on time. The kernel counts
@@ -19,7 +21,24 @@ const (
 	lifetimeMargin = 1500 * time.Millisecond
 	// maxAddressLifetime is that for the longest lease. An address with a longer one is not the Keeper's.
 	maxAddressLifetime = timing.MaxLease + 2*lifetimeMargin
+	// leftoverTime is how long the addresses and permits of a process can outlast it.
+	leftoverTime = maxAddressLifetime + lifetimeMargin
 )
+
+// leftovers finds the VIPs of the previous process that the ownership record lacks. They look foreign until they
+// expire, and may indeed be another program's, so they are never removed.
+type leftovers struct {
+	suspects fence.Slots   // the addresses that may be such VIPs
+	end      time.Duration // a suspect that is still there then is another program's
+}
+
+// in returns the leftovers that the host of p has.
+func (l leftovers) in(p plan, now time.Duration) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(p.expiring), func(a netip.Addr) bool {
+		_, suspected := l.suspects[a]
+		return !suspected || now >= l.end
+	})
+}
 
 // lifetime returns the lifetime for addresses that are added or renewed at now. It is the same for all slots, so that one
 // renewal serves them all.

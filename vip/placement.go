@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // A placement says which slot each VIP is in. The zero value is that before the first Place.
@@ -31,6 +32,15 @@ func (p *placement) of(a netip.Addr) slot.ID {
 		return id
 	}
 	return slot.Waiting
+}
+
+// assign returns the addresses, each in its slot.
+func (p *placement) assign(addrs []netip.Addr) fence.Slots {
+	slots := make(fence.Slots, len(addrs))
+	for _, a := range addrs {
+		slots[a] = p.of(a)
+	}
+	return slots
 }
 
 // place moves the addresses that the fence covers to their newest slots. That needs no scan, which may wait for
@@ -98,9 +108,6 @@ func (k *Keeper) mayHaveStrays() bool {
 			return true
 		}
 	}
-	// Without the ownership record, a VIP of the previous process looks foreign until it expires.
-	return k.held == nil || k.now() < k.inheritedEnd && slices.ContainsFunc(k.plan.expiring, func(a netip.Addr) bool {
-		_, listed := k.guard.placement.slots[a]
-		return listed
-	})
+	listed := leftovers{suspects: k.guard.placement.slots, end: k.inheritedEnd} // there may have been no fence to tell of them
+	return k.held == nil || len(listed.in(k.plan, k.now())) > 0
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"slices"
 
 	vlink "github.com/vishvananda/netlink"
 
@@ -114,8 +113,9 @@ func removeOurs(known policy, covered []netip.Addr, n network) (serves bool, err
 			errs = append(errs, changeError(removeAddress, ours[i], err))
 		}
 	}
-	if i := slices.IndexFunc(p.expiring, func(a netip.Addr) bool { return slices.Contains(covered, a) }); i >= 0 {
-		errs = append(errs, fmt.Errorf("%s is not in the ownership record, and may be a VIP: run release again when it has expired, in %s at most", p.expiring[i], maxAddressLifetime))
+	fenced := leftovers{suspects: new(placement).assign(covered), end: host.Forever} // nothing tells when the agent has ended
+	if left := fenced.in(p, 0); len(left) > 0 {
+		errs = append(errs, fmt.Errorf("%s is not in the ownership record, and may be a VIP: run release again when it has expired, in %s at most", left[0], maxAddressLifetime))
 	}
 	return len(p.served) > 0, errors.Join(errs...)
 }

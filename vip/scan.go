@@ -25,7 +25,7 @@ func (k *Keeper) reconcile(r request, active slot.Set) {
 	unchanged := k.hostCurrent && !requested
 	reuse := unchanged && active&^k.scanned != 0 && k.now() < k.nextScan
 	stands := unchanged && active == k.scanned && r.version == k.scannedVersion && k.now() < k.planned+maxPlanAge &&
-		k.plan.settled() && len(k.failures) == 0 && k.guard.built && len(k.guard.leftovers) == 0
+		k.plan.settled() && len(k.failures) == 0 && k.guard.built && len(k.guard.leftovers.suspects) == 0
 	k.filled &= k.scanned & active
 	k.scanned, k.scannedVersion = active, r.version
 	wasOwner := k.owned != 0
