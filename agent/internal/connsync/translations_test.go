@@ -39,7 +39,7 @@ func TestNoEligibilityWithoutTranslations(t *testing.T) {
 		Local: func() (map[netip.Addr]bool, error) { return nil, broken }, Holds: func(slot.ID) bool { return false }, Hurry: func() {},
 	})
 	poll := func(synced bool) bool {
-		now := boottime.Now()
+		now := boottime.Now() + 2*time.Hour // the hour of sync messages must not begin before the boot
 		s.progress = progress{last: now, since: now - time.Hour, synced: synced}
 		return s.poll(now, true)
 	}
