@@ -60,7 +60,7 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 	s.table.Observe(s.replica.State().Effective().Table())
 	state := s.replica.State()
 	s.translations.Set(state.Table(), state.Slots(), s.leases())
-	if t := state.Table(); len(t.Groups()) == 0 && (s.progress.synced || !s.Needed(t)) {
+	if t := state.Table(); len(t.Groups()) == 0 && (s.progress.eligible || !s.Needed(t)) {
 		s.mesh.whole = boottime.Now()
 	}
 	s.source = s.copies(active, daemons)

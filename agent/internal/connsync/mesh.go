@@ -77,7 +77,7 @@ func (m *mesh) warm(now time.Duration, t touch) (warm bool, waits string) {
 		return true, ""
 	}
 	if w := m.warmth.Load(); w != nil && int64(w.began) == m.cold.Load() {
-		return w.warm, w.waits
+		return w.eligible, w.waits
 	}
 	return false, "connection sync is starting"
 }
@@ -107,7 +107,7 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 				w = warmth{began: cold}
 			}
 			var partners []partner
-			now, was := boottime.Now(), w.warm
+			now, was := boottime.Now(), w.eligible
 			if synchronises(table) {
 				partners = s.partners(len(table.Anycast()) > 0)
 			}
@@ -118,7 +118,7 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 			}
 			m.prove(s.leases(), now)
 			next := w.step(now, partners)
-			m.warmth.Store(&warmth{began: w.began, warm: w.warm, waits: w.waits})
+			m.warmth.Store(&warmth{record: w.record, began: w.began, waits: w.waits})
 			due := now-ended >= pause || now-ended >= pause/10 && lost
 			if was && due {
 				next = after(partners, last)
@@ -134,7 +134,7 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 					m.prove(owned, now)
 					w.covered |= owned
 				}
-				if !w.warm {
+				if !w.eligible {
 					if w.note(next, proven, status.Failure != nil); proven {
 						continue
 					}

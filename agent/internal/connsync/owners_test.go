@@ -131,8 +131,8 @@ func TestWarmthNeedsEachOwner(t *testing.T) {
 	w := warmth{began: time.Minute}
 	next := func(want string, partners ...partner) {
 		t.Helper()
-		if got := w.step(w.began+linkTime, partners); got != want || w.warm != (want == "") {
-			t.Fatalf("compares with %q, want %q; warm: %t", got, want, w.warm)
+		if got := w.step(w.began+linkTime, partners); got != want || w.eligible != (want == "") {
+			t.Fatalf("compares with %q, want %q; warm: %t", got, want, w.eligible)
 		}
 		w.note(want, true, false)
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -28,26 +27,37 @@ const (
 	PollInterval = 500 * time.Millisecond
 )
 
-// progress tracks whether a kernel knows the connections of the cluster. Times are
-// boot times.
-type progress struct {
-	last   time.Duration // last time that the kernel could receive connections; 0 = never
-	since  time.Duration // start of the reception, ignoring gaps of up to maxGap
-	synced bool          // the kernel knows the connections
+// A record decides whether a director is eligible for the slots of one stream: the default group, or all others.
+type record struct {
+	since    time.Duration // sync records have arrived since this boot time
+	failing  bool          // the last comparison has failed, or none is possible
+	eligible bool          // this stays so until the director starts over
 }
 
-// update records whether the kernel can receive connections at the time now. The kernel of the active director
-// knows all connections. update reports whether this kernel does: from the time proven or, without a proof, once it
-// has been receiving for the duration wait.
-func (s *progress) update(now time.Duration, receives, active bool, proven, wait time.Duration) bool {
+// givesUp reports whether the director stops waiting for a proof, and relies on the sync daemons alone. It never does
+// while it lacks translations of source NAT, because no daemon brings those. knowledge.known never gives up.
+func (r record) givesUp(now time.Duration, untranslated bool) bool {
+	waited := now - r.since
+	return !untranslated && (waited >= proofTime || r.failing && waited >= warmUp)
+}
+
+// progress keeps the record of the default group.
+type progress struct {
+	record
+	last time.Duration // the last boot time at which the kernel could receive connections; 0 = never
+}
+
+// update records whether the kernel can receive connections at the time now, and reports whether the director is
+// eligible. The kernel of the active director knows all connections. Any other was last proven to at the time proven.
+func (s *progress) update(now time.Duration, receives, active bool, proven time.Duration, untranslated bool) bool {
 	if s.last == 0 || now-s.last > maxGap {
-		s.synced, s.since = false, now
+		s.eligible, s.since = false, now
 	}
 	if receives || active {
 		s.last = now
-		s.synced = s.synced || active || proven > s.since-maxGap || now-s.since >= wait
+		s.eligible = s.eligible || active || proven > s.since-maxGap || s.givesUp(now, untranslated)
 	}
-	return s.synced
+	return s.eligible
 }
 
 // synchronises reports whether the directors' kernels exchange the connections of a table.
@@ -66,32 +76,21 @@ func (s *Sync) hears() bool {
 	return !down && runs && s.node.State().Active != ""
 }
 
-// proof returns the boot time at which this kernel was last proven to know all connections, and how
-// long the director receives connections without a proof before it counts as knowing them.
-func (s *Sync) proof() (proven, wait time.Duration) {
-	if s.standby == nil {
-		return 0, warmUp
-	}
-	c := s.standby.Status()
-	// Only the link brings the translations that follow a comparison. A new link asks for another one.
-	if s.replica.State().Table().UsesSNAT() && !s.receiver.LinkedSince(c.Active, c.Proven) {
-		c.Proven = 0
-	}
-	if c.Failure != nil || s.source == (conns.Target{}) {
-		return c.Proven, warmUp
-	}
-	return c.Proven, proofTime
-}
-
 // Poll checks whether the kernel knows the connections. It must be called every PollInterval.
 func (s *Sync) Poll() (synced bool) { return s.poll(boottime.Now(), s.hears()) }
 
 func (s *Sync) poll(now time.Duration, hears bool) (synced bool) {
-	proven, wait := s.proof()
-	if s.translations.Unproven(s.progress.since - maxGap).Has(slot.Default) { // no daemon brings the older ones
-		wait = host.Forever
+	var c conns.Status
+	if s.standby != nil {
+		c = s.standby.Status()
 	}
-	synced = s.progress.update(now, hears, s.role.Lease(slot.Default) > now, proven, wait)
+	// Only the link brings the translations that follow a comparison. A new link asks for another one.
+	if c.Proven != 0 && s.replica.State().Table().UsesSNAT() && !s.receiver.LinkedSince(c.Active, c.Proven) {
+		c.Proven = 0
+	}
+	s.progress.failing = c.Failure != nil || s.source == conns.Target{}
+	untranslated := s.translations.Unproven(s.progress.since - maxGap).Has(slot.Default)
+	synced = s.progress.update(now, hears, s.role.Lease(slot.Default) > now, c.Proven, untranslated)
 	return synced && s.translations.Refusal(slot.Of(slot.Default)) == nil
 }
 

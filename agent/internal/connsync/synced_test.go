@@ -36,9 +36,9 @@ func TestConnectionSync(t *testing.T) {
 		"active director, then a long gap": {{at: 10 * s, active: true, want: true}, {at: 14 * s}, {at: 15 * s, receives: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var s progress
+			s := progress{record: record{failing: true}}
 			for _, u := range updates {
-				if got := s.update(u.at, u.receives, u.active, u.proven, warmUp); got != u.want {
+				if got := s.update(u.at, u.receives, u.active, u.proven, false); got != u.want {
 					t.Errorf("at %v, receives %t, active %t: synced %t, want %t", u.at, u.receives, u.active, got, u.want)
 				}
 			}

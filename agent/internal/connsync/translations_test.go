@@ -40,7 +40,7 @@ func TestNoEligibilityWithoutTranslations(t *testing.T) {
 	})
 	poll := func(synced bool) bool {
 		now := boottime.Now() + 2*time.Hour // the hour of sync messages must not begin before the boot
-		s.progress = progress{last: now, since: now - time.Hour, synced: synced}
+		s.progress = progress{last: now, record: record{since: now - time.Hour, eligible: synced}}
 		return s.poll(now, true)
 	}
 	if !poll(false) {

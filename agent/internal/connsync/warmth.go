@@ -29,45 +29,37 @@ func (p partner) useful() bool { return p.linked || p.owns != 0 }
 // warmth decides when a director may begin to serve groups: the records of all serving directors arrive, its own reach
 // them, and a comparison that began after that has finished. It does no I/O and reads no clock. Times are since boot.
 type warmth struct {
+	record                   // since is 0 while the links do not work
 	began    time.Duration   // when the director last had to start over
-	linked   time.Duration   // since when the links have worked; 0 = they do not
-	compared map[string]bool // since then, by id
+	compared map[string]bool // since the links work, by id
 	covered  slot.Set        // since then, with their owners
-	failing  bool            // the last comparison has failed
-	warm     bool
-	waits    string // why not
+	waits    string          // why it is not eligible
 }
 
 // step returns the partner to compare with next, if that is what the director waits for. Once warm, it stays so.
 func (w *warmth) step(now time.Duration, partners []partner) (compare string) {
-	if w.warm {
+	if w.eligible {
 		return ""
 	}
 	for _, p := range partners {
 		if !p.linked && (p.serves || now-w.began < linkTime) {
-			w.linked, w.waits = 0, "connection sync with "+p.name+" does not work yet"
+			w.since, w.waits = 0, "connection sync with "+p.name+" does not work yet"
 			return ""
 		}
 	}
-	if w.linked == 0 {
-		w.linked, w.compared, w.covered, w.failing = now, map[string]bool{}, 0, false
+	if w.since == 0 {
+		w.since, w.compared, w.covered, w.failing = now, map[string]bool{}, 0, false
 	}
 	// A serving director knows all connections of anycast groups. Without one, each reserve may have some of its own.
 	served := slices.ContainsFunc(partners, func(p partner) bool { return p.serves && w.compared[p.id] })
 	var lacking []partner
 	for _, p := range partners {
-		if p.owns&^w.covered != 0 || p.linked && !w.compared[p.id] && (!served || p.mayTell) {
+		unproven := p.owns&^w.covered != 0 || p.linked && !w.compared[p.id] && (!served || p.mayTell)
+		if unproven && !w.givesUp(now, p.untranslated) {
 			lacking = append(lacking, p)
 		}
 	}
-	patience := proofTime
-	if w.failing {
-		patience = warmUp
-	}
-	if now-w.linked >= patience {
-		lacking = slices.DeleteFunc(lacking, func(p partner) bool { return !p.untranslated })
-	}
-	if w.warm = len(lacking) == 0; w.warm {
+	if w.eligible = len(lacking) == 0; w.eligible {
 		w.waits = ""
 		return ""
 	}

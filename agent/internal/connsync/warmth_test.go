@@ -61,7 +61,7 @@ func TestWarmth(t *testing.T) {
 		for i, s := range steps {
 			next := w.step(w.began+s.at, s.partners)
 			got := w.waits
-			if w.warm {
+			if w.eligible {
 				got = "warm"
 			} else if next != "" {
 				got = "compare " + next
