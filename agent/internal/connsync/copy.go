@@ -93,10 +93,10 @@ func (s *Sync) Stream(ctx context.Context, stream string, w io.Writer) error {
 	case !ofGroups && s.role.Lease(slot.Default) <= boottime.Now():
 		return errors.New("this director is not the active one")
 	}
-	o, table := s.owners(s.node.State()), s.replica.State().Table()
-	return conns.Write(ctx, w, only{s.connections(ofGroups), func(c *conns.Connection) bool {
-		a, _ := addressOf(table, c)
-		return o.tells(a)
+	o, asked := s.owners(s.node.State()), s.connections(ofGroups)
+	return conns.Write(ctx, w, part{s, func(t ipvs.Table, c *conns.Connection) bool {
+		a, _ := addressOf(t, c)
+		return asked.wanted(t, c) && o.tells(a)
 	}})
 }
 
@@ -113,34 +113,24 @@ func addressOf(t ipvs.Table, c *conns.Connection) (a netip.Addr, known bool) {
 }
 
 // connections returns a Reader of this kernel's connections to the addresses of groups, or of all others.
-func (s *Sync) connections(ofGroups bool) conns.Reader { return part{s, ofGroups} }
+func (s *Sync) connections(ofGroups bool) part {
+	return part{s, func(t ipvs.Table, c *conns.Connection) bool {
+		a, _ := addressOf(t, c)
+		return c.Virtual != ipvs.NudgeAddress && (t.GroupOf(a) != nil) == ofGroups
+	}}
+}
 
+// A part is a Reader of those connections of this kernel that are wanted.
 type part struct {
 	*Sync
-	ofGroups bool
+	wanted func(ipvs.Table, *conns.Connection) bool // gets the table of the moment at which the list began
 }
 
 // Each implements conns.Reader.
 func (p part) Each(ctx context.Context, each func(*conns.Connection) error) error {
 	table := p.replica.State().Table()
 	return p.table.Each(ctx, func(c *conns.Connection) error {
-		if a, _ := addressOf(table, c); c.Virtual == ipvs.NudgeAddress || (table.GroupOf(a) != nil) != p.ofGroups {
-			return nil
-		}
-		return each(c)
-	})
-}
-
-// only is a Reader of those connections that are wanted.
-type only struct {
-	all    conns.Reader
-	wanted func(*conns.Connection) bool
-}
-
-// Each implements conns.Reader.
-func (o only) Each(ctx context.Context, each func(*conns.Connection) error) error {
-	return o.all.Each(ctx, func(c *conns.Connection) error {
-		if !o.wanted(c) {
+		if !p.wanted(table, c) {
 			return nil
 		}
 		return each(c)

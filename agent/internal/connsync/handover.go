@@ -68,7 +68,8 @@ func (s *Sync) HandOverSlot(ctx context.Context, id slot.ID, next string, limit 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return s.heirs.handOver(ctx, id, next, func(slots slot.Set) bool {
-		moving := only{s.table, inSlots(s.replica.State().Table(), s.replica.State().Slots(), slots)}
+		moves := inSlots(s.replica.State().Table(), s.replica.State().Slots(), slots)
+		moving := part{s, func(_ ipvs.Table, c *conns.Connection) bool { return moves(c) }}
 		if !s.sender.CanFlush(next) {
 			given := s.give(ctx, next, moving, limit)
 			return s.flushTranslations(ctx, next) && given
