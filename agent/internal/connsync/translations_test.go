@@ -39,8 +39,8 @@ func TestNoEligibilityWithoutTranslations(t *testing.T) {
 		Local: func() (map[netip.Addr]bool, error) { return nil, broken }, Holds: func(slot.ID) bool { return false }, Hurry: func() {},
 	})
 	poll := func(synced bool) bool {
-		now := boottime.Now()
-		s.progress = progress{last: now, since: now - time.Hour, synced: synced}
+		now := boottime.Now() + 2*time.Hour // the hour of sync messages must not begin before the boot
+		s.progress = progress{last: now, record: record{since: now - time.Hour, eligible: synced}}
 		return s.poll(now, true)
 	}
 	if !poll(false) {
