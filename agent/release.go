@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -131,12 +132,7 @@ func stopFlushed(ctx context.Context, client *kernel.Client) error {
 	if err != nil || !slices.ContainsFunc(daemons, func(d ipvs.Daemon) bool { return d.State == ipvs.Master }) {
 		return err
 	}
-	flushed := time.NewTimer(syncd.FlushTime)
-	defer flushed.Stop()
-	select {
-	case <-flushed.C:
-	case <-ctx.Done():
-	}
+	notify.Sleep(ctx, syncd.FlushTime)
 	err = client.StopDaemon(context.WithoutCancel(ctx), ipvs.Master)
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil

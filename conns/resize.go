@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 // Since Linux 7.1, the kernel resizes its connection table. Its list then leaves out the entries that are in the
@@ -69,9 +71,7 @@ func readList(ctx context.Context, net fs.FS, name string, limit time.Duration) 
 			return nil, fmt.Errorf("the kernel's list of connections was incomplete %d times in a row: %w; "+
 				"this ends when the number of connections is steadier", attempt, doubt)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, pause) {
 			return nil, fmt.Errorf("the kernel's list of connections is incomplete: %w: %w", doubt, ctx.Err())
 		}
 	}

@@ -75,12 +75,7 @@ func notDrained(t ipvs.Target, have ipvs.Drains) error {
 var drainsSection = section{
 	head: func(s State, head *snapshotHead) { head.Drains = len(s.effective.Drains().List()) },
 	write: func(s State, enc *json.Encoder) error {
-		for _, d := range s.effective.Drains().List() {
-			if err := enc.Encode(d); err != nil {
-				return err
-			}
-		}
-		return nil
+		return writeLines(enc, slices.Values(s.effective.Drains().List()))
 	},
 	read: func(s *State, head snapshotHead, lines *lineReader) error {
 		if head.Drains < 0 || head.Drains > ipvs.MaxDrains {

@@ -108,15 +108,8 @@ func join(have, more []ipvs.Share) []ipvs.Share {
 
 // verdictsSection writes a line for each service with a verdict.
 var verdictsSection = section{
-	head: func(s State, head *snapshotHead) { head.Term, head.Verdicts = s.term, s.effective.Verdicts().Len() },
-	write: func(s State, enc *json.Encoder) error {
-		for v := range s.effective.Verdicts().All() {
-			if err := enc.Encode(v); err != nil {
-				return err
-			}
-		}
-		return nil
-	},
+	head:  func(s State, head *snapshotHead) { head.Term, head.Verdicts = s.term, s.effective.Verdicts().Len() },
+	write: func(s State, enc *json.Encoder) error { return writeLines(enc, s.effective.Verdicts().All()) },
 	read: func(s *State, head snapshotHead, lines *lineReader) error {
 		if head.Verdicts < 0 || head.Verdicts > ipvs.MaxServices {
 			return fmt.Errorf("line 1: verdicts for %d services, the limit is %d", head.Verdicts, ipvs.MaxServices)

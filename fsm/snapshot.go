@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"iter"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -25,6 +26,15 @@ type section struct {
 	head  func(s State, head *snapshotHead)                          // sets the section's fields of the first line
 	write func(s State, enc *json.Encoder) error                     // writes the section's lines
 	read  func(s *State, head snapshotHead, lines *lineReader) error // checks the fields and reads the lines; s has its table
+}
+
+func writeLines[T any](enc *json.Encoder, values iter.Seq[T]) error {
+	for v := range values {
+		if err := enc.Encode(v); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // snapshotHead is the first line. A field of a section must be left out at its default: an

@@ -80,15 +80,8 @@ func (s State) Tokens() []Token { return s.tokens }
 
 // tokensSection writes a line for each token.
 var tokensSection = section{
-	head: func(s State, head *snapshotHead) { head.Tokens = len(s.tokens) },
-	write: func(s State, enc *json.Encoder) error {
-		for _, t := range s.tokens {
-			if err := enc.Encode(t); err != nil {
-				return err
-			}
-		}
-		return nil
-	},
+	head:  func(s State, head *snapshotHead) { head.Tokens = len(s.tokens) },
+	write: func(s State, enc *json.Encoder) error { return writeLines(enc, slices.Values(s.tokens)) },
 	read: func(s *State, head snapshotHead, lines *lineReader) error {
 		if head.Tokens < 0 || head.Tokens > MaxTokens {
 			return fmt.Errorf("line 1: %d tokens, the limit is %d", head.Tokens, MaxTokens)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -83,17 +84,12 @@ func (s *Sync) guardSync(ctx context.Context) error {
 		}
 		return nil
 	}
-	tick := time.NewTimer(quiet.UntilBeat(syncGuardCheck))
-	defer tick.Stop()
 	for {
 		if s.loop.Status().Seen > 0 { // before that, a guard from an earlier run stays
 			g.update(ctx)
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, quiet.UntilBeat(syncGuardCheck)) {
 			return nil
-		case <-tick.C:
-			tick.Reset(quiet.UntilBeat(syncGuardCheck))
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
@@ -31,15 +32,7 @@ const (
 // cluster: the leader about members, and the active director about services.
 func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log) error {
 	var w faultWatch
-	tick := time.NewTimer(quiet.UntilBeat(faultPoll))
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			tick.Reset(quiet.UntilBeat(faultPoll))
-		}
+	for notify.Sleep(ctx, quiet.UntilBeat(faultPoll)) {
 		own, state := r.Own(), r.node.State()
 		faults := own.Faults
 		for _, m := range state.Members {
@@ -62,6 +55,7 @@ func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log) error {
 			log.Add(e)
 		}
 	}
+	return nil
 }
 
 // A faultWatch compares the faults with what the events have reported, so it queues nothing.

@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -32,15 +33,10 @@ type Pace struct {
 
 // Run measures timers until ctx ends.
 func (p *Pace) Run(ctx context.Context) error {
-	timer := time.NewTimer(paceInterval)
-	defer timer.Stop()
 	for {
 		due := boottime.Now() + paceInterval
-		timer.Reset(paceInterval)
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, paceInterval) {
 			return nil
-		case <-timer.C:
 		}
 		now := boottime.Now()
 		p.note(now, now-due, 0)

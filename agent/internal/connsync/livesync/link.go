@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+
 	"golang.org/x/sync/errgroup"
 )
 
@@ -63,10 +65,8 @@ func (s *session) keep(ctx context.Context, l *link) {
 			pause = redial
 		}
 		s.update(func() { l.path.linked, l.path.failure = false, err })
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 		// Late records would undo newer ones. The comparison that follows the gap is more accurate.
 		s.update(func() {
