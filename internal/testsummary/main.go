@@ -1,20 +1,18 @@
 // Command testsummary prints the last lines of make test, and decides its exit status.
 //
-//	testsummary [-all] DIRECTORY SECONDS
-//	testsummary -left STAGE DIRECTORY
+//	testsummary short|long DIRECTORY SECONDS
 //
 // The directory has a file "stages", with the name, the exit status and the seconds of one stage in each
 // line. STAGE.json is the output of go test -json, if the stage has any.
 //
 // A test or subtest that one stage skips must pass in another, unless it has an excuse from package testenv.
-// With -all, its length is no excuse. -left lists the tests that a stage has left to make test-all.
+// After the long tests, its length is no excuse.
 package main
 
 import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -31,39 +29,22 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	long, stage := flag.Bool("all", false, "the long tests have run too"), flag.String("left", "", "list the long tests of this `stage`")
-	flag.Parse()
-	var err error
-	if results := os.DirFS(flag.Arg(0)); *stage != "" {
-		err = left(os.Stdout, results, *stage)
-	} else if took, wrong := time.ParseDuration(flag.Arg(1) + "s"); wrong != nil {
-		log.Fatal("usage: testsummary [-all] DIRECTORY SECONDS")
-	} else {
-		err = summarize(os.Stdout, results, took, *long)
+	if len(os.Args) != 4 {
+		log.Fatal("usage: testsummary short|long DIRECTORY SECONDS")
 	}
+	took, err := time.ParseDuration(os.Args[3] + "s")
 	if err != nil {
-		log.Fatalf("%v; the output of each stage is in %s", err, flag.Arg(0))
+		log.Fatal(err)
 	}
-}
-
-// left prints the directory and the name of each test that was too long for a stage, or that has such a subtest.
-func left(w io.Writer, results fs.FS, stage string) error {
-	tests := outcomes{}
-	err := tests.read(results, stage)
-	for _, name := range slices.Sorted(maps.Keys(tests)) {
-		if o := tests[name]; o.excuse == testenv.TooLong {
-			test, _, _ := strings.Cut(strings.TrimPrefix(name, o.dir+"."), "/")
-			fmt.Fprintf(w, "./%s %s\n", o.dir, test)
-		}
+	if err := summarize(os.Stdout, os.DirFS(os.Args[2]), took, os.Args[1]); err != nil {
+		log.Fatalf("%v; the output of each stage is in %s", err, os.Args[2])
 	}
-	return err
 }
 
 var logLine = regexp.MustCompile(`\.go:\d+: `)
 
 // outcome is what all stages together did with one test or subtest.
 type outcome struct {
-	dir     string
 	subtest bool
 	passed  bool
 	failed  []string // stages
@@ -77,13 +58,13 @@ const maxTold, maxToldOfPart = 24, 12
 type outcomes map[string]outcome
 
 // summarize prints the summary, and returns an error unless everything has passed.
-func summarize(w io.Writer, results fs.FS, took time.Duration, long bool) error {
+func summarize(w io.Writer, results fs.FS, took time.Duration, which string) error {
 	stages, err := fs.ReadFile(results, "stages")
 	if err != nil {
 		return err
 	}
 	tests, ok := outcomes{}, true
-	fmt.Fprintf(w, "\nThe %s took %s; some stages ran at the same time\n", map[bool]string{false: "tests", true: "long tests"}[long], took)
+	fmt.Fprintf(w, "\nThe %s tests took %s; some stages ran at the same time\n", which, took)
 	for line := range strings.Lines(string(stages)) {
 		var stage string
 		var status, seconds int
@@ -99,7 +80,7 @@ func summarize(w io.Writer, results fs.FS, took time.Duration, long bool) error 
 			return fmt.Errorf("results of %s: %w", stage, err)
 		}
 	}
-	if failed := tests.print(w, long); failed > 0 || !ok {
+	if failed := tests.print(w, which == "long"); failed > 0 || !ok {
 		return errors.New("the tests have failed")
 	}
 	return nil
@@ -123,8 +104,7 @@ func (all outcomes) read(results fs.FS, stage string) error {
 			continue
 		}
 		test, subtest, _ := strings.Cut(e.Test, "/")
-		dir := strings.TrimPrefix(e.Package, "github.com/ipvs-ha/ipvs-ha/")
-		name := dir + "." + test
+		name := strings.TrimPrefix(e.Package, "github.com/ipvs-ha/ipvs-ha/") + "." + test
 		o := all[name]
 		switch part := name + "/" + subtest; {
 		case logLine.MatchString(e.Output):
@@ -146,7 +126,7 @@ func (all outcomes) read(results fs.FS, stage string) error {
 		case e.Action == "fail":
 			o.failed = append(o.failed, stage)
 		case e.Action == "attr" && e.Key == testenv.Excuse:
-			o.dir, o.excuse = dir, e.Value
+			o.excuse = e.Value
 		}
 		all[name] = o
 	}

@@ -44,7 +44,7 @@ func TestSummary(t *testing.T) {
 			var out strings.Builder
 			err := summarize(&out, fstest.MapFS{
 				"stages": {Data: []byte(c.stages)}, "unit.json": {Data: []byte(c.unit)}, "kernel.json": {Data: []byte(c.kernel)},
-			}, time.Minute, false)
+			}, time.Minute, "short")
 			if (err == nil) != c.ok || !strings.Contains(out.String(), c.says) {
 				t.Errorf("error %v, want success: %t and %q in%s", err, c.ok, c.says, &out)
 			}
@@ -63,18 +63,15 @@ func TestLongTestsMustRunInTheEnd(t *testing.T) {
 		"native.json": {Data: []byte(ansible + nft + `"attr", "Key": "excuse", "Value": "only in make test-all"}` + nft + `"skip"}` + fence + `"pass"}`)},
 	}
 	var out strings.Builder
-	if err := left(&out, results, "native"); err != nil || out.String() != "./vip/fence TestFence\n" {
-		t.Errorf("left: %q, %v", &out, err)
-	}
-	check := func(long, ok bool, says string) {
+	check := func(which string, ok bool, says string) {
 		t.Helper()
 		out.Reset()
-		if err := summarize(&out, results, time.Minute, long); (err == nil) != ok || !strings.Contains(out.String(), says) {
+		if err := summarize(&out, results, time.Minute, which); (err == nil) != ok || !strings.Contains(out.String(), says) {
 			t.Errorf("error %v, want success: %t and %q in%s", err, ok, says, &out)
 		}
 	}
-	check(false, true, "only in make test-all: vip/fence.TestFence/a_0.1_s\n")
-	check(true, false, "in every stage: vip/fence.TestFence/a_0.1_s\n")
+	check("short", true, "only in make test-all: vip/fence.TestFence/a_0.1_s\n")
+	check("long", false, "in every stage: vip/fence.TestFence/a_0.1_s\n")
 	results["native-long.json"] = &fstest.MapFile{Data: []byte(nft + `"pass"}` + fence + `"pass"}`)}
-	check(true, true, "only in make ansible-test: e2e.TestAnsible\n1 passed, 0 failed, 1 skipped")
+	check("long", true, "only in make ansible-test: e2e.TestAnsible\n1 passed, 0 failed, 1 skipped")
 }
