@@ -27,7 +27,7 @@ func BenchmarkAnycast(b *testing.B) {
 				n.cluster = unhurried // all share one processor
 			}
 			add := func(what, format string, args ...any) { f.add(b, what, fmt.Sprint(count), format, args...) }
-			a.start(edge("") + tunnelled("tcp", echoPort, byLoad, 1))
+			a.startWith(edge("") + tunnelled("tcp", echoPort, byLoad, 1))
 			// The lost director misses the end of a session. If a new one got its port, it would meet the old
 			// entry there, whose server is deleted. So all sessions keep their ports until here.
 			first := a.measureLoss(add, "`wlc` with sync", "", byLoad)
@@ -43,7 +43,7 @@ func BenchmarkAnycast(b *testing.B) {
 func (a *anycastLab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) []session {
 	const old, young = 270, 30
 	a.apply(settings + echoes("", scheduler, 1, 1, 1, 1))
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 	sessions := a.openMany(old)
 	a.apply(settings + echoes("", scheduler, 0, 1, 1, 1, 1))
 	lost := a.awaitLeader()
@@ -106,7 +106,7 @@ func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, 
 	}
 	measure := func(settings string, lasts time.Duration) (all float64, agents []float64) {
 		a.apply(settings + timeouts + edge("") + tunnelled("udp", discardPort, byFlow, 1, 1, 1, 1))
-		a.awaitServing(a.directors...)
+		a.awaitAnycast(a.directors...)
 		time.Sleep(3 * time.Second)
 		var before []time.Duration
 		for _, n := range a.directors {

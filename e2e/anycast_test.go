@@ -17,7 +17,7 @@ import (
 func TestAnycast(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	a := newAnycastLab(t, 3, 3)
-	a.start(echoes("", byLoad, 1, 1))
+	a.startWith(echoes("", byLoad, 1, 1))
 	sessions := a.openMany(200)
 	a.apply(echoes("", byLoad, 0, 1, 1))
 	a.awaitScheduled(echoPort, a.directors...)
@@ -29,12 +29,12 @@ func TestAnycast(t *testing.T) {
 	a.awaitRoute(a.but(lost)...)
 	a.checkAlive("loss of the leader's host", sessions)
 
-	a.awaitServing(a.but(lost)...)
+	a.awaitAnycast(a.but(lost)...)
 	sessions = append(sessions, a.openMany(20)...) // it must learn these before it serves
 	a.cable(lost.ns, "up")
 	a.awaitRoute(a.directors...)
 	a.checkAlive("its return", sessions)
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 
 	drained := a.awaitLeader()
 	a.checkNoLoss("a drain", func() {
@@ -43,7 +43,7 @@ func TestAnycast(t *testing.T) {
 	})
 	a.checkAlive("drain", sessions)
 	drained.mustHA("undrain", drained.name)
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 
 	killed, began := a.but(a.awaitLeader())[0], time.Now()
 	killed.kill(syscall.SIGKILL)
@@ -73,13 +73,13 @@ func TestAnycastWithoutServices(t *testing.T) {
 		n.cluster = unhurried
 		stop[n] = a.announce(n.ns, namePort, n.name)
 	}
-	a.start(edge("") + "  []\n")
+	a.startWith(edge("") + "  []\n")
 	a.checkAnswers(a.directors...)
 
 	broken := a.but(a.awaitLeader())[0]
 	stop[broken]()
 	a.awaitState(api.GroupReserve, broken)
-	a.awaitServing(a.but(broken)...)
+	a.awaitAnycast(a.but(broken)...)
 	a.checkAnswers(a.but(broken)...)
 	for _, n := range a.but(broken) {
 		stop[n]()
@@ -93,7 +93,7 @@ func TestAnycastWithoutServices(t *testing.T) {
 	for _, n := range a.directors {
 		a.announce(n.ns, namePort, n.name)
 	}
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 
 	a.apply(edge(", serve: one") + "  []\n")
 	former := a.awaitOnlyLeader()
@@ -147,7 +147,7 @@ func TestAnycastBesideOneOwner(t *testing.T) {
 		n.cluster = unhurried
 		a.announce(n.ns, namePort, n.name)
 	}
-	a.start(fmt.Sprintf("vips: [{address: %q}, {address: %q}]\n", ownedVIPs[0], ownedVIPs[1]) + edge("") + "  []\n")
+	a.startWith(fmt.Sprintf("vips: [{address: %q}, {address: %q}]\n", ownedVIPs[0], ownedVIPs[1]) + edge("") + "  []\n")
 	owns := func(n *node) {
 		t.Helper()
 		a.await("route to the owner", func() error { return a.routes(ownedVIPs, n) })
@@ -156,7 +156,7 @@ func TestAnycastBesideOneOwner(t *testing.T) {
 				t.Errorf("%s answers at %s, want %s", got, vip, n.name)
 			}
 		}
-		a.awaitServing(a.directors...)
+		a.awaitAnycast(a.directors...)
 	}
 	first := a.awaitLeader()
 	owns(first)

@@ -63,9 +63,9 @@ func (d *daemonLab) changes(verbs string) []string {
 // awaitPaths waits until the router has heard from all six sessions.
 func (d *daemonLab) awaitPaths() {
 	d.t.Helper()
-	d.awaitServing(d.directors...)
+	d.awaitAnycast(d.directors...)
 	time.Sleep(2 * time.Second) // a restarted FRR 10 may announce the reserve at first
-	d.awaitServing(d.directors...)
+	d.awaitAnycast(d.directors...)
 }
 
 // leaves checks that the subject leaves the route and returns, and that no path is withdrawn, except its own without a reserve.
@@ -77,7 +77,7 @@ func (d *daemonLab) leaves(what string, leave, back func()) {
 	d.awaitRoute(d.but(d.subject)...)
 	d.checkAlive(what, d.held)
 	back()
-	d.awaitServing(d.directors...)
+	d.awaitAnycast(d.directors...)
 	d.checkAlive("the return after "+what, d.held)
 	if got, want := d.changes("removed")[before:], map[string]int{"none": len(anycastVIPs)}[d.fallback]; len(got) != want {
 		d.t.Errorf("%s: want %d withdrawals: %q", what, want, got)
@@ -159,7 +159,7 @@ func TestAnycastDaemons(t *testing.T) {
 		d.awaitRoute(d.but(n)...)
 		n.start() // after its routing daemon, and without interfaces
 		d.directors[1].start()
-		d.awaitServing(d.directors[:2]...)
+		d.awaitAnycast(d.directors[:2]...)
 	})
 }
 

@@ -41,7 +41,7 @@ type anycastLab struct {
 	*lab
 	directors      []*node
 	router, client string
-	servers        []*backend
+	backends       []*backend
 	behind         map[int]*node     // by the index of the router's interface
 	routing        map[*node][]*node // the processes of each director's routing daemon
 	steered        bool
@@ -129,7 +129,7 @@ func (a *anycastLab) addServer(number int) {
 		a.address(ns, "lo", netip.PrefixFrom(vip, vip.BitLen()).String())
 	}
 	a.sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
-	a.servers = append(a.servers, a.serve(ns))
+	a.backends = append(a.backends, a.serve(ns))
 	a.announce(ns, namePort, name)
 	a.announce(ns, bulkPort, strings.Repeat("x", bulkSize))
 	for _, vip := range anycastVIPs {
@@ -238,8 +238,8 @@ const (
 	withoutSync = "sync: {enabled: false}\n"
 )
 
-// start starts the routing daemons and the agents, and waits until all directors serve the table.
-func (a *anycastLab) start(table string) {
+// startWith starts the routing daemons and the agents, and waits until all directors serve the table.
+func (a *anycastLab) startWith(table string) {
 	a.t.Helper()
 	a.startRouting()
 	a.startAll()
@@ -249,7 +249,7 @@ func (a *anycastLab) start(table string) {
 		}
 		return nil
 	})
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 }
 
 func (a *anycastLab) apply(table string) {
@@ -271,15 +271,15 @@ func (a *anycastLab) awaitState(state string, directors ...*node) {
 	}
 }
 
-// awaitServing waits until these directors serve, and the router uses exactly them.
-func (a *anycastLab) awaitServing(directors ...*node) {
+// awaitAnycast waits until these directors serve, and the router uses exactly them.
+func (a *anycastLab) awaitAnycast(directors ...*node) {
 	a.t.Helper()
 	a.awaitState(api.GroupServing, directors...)
 	a.awaitRoute(directors...)
 }
 
-// awaitChecked waits until the leader has seen that many servers pass, for a TCP port of both anycast addresses.
-func (a *anycastLab) awaitChecked(port uint16, servers int) {
+// awaitAnycastChecked waits until the leader has seen that many servers pass, for a TCP port of both anycast addresses.
+func (a *anycastLab) awaitAnycastChecked(port uint16, servers int) {
 	a.t.Helper()
 	for _, vip := range anycastVIPs {
 		a.awaitPassed(a.awaitLeader(), netip.AddrPortFrom(vip, port), servers)

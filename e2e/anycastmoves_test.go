@@ -44,7 +44,7 @@ func (a *anycastLab) checkRollingRestart() {
 			n.kill(syscall.SIGTERM)
 			a.awaitRoute(a.but(n)...)
 			n.start()
-			a.awaitServing(a.directors...)
+			a.awaitAnycast(a.directors...)
 		}
 	})
 	a.checkAlive("rolling restart", sessions)
@@ -52,7 +52,7 @@ func (a *anycastLab) checkRollingRestart() {
 
 func (a *anycastLab) checkHostLoss() {
 	a.loseLeader(a.openPinned(""))
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 }
 
 // loseLeader disconnects the leader until the router has noticed, and checks what that costs the clients.
@@ -93,21 +93,21 @@ func (a *anycastLab) checkOrdinaryVIPs() {
 	})
 	a.checkAlive("transfer", sessions)
 	a.loseLeader(sessions)
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 }
 
 // checkFallback lets the only server of the services fail.
 func (a *anycastLab) checkFallback() {
 	const checked = byLoad + ", checks: [tcp]"
 	a.apply(edge(", fallback: none") + tunnelled("tcp", echoPort, checked, 1))
-	a.awaitServing(a.directors...)
-	a.awaitChecked(echoPort, 1)
-	a.servers[0].kill()
-	defer a.servers[0].start()
+	a.awaitAnycast(a.directors...)
+	a.awaitAnycastChecked(echoPort, 1)
+	a.backends[0].kill()
+	defer a.backends[0].start()
 	a.awaitState(api.GroupWithdrawn, a.directors...)
 	a.awaitRoute()
 	a.apply(edge("") + tunnelled("tcp", echoPort, checked, 1))
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 }
 
 func (a *anycastLab) checkServeOne() {
@@ -141,5 +141,5 @@ func (a *anycastLab) checkServeOneLeaves() {
 	})
 	a.checkAlive("drain and stop", sessions)
 	a.apply(echoes("", byLoad, 1, 1))
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 }

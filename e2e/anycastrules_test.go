@@ -24,7 +24,7 @@ type anycastPart struct {
 func runAnycastParts(t *testing.T, parts []anycastPart) {
 	a := newAnycastLab(t, 3, 3)
 	a.allowOneOwner()
-	a.start(echoes("", byLoad, 1, 1))
+	a.startWith(echoes("", byLoad, 1, 1))
 	for _, part := range parts {
 		t.Run(part.name, func(sub *testing.T) {
 			a.t = sub
@@ -60,7 +60,7 @@ func (a *anycastLab) checkOnlyAdds() {
 		a.t.Fatal("d1 knows all connections without an agent, so this proves nothing")
 	}
 	a.startAll()
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 	a.awaitKnown(sessions, a.directors...)
 	a.apply(edge("") + tunnelled("tcp", echoPort, byLoad, 0, 1, 1))
 	time.Sleep(20 * time.Second) // further rounds
@@ -132,7 +132,7 @@ const synOnly = "tcp flags & (syn | ack) == syn"
 
 func (a *anycastLab) checkMovedHandshake() {
 	a.apply(edge("") + tunnelled("tcp", echoPort, byFlow, 1, 1, 1))
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 	a.steer(detour{synOnly, a.directors[0]}, detour{"", a.directors[1]})
 	a.checkAlive("SYN through d1, the rest through d2", a.openMany(30))
 }
@@ -140,7 +140,7 @@ func (a *anycastLab) checkMovedHandshake() {
 // checkUnknownPackets: without mh, a packet that overtakes its sync record is sent again, and one that has none is reset.
 func (a *anycastLab) checkUnknownPackets() {
 	a.apply(edge("") + tunnelled("tcp", echoPort, byLoad, 1, 1, 1))
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 	a.steer(detour{"tcp flags & psh == psh", a.directors[1]}, detour{"", a.directors[0]})
 	a.checkAlive("handshake through d1, data through d2", a.openMany(20))
 
@@ -163,7 +163,7 @@ func (a *anycastLab) checkUnknownPackets() {
 // checkOneVerdict hides a server from more and more directors, and restarts one with an empty kernel while the server is down.
 func (a *anycastLab) checkOneVerdict() {
 	a.apply(edge("") + tunnelled("tcp", namePort, byAddress+", checks: [tcp]", 1, 1, 1))
-	a.awaitChecked(namePort, 3)
+	a.awaitAnycastChecked(namePort, 3)
 	hidden := func(directors ...*node) (matches []string) {
 		for _, n := range directors {
 			from := fmt.Sprintf("iifname eth%d ", slices.Index(a.directors, n)+1)
@@ -174,7 +174,7 @@ func (a *anycastLab) checkOneVerdict() {
 	standbys := a.but(a.awaitLeader())
 	a.sever(hidden(standbys[0])...)
 	a.awaitState(api.GroupReserve, standbys[0])
-	a.awaitServing(a.but(standbys[0])...)
+	a.awaitAnycast(a.but(standbys[0])...)
 
 	a.sever(hidden(standbys...)...)
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
@@ -198,6 +198,6 @@ func (a *anycastLab) checkOneVerdict() {
 	standbys[0].kill(syscall.SIGTERM)
 	standbys[0].ipvsadm("-C")
 	standbys[0].start()
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 	a.checkSameChoices()
 }

@@ -19,13 +19,13 @@ func TestAnycastFigures(t *testing.T) {
 	services := edge("") + tunnelled("tcp", echoPort, byLoad, 1) + tunnelled("udp", echoPort, byLoad, 1)
 	tcp := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(anycastVIPs[0], echoPort)).String()
 	a := newAnycastLab(t, 3, 1)
-	a.start(services)
+	a.startWith(services)
 	asked := a.but(a.awaitLeader())[0]
 	client := api.NewClient("unix://" + asked.socket)
 
 	for _, settings := range []string{"", withoutSync} {
 		a.apply(settings + services)
-		a.awaitServing(a.directors...)
+		a.awaitAnycast(a.directors...)
 		sessions := a.openMany(count)
 		if settings == "" {
 			a.awaitKnown(sessions, a.directors...)

@@ -76,8 +76,8 @@ func newCloud(t *testing.T, attach string, names ...string) *cloud {
 	return c
 }
 
-// start returns the director that serves cloudVIP, and the standbys.
-func (c *cloud) start() (owner *node, standbys []*node) {
+// startInCloud returns the director that serves cloudVIP, and the standbys.
+func (c *cloud) startInCloud() (owner *node, standbys []*node) {
 	c.t.Helper()
 	c.startAll()
 	for _, n := range c.nodes {
@@ -89,12 +89,12 @@ func (c *cloud) start() (owner *node, standbys []*node) {
 	if out := c.awaitLeader().mustApply(tableOfVIPs(cloudVIP), "apply", "-f", "-"); strings.Contains(out, "warning") {
 		c.t.Errorf("a cloud's address looks like a mistake:\n%s", out)
 	}
-	owner = c.awaitServed(nil)
+	owner = c.awaitAttached(nil)
 	return owner, c.others(owner)
 }
 
-// awaitServed waits until a director other than not is active, has the address from the provider, and answers on it.
-func (c *cloud) awaitServed(not *node) (owner *node) {
+// awaitAttached waits until a director other than not is active, has the address from the provider, and answers on it.
+func (c *cloud) awaitAttached(not *node) (owner *node) {
 	c.t.Helper()
 	c.await("active director with the address", func() error {
 		if owner = c.attachedTo(); owner == nil || owner == not {
@@ -194,14 +194,14 @@ func TestCloudMoves(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	c := newCloud(t, "", "d1", "d2", "d3")
-	former, standbys := c.start()
+	former, standbys := c.startInCloud()
 	former.awaitNoFault()
 	owner := standbys[0]
 	c.checkSlowTransfer(former, owner)
 
 	late := time.Now()
 	c.complete(former)
-	if now := c.awaitServed(former); now != owner {
+	if now := c.awaitAttached(former); now != owner {
 		t.Errorf("a late request has moved the VIP from %s to %s", owner.name, now.name)
 	}
 	took := time.Since(late)
@@ -210,7 +210,7 @@ func TestCloudMoves(t *testing.T) {
 	}
 
 	owner.kill(syscall.SIGKILL)
-	c.awaitServed(owner)
+	c.awaitAttached(owner)
 }
 
 // TestCloudRefuses has a director whose requests fail, and then an API that answers nobody.
@@ -219,11 +219,11 @@ func TestCloudRefuses(t *testing.T) {
 	t.Parallel()
 	const timeout = 4 * time.Second
 	c := newCloud(t, ", timeout: "+timeout.String(), "d1", "d2", "d3")
-	first, standbys := c.start()
+	first, standbys := c.startInCloud()
 	denied := standbys[0]
 	c.trouble("denied-" + denied.name)
 	first.says(1, denied.name+` could not attach the VIPs (attaching: vip.attach.run: exit status 1: "403 access denied")`, "transfer", denied.name, "--timeout", "1m")
-	owner := c.awaitServed(denied)
+	owner := c.awaitAttached(denied)
 	c.awaitEligible(denied, "was not attached within 4s")
 	for _, n := range c.others(denied) {
 		c.awaitEligible(n, "") // so that the outage could move the VIP
@@ -242,7 +242,7 @@ func TestCloudRefuses(t *testing.T) {
 	})
 	owner.says(0, `cannot ask the provider: vip.attach.verify: exit status 2: "503 service unavailable"`, "status")
 	mend()
-	if now := c.awaitServed(nil); now != owner || c.record("requests") != requests {
+	if now := c.awaitAttached(nil); now != owner || c.record("requests") != requests {
 		t.Errorf("the outage has moved the VIP from %s to %s, or caused requests:\n%s", owner.name, now.name, c.record("requests"))
 	}
 }
@@ -252,7 +252,7 @@ func TestCloudFailsEverywhere(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	c := newCloud(t, ", timeout: 2s", "d1", "d2", "d3")
-	c.start()
+	c.startInCloud()
 	var mends []func()
 	for _, n := range c.nodes {
 		mends = append(mends, c.trouble("denied-"+n.name))
@@ -272,7 +272,7 @@ func TestCloudFailsEverywhere(t *testing.T) {
 	for _, mend := range mends {
 		mend()
 	}
-	if owner := c.awaitServed(nil); owner != last {
+	if owner := c.awaitAttached(nil); owner != last {
 		t.Errorf("the role has moved on from %s to %s:\n%s", last.name, owner.name, c.record("requests"))
 	}
 }
@@ -282,7 +282,7 @@ func TestCloudPair(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	c := newCloud(t, "", "d1", "d2")
-	a, standbys := c.start()
+	a, standbys := c.startInCloud()
 	b := standbys[0]
 	for _, n := range c.nodes {
 		c.await("rules of a pair on "+n.name, n.paired)
@@ -292,11 +292,11 @@ func TestCloudPair(t *testing.T) {
 	a.awaitCheck()
 
 	c.runIn(c.router, "nft", "table ip wall { chain forward { type filter hook forward priority 0; policy drop; }; }")
-	c.awaitServed(b) // both serve, and take the address from each other
+	c.awaitAttached(b) // both serve, and take the address from each other
 	c.runIn(c.router, "nft", "delete table ip wall")
 	a.awaitCheck()
 	b.awaitCheck()
-	b = c.awaitServed(nil)
+	b = c.awaitAttached(nil)
 	a = c.others(b)[0]
 	c.awaitEligible(a, "")
 
@@ -307,6 +307,6 @@ func TestCloudPair(t *testing.T) {
 		t.Errorf("/active answers %d before the address has arrived", code)
 	}
 	c.complete(a)
-	c.awaitServed(b)
+	c.awaitAttached(b)
 	a.awaitStatus(a.name + " serves alone")
 }

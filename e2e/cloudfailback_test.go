@@ -17,7 +17,7 @@ func TestCloudFailbackTriesOnce(t *testing.T) {
 	for _, n := range c.nodes {
 		n.cluster += ", failback: 1s"
 	}
-	owner, standbys := c.start()
+	owner, standbys := c.startInCloud()
 	denied := standbys[0]
 	mend := c.trouble("denied-" + denied.name)
 	owner.mustHA("prefer", denied.name, "70")
@@ -30,7 +30,7 @@ func TestCloudFailbackTriesOnce(t *testing.T) {
 	owner.awaitStatus(denied.name + " is preferred, but does not take the VIPs back: vip " + cloudVIP + ": was not attached")
 	owner.awaitStatus("ipvs-ha transfer " + denied.name)
 	time.Sleep(12 * time.Second) // longer than the pause after one failed failback
-	if now := c.awaitServed(nil); now != owner || c.record("requests") != requests {
+	if now := c.awaitAttached(nil); now != owner || c.record("requests") != requests {
 		t.Fatalf("%s serves, after these requests:\n%s", now.name, c.record("requests"))
 	}
 

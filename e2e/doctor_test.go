@@ -334,10 +334,10 @@ func TestDoctorWithAnycast(t *testing.T) {
 	for _, n := range a.nodes {
 		n.cluster = unhurried
 	}
-	a.start(table)
+	a.startWith(table)
 	a.awaitHealthy(a.nodes...)
 	if !native {
-		a.ip(a.servers[1].ns, "link set tunl0 down")
+		a.ip(a.backends[1].ns, "link set tunl0 down")
 		a.directors[0].awaitDiagnosis("server-setup: 10.8.0.22:80*tunnel interface", "!10.8.0.21", "!2001:db8:88::22")
 	}
 }

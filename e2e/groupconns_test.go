@@ -14,11 +14,11 @@ func TestGroupConnections(t *testing.T) {
 	moves, losses := max(runs(t), 2), 4 // each owner is lost while it leads, and while it does not
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
-			s := newSyncLab(t, ownedGroups, f == aPair)
+			s := newSyncLab(t, groupsTable, f == aPair)
 			g := &groupLab{lab: s.lab}
 			s.lengthenBacklog()
 			s.startAll()
-			s.mustTake(youngTable + ownedGroups)
+			s.mustTake(youngTable + groupsTable)
 			g.arrange("a", "b", true)
 			var held []session
 			for move := range moves {
@@ -48,7 +48,7 @@ func TestGroupConnections(t *testing.T) {
 func (s *syncLab) moveGroup(g *groupLab, move int, held []session) []session {
 	s.t.Helper()
 	group := groupNames[1+move%2]
-	before := g.awaitCalm()
+	before := g.awaitCalmGroups()
 	others := s.others(before[group])
 	heir := others[move/4%len(others)]
 	s.awaitEcho(s.client, pairVIP)
@@ -65,7 +65,7 @@ func (s *syncLab) moveGroup(g *groupLab, move int, held []session) []session {
 	end := clients.awaitServed(s.lab, time.Now().Add(500*time.Millisecond)) // until after the relay
 	clients.close()
 	before[group] = heir
-	for name, owner := range g.awaitCalm() {
+	for name, owner := range g.awaitCalmGroups() {
 		if owner != before[name] {
 			s.t.Errorf("%s owns group %s, want %s", owner.name, name, before[name].name)
 		}

@@ -91,8 +91,8 @@ func (f groupFault) start(t *testing.T, fence, keys string) *groupLab {
 		}
 	}
 	g.startAll()
-	g.mustTake("services: []" + ownedGroups)
-	g.watch(groupProbeInterval)
+	g.mustTake("services: []" + groupsTable)
+	g.watchGroups(groupProbeInterval)
 	return g
 }
 
@@ -100,7 +100,7 @@ func (f groupFault) start(t *testing.T, fence, keys string) *groupLab {
 func (g *groupLab) campaign(t *testing.T, name string, f groupFault, leads bool, n int) {
 	sums := map[string]*tally{api.DefaultGroup: {}, "a": {}, "b": {}}
 	for run := 0; run < n && !t.Failed(); run++ {
-		g.endure(f, leads, sums)
+		g.endureInGroups(f, leads, sums)
 	}
 	if t.Failed() {
 		g.logs()
@@ -116,8 +116,8 @@ func (g *groupLab) campaign(t *testing.T, name string, f groupFault, leads bool,
 	}
 }
 
-// endure injects the fault and ends it, and adds the results of the probes to sums.
-func (g *groupLab) endure(f groupFault, leads bool, sums map[string]*tally) {
+// endureInGroups injects the fault and ends it, and adds the results of the probes to sums.
+func (g *groupLab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
 	g.t.Helper()
 	before := g.arrange("a", "b", leads)
 	victim := before["a"]
@@ -147,7 +147,7 @@ func (g *groupLab) endure(f groupFault, leads bool, sums map[string]*tally) {
 	mending := time.Now()
 	mend()
 	guaranteed := time.Now().Add(4 * defaultLease)
-	g.awaitCalm()
+	g.awaitCalmGroups()
 	if f.split {
 		guaranteed = guaranteed.Add(min(max(time.Since(guaranteed), 0), healGrace))
 		time.Sleep(time.Until(guaranteed) + 2*defaultLease)

@@ -11,7 +11,7 @@ import (
 )
 
 // ownedGroups are the keys of a table with two groups that have one owner, and with a VIP in the default group.
-const ownedGroups = `
+const groupsTable = `
 vips: [{address: 10.9.0.103}]
 groups:
   a: {vips: [10.9.0.100], prefer: [d1]}
@@ -54,8 +54,8 @@ func (l *lab) mustTake(table string) {
 	})
 }
 
-// watch starts a probe for each group.
-func (g *groupLab) watch(every time.Duration) {
+// watchGroups starts a probe for each group.
+func (g *groupLab) watchGroups(every time.Duration) {
 	g.t.Helper()
 	g.watched = map[string]*probe{}
 	for i, group := range groupNames {
@@ -96,8 +96,8 @@ func (l *lab) awaitOwners(groups ...string) (found owners) {
 	return found
 }
 
-// awaitCalm waits for awaitOwners, and until the probes agree.
-func (g *groupLab) awaitCalm() (found owners) {
+// awaitCalmGroups waits for awaitOwners, and until the probes agree.
+func (g *groupLab) awaitCalmGroups() (found owners) {
 	g.t.Helper()
 	g.await("probes that agree with the status", func() error {
 		found = g.awaitOwners(groupNames...)
@@ -115,7 +115,7 @@ func (g *groupLab) awaitCalm() (found owners) {
 func (g *groupLab) arrange(hit, other string, leads bool) (found owners) {
 	g.t.Helper()
 	g.await("groups on different directors", func() error {
-		found = g.awaitCalm()
+		found = g.awaitCalmGroups()
 		want := owners{other: found[other]}
 		if found[other] == found[hit] {
 			want[other] = g.others(found[hit])[0]

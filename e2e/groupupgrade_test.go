@@ -26,7 +26,7 @@ func TestGroupUpgrade(t *testing.T) {
 					leader.mustHA("transfer", leader.name)
 				}
 				for n, words := range map[*node]string{current: last.name + " runs an older release", last: "the agent runs an older release"} {
-					if out, code := n.haInput("services: []"+ownedGroups, "apply", "-f", "-"); code != 1 || !strings.Contains(out, words) {
+					if out, code := n.haInput("services: []"+groupsTable, "apply", "-f", "-"); code != 1 || !strings.Contains(out, words) {
 						t.Errorf("%s leads; apply on %s: exit %d, want 1 and %q:\n%s", leader.name, n.name, code, words, out)
 					}
 					if table := n.mustHA("get"); strings.Contains(table, "groups") {
@@ -38,11 +38,11 @@ func TestGroupUpgrade(t *testing.T) {
 			last.program = ""
 			last.start()
 			g.awaitOwners("default")
-			last.mustApply("services: []"+ownedGroups, "apply", "-f", "-")
-			g.watch(groupProbeInterval)
-			g.awaitCalm()
+			last.mustApply("services: []"+groupsTable, "apply", "-f", "-")
+			g.watchGroups(groupProbeInterval)
+			g.awaitCalmGroups()
 			last.mustHA("transfer", last.name, "--group", "a")
-			if owner := g.awaitCalm()["a"]; owner != last {
+			if owner := g.awaitCalmGroups()["a"]; owner != last {
 				t.Errorf("%s owns group a after a transfer to %s", owner.name, last.name)
 			}
 			last.kill(syscall.SIGKILL)

@@ -41,12 +41,12 @@ func newKeepalived(t testing.TB, advert string) keepalived {
 	for _, n := range l.nodes {
 		n.ownDisk()
 	}
-	return l.keepalived(advert)
+	return l.addKeepalived(advert)
 }
 
-// keepalived returns a pair on the hosts of l that owns 10.9.0.100 and balances its port 80 between
+// addKeepalived returns a pair on the hosts of l that owns 10.9.0.100 and balances its port 80 between
 // 10.9.0.21 and .22 by direct routing.
-func (l *lab) keepalived(advert string) keepalived {
+func (l *lab) addKeepalived(advert string) keepalived {
 	l.t.Helper()
 	k := keepalived{lab: l, advert: advert}
 	if !l.vipOnly {

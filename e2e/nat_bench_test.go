@@ -23,7 +23,7 @@ func BenchmarkNAT(b *testing.B) {
 			slacken(b)
 			s := newNATLab(b, aPair, "")
 			s.ports = s.ports[:1]
-			if lost := s.measureLoss(b, &f, "ipvs-ha, a pair", s.start(natPortTable)); len(lost) > 0 {
+			if lost := s.measureNATLoss(b, &f, "ipvs-ha, a pair", s.startWith(natPortTable)); len(lost) > 0 {
 				b.Error(lost)
 			}
 			s.checkMessages()
@@ -48,7 +48,7 @@ func BenchmarkNAT(b *testing.B) {
 
 // benchKeepalivedNAT gives keepalived the services of natPortTable, and its hosts these statements of nftables.
 func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
-	k := newLab(b, "k1", "k2").keepalived("1")
+	k := newLab(b, "k1", "k2").addKeepalived("1")
 	k.addIPv6()
 	k.more, k.services = pairVIP6+"/128\n", ""
 	for family := range 2 {
@@ -66,12 +66,12 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 			ct original ip6 daddr %s %s; }; }`, pairVIP, rule, pairVIP6, rule6))
 	}
 	k.start()
-	s.awaitServed()
-	s.measureLoss(b, f, "keepalived, `"+rule+"`", k.owner())
+	s.awaitTranslated()
+	s.measureNATLoss(b, f, "keepalived, `"+rule+"`", k.owner())
 }
 
-// measureLoss cuts the link of the active director when flows have had enough packets and time for any sync daemon.
-func (s *natLab) measureLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
+// measureNATLoss cuts the link of the active director when flows have had enough packets and time for any sync daemon.
+func (s *natLab) measureNATLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
 	held := s.openFlows(natHeld)
 	for range 4 {
 		if lost := s.programs.lost(held); len(lost) > 0 {
@@ -80,7 +80,7 @@ func (s *natLab) measureLoss(b *testing.B, f *figureTable, name string, active *
 	}
 	time.Sleep(2 * mature)
 	s.cable(active.ns, "down")
-	s.awaitServed()
+	s.awaitTranslated()
 	lost = s.programs.lost(held)
 	streams := 0
 	for _, err := range lost {
@@ -103,7 +103,7 @@ func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
 	s := newNATLab(b, aPair, "")
 	s.ports = nil
 	s.limitConntrack(1 << 18) // only the ports shall run out
-	active := s.start("services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}]")
+	active := s.startWith("services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}]")
 	s.awaitEcho(s.client, pairVIP)
 
 	type attempt struct {

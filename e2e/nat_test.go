@@ -21,11 +21,11 @@ import (
 func TestNAT(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	s := newNATLab(t, threeNodes, "")
-	first := s.start(natTable)
+	first := s.startWith(natTable)
 	held := s.openFlows(natHeld)
 	s.transfer(api.DefaultGroup, s.others(first)[0], held)
 	s.transfer(api.DefaultGroup, first, held)
-	s.lose(first, held)
+	s.cutPower(first, held)
 }
 
 // TestNATMoves does the same in each formation, with each fence, and with groups. It adds times of silence, and the
@@ -44,7 +44,7 @@ func TestNATMoves(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			s := newNATLab(t, c.formation, c.fence)
-			s.start(table)
+			s.startWith(table)
 			if c.groups {
 				s.groups = []string{"a", "b"}
 				(&groupLab{lab: s.lab}).arrange("a", "b", false)
@@ -59,7 +59,7 @@ func TestNATMoves(t *testing.T) {
 			time.Sleep(silence) // the copies must last too
 			group := s.groups[0]
 			former := s.awaitOwners(s.groups...)[group]
-			boot := s.lose(former, held)
+			boot := s.cutPower(former, held)
 			held = append(held, s.openFlows(48)...) // in a pair, through a lone director
 			boot()
 			s.transfer(group, former, held)
@@ -72,9 +72,9 @@ func TestNATMoves(t *testing.T) {
 func TestNATReturn(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	s := newNATLab(t, aPair, "")
-	former := s.start(natTable)
+	former := s.startWith(natTable)
 	for i := range 6 {
-		boot := s.lose(former, nil)
+		boot := s.cutPower(former, nil)
 		time.Sleep(time.Duration(i) * 170 * time.Millisecond)
 		boot()
 		s.transfer(api.DefaultGroup, former, nil)
@@ -100,7 +100,7 @@ func TestNATJoin(t *testing.T) {
 		}
 		return nil
 	})
-	s.awaitServed()
+	s.awaitTranslated()
 	held := s.openFlows(natHeld)
 	flood := func(when string) {
 		began := time.Now()
@@ -126,7 +126,7 @@ func TestNATJoin(t *testing.T) {
 	}
 	t.Logf("d2 is eligible %v after its start", time.Since(began).Round(time.Millisecond))
 	l.awaitVoters(d1, "d1", "d2", "w1")
-	s.lose(d1, held)
+	s.cutPower(d1, held)
 	flood("after the loss")
 	s.checkMessages()
 }
@@ -176,7 +176,7 @@ func TestNATLeavesNothing(t *testing.T) {
 	full := plain + strings.TrimPrefix(natTable, "\nservices:\n")
 	use := func() {
 		s.mustTake(full)
-		s.awaitServed()
+		s.awaitTranslated()
 		s.mustWork("with the keys", s.openFlows(48))
 	}
 	if out := active.mustApply(full, "plan", "-f", "-"); !strings.Contains(out, "net.ipv4.vs.conntrack") {
@@ -216,7 +216,7 @@ func TestNATRepairs(t *testing.T) {
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
 			s := newNATLab(t, threeNodes, fence)
-			s.start(natTable)
+			s.startWith(natTable)
 			held := s.openFlows(natHeld)
 			for _, n := range s.nodes {
 				s.runIn(n.ns, "nft", "flush ruleset")
@@ -233,7 +233,7 @@ func TestNATRepairs(t *testing.T) {
 			t.Logf("the rules are back after %v", time.Since(flushed).Round(time.Millisecond))
 			whole := func(when string) *node {
 				active := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
-				s.awaitServed()
+				s.awaitTranslated()
 				held = append(held, s.openFlows(16)...)
 				s.mustWork(when, held)
 				return active
@@ -248,7 +248,7 @@ func TestNATRepairs(t *testing.T) {
 				n.kill(syscall.SIGKILL)
 			}
 			s.startAll()
-			s.lose(whole("restart of all agents"), held)
+			s.cutPower(whole("restart of all agents"), held)
 		})
 	}
 }
@@ -260,7 +260,7 @@ func TestNATFullTable(t *testing.T) {
 	const limit = 1000
 	s := newNATLab(t, aPair, "")
 	restore := s.limitConntrack(limit)
-	active := s.start(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
+	active := s.startWith(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
 	held := s.openFlows(natHeld)
 	s.address(s.client, "eth0", "10.9.0.65/24")
 	answered := s.programs.flood(natAddress(0, 65), s.targets()[0], 2*limit)
@@ -288,7 +288,7 @@ func TestNATFullTable(t *testing.T) {
 	restore()
 	active = s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
 	active.awaitCheck()
-	s.lose(active, held)
+	s.cutPower(active, held)
 }
 
 // TestNATNeedsForwarding: plan, service add and status name a director that does not forward.
@@ -296,7 +296,7 @@ func TestNATNeedsForwarding(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	s := newNATLab(t, aPair, "")
 	s.ports = nil
-	active := s.start(tableOfVIPs(pairVIP))
+	active := s.startWith(tableOfVIPs(pairVIP))
 	standby := s.others(active)[0]
 	s.sysctl(standby.ns, "net.ipv4.ip_forward=0")
 	names := func(out string, _ int) error {
@@ -329,7 +329,7 @@ func TestNATOnDirectors(t *testing.T) {
 				own += fmt.Sprintf("{address: %s, forward: masq}, ", natAddress(0, 11+i))
 				own6 += fmt.Sprintf("{address: '%s', forward: masq}, ", natAddress(1, 11+i))
 			}
-			first := s.start(strings.NewReplacer("[{address: 10", "["+own+"{address: 10", `[{address: "2001`, "["+own6+`{address: "2001`).Replace(natTable))
+			first := s.startWith(strings.NewReplacer("[{address: 10", "["+own+"{address: 10", `[{address: "2001`, "["+own6+`{address: "2001`).Replace(natTable))
 			on := func(flows []*natFlow, hosts ...*node) (these, others []*natFlow) {
 				for _, f := range flows {
 					if slices.ContainsFunc(hosts, func(n *node) bool { return n.ns == s.programs.farEnd(f).server }) {
@@ -355,7 +355,7 @@ func TestNATOnDirectors(t *testing.T) {
 			heir := s.others(first)[0]
 			heir.mustHA("transfer", heir.name)
 			s.awaitOwners(api.DefaultGroup)
-			s.awaitServed()
+			s.awaitTranslated()
 			// The active director translates no source for its own server, so the flows of these two change their source.
 			moved, others := on(held, first, heir)
 			s.mustWork("transfer", others)
@@ -364,7 +364,7 @@ func TestNATOnDirectors(t *testing.T) {
 			open("after the transfer")
 			heir.consult(0).finds(0, "!server-")
 
-			s.servers = nil // a director's own connections are not translated
+			s.natServers = nil // a director's own connections are not translated
 			for _, n := range s.nodes {
 				for _, to := range s.targets() {
 					if again, err := s.ask(n.ns, 5, nil, to); err != nil || again > 0 {
@@ -385,7 +385,7 @@ func TestNATPortLists(t *testing.T) {
 			s := newNATLab(t, threeNodes, "")
 			s.ports = []uint16{82, 7000, 7005, 7009}
 			snat := map[int]string{0: ", snat: [10.9.0.101]", 1: ", snat: ['2001:db8::101']"}
-			for _, ns := range s.servers {
+			for _, ns := range s.natServers {
 				s.programs.listen(ns, 81, 83, 6999, 7000, 7009, 7010)
 				if forward == "droute" {
 					s.sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
@@ -393,7 +393,7 @@ func TestNATPortLists(t *testing.T) {
 				}
 			}
 			if forward == "droute" {
-				s.servers, snat = nil, nil // they see the clients
+				s.natServers, snat = nil, nil // they see the clients
 			}
 			for _, n := range s.nodes { // other software sets a mark, and requires it
 				s.runIn(n.ns, "nft", `table inet other {
@@ -445,7 +445,7 @@ func TestNATPortLists(t *testing.T) {
 				s.mustWork(when, held)
 			}
 
-			active := s.start(table("82,7000-7009"))
+			active := s.startWith(table("82,7000-7009"))
 			visit("at first", 61, 62, 63, 64)
 			if a, b, c := servers[natAddress(0, 62)], servers[natAddress(0, 63)], servers[natAddress(0, 64)]; a == b || b == c {
 				t.Fatalf("the clients do not alternate between the servers: %v", servers)
@@ -470,7 +470,7 @@ func TestNATPortLists(t *testing.T) {
 
 			time.Sleep(safeAge)
 			powerCut(s.lab, heir)
-			s.awaitServed()
+			s.awaitTranslated()
 			visit("host loss", 62, 64, 61, 63)
 		})
 	}
@@ -506,6 +506,6 @@ func TestNATUpgrade(t *testing.T) {
 	last.start()
 	s.awaitOwners(api.DefaultGroup)
 	last.mustApply(natTable, "apply", "-f", "-", "--wait", "all")
-	s.awaitServed()
+	s.awaitTranslated()
 	s.transfer(api.DefaultGroup, last, s.openFlows(48))
 }

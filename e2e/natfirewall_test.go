@@ -25,10 +25,10 @@ func TestNATBesideFirewalls(t *testing.T) {
 		s.runIn(n.ns, "nft", "-f", "../agent/internal/diagnose/firewall/testdata/firewalld-1.nft")
 		s.runIn(n.ns, "nft", openedFirewalls)
 	}
-	first := s.start(natTable)
+	first := s.startWith(natTable)
 	held := s.openFlows(natHeld)
 	s.transfer(api.DefaultGroup, s.others(first)[0], held)
 	s.transfer(api.DefaultGroup, first, held)
 	first.awaitCheck()
-	s.lose(first, held)
+	s.cutPower(first, held)
 }

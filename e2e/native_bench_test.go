@@ -52,7 +52,7 @@ func matches() (all []match) {
 		all = append(all, match{"keepalived_" + advert, events, []rival{{"keepalived, " + advert + " s", os.Getenv("IPVS_HA_BIN"), func(b *testing.B) system {
 			l := newLab(b, "k1", "k2")
 			l.vipOnly = true
-			return l.keepalived(advert)
+			return l.addKeepalived(advert)
 		}}}})
 	}
 	return all

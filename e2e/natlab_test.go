@@ -63,12 +63,12 @@ func natAddress(family, last int) netip.Addr {
 // These have an address of each family, and nothing else.
 type natLab struct {
 	*lab
-	programs *natFlows
-	client   string
-	servers  []string
-	ports    []uint16 // of the services that new flows use
-	groups   []string // that have services
-	drawn    int      // flows so far
+	programs   *natFlows
+	client     string
+	natServers []string
+	ports      []uint16 // of the services that new flows use
+	groups     []string // that have services
+	drawn      int      // flows so far
 }
 
 // newNATLab returns three directors or a pair, which have not started. An empty fence is the default one.
@@ -76,7 +76,7 @@ func newNATLab(t testing.TB, f formation, fence string) *natLab {
 	t.Helper()
 	var l *lab
 	if f == aPair {
-		l = newLab(t, "d1", "d2").routed().lab
+		l = newLab(t, "d1", "d2").addGateway().lab
 	} else {
 		l = newLab(t, "d1", "d2", "d3")
 		l.addIPv6()
@@ -112,18 +112,18 @@ func (l *lab) addNATHosts() *natLab {
 		ns := fmt.Sprint(l.prefix, "r", last)
 		add(ns, last)
 		s.programs.listen(ns, s.ports...)
-		s.servers = append(s.servers, ns)
+		s.natServers = append(s.natServers, ns)
 	}
 	return s
 }
 
-// start starts all nodes with a table, and returns the active director.
-func (s *natLab) start(table string) *node {
+// startWith starts all nodes with a table, and returns the active director.
+func (s *natLab) startWith(table string) *node {
 	s.t.Helper()
 	s.startAll()
 	s.mustTake(table)
 	active := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
-	s.awaitServed()
+	s.awaitTranslated()
 	return active
 }
 
@@ -135,8 +135,8 @@ func (s *natLab) targets() (all []netip.AddrPort) {
 	return all
 }
 
-// awaitServed waits until each service answers a new connection.
-func (s *natLab) awaitServed() {
+// awaitTranslated waits until each service answers a new connection.
+func (s *natLab) awaitTranslated() {
 	s.t.Helper()
 	for _, to := range s.targets() {
 		s.await("echo from "+to.String(), func() error {
@@ -213,7 +213,7 @@ func (s *natLab) checkMessages() {
 		if seen.port == 80 {
 			last = 100
 		}
-		if slices.Contains(s.servers, seen.server) && seen.from != natAddress(0, last) && seen.from != natAddress(1, last) {
+		if slices.Contains(s.natServers, seen.server) && seen.from != natAddress(0, last) && seen.from != natAddress(1, last) {
 			s.t.Errorf("port %d of %s has got a message from %s", seen.port, seen.server, seen.from)
 		}
 	}
@@ -286,9 +286,9 @@ func (s *natLab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, erro
 	}
 }
 
-// lose cuts the power of a director when the youngest of some new flows has just reached safeAge. These and the held
+// cutPower cuts the power of a director when the youngest of some new flows has just reached safeAge. These and the held
 // flows must survive. It returns a function that starts the director again, whose kernel then has stale entries.
-func (s *natLab) lose(former *node, held []*natFlow) (boot func()) {
+func (s *natLab) cutPower(former *node, held []*natFlow) (boot func()) {
 	s.t.Helper()
 	cable, err := netlink.LinkByName(former.ns)
 	if err != nil {
@@ -300,7 +300,7 @@ func (s *natLab) lose(former *node, held []*natFlow) (boot func()) {
 		s.t.Fatal(err)
 	}
 	former.kill(syscall.SIGKILL)
-	s.awaitServed()
+	s.awaitTranslated()
 	s.mustWork("loss of "+former.name, slices.Concat(held, young))
 	closeFlows(young)
 	return func() {

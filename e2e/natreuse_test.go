@@ -15,7 +15,7 @@ func TestNATReusedPorts(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	s := newNATLab(t, threeNodes, "")
 	s.ports = s.ports[:1]
-	active := s.start(natPortTable)
+	active := s.startWith(natPortTable)
 	open := func() (flows []*natFlow) {
 		for i := range 15 { // an odd number, so that rr changes each server
 			flows = append(flows, s.mustOpen(&natFlow{
@@ -36,5 +36,5 @@ func TestNATReusedPorts(t *testing.T) {
 			t.Fatalf("%s has the same server again", f)
 		}
 	}
-	s.lose(active, second)
+	s.cutPower(active, second)
 }

@@ -21,7 +21,7 @@ func TestNginx(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
 	l := newLab(t, "d1", "d2")
 	nginx := l.unpacked("nginx/usr/sbin/nginx")
-	p := l.routed()
+	p := l.addGateway()
 	for _, n := range l.nodes {
 		n.makeHalf()
 		n.noSync = true

@@ -121,7 +121,7 @@ func (c overload) run(t *testing.T, e entrant) (rows []harm) {
 	if c.hosts != nil {
 		c.hosts(o)
 	}
-	o.start()
+	o.startProbed()
 	if c.prepare != nil {
 		c.prepare(o)
 	}

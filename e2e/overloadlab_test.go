@@ -42,7 +42,7 @@ func newOverloadLab(t testing.TB, f formation) *overloadLab {
 	case keepalivedPair:
 		l := newLab(t, "k1", "k2")
 		l.vipOnly = true
-		k := l.keepalived("1")
+		k := l.addKeepalived("1")
 		s = &k
 	}
 	o := &overloadLab{lab: s.net(), system: s, formation: f}
@@ -54,8 +54,8 @@ func newOverloadLab(t testing.TB, f formation) *overloadLab {
 	return o
 }
 
-// start returns when one director serves, and the others can take over.
-func (o *overloadLab) start() {
+// startProbed returns when one director serves, and the others can take over.
+func (o *overloadLab) startProbed() {
 	o.t.Helper()
 	o.system.start()
 	o.probe = o.newProbeEvery(10*time.Millisecond, 1, pairVIP, "eth0")

@@ -92,7 +92,7 @@ func keepalivedDuellist(b *testing.B, interval string) *duellist {
 	for _, n := range l.nodes {
 		l.serve(n.ns)
 	}
-	return newDuellist("keepalived, "+interval+" s", l.keepalived(interval), l.routed())
+	return newDuellist("keepalived, "+interval+" s", l.addKeepalived(interval), l.addGateway())
 }
 
 func newDuellist(title string, s system, network *pairLab) *duellist {

@@ -38,14 +38,14 @@ func TestPairBootsAloneWithTheLastChange(t *testing.T) {
 			{"history", "the last change"},
 			{"token list", "reader"},
 			{"service list -o json", `"alone": "` + n.name + `"`},
-			{"plan -o json -f " + p.table(), `"alone": "` + n.name + `"`},
+			{"plan -o json -f " + p.tableFile(), `"alone": "` + n.name + `"`},
 			{"backup " + filepath.Join(t.TempDir(), "backup"), ""},
 		} {
 			if out, status := n.ha(strings.Fields(read.command)...); status != 0 || !strings.Contains(out, read.want) || !strings.Contains(out, note) {
 				t.Errorf("%s on %s: exit %d, want %q and the note\n%s", read.command, n.name, status, read.want, out)
 			}
 		}
-		for _, change := range []string{"apply -f " + p.table(), "confirm", "rollback", "token revoke reader", "members remove " + other.name} {
+		for _, change := range []string{"apply -f " + p.tableFile(), "confirm", "rollback", "token revoke reader", "members remove " + other.name} {
 			if out, status := n.ha(strings.Fields(change)...); status != 1 || !strings.Contains(out, "ipvs-ha recover --dead "+other.name) {
 				t.Errorf("%s on %s: exit %d, want a refusal with the way out\n%s", change, n.name, status, out)
 			}

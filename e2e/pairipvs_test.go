@@ -18,7 +18,7 @@ func TestTakeoverByAPair(t *testing.T) {
 	l := newLab(t, "k1", "k2")
 	k1, k2 := l.nodes[0], l.nodes[1]
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
-	p := l.part(d1, d2).routed()
+	p := l.part(d1, d2).addGateway()
 	k := l.takeover(k1, k2)
 	k2.kill(syscall.SIGTERM)
 
@@ -65,14 +65,14 @@ func TestTakeoverByAPair(t *testing.T) {
 func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
 	l := newLab(t, "d1", "d2")
-	p := l.routed()
+	p := l.addGateway()
 	for _, n := range l.nodes {
 		n.makeHalf()
 		n.cluster += unhurried // this test counts the changes of a role
 		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
 		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
 	}
-	if err := os.WriteFile(p.table(), []byte(checkedTable), 0o600); err != nil {
+	if err := os.WriteFile(p.tableFile(), []byte(checkedTable), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c := newCheckedLab(p.cluster, pairVIP)

@@ -50,7 +50,7 @@ func newPairLab(t testing.TB) *pairLab {
 		n.makeHalf()
 		l.serve(n.ns)
 	}
-	return l.routed()
+	return l.addGateway()
 }
 
 // makeHalf configures the node as one half of a pair.
@@ -59,8 +59,8 @@ func (n *node) makeHalf() {
 	n.config, n.nice = "vip: {interface: eth0}\n", -15
 }
 
-// routed adds the gateway and the clients to a lab of two directors.
-func (l *lab) routed() *pairLab {
+// addGateway adds the gateway and the clients to a lab of two directors.
+func (l *lab) addGateway() *pairLab {
 	l.t.Helper()
 	p := &pairLab{cluster: cluster{l}, gateway: l.prefix + "g", near: l.prefix + "n", far: l.prefix + "f", vips: []string{pairVIP, pairVIP6}}
 	l.addBridge(l.bridge + "f")
@@ -99,7 +99,7 @@ func (l *lab) neverAskAgain(ns, device string) {
 // start starts both directors, and returns when each could serve alone.
 func (p *pairLab) start() {
 	p.t.Helper()
-	if err := os.WriteFile(p.table(), []byte(tableOfVIPs(p.vips...)), 0o600); err != nil {
+	if err := os.WriteFile(p.tableFile(), []byte(tableOfVIPs(p.vips...)), 0o600); err != nil {
 		p.t.Fatal(err)
 	}
 	p.cluster.start()

@@ -51,7 +51,7 @@ func TestTrackedPrimary(t *testing.T) {
 	d1, d2, d3 := c.nodes[0], c.nodes[1], c.nodes[2]
 	c.startAll()
 	c.awaitLeader()
-	d3.awaitAnswer(0, "", "apply", "-f", c.table()) // without a primary
+	d3.awaitAnswer(0, "", "apply", "-f", c.tableFile()) // without a primary
 	d3.awaitAnswer(0, "", "prefer", "d3", "100")
 	p := c.newProbe("10.9.0.100")
 	d3.awaitAnswer(1, "NOBODY SERVES: no director is the primary", "status", "--check")
@@ -115,7 +115,7 @@ func TestTrackedPrimaryBindsAll(t *testing.T) {
 	d1.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", d1.dir)
 	c.startAll()
 	c.awaitLeader()
-	d3.awaitAnswer(0, "", "apply", "-f", c.table())
+	d3.awaitAnswer(0, "", "apply", "-f", c.tableFile())
 	p := c.newProbe("10.9.0.100")
 	d3.awaitAnswer(1, "NOBODY SERVES: no director is the primary", "status", "--check")
 	d1.mark("primary", true)
@@ -169,7 +169,7 @@ func TestTrackedBesideASharedFault(t *testing.T) {
 	d1.checker()
 	d2.checker()
 	c.awaitLeader()
-	d3.awaitAnswer(0, "", "apply", "-f", c.table())
+	d3.awaitAnswer(0, "", "apply", "-f", c.tableFile())
 	d3.awaitAnswer(0, "", "prefer", "d3", "100")
 	d3.awaitAnswer(0, "lb: d1 ", "status")
 	d2.mark("works", true)

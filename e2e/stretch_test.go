@@ -21,7 +21,7 @@ func inEachFormation(t *testing.T, keys string, test func(t *testing.T, o *overl
 			for _, n := range o.nodes {
 				n.cluster += keys
 			}
-			o.start()
+			o.startProbed()
 			test(t, o)
 		})
 	}

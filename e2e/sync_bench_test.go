@@ -37,7 +37,7 @@ func (c syncCase) start(b *testing.B, pair bool) (s *syncLab, active *node) {
 	s = newSyncLab(b, c.settings, pair)
 	c.prepare(s)
 	s.system.start()
-	if active = s.awaitReady(); c.transport != "" {
+	if active = s.awaitSynced(); c.transport != "" {
 		s.awaitPaths(active, c.transport)
 	}
 	return s, active
@@ -69,7 +69,7 @@ func benchLoss(b *testing.B, f *figureTable) {
 			var sum share
 			for range losses {
 				s.opened++ // the youngest connection has each family in turn
-				if why := s.lose(rate, &sum); why != nil && promised {
+				if why := s.loseActive(rate, &sum); why != nil && promised {
 					s.logs()
 					b.Error(why)
 				}
@@ -88,7 +88,7 @@ func benchLoss(b *testing.B, f *figureTable) {
 		}
 	}
 	b.Run("keepalived", func(b *testing.B) {
-		k := newLab(b, "k1", "k2").keepalived("1")
+		k := newLab(b, "k1", "k2").addKeepalived("1")
 		k.more = pairVIP6 + "/128\n"
 		k.services += virtualServer(pairVIP6, "rr", 6, "connect_timeout 3", "2001:db8::21", "2001:db8::22")
 		s := k.addYoungHosts(k)
@@ -151,7 +151,7 @@ func newFloodLab(b *testing.B, profile, settings string) (*syncLab, *sender) {
 	}
 	s.system.start()
 	s.system.owner().mustApply(floodTable+settings, "apply", "-f", "-", "--wait", "all")
-	return s, s.newSender(s.awaitReady())
+	return s, s.newSender(s.awaitSynced())
 }
 
 const tcpSYN, tcpRST, tcpACK = 0x02, 0x04, 0x10

@@ -54,7 +54,7 @@ func newSyncLab(t testing.TB, settings string, pair bool) *syncLab {
 	for _, n := range c.nodes {
 		n.makeHalf()
 	}
-	if err := os.WriteFile(c.table(), []byte(youngTable+settings), 0o600); err != nil {
+	if err := os.WriteFile(c.tableFile(), []byte(youngTable+settings), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return c.addYoungHosts(c)
@@ -68,7 +68,7 @@ func (l *lab) addYoungHosts(s system) *syncLab {
 		l.address(r.ns, "lo", pairVIP6+"/128")
 	}
 	if len(l.nodes) == 2 { // a pair needs a gateway
-		return &syncLab{lab: l, system: s, client: l.routed().near}
+		return &syncLab{lab: l, system: s, client: l.addGateway().near}
 	}
 	l.addIPv6()
 	client := l.prefix + "c"
@@ -99,8 +99,8 @@ func (s *syncLab) closeFirewalls() {
 
 func (s *syncLab) dropMulticast() (mend func()) { return s.drop("ip daddr 224.0.0.81") }
 
-// awaitReady waits until every standby could take over, and the client is served. It returns the active director.
-func (s *syncLab) awaitReady() *node {
+// awaitSynced waits until every standby could take over, and the client is served. It returns the active director.
+func (s *syncLab) awaitSynced() *node {
 	s.t.Helper()
 	s.system.awaitWhole()
 	if _, ours := s.system.(cluster); ours {
@@ -144,11 +144,11 @@ func (s share) String() string {
 	return fmt.Sprintf("IPv4 %d of %d, IPv6 %d of %d", s.alive[0], s.of[0], s.alive[1], s.of[1])
 }
 
-// lose opens rate connections a second for 1.8 s, and then disconnects the active director until another one serves.
+// loseActive opens rate connections a second for 1.8 s, and then disconnects the active director until another one serves.
 // It adds the connections that had reached safeAge to sum. The youngest of them has only just reached it.
-func (s *syncLab) lose(rate int, sum *share) (why error) {
+func (s *syncLab) loseActive(rate int, sum *share) (why error) {
 	s.t.Helper()
-	return s.loseHost(s.awaitReady(), rate, sum)
+	return s.loseHost(s.awaitSynced(), rate, sum)
 }
 
 // loseHost does the same to any director.

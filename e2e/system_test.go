@@ -64,13 +64,13 @@ func newCluster(t testing.TB, table, profile string) cluster {
 	for _, n := range c.nodes {
 		n.cluster, n.config, n.nice = ", profile: "+profile, "vip: {interface: eth0}\n", -15
 	}
-	if err := os.WriteFile(c.table(), []byte(table), 0o600); err != nil {
+	if err := os.WriteFile(c.tableFile(), []byte(table), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-func (c cluster) table() string { return filepath.Join(c.dir, "table.yaml") }
+func (c cluster) tableFile() string { return filepath.Join(c.dir, "table.yaml") }
 
 func (c cluster) net() *lab { return c.lab }
 
@@ -78,7 +78,7 @@ func (c cluster) start() {
 	c.t.Helper()
 	c.startAll()
 	c.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := c.awaitLeader().ha("apply", "-f", c.table(), "--wait", "all"); code != 0 {
+		if out, code := c.awaitLeader().ha("apply", "-f", c.tableFile(), "--wait", "all"); code != 0 {
 			return errors.New(out)
 		}
 		return nil

@@ -30,7 +30,7 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
 	client := l.prefix + "c2"
 	l.host(client, "10.9.0.51")
-	k := takeover{keepalived: l.part(k1, k2).keepalived("1")}
+	k := takeover{keepalived: l.part(k1, k2).addKeepalived("1")}
 	k.start()
 	k.come = l.newcomers(client, 25*time.Millisecond, benchService) // the clients are much of the emulator's work
 	k.held = k.hold(client, 200, benchService)

@@ -124,7 +124,7 @@ func TestUpgradeUnderOverload(t *testing.T) {
 			for _, n := range o.nodes {
 				n.program = old
 			}
-			o.start()
+			o.startProbed()
 			inwardFIFO.narrow(o)
 			step := func(name string, load func(*overloadLab)) {
 				h := o.measure(func(o *overloadLab) { load(o); o.awaitActive() })

@@ -48,7 +48,7 @@ func TestVRFs(t *testing.T) {
 					n.program = n.inVRF("blue")
 				}
 			}
-			if err := os.WriteFile(c.table(), []byte(vrfService), 0o600); err != nil {
+			if err := os.WriteFile(c.tableFile(), []byte(vrfService), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			c.start()

@@ -28,7 +28,7 @@ func TestSyncWithoutSettings(t *testing.T) {
 	s.withoutSyncInterface()
 	s.closeFirewalls()
 	s.system.start()
-	active := s.awaitReady()
+	active := s.awaitSynced()
 	s.awaitPaths(active, "cluster")
 	s.checkFrozenStandby(active)
 	s.checkNudgesHidden(active)
@@ -45,7 +45,7 @@ func TestSyncTransports(t *testing.T) {
 		n.cluster += secret
 	}
 	s.system.start()
-	active := s.awaitReady()
+	active := s.awaitSynced()
 	s.awaitPaths(active, "multicast")
 	if seen := s.clientsSeen(active); seen != 2 {
 		t.Fatalf("a capture of multicast shows %d of the client's 2 addresses, and so proves nothing", seen)
@@ -62,7 +62,7 @@ func TestSyncTransports(t *testing.T) {
 	s.awaitPaths(active, "multicast")
 	s.checkLoss(50)
 
-	active = s.awaitReady()
+	active = s.awaitSynced()
 	s.awaitPaths(active, "multicast")
 	defer s.dropMulticast()()
 	s.awaitPaths(active, "cluster")
@@ -82,7 +82,7 @@ func (s *syncLab) checkLoss(rate int) {
 	s.t.Helper()
 	timed(s.t)
 	var sum share
-	if why := s.lose(rate, &sum); why != nil {
+	if why := s.loseActive(rate, &sum); why != nil {
 		s.logs()
 		s.t.Fatalf("host loss at %d connections a second: %v survived:\n%v", rate, sum, why)
 	}
