@@ -13,7 +13,7 @@ import (
 func TestAloneServesThroughAStall(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1")
+	l := newLab(t, named("d1"))
 	only := l.nodes[0]
 	only.expect, only.config = 1, "vip: {interface: eth0}\n"
 	l.startAll()

@@ -20,8 +20,7 @@ func (n *node) shut() (open func()) {
 func TestStatusOfABlockedPort(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
-	l.slow()
+	l := newLab(t, threeNodes, slowly)
 	open := l.node("d2").shut()
 	l.startAll()
 	for _, n := range l.nodes {

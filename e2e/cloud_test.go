@@ -47,8 +47,7 @@ type cloud struct {
 // newCloud starts no agent. attach has more keys of vip.attach, each after a comma. Two directors are a pair.
 func newCloud(t *testing.T, attach string, names ...string) *cloud {
 	t.Helper()
-	l := newLab(t)
-	l.vipOnly = true
+	l := newLab(t, withoutServices)
 	c := &cloud{lab: l, router: l.prefix + "r"}
 	l.namespace(c.router)
 	l.sysctl(c.router, "net.ipv4.ip_forward=1")

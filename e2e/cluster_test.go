@@ -43,8 +43,7 @@ func TestDemo(t *testing.T) {
 func TestTwoDirectorsAndAWitness(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "w1")
-	l.slow()
+	l := newLab(t, named("d1", "d2", "w1"), slowly)
 	l.startAll()
 	leader := l.awaitRoles() // an elected witness transfers leadership to a director
 	standby := l.node("d1")
@@ -79,7 +78,7 @@ func TestTwoDirectorsAndAWitness(t *testing.T) {
 func TestWitnessNeedsNoRoot(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "w1")
+	l := newLab(t, named("d1", "d2", "w1"))
 	w := l.node("w1")
 	w.uid = 65534
 	l.startAll()
@@ -96,7 +95,7 @@ func TestAllStartAtOnce(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	for round := range max(runs(t), 2) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
-			l := newLab(t, "d1", "d2", "d3")
+			l := newLab(t, threeNodes)
 			l.startAll()
 			l.awaitLeader()
 			for _, n := range l.nodes {
@@ -114,7 +113,7 @@ func TestAllStartAtOnce(t *testing.T) {
 func TestFourStartAtOnce(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3", "d4")
+	l := newLab(t, named("d1", "d2", "d3", "d4"))
 	l.startAll()
 	l.awaitLeader()
 	l.await("four voters", func() error {
@@ -142,8 +141,7 @@ func TestFourStartAtOnce(t *testing.T) {
 func TestTransfer(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
-	l.slow()
+	l := newLab(t, threeNodes, slowly)
 	l.startAll()
 	leader := l.awaitLeader()
 	target := l.others(leader)[0]
@@ -165,7 +163,7 @@ func TestTransfer(t *testing.T) {
 func TestRestartDoesNotRollBack(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply(smallTable, "apply", "-f", "-")

@@ -20,7 +20,7 @@ import (
 func TestWipedNodeComesBack(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply(smallTable, "apply", "-f", "-")
@@ -50,7 +50,7 @@ func TestWipedNodeComesBack(t *testing.T) {
 // reachable, they must not bootstrap a new cluster.
 func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply(smallTable, "apply", "-f", "-")
@@ -92,7 +92,7 @@ func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
 func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply(smallTable, "apply", "-f", "-")
@@ -114,7 +114,7 @@ func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
 func TestAddressChangesWithoutCeremony(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	leader := l.awaitLeader()
 	n := l.others(leader)[0]
@@ -138,7 +138,7 @@ func TestAddressChangesWithoutCeremony(t *testing.T) {
 // node's log, so that the node needs a snapshot. Package cluster tests the same with a shorter log.
 func TestFarBehind(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply(smallTable, "apply", "-f", "-")
@@ -230,7 +230,7 @@ func weightWrite(writer, turn int) api.Write {
 // killed, leaders first. Every kernel must have every acknowledged write.
 func TestAcknowledgedWritesSurviveKills(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	l.awaitLeader().mustApply(smallTable, "apply", "-f", "-")
 

@@ -142,8 +142,7 @@ func (n *node) block(rule string) (mend func()) {
 func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l := newLab(t, "d1", "d2")
-	l.vipOnly = true
+	l := newLab(t, named("d1", "d2"), withoutServices)
 	d1, d2 := l.nodes[0], l.nodes[1]
 	secret := l.shareSecret("secret", doctorSecret)
 	reset := func() {
@@ -212,7 +211,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 func TestDoctorAndRealServers(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l := newLab(t, "d1")
+	l := newLab(t, named("d1"))
 	d1 := l.nodes[0]
 	d1.join, d1.expect = "10.9.0.11", 1
 	d1.configure()
@@ -267,8 +266,7 @@ func TestDoctorAndRealServers(t *testing.T) {
 func TestDoctorAndUnprivilegedAgent(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l := newLab(t, "d1")
-	l.vipOnly = true
+	l := newLab(t, named("d1"), withoutServices)
 	d1, hook := l.nodes[0], l.write("hook", "#!/bin/sh\n")
 	l.run("chmod", "700", hook)
 	d1.join, d1.expect, d1.uid = "10.9.0.11", 1, 65534

@@ -13,7 +13,7 @@ import (
 func TestDrainedDirectorsCanBeStopped(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3", "d4", "d5", "d6", "d7")
+	l := newLab(t, named("d1", "d2", "d3", "d4", "d5", "d6", "d7"))
 	for i, n := range l.nodes {
 		if n.cluster = unhurried; i >= 3 {
 			n.expect = 0

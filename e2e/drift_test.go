@@ -15,8 +15,7 @@ import (
 func TestDriftIsRepaired(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
-	l.slow()
+	l := newLab(t, threeNodes, slowly)
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply(smallTable, "apply", "-f", "-")
@@ -86,7 +85,7 @@ func within(t *testing.T, what string, start time.Time) {
 func TestForeignServiceIsReported(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	n := l.nodes[0]
 	n.ipvsadm("-A", "-u", "10.9.0.200:53", "-s", "rr")
 	l.startAll()
@@ -119,7 +118,7 @@ func TestForeignServiceIsReported(t *testing.T) {
 func TestExclusiveOwnershipRemovesForeignServices(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	n := l.nodes[0]
 	n.config = "ownership: exclusive\n"
 	n.ipvsadm("-A", "-u", "10.9.0.200:53", "-s", "rr")
@@ -131,7 +130,7 @@ func TestExclusiveOwnershipRemovesForeignServices(t *testing.T) {
 // TestRefusals checks that invalid input does not reach the log.
 func TestRefusals(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply(smallTable, "apply", "-f", "-")
@@ -215,7 +214,7 @@ func (l *lab) withoutModule(name string) {
 // TestMissingScheduler runs on a kernel without the mh scheduler.
 func TestMissingScheduler(t *testing.T) {
 	testenv.Need(t, testenv.Guest)
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.withoutModule("ip_vs_mh")
 	l.startAll()
 	leader := l.awaitLeader()

@@ -68,23 +68,10 @@ func checkSteps(t *testing.T, e api.Event, want ...string) {
 // three times as long as in profile lan, so that a busy machine does not lose the lease.
 const unhurried = ", timing: {lease: 900ms, heartbeat: 2100ms, election: 2100ms, leader_lease: 900ms, transport: 2100ms}"
 
-// slowly returns unhurried, for vipLab.
-func slowly(*lab) string { return unhurried }
-
-// unstretched keeps the lease short after any trouble, for vipLab.
-func unstretched(*lab) string { return ", timing: {stretch: 0}" }
-
-// slow configures the nodes with slow timings.
-func (l *lab) slow() {
-	for _, n := range l.nodes {
-		n.cluster = unhurried
-	}
-}
-
 func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l, p := vipLab(t, "", slowly) // this test checks causes, not speed
+	l, p := startVIP(t, slowly) // this test checks causes, not speed
 	former := p.awaitOwner(l, "nobody")
 	l.node(former).kill(syscall.SIGKILL)
 	next := l.node(p.awaitOwner(l, former))

@@ -184,12 +184,12 @@ func (p *probe) firstOfAnother(director string) time.Time {
 func TestFenceIsRebuilt(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	for _, tc := range []struct{ config, remove, list, status string }{
+	for _, tc := range []struct{ fence, remove, list, status string }{
 		{"", "tc qdisc del dev eth0 clsact", "tc filter show dev eth0 ingress", "bpf (vip.fence is auto"},
-		{", fence: nft", "nft flush ruleset", "nft list tables arp", "nft (vip.fence is nft)"},
+		{"nft", "nft flush ruleset", "nft list tables arp", "nft (vip.fence is nft)"},
 	} {
 		t.Run(tc.remove, func(t *testing.T) {
-			l, p := vipLab(t, tc.config)
+			l, p := startVIP(t, withFence(tc.fence))
 			owner := l.node(p.awaitOwner(l, "nobody"))
 			l.runIn(owner.ns, "sh", "-ec", tc.remove+"; ip addr del 10.9.0.100/32 dev eth0")
 			l.await("fence and address", func() error {
@@ -213,8 +213,8 @@ func TestFenceIsRebuilt(t *testing.T) {
 // TestFenceLapses blocks the renewals of the nftables fence, which is an event. That would stall other tests.
 func TestFenceLapses(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	l, _ := vipLab(t, ", fence: nft", unstretched) // a filler that outlasts a stretched lease takes minutes on a busy machine
-	l.await("event of a lapse", func() error {     // if a busy machine ends the lease too, the fence has not lapsed
+	l, _ := startVIP(t, withFence("nft"), unstretched) // a filler that outlasts a stretched lease takes minutes on a busy machine
+	l.await("event of a lapse", func() error {         // if a busy machine ends the lease too, the fence has not lapsed
 		owner := l.settle()
 		blockedNFT(l, owner)()
 		l.settle()
@@ -228,7 +228,7 @@ func TestFenceLapses(t *testing.T) {
 func TestFenceIsIdle(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l, _ := vipLab(t, "", slowly)
+	l, _ := startVIP(t, slowly)
 	l.settle()
 	changes := make(chan string, len(l.nodes))
 	for _, n := range l.nodes {

@@ -26,7 +26,7 @@ services:
 func TestOtherSoftware(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1")
+	l := newLab(t, named("d1"))
 	d := l.nodes[0]
 	d.expect, d.cluster, d.config = 1, unhurried, "vip: {interface: eth0}\nreconcile: {interval: 1s}\n"
 	l.sysctl(d.ns, "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0", "net.ipv4.conf.eth0.send_redirects=0")
@@ -128,7 +128,7 @@ func TestOtherSoftware(t *testing.T) {
 func TestFirewallOfAStandby(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2")
+	l := newLab(t, named("d1", "d2"))
 	for _, n := range l.nodes {
 		n.expect, n.cluster, n.config = 2, ", allow_two_voters: true"+unhurried, "vip: {interface: eth0}\n"
 	}

@@ -12,21 +12,18 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// fitnessLab starts a cluster of three directors whose VIP is on a separate interface, so that this
-// interface can fail alone. obstacle is the only reason that may make them ineligible.
-func fitnessLab(t *testing.T, config, obstacle string) (*lab, *probe) {
+func (n *node) addVIPLink() {
+	n.lab.run("ip", "link", "add", n.ns+"v", "type", "veth", "peer", "name", "eth1", "netns", n.ns)
+	n.lab.run("ip", "link", "set", n.ns+"v", "master", n.lab.bridge, "up")
+	n.lab.run("ip", "-n", n.ns, "link", "set", "eth1", "up")
+	// Otherwise each interface answers for the addresses of the other, and the cluster uses eth1.
+	n.lab.sysctl(n.ns, "net.ipv4.conf.all.arp_ignore=1")
+}
+
+// startFit starts three directors with vipLink. obstacle is the only reason that may make them ineligible.
+func startFit(t *testing.T, config, obstacle string) (*lab, *probe) {
 	t.Helper()
-	l := newLab(t, "d1", "d2", "d3")
-	l.slow() // this test checks the owner, not the speed
-	for _, n := range l.nodes {
-		l.run("ip", "link", "add", n.ns+"v", "type", "veth", "peer", "name", "eth1", "netns", n.ns)
-		l.run("ip", "link", "set", n.ns+"v", "master", l.bridge, "up")
-		l.run("ip", "-n", n.ns, "link", "set", "eth1", "up")
-		// Otherwise each interface answers for the addresses of the other, and the cluster uses
-		// eth1.
-		l.run("ip", "netns", "exec", n.ns, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore")
-		n.config = "vip: {interface: eth1, allow: [10.9.0.0/24]}\n" + config
-	}
+	l := newLab(t, threeNodes, vipLink, slowly, eachNode(func(n *node) { n.config = config })) // this test checks the owner, not the speed
 	l.startAll()
 	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	p := l.newProbeAt("10.9.0.100", "eth1")
@@ -91,7 +88,7 @@ func (p *probe) never(since time.Time, nodes ...*node) {
 func TestLinkOfVIPsDown(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l, p := fitnessLab(t, "", "")
+	l, p := startFit(t, "", "")
 	first := l.node(p.awaitOwner(l, "nobody"))
 	l.run("ip", "-n", first.ns, "link", "set", "eth1", "down")
 	second := l.node(p.awaitOwner(l, first.name))
@@ -125,7 +122,7 @@ func TestLinkOfVIPsDown(t *testing.T) {
 func TestDrainedDirectorsAreNotActive(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l, p := fitnessLab(t, "", "")
+	l, p := startFit(t, "", "")
 	first := l.node(p.awaitOwner(l, "nobody"))
 	drained := l.others(first)[0]
 	first.mustHA("drain", drained.name)
@@ -173,7 +170,7 @@ func TestDrainedDirectorsAreNotActive(t *testing.T) {
 func TestReturningAndColdDirectors(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l, p := fitnessLab(t, "", "")
+	l, p := startFit(t, "", "")
 	first := l.node(p.awaitOwner(l, "nobody"))
 	returning := l.others(first)[0]
 	first.mustHA("prefer", returning.name, "100")
@@ -210,7 +207,7 @@ func TestReturningAndColdDirectors(t *testing.T) {
 func TestTrackedGateway(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l, p := fitnessLab(t, "track: [{gateway: 10.9.0.60}, {interface: eth0}]\n", "gateway 10.9.0.60 does not answer")
+	l, p := startFit(t, "track: [{gateway: 10.9.0.60}, {interface: eth0}]\n", "gateway 10.9.0.60 does not answer")
 	since := time.Now()
 	l.host(l.prefix+"g", "10.9.0.60")
 	for _, n := range l.nodes {

@@ -76,7 +76,7 @@ const ftpRules = `table ip ftp {
 // TestFTP moves the VIPs under sessions with vsftpd.
 func TestFTP(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
-	l := newLab(t, "d1", "d2")
+	l := newLab(t, named("d1", "d2"))
 	vsftpd := l.unpacked("vsftpd/usr/sbin/vsftpd")
 	l.addBridge(l.bridge + "i")
 	for i, n := range l.nodes {

@@ -56,11 +56,14 @@ func TestGroupFaults(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	alongside(t)
 	n := runs(t)
-	for _, v := range []struct{ name, fence, keys string }{
-		{"lan", "bpf", unstretched(nil)}, {"lan_nft", "nft", unstretched(nil)}, {"lan_stretched", "bpf", ""},
+	for _, v := range []struct {
+		name, fence string
+		timing      option
+	}{
+		{"lan", "bpf", unstretched}, {"lan_nft", "nft", unstretched}, {"lan_stretched", "bpf", allOf{}},
 	} {
 		t.Run(v.name, func(t *testing.T) {
-			longIf(t, v.keys != "")
+			longIf(t, v.name != "lan_stretched")
 			var labs errgroup.Group // unlike t.Parallel, it keeps the order, so that the longest faults do not begin last
 			labs.SetLimit(flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int))
 			for _, f := range groupFaults(v.fence) {
@@ -69,7 +72,7 @@ func TestGroupFaults(t *testing.T) {
 					labs.Go(func() error {
 						t.Run(name, func(t *testing.T) {
 							longIf(t, leads && f.name != ownerLost.name || !leads && f.name != "kill -9")
-							f.start(t, v.fence, v.keys).campaign(t, "`"+v.name+"`, "+name, f, leads, n)
+							f.start(t, withFence(v.fence), v.timing).campaign(t, "`"+v.name+"`, "+name, f, leads, n)
 						})
 						return nil
 					})
@@ -80,12 +83,10 @@ func TestGroupFaults(t *testing.T) {
 	}
 }
 
-// start starts a lab for the fault, with additional keys of "cluster".
-func (f groupFault) start(t *testing.T, fence, keys string) *groupLab {
-	g := newGroupLab(t, f.formation)
+// start starts a lab for the fault.
+func (f groupFault) start(t *testing.T, options ...option) *groupLab {
+	g := newGroupLab(t, f.formation, options...)
 	for _, n := range g.nodes {
-		n.cluster += keys
-		n.config = "vip: {interface: eth0" + fenceKey(fence) + "}\n"
 		if f.disk {
 			n.ownDisk()
 		}

@@ -13,8 +13,7 @@ import (
 func TestMistakenGroups(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
-	l.slow()
+	l := newLab(t, threeNodes, slowly)
 	for i, n := range l.nodes {
 		n.config = `vip: {interface: eth0, allow: [10.9.0.0/24, 192.0.2.0/24, "2001:db8::/32"` + []string{", 203.0.113.0/24", "", ""}[i] + "]}\n"
 	}

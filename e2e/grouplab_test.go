@@ -34,13 +34,13 @@ type groupLab struct {
 type owners map[string]*node
 
 // newGroupLab returns directors without services, which have not started.
-func newGroupLab(t testing.TB, f formation) *groupLab {
+func newGroupLab(t testing.TB, f formation, options ...option) *groupLab {
 	t.Helper()
 	if f == aPair {
-		p := newPairLab(t)
+		p := newPairLab(t, options...)
 		return &groupLab{lab: p.lab, pair: p}
 	}
-	return &groupLab{lab: newVIPCluster(t, "lan").lab}
+	return &groupLab{lab: newLab(t, threeNodes, withVIPs, urgent, withoutServices, dualStack, allOf(options))}
 }
 
 // mustTake applies a table. A new cluster may change its leader at first.

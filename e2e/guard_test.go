@@ -13,9 +13,7 @@ import (
 func TestMistakenVIPs(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1")
-	l.slow()
-	l.addIPv6()
+	l := newLab(t, named("d1"), slowly, dualStack)
 	n, other := l.nodes[0], l.nodes[0].ns+"o"
 	l.host(other, "10.9.0.77")
 	l.address(other, "eth0", "2001:db8::77/64")

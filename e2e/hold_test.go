@@ -14,7 +14,7 @@ import (
 func TestPairHoldsItsVIPs(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2")
+	l := newLab(t, named("d1", "d2"))
 	for _, n := range l.nodes {
 		n.expect = 2
 		n.cluster = ", allow_two_voters: true, on_quorum_loss: hold"

@@ -51,9 +51,7 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	const vip = "10.8.0.100"
-	l := newLab(t, "d1", "d2", "d3")
-	l.vipOnly = true
-	l.slow()
+	l := newLab(t, threeNodes, withoutServices, slowly)
 	front, client := l.bridge+"f", l.prefix+"c"
 	l.addBridge(front)
 	l.namespace(client)

@@ -37,7 +37,7 @@ func keepalivedPath(t testing.TB) string {
 // newKeepalived returns a pair on hosts of their own.
 func newKeepalived(t testing.TB, advert string) keepalived {
 	t.Helper()
-	l := newLab(t, "k1", "k2")
+	l := newLab(t, named("k1", "k2"))
 	for _, n := range l.nodes {
 		n.ownDisk()
 	}

@@ -1,5 +1,7 @@
 // Package e2e_test runs whole clusters on a real kernel with IPVS. Each agent is a process in its
 // own network namespace.
+//
+// A test builds its hosts with newLab, whose options are listed in options_test.go.
 package e2e_test
 
 import (
@@ -54,14 +56,21 @@ type lab struct {
 	probe6 *probe // for an IPv6 VIP; nil = not watched
 
 	vipOnly bool // the directors have VIPs but no services, and need no ip_vs
+
+	formation formation // empty for named nodes
+	names     []string  // of the nodes that newLab creates
 }
 
 var labs atomic.Int32
 
-// newLab creates a lab of directors. Names that start with w are witnesses.
-func newLab(t testing.TB, names ...string) *lab {
+// newLab builds the hosts for the options, and starts no agent.
+func newLab(t testing.TB, options ...option) *lab {
 	t.Helper()
 	testenv.Need(t, testenv.Netns)
+	features, err := plan(options...)
+	if err != nil {
+		t.Fatal(err)
+	}
 	number := labs.Add(1)
 	l := &lab{t: t, dir: t.TempDir(), bridge: fmt.Sprintf("br%d", number), prefix: fmt.Sprintf("l%d", number), vipOnly: native}
 	for dir := l.dir; dir != os.TempDir(); dir = filepath.Dir(dir) {
@@ -70,10 +79,18 @@ func newLab(t testing.TB, names ...string) *lab {
 		}
 	}
 	l.addBridge(l.bridge)
-	for i, name := range names {
-		l.nodes = append(l.nodes, l.addNode(name, fmt.Sprintf("10.9.0.%d", 11+i)))
+	for _, f := range features {
+		f.build(l)
 	}
 	return l
+}
+
+// addNodes puts the nodes of the formation on the bridge.
+func (l *lab) addNodes() {
+	l.t.Helper()
+	for i, name := range l.names {
+		l.nodes = append(l.nodes, l.addNode(name, fmt.Sprintf("10.9.0.%d", 11+i)))
+	}
 }
 
 func (l *lab) addBridge(name string) {
@@ -92,7 +109,7 @@ func (l *lab) addNode(name, address string) *node {
 
 // newNode returns a node on the host ns, which may have other nodes.
 func (l *lab) newNode(name, address, ns string) *node {
-	n := &node{lab: l, name: name, address: address, ns: ns, dir: filepath.Join(l.dir, name), expect: 3}
+	n := &node{lab: l, name: name, address: address, ns: ns, dir: filepath.Join(l.dir, name), expect: 3, keys: map[string]string{}}
 	n.socket = filepath.Join(l.dir, name+".sock")
 	l.t.Cleanup(n.cleanup)
 	return n

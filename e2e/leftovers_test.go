@@ -19,8 +19,7 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	testenv.Program(t, "nft")
 	alongside(t)
-	l := newLab(t, "d1", "d2", "d3")
-	l.vipOnly = true
+	l := newLab(t, threeNodes, withoutServices)
 	for _, n := range l.nodes {
 		n.cluster, n.config = unhurried, "vip: {interface: eth0, allow: [10.9.0.0/24, 192.0.2.0/24]}\n"
 	}
@@ -71,8 +70,7 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 // TestCopyLeavesTheGroups lets a copy of a director announce a group while the original is cut off.
 func TestCopyLeavesTheGroups(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign, testenv.Long)
-	l := newLab(t, "d1", "d2", "d3")
-	l.vipOnly = true
+	l := newLab(t, threeNodes, withoutServices)
 	for _, n := range l.nodes {
 		n.cluster, n.config = unhurried, "vip: {allow: [192.0.2.0/24]}\n"
 	}
@@ -104,8 +102,7 @@ func TestCopyLeavesTheGroups(t *testing.T) {
 func TestCheckerRestartsWithUnreloadedFile(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l := newLab(t, "d1")
-	l.vipOnly = true
+	l := newLab(t, named("d1"), withoutServices)
 	n := l.nodes[0]
 	n.expect, n.join, n.cluster = 1, n.address, unhurried
 	write := func(word, more string) {

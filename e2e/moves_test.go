@@ -34,8 +34,7 @@ const manyConfig = "vip: {interface: eth0, allow: [10.9.0.0/16, \"2001:db8::/32\
 // with one address.
 func TestManyVIPs(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, "d1", "d2", "d3")
-	l.addIPv6()
+	l := newLab(t, threeNodes, dualStack)
 	for _, n := range l.nodes {
 		n.config = manyConfig
 	}
@@ -101,7 +100,7 @@ func (p *probe) gaps() []time.Duration {
 // TestRollingRestart restarts all directors, one after the other.
 func TestRollingRestart(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l, p := vipLab(t, "")
+	l, p := startVIP(t)
 	for _, n := range l.nodes {
 		owner := p.awaitOwner(l, "nobody")
 		n.kill(syscall.SIGTERM)
@@ -117,7 +116,7 @@ func TestRollingRestart(t *testing.T) {
 // with a backup daemon forwards no packets.
 func TestOrderOfARole(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l, p := vipLab(t, "")
+	l, p := startVIP(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var watching sync.WaitGroup
 	for _, n := range l.nodes {

@@ -14,8 +14,7 @@ import (
 func TestHostNames(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1", "d2")
-	l.addIPv6()
+	l := newLab(t, named("d1", "d2"), dualStack)
 	write := func(path, text string) { // in place, because the file is mounted
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)

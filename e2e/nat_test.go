@@ -85,8 +85,7 @@ func TestNATReturn(t *testing.T) {
 func TestNATJoin(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const flows = 50_000
-	l := newLab(t, "d1", "w1", "d2")
-	l.addIPv6()
+	l := newLab(t, named("d1", "w1", "d2"), dualStack)
 	d1, d2 := l.node("d1"), l.node("d2")
 	for _, n := range l.nodes {
 		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15

@@ -50,8 +50,7 @@ func matches() (all []match) {
 	}
 	for _, advert := range []string{"1", "0.1", "0.01"} {
 		all = append(all, match{"keepalived_" + advert, events, []rival{{"keepalived, " + advert + " s", os.Getenv("IPVS_HA_BIN"), func(b *testing.B) system {
-			l := newLab(b, "k1", "k2")
-			l.vipOnly = true
+			l := newLab(b, named("k1", "k2"), withoutServices)
 			return l.addKeepalived(advert)
 		}}}})
 	}

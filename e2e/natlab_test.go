@@ -76,10 +76,9 @@ func newNATLab(t testing.TB, f formation, fence string) *natLab {
 	t.Helper()
 	var l *lab
 	if f == aPair {
-		l = newLab(t, "d1", "d2").addGateway().lab
+		l = newLab(t, named("d1", "d2")).addGateway().lab
 	} else {
-		l = newLab(t, "d1", "d2", "d3")
-		l.addIPv6()
+		l = newLab(t, threeNodes, dualStack)
 	}
 	for _, n := range l.nodes {
 		if f == aPair {

@@ -19,7 +19,7 @@ import (
 // with default settings. Downloads from behind a router then survive the loss of the active director.
 func TestNginx(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
-	l := newLab(t, "d1", "d2")
+	l := newLab(t, named("d1", "d2"))
 	nginx := l.unpacked("nginx/usr/sbin/nginx")
 	p := l.addGateway()
 	for _, n := range l.nodes {

@@ -24,42 +24,23 @@ type node struct {
 	dir      string // data directory; the configuration and the log are next to it, with the suffixes .yaml and .log
 	socket   string
 	expect   int
-	join     string   // addresses of cluster.join; empty = those of a lab of three
-	cluster  string   // additional keys of "cluster", each after a comma
-	sync     string   // the same for "sync"
-	noSync   bool     // the configuration has no key "sync"
-	config   string   // additional lines of the configuration
-	imported string   // instead of role, expect, join, cluster, sync and config: what the import has printed
-	nice     int      // negative: the agent has priority over the rest of the lab
-	uid      uint32   // 0 = root
-	witness  bool     // always true if the name starts with w
-	program  string   // empty = that of the environment
-	cgroup   *os.File // in which its processes start; nil = that of the test
+	join     string            // addresses of cluster.join; empty = those of a lab of three
+	keys     map[string]string // of the configuration, from the lab's options: "vip.fence" = "nft"
+	cluster  string            // the test's own keys of "cluster", each after a comma
+	sync     string            // the same for "sync"
+	noSync   bool              // the configuration has no key "sync"
+	config   string            // the test's own lines of the configuration
+	imported string            // instead of role, expect, join, keys, cluster, sync and config: what the import has printed
+	nice     int               // negative: the agent has priority over the rest of the lab
+	uid      uint32            // 0 = root
+	witness  bool              // always true if the name starts with w
+	program  string            // empty = that of the environment
+	cgroup   *os.File          // in which its processes start; nil = that of the test
 	cmd      *exec.Cmd
 }
 
 // binary returns the node's ipvs-ha.
 func (n *node) binary() string { return cmp.Or(n.program, os.Getenv("IPVS_HA_BIN")) }
-
-// configure writes the agent's configuration.
-func (n *node) configure() {
-	n.lab.t.Helper()
-	role := "director"
-	if n.witness || strings.HasPrefix(n.name, "w") {
-		role = "witness"
-	}
-	config := fmt.Sprintf("node: %s\nrole: %s\ndata_dir: %s\ncluster: {name: lb, address: %s, join: [%s], expect: %d%s}\napi: {socket: %s}\n%s",
-		n.name, role, n.dir, n.address, cmp.Or(n.join, "10.9.0.11, 10.9.0.12, 10.9.0.13"), n.expect, n.cluster, n.socket, n.config)
-	if role == "director" && !n.lab.vipOnly && !n.noSync {
-		config += "sync: {interface: eth0" + n.sync + "}\n"
-	}
-	if n.imported != "" {
-		config = fmt.Sprintf("node: %s\ndata_dir: %s\napi: {socket: %s}\n%s", n.name, n.dir, n.socket, n.imported)
-	}
-	if err := os.WriteFile(n.dir+".yaml", []byte(config), 0o644); err != nil {
-		n.lab.t.Fatal(err)
-	}
-}
 
 // accepts returns an error if the agent refuses the configuration.
 func (n *node) accepts() error {

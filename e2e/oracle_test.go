@@ -67,7 +67,7 @@ func oracleInstance(more string) string {
 func newOracle(t *testing.T, conf string) *oracle {
 	t.Helper()
 	side := func(program string) *oracleSide {
-		s := &oracleSide{lab: newLab(t, "lb1", "lb2"), program: program}
+		s := &oracleSide{lab: newLab(t, named("lb1", "lb2")), program: program}
 		for i, n := range s.nodes {
 			h := newOracleHost(n)
 			priorities, states := []string{"110", "100"}, []string{"MASTER", "BACKUP"}

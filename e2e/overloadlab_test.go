@@ -9,15 +9,6 @@ import (
 	"time"
 )
 
-// A formation is a number of directors that run one program with its default settings.
-type formation string
-
-const (
-	threeNodes     formation = "three nodes"
-	aPair          formation = "a pair"
-	keepalivedPair formation = "keepalived"
-)
-
 // overloadLab is a formation with one VIP. Its probe passes all queues and filters of a load, so an unanswered
 // request means that the director refused it.
 type overloadLab struct {
@@ -40,8 +31,7 @@ func newOverloadLab(t testing.TB, f formation) *overloadLab {
 		p.vips = []string{pairVIP}
 		s = p
 	case keepalivedPair:
-		l := newLab(t, "k1", "k2")
-		l.vipOnly = true
+		l := newLab(t, named("k1", "k2"), withoutServices)
 		k := l.addKeepalived("1")
 		s = &k
 	}

@@ -54,13 +54,13 @@ func TestOneOwnerWithBlockedNFT(t *testing.T) {
 }
 
 func oneOwnerWithEachLease(t *testing.T, alone bool, fences ...string) {
-	run := func(name, fence string, cluster ...func(*lab) string) {
+	run := func(name, fence string, options ...option) {
 		t.Run(name, func(t *testing.T) {
 			if !alone {
 				alongside(t)
 			}
 			chosen := faultsOf(fence, func(f fault) bool { return !f.shared && f.alone == alone })
-			oneOwner(t, name+": ", chosen, func(t *testing.T) *lab { return ownerLab(t, fence, cluster...) })
+			oneOwner(t, name+": ", chosen, func(t *testing.T) *lab { return startTwoVIPs(t, withFence(fence), allOf(options)) })
 		})
 	}
 	for _, fence := range fences {
@@ -74,7 +74,7 @@ func TestOneOwnerInMachineFaults(t *testing.T) {
 	testenv.Need(t, testenv.Guest, testenv.Campaign)
 	for _, fence := range fences {
 		t.Run(fence, func(t *testing.T) {
-			oneOwner(t, fence+": ", faultsOf(fence, func(f fault) bool { return f.shared }), func(t *testing.T) *lab { return ownerLab(t, fence) })
+			oneOwner(t, fence+": ", faultsOf(fence, func(f fault) bool { return f.shared }), func(t *testing.T) *lab { return startTwoVIPs(t, withFence(fence)) })
 		})
 	}
 }
@@ -115,14 +115,11 @@ func oneOwner(t *testing.T, prefix string, faults []fault, start func(t *testing
 	})
 }
 
-// ownerLab is a vipLab with an additional IPv6 VIP, which is probed less often, because probes keep
+// startTwoVIPs is startVIP with an additional IPv6 VIP, which is probed less often, because probes keep
 // an emulated kernel busy.
-func ownerLab(t *testing.T, fence string, cluster ...func(*lab) string) *lab {
+func startTwoVIPs(t *testing.T, options ...option) *lab {
 	t.Helper()
-	l, _ := vipLab(t, ", fence: "+fence, append(cluster, func(l *lab) string {
-		l.addIPv6()
-		return ""
-	})...)
+	l, _ := startVIP(t, dualStack, allOf(options))
 	if l.vipOnly {
 		l.awaitLeader().mustApply(tableOfVIPs("10.9.0.100", "2001:db8::100"), "apply", "-f", "-")
 	} else {
@@ -139,7 +136,7 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)
 	n := min(runs(t), 10)
-	l, _ := vipLab(t, ", fence: off")
+	l, _ := startVIP(t, withFence("off"))
 	for _, f := range []fault{
 		{name: "kill -9", strike: killed, moves: true, lasts: time.Second},
 		{name: "SIGSTOP for 3 s", strike: stopped, moves: true, lasts: 3 * time.Second},

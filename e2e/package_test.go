@@ -21,7 +21,7 @@ import (
 // a client makes new connections. Run it with: make install-test
 func TestPackage(t *testing.T) {
 	files := testenv.Given(t, "IPVS_HA_PACKAGES", "make install-test")
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.mountCgroups()
 	l.onEach(func(n *node) { n.boot(files) })
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")

@@ -143,7 +143,7 @@ func newPacketLab(b *testing.B) *lab {
 	// The kernel removes the namespaces of the last lab, and their hooks, in the background, and does not tell when
 	// it is done. The guest skips the idle part of this time.
 	time.Sleep(2 * time.Second)
-	l := newLab(b, "d1", "w1", "w2")
+	l := newLab(b, named("d1", "w1", "w2"))
 	ns := l.nodes[0].ns
 	l.runIn(ns, "ip", "link", "add", "out", "type", "dummy")
 	l.sysctl(ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.out.disable_ipv6=1") // only forwarded packets leave by it

@@ -87,8 +87,7 @@ func BenchmarkPair(b *testing.B) {
 
 // keepalivedDuellist starts a keepalived pair that advertises at this interval, in seconds.
 func keepalivedDuellist(b *testing.B, interval string) *duellist {
-	l := newLab(b, "k1", "k2")
-	l.vipOnly = true
+	l := newLab(b, named("k1", "k2"), withoutServices)
 	for _, n := range l.nodes {
 		l.serve(n.ns)
 	}

@@ -15,7 +15,7 @@ import (
 // through keepalived must survive that, and then the loss of either host.
 func TestTakeoverByAPair(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, "k1", "k2")
+	l := newLab(t, named("k1", "k2"))
 	k1, k2 := l.nodes[0], l.nodes[1]
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
 	p := l.part(d1, d2).addGateway()
@@ -64,11 +64,10 @@ func TestTakeoverByAPair(t *testing.T) {
 // puts it back, and runs its hooks once for each change of its role.
 func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	l := newLab(t, "d1", "d2")
+	l := newLab(t, named("d1", "d2"), slowly) // this test counts the changes of a role
 	p := l.addGateway()
 	for _, n := range l.nodes {
 		n.makeHalf()
-		n.cluster += unhurried // this test counts the changes of a role
 		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
 		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
 	}

@@ -42,10 +42,9 @@ func startPair(t testing.TB) (p *pairLab, a, b *node) {
 }
 
 // newPairLab starts no agent, so that a test can change the settings first.
-func newPairLab(t testing.TB) *pairLab {
+func newPairLab(t testing.TB, options ...option) *pairLab {
 	t.Helper()
-	l := newLab(t, "d1", "d2")
-	l.vipOnly = true
+	l := newLab(t, named("d1", "d2"), withoutServices, allOf(options))
 	for _, n := range l.nodes {
 		n.makeHalf()
 		l.serve(n.ns)

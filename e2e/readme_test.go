@@ -42,7 +42,7 @@ func follow(t *testing.T, files string, steps []string) {
 	if len(steps) > 5 {
 		t.Errorf("the first host needs %d commands, want at most 5", len(steps))
 	}
-	l := newLab(t, "d1", "d2")
+	l := newLab(t, named("d1", "d2"))
 	l.mountCgroups()
 	l.onEach(func(n *node) {
 		n.boot(files)

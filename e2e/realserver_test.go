@@ -55,8 +55,7 @@ const masqueraded = `table ip masqueraded {
 // services whose only real servers are the two directors.
 func TestDirectorsAreRealServers(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	l := newLab(t, "d1", "d2", "w1")
-	l.slow()
+	l := newLab(t, named("d1", "d2", "w1"), slowly)
 	directors := l.nodes[:2]
 	for i, n := range directors {
 		n.config = "vip: {interface: eth0}\n"

@@ -16,7 +16,7 @@ import (
 func TestRecoverFromALostMajority(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
+	l := newLab(t, threeNodes)
 	l.startAll()
 	l.awaitLeader().mustApply(smallTable, "apply", "-f", "-")
 	survivor, old := l.node("d1"), l.node("d2")

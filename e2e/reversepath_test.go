@@ -14,7 +14,7 @@ import (
 func TestStrictReversePath(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1")
+	l := newLab(t, named("d1"))
 	n := l.nodes[0]
 	l.vipOnly, n.expect, n.join, n.config = true, 1, n.address, "vip: {interface: eth1}\n"
 	l.addBridge(l.bridge + "v")

@@ -21,18 +21,8 @@ const (
 		"  one: {vips: [" + addressOfOne + "], everywhere: true, fallback: none, serve: one}\n"
 )
 
-// groupsLab starts three directors that may announce twoGroups, without a router.
-func groupsLab(t *testing.T) *lab {
-	t.Helper()
-	l := newLab(t, "d1", "d2", "d3")
-	l.vipOnly = true
-	l.slow()
-	for _, n := range l.nodes {
-		n.config = `vip: {interface: eth0, allow: [10.9.0.0/24, 192.0.2.0/24, 198.51.100.0/24, "2001:db8::/64"]}` + "\n"
-	}
-	l.startAll()
-	return l
-}
+// forTwoGroups are three directors that may announce twoGroups, without a router.
+var forTwoGroups = allOf{threeNodes, withoutServices, slowly, withVIPs, withKey("vip.allow", `[10.9.0.0/24, 192.0.2.0/24, 198.51.100.0/24, "2001:db8::/64"]`)}
 
 // has reports whether the host of n has the address on the device.
 func (n *node) has(device, address string) (found bool) {
@@ -78,7 +68,8 @@ func (l *lab) mustHave(table string) {
 func TestFaultsConcernOnlyTheirAddresses(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := groupsLab(t)
+	l := newLab(t, forTwoGroups)
+	l.startAll()
 	for _, n := range l.nodes {
 		l.run("ip", "-n", n.ns, "route", "add", "203.0.113.0/24", "via", "10.9.0.2")
 	}
@@ -103,7 +94,8 @@ func TestFaultsConcernOnlyTheirAddresses(t *testing.T) {
 func TestStopHandsOverBeforeItWithdraws(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := groupsLab(t)
+	l := newLab(t, forTwoGroups)
+	l.startAll()
 	l.mustHave(twoGroups)
 	l.awaitAnnouncing(addressOfAll, 3)
 	former := l.awaitAnnouncing(addressOfOne, 1)
@@ -127,7 +119,8 @@ func TestStopHandsOverBeforeItWithdraws(t *testing.T) {
 func TestStandbysNoticeThatIPv6IsDisabled(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := groupsLab(t)
+	l := newLab(t, forTwoGroups)
+	l.startAll()
 	for _, n := range l.nodes {
 		l.sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=1")
 	}

@@ -27,21 +27,20 @@ func (l *lab) shareSecret(name, secret string) string {
 func TestSecret(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l, p := vipLab(t, "", slowly, func(l *lab) string {
-		return l.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
-	})
+	l, p := startVIP(t, slowly, withSecret)
 	former := p.awaitOwner(l, "nobody")
 	l.node(former).kill(syscall.SIGKILL)
 	next := l.node(p.awaitOwner(l, former))
 	p.check("kill -9")
 
-	ours := l.node(former).cluster
+	ours := l.node(former).keys["cluster.secret_file"]
+	delete(l.node(former).keys, "cluster.secret_file")
 	for _, tt := range []struct{ theirs, saysIt, saysUs string }{
 		{l.shareSecret("other", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY="), "different cluster secret", "different cluster secret"},
 		{"", "the peer has a cluster secret, but this node has none", "the peer has no cluster secret, but this node has one"},
 	} {
 		stranger := l.node(former)
-		stranger.cluster = unhurried + tt.theirs
+		stranger.cluster = tt.theirs
 		stranger.start()
 		for n, want := range map[*node]string{
 			stranger: next.address + ": " + tt.saysIt,
@@ -57,7 +56,7 @@ func TestSecret(t *testing.T) {
 		}
 		stranger.kill(syscall.SIGTERM)
 	}
-	l.node(former).cluster = ours
+	l.node(former).keys["cluster.secret_file"], l.node(former).cluster = ours, ""
 	l.node(former).start()
 	l.awaitVoters(next, "d1", "d2", "d3")
 	l.awaitLeader()

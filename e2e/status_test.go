@@ -27,8 +27,7 @@ func (n *node) awaitStatus(words string) {
 func TestStatusSaysWhoServes(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
-	l.slow()
+	l := newLab(t, threeNodes, slowly)
 	for _, n := range l.nodes {
 		n.config = "vip: {interface: eth0, allow: [10.8.0.0/16]}\n"
 	}

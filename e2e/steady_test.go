@@ -28,20 +28,20 @@ func TestReturningStandbyMovesNothing(t *testing.T) {
 
 // withEachTiming runs a test with long timings, and with the default ones. A machine that stalls may move the VIPs with
 // those, so they need a clock that counts instructions.
-func withEachTiming(t *testing.T, test func(t *testing.T, timing string, election time.Duration)) {
+func withEachTiming(t *testing.T, test func(t *testing.T, timing option, election time.Duration)) {
 	t.Run("long timings", func(t *testing.T) {
 		testenv.Need(t, testenv.Netns, testenv.Campaign)
-		test(t, unhurried, 2100*time.Millisecond)
+		test(t, slowly, 2100*time.Millisecond)
 	})
 	t.Run("default timings", func(t *testing.T) {
 		testenv.Need(t, testenv.Paced, testenv.Campaign, testenv.Long)
-		test(t, "", 700*time.Millisecond)
+		test(t, allOf{}, 700*time.Millisecond)
 	})
 }
 
-func returningStandby(t *testing.T, timing string, election time.Duration) {
+func returningStandby(t *testing.T, timing option, election time.Duration) {
 	times := min(5*runs(t), 30)
-	l, _ := vipLab(t, "", func(*lab) string { return timing })
+	l, _ := startVIP(t, timing)
 	owner := l.settle()
 	terms := l.terms()
 	l.probe.forget()
@@ -71,23 +71,18 @@ func returningStandby(t *testing.T, timing string, election time.Duration) {
 }
 
 func TestNoNeedlessMoveWhenBusy(t *testing.T) {
-	withEachTiming(t, func(t *testing.T, timing string, _ time.Duration) { noNeedlessMove(t, timing, busy) })
+	withEachTiming(t, func(t *testing.T, timing option, _ time.Duration) { noNeedlessMove(t, timing, busy) })
 }
 
 func TestNoNeedlessMoveWithLoss(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	noNeedlessMove(t, ", profile: wan", lossy)
+	noNeedlessMove(t, withProfile("wan"), lossy)
 }
 
 // noNeedlessMove watches a cluster under adverse conditions for 12 s in each run, and for half a minute at least.
-func noNeedlessMove(t *testing.T, timing string, trouble func(*lab) func()) {
+func noNeedlessMove(t *testing.T, timing option, trouble func(*lab) func()) {
 	n := runs(t)
-	l, _ := vipLab(t, "", func(l *lab) string {
-		for _, n := range l.nodes {
-			n.nice = -10 // as in the systemd unit
-		}
-		return timing
-	})
+	l, _ := startVIP(t, timing, withNice(-10))
 	l.staysIn(trouble, max(30*time.Second, time.Duration(n)*12*time.Second))
 }
 

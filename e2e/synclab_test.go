@@ -50,7 +50,7 @@ func newSyncLab(t testing.TB, settings string, pair bool) *syncLab {
 		c := newCluster(t, youngTable+settings, "lan")
 		return c.addYoungHosts(c)
 	}
-	c := cluster{newLab(t, "d1", "d2")}
+	c := cluster{newLab(t, named("d1", "d2"))}
 	for _, n := range c.nodes {
 		n.makeHalf()
 	}

@@ -60,7 +60,7 @@ type cluster struct{ *lab }
 // newCluster creates directors that own the VIPs of table. For diskHang, each node needs ownDisk.
 func newCluster(t testing.TB, table, profile string) cluster {
 	t.Helper()
-	c := cluster{newLab(t, "d1", "d2", "d3")}
+	c := cluster{newLab(t, threeNodes)}
 	for _, n := range c.nodes {
 		n.cluster, n.config, n.nice = ", profile: "+profile, "vip: {interface: eth0}\n", -15
 	}

@@ -130,7 +130,7 @@ func (k takeover) switchOver(director *node) time.Duration {
 // TestTakeoverByNewHosts compares the takeover with a failover of keepalived itself.
 func TestTakeoverByNewHosts(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, "d1", "d2", "d3", "k1", "k2")
+	l := newLab(t, named("d1", "d2", "d3", "k1", "k2"))
 	c, k1, k2 := cluster{l.part(l.nodes[:3]...)}, l.node("k1"), l.node("k2")
 	k := l.takeover(k1, k2)
 
@@ -159,7 +159,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 func TestTakeoverOnTheSameHosts(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	t.Parallel()
-	l := newLab(t, "k1", "k2", "w3")
+	l := newLab(t, named("k1", "k2", "w3"))
 	k1, k2, w3 := l.nodes[0], l.nodes[1], l.nodes[2]
 	k := l.takeover(k1, k2)
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)

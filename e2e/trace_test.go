@@ -24,7 +24,7 @@ import (
 // before it was answered.
 func TestTraceOfAMove(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := ownerLab(t, "auto", slowly) // a long lease, so that the role moves only on request
+	l := startTwoVIPs(t, withFence("auto"), slowly) // a long lease, so that the role moves only on request
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")
 	client := l.prefix + "c3"
 	l.host(client, "10.9.0.52")

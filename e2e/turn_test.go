@@ -20,8 +20,7 @@ import (
 func TestTurns(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
-	l.slow()
+	l := newLab(t, threeNodes, slowly)
 	l.startAll()
 	l.awaitLeader()
 	for _, n := range l.nodes {
@@ -101,8 +100,7 @@ func TestTurns(t *testing.T) {
 func TestTurnOfAReboot(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	l := newLab(t, "d1", "d2", "d3")
-	l.slow()
+	l := newLab(t, threeNodes, slowly)
 	n, other := l.nodes[0], l.nodes[1]
 	n.start()
 	l.await("an answer", func() error { _, err := n.status(); return err })

@@ -26,23 +26,12 @@ func (l *lab) vipTable() string {
 	return vipTable
 }
 
-// vipLab starts a cluster of three whose leader owns 10.9.0.100, and a probe of this address. The
-// configuration has additional keys for vip, and the result of the function cluster has additional
-// keys for cluster.
-func vipLab(t testing.TB, config string, cluster ...func(*lab) string) (*lab, *probe) {
+// startVIP starts three directors whose leader owns 10.9.0.100, and a probe of this address.
+func startVIP(t testing.TB, options ...option) (*lab, *probe) {
 	t.Helper()
-	l := newLab(t, "d1", "d2", "d3")
-	more := ""
-	for _, f := range cluster {
-		more += f(l)
-	}
-	for _, n := range l.nodes {
-		n.config, n.cluster = "vip: {interface: eth0"+config+"}\n", more
-		n.ownDisk()
-	}
+	l := newLab(t, threeNodes, withVIPs, separateDisks, allOf(options))
 	l.startAll()
-	leader := l.awaitLeader()
-	leader.mustApply(l.vipTable(), "apply", "-f", "-")
+	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	l.probe = l.newProbe("10.9.0.100")
 	l.settle()
 	return l, l.probe
@@ -61,7 +50,7 @@ func (p *probe) check(what string) {
 func TestVIPFollowsTheLeader(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l, p := vipLab(t, "")
+	l, p := startVIP(t)
 	former := p.awaitOwner(l, "nobody")
 	for _, n := range l.nodes {
 		has := strings.Contains(l.runIn(n.ns, "ip", "addr", "show", "eth0"), "10.9.0.100/32")
@@ -94,7 +83,7 @@ func TestVIPFollowsTheLeader(t *testing.T) {
 // that are left after kill -9.
 func TestReleaseWithoutAnAgent(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	l, p := vipLab(t, "")
+	l, p := startVIP(t)
 	n := l.node(p.awaitOwner(l, "nobody"))
 	n.awaitDaemons("master") // wait until the new owner has stopped its backup daemon, which release does not touch
 	n.kill(syscall.SIGKILL)

@@ -21,7 +21,7 @@ func TestVRFs(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	for name, members := range map[string]string{"cluster": "eth0", "VIPs": "eth1", "both": "eth0 eth1"} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, "d1", "d2")
+			l := newLab(t, named("d1", "d2"))
 			c, front, client, server := cluster{l}, l.bridge+"v", l.prefix+"c", l.prefix+"r"
 			l.addBridge(front)
 			l.namespace(client)

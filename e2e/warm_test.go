@@ -52,7 +52,7 @@ type session struct {
 // newWarmLab starts d1 and the witness. The options change the configuration of each node.
 func newWarmLab(t testing.TB, options ...func(*node)) *warmLab {
 	t.Helper()
-	l := newLab(t, "d1", "w1", "d2")
+	l := newLab(t, named("d1", "w1", "d2"))
 	w := &warmLab{cluster: cluster{l}, d1: l.node("d1"), d2: l.node("d2"), client: l.prefix + "c2"}
 	for _, n := range l.nodes {
 		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15

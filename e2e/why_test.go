@@ -37,7 +37,7 @@ services:
 func TestWhy(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "w1")
+	l := newLab(t, named("d1", "w1"))
 	for _, n := range l.nodes {
 		n.expect, n.cluster = 2, ", allow_two_voters: true"+unhurried
 	}

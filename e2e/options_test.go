@@ -1,0 +1,98 @@
+package e2e_test
+
+// These are the options of newLab. They may come in any order, and two that do not go together end the test:
+//
+//	l := newLab(t, aPair, ownedGroups, sourceNAT, withFence("nft"), withProfile("wan"))
+//	l.startWith(natTable)
+//
+// The hosts on the lab's bridge are in 10.9.0.0/24, and have the same last number in 2001:db8::/64:
+//
+//	.1          the gateway, behind which is the far client, 10.8.0.60
+//	.11 and up  the nodes
+//	.21 to .23  real servers
+//	.50 to .52  probes, which may share .51 with a client
+//	.60 to .65  clients
+//	.100 and up VIPs
+
+import (
+	"fmt"
+	"strings"
+)
+
+// A formation says which nodes a lab has. A lab without one has none.
+type formation string
+
+const (
+	threeNodes     formation = "three nodes" // d1, d2 and d3
+	aPair          formation = "a pair"      // d1 and d2 with cluster.pair, and routed
+	barePair       formation = "a bare pair" // the same without the gateway
+	keepalivedPair formation = "keepalived"  // k1 and k2, which run keepalived
+)
+
+func (f formation) features() []feature {
+	nodes := func(names ...string) feature {
+		return feature{name: string(f), stage: naming, claims: []string{theNodes}, build: func(l *lab) { l.formation, l.names = f, names }}
+	}
+	switch f {
+	}
+	return nodes("d1", "d2", "d3").features()
+}
+
+// named is a formation of these nodes, which expect to be three. Names that start with w are witnesses.
+func named(names ...string) option {
+	return feature{name: fmt.Sprint("named", names), stage: naming, claims: []string{theNodes}, build: func(l *lab) { l.names = names }}
+}
+
+// dualStack gives the nodes IPv6 addresses too.
+var dualStack = feature{name: "dualStack", stage: connecting, build: (*lab).addIPv6}
+
+// separateDisks gives each node a file system that can hang.
+var separateDisks = feature{name: "separateDisks", stage: equipping, build: onNodes((*node).ownDisk)}
+
+// withoutServices leaves out connection sync, so that the lab needs no ip_vs. A native lab always does.
+var withoutServices = feature{name: "withoutServices", stage: equipping, build: func(l *lab) { l.vipOnly = true }}
+
+// withVIPs lets the directors own VIPs on eth0.
+var withVIPs = feature{name: "withVIPs", stage: equipping, build: func(l *lab) { l.set("vip.interface", "eth0") }}
+
+// urgent gives the agents priority over the rest of the lab, unless withNice says otherwise.
+var urgent = feature{name: "urgent", stage: equipping, build: onNodes(func(n *node) { n.nice = -15 })}
+
+// withKey sets a key of the configuration, such as vip.fence, to a value in YAML. An empty value sets nothing.
+func withKey(key, value string) option {
+	if value == "" {
+		return allOf{}
+	}
+	return feature{name: key + ": " + value, stage: tuning, claims: []string{key}, build: func(l *lab) { l.set(key, value) }}
+}
+
+// withFence sets vip.fence.
+func withFence(fence string) option { return withKey("vip.fence", fence) }
+
+// withProfile sets cluster.profile.
+func withProfile(profile string) option { return withKey("cluster.profile", profile) }
+
+// slowly sets the timings of unhurried, for tests that do not measure speed.
+var slowly = withKey("cluster.timing", strings.TrimPrefix(unhurried, ", timing: "))
+
+// unstretched keeps the lease short after any trouble.
+var unstretched = withKey("cluster.timing.stretch", "0")
+
+// withSecret gives all nodes the same cluster secret.
+var withSecret = feature{name: "withSecret", stage: tuning, claims: []string{"cluster.secret_file"}, build: func(l *lab) {
+	l.set("cluster.secret_file", strings.TrimPrefix(l.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="), ", secret_file: "))
+}}
+
+// withNice sets the priority of the agents. That of the systemd unit is -10.
+func withNice(nice int) option {
+	return feature{name: fmt.Sprint("withNice ", nice), stage: tuning, claims: []string{"the priority"}, build: onNodes(func(n *node) { n.nice = nice })}
+}
+
+// eachNode changes what no other option does.
+func eachNode(change func(*node)) option { return feature{stage: tuning, build: onNodes(change)} }
+
+// vipLink puts the VIPs on a second interface, eth1, so that it can fail alone.
+var vipLink = allOf{
+	withKey("vip.interface", "eth1"), withKey("vip.allow", "[10.9.0.0/24]"),
+	feature{name: "vipLink", stage: connecting, shares: []string{theNetwork}, claims: []string{"eth1"}, build: onNodes((*node).addVIPLink)},
+}
