@@ -87,9 +87,9 @@ func sizedTable(services, each int) *ipvs.Document {
 }
 
 // newAgents starts three directors without services. config is added to their configuration.
-func newAgents(t testing.TB, config string) cluster {
+func newAgents(t testing.TB, config string) *lab {
 	t.Helper()
-	c := newCluster(t, "services: []\n", "lan")
+	c := newLab(t, threeNodes, owning("services: []\n"))
 	for _, n := range c.nodes {
 		n.config += config
 	}
@@ -102,7 +102,7 @@ func (n *node) client() *api.Client { return api.NewClient("unix://" + n.socket)
 
 // replace replaces the table with doc, which has services. It returns how long the commit took, and
 // how long it took until all kernels had the table.
-func (c cluster) replace(doc *ipvs.Document) (committed, everywhere time.Duration) {
+func (c *lab) replace(doc *ipvs.Document) (committed, everywhere time.Duration) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), loading)
 	defer cancel()
@@ -143,7 +143,7 @@ func weightChange(i int, wait api.Wait) api.Write {
 // changes starts several writers. Each changes the weights of its own services, the given number of
 // times, and waits for all kernels after each change. The writers use different nodes. A write that
 // a change of leader leaves unanswered is retried with the same id, and counted.
-func (c cluster) changes(writers, times, services int, nodes ...*node) (took []time.Duration, again int) {
+func (c *lab) changes(writers, times, services int, nodes ...*node) (took []time.Duration, again int) {
 	c.t.Helper()
 	var mu sync.Mutex
 	var errs []error
@@ -230,7 +230,7 @@ func (n *node) memory() float64 {
 }
 
 // memories formats the memory of all nodes.
-func (c cluster) memories() string {
+func (c *lab) memories() string {
 	var words []string
 	for _, mib := range c.allMemory() {
 		words = append(words, fmt.Sprintf("%.0f", mib))

@@ -10,7 +10,6 @@ import (
 
 // checkedLab is a system that checks three real servers, with a client that connects continuously.
 type checkedLab struct {
-	system
 	*lab
 	servers []*checkedServer
 	vip     netip.Addr // of the round-robin service
@@ -31,8 +30,8 @@ const (
 )
 
 // newCheckedLab adds real servers to a system, and starts the system and a client.
-func newCheckedLab(s system, vips ...string) checkedLab {
-	s.net().t.Helper()
+func newCheckedLab(s *lab, vips ...string) checkedLab {
+	s.t.Helper()
 	c := addCheckedServers(s, vips...)
 	c.begin()
 	return c
@@ -40,10 +39,10 @@ func newCheckedLab(s system, vips ...string) checkedLab {
 
 // addCheckedServers adds the real servers 10.9.0.21 to .23 to a system. The scheduler of port 80 of
 // the first VIP must be rr.
-func addCheckedServers(s system, vips ...string) checkedLab {
-	l := s.net()
+func addCheckedServers(s *lab, vips ...string) checkedLab {
+	l := s
 	l.t.Helper()
-	c := checkedLab{system: s, lab: l, vip: netip.MustParseAddr(vips[0])}
+	c := checkedLab{lab: l, vip: netip.MustParseAddr(vips[0])}
 	for _, last := range []string{"21", "22", "23"} {
 		address := "10.9.0." + last
 		b := l.realServer("r"+last, address, vips...)

@@ -288,7 +288,7 @@ func TestDoctorAndUnprivilegedAgent(t *testing.T) {
 func TestDoctorInACluster(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	c := newVIPCluster(t, "wan", "10.9.0.100")
+	c := newLab(t, threeNodes, onlyVIPs("10.9.0.100"), withProfile("wan"))
 	secret := c.shareSecret("secret", doctorSecret)
 	for _, n := range c.nodes {
 		n.cluster += secret
@@ -342,9 +342,9 @@ func TestDoctorWithAnycast(t *testing.T) {
 
 func TestDoctorWithServices(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	c := newCluster(t, `services:
+	c := newLab(t, threeNodes, owning(`services:
   - {service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]}
-`, "wan")
+`), withProfile("wan"))
 	c.realServer("r1", "10.9.0.21", "10.9.0.100")
 	r2 := c.realServer("r2", "10.9.0.22", "10.9.0.100")
 	c.start()

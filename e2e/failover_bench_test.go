@@ -23,23 +23,22 @@ var benchService = netip.MustParseAddrPort("10.9.0.100:80")
 // contestant is a measured system with its load.
 type contestant struct {
 	name string
-	system
+	*lab
 	held *held
 }
 
-func (c *contestant) client() string { return c.net().prefix + "c2" }
+func (c *contestant) client() string { return c.prefix + "c2" }
 
 // newContestant adds two real servers to a system, and a client that holds 50 connections.
-func newContestant(name string, s system) *contestant {
-	l := s.net()
+func newContestant(name string, l *lab) *contestant {
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
-	c := &contestant{name: name, system: s}
+	c := &contestant{name: name, lab: l}
 	for _, n := range l.nodes {
 		n.nice = 0 // same priority as the clients; with two processors, a higher one would delay the others
 	}
 	l.host(c.client(), "10.9.0.51")
-	s.start()
+	l.start()
 	c.held = l.hold(c.client(), 50, benchService)
 	c.held.replace = true
 	c.held.rests.Store(true)
@@ -66,11 +65,11 @@ const hangs = 5 * time.Second
 
 // suffer measures one event.
 func (c *contestant) suffer(what event) (o outcome) {
-	l := c.net()
+	l := c.lab
 	c.held.rests.Store(false)
 	defer c.held.rests.Store(true) // while another system is measured
 	c.awaitWhole()
-	l.awaitShortLease(c.system)
+	l.awaitShortLease()
 	c.held.awaitMature()
 	p := l.newProbe("10.9.0.100")
 	defer p.close()
@@ -106,7 +105,7 @@ func (c *contestant) suffer(what event) (o outcome) {
 	o.survey = c.held.survey(struck, served)
 	o.gap, o.inVain = come.gap(struck, served)
 	if what == hostLoss {
-		o.marks = marksOf(c.system, former, p.last(former.name))
+		o.marks = marksOf(c.lab, former, p.last(former.name))
 	}
 	gaps, overlap := p.moves()
 	o.overlap = overlap
@@ -153,13 +152,10 @@ func BenchmarkFailover(b *testing.B) {
 	var table, notes strings.Builder
 	for _, pair := range []struct{ profile, advert string }{{"lan", "1"}, {"fast", "0.1"}} {
 		b.Run(pair.profile, func(b *testing.B) {
-			ha := newCluster(b, benchTable, pair.profile)
-			for _, n := range ha.nodes {
-				n.ownDisk()
-			}
+			ha := newLab(b, threeNodes, owning(benchTable), withProfile(pair.profile), separateDisks)
 			contestants := []*contestant{
 				newContestant("ipvs-ha, `"+pair.profile+"`", ha),
-				newContestant("keepalived, "+pair.advert+" s", newKeepalived(b, pair.advert)),
+				newContestant("keepalived, "+pair.advert+" s", newLab(b, advertising(pair.advert), separateDisks)),
 			}
 			for _, what := range benchEvents {
 				if what.runs(pair.profile, b.N) == 0 {

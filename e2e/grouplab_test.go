@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -70,7 +69,7 @@ func (l *lab) awaitOwners(groups ...string) (found owners) {
 	l.await("owner and standbys of each group", func() error {
 		for _, n := range l.nodes {
 			n.revive()
-			if strings.Contains(n.cluster, "pair: true") && n.paired() != nil {
+			if n.isHalf() && n.paired() != nil {
 				return fmt.Errorf("%s: %w", n.name, n.paired())
 			}
 		}

@@ -30,12 +30,12 @@ func BenchmarkGroups(b *testing.B) {
 	cases := []*struct {
 		title  string
 		spread int // the groups prefer so many directors in turn
-		cluster
+		*lab
 		want   owners
 		shares [3]float64
 	}{{title: "no groups"}, {title: "32 groups, all on d1", spread: 1}, {title: "32 groups, spread evenly", spread: 3}}
 	for _, c := range cases {
-		c.cluster = newVIPCluster(b, "lan")
+		c.lab = newLab(b, threeNodes, onlyVIPs())
 		c.want = owners{api.DefaultGroup: c.nodes[0]}
 		vips, groups := []string{"10.9.0.100"}, []string{}
 		for i := range count {
@@ -52,7 +52,7 @@ func BenchmarkGroups(b *testing.B) {
 	}
 	time.Sleep(settle)
 	for _, c := range cases {
-		c.awaitShortLease(c.cluster)
+		c.awaitShortLease()
 	}
 	add := func(sign float64) {
 		for _, c := range cases {

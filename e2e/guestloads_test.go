@@ -160,7 +160,7 @@ func addFloodExit(o *overloadLab) {
 	for _, n := range o.nodes {
 		n.addExit()
 	}
-	if k, ok := o.system.(*keepalived); ok {
+	if k := o.keepalived; k != nil {
 		k.vipOnly = false
 		k.services = "virtual_server 10.9.0.100 81 {\n\tlb_algo rr\n\tlb_kind DR\n\tprotocol TCP\n\treal_server 10.10.0.21 81 {\n\t}\n}\n"
 	}

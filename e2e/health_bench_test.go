@@ -42,12 +42,12 @@ func newCheckedCluster(b *testing.B, services ...balanced) checkedLab {
 			table += fmt.Sprintf("      - {address: \"10.9.0.%s:80\", forward: droute}\n", last)
 		}
 	}
-	return newCheckedLab(newCluster(b, table, benchProfile), vipsOf(services)...)
+	return newCheckedLab(newLab(b, threeNodes, owning(table), withProfile(benchProfile)), vipsOf(services)...)
 }
 
 // newCheckedKeepalived starts a keepalived pair with the same services and the same timings.
 func newCheckedKeepalived(b *testing.B, services ...balanced) checkedLab {
-	k := newKeepalived(b, "1")
+	k := newLab(b, keepalivedPair, separateDisks).keepalived
 	k.services = ""
 	for i, s := range services {
 		k.services += virtualServer(s.vip, s.scheduler, 1, "connect_timeout 0.5\n\t\t\tretry 2\n\t\t\tdelay_before_retry 0.25", "10.9.0.21", "10.9.0.22", "10.9.0.23")
@@ -55,7 +55,7 @@ func newCheckedKeepalived(b *testing.B, services ...balanced) checkedLab {
 			k.more += "\t\t" + s.vip + "/32\n"
 		}
 	}
-	return newCheckedLab(k, vipsOf(services)...)
+	return newCheckedLab(k.lab, vipsOf(services)...)
 }
 
 func vipsOf(services []balanced) (vips []string) {
@@ -346,7 +346,7 @@ func measureFailoverWithDead(b *testing.B, f *figureTable) {
 		}
 		table += fmt.Sprintf("      - {address: \"%s:80\", forward: droute}\n", address)
 	}
-	directors := newCluster(b, table, benchProfile)
+	directors := newLab(b, threeNodes, owning(table), withProfile(benchProfile))
 	for _, n := range directors.nodes {
 		directors.run("ip", "-n", n.ns, "route", "add", "10.8.0.0/16", "via", "10.9.0.21")
 		directors.run("ip", "-n", n.ns, "route", "add", "10.7.0.0/16", "via", "10.9.0.22")

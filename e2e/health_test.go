@@ -32,9 +32,9 @@ services:
 
 // startChecked starts three directors that check the servers of checkedTable. Their leases are long,
 // because an emulated kernel may be busy.
-func startChecked(t *testing.T) (checkedLab, cluster) {
+func startChecked(t *testing.T) (checkedLab, *lab) {
 	t.Helper()
-	directors := newCluster(t, checkedTable, "wan")
+	directors := newLab(t, threeNodes, owning(checkedTable), withProfile("wan"))
 	c := newCheckedLab(directors, "10.9.0.100")
 	c.awaitChecked(c.nodes[0])
 	return c, directors

@@ -49,21 +49,15 @@ var heldServices = []netip.AddrPort{
 	netip.MustParseAddrPort("10.9.0.102:80"), netip.MustParseAddrPort("[fd09::102]:80"), // tunnel
 }
 
-// heldLab starts a cluster with real servers for heldTable, and a client, c2.
-func heldLab(t testing.TB, profile string) cluster {
-	t.Helper()
-	c := newCluster(t, heldTable, profile)
-	c.addHeldServers(c.nodes...)
-	return c
-}
-
 // addHeldServers adds the real servers of heldTable, their networks, and a client, c2.
-func (c cluster) addHeldServers(directors ...*node) {
+func (c *lab) addHeldServers() {
 	c.t.Helper()
 	inside := c.bridge + "i"
 	c.addBridge(inside)
-	for _, n := range directors {
-		n.config = "vip: {interface: eth0, networks: {inside: eth1}}\n"
+	for _, n := range c.nodes {
+		if n.isWitness() {
+			continue
+		}
 		last := strings.TrimPrefix(n.address, "10.9.0.")
 		c.address(n.ns, "eth0", "fd09::"+last+"/64")
 		c.link(inside, n.ns, "eth1", "10.1.0."+last+"/24", "fd01::"+last+"/64")
@@ -116,7 +110,7 @@ func (l *lab) sysctl(ns string, settings ...string) {
 // measure time.
 func TestHeldConnections(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	c := heldLab(t, "wan")
+	c := newLab(t, threeNodes, owning(heldTable), heldServers, withProfile("wan"))
 	c.start()
 	client := c.prefix + "c2"
 	h := c.hold(client, 200, heldServices...)
@@ -135,7 +129,7 @@ func TestHeldConnections(t *testing.T) {
 			c.strike(what, former)
 			c.awaitOther(former)
 		}
-		served := come.awaitServed(c.lab, time.Now())
+		served := come.awaitServed(c, time.Now())
 		s := h.survey(struck, served)
 		gap, _ := come.gap(struck, served)
 		t.Logf("%s of %s: %v; nobody new was served for %v", what, former.name, s, gap)

@@ -18,7 +18,7 @@ func BenchmarkIdleVIPs(b *testing.B) {
 		count  int
 		family string
 		format string
-		cluster
+		*lab
 		before map[*node]time.Duration
 	}{
 		{count: 1, family: "IPv4", format: "10.9.%d.%d"},
@@ -32,7 +32,7 @@ func BenchmarkIdleVIPs(b *testing.B) {
 		for n := range c.count {
 			fmt.Fprintf(&table, "  - {address: \""+c.format+"\"}\n", 1+n/250, 1+n%250)
 		}
-		c.cluster, c.before = newCluster(b, table.String(), "lan"), map[*node]time.Duration{}
+		c.lab, c.before = newLab(b, threeNodes, owning(table.String())), map[*node]time.Duration{}
 		for _, n := range c.nodes {
 			n.config = manyConfig
 		}

@@ -34,21 +34,12 @@ func keepalivedPath(t testing.TB) string {
 	return path
 }
 
-// newKeepalived returns a pair on hosts of their own.
-func newKeepalived(t testing.TB, advert string) keepalived {
-	t.Helper()
-	l := newLab(t, named("k1", "k2"))
-	for _, n := range l.nodes {
-		n.ownDisk()
-	}
-	return l.addKeepalived(advert)
-}
-
-// addKeepalived returns a pair on the hosts of l that owns 10.9.0.100 and balances its port 80 between
+// addKeepalived makes the nodes a pair that owns 10.9.0.100 and balances its port 80 between
 // 10.9.0.21 and .22 by direct routing.
-func (l *lab) addKeepalived(advert string) keepalived {
+func (l *lab) addKeepalived(advert string) *keepalived {
 	l.t.Helper()
-	k := keepalived{lab: l, advert: advert}
+	k := &keepalived{lab: l, advert: advert}
+	l.keepalived = k
 	if !l.vipOnly {
 		k.services = virtualServer("10.9.0.100", "rr", 6, "connect_timeout 3", "10.9.0.21", "10.9.0.22")
 	}
@@ -64,8 +55,6 @@ func (l *lab) addKeepalived(advert string) keepalived {
 	}
 	return k
 }
-
-func (k keepalived) net() *lab { return k.lab }
 
 func (k keepalived) start() {
 	k.t.Helper()

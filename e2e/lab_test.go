@@ -57,8 +57,11 @@ type lab struct {
 
 	vipOnly bool // the directors have VIPs but no services, and need no ip_vs
 
-	formation formation // empty for named nodes
-	names     []string  // of the nodes that newLab creates
+	formation  formation   // empty for named nodes
+	names      []string    // of the nodes that newLab creates
+	table      string      // that start applies
+	vips       []string    // if not nil, start applies a table with only these
+	keepalived *keepalived // nil = the directors run ipvs-ha
 }
 
 var labs atomic.Int32

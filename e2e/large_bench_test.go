@@ -80,7 +80,7 @@ func (n *node) emptyHost() {
 
 // changesWhile changes weights, one after the other, until work returns. It waits only for the
 // leader's kernel, because the other directors may be stopped or busy.
-func (c cluster) changesWhile(writer *node, work func()) (took []time.Duration, failed int) {
+func (c *lab) changesWhile(writer *node, work func()) (took []time.Duration, failed int) {
 	c.t.Helper()
 	done := make(chan struct{})
 	go func() {
@@ -109,7 +109,7 @@ func (c cluster) changesWhile(writer *node, work func()) (took []time.Duration, 
 
 // restart restarts an agent. It returns the time from the start until the kernel has the table and
 // the daemon runs.
-func (c cluster) restart(n *node) time.Duration {
+func (c *lab) restart(n *node) time.Duration {
 	n.kill(syscall.SIGTERM)
 	began := time.Now()
 	n.start()
@@ -131,7 +131,7 @@ func (c cluster) restart(n *node) time.Duration {
 	}
 }
 
-func (c cluster) restarted(n *node) error {
+func (c *lab) restarted(n *node) error {
 	s, err := n.status()
 	if err != nil {
 		return err

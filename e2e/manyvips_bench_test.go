@@ -27,26 +27,26 @@ func BenchmarkManyVIPs(b *testing.B) {
 	for _, c := range []struct {
 		name, count string
 		vips        []string // probed addresses
-		make        func(testing.TB) system
+		make        func(testing.TB) *lab
 	}{
-		{"ipvs-ha", "1", one, func(b testing.TB) system { return newCluster(b, vipTable, "lan") }},
-		{"ipvs-ha", "300", many, func(b testing.TB) system {
-			c := newCluster(b, table, "lan")
+		{"ipvs-ha", "1", one, func(b testing.TB) *lab { return newLab(b, threeNodes, owning(vipTable)) }},
+		{"ipvs-ha", "300", many, func(b testing.TB) *lab {
+			c := newLab(b, threeNodes, owning(table))
 			for _, n := range c.nodes {
 				n.config = manyConfig
 			}
 			return c
 		}},
-		{"keepalived", "1", one, func(b testing.TB) system { return newKeepalived(b, "1") }},
-		{"keepalived", "301", many, func(b testing.TB) system {
-			k := newKeepalived(b, "1")
+		{"keepalived", "1", one, func(b testing.TB) *lab { return newLab(b, keepalivedPair, separateDisks) }},
+		{"keepalived", "301", many, func(b testing.TB) *lab {
+			k := newLab(b, keepalivedPair, separateDisks).keepalived
 			k.more = excluded.String()
-			return k
+			return k.lab
 		}},
 	} {
 		b.Run(c.name+"/"+c.count, func(b *testing.B) {
 			s := c.make(b)
-			s.net().addIPv6()
+			s.addIPv6()
 			s.start()
 			for _, what := range []event{hostLoss, sigterm, transfer} {
 				gaps, two := make([][]time.Duration, len(c.vips)), 0
@@ -79,10 +79,9 @@ func BenchmarkManyVIPs(b *testing.B) {
 }
 
 // nobodyFor applies an event to the owner, and returns the results of the probed VIPs.
-func nobodyFor(s system, what event, vips []string) []outcome {
-	l := s.net()
-	s.awaitWhole()
-	former := s.owner()
+func nobodyFor(l *lab, what event, vips []string) []outcome {
+	l.awaitWhole()
+	former := l.owner()
 	var probes []*probe
 	for i, vip := range vips {
 		p := l.newProbeFrom(1+i, vip, "eth0")
@@ -97,13 +96,13 @@ func nobodyFor(s system, what event, vips []string) []outcome {
 			return nil
 		})
 	}
-	s.strike(what, former)
+	l.strike(what, former)
 	var all []outcome
 	for _, p := range probes {
 		p.awaitOwner(l, former.name)
 		gaps, overlap := p.moves()
 		all = append(all, outcome{nobody: slices.Max(gaps), overlap: overlap})
 	}
-	s.heal(what, former)
+	l.heal(what, former)
 	return all
 }

@@ -48,7 +48,7 @@ func BenchmarkNAT(b *testing.B) {
 
 // benchKeepalivedNAT gives keepalived the services of natPortTable, and its hosts these statements of nftables.
 func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
-	k := newLab(b, named("k1", "k2")).addKeepalived("1")
+	k := newLab(b, keepalivedPair).keepalived
 	k.addIPv6()
 	k.more, k.services = pairVIP6+"/128\n", ""
 	for family := range 2 {

@@ -31,7 +31,7 @@ const idleTurns = 3
 type rival struct {
 	title  string // in the table
 	binary string // of ipvs-ha
-	create func(b *testing.B) system
+	create func(b *testing.B) *lab
 }
 
 // match is a part of the native benchmark. Its rivals take turns, so that other load on the machine hits all alike.
@@ -49,9 +49,8 @@ func matches() (all []match) {
 		all = append(all, match{profile, events, versions(profile, false)}, match{profile + "_secret", events[:2], versions(profile, true)})
 	}
 	for _, advert := range []string{"1", "0.1", "0.01"} {
-		all = append(all, match{"keepalived_" + advert, events, []rival{{"keepalived, " + advert + " s", os.Getenv("IPVS_HA_BIN"), func(b *testing.B) system {
-			l := newLab(b, named("k1", "k2"), withoutServices)
-			return l.addKeepalived(advert)
+		all = append(all, match{"keepalived_" + advert, events, []rival{{"keepalived, " + advert + " s", os.Getenv("IPVS_HA_BIN"), func(b *testing.B) *lab {
+			return newLab(b, advertising(advert), withoutServices)
 		}}}})
 	}
 	return all
@@ -68,16 +67,12 @@ func versions(profile string, secret bool) []rival {
 		if secret {
 			title += ", with a secret"
 		}
-		return rival{title, binary, func(b *testing.B) system {
-			c := newVIPCluster(b, profile, "10.9.0.100")
-			key := ""
+		return rival{title, binary, func(b *testing.B) *lab {
+			options := allOf{threeNodes, onlyVIPs(pairVIP), withProfile(profile), withFence(fence)}
 			if secret {
-				key = c.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
+				options = append(options, withSecret)
 			}
-			for _, n := range c.nodes {
-				n.cluster += key
-				n.config = "vip: {interface: eth0" + fenceKey(fence) + "}\n"
-			}
+			c := newLab(b, options)
 			b.Setenv("IPVS_HA_BIN", binary)
 			if err := c.nodes[0].accepts(); err != nil {
 				b.Fatal(err)
@@ -107,15 +102,15 @@ func fenceKey(fence string) string {
 type arena struct {
 	b       *testing.B
 	rivals  []rival
-	systems []system
-	running system
+	systems []*lab
+	running *lab
 }
 
 func newArena(b *testing.B, rivals []rival) *arena {
 	a := &arena{b: b, rivals: rivals}
 	for _, r := range rivals {
 		s := r.create(b)
-		l := s.net()
+		l := s
 		for _, n := range l.nodes {
 			l.serve(n.ns)
 		}
@@ -126,12 +121,12 @@ func newArena(b *testing.B, rivals []rival) *arena {
 }
 
 // turn stops the system that runs, and starts that of rival i. A rival without others keeps running.
-func (a *arena) turn(i int) system {
+func (a *arena) turn(i int) *lab {
 	if a.running != nil && len(a.rivals) == 1 {
 		return a.running
 	}
 	if a.running != nil {
-		l := a.running.net()
+		l := a.running
 		for _, n := range l.nodes {
 			n.kill(syscall.SIGKILL)
 			// The next turn must not pay for this one's fence.
@@ -228,15 +223,14 @@ func BenchmarkNative(b *testing.B) {
 
 // sufferNatively measures the gap between new connections, and the packets that two directors
 // accepted until the event was healed and the system was whole again.
-func sufferNatively(s system, what event) (o outcome) {
-	l := s.net()
-	l.awaitReady(s)
-	l.awaitShortLease(s)
+func sufferNatively(l *lab, what event) (o outcome) {
+	l.awaitReady()
+	l.awaitShortLease()
 	p := l.newProbe("10.9.0.100")
 	defer p.close()
 	come := l.newcomers(l.prefix+"c2", newcomerInterval, netip.MustParseAddrPort("10.9.0.100:80"))
 	defer come.close()
-	former := s.owner()
+	former := l.owner()
 	l.await("owner that the probe sees", func() error {
 		if p.owner() != former.name {
 			return fmt.Errorf("%q, not %s", p.owner(), former.name)
@@ -246,7 +240,7 @@ func sufferNatively(s system, what event) (o outcome) {
 	come.awaitServed(l, time.Now())
 
 	struck := time.Now()
-	s.strike(what, former)
+	l.strike(what, former)
 	l.await("owner that is not "+former.name, func() error {
 		if !p.takenBy(former.name, struck) {
 			return fmt.Errorf("none")
@@ -258,19 +252,19 @@ func sufferNatively(s system, what event) (o outcome) {
 	come.close() // waits for the answers to all
 	o.unserved = len(come.unserved(struck, served))
 	if what == hostLoss {
-		o.marks = marksOf(s, former, p.last(former.name))
+		o.marks = marksOf(l, former, p.last(former.name))
 	}
-	s.heal(what, former)
-	l.awaitReady(s)
+	l.heal(what, former)
+	l.awaitReady()
 	_, o.overlap = p.moves()
 	return o
 }
 
-// awaitReady waits until the system is whole, and every director of a cluster can take over.
-func (l *lab) awaitReady(s system) {
+// awaitReady waits until the lab is whole, and every director of a cluster can take over.
+func (l *lab) awaitReady() {
 	l.t.Helper()
-	s.awaitWhole()
-	if _, ok := s.(cluster); ok {
+	l.awaitWhole()
+	if l.keepalived == nil {
 		for _, n := range l.nodes {
 			l.awaitEligible(n, "")
 		}
@@ -295,11 +289,10 @@ func nativeRow(what event, title string, outcomes []outcome) string {
 
 // idleShares returns the processor time of the active director and the mean of the standbys, in per
 // cent of one processor, while nothing happens.
-func idleShares(s system) (shares [2]float64) {
-	l := s.net()
-	l.awaitReady(s)
-	l.awaitShortLease(s)
-	owner := s.owner()
+func idleShares(l *lab) (shares [2]float64) {
+	l.awaitReady()
+	l.awaitShortLease()
+	owner := l.owner()
 	before := map[*node]time.Duration{}
 	began := time.Now()
 	for _, n := range l.nodes {
@@ -320,14 +313,13 @@ func idleShares(s system) (shares [2]float64) {
 
 // recordIdle writes profiles of the active director and of one standby, if IPVS_HA_PERF names a
 // directory for them: perf report -i DIRECTORY/active.perf
-func recordIdle(s system) {
+func recordIdle(l *lab) {
 	directory := os.Getenv("IPVS_HA_PERF")
 	if directory == "" {
 		return
 	}
-	l := s.net()
-	l.awaitReady(s)
-	owner := s.owner()
+	l.awaitReady()
+	owner := l.owner()
 	for name, n := range map[string]*node{"active": owner, "standby": l.others(owner)[0]} {
 		l.run("perf", "record", "--quiet", "--call-graph", "fp", "--freq", "1999", "--output", directory+"/"+name+".perf",
 			"--pid", strconv.Itoa(n.cmd.Process.Pid), "--", "sleep", strconv.Itoa(int(idleTime.Seconds())))

@@ -25,33 +25,15 @@ func tableOfVIPs(vips ...string) string {
 	return table
 }
 
-// newVIPCluster returns three directors that own the VIPs but have no services, so that they need no
-// ip_vs.
-func newVIPCluster(t testing.TB, profile string, vips ...string) cluster {
+// startWatchedVIPs starts three directors without services. They have a VIP of each family, which are probed.
+func startWatchedVIPs(t *testing.T, profile, fence string) *lab {
 	t.Helper()
-	c := newCluster(t, tableOfVIPs(vips...), profile)
-	c.vipOnly = true
-	c.addIPv6()
-	if err := c.nodes[0].accepts(); err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// newWatchedVIPs starts a cluster of newVIPCluster with a VIP of each family, which are probed.
-func newWatchedVIPs(t *testing.T, profile, fence string) *lab {
-	t.Helper()
-	c := newVIPCluster(t, profile, "10.9.0.100", "2001:db8::100")
-	for _, n := range c.nodes {
-		n.ownDisk()
-		n.config = "vip: {interface: eth0, fence: " + fence + "}\n"
-		n.nice = -10 // as in the systemd unit
-	}
+	c := newLab(t, threeNodes, onlyVIPs(pairVIP, pairVIP6), withProfile(profile), withFence(fence), separateDisks, withNice(-10))
 	c.start()
 	c.probe = c.newProbe("10.9.0.100")
 	c.probe6 = c.newProbeEvery(5*probeInterval, 2, "2001:db8::100", "eth0")
-	c.probe6.awaitOwner(c.lab, "nobody")
-	return c.lab
+	c.probe6.awaitOwner(c, "nobody")
+	return c
 }
 
 // TestOneOwnerInEachProfile injects the faults of TestOneOwner with each profile, on directors that
@@ -64,7 +46,7 @@ func TestOneOwnerInEachProfile(t *testing.T) {
 			for _, fence := range fences {
 				t.Run(fence, func(t *testing.T) {
 					chosen := faultsOf(fence, func(f fault) bool { return !native || !f.shared })
-					oneOwner(t, "`"+profile+"`, "+fence+": ", chosen, func(t *testing.T) *lab { return newWatchedVIPs(t, profile, fence) })
+					oneOwner(t, "`"+profile+"`, "+fence+": ", chosen, func(t *testing.T) *lab { return startWatchedVIPs(t, profile, fence) })
 				})
 			}
 		})
@@ -77,7 +59,7 @@ func TestNoNeedlessMoveWithVIPs(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
 	n := runs(t)
 	t.Run("lan", func(t *testing.T) {
-		l := newWatchedVIPs(t, "lan", "auto")
+		l := startWatchedVIPs(t, "lan", "auto")
 		l.staysIn(busy, time.Duration(n)*12*time.Second)
 		t.Logf("ipvs-ha timing check:\n%s", l.nodes[0].mustHA("timing", "check"))
 	})

@@ -34,6 +34,8 @@ func (f formation) features() []feature {
 		return feature{name: string(f), stage: naming, claims: []string{theNodes}, build: func(l *lab) { l.formation, l.names = f, names }}
 	}
 	switch f {
+	case keepalivedPair:
+		return allOf{nodes("k1", "k2"), feature{name: string(f), stage: adapting, shares: []string{theNetwork}, build: func(l *lab) { l.addKeepalived("1") }}}.features()
 	}
 	return nodes("d1", "d2", "d3").features()
 }
@@ -95,4 +97,32 @@ func eachNode(change func(*node)) option { return feature{stage: tuning, build: 
 var vipLink = allOf{
 	withKey("vip.interface", "eth1"), withKey("vip.allow", "[10.9.0.0/24]"),
 	feature{name: "vipLink", stage: connecting, shares: []string{theNetwork}, claims: []string{"eth1"}, build: onNodes((*node).addVIPLink)},
+}
+
+// owning gives the directors a table for start, and what they need to own its VIPs.
+func owning(table string) option {
+	return allOf{withVIPs, urgent, feature{stage: equipping, name: fmt.Sprintf("owning %q", table), claims: []string{theTable}, build: func(l *lab) { l.table = table }}}
+}
+
+// onlyVIPs is owning for a table with these VIPs and no services.
+func onlyVIPs(vips ...string) option {
+	return allOf{withVIPs, urgent, withoutServices, dualStack, feature{
+		name: fmt.Sprint("onlyVIPs", vips), stage: checking, claims: []string{theTable, theVIPs},
+		build: func(l *lab) {
+			l.vips = append([]string{}, vips...)
+			if err := l.nodes[0].accepts(); err != nil {
+				l.t.Fatal(err)
+			}
+		},
+	}}
+}
+
+// heldServers adds the real servers of heldTable, which has each forwarding method and family, and a client.
+var heldServers = allOf{withVIPs, withKey("vip.networks", "{inside: eth1}"), feature{
+	name: "heldServers", stage: equipping, claims: []string{theServers, "eth1"}, shares: []string{theNetwork}, build: (*lab).addHeldServers,
+}}
+
+// advertising sets advert_int of a keepalivedPair, which is 1 otherwise.
+func advertising(seconds string) option {
+	return allOf{keepalivedPair, feature{name: "advertising " + seconds, stage: tuning, claims: []string{"advert_int"}, build: func(l *lab) { l.keepalived.advert = seconds }}}
 }

@@ -125,7 +125,7 @@ func (c overload) run(t *testing.T, e entrant) (rows []harm) {
 	if c.prepare != nil {
 		c.prepare(o)
 	}
-	o.awaitShortLease(o.system)
+	o.awaitShortLease()
 	o.serving()
 	if c.strain {
 		strain(o)

@@ -13,41 +13,29 @@ import (
 // request means that the director refused it.
 type overloadLab struct {
 	*lab
-	system    system
-	formation formation
-	active    *node // when the load begins
-	links     narrowLinks
+	active *node // when the load begins
+	links  narrowLinks
 }
 
 // newOverloadLab starts no program, so that a load can prepare the hosts first.
 func newOverloadLab(t testing.TB, f formation) *overloadLab {
 	t.Helper()
-	var s system
+	options := allOf{withSecret, withNice(-10)}
 	switch f {
-	case threeNodes:
-		s = newVIPCluster(t, "lan", pairVIP)
 	case aPair:
-		p := newPairLab(t)
+		p := newPairLab(t, options)
 		p.vips = []string{pairVIP}
-		s = p
-	case keepalivedPair:
-		l := newLab(t, named("k1", "k2"), withoutServices)
-		k := l.addKeepalived("1")
-		s = &k
+		return &overloadLab{lab: p.lab}
+	case threeNodes:
+		options = append(options, onlyVIPs(pairVIP))
 	}
-	o := &overloadLab{lab: s.net(), system: s, formation: f}
-	secret := o.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
-	for _, n := range o.nodes {
-		n.cluster += secret
-		n.nice = -10 // as in the systemd unit
-	}
-	return o
+	return &overloadLab{lab: newLab(t, f, withoutServices, options)}
 }
 
 // startProbed returns when one director serves, and the others can take over.
 func (o *overloadLab) startProbed() {
 	o.t.Helper()
-	o.system.start()
+	o.start()
 	o.probe = o.newProbeEvery(10*time.Millisecond, 1, pairVIP, "eth0")
 	for _, n := range o.nodes { // a load may drop ARP
 		o.runIn(n.ns, "ip", "neighbour", "replace", o.probe.from.String(), "lladdr", o.probe.mac.String(), "dev", "eth0", "nud", "permanent")
@@ -58,7 +46,7 @@ func (o *overloadLab) startProbed() {
 // awaitActive waits until the formation is whole, and notes which director serves.
 func (o *overloadLab) awaitActive() {
 	o.t.Helper()
-	o.awaitReady(o.system)
+	o.awaitReady()
 	o.active = o.node(o.probe.awaitOwner(o.lab, "nobody"))
 }
 
@@ -85,7 +73,7 @@ func (o *overloadLab) serving() *node {
 // signal sends a signal to all processes of the directors.
 func (o *overloadLab) signal(signal syscall.Signal, nodes ...*node) {
 	for _, n := range nodes {
-		if k, ok := o.system.(*keepalived); ok {
+		if k := o.keepalived; k != nil {
 			k.signal(n, signal)
 		} else {
 			_ = n.cmd.Process.Signal(signal)

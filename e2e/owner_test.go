@@ -158,7 +158,7 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 // compareKeepalived injects some of the faults on a pair of keepalived directors.
 func compareKeepalived(t *testing.T, n int) {
 	testenv.Need(t, testenv.Long)
-	k := newKeepalived(t, "1")
+	k := newLab(t, keepalivedPair, separateDisks).keepalived
 	k.start()
 	k.probe = k.newProbe("10.9.0.100")
 	for _, f := range []struct {

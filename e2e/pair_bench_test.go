@@ -21,7 +21,7 @@ const (
 
 // duellist is a pair of directors of either system, with a gateway.
 type duellist struct {
-	system
+	*lab
 	title   string
 	network *pairLab
 	client  string
@@ -52,11 +52,11 @@ func BenchmarkPair(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 	p := newPairLab(b)
 	p.vips = []string{pairVIP}
-	ours, theirs := newDuellist("ipvs-ha", p, p), keepalivedDuellist(b, "1")
+	ours, theirs := newDuellist("ipvs-ha", p.lab, p), keepalivedDuellist(b, "1")
 	all := []*duellist{theirs, keepalivedDuellist(b, "0.1"), ours}
 	var idles string
 	for _, d := range all {
-		shares := idleShares(d.system)
+		shares := idleShares(d.lab)
 		idles += fmt.Sprintf("| %s | %.2f %% | %.2f %% |\n", d.title, shares[0], shares[1])
 	}
 	events := []event{sigterm, hostLoss, kill9, sigstop, firewalled, oneWayLoss}
@@ -91,11 +91,11 @@ func keepalivedDuellist(b *testing.B, interval string) *duellist {
 	for _, n := range l.nodes {
 		l.serve(n.ns)
 	}
-	return newDuellist("keepalived, "+interval+" s", l.addKeepalived(interval), l.addGateway())
+	return newDuellist("keepalived, "+interval+" s", l.addKeepalived(interval).lab, l.addGateway())
 }
 
-func newDuellist(title string, s system, network *pairLab) *duellist {
-	d := &duellist{system: s, title: title, network: network, client: network.prefix + "c2", rounds: map[event][]duelRound{}}
+func newDuellist(title string, s *lab, network *pairLab) *duellist {
+	d := &duellist{lab: s, title: title, network: network, client: network.prefix + "c2", rounds: map[event][]duelRound{}}
 	network.host(d.client, "10.9.0.51")
 	s.start()
 	return d
@@ -104,7 +104,7 @@ func newDuellist(title string, s system, network *pairLab) *duellist {
 // prepare starts the probe and the client.
 func (d *duellist) prepare() {
 	p := d.network
-	p.awaitShortLease(d.system)
+	p.awaitShortLease()
 	p.runIn(d.client, "ip", "neighbour", "flush", "all") // no run pays for the one before
 	p.probe = p.newProbe(pairVIP)
 	d.come = p.newcomers(d.client, newcomerInterval, netip.MustParseAddrPort(pairVIP+":80"))

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -71,10 +70,8 @@ func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
 		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
 		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
 	}
-	if err := os.WriteFile(p.tableFile(), []byte(checkedTable), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c := newCheckedLab(p.cluster, pairVIP)
+	p.table = checkedTable
+	c := newCheckedLab(p.lab, pairVIP)
 	p.awaitWhole()
 	a := p.owner()
 	b := p.others(a)[0]

@@ -28,9 +28,8 @@ const (
 //	          gateway .1
 //	              └── far .60             10.8.0.0/24, 2001:db8:8::/64
 type pairLab struct {
-	cluster
-	gateway, near, far string   // hosts; the last two are clients
-	vips               []string // in the table that start applies
+	*lab
+	gateway, near, far string // hosts; the last two are clients
 }
 
 // startPair starts a pair with a VIP of each family, and probes both. It returns the owner and the standby.
@@ -49,6 +48,7 @@ func newPairLab(t testing.TB, options ...option) *pairLab {
 		n.makeHalf()
 		l.serve(n.ns)
 	}
+	l.vips = []string{pairVIP, pairVIP6}
 	return l.addGateway()
 }
 
@@ -61,7 +61,8 @@ func (n *node) makeHalf() {
 // addGateway adds the gateway and the clients to a lab of two directors.
 func (l *lab) addGateway() *pairLab {
 	l.t.Helper()
-	p := &pairLab{cluster: cluster{l}, gateway: l.prefix + "g", near: l.prefix + "n", far: l.prefix + "f", vips: []string{pairVIP, pairVIP6}}
+	l.formation = aPair
+	p := &pairLab{lab: l, gateway: l.prefix + "g", near: l.prefix + "n", far: l.prefix + "f"}
 	l.addBridge(l.bridge + "f")
 	for _, ns := range []string{p.gateway, p.near, p.far} {
 		l.namespace(ns)
@@ -95,16 +96,6 @@ func (l *lab) neverAskAgain(ns, device string) {
 	l.sysctl(ns, "net.ipv4.neigh."+device+".delay_first_probe_time=3600", "net.ipv6.neigh."+device+".delay_first_probe_time=3600")
 }
 
-// start starts both directors, and returns when each could serve alone.
-func (p *pairLab) start() {
-	p.t.Helper()
-	if err := os.WriteFile(p.tableFile(), []byte(tableOfVIPs(p.vips...)), 0o600); err != nil {
-		p.t.Fatal(err)
-	}
-	p.cluster.start()
-	p.awaitWhole()
-}
-
 // startWatched starts the pair, and a probe for each family of its VIPs. It returns the owner and the standby.
 func (p *pairLab) startWatched() (a, b *node) {
 	p.t.Helper()
@@ -116,17 +107,18 @@ func (p *pairLab) startWatched() (a, b *node) {
 	return p.awaitCalm()
 }
 
-// awaitWhole waits until one director leads and owns the VIPs, and the other could take over alone.
-func (p *pairLab) awaitWhole() {
+// awaitPaired waits until each half could take over alone.
+func (p *lab) awaitPaired() {
 	p.t.Helper()
-	p.cluster.awaitWhole()
 	for _, n := range p.nodes {
 		p.awaitEligible(n, "")
-		if strings.Contains(n.cluster, "pair: true") {
+		if n.isHalf() {
 			p.await("rules of a pair on "+n.name, n.paired)
 		}
 	}
 }
+
+func (n *node) isHalf() bool { return strings.Contains(n.cluster, "pair: true") }
 
 // paired returns an error unless the node has recorded its peer.
 func (n *node) paired() error {

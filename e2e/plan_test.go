@@ -42,7 +42,7 @@ const (
 	equipping               // adds other hosts, and defaults of the configuration
 	adapting                // depends on how the lab is equipped
 	tuning                  // replaces defaults
-	checking                // changes nothing
+	checking                // looks at the result
 )
 
 // What features claim.

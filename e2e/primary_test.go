@@ -43,9 +43,8 @@ func TestTrackedPrimary(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	began := time.Now()
-	c := newCluster(t, vipsOnly, "lan")
+	c := newLab(t, threeNodes, owning(vipsOnly), slowly)
 	for _, n := range c.nodes {
-		n.cluster = unhurried
 		n.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", n.dir)
 	}
 	d1, d2, d3 := c.nodes[0], c.nodes[1], c.nodes[2]
@@ -58,7 +57,7 @@ func TestTrackedPrimary(t *testing.T) {
 	p.never(began, c.nodes...)
 
 	d1.mark("primary", true)
-	p.awaitOwner(c.lab, "nobody")
+	p.awaitOwner(c, "nobody")
 	d3.awaitAnswer(0, "", "status", "--check")
 	d1.awaitAnswer(1, "d3 must not be the active director", "transfer", "d3")
 	d1.awaitAnswer(4, "not the primary", "drain", "d1")
@@ -77,7 +76,7 @@ func TestTrackedPrimary(t *testing.T) {
 	d2.mark("primary", true)
 	d3.awaitAnswer(0, "attention: d1, d2: more than one director is the primary", "status")
 	d1.mark("primary", false)
-	p.awaitOwner(c.lab, "d1")
+	p.awaitOwner(c, "d1")
 	d2.mark("primary", false)
 	d2.awaitEvent("d2", "standby", "gave up the VIPs: not the primary")
 	c.await("no VIP on the demoted node", func() error {
@@ -107,10 +106,7 @@ func TestTrackedPrimaryBindsAll(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	began := time.Now()
-	c := newCluster(t, vipsOnly, "lan")
-	for _, n := range c.nodes {
-		n.cluster = unhurried
-	}
+	c := newLab(t, threeNodes, owning(vipsOnly), slowly)
 	d1, d2, d3 := c.nodes[0], c.nodes[1], c.nodes[2]
 	d1.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", d1.dir)
 	c.startAll()
@@ -119,7 +115,7 @@ func TestTrackedPrimaryBindsAll(t *testing.T) {
 	p := c.newProbe("10.9.0.100")
 	d3.awaitAnswer(1, "NOBODY SERVES: no director is the primary", "status", "--check")
 	d1.mark("primary", true)
-	p.awaitOwner(c.lab, "nobody")
+	p.awaitOwner(c, "nobody")
 	d3.awaitAnswer(1, "d2, d3: never serves, because it does not track file", "status", "--check")
 
 	d1.kill(syscall.SIGTERM)
@@ -138,10 +134,9 @@ func TestTrackedLinkLocal(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const long = "a-long-alternative-name"
-	c := newCluster(t, vipsOnly, "lan")
+	c := newLab(t, threeNodes, owning(vipsOnly), slowly)
 	for _, n := range c.nodes {
 		c.run("ip", "-n", n.ns, "link", "property", "add", "dev", "eth0", "altname", "lan0", "altname", long)
-		n.cluster = unhurried
 		n.config += fmt.Sprintf("track: [{interface: %[1]s}, {gateway: fe80::1%%eth0}, {gateway: fe80::1%%lan0}, {gateway: fe80::1%%%[1]s}]\n", long)
 	}
 	c.host(c.prefix+"g", "10.9.0.60")
@@ -157,9 +152,8 @@ func TestTrackedLinkLocal(t *testing.T) {
 func TestTrackedBesideASharedFault(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	c := newCluster(t, vipsOnly, "lan")
+	c := newLab(t, threeNodes, owning(vipsOnly), slowly)
 	for _, n := range c.nodes {
-		n.cluster = unhurried
 		n.config += fmt.Sprintf("track: [{file: %[1]s.never}, {file: %[1]s.works}, {exec: [/bin/true], interval: 1s, timeout: 1s}]\nchecks: {socket: %[1]s.checker}\n", n.dir)
 	}
 	d1, d2, d3 := c.nodes[0], c.nodes[1], c.nodes[2]

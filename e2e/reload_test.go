@@ -18,14 +18,13 @@ func TestReload(t *testing.T) {
 	alongside(t)
 	t.Run("three", func(t *testing.T) {
 		t.Parallel()
-		c := newCluster(t, vipsOnly, "lan")
+		c := newLab(t, threeNodes, owning(vipsOnly), slowly)
 		for _, n := range c.nodes {
-			n.cluster = unhurried
 			n.config += "checks: {socket: " + n.dir + ".checker}\n"
 		}
 		c.start()
 		p := c.newProbe("10.9.0.100")
-		reloadUnderTraffic(c.lab, p, c.node(p.awaitOwner(c.lab, "nobody")))
+		reloadUnderTraffic(c, p, c.node(p.awaitOwner(c, "nobody")))
 	})
 	t.Run("pair", func(t *testing.T) {
 		t.Parallel()

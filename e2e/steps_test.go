@@ -14,12 +14,11 @@ type mark struct {
 
 // marksOf returns the marks of the director other than former that became active, counted from
 // lost. It returns none for systems that report no steps.
-func marksOf(s system, former *node, lost time.Time) (marks []mark) {
-	if _, tells := s.(cluster); !tells {
+func marksOf(l *lab, former *node, lost time.Time) (marks []mark) {
+	if l.keepalived != nil {
 		return nil
 	}
-	l := s.net()
-	l.await("the successor's event", func() error {
+	l.await("the successor'l event", func() error {
 		for _, n := range l.others(former) {
 			events, err := n.events("--node", n.name)
 			if err != nil {

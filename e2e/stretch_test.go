@@ -34,10 +34,9 @@ func (n *node) stretch() (*api.Stretch, error) {
 }
 
 // awaitShortLease waits until no director reports a stretched lease, so that a failover is that of a calm cluster.
-func (l *lab) awaitShortLease(s system) {
+func (l *lab) awaitShortLease() {
 	l.t.Helper()
-	switch s.(type) {
-	case keepalived, *keepalived:
+	if l.keepalived != nil {
 		return
 	}
 	l.awaitWithin(10*patience, "short lease", func() error { // each stall of this machine stretches it again
@@ -107,7 +106,7 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 			former := o.active
 			began := time.Now()
 			ends := began.Add(former.permit())
-			o.system.strike(what, former)
+			o.strike(what, former)
 			if what == kill9 { // as the systemd unit does
 				o.runIn(former.ns, former.binary(), "release", "--config", former.dir+".yaml")
 			}
@@ -120,7 +119,7 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 				o.logs()
 				t.Fatalf("%s: %s has waited for the end of the lease, %v later", what, next, ends.Sub(began))
 			}
-			o.system.heal(what, former)
+			o.heal(what, former)
 			o.awaitActive()
 		}
 	})

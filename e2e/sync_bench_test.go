@@ -36,7 +36,7 @@ func (c syncCase) start(b *testing.B, pair bool) (s *syncLab, active *node) {
 	slacken(b)
 	s = newSyncLab(b, c.settings, pair)
 	c.prepare(s)
-	s.system.start()
+	s.start()
 	if active = s.awaitSynced(); c.transport != "" {
 		s.awaitPaths(active, c.transport)
 	}
@@ -88,10 +88,10 @@ func benchLoss(b *testing.B, f *figureTable) {
 		}
 	}
 	b.Run("keepalived", func(b *testing.B) {
-		k := newLab(b, named("k1", "k2")).addKeepalived("1")
+		k := newLab(b, keepalivedPair).keepalived
 		k.more = pairVIP6 + "/128\n"
 		k.services += virtualServer(pairVIP6, "rr", 6, "connect_timeout 3", "2001:db8::21", "2001:db8::22")
-		s := k.addYoungHosts(k)
+		s := k.addYoungHosts()
 		k.start()
 		measure(b, s, "keepalived", false)
 	})
@@ -149,8 +149,8 @@ func newFloodLab(b *testing.B, profile, settings string) (*syncLab, *sender) {
 		n.cluster = ", profile: " + profile + secret
 		n.addExit()
 	}
-	s.system.start()
-	s.system.owner().mustApply(floodTable+settings, "apply", "-f", "-", "--wait", "all")
+	s.start()
+	s.owner().mustApply(floodTable+settings, "apply", "-f", "-", "--wait", "all")
 	return s, s.newSender(s.awaitSynced())
 }
 

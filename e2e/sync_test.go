@@ -31,7 +31,7 @@ services:
 func TestConnectionSync(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
-	c := newCluster(t, syncTable, "wan")
+	c := newLab(t, threeNodes, owning(syncTable), withProfile("wan"))
 	for _, last := range []string{"21", "22"} {
 		c.realServer("r"+last, "10.9.0."+last, "10.9.0.100", "10.9.0.101")
 	}
@@ -99,7 +99,7 @@ func TestConnectionSync(t *testing.T) {
 
 // checkSlow fails the test if a standby forgets one of six connections in a minute. Each gets a
 // packet every 4 s. checkSlow returns the connections.
-func (c cluster) checkSlow(t *testing.T, client string, owner *node) []*os.File {
+func (c *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
 	const (
 		rest    = 4 * time.Second
 		lasts   = time.Minute

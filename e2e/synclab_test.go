@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -38,7 +37,6 @@ const (
 // A syncLab has directors for youngTable, their real servers, and the client 10.9.0.60.
 type syncLab struct {
 	*lab
-	system system
 	client string
 	opened int // connections so far; they use the services in turn
 }
@@ -47,20 +45,18 @@ type syncLab struct {
 func newSyncLab(t testing.TB, settings string, pair bool) *syncLab {
 	t.Helper()
 	if !pair {
-		c := newCluster(t, youngTable+settings, "lan")
-		return c.addYoungHosts(c)
+		c := newLab(t, threeNodes, owning(youngTable+settings))
+		return c.addYoungHosts()
 	}
-	c := cluster{newLab(t, named("d1", "d2"))}
+	c := newLab(t, named("d1", "d2"))
 	for _, n := range c.nodes {
 		n.makeHalf()
 	}
-	if err := os.WriteFile(c.tableFile(), []byte(youngTable+settings), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return c.addYoungHosts(c)
+	c.table = youngTable + settings
+	return c.addYoungHosts()
 }
 
-func (l *lab) addYoungHosts(s system) *syncLab {
+func (l *lab) addYoungHosts() *syncLab {
 	l.t.Helper()
 	for _, last := range []string{"21", "22"} {
 		r := l.realServer("r"+last, "10.9.0."+last, pairVIP)
@@ -68,13 +64,13 @@ func (l *lab) addYoungHosts(s system) *syncLab {
 		l.address(r.ns, "lo", pairVIP6+"/128")
 	}
 	if len(l.nodes) == 2 { // a pair needs a gateway
-		return &syncLab{lab: l, system: s, client: l.addGateway().near}
+		return &syncLab{lab: l, client: l.addGateway().near}
 	}
 	l.addIPv6()
 	client := l.prefix + "c"
 	l.host(client, "10.9.0.60")
 	l.address(client, "eth0", "2001:db8::60/64")
-	return &syncLab{lab: l, system: s, client: client}
+	return &syncLab{lab: l, client: client}
 }
 
 func (s *syncLab) withoutSyncInterface() {
@@ -102,9 +98,9 @@ func (s *syncLab) dropMulticast() (mend func()) { return s.drop("ip daddr 224.0.
 // awaitSynced waits until every standby could take over, and the client is served. It returns the active director.
 func (s *syncLab) awaitSynced() *node {
 	s.t.Helper()
-	s.system.awaitWhole()
-	if _, ours := s.system.(cluster); ours {
-		for _, n := range s.others(s.system.owner()) {
+	s.awaitWhole()
+	if s.keepalived == nil {
+		for _, n := range s.others(s.owner()) {
 			s.awaitWarm(n)
 			if len(s.nodes) == 2 {
 				s.await("rules of a pair on "+n.name, n.paired)
@@ -113,7 +109,7 @@ func (s *syncLab) awaitSynced() *node {
 	}
 	s.awaitEcho(s.client, pairVIP)
 	s.awaitEcho(s.client, pairVIP6)
-	return s.system.owner()
+	return s.owner()
 }
 
 // awaitPaths waits until the active director reports a working path with this transport to every standby.

@@ -5,35 +5,14 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"syscall"
-	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// system is a group of directors that own one VIP together: ipvs-ha, or a system that it is
-// compared with. The directors are the nodes of a lab, so that the same probe works for all
-// systems.
-type system interface {
-	// net returns the lab of the directors.
-	net() *lab
-	// start starts all directors, and returns when they are ready.
-	start()
-	// owner returns the director that owns the VIP according to the system itself, or nil. If there
-	// are two owners, it returns one of them.
-	owner() *node
-	// strike applies the event to a director. It may return before the event takes effect.
-	strike(what event, n *node)
-	// heal undoes the effect of strike.
-	heal(what event, n *node)
-	// awaitWhole waits until there is one owner, and every other director is ready to take over.
-	awaitWhole()
-}
 
 // event is a reason for the VIP to move.
 type event string
@@ -54,55 +33,58 @@ const (
 	rollingRestart event = "rolling restart"
 )
 
-// cluster is an ipvs-ha cluster of three directors.
-type cluster struct{ *lab }
+// tableFile returns a file with the lab's table.
+func (l *lab) tableFile() string { return l.write("table.yaml", l.table) }
 
-// newCluster creates directors that own the VIPs of table. For diskHang, each node needs ownDisk.
-func newCluster(t testing.TB, table, profile string) cluster {
-	t.Helper()
-	c := cluster{newLab(t, threeNodes)}
-	for _, n := range c.nodes {
-		n.cluster, n.config, n.nice = ", profile: "+profile, "vip: {interface: eth0}\n", -15
+// start starts all directors with the lab's table, and waits until they are whole.
+func (l *lab) start() {
+	l.t.Helper()
+	if l.keepalived != nil {
+		l.keepalived.start()
+		return
 	}
-	if err := os.WriteFile(c.tableFile(), []byte(table), 0o600); err != nil {
-		t.Fatal(err)
+	if l.vips != nil {
+		l.table = tableOfVIPs(l.vips...)
 	}
-	return c
+	l.startWith(l.table)
 }
 
-func (c cluster) tableFile() string { return filepath.Join(c.dir, "table.yaml") }
-
-func (c cluster) net() *lab { return c.lab }
-
-func (c cluster) start() {
-	c.t.Helper()
-	c.startAll()
-	c.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := c.awaitLeader().ha("apply", "-f", c.tableFile(), "--wait", "all"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
-	c.awaitWhole()
+// startWith does the same with another table, and returns the leader.
+func (l *lab) startWith(table string) *node {
+	l.t.Helper()
+	l.startAll()
+	l.mustTake(table)
+	l.awaitWhole()
+	return l.awaitLeader()
 }
 
-func (c cluster) owner() *node {
-	for _, n := range c.nodes {
+// owner returns the director that owns the VIP according to the directors themselves, or nil. If there are two
+// owners, it returns one of them.
+func (l *lab) owner() *node {
+	if l.keepalived != nil {
+		return l.keepalived.owner()
+	}
+	for _, n := range l.nodes {
 		if n.cmd == nil {
 			continue
 		}
 		if s, err := n.status(); err == nil && s.Leader != "" {
-			return c.node(s.Leader)
+			return l.node(s.Leader)
 		}
 	}
 	return nil
 }
 
-func (c cluster) strike(what event, n *node) {
-	c.t.Helper()
+// strike applies the event to a director. It may return before the event takes effect.
+func (l *lab) strike(what event, n *node) {
+	l.t.Helper()
+	if l.keepalived != nil {
+		l.keepalived.strike(what, n)
+		return
+	}
 	switch what {
 	case hostLoss:
-		c.cable(n.ns, "down")
+		l.cable(n.ns, "down")
 	case kill9:
 		n.kill(syscall.SIGKILL)
 	case sigstop:
@@ -114,34 +96,39 @@ func (c cluster) strike(what event, n *node) {
 	case drain:
 		n.mustHA("drain", n.name)
 	case upgrade:
-		c.strike(drain, n)
-		c.strike(sigterm, n)
-		c.run("ip", "netns", "exec", n.ns, os.Getenv("IPVS_HA_BIN"), "release", "--config", n.dir+".yaml")
+		l.strike(drain, n)
+		l.strike(sigterm, n)
+		l.run("ip", "netns", "exec", n.ns, os.Getenv("IPVS_HA_BIN"), "release", "--config", n.dir+".yaml")
 	case rollingRestart:
-		for _, n := range c.nodes {
+		for _, n := range l.nodes {
 			n.kill(syscall.SIGTERM)
 			n.start()
-			c.awaitWhole()
-			c.awaitEligible(n, "")
+			l.awaitWhole()
+			l.awaitEligible(n, "")
 		}
 	case diskHang:
 		n.disk("--freeze")
 		// Without a disk, a director keeps working from memory, but cannot commit a change.
 		weight := fmt.Sprint(2 + time.Now().UnixNano()%1000)
 		change := exec.Command(os.Getenv("IPVS_HA_BIN"), "destination", "set", "tcp://10.9.0.100:80", "10.9.0.21:80",
-			"--weight", weight, "--wait", "none", "--api", "unix://"+c.others(n)[0].socket)
+			"--weight", weight, "--wait", "none", "--api", "unix://"+l.others(n)[0].socket)
 		if err := change.Start(); err != nil {
-			c.t.Fatal(err)
+			l.t.Fatal(err)
 		}
 		go func() { _ = change.Wait() }() // the write may fail
 	}
 }
 
-func (c cluster) heal(what event, n *node) {
-	c.t.Helper()
+// heal undoes the effect of strike.
+func (l *lab) heal(what event, n *node) {
+	l.t.Helper()
+	if l.keepalived != nil {
+		l.keepalived.heal(what, n)
+		return
+	}
 	switch what {
 	case hostLoss:
-		c.cable(n.ns, "up")
+		l.cable(n.ns, "up")
 	case kill9, sigterm:
 		n.start()
 	case sigstop:
@@ -150,10 +137,10 @@ func (c cluster) heal(what event, n *node) {
 		n.mustHA("undrain", n.name)
 	case upgrade:
 		n.start()
-		c.awaitLeader().mustHA("undrain", n.name)
+		l.awaitLeader().mustHA("undrain", n.name)
 	case diskHang:
 		n.disk("--unfreeze")
-		c.await("exit of "+n.name, func() error {
+		l.await("exit of "+n.name, func() error {
 			if !n.ended() {
 				return errors.New("it is still running")
 			}
@@ -164,10 +151,25 @@ func (c cluster) heal(what event, n *node) {
 	}
 }
 
-func (c cluster) awaitWhole() {
-	c.t.Helper()
-	c.await("whole cluster", func() error {
-		owner := c.owner()
+// awaitWhole waits until the directors serve, and each of the others is ready to take over.
+func (l *lab) awaitWhole() {
+	l.t.Helper()
+	switch {
+	case l.keepalived != nil:
+		l.keepalived.awaitWhole()
+	case l.formation == aPair:
+		l.awaitOneOwner()
+		l.awaitPaired()
+	default:
+		l.awaitOneOwner()
+	}
+}
+
+// awaitOneOwner waits until all nodes vote and have the table, and the leader has the VIPs.
+func (l *lab) awaitOneOwner() {
+	l.t.Helper()
+	l.await("whole cluster", func() error {
+		owner := l.owner()
 		if owner == nil {
 			return errors.New("no leader")
 		}
@@ -175,7 +177,7 @@ func (c cluster) awaitWhole() {
 		if err != nil {
 			return err
 		}
-		if len(s.Nodes) != len(c.nodes) {
+		if len(s.Nodes) != len(l.nodes) {
 			return fmt.Errorf("%d nodes", len(s.Nodes))
 		}
 		for _, n := range s.Nodes {
@@ -185,7 +187,7 @@ func (c cluster) awaitWhole() {
 				return fmt.Errorf("%s is no voter or has another table than revision %d: %+v", n.Name, s.Revision, n)
 			case leads != (len(n.VIPs) > 0):
 				return fmt.Errorf("%s leads: %t; it has the VIPs %v", n.Name, leads, n.VIPs)
-			case !c.vipOnly && (len(n.SyncDaemons) != 1 || leads != (n.SyncDaemons[0].State == ipvs.Master)):
+			case !l.vipOnly && (len(n.SyncDaemons) != 1 || leads != (n.SyncDaemons[0].State == ipvs.Master)):
 				return fmt.Errorf("%s leads: %t; daemons %v", n.Name, leads, n.SyncDaemons)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 // A takeover replaces a running keepalived pair, whose client holds 200 connections, following the steps in
 // docs/migration.md.
 type takeover struct {
-	keepalived
+	*keepalived
 	table string   // from keepalived.conf
 	parts []string // from keepalived.conf: the configurations of two directors and a witness
 	held  *held
@@ -131,7 +131,7 @@ func (k takeover) switchOver(director *node) time.Duration {
 func TestTakeoverByNewHosts(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	l := newLab(t, named("d1", "d2", "d3", "k1", "k2"))
-	c, k1, k2 := cluster{l.part(l.nodes[:3]...)}, l.node("k1"), l.node("k2")
+	c, k1, k2 := l.part(l.nodes[:3]...), l.node("k1"), l.node("k2")
 	k := l.takeover(k1, k2)
 
 	struck := time.Now()

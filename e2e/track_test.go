@@ -83,17 +83,16 @@ func (p *probe) first(director string) (sent time.Time) {
 func TestTrackedProcess(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	c := newCluster(t, vipsOnly, "lan")
+	c := newLab(t, threeNodes, owning(vipsOnly), slowly)
 	kill := map[string]func(){}
 	for _, n := range c.nodes {
-		n.cluster = unhurried
 		kill[n.name] = n.daemon("proxy-" + n.name)
 		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
 		n.config += fmt.Sprintf("track: [{process: proxy-%s}]\nhooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", n.name, hook, hook, n.dir)
 	}
 	c.start()
 	p := c.newProbe("10.9.0.100")
-	first := c.node(p.awaitOwner(c.lab, "nobody"))
+	first := c.node(p.awaitOwner(c, "nobody"))
 	for _, n := range c.nodes {
 		n.checker()
 		if n != first {
@@ -107,7 +106,7 @@ func TestTrackedProcess(t *testing.T) {
 
 	killed := time.Now()
 	kill[first.name]()
-	second := c.node(p.awaitOwner(c.lab, first.name))
+	second := c.node(p.awaitOwner(c, first.name))
 	t.Logf("the VIP was on another director %v after the process died", p.first(second.name).Sub(killed))
 	p.check("process lost")
 	first.awaitHooked("active standby")
@@ -121,7 +120,7 @@ func TestTrackedProcess(t *testing.T) {
 		c.awaitEligible(n, "no process proxy-"+n.name+" runs")
 	}
 	kill[second.name]()
-	p.stays(c.lab, second.name, 5*time.Second)
+	p.stays(c, second.name, 5*time.Second)
 	p.check("process lost everywhere")
 	for _, n := range c.nodes {
 		want := "standby"

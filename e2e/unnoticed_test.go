@@ -28,7 +28,7 @@ func TestUnnoticedMovesAtSpeed(t *testing.T) {
 }
 
 func unnoticedMoves(t *testing.T, profile string, every time.Duration) {
-	c := newVIPCluster(t, profile, "10.9.0.100")
+	c := newLab(t, threeNodes, onlyVIPs("10.9.0.100"), withProfile(profile))
 	c.realServer("r1", "10.9.0.21", "10.9.0.100")
 	for _, n := range c.nodes {
 		c.run("ip", "netns", "exec", n.ns, "nft",
@@ -36,7 +36,7 @@ func unnoticedMoves(t *testing.T, profile string, every time.Duration) {
 	}
 	c.host(c.prefix+"c2", "10.9.0.51")
 	c.start()
-	c.moveUnnoticed(t, func() { c.awaitReady(c) }, every, netip.MustParseAddrPort("10.9.0.100:80"))
+	c.moveUnnoticed(t, func() { c.awaitReady() }, every, netip.MustParseAddrPort("10.9.0.100:80"))
 }
 
 // TestUnnoticedMovesOfServices does the same with IPVS and services of each forwarding method.
@@ -99,7 +99,7 @@ func (l *lab) backlogDrops() (drops uint64) {
 // moveUnnoticed moves the active role in all planned ways while clients on the host c2 connect. Every
 // client must be served without retransmitting its SYN, until the former director is a standby again.
 // awaitReady waits until another director can take over.
-func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
+func (c *lab) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
 	t.Helper()
 	ways, client := []event{transfer, drain, sigterm, upgrade}, c.prefix+"c2"
 	n := runs(t)
@@ -110,7 +110,7 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 	for move := range moves {
 		what, began := ways[move%len(ways)], time.Now()
 		clients := c.newcomersWithin(patience, client, every, to...)
-		clients.awaitServed(c.lab, began)
+		clients.awaitServed(c, began)
 		former, repeated := c.owner(), c.repeatedHandshakes(client)
 		func() {
 			if what == transfer { // no sync records of ending connections then push the youngest ones out of the kernel
@@ -122,7 +122,7 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 		}()
 		c.heal(what, former)
 		awaitReady()
-		end := clients.awaitServed(c.lab, time.Now())
+		end := clients.awaitServed(c, time.Now())
 		clients.close()
 		if n := c.repeatedHandshakes(client) - repeated; n > 0 {
 			t.Errorf("move %d, %s of %s: clients retransmitted %d SYNs", move+1, what, former.name, n)

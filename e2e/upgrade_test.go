@@ -35,7 +35,7 @@ func TestUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	old, current := released(t, newest), os.Getenv("IPVS_HA_BIN")
 	t.Setenv("IPVS_HA_BIN", old)
-	c := heldLab(t, "wan")
+	c := newLab(t, threeNodes, owning(heldTable), heldServers, withProfile("wan"))
 	c.start()
 	t.Setenv("IPVS_HA_BIN", current) // each agent that starts from now on is upgraded
 	p := c.newProbe("10.9.0.100")
@@ -68,7 +68,7 @@ func TestUpgrade(t *testing.T) {
 	upgrade := func(n *node) {
 		t.Helper()
 		n.kill(syscall.SIGTERM)
-		p.awaitOwner(c.lab, n.name)
+		p.awaitOwner(c, n.name)
 		check(n.name + " is stopped")
 		n.start()
 		w.awaitThrough(n)
@@ -77,15 +77,15 @@ func TestUpgrade(t *testing.T) {
 	}
 	activate := func(n *node, version string) {
 		t.Helper()
-		former := p.awaitOwner(c.lab, "nobody")
+		former := p.awaitOwner(c, "nobody")
 		c.node(former).mustHA("transfer", n.name, "--timeout", patience.String()) // it waits until n knows the connections
-		if owner := p.awaitOwner(c.lab, former); owner != n.name {
+		if owner := p.awaitOwner(c, former); owner != n.name {
 			t.Fatalf("%s is active after a transfer to %s", owner, n.name)
 		}
 		c.awaitRoles()
 		check(n.name + " is active with the " + version + " version")
 	}
-	first := c.node(p.awaitOwner(c.lab, "nobody"))
+	first := c.node(p.awaitOwner(c, "nobody"))
 	standbys := c.others(first)
 	upgrade(standbys[0])
 	activate(standbys[0], "new")

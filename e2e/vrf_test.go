@@ -22,7 +22,7 @@ func TestVRFs(t *testing.T) {
 	for name, members := range map[string]string{"cluster": "eth0", "VIPs": "eth1", "both": "eth0 eth1"} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, named("d1", "d2"))
-			c, front, client, server := cluster{l}, l.bridge+"v", l.prefix+"c", l.prefix+"r"
+			front, client, server := l.bridge+"v", l.prefix+"c", l.prefix+"r"
 			l.addBridge(front)
 			l.namespace(client)
 			l.link(front, client, "eth0", "10.8.0.60/24", "2001:db8:8::60/64")
@@ -48,10 +48,7 @@ func TestVRFs(t *testing.T) {
 					n.program = n.inVRF("blue")
 				}
 			}
-			if err := os.WriteFile(c.tableFile(), []byte(vrfService), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			c.start()
+			l.startWith(vrfService)
 			l.awaitEcho(client, "10.8.0.100")
 			kept := []session{{conn: l.open(client, "10.8.0.100:81")}}
 			check := func(when string) {
@@ -65,20 +62,20 @@ func TestVRFs(t *testing.T) {
 			awaitHealth := func() {
 				t.Helper()
 				l.await("a healthy pair", func() error {
-					if out, code := c.owner().ha("status", "--check"); code != 0 {
+					if out, code := l.owner().ha("status", "--check"); code != 0 {
 						return errors.New(out)
 					}
-					if out, _ := c.owner().ha("health"); !strings.Contains(out, ": 1 up") {
+					if out, _ := l.owner().ha("health"); !strings.Contains(out, ": 1 up") {
 						return errors.New(out)
 					}
 					return nil
 				})
 			}
 			awaitHealth()
-			c.owner().mustHA("transfer", "--timeout", patience.String())
+			l.owner().mustHA("transfer", "--timeout", patience.String())
 			check("after a transfer")
 			awaitHealth()
-			powerCut(l, c.owner())
+			powerCut(l, l.owner())
 			check("after the loss of a host")
 		})
 	}

@@ -24,7 +24,7 @@ func BenchmarkJoin(b *testing.B) {
 	hurry(b)
 	var f figureTable
 	w := newWarmLab(b)
-	w.d2.config = "vip: {interface: eth0}\n" // after emptyHost, the other one is missing
+	delete(w.d2.keys, "vip.networks") // after emptyHost, eth1 is missing
 	w.d1.fill(count)
 	connections := fmt.Sprintf("%d connections", count)
 

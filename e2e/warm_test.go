@@ -36,7 +36,7 @@ const comparing = 3 * time.Minute
 
 // A warmLab has two directors and a witness. The agent of d2 is not running at first.
 type warmLab struct {
-	cluster
+	*lab
 	d1, d2 *node
 	client string
 	idle   []session
@@ -52,15 +52,14 @@ type session struct {
 // newWarmLab starts d1 and the witness. The options change the configuration of each node.
 func newWarmLab(t testing.TB, options ...func(*node)) *warmLab {
 	t.Helper()
-	l := newLab(t, named("d1", "w1", "d2"))
-	w := &warmLab{cluster: cluster{l}, d1: l.node("d1"), d2: l.node("d2"), client: l.prefix + "c2"}
+	l := newLab(t, named("d1", "w1", "d2"), heldServers)
+	w := &warmLab{lab: l, d1: l.node("d1"), d2: l.node("d2"), client: l.prefix + "c2"}
 	for _, n := range l.nodes {
 		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15
 		for _, option := range options {
 			option(n)
 		}
 	}
-	w.addHeldServers(w.d1, w.d2)
 	w.serveOn(l.prefix+"n21", "81")
 	w.serveOn(l.prefix+"n22", "81")
 	l.part(w.d1, l.node("w1")).startAll()
@@ -337,7 +336,7 @@ func (o *opener) stop(count int) []session {
 func TestWarmWithoutMulticast(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	t.Parallel()
-	c := newCluster(t, syncTable+"sync: {transport: multicast}\n", "wan")
+	c := newLab(t, threeNodes, owning(syncTable+"sync: {transport: multicast}\n"), withProfile("wan"))
 	for _, last := range []string{"21", "22"} {
 		c.realServer("r"+last, "10.9.0."+last, "10.9.0.100", "10.9.0.101")
 	}

@@ -29,7 +29,7 @@ type sustained struct {
 
 // sustain makes changes at a steady rate through all nodes, for the duration d. If the cluster is
 // too slow, changes wait and the actual rate is lower.
-func (c cluster) sustain(rate int, d time.Duration) (o sustained) {
+func (c *lab) sustain(rate int, d time.Duration) (o sustained) {
 	c.t.Helper()
 	leader, terms := c.awaitLeader(), c.terms()
 	due := make(chan struct{}, sustainedClients)
@@ -82,7 +82,7 @@ func (c cluster) sustain(rate int, d time.Duration) (o sustained) {
 
 func (o sustained) rate() float64 { return float64(len(o.took)) / o.lasted.Seconds() }
 
-func (c cluster) allMemory() (all []float64) {
+func (c *lab) allMemory() (all []float64) {
 	for _, n := range c.nodes {
 		all = append(all, n.memory())
 	}

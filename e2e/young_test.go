@@ -27,7 +27,7 @@ func TestSyncWithoutSettings(t *testing.T) {
 	s := newSyncLab(t, "", false)
 	s.withoutSyncInterface()
 	s.closeFirewalls()
-	s.system.start()
+	s.start()
 	active := s.awaitSynced()
 	s.awaitPaths(active, "cluster")
 	s.checkFrozenStandby(active)
@@ -44,7 +44,7 @@ func TestSyncTransports(t *testing.T) {
 	for _, n := range s.nodes {
 		n.cluster += secret
 	}
-	s.system.start()
+	s.start()
 	active := s.awaitSynced()
 	s.awaitPaths(active, "multicast")
 	if seen := s.clientsSeen(active); seen != 2 {
