@@ -148,7 +148,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	reset := func() {
 		for _, n := range l.nodes {
 			n.makeHalf()
-			n.cluster += secret
+			n.cluster, n.config = secret, ""
 			n.configure()
 		}
 	}
@@ -175,13 +175,13 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 		[]string{"from d1*7400/udp are dropped", "!to d1", "firewall*udp://10.9.0.12:7400*table inet wall*nft insert rule"})
 	mend()
 
-	d2.cluster = secret + ", allow_two_voters: true, profile: wan"
+	d2.leavePair(secret + ", allow_two_voters: true, profile: wan")
 	d2.config += "sync: {interface: eth0}\ntrack: [{process: haproxy}]\n"
 	d2.configure()
 	both(1, []string{"pair-key*false there", "timings*d2", "sync.interface is set there", "track-differs: d1*haproxy"}, []string{"pair-key*true there"})
 
 	reset()
-	d2.cluster = ", pair: true" + l.shareSecret("other", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY=")
+	d2.cluster = l.shareSecret("other", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY=")
 	d2.configure()
 	differs := []string{"rejected-peer*different cluster secret", "!port-blocked"}
 	both(1, differs, differs)
@@ -310,10 +310,7 @@ func TestDoctorInACluster(t *testing.T) {
 func TestDoctorInAPair(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	p := newPairLab(t)
-	for _, n := range p.nodes {
-		n.cluster += unhurried
-	}
+	p := newLab(t, aPair, echoedVIPs, slowly)
 	p.start()
 	p.awaitHealthy(p.nodes...)
 	p.drop(p.bothWays(byLink)...)

@@ -16,11 +16,8 @@ func TestFailback(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const after = 3 * time.Second
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs, slowly)
 	preferred, other := p.nodes[0], p.nodes[1]
-	for _, n := range p.nodes {
-		n.cluster += unhurried
-	}
 	preferred.cluster += ", failback: " + after.String()
 	if owner, _ := p.startWatched(); owner == preferred {
 		other.mustHA("transfer", other.name)

@@ -76,12 +76,11 @@ const ftpRules = `table ip ftp {
 // TestFTP moves the VIPs under sessions with vsftpd.
 func TestFTP(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
-	l := newLab(t, named("d1", "d2"))
+	l := newLab(t, barePair, slowly, withKey("vip.networks", "{inside: eth1}"))
 	vsftpd := l.unpacked("vsftpd/usr/sbin/vsftpd")
 	l.addBridge(l.bridge + "i")
 	for i, n := range l.nodes {
-		n.makeHalf()
-		n.noSync, n.cluster, n.config = true, n.cluster+unhurried, "vip: {interface: eth0, networks: {inside: eth1}}\n"
+		n.noSync = true
 		l.link(l.bridge+"i", n.ns, "eth1", fmt.Sprintf("10.1.0.%d/24", 11+i))
 		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
 		l.runIn(n.ns, "nft", ftpRules)

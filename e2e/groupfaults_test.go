@@ -44,7 +44,7 @@ func groupFaults(fence string) (all []groupFault) {
 		if !one.moves {
 			one.lasts = 10 * defaultLease // longer than the wait of a standby in doubt
 		}
-		all = append(all, groupFault{one, aPair, func(g *groupLab, a, b *node) func() { return f.strike(g.pair, a, b) }, f.split, f.serves == bothServe})
+		all = append(all, groupFault{one, aPair, func(g *groupLab, a, b *node) func() { return f.strike(g.lab, a, b) }, f.split, f.serves == bothServe})
 	}
 	slices.SortStableFunc(all, func(a, b groupFault) int { return cmp.Compare(b.lasts, a.lasts) })
 	return all

@@ -25,7 +25,6 @@ var (
 // A groupLab has directors for ownedGroups.
 type groupLab struct {
 	*lab
-	pair    *pairLab          // nil: three directors, or a syncLab
 	watched map[string]*probe // by group
 }
 
@@ -35,11 +34,7 @@ type owners map[string]*node
 // newGroupLab returns directors without services, which have not started.
 func newGroupLab(t testing.TB, f formation, options ...option) *groupLab {
 	t.Helper()
-	if f == aPair {
-		p := newPairLab(t, options...)
-		return &groupLab{lab: p.lab, pair: p}
-	}
-	return &groupLab{lab: newLab(t, threeNodes, withVIPs, urgent, withoutServices, dualStack, allOf(options))}
+	return &groupLab{lab: newLab(t, f, echoedVIPs, allOf(options))}
 }
 
 // mustTake applies a table. A new cluster may change its leader at first.

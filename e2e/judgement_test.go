@@ -12,10 +12,9 @@ import (
 func TestJudgementOfAPair(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs, slowly)
 	kill := map[*node]func(){}
 	for _, n := range p.nodes {
-		n.cluster += unhurried
 		kill[n] = n.daemon("judged-" + n.name)
 		n.config += "track: [{process: judged-" + n.name + "}]\n"
 	}

@@ -62,6 +62,9 @@ type lab struct {
 	table      string      // that start applies
 	vips       []string    // if not nil, start applies a table with only these
 	keepalived *keepalived // nil = the directors run ipvs-ha
+
+	// The state of the options. It is zero in a lab without the option.
+	gatewayHosts
 }
 
 var labs atomic.Int32

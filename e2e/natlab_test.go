@@ -74,20 +74,7 @@ type natLab struct {
 // newNATLab returns three directors or a pair, which have not started. An empty fence is the default one.
 func newNATLab(t testing.TB, f formation, fence string) *natLab {
 	t.Helper()
-	var l *lab
-	if f == aPair {
-		l = newLab(t, named("d1", "d2")).addGateway().lab
-	} else {
-		l = newLab(t, threeNodes, dualStack)
-	}
-	for _, n := range l.nodes {
-		if f == aPair {
-			n.makeHalf()
-		}
-		n.cluster += unhurried // a planned move must end within one lease
-		n.config, n.nice = "vip: {interface: eth0"+fenceKey(fence)+"}\n", -15
-	}
-	return l.addNATHosts()
+	return newLab(t, f, dualStack, withVIPs, urgent, slowly, withFence(fence)).addNATHosts()
 }
 
 func (l *lab) addNATHosts() *natLab {

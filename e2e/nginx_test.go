@@ -19,11 +19,9 @@ import (
 // with default settings. Downloads from behind a router then survive the loss of the active director.
 func TestNginx(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
-	l := newLab(t, named("d1", "d2"))
+	l := newLab(t, aPair)
 	nginx := l.unpacked("nginx/usr/sbin/nginx")
-	p := l.addGateway()
 	for _, n := range l.nodes {
-		n.makeHalf()
 		n.noSync = true
 		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
 	}
@@ -54,7 +52,7 @@ func TestNginx(t *testing.T) {
 	for i := range 4 {
 		file := filepath.Join(l.dir, fmt.Sprint("download", i))
 		downloads[file] = exec.CommandContext(t.Context(), "busybox", "timeout", "90", "busybox", "wget", "-q", "-O", file, "http://10.9.0.100/file")
-		if err := inNamespace(p.far, downloads[file].Start); err != nil {
+		if err := inNamespace(l.far, downloads[file].Start); err != nil {
 			t.Fatal(err)
 		}
 		l.await("download under way", func() error {

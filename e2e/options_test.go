@@ -34,6 +34,12 @@ func (f formation) features() []feature {
 		return feature{name: string(f), stage: naming, claims: []string{theNodes}, build: func(l *lab) { l.formation, l.names = f, names }}
 	}
 	switch f {
+	case aPair, barePair:
+		halves := allOf{nodes("d1", "d2"), feature{name: string(f), stage: forming, build: onNodes((*node).makeHalf)}}
+		if f == aPair {
+			halves = append(halves, routed)
+		}
+		return halves.features()
 	case keepalivedPair:
 		return allOf{nodes("k1", "k2"), feature{name: string(f), stage: adapting, shares: []string{theNetwork}, build: func(l *lab) { l.addKeepalived("1") }}}.features()
 	}
@@ -126,3 +132,12 @@ var heldServers = allOf{withVIPs, withKey("vip.networks", "{inside: eth1}"), fea
 func advertising(seconds string) option {
 	return allOf{keepalivedPair, feature{name: "advertising " + seconds, stage: tuning, claims: []string{"advert_int"}, build: func(l *lab) { l.keepalived.advert = seconds }}}
 }
+
+// routed gives the nodes a default gateway, with a client on each side of it.
+var routed = allOf{dualStack, feature{name: "routed", stage: connecting, shares: []string{theNetwork}, build: (*lab).addGateway}}
+
+// echoing runs an echo server on port 80 of each node.
+var echoing = feature{name: "echoing", stage: equipping, build: onNodes(func(n *node) { n.lab.serve(n.ns) })}
+
+// echoedVIPs is a VIP of each family, on which the owner itself answers.
+var echoedVIPs = allOf{onlyVIPs(pairVIP, pairVIP6), echoing}

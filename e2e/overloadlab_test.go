@@ -23,9 +23,7 @@ func newOverloadLab(t testing.TB, f formation) *overloadLab {
 	options := allOf{withSecret, withNice(-10)}
 	switch f {
 	case aPair:
-		p := newPairLab(t, options)
-		p.vips = []string{pairVIP}
-		return &overloadLab{lab: p.lab}
+		options = append(options, onlyVIPs(pairVIP), echoing)
 	case threeNodes:
 		options = append(options, onlyVIPs(pairVIP))
 	}

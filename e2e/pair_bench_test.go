@@ -22,9 +22,8 @@ const (
 // duellist is a pair of directors of either system, with a gateway.
 type duellist struct {
 	*lab
-	title   string
-	network *pairLab
-	client  string
+	title  string
+	client string
 
 	// The current run.
 	come   *newcomers
@@ -50,9 +49,8 @@ func BenchmarkPair(b *testing.B) {
 	}
 	hurry(b)
 	b.ReportMetric(0, "ns/op")
-	p := newPairLab(b)
-	p.vips = []string{pairVIP}
-	ours, theirs := newDuellist("ipvs-ha", p.lab, p), keepalivedDuellist(b, "1")
+	p := newLab(b, aPair, onlyVIPs(pairVIP), echoing)
+	ours, theirs := newDuellist("ipvs-ha", p), keepalivedDuellist(b, "1")
 	all := []*duellist{theirs, keepalivedDuellist(b, "0.1"), ours}
 	var idles string
 	for _, d := range all {
@@ -87,33 +85,29 @@ func BenchmarkPair(b *testing.B) {
 
 // keepalivedDuellist starts a keepalived pair that advertises at this interval, in seconds.
 func keepalivedDuellist(b *testing.B, interval string) *duellist {
-	l := newLab(b, named("k1", "k2"), withoutServices)
-	for _, n := range l.nodes {
-		l.serve(n.ns)
-	}
-	return newDuellist("keepalived, "+interval+" s", l.addKeepalived(interval).lab, l.addGateway())
+	return newDuellist("keepalived, "+interval+" s", newLab(b, advertising(interval), withoutServices, routed, echoing))
 }
 
-func newDuellist(title string, s *lab, network *pairLab) *duellist {
-	d := &duellist{lab: s, title: title, network: network, client: network.prefix + "c2", rounds: map[event][]duelRound{}}
-	network.host(d.client, "10.9.0.51")
-	s.start()
+func newDuellist(title string, l *lab) *duellist {
+	d := &duellist{lab: l, title: title, client: l.prefix + "c2", rounds: map[event][]duelRound{}}
+	l.host(d.client, "10.9.0.51")
+	l.start()
 	return d
 }
 
 // prepare starts the probe and the client.
 func (d *duellist) prepare() {
-	p := d.network
+	p := d.lab
 	p.awaitShortLease()
 	p.runIn(d.client, "ip", "neighbour", "flush", "all") // no run pays for the one before
 	p.probe = p.newProbe(pairVIP)
 	d.come = p.newcomers(d.client, newcomerInterval, netip.MustParseAddrPort(pairVIP+":80"))
 	p.awaitServing(d.owner())
-	d.come.awaitServed(p.lab, time.Now())
+	d.come.awaitServed(p, time.Now())
 }
 
 func (d *duellist) begin(what event) {
-	p, a := d.network, d.owner()
+	p, a := d.lab, d.owner()
 	d.struck = time.Now()
 	switch what {
 	case firewalled:
@@ -130,14 +124,14 @@ func (d *duellist) begin(what event) {
 func endDuel(what event, all ...*duellist) {
 	rounds := make([]duelRound, len(all))
 	for i, d := range all {
-		served := d.come.awaitServed(d.network.lab, time.Now())
+		served := d.come.awaitServed(d.lab, time.Now())
 		rounds[i].gap, _ = d.come.gap(d.struck, served)
 		d.mend()
 	}
 	for i, d := range all {
 		d.come.close()
 		d.awaitWhole()
-		probe := d.network.probe
+		probe := d.lab.probe
 		probe.close()
 		_, overlap := probe.moves()
 		rounds[i].two = overlap > 0

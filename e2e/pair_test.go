@@ -43,10 +43,7 @@ func TestPairInEachProfile(t *testing.T) {
 			for _, f := range pairFaults {
 				t.Run(f.name, func(t *testing.T) {
 					alongside(t)
-					p := newPairLab(t)
-					for _, n := range p.nodes {
-						n.cluster += ", profile: " + profile
-					}
+					p := newLab(t, aPair, echoedVIPs, withProfile(profile))
 					if err := p.nodes[0].accepts(); err != nil {
 						t.Fatal(err)
 					}
@@ -62,7 +59,7 @@ func TestPairInEachProfile(t *testing.T) {
 
 // endure injects a fault and ends it. It checks who serves during the fault and afterwards, that the clients are
 // served, and that there are two owners only where and while the guarantee allows them.
-func (p *pairLab) endure(f pairFault, lease time.Duration) {
+func (p *lab) endure(f pairFault, lease time.Duration) {
 	p.t.Helper()
 	// A busy machine stalls for longer than a short lease, and the VIPs may then move at any time.
 	steady := lease >= defaultLease
@@ -115,10 +112,10 @@ func (p *pairLab) endure(f pairFault, lease time.Duration) {
 	}
 }
 
-func (p *pairLab) awaitTwoOwners(since time.Time) {
+func (p *lab) awaitTwoOwners(since time.Time) {
 	p.t.Helper()
 	for _, probe := range p.probes() {
-		probe.awaitTwoOwners(p.lab, since)
+		probe.awaitTwoOwners(p, since)
 	}
 }
 
@@ -136,8 +133,7 @@ func (p *probe) awaitTwoOwners(l *lab, since time.Time) {
 func TestPairWithIPv6Only(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	p := newPairLab(t)
-	p.vips = []string{pairVIP6}
+	p := newLab(t, aPair, onlyVIPs(pairVIP6), echoing)
 	for _, n := range p.nodes {
 		p.runIn(n.ns, "ip", "-4", "address", "flush", "dev", "eth0")
 		n.address = strings.Replace(n.address, "10.9.0.", "2001:db8::", 1)
@@ -152,11 +148,7 @@ func TestPairWithIPv6Only(t *testing.T) {
 func TestPairWithASecret(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	p := newPairLab(t)
-	secret := p.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
-	for _, n := range p.nodes {
-		n.cluster += secret
-	}
+	p := newLab(t, aPair, echoedVIPs, withSecret)
 	p.startWatched()
 	for _, f := range []pairFault{walled, separated, ownerLost} {
 		p.endure(f, defaultLease)
@@ -168,7 +160,7 @@ func TestPairWithTwoInterfaces(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const vip = "10.1.0.100"
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs)
 	inside, client := p.bridge+"i", p.prefix+"i"
 	p.addBridge(inside)
 	p.namespace(client)
@@ -183,7 +175,7 @@ func TestPairWithTwoInterfaces(t *testing.T) {
 	p.awaitEcho(client, vip)
 
 	p.endure(pairFault{name: "only eth1 connects them", strike: separate(byPort, byLink, byGateway)}, defaultLease)
-	p.endure(pairFault{name: ownerLost.name, serves: standbyTakesOver, strike: func(p *pairLab, a, b *node) func() {
+	p.endure(pairFault{name: ownerLost.name, serves: standbyTakesOver, strike: func(p *lab, a, b *node) func() {
 		mend := ownerLost.strike(p, a, b)
 		p.awaitEcho(client, vip)
 		return mend

@@ -14,8 +14,7 @@ import (
 // A node that boots alone cannot know which entries of its log are committed.
 func TestPairBootsAloneWithTheLastChange(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	p := newPairLab(t)
-	p.vips = []string{pairVIP}
+	p := newLab(t, aPair, onlyVIPs(pairVIP), echoing)
 	p.start()
 	a := p.awaitLeader()
 	b := p.others(a)[0]

@@ -6,7 +6,7 @@ import (
 )
 
 // A pairStrike injects a fault while a owns the VIPs and b is the standby, and returns a function that ends it.
-type pairStrike func(p *pairLab, a, b *node) (mend func())
+type pairStrike func(p *lab, a, b *node) (mend func())
 
 // pairFault is a fault of a pair, and what must happen in it.
 type pairFault struct {
@@ -31,7 +31,7 @@ const (
 
 var (
 	ownerLost = pairFault{name: "the owner's host is lost", strike: ofOwner(powerCut), serves: standbyTakesOver}
-	walled    = pairFault{name: "a firewall drops the cluster port", strike: func(p *pairLab, _, _ *node) func() { return p.firewall() }}
+	walled    = pairFault{name: "a firewall drops the cluster port", strike: func(p *lab, _, _ *node) func() { return p.firewall() }}
 	separated = pairFault{name: "isolated but for the gateway", strike: separate(bySwitch)}
 	ownerDeaf = pairFault{name: "the owner receives nothing", strike: ofOwner(deafened), serves: standbyTakesOver, split: true}
 )
@@ -44,7 +44,7 @@ var pairFaults = []pairFault{
 	{name: "SIGSTOP", strike: ofOwner(stopped), serves: standbyTakesOver},
 	walled,
 	{name: "owner to standby lost on all paths", strike: ownerUnheard, serves: standbyTakesOver},
-	{name: "standby to owner lost on all paths", strike: func(p *pairLab, a, b *node) func() { return ownerUnheard(p, b, a) }, mirrored: true},
+	{name: "standby to owner lost on all paths", strike: func(p *lab, a, b *node) func() { return ownerUnheard(p, b, a) }, mirrored: true},
 	separated,
 	{name: "isolated and not routed", strike: separate(bySwitch, byGateway), serves: bothServe, split: true},
 	{name: "the owner is cut off with carrier", strike: ofOwner(walledIn), serves: standbyTakesOver, split: true},
@@ -58,11 +58,11 @@ var pairFaults = []pairFault{
 }
 
 func ofOwner(strike func(*lab, *node) func()) pairStrike {
-	return func(p *pairLab, a, _ *node) func() { return strike(p.lab, a) }
+	return func(p *lab, a, _ *node) func() { return strike(p, a) }
 }
 
 func ofStandby(strike func(*lab, *node) func()) pairStrike {
-	return func(p *pairLab, _, b *node) func() { return strike(p.lab, b) }
+	return func(p *lab, _, b *node) func() { return strike(p, b) }
 }
 
 func unplugged(l *lab, n *node) func() {
@@ -85,17 +85,17 @@ func deafened(l *lab, n *node) func() { return l.drop("oifname " + n.ns) }
 
 func walledIn(l *lab, n *node) func() { return l.drop("oifname "+n.ns, "iifname "+n.ns) }
 
-func ownerUnheard(p *pairLab, a, b *node) func() {
+func ownerUnheard(p *lab, a, b *node) func() {
 	return p.drop(p.oneWay(a, b, bySwitch, byGateway)...)
 }
 
 func separate(paths ...beaconPath) pairStrike {
-	return func(p *pairLab, _, _ *node) func() { return p.drop(p.bothWays(paths...)...) }
+	return func(p *lab, _, _ *node) func() { return p.drop(p.bothWays(paths...)...) }
 }
 
 // withoutGateway injects the other faults after the gateway has died, and ends them first.
 func withoutGateway(others ...pairStrike) pairStrike {
-	return func(p *pairLab, a, b *node) func() {
+	return func(p *lab, a, b *node) func() {
 		p.cable(p.gateway, "down")
 		mends := []func(){func() { p.cable(p.gateway, "up") }}
 		for _, strike := range others {
@@ -109,9 +109,9 @@ func withoutGateway(others ...pairStrike) pairStrike {
 	}
 }
 
-func bootsAlone(p *pairLab, a, b *node) func() {
-	boot := powerCut(p.lab, b)
-	mend := powerCut(p.lab, a)
+func bootsAlone(p *lab, a, b *node) func() {
+	boot := powerCut(p, b)
+	mend := powerCut(p, a)
 	boot()
 	return mend
 }

@@ -50,7 +50,7 @@ func TestPairWithAClone(t *testing.T) {
 }
 
 // addThird adds a host for a replacement, which the old halves' configurations do not name.
-func (p *pairLab) addThird() *node {
+func (p *lab) addThird() *node {
 	p.t.Helper()
 	n := p.addNode("d3", "10.9.0.13")
 	n.makeHalf()
@@ -64,7 +64,7 @@ func (p *pairLab) addThird() *node {
 func TestPairWithAReplacedHalf(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs)
 	p.start()
 	c, halves := p.addThird(), p.nodes
 	p.nodes = append(p.nodes, c) // for the probe

@@ -14,10 +14,11 @@ import (
 // through keepalived must survive that, and then the loss of either host.
 func TestTakeoverByAPair(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, named("k1", "k2"))
+	l := newLab(t, named("k1", "k2"), routed)
 	k1, k2 := l.nodes[0], l.nodes[1]
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
-	p := l.part(d1, d2).addGateway()
+	p := l.part(d1, d2)
+	p.formation = aPair
 	k := l.takeover(k1, k2)
 	k2.kill(syscall.SIGTERM)
 
@@ -44,9 +45,9 @@ func TestTakeoverByAPair(t *testing.T) {
 		k.held.awaitMature()
 		k.held.pause <- true
 		former, struck := p.owner(), time.Now()
-		boot := powerCut(p.lab, former)
+		boot := powerCut(p, former)
 		p.awaitOther(former)
-		s := k.held.survey(struck, k.come.awaitServed(p.lab, time.Now()))
+		s := k.held.survey(struck, k.come.awaitServed(p, time.Now()))
 		t.Logf("loss of %s: %v", former.name, s)
 		if s.old < 200 || len(s.deaths) > 0 {
 			t.Fatalf("loss of %s: %d of %d old connections died:\n%s", former.name, len(s.deaths), s.old, strings.Join(s.deaths, "\n"))
@@ -63,28 +64,25 @@ func TestTakeoverByAPair(t *testing.T) {
 // puts it back, and runs its hooks once for each change of its role.
 func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	l := newLab(t, named("d1", "d2"), slowly) // this test counts the changes of a role
-	p := l.addGateway()
-	for _, n := range l.nodes {
-		n.makeHalf()
+	p := newLab(t, aPair, owning(checkedTable), slowly) // this test counts the changes of a role
+	for _, n := range p.nodes {
 		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
 		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
 	}
-	p.table = checkedTable
-	c := newCheckedLab(p.lab, pairVIP)
+	c := newCheckedLab(p, pairVIP)
 	p.awaitWhole()
 	a := p.owner()
 	b := p.others(a)[0]
 	b.checker()
 	b.awaitHooked("standby")
 
-	boot := powerCut(l, a)
+	boot := powerCut(p, a)
 	b.awaitHooked("standby active")
 	server := c.servers[0]
 	c.awaitChecked(b)
 	server.kill()
 	out := c.awaitWeights(c.without(server), b)
-	c.come.awaitServed(l, out)
+	c.come.awaitServed(p, out)
 	c.checkSpread("alone", out, server)
 	server.start()
 	c.awaitWeights(c.without(nil), b)

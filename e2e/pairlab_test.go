@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
@@ -20,66 +20,57 @@ const (
 	pairPort = "7400" // the default of cluster.port
 )
 
-// pairLab is a pair with default settings, and a router as its default gateway. The directors have VIPs
-// but no services; each runs an echo server.
+// gatewayHosts are those of the option routed.
 //
 //	d1 .11   d2 .12   near .60   probes
 //	 └────────┴───┬────┴──────────┘       10.9.0.0/24, 2001:db8::/64
 //	          gateway .1
 //	              └── far .60             10.8.0.0/24, 2001:db8:8::/64
-type pairLab struct {
-	*lab
-	gateway, near, far string // hosts; the last two are clients
+type gatewayHosts struct {
+	gateway, near, far string // the last two are clients
 }
 
 // startPair starts a pair with a VIP of each family, and probes both. It returns the owner and the standby.
-func startPair(t testing.TB) (p *pairLab, a, b *node) {
+func startPair(t testing.TB) (p *lab, a, b *node) {
 	t.Helper()
-	p = newPairLab(t)
+	p = newLab(t, aPair, echoedVIPs)
 	a, b = p.startWatched()
 	return p, a, b
 }
 
-// newPairLab starts no agent, so that a test can change the settings first.
-func newPairLab(t testing.TB, options ...option) *pairLab {
-	t.Helper()
-	l := newLab(t, named("d1", "d2"), withoutServices, allOf(options))
-	for _, n := range l.nodes {
-		n.makeHalf()
-		l.serve(n.ns)
-	}
-	l.vips = []string{pairVIP, pairVIP6}
-	return l.addGateway()
-}
-
 // makeHalf configures the node as one half of a pair.
 func (n *node) makeHalf() {
-	n.join, n.expect, n.cluster = "10.9.0.11, 10.9.0.12", 2, ", pair: true"
-	n.config, n.nice = "vip: {interface: eth0}\n", -15
+	n.join, n.expect, n.nice = cmp.Or(n.join, "10.9.0.11, 10.9.0.12"), 2, -15
+	n.keys["cluster.pair"], n.keys["vip.interface"] = "true", "eth0"
 }
 
-// addGateway adds the gateway and the clients to a lab of two directors.
-func (l *lab) addGateway() *pairLab {
+func (n *node) isHalf() bool { return n.keys["cluster.pair"] != "" }
+
+// leavePair takes cluster.pair out of the node's configuration, and gives it these keys of "cluster".
+func (n *node) leavePair(keys string) {
+	delete(n.keys, "cluster.pair")
+	n.cluster = keys
+}
+
+// addGateway adds the gateway and the clients to a lab whose nodes have IPv6.
+func (l *lab) addGateway() {
 	l.t.Helper()
-	l.formation = aPair
-	p := &pairLab{lab: l, gateway: l.prefix + "g", near: l.prefix + "n", far: l.prefix + "f"}
+	l.gateway, l.near, l.far = l.prefix+"g", l.prefix+"n", l.prefix+"f"
 	l.addBridge(l.bridge + "f")
-	for _, ns := range []string{p.gateway, p.near, p.far} {
+	for _, ns := range []string{l.gateway, l.near, l.far} {
 		l.namespace(ns)
 	}
-	l.link(l.bridge, p.gateway, "eth0", "10.9.0.1/24", "2001:db8::1/64")
-	l.link(l.bridge+"f", p.gateway, "eth1", "10.8.0.1/24", "2001:db8:8::1/64")
-	l.sysctl(p.gateway, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
-	l.link(l.bridge, p.near, "eth0", "10.9.0.60/24", "2001:db8::60/64")
-	l.link(l.bridge+"f", p.far, "eth0", "10.8.0.60/24", "2001:db8:8::60/64")
-	l.defaultRoutes(p.far, "10.8.0.1", "2001:db8:8::1")
-	l.addIPv6()
+	l.link(l.bridge, l.gateway, "eth0", "10.9.0.1/24", "2001:db8::1/64")
+	l.link(l.bridge+"f", l.gateway, "eth1", "10.8.0.1/24", "2001:db8:8::1/64")
+	l.sysctl(l.gateway, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+	l.link(l.bridge, l.near, "eth0", "10.9.0.60/24", "2001:db8::60/64")
+	l.link(l.bridge+"f", l.far, "eth0", "10.8.0.60/24", "2001:db8:8::60/64")
+	l.defaultRoutes(l.far, "10.8.0.1", "2001:db8:8::1")
 	for _, n := range l.nodes {
 		l.defaultRoutes(n.ns, "10.9.0.1", "2001:db8::1")
 	}
-	l.neverAskAgain(p.gateway, "eth0")
-	l.neverAskAgain(p.near, "eth0")
-	return p
+	l.neverAskAgain(l.gateway, "eth0")
+	l.neverAskAgain(l.near, "eth0")
 }
 
 func (l *lab) defaultRoutes(ns string, gateways ...string) {
@@ -97,7 +88,7 @@ func (l *lab) neverAskAgain(ns, device string) {
 }
 
 // startWatched starts the pair, and a probe for each family of its VIPs. It returns the owner and the standby.
-func (p *pairLab) startWatched() (a, b *node) {
+func (p *lab) startWatched() (a, b *node) {
 	p.t.Helper()
 	p.start()
 	p.probe = p.newProbe(p.vips[0])
@@ -118,8 +109,6 @@ func (p *lab) awaitPaired() {
 	}
 }
 
-func (n *node) isHalf() bool { return strings.Contains(n.cluster, "pair: true") }
-
 // paired returns an error unless the node has recorded its peer.
 func (n *node) paired() error {
 	text, err := os.ReadFile(filepath.Join(n.dir, "node.json"))
@@ -137,7 +126,7 @@ func (n *node) paired() error {
 }
 
 // awaitCalm waits until the pair is whole, and the leader serves both clients. It returns that director and the standby.
-func (p *pairLab) awaitCalm() (a, b *node) {
+func (p *lab) awaitCalm() (a, b *node) {
 	p.t.Helper()
 	p.awaitWhole()
 	a = p.settle()
@@ -146,12 +135,12 @@ func (p *pairLab) awaitCalm() (a, b *node) {
 	return a, p.others(a)[0]
 }
 
-func (p *pairLab) probes() []*probe {
+func (p *lab) probes() []*probe {
 	return slices.DeleteFunc([]*probe{p.probe, p.probe6}, func(p *probe) bool { return p == nil })
 }
 
 // awaitServing waits until the probes see only n accept packets. It asks no agent.
-func (p *pairLab) awaitServing(n *node) {
+func (p *lab) awaitServing(n *node) {
 	p.t.Helper()
 	since := time.Now()
 	for _, probe := range p.probes() {
@@ -165,7 +154,7 @@ func (p *pairLab) awaitServing(n *node) {
 }
 
 // awaitClients waits until each client gets an echo from each VIP, on a new connection.
-func (p *pairLab) awaitClients(clients ...string) {
+func (p *lab) awaitClients(clients ...string) {
 	p.t.Helper()
 	for _, client := range clients {
 		for _, vip := range p.vips {
@@ -194,7 +183,7 @@ func (p *probe) between(from, to time.Time) []acceptance {
 }
 
 // checkOneOwner fails the test if both directors accepted packets at once in this time. The zero time is the start.
-func (p *pairLab) checkOneOwner(from, to time.Time) {
+func (p *lab) checkOneOwner(from, to time.Time) {
 	p.t.Helper()
 	for _, probe := range p.probes() {
 		if _, overlap := movesOf(probe.between(from, to)); overlap > 0 {
@@ -206,11 +195,11 @@ func (p *pairLab) checkOneOwner(from, to time.Time) {
 
 // checkNoGap fails the test unless n, and only n, has accepted every request since from. It counts
 // requests, so a slow machine makes no gap. n must still serve.
-func (p *pairLab) checkNoGap(n *node, from time.Time) {
+func (p *lab) checkNoGap(n *node, from time.Time) {
 	p.t.Helper()
 	p.awaitServing(n)
 	for _, probe := range p.probes() {
-		probe.checkNoGap(p.lab, n, from)
+		probe.checkNoGap(p, n, from)
 	}
 }
 
@@ -255,31 +244,31 @@ func (p *probe) sentTo(director string, from, to time.Time) map[time.Time]bool {
 }
 
 // A beaconPath returns the frames, for lab.drop, of one path in one direction.
-type beaconPath func(p *pairLab, from, to *node) []string
+type beaconPath func(p *lab, from, to *node) []string
 
 // byPort is the cluster port, with raft and the lease.
-func byPort(_ *pairLab, from, to *node) []string {
+func byPort(_ *lab, from, to *node) []string {
 	direct := fmt.Sprintf("iifname %s oifname %s meta l4proto { tcp, udp } ", from.ns, to.ns)
 	return []string{direct + "th dport " + pairPort, direct + "th sport " + pairPort}
 }
 
 // byLink is the frames on eth0 that are not IP.
-func byLink(_ *pairLab, from, to *node) []string {
+func byLink(_ *lab, from, to *node) []string {
 	return []string{fmt.Sprintf("iifname %s oifname %s ether type 0x88b5", from.ns, to.ns)}
 }
 
 // byGateway is what the gateway routes from one director to the other.
-func byGateway(p *pairLab, _, to *node) []string {
+func byGateway(p *lab, _, to *node) []string {
 	return []string{fmt.Sprintf("iifname %s oifname %s udp dport %s", p.gateway, to.ns, pairPort)}
 }
 
 // bySwitch is all that does not pass the gateway: the first two paths, ARP and VRRP.
-func bySwitch(_ *pairLab, from, to *node) []string {
+func bySwitch(_ *lab, from, to *node) []string {
 	return []string{fmt.Sprintf("iifname %s oifname %s", from.ns, to.ns)}
 }
 
 // oneWay returns the frames of the paths in one direction: mend := p.drop(p.oneWay(a, b, byPort, byLink)...)
-func (p *pairLab) oneWay(from, to *node, paths ...beaconPath) (frames []string) {
+func (p *lab) oneWay(from, to *node, paths ...beaconPath) (frames []string) {
 	for _, path := range paths {
 		frames = append(frames, path(p, from, to)...)
 	}
@@ -287,12 +276,12 @@ func (p *pairLab) oneWay(from, to *node, paths ...beaconPath) (frames []string) 
 }
 
 // bothWays returns the frames of the paths in both directions.
-func (p *pairLab) bothWays(paths ...beaconPath) []string {
+func (p *lab) bothWays(paths ...beaconPath) []string {
 	return append(p.oneWay(p.nodes[0], p.nodes[1], paths...), p.oneWay(p.nodes[1], p.nodes[0], paths...)...)
 }
 
 // firewall makes both hosts drop what arrives for the cluster port, and VRRP.
-func (p *pairLab) firewall() (mend func()) {
+func (p *lab) firewall() (mend func()) {
 	p.t.Helper()
 	for _, n := range p.nodes {
 		p.runIn(n.ns, "nft", "table inet wall { chain input { type filter hook input priority 0; "+

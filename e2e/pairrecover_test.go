@@ -36,7 +36,7 @@ func (n *node) awaitWords(command, words string) {
 }
 
 // loseForGood kills a director, and waits until the other one serves without a leader.
-func (p *pairLab) loseForGood(lost, survivor *node) {
+func (p *lab) loseForGood(lost, survivor *node) {
 	p.t.Helper()
 	lost.kill(syscall.SIGKILL)
 	p.awaitServing(survivor)
@@ -53,14 +53,14 @@ func (n *node) recoverStopped(dead *node) {
 }
 
 // addVIP changes the table through n.
-func (p *pairLab) addVIP(n *node, vip string) {
+func (p *lab) addVIP(n *node, vip string) {
 	p.t.Helper()
 	p.vips = append(p.vips, vip)
 	n.mustApply(tableOfVIPs(p.vips...), "apply", "-f", "-")
 }
 
 // awaitPeerOf waits until the two are a pair again: both have recorded the other's present id.
-func (p *pairLab) awaitPeerOf(survivor *node) {
+func (p *lab) awaitPeerOf(survivor *node) {
 	p.t.Helper()
 	p.awaitVoters(survivor, "d1", "d2")
 	p.awaitWhole()
@@ -196,11 +196,12 @@ func TestPairRecoveredOnBothSides(t *testing.T) {
 }
 
 // restartWith restarts a director with or without the key, and waits until the cluster is whole.
-func (p *pairLab) restartWith(n *node, key bool, voters ...string) {
+func (p *lab) restartWith(n *node, key bool, voters ...string) {
 	p.t.Helper()
 	n.kill(syscall.SIGTERM)
 	if n.makeHalf(); !key {
-		n.expect, n.cluster = 3, ""
+		n.expect = 3
+		n.leavePair("")
 	}
 	n.start()
 	p.awaitVoters(n, voters...)
@@ -255,15 +256,15 @@ func TestPairGrowsAndShrinks(t *testing.T) {
 func TestPairKeyOnOneNode(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs)
 	with, without := p.nodes[0], p.nodes[1]
-	without.cluster = ", allow_two_voters: true"
+	without.leavePair(", allow_two_voters: true")
 	p.startAll()
 	p.awaitVoters(with, "d1", "d2")
 	with.awaitWords("status", "cluster.pair has no effect, because d2 does not set it")
 	with.mustApply(tableOfVIPs(pairVIP), "apply", "-f", "-")
 	probe := p.newProbe(pairVIP)
-	probe.awaitOwner(p.lab, "")
+	probe.awaitOwner(p, "")
 	without.kill(syscall.SIGKILL)
 	with.awaitWords("status", "no director may serve")
 	with.replies("recover --yes --dead d2", 1, "is not half of a pair")

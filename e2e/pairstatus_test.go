@@ -52,9 +52,8 @@ func (n *node) says(code int, words string, args ...string) {
 func TestPairStatusOfALoneDirector(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs, slowly)
 	for _, n := range p.nodes {
-		n.cluster += unhurried
 		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
 		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
 	}
@@ -113,19 +112,20 @@ func TestPairStatusBehindAFirewall(t *testing.T) {
 func TestPairStatusWithOneKey(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs)
 	d1, d2 := p.nodes[0], p.nodes[1]
 	for _, n := range p.nodes {
 		p.runIn(n.ns, "ip", "-4", "route", "del", "default")
 		p.runIn(n.ns, "ip", "-6", "route", "del", "default")
 	}
-	d2.cluster = ", allow_two_voters: true"
+	d2.leavePair(", allow_two_voters: true")
 	p.startAll()
 	p.awaitLeader().mustApply(tableOfVIPs(pairVIP), "apply", "-f", "-")
 	d2.awaitStatus("attention: cluster.pair has no effect, because d2 does not set it")
 
 	d2.kill(syscall.SIGTERM)
 	d2.makeHalf()
+	d2.cluster = ""
 	d2.start()
 	p.awaitWhole()
 	d1.awaitStatus("note: d1, d2: no VIP interface has a default gateway")
@@ -136,7 +136,7 @@ func TestPairStatusWithOneKey(t *testing.T) {
 func TestPairStatusOfADeadVIPLink(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs)
 	p.addBridge(p.bridge + "c")
 	for i, n := range p.nodes {
 		n.address, n.join = fmt.Sprintf("10.7.0.%d", 11+i), "10.7.0.11, 10.7.0.12"
@@ -174,10 +174,7 @@ func TestPairStatusOfADeadVIPLink(t *testing.T) {
 func TestPairStatusAllowsTurns(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newPairLab(t)
-	for _, n := range p.nodes {
-		n.cluster += unhurried
-	}
+	p := newLab(t, aPair, echoedVIPs, slowly)
 	p.startWatched()
 	began := time.Now()
 	type turn struct {

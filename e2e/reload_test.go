@@ -28,13 +28,12 @@ func TestReload(t *testing.T) {
 	})
 	t.Run("pair", func(t *testing.T) {
 		t.Parallel()
-		p := newPairLab(t)
+		p := newLab(t, aPair, echoedVIPs, slowly)
 		for _, n := range p.nodes {
-			n.cluster += unhurried
 			n.config += "checks: {socket: " + n.dir + ".checker}\n"
 		}
 		active, _ := p.startWatched()
-		reloadUnderTraffic(p.lab, p.probe, active)
+		reloadUnderTraffic(p, p.probe, active)
 	})
 }
 

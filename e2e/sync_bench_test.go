@@ -88,7 +88,7 @@ func benchLoss(b *testing.B, f *figureTable) {
 		}
 	}
 	b.Run("keepalived", func(b *testing.B) {
-		k := newLab(b, keepalivedPair).keepalived
+		k := newLab(b, keepalivedPair, routed).keepalived
 		k.more = pairVIP6 + "/128\n"
 		k.services += virtualServer(pairVIP6, "rr", 6, "connect_timeout 3", "2001:db8::21", "2001:db8::22")
 		s := k.addYoungHosts()

@@ -44,16 +44,11 @@ type syncLab struct {
 // newSyncLab returns a lab of three directors, or of a pair, that has not started. settings is added to the table.
 func newSyncLab(t testing.TB, settings string, pair bool) *syncLab {
 	t.Helper()
-	if !pair {
-		c := newLab(t, threeNodes, owning(youngTable+settings))
-		return c.addYoungHosts()
+	f := threeNodes
+	if pair {
+		f = aPair
 	}
-	c := newLab(t, named("d1", "d2"))
-	for _, n := range c.nodes {
-		n.makeHalf()
-	}
-	c.table = youngTable + settings
-	return c.addYoungHosts()
+	return newLab(t, f, dualStack, owning(youngTable+settings)).addYoungHosts()
 }
 
 func (l *lab) addYoungHosts() *syncLab {
@@ -63,10 +58,9 @@ func (l *lab) addYoungHosts() *syncLab {
 		l.address(r.ns, "eth0", "2001:db8::"+last+"/64")
 		l.address(r.ns, "lo", pairVIP6+"/128")
 	}
-	if len(l.nodes) == 2 { // a pair needs a gateway
-		return &syncLab{lab: l, client: l.addGateway().near}
+	if l.near != "" {
+		return &syncLab{lab: l, client: l.near}
 	}
-	l.addIPv6()
 	client := l.prefix + "c"
 	l.host(client, "10.9.0.60")
 	l.address(client, "eth0", "2001:db8::60/64")

@@ -157,7 +157,7 @@ func (l *lab) awaitWhole() {
 	switch {
 	case l.keepalived != nil:
 		l.keepalived.awaitWhole()
-	case l.formation == aPair:
+	case l.formation == aPair || l.formation == barePair:
 		l.awaitOneOwner()
 		l.awaitPaired()
 	default:
