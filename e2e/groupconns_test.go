@@ -15,21 +15,20 @@ func TestGroupConnections(t *testing.T) {
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			s := newSyncLab(t, groupsTable, f == aPair)
-			g := &groupLab{lab: s.lab}
 			s.lengthenBacklog()
 			s.startAll()
 			s.mustTake(youngTable + groupsTable)
-			g.arrange("a", "b", true)
+			s.arrange("a", "b", true)
 			var held []session
 			for move := range moves {
-				held = s.moveGroup(g, move, held)
+				held = s.moveGroup(move, held)
 			}
 			t.Logf("%d moves; all %d held connections have survived", moves, len(held))
 			timed(t)
 			var sum share
 			for loss := range losses {
 				hit, leads := loss%2, loss < 2 == (f == threeNodes)
-				former := g.arrange(groupNames[1+hit], groupNames[2-hit], leads)[groupNames[1+hit]]
+				former := s.arrange(groupNames[1+hit], groupNames[2-hit], leads)[groupNames[1+hit]]
 				why := s.loseHost(former, 50, &sum)
 				if why == nil {
 					_, why = dead(held)
@@ -45,10 +44,10 @@ func TestGroupConnections(t *testing.T) {
 }
 
 // moveGroup moves the two groups in turn, while clients connect to both. It adds connections to held just before.
-func (s *syncLab) moveGroup(g *groupLab, move int, held []session) []session {
+func (s *syncLab) moveGroup(move int, held []session) []session {
 	s.t.Helper()
 	group := groupNames[1+move%2]
-	before := g.awaitCalmGroups()
+	before := s.awaitCalmGroups()
 	others := s.others(before[group])
 	heir := others[move/4%len(others)]
 	s.awaitEcho(s.client, pairVIP)
@@ -65,7 +64,7 @@ func (s *syncLab) moveGroup(g *groupLab, move int, held []session) []session {
 	end := clients.awaitServed(s.lab, time.Now().Add(500*time.Millisecond)) // until after the relay
 	clients.close()
 	before[group] = heir
-	for name, owner := range g.awaitCalmGroups() {
+	for name, owner := range s.awaitCalmGroups() {
 		if owner != before[name] {
 			s.t.Errorf("%s owns group %s, want %s", owner.name, name, before[name].name)
 		}

@@ -24,7 +24,7 @@ const groupProbeInterval = 10 * time.Millisecond
 type groupFault struct {
 	fault
 	formation formation
-	inject    func(g *groupLab, a, b *node) (mend func())
+	inject    func(g *lab, a, b *node) (mend func())
 	split     bool // as in pairFault
 	bothServe bool // the exception of a pair, in which the probes must find two owners
 }
@@ -34,7 +34,7 @@ func groupFaults(fence string) (all []groupFault) {
 	lost := fault{name: ownerLost.name, strike: powerCut, moves: true}
 	for _, f := range append(faultsOf(fence, func(f fault) bool { return !f.shared && !f.alone }), lost) {
 		f.hitsAll = f.hitsAll || f.hitsNFT && fence == "nft"
-		all = append(all, groupFault{fault: f, formation: threeNodes, inject: func(g *groupLab, a, _ *node) func() { return f.strike(g.lab, a) }})
+		all = append(all, groupFault{fault: f, formation: threeNodes, inject: func(g *lab, a, _ *node) func() { return f.strike(g, a) }})
 	}
 	for _, f := range pairFaults {
 		if f.mirrored {
@@ -44,7 +44,7 @@ func groupFaults(fence string) (all []groupFault) {
 		if !one.moves {
 			one.lasts = 10 * defaultLease // longer than the wait of a standby in doubt
 		}
-		all = append(all, groupFault{one, aPair, func(g *groupLab, a, b *node) func() { return f.strike(g.lab, a, b) }, f.split, f.serves == bothServe})
+		all = append(all, groupFault{one, aPair, func(g *lab, a, b *node) func() { return f.strike(g, a, b) }, f.split, f.serves == bothServe})
 	}
 	slices.SortStableFunc(all, func(a, b groupFault) int { return cmp.Compare(b.lasts, a.lasts) })
 	return all
@@ -84,21 +84,18 @@ func TestGroupFaults(t *testing.T) {
 }
 
 // start starts a lab for the fault.
-func (f groupFault) start(t *testing.T, options ...option) *groupLab {
-	g := newGroupLab(t, f.formation, options...)
-	for _, n := range g.nodes {
-		if f.disk {
-			n.ownDisk()
-		}
+func (f groupFault) start(t *testing.T, options ...option) *lab {
+	if f.disk {
+		options = append(options, separateDisks)
 	}
-	g.startAll()
-	g.mustTake("services: []" + groupsTable)
+	g := newLab(t, f.formation, ownedGroups, withoutServices, echoing, allOf(options))
+	g.start()
 	g.watchGroups(groupProbeInterval)
 	return g
 }
 
 // campaign injects the fault n times, and reports the gaps of group a, and of the default group if it shares that owner.
-func (g *groupLab) campaign(t *testing.T, name string, f groupFault, leads bool, n int) {
+func (g *lab) campaign(t *testing.T, name string, f groupFault, leads bool, n int) {
 	sums := map[string]*tally{api.DefaultGroup: {}, "a": {}, "b": {}}
 	for run := 0; run < n && !t.Failed(); run++ {
 		g.endureInGroups(f, leads, sums)
@@ -118,7 +115,7 @@ func (g *groupLab) campaign(t *testing.T, name string, f groupFault, leads bool,
 }
 
 // endureInGroups injects the fault and ends it, and adds the results of the probes to sums.
-func (g *groupLab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
+func (g *lab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
 	g.t.Helper()
 	before := g.arrange("a", "b", leads)
 	victim := before["a"]
@@ -129,16 +126,16 @@ func (g *groupLab) endureInGroups(f groupFault, leads bool, sums map[string]*tal
 	time.Sleep(f.lasts)
 	for group, p := range g.watched {
 		if f.moves && before[group] == victim {
-			p.awaitOwner(g.lab, victim.name)
+			p.awaitOwner(g, victim.name)
 		}
 		if f.bothServe {
-			p.awaitTwoOwners(g.lab, struck)
+			p.awaitTwoOwners(g, struck)
 		}
 	}
 	checkSpared := func() {
 		for group, p := range g.watched {
 			if f.stays || !f.hitsAll && !f.bothServe && before[group] != victim {
-				p.checkNoGap(g.lab, before[group], struck)
+				p.checkNoGap(g, before[group], struck)
 			}
 		}
 	}

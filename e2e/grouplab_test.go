@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"errors"
 	"fmt"
-	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -22,20 +21,18 @@ var (
 	groupVIPs  = map[string]string{api.DefaultGroup: "10.9.0.103", "a": pairVIP, "b": pairVIP6}
 )
 
-// A groupLab has directors for ownedGroups.
-type groupLab struct {
-	*lab
-	watched map[string]*probe // by group
+// groupState is that of the option ownedGroups.
+type groupState struct {
+	groupKeys string            // that startWith adds to a table
+	watched   map[string]*probe // by group
+}
+
+func (l *lab) addGroups() {
+	l.groupKeys = groupsTable
 }
 
 // owners names the owner of each group.
 type owners map[string]*node
-
-// newGroupLab returns directors without services, which have not started.
-func newGroupLab(t testing.TB, f formation, options ...option) *groupLab {
-	t.Helper()
-	return &groupLab{lab: newLab(t, f, echoedVIPs, allOf(options))}
-}
 
 // mustTake applies a table. A new cluster may change its leader at first.
 func (l *lab) mustTake(table string) {
@@ -49,7 +46,7 @@ func (l *lab) mustTake(table string) {
 }
 
 // watchGroups starts a probe for each group.
-func (g *groupLab) watchGroups(every time.Duration) {
+func (g *lab) watchGroups(every time.Duration) {
 	g.t.Helper()
 	g.watched = map[string]*probe{}
 	for i, group := range groupNames {
@@ -91,7 +88,7 @@ func (l *lab) awaitOwners(groups ...string) (found owners) {
 }
 
 // awaitCalmGroups waits for awaitOwners, and until the probes agree.
-func (g *groupLab) awaitCalmGroups() (found owners) {
+func (g *lab) awaitCalmGroups() (found owners) {
 	g.t.Helper()
 	g.await("probes that agree with the status", func() error {
 		found = g.awaitOwners(groupNames...)
@@ -106,7 +103,7 @@ func (g *groupLab) awaitCalmGroups() (found owners) {
 }
 
 // arrange leaves the group hit where it is, and gives the other one to another director. The owner of hit leads or not.
-func (g *groupLab) arrange(hit, other string, leads bool) (found owners) {
+func (g *lab) arrange(hit, other string, leads bool) (found owners) {
 	g.t.Helper()
 	g.await("groups on different directors", func() error {
 		found = g.awaitCalmGroups()

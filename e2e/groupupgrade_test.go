@@ -16,7 +16,7 @@ func TestGroupUpgrade(t *testing.T) {
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)
-			g := newGroupLab(t, f)
+			g := newLab(t, f, echoedVIPs)
 			current, last := g.nodes[0], g.nodes[len(g.nodes)-1]
 			last.program = old
 			g.startAll()
@@ -47,7 +47,7 @@ func TestGroupUpgrade(t *testing.T) {
 			}
 			last.kill(syscall.SIGKILL)
 			for group, p := range g.watched {
-				p.awaitOwner(g.lab, last.name)
+				p.awaitOwner(g, last.name)
 				p.check("group " + group)
 			}
 		})

@@ -65,6 +65,7 @@ type lab struct {
 
 	// The state of the options. It is zero in a lab without the option.
 	gatewayHosts
+	groupState
 }
 
 var labs atomic.Int32
@@ -79,6 +80,7 @@ func newLab(t testing.TB, options ...option) *lab {
 	}
 	number := labs.Add(1)
 	l := &lab{t: t, dir: t.TempDir(), bridge: fmt.Sprintf("br%d", number), prefix: fmt.Sprintf("l%d", number), vipOnly: native}
+	l.table = "services: []\n"
 	for dir := l.dir; dir != os.TempDir(); dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o777); err != nil { // agents may run without root
 			t.Fatal(err)

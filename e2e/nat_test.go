@@ -47,7 +47,7 @@ func TestNATMoves(t *testing.T) {
 			s.startWith(table)
 			if c.groups {
 				s.groups = []string{"a", "b"}
-				(&groupLab{lab: s.lab}).arrange("a", "b", false)
+				s.arrange("a", "b", false)
 			}
 			held := s.openFlows(natHeld)
 			time.Sleep(silence)

@@ -141,3 +141,8 @@ var echoing = feature{name: "echoing", stage: equipping, build: onNodes(func(n *
 
 // echoedVIPs is a VIP of each family, on which the owner itself answers.
 var echoedVIPs = allOf{onlyVIPs(pairVIP, pairVIP6), echoing}
+
+// ownedGroups adds the groups a and b to the table, each with the VIPs of one family and an owner of its own.
+var ownedGroups = allOf{withVIPs, urgent, dualStack, feature{
+	name: "ownedGroups", stage: adapting, claims: []string{theVIPs}, shares: []string{theNetwork}, build: (*lab).addGroups,
+}}

@@ -53,7 +53,7 @@ func (l *lab) start() {
 func (l *lab) startWith(table string) *node {
 	l.t.Helper()
 	l.startAll()
-	l.mustTake(table)
+	l.mustTake(table + l.groupKeys)
 	l.awaitWhole()
 	return l.awaitLeader()
 }
@@ -157,6 +157,8 @@ func (l *lab) awaitWhole() {
 	switch {
 	case l.keepalived != nil:
 		l.keepalived.awaitWhole()
+	case l.groupKeys != "":
+		l.awaitOwners(groupNames...)
 	case l.formation == aPair || l.formation == barePair:
 		l.awaitOneOwner()
 		l.awaitPaired()
