@@ -29,6 +29,9 @@ type groupState struct {
 
 func (l *lab) addGroups() {
 	l.groupKeys = groupsTable
+	if l.programs != nil {
+		l.groupKeys, l.groups = natGroups, []string{"a", "b"}
+	}
 }
 
 // owners names the owner of each group.

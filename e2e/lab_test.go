@@ -62,10 +62,12 @@ type lab struct {
 	table      string      // that start applies
 	vips       []string    // if not nil, start applies a table with only these
 	keepalived *keepalived // nil = the directors run ipvs-ha
+	client     string      // the host that comes with the real servers of an option
 
 	// The state of the options. It is zero in a lab without the option.
 	gatewayHosts
 	groupState
+	natHosts
 }
 
 var labs atomic.Int32

@@ -21,7 +21,7 @@ func BenchmarkNAT(b *testing.B) {
 	b.Run("loss", func(b *testing.B) {
 		b.Run("ipvs-ha", func(b *testing.B) {
 			slacken(b)
-			s := newNATLab(b, aPair, "")
+			s := newLab(b, aPair, sourceNAT, slowly)
 			s.ports = s.ports[:1]
 			if lost := s.measureNATLoss(b, &f, "ipvs-ha, a pair", s.startWith(natPortTable)); len(lost) > 0 {
 				b.Error(lost)
@@ -48,8 +48,8 @@ func BenchmarkNAT(b *testing.B) {
 
 // benchKeepalivedNAT gives keepalived the services of natPortTable, and its hosts these statements of nftables.
 func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
-	k := newLab(b, keepalivedPair).keepalived
-	k.addIPv6()
+	s := newLab(b, keepalivedPair, sourceNAT)
+	k := s.keepalived
 	k.more, k.services = pairVIP6+"/128\n", ""
 	for family := range 2 {
 		for _, protocol := range []string{"TCP", "UDP"} {
@@ -57,7 +57,6 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 				natAddress(family, 100), protocol, natAddress(family, 21), natAddress(family, 22))
 		}
 	}
-	s := k.addNATHosts()
 	s.ports = s.ports[:1]
 	for _, n := range k.nodes {
 		k.sysctl(n.ns, "net.ipv4.vs.conntrack=1")
@@ -71,7 +70,7 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 }
 
 // measureNATLoss cuts the link of the active director when flows have had enough packets and time for any sync daemon.
-func (s *natLab) measureNATLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
+func (s *lab) measureNATLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
 	held := s.openFlows(natHeld)
 	for range 4 {
 		if lost := s.programs.lost(held); len(lost) > 0 {
@@ -100,7 +99,7 @@ func (s *natLab) measureNATLoss(b *testing.B, f *figureTable, name string, activ
 func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
 	const firstPort, ports = 1024, 64_512
 	slacken(b)
-	s := newNATLab(b, aPair, "")
+	s := newLab(b, aPair, sourceNAT, slowly)
 	s.ports = nil
 	s.limitConntrack(1 << 18) // only the ports shall run out
 	active := s.startWith("services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}]")

@@ -20,7 +20,7 @@ import (
 // and a host loss.
 func TestNAT(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
-	s := newNATLab(t, threeNodes, "")
+	s := newLab(t, threeNodes, sourceNAT, slowly)
 	first := s.startWith(natTable)
 	held := s.openFlows(natHeld)
 	s.transfer(api.DefaultGroup, s.others(first)[0], held)
@@ -38,15 +38,14 @@ func TestNATMoves(t *testing.T) {
 		fence     string
 		groups    bool
 	}{{threeNodes, "bpf", false}, {threeNodes, "nft", false}, {aPair, "bpf", false}, {aPair, "nft", false}, {threeNodes, "bpf", true}, {aPair, "nft", true}} {
-		name, table := fmt.Sprint(c.formation, " ", c.fence), natTable
+		name, options := fmt.Sprint(c.formation, " ", c.fence), allOf{c.formation, sourceNAT, slowly, withFence(c.fence)}
 		if c.groups {
-			name, table = name+" groups", table+natGroups
+			name, options = name+" groups", append(options, ownedGroups)
 		}
 		t.Run(name, func(t *testing.T) {
-			s := newNATLab(t, c.formation, c.fence)
-			s.startWith(table)
+			s := newLab(t, options)
+			s.startWith(natTable)
 			if c.groups {
-				s.groups = []string{"a", "b"}
 				s.arrange("a", "b", false)
 			}
 			held := s.openFlows(natHeld)
@@ -71,7 +70,7 @@ func TestNATMoves(t *testing.T) {
 // absences differ, so that it returns at different times between the owner's attempts to link to it.
 func TestNATReturn(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
-	s := newNATLab(t, aPair, "")
+	s := newLab(t, aPair, sourceNAT, slowly)
 	former := s.startWith(natTable)
 	for i := range 6 {
 		boot := s.cutPower(former, nil)
@@ -85,20 +84,9 @@ func TestNATReturn(t *testing.T) {
 func TestNATJoin(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const flows = 50_000
-	l := newLab(t, named("d1", "w1", "d2"), dualStack)
-	d1, d2 := l.node("d1"), l.node("d2")
-	for _, n := range l.nodes {
-		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15
-	}
-	d1.config, d2.config = "vip: {interface: eth0}\n", "vip: {interface: eth0}\n"
-	s := l.addNATHosts()
-	l.part(d1, l.node("w1")).startAll()
-	l.await("table", func() error {
-		if out, code := d1.haInput(natTable, "apply", "-f", "-"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
+	s := newLab(t, lateDirector, sourceNAT)
+	d1, d2 := s.node("d1"), s.node("d2")
+	s.startEarly(natTable)
 	s.awaitTranslated()
 	held := s.openFlows(natHeld)
 	flood := func(when string) {
@@ -109,7 +97,7 @@ func TestNATJoin(t *testing.T) {
 			s.fail("%s: %d of %d flows have had an answer, and the servers have seen %d", when, answered, flows, seen)
 		}
 	}
-	l.address(s.client, "eth0", "10.9.0.65/24")
+	s.address(s.client, "eth0", "10.9.0.65/24")
 	flood("at first")
 
 	began := time.Now()
@@ -124,7 +112,7 @@ func TestNATJoin(t *testing.T) {
 		}
 	}
 	t.Logf("d2 is eligible %v after its start", time.Since(began).Round(time.Millisecond))
-	l.awaitVoters(d1, "d1", "d2", "w1")
+	s.awaitVoters(d1, "d1", "d2", "w1")
 	s.cutPower(d1, held)
 	flood("after the loss")
 	s.checkMessages()
@@ -154,7 +142,7 @@ func (n *node) awaitNATState(when, want string) {
 func TestNATLeavesNothing(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const plain = "vips: [10.9.0.100, 10.9.0.101, '2001:db8::100', '2001:db8::101']\nservices:\n  - {service: 'tcp://10.9.0.100:90', destinations: [{address: 10.9.0.23}]}\n"
-	s := newNATLab(t, aPair, "bpf")
+	s := newLab(t, aPair, sourceNAT, slowly, withFence("bpf"))
 	s.serveOn(s.realServer("r23", "10.9.0.23", "10.9.0.100").ns, "90")
 	s.sysctl(s.nodes[0].ns, "net.netfilter.nf_conntrack_udp_timeout=45") // the operator's own value
 	untouched := map[*node]string{}
@@ -214,7 +202,7 @@ func TestNATRepairs(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
-			s := newNATLab(t, threeNodes, fence)
+			s := newLab(t, threeNodes, sourceNAT, slowly, withFence(fence))
 			s.startWith(natTable)
 			held := s.openFlows(natHeld)
 			for _, n := range s.nodes {
@@ -257,7 +245,7 @@ func TestNATRepairs(t *testing.T) {
 func TestNATFullTable(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const limit = 1000
-	s := newNATLab(t, aPair, "")
+	s := newLab(t, aPair, sourceNAT, slowly)
 	restore := s.limitConntrack(limit)
 	active := s.startWith(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
 	held := s.openFlows(natHeld)
@@ -293,7 +281,7 @@ func TestNATFullTable(t *testing.T) {
 // TestNATNeedsForwarding: plan, service add and status name a director that does not forward.
 func TestNATNeedsForwarding(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
-	s := newNATLab(t, aPair, "")
+	s := newLab(t, aPair, sourceNAT, slowly)
 	s.ports = nil
 	active := s.startWith(tableOfVIPs(pairVIP))
 	standby := s.others(active)[0]
@@ -321,7 +309,7 @@ func TestNATOnDirectors(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
-			s := newNATLab(t, threeNodes, fence)
+			s := newLab(t, threeNodes, sourceNAT, slowly, withFence(fence))
 			var own, own6 string
 			for i, n := range s.nodes {
 				s.programs.listen(n.ns, s.ports...)
@@ -381,7 +369,7 @@ func TestNATPortLists(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, forward := range []string{"droute", "masq"} {
 		t.Run(forward, func(t *testing.T) {
-			s := newNATLab(t, threeNodes, "")
+			s := newLab(t, threeNodes, sourceNAT, slowly)
 			s.ports = []uint16{82, 7000, 7005, 7009}
 			snat := map[int]string{0: ", snat: [10.9.0.101]", 1: ", snat: ['2001:db8::101']"}
 			for _, ns := range s.natServers {
@@ -468,7 +456,7 @@ func TestNATPortLists(t *testing.T) {
 			closed("tcp", 82)
 
 			time.Sleep(safeAge)
-			powerCut(s.lab, heir)
+			powerCut(s, heir)
 			s.awaitTranslated()
 			visit("host loss", 62, 64, 61, 63)
 		})
@@ -480,7 +468,7 @@ func TestNATPortLists(t *testing.T) {
 func TestNATUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	old := released(t, beforeGroups)
-	s := newNATLab(t, threeNodes, "")
+	s := newLab(t, threeNodes, sourceNAT, slowly)
 	current, last := s.nodes[0], s.nodes[2]
 	last.program = old
 	s.startAll()

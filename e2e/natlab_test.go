@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -59,28 +58,20 @@ func natAddress(family, last int) netip.Addr {
 	return netip.MustParseAddr([]string{"10.9.0.", "2001:db8::"}[family] + strconv.Itoa(last))
 }
 
-// A natLab has directors that forward packets, the clients .61 to .64 on one host, and the real servers .21 and .22.
+// natHosts are those of the option sourceNAT: the clients .61 to .64 on one host, and the real servers .21 and .22.
 // These have an address of each family, and nothing else.
-type natLab struct {
-	*lab
+type natHosts struct {
 	programs   *natFlows
-	client     string
 	natServers []string
 	ports      []uint16 // of the services that new flows use
 	groups     []string // that have services
 	drawn      int      // flows so far
 }
 
-// newNATLab returns three directors or a pair, which have not started. An empty fence is the default one.
-func newNATLab(t testing.TB, f formation, fence string) *natLab {
-	t.Helper()
-	return newLab(t, f, dualStack, withVIPs, urgent, slowly, withFence(fence)).addNATHosts()
-}
-
-func (l *lab) addNATHosts() *natLab {
+func (l *lab) addNATHosts() {
 	l.t.Helper()
-	s := &natLab{lab: l, client: l.prefix + "c", ports: []uint16{80, 82, 7005}, groups: []string{api.DefaultGroup}}
-	s.programs = l.newNATFlows(s.client)
+	l.client, l.ports, l.groups = l.prefix+"c", []uint16{80, 82, 7005}, []string{api.DefaultGroup}
+	l.programs = l.newNATFlows(l.client)
 	l.lengthenBacklog()
 	for _, n := range l.nodes {
 		l.sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
@@ -93,28 +84,17 @@ func (l *lab) addNATHosts() *natLab {
 		}
 		l.neverAskAgain(ns, "eth0")
 	}
-	add(s.client, 61, 62, 63, 64)
+	add(l.client, 61, 62, 63, 64)
 	for _, last := range []int{21, 22} {
 		ns := fmt.Sprint(l.prefix, "r", last)
 		add(ns, last)
-		s.programs.listen(ns, s.ports...)
-		s.natServers = append(s.natServers, ns)
+		l.programs.listen(ns, l.ports...)
+		l.natServers = append(l.natServers, ns)
 	}
-	return s
-}
-
-// startWith starts all nodes with a table, and returns the active director.
-func (s *natLab) startWith(table string) *node {
-	s.t.Helper()
-	s.startAll()
-	s.mustTake(table)
-	active := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
-	s.awaitTranslated()
-	return active
 }
 
 // targets returns the addresses and ports of the services.
-func (s *natLab) targets() (all []netip.AddrPort) {
+func (s *lab) targets() (all []netip.AddrPort) {
 	for _, port := range s.ports {
 		all = append(all, netip.AddrPortFrom(natAddress(0, 100), port), netip.AddrPortFrom(natAddress(1, 100), port))
 	}
@@ -122,7 +102,7 @@ func (s *natLab) targets() (all []netip.AddrPort) {
 }
 
 // awaitTranslated waits until each service answers a new connection.
-func (s *natLab) awaitTranslated() {
+func (s *lab) awaitTranslated() {
 	s.t.Helper()
 	for _, to := range s.targets() {
 		s.await("echo from "+to.String(), func() error {
@@ -137,7 +117,7 @@ func (s *natLab) awaitTranslated() {
 }
 
 // draw returns the next flow. Sixteen in a row have the same ports: one for each client, family and protocol.
-func (s *natLab) draw() *natFlow {
+func (s *lab) draw() *natFlow {
 	i := s.drawn
 	s.drawn++
 	family, row := i/natClients%2, i/16
@@ -149,7 +129,7 @@ func (s *natLab) draw() *natFlow {
 	}
 }
 
-func (s *natLab) mustOpen(f *natFlow) *natFlow {
+func (s *lab) mustOpen(f *natFlow) *natFlow {
 	s.t.Helper()
 	if err := s.programs.open(f, deadAfter); err != nil {
 		s.fail("%v", err)
@@ -157,7 +137,7 @@ func (s *natLab) mustOpen(f *natFlow) *natFlow {
 	return f
 }
 
-func (s *natLab) openFlows(count int) (flows []*natFlow) {
+func (s *lab) openFlows(count int) (flows []*natFlow) {
 	s.t.Helper()
 	for range count {
 		flows = append(flows, s.mustOpen(s.draw()))
@@ -166,7 +146,7 @@ func (s *natLab) openFlows(count int) (flows []*natFlow) {
 }
 
 // fail ends the test, and shows the directors' logs and rules.
-func (s *natLab) fail(format string, args ...any) {
+func (s *lab) fail(format string, args ...any) {
 	s.t.Helper()
 	s.logs()
 	for _, n := range s.nodes {
@@ -176,7 +156,7 @@ func (s *natLab) fail(format string, args ...any) {
 }
 
 // mustWork ends the test unless all flows work, and all messages so far had the right source and reached the right client.
-func (s *natLab) mustWork(when string, flows []*natFlow) {
+func (s *lab) mustWork(when string, flows []*natFlow) {
 	s.t.Helper()
 	lost := s.programs.lost(flows)
 	s.checkMessages()
@@ -186,7 +166,7 @@ func (s *natLab) mustWork(when string, flows []*natFlow) {
 	s.t.Logf("%s: all %d flows work", when, len(flows))
 }
 
-func (s *natLab) checkMessages() {
+func (s *lab) checkMessages() {
 	s.t.Helper()
 	x := s.programs
 	x.mu.Lock()
@@ -207,19 +187,19 @@ func (s *natLab) checkMessages() {
 
 // transfer moves a group while clients connect. None may fail, and at most three may retransmit. The held flows
 // must survive, and so must those that begin during the move.
-func (s *natLab) transfer(group string, heir *node, held []*natFlow) {
+func (s *lab) transfer(group string, heir *node, held []*natFlow) {
 	s.t.Helper()
 	s.awaitOwners(s.groups...)
 	began, repeated := time.Now(), s.repeatedHandshakes(s.client)
 	brief := s.newcomersWithin(deadAfter, s.client, 20*time.Millisecond, s.targets()[:2]...)
 	stop := s.keepDrawing(20 * time.Millisecond)
-	brief.awaitServed(s.lab, began)
+	brief.awaitServed(s, began)
 	args := []string{"transfer", heir.name}
 	if group != api.DefaultGroup {
 		args = append(args, "--group", group)
 	}
 	heir.mustHA(args...)
-	end := brief.awaitServed(s.lab, time.Now().Add(time.Second)) // until after the relay
+	end := brief.awaitServed(s, time.Now().Add(time.Second)) // until after the relay
 	brief.close()
 	young, err := stop()
 	what := fmt.Sprintf("transfer of %s to %s", group, heir.name)
@@ -244,7 +224,7 @@ func (s *natLab) transfer(group string, heir *node, held []*natFlow) {
 }
 
 // keepDrawing opens a flow at every interval, whether or not the last one has had its answer.
-func (s *natLab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error)) {
+func (s *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error)) {
 	var (
 		mu      sync.Mutex
 		flows   []*natFlow
@@ -274,7 +254,7 @@ func (s *natLab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, erro
 
 // cutPower cuts the power of a director when the youngest of some new flows has just reached safeAge. These and the held
 // flows must survive. It returns a function that starts the director again, whose kernel then has stale entries.
-func (s *natLab) cutPower(former *node, held []*natFlow) (boot func()) {
+func (s *lab) cutPower(former *node, held []*natFlow) (boot func()) {
 	s.t.Helper()
 	cable, err := netlink.LinkByName(former.ns)
 	if err != nil {

@@ -23,10 +23,11 @@ import (
 type formation string
 
 const (
-	threeNodes     formation = "three nodes" // d1, d2 and d3
-	aPair          formation = "a pair"      // d1 and d2 with cluster.pair, and routed
-	barePair       formation = "a bare pair" // the same without the gateway
-	keepalivedPair formation = "keepalived"  // k1 and k2, which run keepalived
+	threeNodes     formation = "three nodes"     // d1, d2 and d3
+	aPair          formation = "a pair"          // d1 and d2 with cluster.pair, and routed
+	barePair       formation = "a bare pair"     // the same without the gateway
+	lateDirector   formation = "a late director" // d1 and the witness w1, which d2 joins later; the profile is wan
+	keepalivedPair formation = "keepalived"      // k1 and k2, which run keepalived
 )
 
 func (f formation) features() []feature {
@@ -40,6 +41,10 @@ func (f formation) features() []feature {
 			halves = append(halves, routed)
 		}
 		return halves.features()
+	case lateDirector:
+		return allOf{nodes("d1", "w1", "d2"), urgent, feature{name: string(f), stage: forming, build: onNodes(func(n *node) {
+			n.expect, n.keys["cluster.profile"], n.keys["cluster.allow_two_voters"] = 2, "wan", "true"
+		})}}.features()
 	case keepalivedPair:
 		return allOf{nodes("k1", "k2"), feature{name: string(f), stage: adapting, shares: []string{theNetwork}, build: func(l *lab) { l.addKeepalived("1") }}}.features()
 	}
@@ -145,4 +150,10 @@ var echoedVIPs = allOf{onlyVIPs(pairVIP, pairVIP6), echoing}
 // ownedGroups adds the groups a and b to the table, each with the VIPs of one family and an owner of its own.
 var ownedGroups = allOf{withVIPs, urgent, dualStack, feature{
 	name: "ownedGroups", stage: adapting, claims: []string{theVIPs}, shares: []string{theNetwork}, build: (*lab).addGroups,
+}}
+
+// sourceNAT makes the directors forward packets, and adds the clients and real servers of natTable. A planned move
+// must end within one lease, so most tests add slowly.
+var sourceNAT = allOf{withVIPs, urgent, dualStack, feature{
+	name: "sourceNAT", stage: equipping, claims: []string{theServers}, shares: []string{theNetwork}, build: (*lab).addNATHosts,
 }}

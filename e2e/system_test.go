@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -55,7 +56,20 @@ func (l *lab) startWith(table string) *node {
 	l.startAll()
 	l.mustTake(table + l.groupKeys)
 	l.awaitWhole()
+	l.awaitTranslated() // without sourceNAT, there are no such services
 	return l.awaitLeader()
+}
+
+// startEarly starts the formation lateDirector with a table, but not d2.
+func (l *lab) startEarly(table string) {
+	l.t.Helper()
+	l.part(l.others(l.node("d2"))...).startAll()
+	l.await("table", func() error { // a new cluster may change its leader at first
+		if out, code := l.node("d1").haInput(table+l.groupKeys, "apply", "-f", "-"); code != 0 {
+			return errors.New(out)
+		}
+		return nil
+	})
 }
 
 // owner returns the director that owns the VIP according to the directors themselves, or nil. If there are two
@@ -159,6 +173,8 @@ func (l *lab) awaitWhole() {
 		l.keepalived.awaitWhole()
 	case l.groupKeys != "":
 		l.awaitOwners(groupNames...)
+	case l.programs != nil:
+		l.awaitOwners(api.DefaultGroup)
 	case l.formation == aPair || l.formation == barePair:
 		l.awaitOneOwner()
 		l.awaitPaired()
