@@ -14,10 +14,9 @@ func TestGroupConnections(t *testing.T) {
 	moves, losses := max(runs(t), 2), 4 // each owner is lost while it leads, and while it does not
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
-			s := newSyncLab(t, groupsTable, f == aPair)
+			s := newLab(t, f, ownedGroups, youngServers)
 			s.lengthenBacklog()
-			s.startAll()
-			s.mustTake(youngTable + groupsTable)
+			s.startWith(youngTable)
 			s.arrange("a", "b", true)
 			var held []session
 			for move := range moves {
@@ -44,7 +43,7 @@ func TestGroupConnections(t *testing.T) {
 }
 
 // moveGroup moves the two groups in turn, while clients connect to both. It adds connections to held just before.
-func (s *syncLab) moveGroup(move int, held []session) []session {
+func (s *lab) moveGroup(move int, held []session) []session {
 	s.t.Helper()
 	group := groupNames[1+move%2]
 	before := s.awaitCalmGroups()
@@ -54,14 +53,14 @@ func (s *syncLab) moveGroup(move int, held []session) []session {
 	s.awaitEcho(s.client, pairVIP6)
 	began, repeated := time.Now(), s.repeatedHandshakes(s.client)
 	clients := s.newcomersWithin(patience, s.client, 10*time.Millisecond, youngServices[:]...)
-	clients.awaitServed(s.lab, began)
+	clients.awaitServed(s, began)
 	held = append(held, s.openNext(), s.openNext())
 	func() {
 		clients.stay.Lock() // no sync records of ending connections then push the youngest ones out of the kernel
 		defer clients.stay.Unlock()
 		heir.mustHA("transfer", heir.name, "--group", group)
 	}()
-	end := clients.awaitServed(s.lab, time.Now().Add(500*time.Millisecond)) // until after the relay
+	end := clients.awaitServed(s, time.Now().Add(500*time.Millisecond)) // until after the relay
 	clients.close()
 	before[group] = heir
 	for name, owner := range s.awaitCalmGroups() {

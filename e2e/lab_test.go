@@ -68,6 +68,7 @@ type lab struct {
 	gatewayHosts
 	groupState
 	natHosts
+	opened int // connections of openNext so far; they use the services in turn
 }
 
 var labs atomic.Int32

@@ -157,3 +157,11 @@ var ownedGroups = allOf{withVIPs, urgent, dualStack, feature{
 var sourceNAT = allOf{withVIPs, urgent, dualStack, feature{
 	name: "sourceNAT", stage: equipping, claims: []string{theServers}, shares: []string{theNetwork}, build: (*lab).addNATHosts,
 }}
+
+// youngServers adds the real servers of youngTable, for direct routing in both families, and the client .60.
+var youngServers = allOf{dualStack, feature{
+	name: "youngServers", stage: equipping, claims: []string{theServers}, shares: []string{theNetwork}, build: (*lab).addYoungHosts,
+}}
+
+// withoutSyncKey leaves the key "sync" out of the configuration.
+var withoutSyncKey = feature{name: "withoutSyncKey", stage: tuning, build: onNodes(func(n *node) { n.noSync = true })}

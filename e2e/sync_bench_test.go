@@ -22,20 +22,19 @@ type syncCase struct {
 	name      string
 	settings  string // in the table
 	transport string // that the active director must report; empty = no promise is checked
-	prepare   func(*syncLab)
+	option    option
 }
 
 var syncCases = []syncCase{
-	{"multicast", "", "multicast", func(*syncLab) {}},
-	{"multicast dropped", "", "cluster", func(s *syncLab) { s.t.Cleanup(s.dropMulticast()) }},
-	{"no settings", "", "cluster", (*syncLab).withoutSyncInterface},
-	{"not prompt", plainMulticast, "", func(*syncLab) {}},
+	{"multicast", "", "multicast", allOf{}},
+	{"multicast dropped", "", "cluster", feature{stage: tuning, build: func(l *lab) { l.t.Cleanup(l.dropMulticast()) }}},
+	{"no settings", "", "cluster", withoutSyncKey},
+	{"not prompt", plainMulticast, "", allOf{}},
 }
 
-func (c syncCase) start(b *testing.B, pair bool) (s *syncLab, active *node) {
+func (c syncCase) start(b *testing.B, f formation) (s *lab, active *node) {
 	slacken(b)
-	s = newSyncLab(b, c.settings, pair)
-	c.prepare(s)
+	s = newLab(b, f, owning(youngTable+c.settings), youngServers, c.option)
 	s.start()
 	if active = s.awaitSynced(); c.transport != "" {
 		s.awaitPaths(active, c.transport)
@@ -64,7 +63,7 @@ func benchLoss(b *testing.B, f *figureTable) {
 	if err != nil || losses < 1 {
 		b.Fatalf("IPVS_HA_RUNS=%s: must be a number of runs", os.Getenv("IPVS_HA_RUNS"))
 	}
-	measure := func(b *testing.B, s *syncLab, name string, promised bool) {
+	measure := func(b *testing.B, s *lab, name string, promised bool) {
 		for _, rate := range []int{2, 50} {
 			var sum share
 			for range losses {
@@ -81,17 +80,17 @@ func benchLoss(b *testing.B, f *figureTable) {
 		for _, size := range []string{"three", "pair"} {
 			if name := size + " " + c.name; size == "three" || c.transport != "" {
 				b.Run(name, func(b *testing.B) {
-					s, _ := c.start(b, size == "pair")
+					s, _ := c.start(b, map[string]formation{"three": threeNodes, "pair": aPair}[size])
 					measure(b, s, name, c.transport != "")
 				})
 			}
 		}
 	}
 	b.Run("keepalived", func(b *testing.B) {
-		k := newLab(b, keepalivedPair, routed).keepalived
+		s := newLab(b, keepalivedPair, routed, youngServers)
+		k := s.keepalived
 		k.more = pairVIP6 + "/128\n"
 		k.services += virtualServer(pairVIP6, "rr", 6, "connect_timeout 3", "2001:db8::21", "2001:db8::22")
-		s := k.addYoungHosts()
 		k.start()
 		measure(b, s, "keepalived", false)
 	})
@@ -99,7 +98,7 @@ func benchLoss(b *testing.B, f *figureTable) {
 
 func benchDelay(b *testing.B, f *figureTable, c syncCase) {
 	const limit = 150 * time.Millisecond
-	s, active := c.start(b, false)
+	s, active := c.start(b, threeNodes)
 	for _, load := range []struct{ rate, count int }{{2, 30}, {50, 300}} {
 		s.awaitSame()
 		all := s.delays(load.rate, load.count, s.others(active)...)
@@ -141,14 +140,9 @@ func (n *node) addExit() {
 	n.lab.address(n.ns, "out", "10.10.0.1/24")
 }
 
-// newFloodLab starts directors with a secret, and returns a sender to the active one.
-func newFloodLab(b *testing.B, profile, settings string) (*syncLab, *sender) {
-	s := newSyncLab(b, "", false)
-	secret := s.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
-	for _, n := range s.nodes {
-		n.cluster = ", profile: " + profile + secret
-		n.addExit()
-	}
+// startFlood starts directors with a secret, and returns a sender to the active one.
+func startFlood(b *testing.B, profile, settings string) (*lab, *sender) {
+	s := newLab(b, threeNodes, owning(youngTable), youngServers, withProfile(profile), withSecret, eachNode((*node).addExit))
 	s.start()
 	s.owner().mustApply(floodTable+settings, "apply", "-f", "-", "--wait", "all")
 	return s, s.newSender(s.awaitSynced())
@@ -204,7 +198,7 @@ func busyShare(b *testing.B, do func()) float64 {
 // benchSyncCPU measures the same directors with one setting after the other.
 func benchSyncCPU(b *testing.B, f *figureTable) {
 	const rate, records = 5000, 2 // connections a second; records of each: established, and closed
-	s, flood := newFloodLab(b, "lan", plainMulticast)
+	s, flood := startFlood(b, "lan", plainMulticast)
 	active := flood.director
 	type cost struct{ idle, agent, trickle, loaded float64 }
 	measure := func(settings, transport string) (c cost) {
@@ -261,7 +255,7 @@ func benchSyncCPU(b *testing.B, f *figureTable) {
 func benchBurst(b *testing.B, f *figureTable) {
 	const count, rate = 100_000, 20_000
 	slacken(b)
-	s, flood := newFloodLab(b, "wan", "sync: {transport: cluster}\ntimeouts: {tcp: 2m}\n")
+	s, flood := startFlood(b, "wan", "sync: {transport: cluster}\ntimeouts: {tcp: 2m}\n")
 	active := flood.director
 	standbys := s.others(active)
 	s.awaitPaths(active, "cluster")

@@ -34,47 +34,22 @@ const (
 	plainMulticast = "sync: {transport: multicast, prompt: false}\n" // the kernel's sync without the agent's help
 )
 
-// A syncLab has directors for youngTable, their real servers, and the client 10.9.0.60.
-type syncLab struct {
-	*lab
-	client string
-	opened int // connections so far; they use the services in turn
-}
-
-// newSyncLab returns a lab of three directors, or of a pair, that has not started. settings is added to the table.
-func newSyncLab(t testing.TB, settings string, pair bool) *syncLab {
-	t.Helper()
-	f := threeNodes
-	if pair {
-		f = aPair
-	}
-	return newLab(t, f, dualStack, owning(youngTable+settings)).addYoungHosts()
-}
-
-func (l *lab) addYoungHosts() *syncLab {
+func (l *lab) addYoungHosts() {
 	l.t.Helper()
 	for _, last := range []string{"21", "22"} {
 		r := l.realServer("r"+last, "10.9.0."+last, pairVIP)
 		l.address(r.ns, "eth0", "2001:db8::"+last+"/64")
 		l.address(r.ns, "lo", pairVIP6+"/128")
 	}
-	if l.near != "" {
-		return &syncLab{lab: l, client: l.near}
-	}
-	client := l.prefix + "c"
-	l.host(client, "10.9.0.60")
-	l.address(client, "eth0", "2001:db8::60/64")
-	return &syncLab{lab: l, client: client}
-}
-
-func (s *syncLab) withoutSyncInterface() {
-	for _, n := range s.nodes {
-		n.noSync = true
+	if l.client = l.near; l.client == "" {
+		l.client = l.prefix + "c"
+		l.host(l.client, "10.9.0.60")
+		l.address(l.client, "eth0", "2001:db8::60/64")
 	}
 }
 
 // closeFirewalls makes the directors drop all input but that of docs/firewall.md, without the port for multicast.
-func (s *syncLab) closeFirewalls() {
+func (s *lab) closeFirewalls() {
 	s.t.Helper()
 	for _, n := range s.nodes {
 		s.runIn(n.ns, "nft", `table inet wall { chain input { type filter hook input priority 0; policy drop
@@ -87,10 +62,10 @@ func (s *syncLab) closeFirewalls() {
 	}
 }
 
-func (s *syncLab) dropMulticast() (mend func()) { return s.drop("ip daddr 224.0.0.81") }
+func (s *lab) dropMulticast() (mend func()) { return s.drop("ip daddr 224.0.0.81") }
 
 // awaitSynced waits until every standby could take over, and the client is served. It returns the active director.
-func (s *syncLab) awaitSynced() *node {
+func (s *lab) awaitSynced() *node {
 	s.t.Helper()
 	s.awaitWhole()
 	if s.keepalived == nil {
@@ -107,7 +82,7 @@ func (s *syncLab) awaitSynced() *node {
 }
 
 // awaitPaths waits until the active director reports a working path with this transport to every standby.
-func (s *syncLab) awaitPaths(active *node, transport string) {
+func (s *lab) awaitPaths(active *node, transport string) {
 	s.t.Helper()
 	s.await("sync by "+transport, func() error {
 		own, err := active.sees(active)
@@ -120,7 +95,7 @@ func (s *syncLab) awaitPaths(active *node, transport string) {
 }
 
 // openNext opens an idle connection, which stays open until the test ends.
-func (s *syncLab) openNext() session {
+func (s *lab) openNext() session {
 	s.t.Helper()
 	to := youngServices[s.opened%2]
 	s.opened++
@@ -136,13 +111,13 @@ func (s share) String() string {
 
 // loseActive opens rate connections a second for 1.8 s, and then disconnects the active director until another one serves.
 // It adds the connections that had reached safeAge to sum. The youngest of them has only just reached it.
-func (s *syncLab) loseActive(rate int, sum *share) (why error) {
+func (s *lab) loseActive(rate int, sum *share) (why error) {
 	s.t.Helper()
 	return s.loseHost(s.awaitSynced(), rate, sum)
 }
 
 // loseHost does the same to any director.
-func (s *syncLab) loseHost(former *node, rate int, sum *share) (why error) {
+func (s *lab) loseHost(former *node, rate int, sum *share) (why error) {
 	s.t.Helper()
 	const span = 1500 * time.Millisecond
 	cable, err := netlink.LinkByName(former.ns)
@@ -205,7 +180,7 @@ func (n *node) kernel() (k *kernel.Client) {
 // delays opens count connections at random intervals, rate a second. For each of them and each standby, it returns
 // the time from the SYN until the standby's kernel counts the connection. It asks no agent. No connection may
 // end meanwhile, and the standbys must know all earlier ones.
-func (s *syncLab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
+func (s *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
 	s.t.Helper()
 	var polling sync.WaitGroup
 	defer polling.Wait()
@@ -245,7 +220,7 @@ func (s *syncLab) delays(rate, count int, standbys ...*node) (all []time.Duratio
 }
 
 // awaitSame waits until the kernels of all directors have the same number of established connections.
-func (s *syncLab) awaitSame() {
+func (s *lab) awaitSame() {
 	s.t.Helper()
 	last := localAddress(s.open(s.client, youngServices[0].String())) // no earlier record is under way when this one has arrived
 	var kernels []*kernel.Client

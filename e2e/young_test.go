@@ -24,8 +24,7 @@ import (
 // TestSyncWithoutSettings: directors that have no sync settings, and strict firewalls, keep young connections.
 func TestSyncWithoutSettings(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	s := newSyncLab(t, "", false)
-	s.withoutSyncInterface()
+	s := newLab(t, threeNodes, owning(youngTable), youngServers, withoutSyncKey)
 	s.closeFirewalls()
 	s.start()
 	active := s.awaitSynced()
@@ -39,11 +38,7 @@ func TestSyncWithoutSettings(t *testing.T) {
 // TestSyncTransports changes the network and the table under directors that have sync.interface and a secret.
 func TestSyncTransports(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	s := newSyncLab(t, "", false)
-	secret := s.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
-	for _, n := range s.nodes {
-		n.cluster += secret
-	}
+	s := newLab(t, threeNodes, owning(youngTable), youngServers, withSecret)
 	s.start()
 	active := s.awaitSynced()
 	s.awaitPaths(active, "multicast")
@@ -78,7 +73,7 @@ func timed(t testing.TB) {
 	testenv.Need(t, testenv.Paced)
 }
 
-func (s *syncLab) checkLoss(rate int) {
+func (s *lab) checkLoss(rate int) {
 	s.t.Helper()
 	timed(s.t)
 	var sum share
@@ -90,7 +85,7 @@ func (s *syncLab) checkLoss(rate int) {
 }
 
 // checkFrozenStandby stops the agent of one standby for longer than any timeout of a stream or a lease.
-func (s *syncLab) checkFrozenStandby(active *node) {
+func (s *lab) checkFrozenStandby(active *node) {
 	s.t.Helper()
 	timed(s.t)
 	s.awaitSame()
@@ -105,7 +100,7 @@ func (s *syncLab) checkFrozenStandby(active *node) {
 	s.checkStayedActive(active, since)
 }
 
-func (s *syncLab) checkStayedActive(active *node, since time.Time) {
+func (s *lab) checkStayedActive(active *node, since time.Time) {
 	s.t.Helper()
 	events, err := active.events()
 	if err != nil {
@@ -119,7 +114,7 @@ func (s *syncLab) checkStayedActive(active *node, since time.Time) {
 }
 
 // checkNudgesHidden fails the test if ipvs-ha shows the internal service that the kernels have.
-func (s *syncLab) checkNudgesHidden(active *node) {
+func (s *lab) checkNudgesHidden(active *node) {
 	s.t.Helper()
 	shown := map[string]string{}
 	for _, command := range []string{"get -o ipvsadm", "service list -o json", "top", "status -o json", "events -o json", "reconcile"} {
@@ -163,7 +158,7 @@ func (n *node) metrics() string {
 
 // clientsSeen opens connections, and returns how many of the client's two addresses are in what the active
 // director sends to a standby until that knows the connections.
-func (s *syncLab) clientsSeen(active *node) (seen int) {
+func (s *lab) clientsSeen(active *node) (seen int) {
 	s.t.Helper()
 	s.awaitSame()
 	standby := s.others(active)[0]
@@ -222,7 +217,7 @@ func (n *node) capture(from *node) (stop func() [][]byte) {
 
 // checkForeignRecords sends a standby a record with the cluster's sync id, from the client's host and from the active
 // director's. Only a real server that runs a plain backup daemon, the control, may learn it.
-func (s *syncLab) checkForeignRecords(active *node) {
+func (s *lab) checkForeignRecords(active *node) {
 	s.t.Helper()
 	standby := s.others(active)[0]
 	daemons, err := standby.kernel().Daemons(s.t.Context())
