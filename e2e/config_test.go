@@ -11,10 +11,10 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// set sets a key of the configuration on each node. Witnesses get no keys of "vip".
+// set sets a key of the configuration on each node. Witnesses get no keys of "vip" and "sync".
 func (l *lab) set(key, value string) {
 	for _, n := range l.nodes {
-		if !n.isWitness() || !strings.HasPrefix(key, "vip") {
+		if !n.isWitness() || !strings.HasPrefix(key, "vip") && !strings.HasPrefix(key, "sync") {
 			n.keys[key] = value
 		}
 	}
@@ -45,7 +45,7 @@ func (n *node) merged(config string) string {
 	if n.isWitness() {
 		parts = append(parts, "role: witness")
 	} else if !n.lab.vipOnly && !n.noSync {
-		parts = append(parts, "sync: {interface: eth0"+n.sync+"}")
+		parts = append(parts, "sync: {interface: eth0}")
 	}
 	for _, key := range slices.Sorted(maps.Keys(n.keys)) {
 		parts = append(parts, strings.ReplaceAll(key, ".", ": {")+": "+n.keys[key]+strings.Repeat("}", strings.Count(key, ".")))

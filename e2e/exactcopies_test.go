@@ -23,9 +23,9 @@ const markedTable = warmTable + `
 
 const mark3, mark7 = "10.9.0.100:83", "10.9.0.100:87"
 
-// newMarkedLab returns a warmLab with markedTable.
-func newMarkedLab(t *testing.T, options ...func(*node)) *warmLab {
-	w := newWarmLab(t, options...)
+// startMarked is startWarm with markedTable.
+func startMarked(t *testing.T, options ...option) *lab {
+	w := startWarm(t, options...)
 	w.serveOn(w.prefix+"r21", "83")
 	w.serveOn(w.prefix+"r21", "87")
 	const rules = "tcp dport 83 meta mark set 3; tcp dport 87 meta mark set 7;"
@@ -79,7 +79,7 @@ func (n *node) awaitStaleRemoved() {
 // TestOwnClients: the idle connections of a standby's programs last, also after it has been active.
 func TestOwnClients(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	w := newMarkedLab(t)
+	w := startMarked(t)
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.awaitWarm(w.d2)
@@ -126,7 +126,7 @@ func TestCopiedMarks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	for reader, knows := range map[string]string{"auto": "all 3,", "proc": "3 (2 guessed),"} {
 		t.Run(reader, func(t *testing.T) {
-			w := newMarkedLab(t, func(n *node) { n.sync = ", reader: " + reader })
+			w := startMarked(t, withKey("sync.reader", reader))
 			kept := []session{{conn: w.open(w.client, mark7)}}
 			w.open(w.client, mark3)
 			w.open(w.client, "10.9.0.101:80")
@@ -157,7 +157,7 @@ func TestCopiedMarks(t *testing.T) {
 func TestUpgradeGuessesMarks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	old := released(t, beforeGroups)
-	w := newMarkedLab(t, func(n *node) { n.program = old })
+	w := startMarked(t, withProgram(old))
 	kept := []session{{conn: w.open(w.client, mark3)}, {conn: w.open(w.client, "10.9.0.101:80")}}
 	time.Sleep(mature)
 	w.d2.program = ""
@@ -176,7 +176,7 @@ func TestCopiedMethods(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	for reader, knows := range map[string]string{"auto": "(1 unlike)", "proc": "(1 guessed)"} {
 		t.Run(reader, func(t *testing.T) {
-			w := newWarmLab(t, func(n *node) { n.sync = ", reader: " + reader })
+			w := startWarm(t, withKey("sync.reader", reader))
 			older := w.open(w.client, heldServices[0].String())
 			w.d1.mustApply(strings.ReplaceAll(warmTable, `:80", forward: droute`, `:80", forward: tunnel`), "apply", "-f", "-")
 			time.Sleep(mature)

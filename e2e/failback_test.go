@@ -64,11 +64,8 @@ func TestFailback(t *testing.T) {
 // sync daemon sends it.
 func TestFailbackKeepsConnections(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	w := newWarmLab(t, func(n *node) {
-		if n.name == "d2" {
-			n.cluster += ", failback: 1s"
-		}
-	})
+	w := startWarm(t)
+	w.d2.cluster = ", failback: 1s"
 	w.openIdle(3)
 	w.d1.mustHA("prefer", "d1", "10")
 	w.d2.start()

@@ -80,8 +80,9 @@ func (c *lab) addHeldServers() {
 		c.run("ip", "-n", behind, "-6", "route", "add", "default", "via", "fd01::1")
 		c.serve(behind)
 	}
-	c.host(c.prefix+"c2", "10.9.0.51")
-	c.address(c.prefix+"c2", "eth0", "fd09::51/64")
+	c.client = c.prefix + "c2"
+	c.host(c.client, "10.9.0.51")
+	c.address(c.client, "eth0", "fd09::51/64")
 }
 
 // realServer adds a host that accepts packets for the VIPs, but does not answer ARP requests for

@@ -69,6 +69,7 @@ type lab struct {
 	groupState
 	natHosts
 	opened int // connections of openNext so far; they use the services in turn
+	warmState
 }
 
 var labs atomic.Int32

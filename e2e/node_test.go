@@ -27,10 +27,9 @@ type node struct {
 	join     string            // addresses of cluster.join; empty = those of a lab of three
 	keys     map[string]string // of the configuration, from the lab's options: "vip.fence" = "nft"
 	cluster  string            // the test's own keys of "cluster", each after a comma
-	sync     string            // the same for "sync"
 	noSync   bool              // the configuration has no key "sync"
 	config   string            // the test's own lines of the configuration
-	imported string            // instead of role, expect, join, keys, cluster, sync and config: what the import has printed
+	imported string            // instead of role, expect, join, keys, cluster and config: what the import has printed
 	nice     int               // negative: the agent has priority over the rest of the lab
 	uid      uint32            // 0 = root
 	witness  bool              // always true if the name starts with w

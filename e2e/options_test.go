@@ -165,3 +165,8 @@ var youngServers = allOf{dualStack, feature{
 
 // withoutSyncKey leaves the key "sync" out of the configuration.
 var withoutSyncKey = feature{name: "withoutSyncKey", stage: tuning, build: onNodes(func(n *node) { n.noSync = true })}
+
+// withProgram runs another ipvs-ha, such as a release.
+func withProgram(path string) option {
+	return feature{name: "withProgram " + path, stage: tuning, claims: []string{"the program"}, build: onNodes(func(n *node) { n.program = path })}
+}

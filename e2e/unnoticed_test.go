@@ -47,7 +47,7 @@ func TestUnnoticedMovesOfServices(t *testing.T) {
 	if os.Getenv("IPVS_HA_PACE") == "0" {
 		profile, every = "lan", 450*time.Microsecond
 	}
-	w := newWarmLab(t, func(n *node) { n.cluster, n.nice = ", allow_two_voters: true, profile: "+profile, 0 })
+	w := startWarm(t, withProfile(profile), withNice(0))
 	w.lengthenBacklog()
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")

@@ -23,7 +23,7 @@ func BenchmarkJoin(b *testing.B) {
 	}
 	hurry(b)
 	var f figureTable
-	w := newWarmLab(b)
+	w := startWarm(b)
 	delete(w.d2.keys, "vip.networks") // after emptyHost, eth1 is missing
 	w.d1.fill(count)
 	connections := fmt.Sprintf("%d connections", count)
@@ -52,7 +52,7 @@ func BenchmarkJoin(b *testing.B) {
 
 // tellAnother returns how long a new host's kernel needs to learn that many connections from sync
 // messages.
-func (w *warmLab) tellAnother(count int) time.Duration {
+func (w *lab) tellAnother(count int) time.Duration {
 	w.t.Helper()
 	n := w.newNode("other", "10.9.0.19", w.prefix+"other")
 	w.host(n.ns, n.address)
@@ -87,7 +87,7 @@ func (l *lab) awaitIdle() {
 
 // timeJoin starts d2, whose kernel is empty. It returns the time from the start of d2's backup daemon
 // until its kernel knows that many connections.
-func (w *warmLab) timeJoin(count int) time.Duration {
+func (w *lab) timeJoin(count int) time.Duration {
 	w.t.Helper()
 	w.awaitIdle()
 	w.d2.start()
@@ -116,7 +116,7 @@ type load struct {
 	trips []time.Duration // round trips through its kernel
 }
 
-func (w *warmLab) load() (l load) {
+func (w *lab) load() (l load) {
 	w.t.Helper()
 	conn := w.open(w.client, "10.9.0.100:80")
 	began, before := time.Now(), w.d1.processorTime()

@@ -23,7 +23,7 @@ func TestWarmJoin(t *testing.T) {
 	n := runs(t)
 	for round := range min(n, 3) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
-			w := newWarmLab(t)
+			w := startWarm(t)
 			w.openIdle(20)
 			w.join(t, others)
 			w.checkFilled(others)
@@ -35,7 +35,7 @@ func TestWarmJoin(t *testing.T) {
 // session survives. The standby reports the reason, and takes over nevertheless.
 func TestColdJoin(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	w := newWarmLab(t, func(n *node) { n.sync = ", reader: proc" })
+	w := startWarm(t, withKey("sync.reader", "proc"))
 	w.openIdle(20)
 	opened := time.Now()
 	w.d1.fill(200_000)                      // with PACE=0, the kernel may list half as many in time; these take four times as long
@@ -59,7 +59,7 @@ func TestColdJoin(t *testing.T) {
 
 // join starts d2, whose kernel knows no connection, and kills the active director as soon as d2 is
 // eligible. The idle sessions must survive among many other connections.
-func (w *warmLab) join(t *testing.T, others int) {
+func (w *lab) join(t *testing.T, others int) {
 	t.Helper()
 	// A client of a persistent service keeps its server, although new clients get the other one.
 	const persistent = 20
@@ -96,7 +96,7 @@ func (w *warmLab) join(t *testing.T, others int) {
 }
 
 // checkFilled fails the test unless both directors have all connections of fill, with the same servers.
-func (w *warmLab) checkFilled(count int) {
+func (w *lab) checkFilled(count int) {
 	w.t.Helper()
 	if first, second := w.d1.filledServers(), w.d2.filledServers(); len(second) != count || !maps.Equal(first, second) {
 		w.t.Errorf("the directors differ: d1 has %d of %d connections, d2 has %d", len(first), count, len(second))

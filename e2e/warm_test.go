@@ -34,11 +34,9 @@ const persistentService = "10.9.0.101:81"
 // machine, the pauses between its comparisons are long.
 const comparing = 3 * time.Minute
 
-// A warmLab has two directors and a witness. The agent of d2 is not running at first.
-type warmLab struct {
-	*lab
+// warmState is that of startWarm.
+type warmState struct {
 	d1, d2 *node
-	client string
 	idle   []session
 }
 
@@ -49,26 +47,14 @@ type session struct {
 	conn   *os.File
 }
 
-// newWarmLab starts d1 and the witness. The options change the configuration of each node.
-func newWarmLab(t testing.TB, options ...func(*node)) *warmLab {
+// startWarm starts d1 and the witness of a lateDirector lab with warmTable.
+func startWarm(t testing.TB, options ...option) *lab {
 	t.Helper()
-	l := newLab(t, named("d1", "w1", "d2"), heldServers)
-	w := &warmLab{lab: l, d1: l.node("d1"), d2: l.node("d2"), client: l.prefix + "c2"}
-	for _, n := range l.nodes {
-		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15
-		for _, option := range options {
-			option(n)
-		}
-	}
-	w.serveOn(l.prefix+"n21", "81")
-	w.serveOn(l.prefix+"n22", "81")
-	l.part(w.d1, l.node("w1")).startAll()
-	l.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := w.d1.haInput(warmTable, "apply", "-f", "-"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
+	w := newLab(t, lateDirector, heldServers, allOf(options))
+	w.d1, w.d2 = w.node("d1"), w.node("d2")
+	w.serveOn(w.prefix+"n21", "81")
+	w.serveOn(w.prefix+"n22", "81")
+	w.startEarly(warmTable)
 	w.awaitVIP(w.d1)
 	return w
 }
@@ -96,7 +82,7 @@ func (l *lab) awaitWarm(n *node) {
 }
 
 // openIdle adds idle sessions of each service.
-func (w *warmLab) openIdle(each int) {
+func (w *lab) openIdle(each int) {
 	w.t.Helper()
 	for range each {
 		for _, to := range heldServices {
@@ -126,7 +112,7 @@ func dead(sessions []session) (dead []session, why error) {
 // and after it has come back with a table of its own. Planned moves then lose no connection.
 func TestWarmStandby(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	w := newWarmLab(t)
+	w := startWarm(t)
 	w.openIdle(5)
 	flows := w.sendUDP()
 	w.join(t, 1_000)
@@ -134,14 +120,14 @@ func TestWarmStandby(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	w.comeBack(t)
+	w.comeBackStale(t)
 	w.movePlanned(t, 3, 25)
 	w.d1.keepUDP(t, flows)
 }
 
-// comeBack starts the former active director, d1, whose kernel has entries that are now stale. It
+// comeBackStale starts the former active director, d1, whose kernel has entries that are now stale. It
 // then has the same connections as the active director, d2.
-func (w *warmLab) comeBack(t *testing.T) {
+func (w *lab) comeBackStale(t *testing.T) {
 	t.Helper()
 	const added = "10.9.0.101:82" // unknown to d1's kernel
 	w.serveOn(w.prefix+"n21", "82")
@@ -212,7 +198,7 @@ func TestWarmPlannedMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
 	connections, moves := 100*min(runs(t), 10), max(runs(t), 4)
-	w := newWarmLab(t)
+	w := startWarm(t)
 	// Connections soon reuse the ports of earlier ones, so a stale entry does harm.
 	w.sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
 	w.d2.start()
@@ -224,7 +210,7 @@ func TestWarmPlannedMoves(t *testing.T) {
 // movePlanned moves the active role between the directors in a series of transfers and drains, while a
 // client opens connections. A quarter of the connections stays idle until the last move. No connection
 // may be lost, however young it is.
-func (w *warmLab) movePlanned(t *testing.T, moves, each int) {
+func (w *lab) movePlanned(t *testing.T, moves, each int) {
 	t.Helper()
 	from, to := w.d1, w.d2
 	if w.awaitLeader() == w.d2 {
@@ -279,8 +265,8 @@ type opener struct {
 	sessions []session
 }
 
-func (w *warmLab) keepOpening(ctx context.Context) *opener {
-	o := &opener{lab: w.lab}
+func (w *lab) keepOpening(ctx context.Context) *opener {
+	o := &opener{lab: w}
 	ctx, o.cancel = context.WithCancel(ctx)
 	w.t.Cleanup(o.done.Wait)
 	o.done.Go(func() {

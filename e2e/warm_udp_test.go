@@ -12,7 +12,7 @@ const udpService = "10.9.0.100:53"
 
 // sendUDP sends packets of several clients to udpService, and returns the entries of the active director's
 // kernel for them.
-func (w *warmLab) sendUDP() map[string]string {
+func (w *lab) sendUDP() map[string]string {
 	w.t.Helper()
 	const clients = 8
 	for range clients {
