@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// checkedLab is a system that checks three real servers, with a client that connects continuously.
-type checkedLab struct {
-	*lab
+// checkedHosts are those of the option checkedServers.
+type checkedHosts struct {
 	servers []*checkedServer
 	vip     netip.Addr // of the round-robin service
 	come    *newcomers // to this service
@@ -29,44 +28,31 @@ const (
 	comeLimit = 900 * time.Millisecond
 )
 
-// newCheckedLab adds real servers to a system, and starts the system and a client.
-func newCheckedLab(s *lab, vips ...string) checkedLab {
-	s.t.Helper()
-	c := addCheckedServers(s, vips...)
-	c.begin()
-	return c
-}
-
-// addCheckedServers adds the real servers 10.9.0.21 to .23 to a system. The scheduler of port 80 of
-// the first VIP must be rr.
-func addCheckedServers(s *lab, vips ...string) checkedLab {
-	l := s
+func (l *lab) addCheckedServers(vips ...string) {
 	l.t.Helper()
-	c := checkedLab{lab: l, vip: netip.MustParseAddr(vips[0])}
+	l.vip, l.client = netip.MustParseAddr(vips[0]), l.prefix+"c"
 	for _, last := range []string{"21", "22", "23"} {
 		address := "10.9.0." + last
 		b := l.realServer("r"+last, address, vips...)
-		c.servers = append(c.servers, &checkedServer{b, l.watchArrivals(b.ns, address), address})
+		l.servers = append(l.servers, &checkedServer{b, l.watchArrivals(b.ns, address), address})
 	}
-	return c
+	l.host(l.client, "10.9.0.51")
 }
 
-// begin starts the system and the client.
-func (c *checkedLab) begin() {
-	c.t.Helper()
-	c.host(c.client(), "10.9.0.51")
-	c.start()
-	c.connect()
+// begin starts the directors, and a client that connects continuously.
+func (l *lab) begin() *lab {
+	l.t.Helper()
+	l.start()
+	l.connect()
+	return l
 }
 
 // connect starts the client.
-func (c *checkedLab) connect() {
+func (c *lab) connect() {
 	c.t.Helper()
-	c.come = c.newcomersWithin(comeLimit, c.client(), comeEvery, netip.AddrPortFrom(c.vip, 80))
-	c.come.awaitServed(c.lab, time.Now())
+	c.come = c.newcomersWithin(comeLimit, c.client, comeEvery, netip.AddrPortFrom(c.vip, 80))
+	c.come.awaitServed(c, time.Now())
 }
-
-func (c checkedLab) client() string { return c.prefix + "c" }
 
 // failure is a way in which a real server fails.
 type failure struct {
@@ -95,7 +81,7 @@ func (n *node) weights(vip netip.Addr) string {
 
 // awaitWeights waits until the kernels of the given directors have these weights. It returns the
 // time when the last one was seen.
-func (c checkedLab) awaitWeights(want string, directors ...*node) time.Time {
+func (c *lab) awaitWeights(want string, directors ...*node) time.Time {
 	c.t.Helper()
 	for _, n := range directors {
 		c.await("weights "+want+" in the kernel of "+n.name, func() error {
@@ -109,7 +95,7 @@ func (c checkedLab) awaitWeights(want string, directors ...*node) time.Time {
 }
 
 // without returns the weights that the kernels must have while one server is out.
-func (c checkedLab) without(dead *checkedServer) string {
+func (c *lab) without(dead *checkedServer) string {
 	weights := slices.Repeat([]string{"1"}, len(c.servers))
 	if i := slices.Index(c.servers, dead); i >= 0 {
 		weights[i] = "0"
@@ -123,7 +109,7 @@ const most = 8
 
 // checkSpread checks the new connections since from. None went to the dead server, which may be
 // nil, and each of the others got its share.
-func (c checkedLab) checkSpread(when string, from time.Time, dead *checkedServer) {
+func (c *lab) checkSpread(when string, from time.Time, dead *checkedServer) {
 	c.t.Helper()
 	to := time.Now()
 	for _, s := range c.servers {
@@ -144,7 +130,7 @@ func (c checkedLab) checkSpread(when string, from time.Time, dead *checkedServer
 }
 
 // checkServed checks that every connection in the next second is served.
-func (c checkedLab) checkServed(when string) {
+func (c *lab) checkServed(when string) {
 	c.t.Helper()
 	from := time.Now()
 	time.Sleep(time.Second + comeLimit) // the length of the measurement

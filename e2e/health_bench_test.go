@@ -34,7 +34,7 @@ const (
 )
 
 // newCheckedCluster starts three ipvs-ha directors that check the servers every second.
-func newCheckedCluster(b *testing.B, services ...balanced) checkedLab {
+func newCheckedCluster(b *testing.B, services ...balanced) *lab {
 	table := fmt.Sprintf("checks: {tcp: {tcp: {}, interval: %s, timeout: %s}}\nservices:\n", benchInterval, benchTimeout)
 	for _, s := range services {
 		table += fmt.Sprintf("  - service: tcp://%s:80\n    scheduler: %s\n    checks: [tcp]\n    health: %s\n    destinations:\n", s.vip, s.scheduler, s.health)
@@ -42,12 +42,12 @@ func newCheckedCluster(b *testing.B, services ...balanced) checkedLab {
 			table += fmt.Sprintf("      - {address: \"10.9.0.%s:80\", forward: droute}\n", last)
 		}
 	}
-	return newCheckedLab(newLab(b, threeNodes, owning(table), withProfile(benchProfile)), vipsOf(services)...)
+	return newLab(b, threeNodes, owning(table), withProfile(benchProfile), checkedServers(vipsOf(services)...)).begin()
 }
 
 // newCheckedKeepalived starts a keepalived pair with the same services and the same timings.
-func newCheckedKeepalived(b *testing.B, services ...balanced) checkedLab {
-	k := newLab(b, keepalivedPair, separateDisks).keepalived
+func newCheckedKeepalived(b *testing.B, services ...balanced) *lab {
+	k := newLab(b, keepalivedPair, separateDisks, checkedServers(vipsOf(services)...)).keepalived
 	k.services = ""
 	for i, s := range services {
 		k.services += virtualServer(s.vip, s.scheduler, 1, "connect_timeout 0.5\n\t\t\tretry 2\n\t\t\tdelay_before_retry 0.25", "10.9.0.21", "10.9.0.22", "10.9.0.23")
@@ -55,7 +55,7 @@ func newCheckedKeepalived(b *testing.B, services ...balanced) checkedLab {
 			k.more += "\t\t" + s.vip + "/32\n"
 		}
 	}
-	return newCheckedLab(k.lab, vipsOf(services)...)
+	return k.begin()
 }
 
 func vipsOf(services []balanced) (vips []string) {
@@ -73,7 +73,7 @@ func BenchmarkHealth(b *testing.B) {
 	for _, part := range []struct {
 		name     string
 		services []balanced
-		measure  func(c checkedLab, b *testing.B, f *figureTable, system string)
+		measure  func(c *lab, b *testing.B, f *figureTable, system string)
 	}{
 		{"exit", benchBalanced()[:1], measureExit},
 		{"blocked", benchBalanced()[:1], measureBlocked},
@@ -106,7 +106,7 @@ func BenchmarkHealth(b *testing.B) {
 const clientPatience = 8 * time.Second
 
 // measureExit makes each server fail in two ways.
-func measureExit(c checkedLab, b *testing.B, f *figureTable, system string) {
+func measureExit(c *lab, b *testing.B, f *figureTable, system string) {
 	for _, way := range []struct {
 		failure
 		limit string
@@ -164,14 +164,14 @@ func each(all []time.Duration) string {
 
 // patientClients opens a dozen connections over the next few moments. The function that it returns waits for
 // them, and returns how long each one took to be served, 0 for those that gave up.
-func (c checkedLab) patientClients() (wait func() []time.Duration) {
+func (c *lab) patientClients() (wait func() []time.Duration) {
 	var clients sync.WaitGroup
 	waits := make([]time.Duration, 12)
 	for i := range waits {
 		clients.Go(func() {
 			time.Sleep(time.Duration(i) * 50 * time.Millisecond)
 			began := time.Now()
-			conn, err := connect(c.client(), netip.AddrPortFrom(c.vip, 80))
+			conn, err := connect(c.client, netip.AddrPortFrom(c.vip, 80))
 			if err != nil {
 				return
 			}
@@ -184,7 +184,7 @@ func (c checkedLab) patientClients() (wait func() []time.Duration) {
 	return func() []time.Duration { clients.Wait(); return waits }
 }
 
-func (c checkedLab) addresses() (list []string) {
+func (c *lab) addresses() (list []string) {
 	for _, s := range c.servers {
 		list = append(list, s.address)
 	}
@@ -195,7 +195,7 @@ func (c checkedLab) addresses() (list []string) {
 const blockage = 12 * time.Second
 
 // measureBlocked blocks the checks of all directors. The servers are healthy.
-func measureBlocked(c checkedLab, b *testing.B, f *figureTable, system string) {
+func measureBlocked(c *lab, b *testing.B, f *figureTable, system string) {
 	struck := time.Now()
 	mend := c.blockChecks(c.addresses(), c.nodes...)
 	time.Sleep(blockage)
@@ -205,7 +205,7 @@ func measureBlocked(c checkedLab, b *testing.B, f *figureTable, system string) {
 }
 
 // measureCutOff cuts the active director off from the servers. The others can still reach them.
-func measureCutOff(c checkedLab, b *testing.B, f *figureTable, system string) {
+func measureCutOff(c *lab, b *testing.B, f *figureTable, system string) {
 	if system == "ipvs-ha" {
 		c.awaitChecked(c.owner())
 		for _, n := range c.nodes {
@@ -221,7 +221,7 @@ func measureCutOff(c checkedLab, b *testing.B, f *figureTable, system string) {
 	mend := c.cut(apart(owner, true, true, hosts...)...)
 	time.Sleep(blockage)
 	mend()
-	served := c.come.awaitServed(c.lab, time.Now())
+	served := c.come.awaitServed(c, time.Now())
 	gap, _ := c.come.gap(struck, served)
 	f.add(b, fmt.Sprintf("only the active director is cut off from the servers, for %v: nobody is served (at most 4 s)", blockage), system, "%s", milliseconds(gap))
 	if gap < blockage {
@@ -230,7 +230,7 @@ func measureCutOff(c checkedLab, b *testing.B, f *figureTable, system string) {
 }
 
 // measureReturn brings a server back while the other two have 200 connections each.
-func measureReturn(c checkedLab, b *testing.B, f *figureTable, system string) {
+func measureReturn(c *lab, b *testing.B, f *figureTable, system string) {
 	const held, more = 400, 200
 	vip := netip.MustParseAddr(slowStart.vip)
 	back := c.servers[2]
@@ -252,7 +252,7 @@ func measureReturn(c checkedLab, b *testing.B, f *figureTable, system string) {
 }
 
 // gives reports whether a director's kernel gives new connections to a server.
-func (c checkedLab) gives(director *node, server *checkedServer, vip netip.Addr) bool {
+func (c *lab) gives(director *node, server *checkedServer, vip netip.Addr) bool {
 	for line := range strings.Lines(director.ipvsadm("-Sn")) {
 		if strings.Contains(line, " "+vip.String()+":80 -r "+server.address+":80 ") {
 			return !strings.HasSuffix(strings.TrimSpace(line), " -w 0")
@@ -261,7 +261,7 @@ func (c checkedLab) gives(director *node, server *checkedServer, vip netip.Addr)
 	return false
 }
 
-func (c checkedLab) awaitOut(server *checkedServer, vip netip.Addr) {
+func (c *lab) awaitOut(server *checkedServer, vip netip.Addr) {
 	c.t.Helper()
 	c.await(server.address+" to be out", func() error {
 		if c.gives(c.owner(), server, vip) {
@@ -272,10 +272,10 @@ func (c checkedLab) awaitOut(server *checkedServer, vip netip.Addr) {
 }
 
 // keep opens connections and holds them until the end of the benchmark.
-func (c checkedLab) keep(count int, vip netip.Addr) {
+func (c *lab) keep(count int, vip netip.Addr) {
 	c.t.Helper()
 	for range count {
-		conn, err := connect(c.client(), netip.AddrPortFrom(vip, 80))
+		conn, err := connect(c.client, netip.AddrPortFrom(vip, 80))
 		if err == nil {
 			c.t.Cleanup(func() { _ = conn.Close() })
 			err = ping(conn, 0, patience)
@@ -288,12 +288,12 @@ func (c checkedLab) keep(count int, vip netip.Addr) {
 
 // measureSchedulers connects from 60 addresses to a service of each scheduler, while one of three
 // servers refuses connections.
-func measureSchedulers(c checkedLab, b *testing.B, f *figureTable, system string) {
+func measureSchedulers(c *lab, b *testing.B, f *figureTable, system string) {
 	const clients = 60
 	var from []string
 	for i := range clients {
 		from = append(from, fmt.Sprintf("10.9.0.%d", 150+i))
-		c.address(c.client(), "eth0", from[i]+"/24")
+		c.address(c.client, "eth0", from[i]+"/24")
 	}
 	services := benchBalanced()
 	dead := c.servers[1]
@@ -302,7 +302,7 @@ func measureSchedulers(c checkedLab, b *testing.B, f *figureTable, system string
 		c.awaitOut(dead, netip.MustParseAddr(s.vip))
 	}
 	refused, all := map[string]int{}, 0
-	err := inNamespace(c.client(), func() error {
+	err := inNamespace(c.client, func() error {
 		for _, s := range services {
 			for _, address := range from {
 				dialer := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
@@ -346,12 +346,11 @@ func measureFailoverWithDead(b *testing.B, f *figureTable) {
 		}
 		table += fmt.Sprintf("      - {address: \"%s:80\", forward: droute}\n", address)
 	}
-	directors := newLab(b, threeNodes, owning(table), withProfile(benchProfile))
-	for _, n := range directors.nodes {
-		directors.run("ip", "-n", n.ns, "route", "add", "10.8.0.0/16", "via", "10.9.0.21")
-		directors.run("ip", "-n", n.ns, "route", "add", "10.7.0.0/16", "via", "10.9.0.22")
+	c := newLab(b, threeNodes, owning(table), withProfile(benchProfile), checkedServers(pairVIP))
+	for _, n := range c.nodes {
+		c.run("ip", "-n", n.ns, "route", "add", "10.8.0.0/16", "via", "10.9.0.21")
+		c.run("ip", "-n", n.ns, "route", "add", "10.7.0.0/16", "via", "10.9.0.22")
 	}
-	c := addCheckedServers(directors, "10.9.0.100")
 	c.run("ip", "-n", c.servers[0].ns, "route", "add", "local", "10.8.0.0/16", "dev", "lo")
 	c.run("ip", "-n", c.servers[1].ns, "route", "add", "local", "10.7.0.0/16", "dev", "lo")
 	c.begin()
@@ -374,7 +373,7 @@ func measureFailoverWithDead(b *testing.B, f *figureTable) {
 	struck := time.Now()
 	owner.kill(syscall.SIGKILL)
 	c.awaitOther(owner)
-	served := c.come.awaitServed(c.lab, time.Now())
+	served := c.come.awaitServed(c, time.Now())
 	time.Sleep(5 * time.Second) // the new director probes half of all servers
 	next := c.owner()
 	came, changed := len(lost.between(c.vip, out, time.Now())), "no change"

@@ -32,16 +32,15 @@ services:
 
 // startChecked starts three directors that check the servers of checkedTable. Their leases are long,
 // because an emulated kernel may be busy.
-func startChecked(t *testing.T) (checkedLab, *lab) {
+func startChecked(t *testing.T) *lab {
 	t.Helper()
-	directors := newLab(t, threeNodes, owning(checkedTable), withProfile("wan"))
-	c := newCheckedLab(directors, "10.9.0.100")
+	c := newLab(t, threeNodes, owning(checkedTable), withProfile("wan"), checkedServers(pairVIP)).begin()
 	c.awaitChecked(c.nodes[0])
-	return c, directors
+	return c
 }
 
 // awaitChecked waits until the director has seen each server pass. Only then does a failure count.
-func (c checkedLab) awaitChecked(n *node) {
+func (c *lab) awaitChecked(n *node) {
 	c.t.Helper()
 	c.awaitPassed(n, netip.AddrPortFrom(c.vip, 80), len(c.servers))
 }
@@ -64,7 +63,7 @@ func (l *lab) awaitPassed(n *node, address netip.AddrPort, servers int) {
 // any director, and no healthy server is taken out by mistake.
 func TestHealthChecks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	c, directors := startChecked(t)
+	c := startChecked(t)
 	owner := c.owner()
 	c.drain(c.servers[2], owner) // first, because a failure leaves half-open connections, which count for a minute
 	for i, f := range []failure{killedServer, hungServer, silentServer} {
@@ -95,10 +94,10 @@ func TestHealthChecks(t *testing.T) {
 	struck := time.Now()
 	owner.kill(syscall.SIGKILL)
 	c.awaitOther(owner)
-	served := c.come.awaitServed(c.lab, time.Now())
+	served := c.come.awaitServed(c, time.Now())
 	c.checkServed("after a failover")
 	owner.start()
-	directors.awaitWhole()
+	c.awaitWhole()
 	t.Logf("the active director is killed: connections are served again after %v", served.Sub(struck))
 
 	struck = time.Now()
@@ -106,8 +105,8 @@ func TestHealthChecks(t *testing.T) {
 		n.kill(syscall.SIGTERM)
 	}
 	c.startAll()
-	directors.awaitWhole()
-	served = c.come.awaitServed(c.lab, time.Now())
+	c.awaitWhole()
+	served = c.come.awaitServed(c, time.Now())
 	c.awaitWeights(c.without(dead), c.nodes...)
 	c.checkServed("after a restart of all agents")
 	c.checkSpread("since a server is dead, through a failover and a restart of all agents", out, dead)
@@ -116,7 +115,7 @@ func TestHealthChecks(t *testing.T) {
 
 // flap repeatedly kills and restarts a server. While the active director's kernel has it out, it
 // gets no connection.
-func (c checkedLab) flap(server *checkedServer, owner *node) {
+func (c *lab) flap(server *checkedServer, owner *node) {
 	c.t.Helper()
 	const times, phase = 2, 2 * time.Second
 	began := time.Now()
@@ -158,12 +157,12 @@ func (c checkedLab) flap(server *checkedServer, owner *node) {
 }
 
 // drain drains a server for as long as a client holds connections. The command waits for them to end.
-func (c checkedLab) drain(server *checkedServer, owner *node) {
+func (c *lab) drain(server *checkedServer, owner *node) {
 	c.t.Helper()
 	const held = 24 // some of them are on the server
 	var list []*os.File
 	for range held {
-		conn, err := connect(c.client(), netip.AddrPortFrom(c.vip, 80))
+		conn, err := connect(c.client, netip.AddrPortFrom(c.vip, 80))
 		if err == nil {
 			defer conn.Close()
 			err = ping(conn, 0, comeLimit)
@@ -198,7 +197,7 @@ func (c checkedLab) drain(server *checkedServer, owner *node) {
 }
 
 // awaitTraffic waits until a node knows of that many open connections, and of new ones.
-func (c checkedLab) awaitTraffic(through *node, open uint64) {
+func (c *lab) awaitTraffic(through *node, open uint64) {
 	c.t.Helper()
 	c.await("the traffic in service show", func() error {
 		var report api.ServicesReport
@@ -220,7 +219,7 @@ func (c checkedLab) awaitTraffic(through *node, open uint64) {
 // servers keep their weight when no director reaches them.
 func TestCutOffFromServers(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	c, directors := startChecked(t)
+	c := startChecked(t)
 	owner := c.owner()
 	for _, n := range c.nodes {
 		c.awaitEligible(n, "")
@@ -234,13 +233,13 @@ func TestCutOffFromServers(t *testing.T) {
 	struck := time.Now()
 	mend := c.cut(apart(owner, true, true, hosts...)...)
 	c.awaitOther(owner)
-	served := c.come.awaitServed(c.lab, time.Now())
+	served := c.come.awaitServed(c, time.Now())
 	c.checkServed("by another director")
 	c.checkSpread("by another director", served, nil)
 	t.Logf("the active director is cut off from the servers: another one serves after %v", served.Sub(struck))
 	mend()
 	c.awaitWeights(c.without(nil), c.nodes...)
-	directors.awaitWhole()
+	c.awaitWhole()
 
 	owner = c.owner()
 	struck = time.Now()
@@ -269,7 +268,7 @@ func TestCutOffFromServers(t *testing.T) {
 // not, before a failover takes it from the clients.
 func TestStandbyMissesAServer(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	c, _ := startChecked(t)
+	c := startChecked(t)
 	owner := c.owner()
 	standby := c.others(owner)[0]
 	awaitStatus := func(named bool) {

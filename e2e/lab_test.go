@@ -70,6 +70,7 @@ type lab struct {
 	natHosts
 	opened int // connections of openNext so far; they use the services in turn
 	warmState
+	checkedHosts
 }
 
 var labs atomic.Int32

@@ -170,3 +170,12 @@ var withoutSyncKey = feature{name: "withoutSyncKey", stage: tuning, build: onNod
 func withProgram(path string) option {
 	return feature{name: "withProgram " + path, stage: tuning, claims: []string{"the program"}, build: onNodes(func(n *node) { n.program = path })}
 }
+
+// checkedServers adds three real servers that record their connections, and a client. The scheduler of port 80 of the
+// first VIP must be rr.
+func checkedServers(vips ...string) option {
+	return feature{
+		name: fmt.Sprint("checkedServers", vips), stage: equipping, claims: []string{theServers}, shares: []string{theNetwork},
+		build: func(l *lab) { l.addCheckedServers(vips...) },
+	}
+}

@@ -64,13 +64,12 @@ func TestTakeoverByAPair(t *testing.T) {
 // puts it back, and runs its hooks once for each change of its role.
 func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	p := newLab(t, aPair, owning(checkedTable), slowly) // this test counts the changes of a role
+	p := newLab(t, aPair, owning(checkedTable), checkedServers(pairVIP), slowly) // this test counts the changes of a role
 	for _, n := range p.nodes {
 		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
 		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
 	}
-	c := newCheckedLab(p, pairVIP)
-	p.awaitWhole()
+	p.begin()
 	a := p.owner()
 	b := p.others(a)[0]
 	b.checker()
@@ -78,14 +77,14 @@ func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
 
 	boot := powerCut(p, a)
 	b.awaitHooked("standby active")
-	server := c.servers[0]
-	c.awaitChecked(b)
+	server := p.servers[0]
+	p.awaitChecked(b)
 	server.kill()
-	out := c.awaitWeights(c.without(server), b)
-	c.come.awaitServed(p, out)
-	c.checkSpread("alone", out, server)
+	out := p.awaitWeights(p.without(server), b)
+	p.come.awaitServed(p, out)
+	p.checkSpread("alone", out, server)
 	server.start()
-	c.awaitWeights(c.without(nil), b)
+	p.awaitWeights(p.without(nil), b)
 
 	boot()
 	p.awaitWhole()
