@@ -17,7 +17,7 @@ import (
 )
 
 // confine gives each director a cgroup, which stands for the resources of its host.
-func confine(o *overloadLab) {
+func confine(o *lab) {
 	o.t.Helper()
 	root := filepath.Join(o.dir, "cgroup")
 	o.run("sh", "-ec", fmt.Sprintf("mkdir %[1]s; mount -t cgroup2 none %[1]s; echo +cpu +memory +io >%[1]s/cgroup.subtree_control", root))
@@ -61,7 +61,7 @@ func (n *node) neighbour(script string) *node {
 	return other
 }
 
-func confineWithoutPriority(o *overloadLab) {
+func confineWithoutPriority(o *lab) {
 	confine(o)
 	for _, n := range o.nodes {
 		n.nice = 0
@@ -69,7 +69,7 @@ func confineWithoutPriority(o *overloadLab) {
 }
 
 // throttle lets each director share a tenth of a processor with eight busy loops, for 12 s.
-func throttle(o *overloadLab) {
+func throttle(o *lab) {
 	for _, n := range o.nodes {
 		n.limit("cpu.max", "10000 100000")
 		defer n.limit("cpu.max", "max")
@@ -83,14 +83,14 @@ func throttle(o *overloadLab) {
 	}
 }
 
-func ownDisks(o *overloadLab) {
+func ownDisks(o *lab) {
 	for _, n := range o.nodes {
 		n.ownDisk()
 	}
 }
 
 // freezeDisks blocks the writes of all directors for 5 s, while an operator makes changes.
-func freezeDisks(o *overloadLab) {
+func freezeDisks(o *lab) {
 	for _, n := range o.nodes {
 		n.disk("--freeze")
 	}
@@ -110,7 +110,7 @@ func freezeDisks(o *overloadLab) {
 }
 
 // installOnDisks lets each director run its program from its own disk. The guest's other files cannot leave the memory.
-func installOnDisks(o *overloadLab) {
+func installOnDisks(o *lab) {
 	confine(o)
 	ownDisks(o)
 	for _, n := range o.nodes {
@@ -127,7 +127,7 @@ func installOnDisks(o *overloadLab) {
 
 // exhaustMemory lets a process on each director take all memory until the kernel kills it, three times. The kernel first
 // drops all pages that it can read again, and each disk makes 100 reads a second.
-func exhaustMemory(o *overloadLab) {
+func exhaustMemory(o *lab) {
 	const times = 3
 	for _, n := range o.nodes {
 		var disk unix.Stat_t
@@ -156,7 +156,7 @@ func exhaustMemory(o *overloadLab) {
 }
 
 // addFloodExit adds the interface by which the packets of floodService leave.
-func addFloodExit(o *overloadLab) {
+func addFloodExit(o *lab) {
 	for _, n := range o.nodes {
 		n.addExit()
 	}
@@ -166,7 +166,7 @@ func addFloodExit(o *overloadLab) {
 	}
 }
 
-func applyFloodTable(o *overloadLab) {
+func applyFloodTable(o *lab) {
 	if o.formation != keepalivedPair {
 		o.active.mustApply(floodTable, "apply", "-f", "-", "--wait", "all")
 		time.Sleep(5 * time.Second) // sync finds its paths
@@ -175,7 +175,7 @@ func applyFloodTable(o *overloadLab) {
 }
 
 // flood opens 20,000 connections a second through the serving director for 5 s, or as many as the processor allows.
-func flood(o *overloadLab) {
+func flood(o *lab) {
 	senders := map[*node]*sender{}
 	for _, n := range o.nodes {
 		senders[n] = o.newSender(n)

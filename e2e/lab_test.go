@@ -71,6 +71,7 @@ type lab struct {
 	opened int // connections of openNext so far; they use the services in turn
 	warmState
 	checkedHosts
+	overloadState
 }
 
 var labs atomic.Int32

@@ -55,7 +55,7 @@ type narrowLinks struct {
 }
 
 // narrow adds the bottlenecks. The kernel drops packets while a queue is replaced, so this precedes the measurement.
-func (b bottleneck) narrow(o *overloadLab) {
+func (b bottleneck) narrow(o *lab) {
 	o.t.Helper()
 	const size = 1400
 	send, tc := map[*node]func(){}, map[*node]func(string) string{}
@@ -101,7 +101,7 @@ func (b bottleneck) narrow(o *overloadLab) {
 
 // fillLink offers the narrow link of the serving director twice its rate, until the returned function is called. That
 // fails the test unless frames have had to wait.
-func (o *overloadLab) fillLink() (end func()) {
+func (o *lab) fillLink() (end func()) {
 	const rate = 1800 // frames a second
 	ctx, cancel := context.WithCancel(o.t.Context())
 	var sender sync.WaitGroup
@@ -135,44 +135,44 @@ func (o *overloadLab) fillLink() (end func()) {
 	}
 }
 
-func fullLink(d time.Duration) func(*overloadLab) {
-	return func(o *overloadLab) {
+func fullLink(d time.Duration) func(*lab) {
+	return func(o *lab) {
 		defer o.fillLink()()
 		time.Sleep(d)
 	}
 }
 
 // framesFrom and framesTo match all frames of a director but those of the probe, for lab.drop.
-func (o *overloadLab) framesFrom(n *node) string {
+func (o *lab) framesFrom(n *node) string {
 	return fmt.Sprintf("iifname %s oifname != %sc1", n.ns, o.prefix)
 }
 
-func (o *overloadLab) framesTo(n *node) string {
+func (o *lab) framesTo(n *node) string {
 	return fmt.Sprintf("oifname %s iifname != %sc1", n.ns, o.prefix)
 }
 
 // loseFrames drops 40 % of the frames to and from the active director, for 40 s.
-func loseFrames(o *overloadLab) {
+func loseFrames(o *lab) {
 	const some = " numgen random mod 100 < 40"
 	defer o.drop(o.framesFrom(o.active)+some, o.framesTo(o.active)+some)()
 	time.Sleep(40 * time.Second)
 }
 
 // deafen drops all frames to the active director, for 6 s.
-func deafen(o *overloadLab) {
+func deafen(o *lab) {
 	defer o.drop(o.framesTo(o.active))()
 	time.Sleep(6 * time.Second)
 }
 
 // victims chooses the directors that stall.
-type victims func(o *overloadLab) []*node
+type victims func(o *lab) []*node
 
-func theActive(o *overloadLab) []*node   { return []*node{o.serving()} }
-func theStandbys(o *overloadLab) []*node { return o.others(o.serving()) }
-func allNodes(o *overloadLab) []*node    { return o.nodes }
+func theActive(o *lab) []*node   { return []*node{o.serving()} }
+func theStandbys(o *lab) []*node { return o.others(o.serving()) }
+func allNodes(o *lab) []*node    { return o.nodes }
 
 // stall stops the programs of some directors, but not their kernels.
-func (o *overloadLab) stall(who victims, d time.Duration) {
+func (o *lab) stall(who victims, d time.Duration) {
 	nodes := who(o)
 	o.signal(syscall.SIGSTOP, nodes...)
 	time.Sleep(d)
@@ -180,8 +180,8 @@ func (o *overloadLab) stall(who victims, d time.Duration) {
 }
 
 // stalling stalls some directors for a second, and then lets 4 s pass, so many times.
-func stalling(who victims, times int) func(*overloadLab) {
-	return func(o *overloadLab) {
+func stalling(who victims, times int) func(*lab) {
+	return func(o *lab) {
 		for range times {
 			o.stall(who, time.Second)
 			time.Sleep(4 * time.Second)
@@ -190,28 +190,28 @@ func stalling(who victims, times int) func(*overloadLab) {
 }
 
 // strain stalls the standbys for long enough to miss a round of the lease, but not to end it.
-func strain(o *overloadLab) {
+func strain(o *lab) {
 	o.stall(theStandbys, 170*time.Millisecond)
 	time.Sleep(time.Second)
 	o.serving()
 }
 
-func loseHost(o *overloadLab) {
+func loseHost(o *lab) {
 	o.cable(o.active.ns, "down")
-	o.probe.awaitOwner(o.lab, o.active.name)
+	o.probe.awaitOwner(o, o.active.name)
 }
 
 // applyLargeTable commits 10,000 real servers. The kernels need not accept them.
-func applyLargeTable(o *overloadLab) {
+func applyLargeTable(o *lab) {
 	if _, err := o.active.client().Write(o.lasting(patience), api.Write{Replace: sizedTable(1000, 10), Wait: api.WaitNone}); err != nil {
 		o.t.Fatal(err)
 	}
 	time.Sleep(4 * time.Second)
-	o.active = o.node(o.probe.awaitOwner(o.lab, "nobody"))
+	o.active = o.node(o.probe.awaitOwner(o, "nobody"))
 }
 
 // poll lets 64 clients read the largest responses of the active director without a pause, for 6 s.
-func poll(o *overloadLab) {
+func poll(o *lab) {
 	paths := []string{"/v1/table", "/v1/services?limit=2000", "/metrics?scope=node,service,destination", "/v1/status"}
 	ctx, socket := o.lasting(6*time.Second), o.active.socket
 	client := &http.Client{Transport: &http.Transport{

@@ -14,14 +14,14 @@ import (
 // overload is a row of the benchmark, or several.
 type overload struct {
 	name    string
-	guest   bool               // runs only there, and the others only outside it
-	hosts   func(*overloadLab) // prepares them, before the programs start
-	prepare func(*overloadLab) // after that, and before the wait for a calm cluster
-	strain  bool               // the load follows soon after other trouble
-	load    func(*overloadLab)
-	again   func(*overloadLab) // follows load, and has a row of its own
-	api     bool               // keepalived has none
-	split   bool               // a pair may have two owners
+	guest   bool       // runs only there, and the others only outside it
+	hosts   func(*lab) // prepares them, before the programs start
+	prepare func(*lab) // after that, and before the wait for a calm cluster
+	strain  bool       // the load follows soon after other trouble
+	load    func(*lab)
+	again   func(*lab) // follows load, and has a row of its own
+	api     bool       // keepalived has none
+	split   bool       // a pair may have two owners
 }
 
 var overloads = []overload{
@@ -114,10 +114,7 @@ func (c overload) run(t *testing.T, e entrant) (rows []harm) {
 	if !native {
 		slacken(t)
 	}
-	o := newOverloadLab(t, e.formation)
-	for _, n := range o.nodes {
-		n.program = e.release
-	}
+	o := newLab(t, asDeployed(e.formation), withProgram(e.release))
 	if c.hosts != nil {
 		c.hosts(o)
 	}
@@ -130,11 +127,11 @@ func (c overload) run(t *testing.T, e entrant) (rows []harm) {
 	if c.strain {
 		strain(o)
 	}
-	for _, load := range []func(*overloadLab){c.load, c.again} {
+	for _, load := range []func(*lab){c.load, c.again} {
 		if load == nil {
 			continue
 		}
-		h := o.measure(func(o *overloadLab) { load(o); time.Sleep(aftermath) })
+		h := o.measure(func(o *lab) { load(o); time.Sleep(aftermath) })
 		t.Log(h)
 		if judged := e.release == "" && (e.formation == threeNodes || e.formation == aPair && !c.split); judged && h.overlap > 0 {
 			o.logs()

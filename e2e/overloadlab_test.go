@@ -9,29 +9,21 @@ import (
 	"time"
 )
 
-// overloadLab is a formation with one VIP. Its probe passes all queues and filters of a load, so an unanswered
-// request means that the director refused it.
-type overloadLab struct {
-	*lab
+// overloadState is that of a lab that is put under a load.
+type overloadState struct {
 	active *node // when the load begins
 	links  narrowLinks
 }
 
-// newOverloadLab starts no program, so that a load can prepare the hosts first.
-func newOverloadLab(t testing.TB, f formation) *overloadLab {
-	t.Helper()
-	options := allOf{withSecret, withNice(-10)}
-	switch f {
-	case aPair:
-		options = append(options, onlyVIPs(pairVIP), echoing)
-	case threeNodes:
-		options = append(options, onlyVIPs(pairVIP))
-	}
-	return &overloadLab{lab: newLab(t, f, withoutServices, options)}
+// asDeployed is a formation with one VIP, a secret and the priority of the systemd unit.
+func asDeployed(f formation) option {
+	vip := map[formation]option{threeNodes: onlyVIPs(pairVIP), aPair: allOf{onlyVIPs(pairVIP), echoing}, keepalivedPair: withoutServices}
+	return allOf{f, vip[f], withSecret, withNice(-10)}
 }
 
-// startProbed returns when one director serves, and the others can take over.
-func (o *overloadLab) startProbed() {
+// startProbed returns when one director serves, and the others can take over. Its probe passes all queues and
+// filters of a load, so an unanswered request means that the director refused it.
+func (o *lab) startProbed() {
 	o.t.Helper()
 	o.start()
 	o.probe = o.newProbeEvery(10*time.Millisecond, 1, pairVIP, "eth0")
@@ -42,14 +34,14 @@ func (o *overloadLab) startProbed() {
 }
 
 // awaitActive waits until the formation is whole, and notes which director serves.
-func (o *overloadLab) awaitActive() {
+func (o *lab) awaitActive() {
 	o.t.Helper()
 	o.awaitReady()
-	o.active = o.node(o.probe.awaitOwner(o.lab, "nobody"))
+	o.active = o.node(o.probe.awaitOwner(o, "nobody"))
 }
 
 // activate waits until the formation is whole, and moves the VIP to n.
-func (o *overloadLab) activate(n *node) {
+func (o *lab) activate(n *node) {
 	o.t.Helper()
 	o.await(n.name+" as the active director", func() error {
 		if o.awaitActive(); o.active == n {
@@ -61,7 +53,7 @@ func (o *overloadLab) activate(n *node) {
 }
 
 // serving returns the director that accepts packets now, or else the one that did last.
-func (o *overloadLab) serving() *node {
+func (o *lab) serving() *node {
 	if n := o.node(o.probe.owner()); n != nil {
 		o.active = n
 	}
@@ -69,7 +61,7 @@ func (o *overloadLab) serving() *node {
 }
 
 // signal sends a signal to all processes of the directors.
-func (o *overloadLab) signal(signal syscall.Signal, nodes ...*node) {
+func (o *lab) signal(signal syscall.Signal, nodes ...*node) {
 	for _, n := range nodes {
 		if k := o.keepalived; k != nil {
 			k.signal(n, signal)
@@ -99,7 +91,7 @@ func (h harm) String() string {
 }
 
 // measure returns the harm that is done until load returns and a director serves.
-func (o *overloadLab) measure(load func(*overloadLab)) harm {
+func (o *lab) measure(load func(*lab)) harm {
 	o.t.Helper()
 	from := time.Now()
 	o.awaitAccepted() // otherwise a load that stops the owner at once would hide the move
@@ -115,7 +107,7 @@ func (o *overloadLab) measure(load func(*overloadLab)) harm {
 }
 
 // awaitAccepted waits until a director accepts a new request.
-func (o *overloadLab) awaitAccepted() {
+func (o *lab) awaitAccepted() {
 	o.t.Helper()
 	now := time.Now()
 	o.await("director that serves", func() error {

@@ -12,12 +12,12 @@ import (
 )
 
 // inEachFormation runs a test with three nodes and with a pair, which have these additional keys of "cluster".
-func inEachFormation(t *testing.T, keys string, test func(t *testing.T, o *overloadLab)) {
+func inEachFormation(t *testing.T, keys string, test func(t *testing.T, o *lab)) {
 	alongside(t)
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)
-			o := newOverloadLab(t, f)
+			o := newLab(t, asDeployed(f))
 			for _, n := range o.nodes {
 				n.cluster += keys
 			}
@@ -51,7 +51,7 @@ func (l *lab) awaitShortLease() {
 
 // stretchLease stalls all directors, which may move the VIP. It returns when the active one reports a stretched
 // lease, and its kernel has a permit for at least so long.
-func (o *overloadLab) stretchLease(least time.Duration) {
+func (o *lab) stretchLease(least time.Duration) {
 	o.t.Helper()
 	o.stall(allNodes, 500*time.Millisecond)
 	o.await("stretched lease", func() error {
@@ -74,7 +74,7 @@ func (n *node) permit() time.Duration {
 }
 
 // checkHarmless fails the test unless the active director accepts every packet during the load.
-func (o *overloadLab) checkHarmless(name string, load func(*overloadLab)) {
+func (o *lab) checkHarmless(name string, load func(*lab)) {
 	o.t.Helper()
 	if h := o.measure(load); h != (harm{}) {
 		o.logs()
@@ -85,10 +85,10 @@ func (o *overloadLab) checkHarmless(name string, load func(*overloadLab)) {
 // TestStretchOutlastsStalls has the default timings. Each stall is longer than the short lease and raft's timeouts.
 func TestStretchOutlastsStalls(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, "", func(_ *testing.T, o *overloadLab) {
+	inEachFormation(t, "", func(_ *testing.T, o *lab) {
 		for name, who := range map[string]victims{"the active node": theActive, "the standbys": theStandbys, "all nodes": allNodes} {
 			o.stretchLease(1500 * time.Millisecond)
-			o.checkHarmless("a stall of "+name, func(o *overloadLab) {
+			o.checkHarmless("a stall of "+name, func(o *lab) {
 				o.stall(who, 800*time.Millisecond)
 				time.Sleep(2500 * time.Millisecond) // the lease from before the stall has ended
 			})
@@ -100,7 +100,7 @@ func TestStretchOutlastsStalls(t *testing.T) {
 // far longer than a busy machine needs for a move.
 func TestStretchDelaysNoHandover(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, ", timing: {stretch: 10s}", func(t *testing.T, o *overloadLab) {
+	inEachFormation(t, ", timing: {stretch: 10s}", func(t *testing.T, o *lab) {
 		for _, what := range []event{transfer, sigterm, kill9} {
 			o.stretchLease(6 * time.Second)
 			former := o.active
@@ -110,7 +110,7 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 			if what == kill9 { // as the systemd unit does
 				o.runIn(former.ns, former.binary(), "release", "--config", former.dir+".yaml")
 			}
-			next := o.probe.awaitOwner(o.lab, former.name)
+			next := o.probe.awaitOwner(o, former.name)
 			if _, overlap := o.probe.moves(); overlap > 0 {
 				o.logs()
 				t.Fatalf("%s: %d packets were taken while another director took them too:\n%s", what, overlap, aroundMoves(o.probe.between(began, time.Now())))
@@ -129,7 +129,7 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 // far longer than the lease. A lease of one's own does not stretch, and so hides nothing.
 func TestFullLink(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, unhurried, func(_ *testing.T, o *overloadLab) {
+	inEachFormation(t, unhurried, func(_ *testing.T, o *lab) {
 		for _, n := range o.nodes {
 			o.runIn(n.ns, "ip", "link", "set", "eth0", "txqueuelen", "3000")
 		}

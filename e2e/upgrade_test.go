@@ -120,21 +120,18 @@ func TestUpgradeUnderOverload(t *testing.T) {
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)
-			o := newOverloadLab(t, f)
-			for _, n := range o.nodes {
-				n.program = old
-			}
+			o := newLab(t, asDeployed(f), withProgram(old))
 			o.startProbed()
 			inwardFIFO.narrow(o)
-			step := func(name string, load func(*overloadLab)) {
-				h := o.measure(func(o *overloadLab) { load(o); o.awaitActive() })
+			step := func(name string, load func(*lab)) {
+				h := o.measure(func(o *lab) { load(o); o.awaitActive() })
 				if t.Logf("%s: seconds without service (moves): %v", name, h); h.overlap > 0 {
 					o.logs()
 					t.Fatalf("%s: %d packets were taken while another director took them too", name, h.overlap)
 				}
 			}
 			for i, n := range o.nodes {
-				step("upgrade of "+n.name, func(o *overloadLab) {
+				step("upgrade of "+n.name, func(o *lab) {
 					defer o.fillLink()()
 					time.Sleep(2 * time.Second)
 					n.kill(syscall.SIGTERM)
@@ -143,14 +140,14 @@ func TestUpgradeUnderOverload(t *testing.T) {
 					time.Sleep(4 * time.Second)
 				})
 				for _, active := range o.nodes[i:min(i+2, len(o.nodes))] { // the new version, and the old one if it is left
-					step("stalls and a cut while "+active.name+" is active", func(o *overloadLab) {
+					step("stalls and a cut while "+active.name+" is active", func(o *lab) {
 						for _, who := range []victims{theStandbys, allNodes, theActive} {
 							o.activate(active)
 							o.stall(who, time.Second)
 						}
 						o.activate(active)
 						defer o.drop(o.framesFrom(active))() // one way, so that the guarantee of a pair holds
-						o.probe.awaitOwner(o.lab, active.name)
+						o.probe.awaitOwner(o, active.name)
 					})
 				}
 			}
