@@ -22,10 +22,7 @@ func BenchmarkAnycast(b *testing.B) {
 	for _, count := range []int{2, 4, 8} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			slacken(b)
-			a := newAnycastLab(b, count, 5)
-			for _, n := range a.nodes {
-				n.cluster = unhurried // all share one processor
-			}
+			a := newLab(b, withDirectors(count), anycast(5), slowly) // all share one processor
 			add := func(what, format string, args ...any) { f.add(b, what, fmt.Sprint(count), format, args...) }
 			a.startWith(edge("") + tunnelled("tcp", echoPort, byLoad, 1))
 			// The lost director misses the end of a session. If a new one got its port, it would meet the old
@@ -40,7 +37,7 @@ func BenchmarkAnycast(b *testing.B) {
 }
 
 // measureLoss opens connections, changes the servers, opens more, and disconnects a director when the last is safeAge old.
-func (a *anycastLab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) []session {
+func (a *lab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) []session {
 	const old, young = 270, 30
 	a.apply(settings + echoes("", scheduler, 1, 1, 1, 1))
 	a.awaitAnycast(a.directors...)
@@ -75,7 +72,7 @@ func (a *anycastLab) measureLoss(add func(what, format string, args ...any), nam
 
 // measureSyncCPU sends new UDP flows, which make one sync record each, with and without sync. The
 // time with sync is long, because a short one measures how many comparisons of the tables happen to fall into it.
-func (a *anycastLab) measureSyncCPU(b *testing.B, add func(what, format string, args ...any)) {
+func (a *lab) measureSyncCPU(b *testing.B, add func(what, format string, args ...any)) {
 	const every, discardPort = 10 * time.Millisecond, 9
 	const ports, timeouts = 60_000, "timeouts: {udp: 30s}\n" // a flow has expired before its port is used again
 	rate := 1000

@@ -16,7 +16,7 @@ import (
 // scheduler is wlc, and the servers have changed.
 func TestAnycast(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	a := newAnycastLab(t, 3, 3)
+	a := newLab(t, threeNodes, anycast(3))
 	a.startWith(echoes("", byLoad, 1, 1))
 	sessions := a.openMany(200)
 	a.apply(echoes("", byLoad, 0, 1, 1))
@@ -66,11 +66,10 @@ func TestAnycast(t *testing.T) {
 func TestAnycastWithoutServices(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	a := newAnycastLab(t, 3, 0)
+	a := newLab(t, threeNodes, anycast(0), slowly)
 	stop := map[*node]func(){}
 	for _, n := range a.directors {
 		n.config += fmt.Sprintf("track: [{tcp: \"127.0.0.1:%d\"}]\n", namePort)
-		n.cluster = unhurried
 		stop[n] = a.announce(n.ns, namePort, n.name)
 	}
 	a.startWith(edge("") + "  []\n")
@@ -99,7 +98,7 @@ func TestAnycastWithoutServices(t *testing.T) {
 	former := a.awaitOnlyLeader()
 	a.checkAnswers(former)
 	a.unplug(former)
-	a.lab = a.part(a.but(former)...)
+	a.nodes = a.but(former)
 	a.await("another leader", func() error {
 		if s, err := a.nodes[0].status(); err != nil || s.Leader == former.name {
 			return fmt.Errorf("%s leads: %v", s.Leader, err)
@@ -110,7 +109,7 @@ func TestAnycastWithoutServices(t *testing.T) {
 }
 
 // awaitOnlyLeader waits until the router uses only the leader, and returns it.
-func (a *anycastLab) awaitOnlyLeader() (leader *node) {
+func (a *lab) awaitOnlyLeader() (leader *node) {
 	a.t.Helper()
 	a.await("route to the leader alone", func() error {
 		leader = a.awaitLeader()
@@ -120,7 +119,7 @@ func (a *anycastLab) awaitOnlyLeader() (leader *node) {
 }
 
 // checkAnswers fails the test unless exactly these directors answer the clients of each address.
-func (a *anycastLab) checkAnswers(directors ...*node) {
+func (a *lab) checkAnswers(directors ...*node) {
 	a.t.Helper()
 	var want []string
 	for _, n := range directors {
@@ -141,10 +140,8 @@ func (a *anycastLab) checkAnswers(directors ...*node) {
 func TestAnycastBesideOneOwner(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	a := newAnycastLab(t, 3, 0)
-	a.allowOneOwner()
+	a := newLab(t, threeNodes, anycast(0), ownerByRoute, slowly)
 	for _, n := range a.directors {
-		n.cluster = unhurried
 		a.announce(n.ns, namePort, n.name)
 	}
 	a.startWith(fmt.Sprintf("vips: [{address: %q}, {address: %q}]\n", ownedVIPs[0], ownedVIPs[1]) + edge("") + "  []\n")

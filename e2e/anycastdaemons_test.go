@@ -13,10 +13,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// A daemonLab has a group without services. The router sends connections to the echo port to one director, the subject,
+// A daemonTrial has a group without services. The router sends connections to the echo port to one director, the subject,
 // whatever BGP says.
-type daemonLab struct {
-	*anycastLab
+type daemonTrial struct {
+	*lab
 	subject  *node
 	fallback string
 	stop     func() // the program that the subject tracks
@@ -24,25 +24,17 @@ type daemonLab struct {
 }
 
 // withEachFallback runs a test for both fallbacks, on directors that start with this program, before their routing daemons.
-func withEachFallback(t *testing.T, program string, test func(*daemonLab)) {
+func withEachFallback(t *testing.T, program string, test func(*daemonTrial)) {
 	alongside(t)
 	for _, fallback := range []string{"best", "none"} {
 		t.Run(fallback, func(t *testing.T) {
 			alongside(t)
-			d := &daemonLab{anycastLab: newAnycastLab(t, 3, 0), fallback: fallback}
+			d := &daemonTrial{lab: newLab(t, threeNodes, anycast(0), slowly, withProgram(program)), fallback: fallback}
 			d.subject, d.slowBFD = d.directors[0], true
 			d.subject.config += fmt.Sprintf("track: [{tcp: \"127.0.0.1:%d\"}]\n", namePort)
 			d.stop = d.announce(d.subject.ns, namePort, d.subject.name)
-			for _, n := range d.directors {
-				n.cluster, n.program = unhurried, program
-			}
 			d.startAll()
-			d.await("table", func() error {
-				if out, code := d.awaitLeader().haInput(d.table(fallback), "apply", "-f", "-", "--wait", "all"); code != 0 {
-					return fmt.Errorf("apply: %s", out)
-				}
-				return nil
-			})
+			d.mustTake(d.table(fallback))
 			d.awaitState(api.GroupServing, d.directors...)
 			d.startRouting()
 			d.serve(d.subject.ns)
@@ -53,15 +45,15 @@ func withEachFallback(t *testing.T, program string, test func(*daemonLab)) {
 	}
 }
 
-func (d *daemonLab) table(fallback string) string { return edge(", fallback: "+fallback) + "  []\n" }
+func (d *daemonTrial) table(fallback string) string { return edge(", fallback: "+fallback) + "  []\n" }
 
 // changes returns what the router has logged about the directors' paths with one of these verbs.
-func (d *daemonLab) changes(verbs string) []string {
+func (d *daemonTrial) changes(verbs string) []string {
 	return regexp.MustCompile(`.* > (`+verbs+`) .*`).FindAllString(fileText(d.t, filepath.Join(d.dir, "routes.log")), -1)
 }
 
 // awaitPaths waits until the router has heard from all six sessions.
-func (d *daemonLab) awaitPaths() {
+func (d *daemonTrial) awaitPaths() {
 	d.t.Helper()
 	d.awaitAnycast(d.directors...)
 	time.Sleep(2 * time.Second) // a restarted FRR 10 may announce the reserve at first
@@ -69,7 +61,7 @@ func (d *daemonLab) awaitPaths() {
 }
 
 // leaves checks that the subject leaves the route and returns, and that no path is withdrawn, except its own without a reserve.
-func (d *daemonLab) leaves(what string, leave, back func()) {
+func (d *daemonTrial) leaves(what string, leave, back func()) {
 	d.t.Helper()
 	d.t.Log(what)
 	before := len(d.changes("removed"))
@@ -85,13 +77,13 @@ func (d *daemonLab) leaves(what string, leave, back func()) {
 }
 
 // drain drains the subject and takes that back. Another director leads, so that the cluster does not pause.
-func (d *daemonLab) drain() {
+func (d *daemonTrial) drain() {
 	d.t.Helper()
 	d.follow()
 	d.leaves("a drain", func() { d.subject.mustHA("drain", d.subject.name) }, func() { d.subject.mustHA("undrain", d.subject.name) })
 }
 
-func (d *daemonLab) follow() {
+func (d *daemonTrial) follow() {
 	d.t.Helper()
 	if d.awaitLeader() == d.subject {
 		d.subject.mustHA("transfer", d.directors[1].name, "--timeout", "1m")
@@ -99,7 +91,7 @@ func (d *daemonLab) follow() {
 	}
 }
 
-func (d *daemonLab) freeze() {
+func (d *daemonTrial) freeze() {
 	d.t.Helper()
 	signal := func(s syscall.Signal) func() { return func() { _ = d.subject.cmd.Process.Signal(s) } }
 	d.leaves("a frozen agent", signal(syscall.SIGSTOP), signal(syscall.SIGCONT))
@@ -108,7 +100,7 @@ func (d *daemonLab) freeze() {
 // TestAnycastDaemons shows that the routing daemon follows every change of a director. Run it with each ROUTING and DEBIAN.
 func TestAnycastDaemons(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Long)
-	withEachFallback(t, "", func(d *daemonLab) {
+	withEachFallback(t, "", func(d *daemonTrial) {
 		n := d.subject
 		d.awaitPaths()
 		d.follow()
@@ -163,7 +155,7 @@ func TestAnycastDaemons(t *testing.T) {
 	})
 }
 
-func (d *daemonLab) release(n *node, flags ...string) {
+func (d *daemonTrial) release(n *node, flags ...string) {
 	d.t.Helper()
 	d.runIn(n.ns, n.binary(), append([]string{"release", "--config", n.dir + ".yaml"}, flags...)...)
 }
@@ -171,7 +163,7 @@ func (d *daemonLab) release(n *node, flags ...string) {
 // TestAnycastUpgrade replaces a release under routing daemons that know its addresses.
 func TestAnycastUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	withEachFallback(t, released(t, newest), func(d *daemonLab) {
+	withEachFallback(t, released(t, newest), func(d *daemonTrial) {
 		if d.fallback == "best" { // without a reserve, FRR 10 announces nothing for the release
 			d.awaitRoute(d.directors...)
 		}

@@ -2,14 +2,12 @@ package e2e_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -32,66 +30,59 @@ const (
 	bulkSize = 20_000
 )
 
-// An anycastLab is a router that hashes addresses and ports, with a network for each of these:
+// An anycastNetwork is that of the option anycast. It is a router that hashes addresses and ports, with a
+// network for each of these:
 //
 //	director N   10.1.N.2     2001:db8:N::2
 //	server N     10.8.0.2N    2001:db8:88::2N   behind tunnels
 //	the client   10.7.0.2     2001:db8:77::2    also has 10.6.0.0/24 and 2001:db8:66::/64
-type anycastLab struct {
-	*lab
-	directors      []*node
-	router, client string
-	backends       []*backend
-	behind         map[int]*node     // by the index of the router's interface
-	routing        map[*node][]*node // the processes of each director's routing daemon
-	steered        bool
-	slowBFD        bool // a busy machine ends no session
-	oneOwner       bool // the directors can announce ownedVIPs
+type anycastNetwork struct {
+	directors []*node
+	backends  []*backend
+	behind    map[int]*node     // by the index of the router's interface
+	routing   map[*node][]*node // the processes of each director's routing daemon
+	steered   bool
+	slowBFD   bool // a busy machine ends no session
+	oneOwner  bool // the directors can announce ownedVIPs
 }
 
-// newAnycastLab starts no agent and no routing daemon. Two directors get a witness.
-func newAnycastLab(t testing.TB, directors, servers int) *anycastLab {
-	t.Helper()
-	l := newLab(t)
-	a := &anycastLab{lab: l, router: l.prefix + "rt", client: l.prefix + "c", behind: map[int]*node{}, routing: map[*node][]*node{}}
-	l.namespace(a.router)
-	l.sysctl(a.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
+func (a *lab) addAnycastNetwork(servers int) {
+	a.t.Helper()
+	a.router, a.client, a.behind, a.routing = a.prefix+"rt", a.prefix+"c", map[int]*node{}, map[*node][]*node{}
+	a.namespace(a.router)
+	a.sysctl(a.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
 		"net.ipv4.fib_multipath_hash_policy=3", "net.ipv6.fib_multipath_hash_policy=3", // 1 would take the hash of the client's socket
 		"net.ipv4.fib_multipath_hash_fields=0x37", "net.ipv6.fib_multipath_hash_fields=0x37")
-	for i := 1; i <= max(directors, 3); i++ {
-		name := fmt.Sprint("d", i)
-		if i > directors {
-			name = "w1"
-		}
+	for i, name := range a.names {
+		i++ // networks count from 1
 		// With a bridge in between, the router keeps its carrier when the host is lost, and only BFD tells it.
-		bridge, device := fmt.Sprintf("%sn%d", l.bridge, i), fmt.Sprint("eth", i)
+		bridge, device := fmt.Sprintf("%sn%d", a.bridge, i), fmt.Sprint("eth", i)
 		v4, v6 := fmt.Sprintf("10.1.%d.", i), fmt.Sprintf("2001:db8:%d::", i)
-		l.addBridge(bridge)
-		l.link(bridge, a.router, device, v4+"1/24", v6+"1/64")
-		n := l.newNode(name, v4+"2", l.prefix+name)
+		a.addBridge(bridge)
+		a.link(bridge, a.router, device, v4+"1/24", v6+"1/64")
+		n := a.newNode(name, v4+"2", a.prefix+name)
 		n.join, n.noSync, n.nice = "10.1.1.2, 10.1.2.2, 10.1.3.2", true, -15
 		a.attach(bridge, n.ns, v4, v6, "2")
-		l.configure(a.router, device, func(link netlink.Link) error { a.behind[link.Attrs().Index] = n; return nil })
-		l.nodes = append(l.nodes, n)
-		if i <= directors {
-			n.config = `vip: {allow: [192.0.2.0/24, "2001:db8:f::/64"]}` + "\n"
+		a.configure(a.router, device, func(link netlink.Link) error { a.behind[link.Attrs().Index] = n; return nil })
+		a.nodes = append(a.nodes, n)
+		if !n.isWitness() {
+			n.keys["vip.allow"] = `[192.0.2.0/24, "2001:db8:f::/64"]`
 			a.directors = append(a.directors, n)
 		}
 	}
-	l.addBridge(l.bridge + "c")
-	l.link(l.bridge+"c", a.router, "ethc", "10.7.0.1/24", "2001:db8:77::1/64")
-	a.attach(l.bridge+"c", a.client, "10.7.0.", "2001:db8:77::", "2", "route add local 10.6.0.0/24 dev lo", "route add local 2001:db8:66::/64 dev lo")
-	l.sysctl(a.client, "net.ipv6.ip_nonlocal_bind=1")
+	a.addBridge(a.bridge + "c")
+	a.link(a.bridge+"c", a.router, "ethc", "10.7.0.1/24", "2001:db8:77::1/64")
+	a.attach(a.bridge+"c", a.client, "10.7.0.", "2001:db8:77::", "2", "route add local 10.6.0.0/24 dev lo", "route add local 2001:db8:66::/64 dev lo")
+	a.sysctl(a.client, "net.ipv6.ip_nonlocal_bind=1")
 	a.ip(a.router, "route add 10.6.0.0/24 via 10.7.0.2", "route add 2001:db8:66::/64 via 2001:db8:77::2")
-	l.link(l.bridge, a.router, "eths", "10.8.0.1/24", "2001:db8:88::1/64")
+	a.link(a.bridge, a.router, "eths", "10.8.0.1/24", "2001:db8:88::1/64")
 	for i := 1; i <= servers; i++ {
 		a.addServer(i)
 	}
-	return a
 }
 
 // allowOneOwner prepares the directors as "One owner, announced by route" in docs/anycast.md says.
-func (a *anycastLab) allowOneOwner() {
+func (a *lab) allowOneOwner() {
 	a.t.Helper()
 	kind := "dummy"
 	if native {
@@ -100,24 +91,26 @@ func (a *anycastLab) allowOneOwner() {
 	a.oneOwner = true
 	for _, n := range a.directors {
 		a.ip(n.ns, "link add vip0 up type "+kind)
-		n.config = a.manual("yaml")[1]
+		delete(n.keys, "vip.allow")
+		delete(n.keys, "vip.interface")
+		n.keys["vip"] = strings.TrimPrefix(a.manual("yaml")[1], "vip:")
 	}
 }
 
 // attach adds a host whose router has the address 1 in both networks, and runs further commands of ip there.
-func (a *anycastLab) attach(bridge, ns, v4, v6, last string, commands ...string) {
+func (a *lab) attach(bridge, ns, v4, v6, last string, commands ...string) {
 	a.t.Helper()
 	a.namespace(ns)
 	a.link(bridge, ns, "eth0", v4+last+"/24", v6+last+"/64")
 	a.ip(ns, append(commands, "route add default via "+v4+"1", "route add ::/0 via "+v6+"1")...)
 }
 
-func (a *anycastLab) ip(ns string, commands ...string) {
+func (a *lab) ip(ns string, commands ...string) {
 	a.t.Helper()
 	a.runIn(ns, "ip", "-batch", a.write("ip.batch", strings.Join(commands, "\n")+"\n"))
 }
 
-func (a *anycastLab) addServer(number int) {
+func (a *lab) addServer(number int) {
 	a.t.Helper()
 	name := fmt.Sprint("r", number)
 	ns := a.prefix + name
@@ -177,7 +170,7 @@ func (l *lab) announce(ns string, port int, text string) (stop func()) {
 }
 
 // fetch returns what a port of the VIP sends to the client address with this number, from 1 to 254.
-func (a *anycastLab) fetch(client int, vip netip.Addr, port uint16, within time.Duration) (string, error) {
+func (a *lab) fetch(client int, vip netip.Addr, port uint16, within time.Duration) (string, error) {
 	from := fmt.Sprint("2001:db8:66::", client)
 	if vip.Is4() {
 		from = fmt.Sprint("10.6.0.", client)
@@ -197,7 +190,7 @@ func (a *anycastLab) fetch(client int, vip netip.Addr, port uint16, within time.
 }
 
 // nameOf returns the host that answers a new connection of a client.
-func (a *anycastLab) nameOf(client int, vip netip.Addr) string {
+func (a *lab) nameOf(client int, vip netip.Addr) string {
 	a.t.Helper()
 	name, err := a.fetch(client, vip, namePort, patience)
 	if err != nil {
@@ -238,27 +231,13 @@ const (
 	withoutSync = "sync: {enabled: false}\n"
 )
 
-// startWith starts the routing daemons and the agents, and waits until all directors serve the table.
-func (a *anycastLab) startWith(table string) {
-	a.t.Helper()
-	a.startRouting()
-	a.startAll()
-	a.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := a.awaitLeader().haInput(table, "apply", "-f", "-", "--wait", "all"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
-	a.awaitAnycast(a.directors...)
-}
-
-func (a *anycastLab) apply(table string) {
+func (a *lab) apply(table string) {
 	a.t.Helper()
 	a.awaitLeader().mustApply(table, "apply", "-f", "-", "--wait", "all", "--allow-deletes", "6")
 }
 
 // awaitState waits until each of the directors reports this state of the group.
-func (a *anycastLab) awaitState(state string, directors ...*node) {
+func (a *lab) awaitState(state string, directors ...*node) {
 	a.t.Helper()
 	for _, n := range directors {
 		a.await("state "+state+" of "+n.name, func() error {
@@ -272,14 +251,14 @@ func (a *anycastLab) awaitState(state string, directors ...*node) {
 }
 
 // awaitAnycast waits until these directors serve, and the router uses exactly them.
-func (a *anycastLab) awaitAnycast(directors ...*node) {
+func (a *lab) awaitAnycast(directors ...*node) {
 	a.t.Helper()
 	a.awaitState(api.GroupServing, directors...)
 	a.awaitRoute(directors...)
 }
 
 // awaitAnycastChecked waits until the leader has seen that many servers pass, for a TCP port of both anycast addresses.
-func (a *anycastLab) awaitAnycastChecked(port uint16, servers int) {
+func (a *lab) awaitAnycastChecked(port uint16, servers int) {
 	a.t.Helper()
 	for _, vip := range anycastVIPs {
 		a.awaitPassed(a.awaitLeader(), netip.AddrPortFrom(vip, port), servers)
@@ -287,12 +266,12 @@ func (a *anycastLab) awaitAnycastChecked(port uint16, servers int) {
 }
 
 // but returns the directors except these.
-func (a *anycastLab) but(these ...*node) []*node {
+func (a *lab) but(these ...*node) []*node {
 	return slices.DeleteFunc(slices.Clone(a.directors), func(n *node) bool { return slices.Contains(these, n) })
 }
 
 // openMany opens connections to both anycast addresses in turn. They stay open until the test ends.
-func (a *anycastLab) openMany(count int) (sessions []session) {
+func (a *lab) openMany(count int) (sessions []session) {
 	a.t.Helper()
 	for i := range count {
 		to := netip.AddrPortFrom(anycastVIPs[i%2], echoPort)
@@ -302,7 +281,7 @@ func (a *anycastLab) openMany(count int) (sessions []session) {
 }
 
 // checkAlive ends the test unless all sessions answer.
-func (a *anycastLab) checkAlive(after string, sessions []session) {
+func (a *lab) checkAlive(after string, sessions []session) {
 	a.t.Helper()
 	lost, why := dead(sessions)
 	if why != nil {
@@ -313,7 +292,7 @@ func (a *anycastLab) checkAlive(after string, sessions []session) {
 }
 
 // mature waits until the directors must know the sessions. On a real clock, no age guarantees that.
-func (a *anycastLab) mature(sessions []session, directors ...*node) {
+func (a *lab) mature(sessions []session, directors ...*node) {
 	a.t.Helper()
 	if paced() {
 		time.Sleep(time.Until(sessions[len(sessions)-1].opened.Add(safeAge)))
@@ -323,7 +302,7 @@ func (a *anycastLab) mature(sessions []session, directors ...*node) {
 }
 
 // awaitKnown waits until the kernels of the directors have the sessions.
-func (a *anycastLab) awaitKnown(sessions []session, directors ...*node) {
+func (a *lab) awaitKnown(sessions []session, directors ...*node) {
 	a.t.Helper()
 	for _, n := range directors {
 		a.awaitWithin(comparing, "all connections on "+n.name, func() error {
@@ -339,7 +318,7 @@ func (a *anycastLab) awaitKnown(sessions []session, directors ...*node) {
 }
 
 // awaitScheduled waits until each of the directors has chosen servers for a TCP port of both anycast addresses.
-func (a *anycastLab) awaitScheduled(port uint16, directors ...*node) {
+func (a *lab) awaitScheduled(port uint16, directors ...*node) {
 	a.t.Helper()
 	a.await("scheduled connections", func() error {
 		for _, n := range directors {
@@ -365,7 +344,7 @@ func (n *node) scheduled(protocol ipvs.Protocol, service netip.AddrPort) int {
 }
 
 // unplug disconnects a host at once; cable first starts two programs.
-func (a *anycastLab) unplug(n *node) {
+func (a *lab) unplug(n *node) {
 	a.t.Helper()
 	cable, err := netlink.LinkByName(n.ns)
 	if err == nil {

@@ -18,17 +18,17 @@ const silenceLimit = 400 * time.Millisecond
 func TestAnycastMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
 	runAnycastParts(t, []anycastPart{
-		{"rolling restart", (*anycastLab).checkRollingRestart},
-		{"host loss", (*anycastLab).checkHostLoss},
-		{"ordinary VIPs", (*anycastLab).checkOrdinaryVIPs},
-		{"fallback", (*anycastLab).checkFallback},
-		{"serve one, drain and stop", (*anycastLab).checkServeOneLeaves},
-		{"serve one", (*anycastLab).checkServeOne}, // last: it leaves a table with one serving director
+		{"rolling restart", (*lab).checkRollingRestart},
+		{"host loss", (*lab).checkHostLoss},
+		{"ordinary VIPs", (*lab).checkOrdinaryVIPs},
+		{"fallback", (*lab).checkFallback},
+		{"serve one, drain and stop", (*lab).checkServeOneLeaves},
+		{"serve one", (*lab).checkServeOne}, // last: it leaves a table with one serving director
 	})
 }
 
 // openPinned opens connections that survive only on directors that know them: their server gets no new ones.
-func (a *anycastLab) openPinned(groupKeys string) []session {
+func (a *lab) openPinned(groupKeys string) []session {
 	a.t.Helper()
 	a.apply(echoes(groupKeys, byLoad, 1, 0))
 	sessions := a.openMany(40)
@@ -37,7 +37,7 @@ func (a *anycastLab) openPinned(groupKeys string) []session {
 	return sessions
 }
 
-func (a *anycastLab) checkRollingRestart() {
+func (a *lab) checkRollingRestart() {
 	sessions := a.openPinned("")
 	a.checkNoLoss("a rolling restart", func() {
 		for _, n := range a.directors {
@@ -50,13 +50,13 @@ func (a *anycastLab) checkRollingRestart() {
 	a.checkAlive("rolling restart", sessions)
 }
 
-func (a *anycastLab) checkHostLoss() {
+func (a *lab) checkHostLoss() {
 	a.loseLeader(a.openPinned(""))
 	a.awaitAnycast(a.directors...)
 }
 
 // loseLeader disconnects the leader until the router has noticed, and checks what that costs the clients.
-func (a *anycastLab) loseLeader(sessions []session) {
+func (a *lab) loseLeader(sessions []session) {
 	a.t.Helper()
 	lost := a.awaitLeader()
 	flows := a.flowsDuring(48, 20*time.Millisecond, func() { // none of 48 passes a given director once in 10^8 runs
@@ -72,7 +72,7 @@ func (a *anycastLab) loseLeader(sessions []session) {
 }
 
 // checkOrdinaryVIPs moves services with one owner, beside those of the group.
-func (a *anycastLab) checkOrdinaryVIPs() {
+func (a *lab) checkOrdinaryVIPs() {
 	owned := strings.NewReplacer(anycastVIPs[0].String(), ownedVIPs[0].String(), anycastVIPs[1].String(), ownedVIPs[1].String())
 	table := func(weights ...int) string {
 		return echoes("", byLoad, weights...) + owned.Replace(tunnelled("tcp", echoPort, byLoad, weights...))
@@ -97,7 +97,7 @@ func (a *anycastLab) checkOrdinaryVIPs() {
 }
 
 // checkFallback lets the only server of the services fail.
-func (a *anycastLab) checkFallback() {
+func (a *lab) checkFallback() {
 	const checked = byLoad + ", checks: [tcp]"
 	a.apply(edge(", fallback: none") + tunnelled("tcp", echoPort, checked, 1))
 	a.awaitAnycast(a.directors...)
@@ -110,7 +110,7 @@ func (a *anycastLab) checkFallback() {
 	a.awaitAnycast(a.directors...)
 }
 
-func (a *anycastLab) checkServeOne() {
+func (a *lab) checkServeOne() {
 	sessions := a.openPinned(", serve: one")
 	first := a.awaitOnlyLeader()
 	next := a.but(first)[0]
@@ -124,7 +124,7 @@ func (a *anycastLab) checkServeOne() {
 }
 
 // checkServeOneLeaves drains the only director that serves, and stops its successor.
-func (a *anycastLab) checkServeOneLeaves() {
+func (a *lab) checkServeOneLeaves() {
 	sessions := a.openPinned(", serve: one")
 	first := a.awaitOnlyLeader()
 	a.checkNoLoss("a drain", func() {

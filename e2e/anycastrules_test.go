@@ -17,13 +17,12 @@ import (
 // An anycastPart is a test that applies its own table, and leaves all directors running.
 type anycastPart struct {
 	name string
-	run  func(*anycastLab)
+	run  func(*lab)
 }
 
 // runAnycastParts runs the parts in one lab.
 func runAnycastParts(t *testing.T, parts []anycastPart) {
-	a := newAnycastLab(t, 3, 3)
-	a.allowOneOwner()
+	a := newLab(t, threeNodes, anycast(3), ownerByRoute)
 	a.startWith(echoes("", byLoad, 1, 1))
 	for _, part := range parts {
 		t.Run(part.name, func(sub *testing.T) {
@@ -40,18 +39,18 @@ func runAnycastParts(t *testing.T, parts []anycastPart) {
 func TestAnycastRules(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
 	runAnycastParts(t, []anycastPart{
-		{"comparisons only add", (*anycastLab).checkOnlyAdds},
-		{"masq", (*anycastLab).checkMasq},
-		{"persistence", (*anycastLab).checkPersistence},
-		{"too big", (*anycastLab).checkTooBig},
-		{"moved handshake", (*anycastLab).checkMovedHandshake},
-		{"unknown packets", (*anycastLab).checkUnknownPackets},
-		{"one verdict", (*anycastLab).checkOneVerdict},
+		{"comparisons only add", (*lab).checkOnlyAdds},
+		{"masq", (*lab).checkMasq},
+		{"persistence", (*lab).checkPersistence},
+		{"too big", (*lab).checkTooBig},
+		{"moved handshake", (*lab).checkMovedHandshake},
+		{"unknown packets", (*lab).checkUnknownPackets},
+		{"one verdict", (*lab).checkOneVerdict},
 	})
 }
 
 // checkOnlyAdds gives each director connections that no other one knows. Comparisons must spread them, and end none.
-func (a *anycastLab) checkOnlyAdds() {
+func (a *lab) checkOnlyAdds() {
 	for _, n := range a.directors {
 		n.kill(syscall.SIGKILL)
 	}
@@ -70,7 +69,7 @@ func (a *anycastLab) checkOnlyAdds() {
 	}
 }
 
-func (a *anycastLab) checkMasq() {
+func (a *lab) checkMasq() {
 	leader := a.awaitLeader()
 	before := leader.ipvsadm("-Sn")
 	table := edge("") + strings.ReplaceAll(tunnelled("tcp", echoPort, byFlow, 1), "tunnel", "masq")
@@ -83,7 +82,7 @@ func (a *anycastLab) checkMasq() {
 }
 
 // checkSameChoices fails the test unless each client reaches one server through all directors. It returns those servers.
-func (a *anycastLab) checkSameChoices() (servers []string) {
+func (a *lab) checkSameChoices() (servers []string) {
 	a.t.Helper()
 	for i, n := range a.directors {
 		a.steer(detour{"", n})
@@ -104,7 +103,7 @@ func (a *anycastLab) checkSameChoices() (servers []string) {
 }
 
 // checkPersistence switches sync off, because a client's parallel connections are quicker than any sync.
-func (a *anycastLab) checkPersistence() {
+func (a *lab) checkPersistence() {
 	const persistent = ", persistence: {timeout: 5m}"
 	if out := a.awaitLeader().mustApply(edge("")+tunnelled("tcp", namePort, byLoad+persistent, 1, 1, 1), "plan", "-f", "-"); !strings.Contains(out, "mh") {
 		a.t.Errorf("plan does not recommend mh:\n%s", out)
@@ -114,7 +113,7 @@ func (a *anycastLab) checkPersistence() {
 }
 
 // checkTooBig sends the router's ICMP errors to a director that has never seen the connection.
-func (a *anycastLab) checkTooBig() {
+func (a *lab) checkTooBig() {
 	a.apply(withoutSync + edge("") + tunnelled("tcp", bulkPort, byFlow, 1, 1, 1))
 	a.steer(detour{"", a.directors[0]})
 	a.ip(a.router, "link set ethc mtu 1280", "rule add iif lo to 192.0.2.6 table 2")
@@ -130,7 +129,7 @@ func (a *anycastLab) checkTooBig() {
 
 const synOnly = "tcp flags & (syn | ack) == syn"
 
-func (a *anycastLab) checkMovedHandshake() {
+func (a *lab) checkMovedHandshake() {
 	a.apply(edge("") + tunnelled("tcp", echoPort, byFlow, 1, 1, 1))
 	a.awaitAnycast(a.directors...)
 	a.steer(detour{synOnly, a.directors[0]}, detour{"", a.directors[1]})
@@ -138,7 +137,7 @@ func (a *anycastLab) checkMovedHandshake() {
 }
 
 // checkUnknownPackets: without mh, a packet that overtakes its sync record is sent again, and one that has none is reset.
-func (a *anycastLab) checkUnknownPackets() {
+func (a *lab) checkUnknownPackets() {
 	a.apply(edge("") + tunnelled("tcp", echoPort, byLoad, 1, 1, 1))
 	a.awaitAnycast(a.directors...)
 	a.steer(detour{"tcp flags & psh == psh", a.directors[1]}, detour{"", a.directors[0]})
@@ -161,7 +160,7 @@ func (a *anycastLab) checkUnknownPackets() {
 }
 
 // checkOneVerdict hides a server from more and more directors, and restarts one with an empty kernel while the server is down.
-func (a *anycastLab) checkOneVerdict() {
+func (a *lab) checkOneVerdict() {
 	a.apply(edge("") + tunnelled("tcp", namePort, byAddress+", checks: [tcp]", 1, 1, 1))
 	a.awaitAnycastChecked(namePort, 3)
 	hidden := func(directors ...*node) (matches []string) {

@@ -18,7 +18,7 @@ func TestAnycastFigures(t *testing.T) {
 	const count, server = 60, "10.8.0.21" // half of the connections use IPv4
 	services := edge("") + tunnelled("tcp", echoPort, byLoad, 1) + tunnelled("udp", echoPort, byLoad, 1)
 	tcp := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(anycastVIPs[0], echoPort)).String()
-	a := newAnycastLab(t, 3, 1)
+	a := newLab(t, threeNodes, anycast(1))
 	a.startWith(services)
 	asked := a.but(a.awaitLeader())[0]
 	client := api.NewClient("unix://" + asked.socket)

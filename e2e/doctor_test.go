@@ -325,10 +325,7 @@ func TestDoctorWithAnycast(t *testing.T) {
 	if !native {
 		servers, table = 2, echoes("", byLoad, 1, 1)
 	}
-	a := newAnycastLab(t, 2, servers) // and a witness
-	for _, n := range a.nodes {
-		n.cluster = unhurried
-	}
+	a := newLab(t, withDirectors(2), anycast(servers), slowly) // and a witness
 	a.startWith(table)
 	a.awaitHealthy(a.nodes...)
 	if !native {

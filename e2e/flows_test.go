@@ -16,7 +16,7 @@ type flowReport struct {
 }
 
 // flowsDuring sends a datagram at every interval on each of count flows to the anycast addresses, while do runs.
-func (a *anycastLab) flowsDuring(count int, interval time.Duration, do func()) (r flowReport) {
+func (a *lab) flowsDuring(count int, interval time.Duration, do func()) (r flowReport) {
 	a.t.Helper()
 	const straggling = 2 * time.Second // an echo that takes longer is lost
 	conns := make([]*net.UDPConn, count)
@@ -79,7 +79,7 @@ func (a *anycastLab) flowsDuring(count int, interval time.Duration, do func()) (
 }
 
 // checkNoLoss fails the test if a flow loses a datagram while do runs.
-func (a *anycastLab) checkNoLoss(what string, do func()) {
+func (a *lab) checkNoLoss(what string, do func()) {
 	a.t.Helper()
 	if flows := a.flowsDuring(24, 20*time.Millisecond, do); flows.lost != 0 {
 		a.t.Errorf("%s has lost %d of %d datagrams", what, flows.lost, flows.sent)

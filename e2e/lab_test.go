@@ -62,6 +62,7 @@ type lab struct {
 	table      string      // that start applies
 	vips       []string    // if not nil, start applies a table with only these
 	keepalived *keepalived // nil = the directors run ipvs-ha
+	router     string      // of the options anycast and inCloud
 	client     string      // the host that comes with the real servers of an option
 
 	// The state of the options. It is zero in a lab without the option.
@@ -72,6 +73,7 @@ type lab struct {
 	warmState
 	checkedHosts
 	overloadState
+	anycastNetwork
 }
 
 var labs atomic.Int32

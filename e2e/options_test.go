@@ -56,6 +56,18 @@ func named(names ...string) option {
 	return feature{name: fmt.Sprint("named", names), stage: naming, claims: []string{theNodes}, build: func(l *lab) { l.names = names }}
 }
 
+// withDirectors is a formation of that many directors. Two get a witness.
+func withDirectors(count int) option {
+	var names []string
+	for i := range count {
+		names = append(names, fmt.Sprint("d", i+1))
+	}
+	if count == 2 {
+		names = append(names, "w1")
+	}
+	return named(names...)
+}
+
 // dualStack gives the nodes IPv6 addresses too.
 var dualStack = feature{name: "dualStack", stage: connecting, build: (*lab).addIPv6}
 
@@ -179,3 +191,14 @@ func checkedServers(vips ...string) option {
 		build: func(l *lab) { l.addCheckedServers(vips...) },
 	}
 }
+
+// anycast gives each node a network of its own behind a router that speaks BGP, and adds that many real servers.
+func anycast(servers int) option {
+	return feature{
+		name: fmt.Sprint("anycast ", servers), stage: wiring, claims: []string{theNetwork, theServers, theRouter},
+		build: func(l *lab) { l.addAnycastNetwork(servers) },
+	}
+}
+
+// ownerByRoute lets the directors of anycast announce ownedVIPs too.
+var ownerByRoute = feature{name: "ownerByRoute", stage: adapting, needs: theRouter, claims: []string{"vip.interface", "vip.allow"}, build: (*lab).allowOneOwner}

@@ -49,6 +49,7 @@ const (
 const (
 	theNodes   = "the nodes"
 	theNetwork = "the network of the nodes"
+	theRouter  = "the router of anycast"
 	theServers = "the real servers and the client"
 	theTable   = "the table"
 	theVIPs    = "the table's list of VIPs"

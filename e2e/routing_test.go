@@ -127,7 +127,7 @@ func (l *lab) startFRR(ns, config string) (processes []*node) {
 }
 
 // startRouting starts the router's BIRD, and the directors' daemons.
-func (a *anycastLab) startRouting() {
+func (a *lab) startRouting() {
 	a.t.Helper()
 	config := fmt.Sprintf("log %q { trace };", a.write("routes.log", "")) + routerConfig
 	if a.slowBFD { // the slower side counts
@@ -145,7 +145,7 @@ func (a *anycastLab) startRouting() {
 
 // restartRouting starts the daemon that IPVS_HA_ROUTING names on a director, instead of any that runs there. The first
 // director has the configuration of a release, and the others that of the manual.
-func (a *anycastLab) restartRouting(n *node) {
+func (a *lab) restartRouting(n *node) {
 	a.t.Helper()
 	language, start := "bird", a.startBIRD
 	switch chosen := os.Getenv("IPVS_HA_ROUTING"); chosen {
@@ -173,7 +173,7 @@ func (a *anycastLab) restartRouting(n *node) {
 }
 
 // nextHops returns the names of the directors to which the router sends an address, sorted.
-func (a *anycastLab) nextHops(vip netip.Addr) (names []string, err error) {
+func (a *lab) nextHops(vip netip.Addr) (names []string, err error) {
 	family := unix.AF_INET6
 	if vip.Is4() {
 		family = unix.AF_INET
@@ -194,7 +194,7 @@ func (a *anycastLab) nextHops(vip netip.Addr) (names []string, err error) {
 }
 
 // routes returns an error unless the router sends each of the addresses to exactly these directors.
-func (a *anycastLab) routes(vips []netip.Addr, to ...*node) error {
+func (a *lab) routes(vips []netip.Addr, to ...*node) error {
 	var want []string
 	for _, n := range to {
 		want = append(want, n.name)
@@ -209,7 +209,7 @@ func (a *anycastLab) routes(vips []netip.Addr, to ...*node) error {
 }
 
 // avoids returns an error unless the router sends both anycast addresses to other directors than n.
-func (a *anycastLab) avoids(n *node) error {
+func (a *lab) avoids(n *node) error {
 	for _, vip := range anycastVIPs {
 		if got, err := a.nextHops(vip); err != nil || len(got) == 0 || slices.Contains(got, n.name) {
 			return errors.Join(fmt.Errorf("the router sends %s to %v", vip, got), err)
@@ -219,7 +219,7 @@ func (a *anycastLab) avoids(n *node) error {
 }
 
 // awaitRoute waits until the router sends both anycast addresses to exactly these directors.
-func (a *anycastLab) awaitRoute(to ...*node) {
+func (a *lab) awaitRoute(to ...*node) {
 	a.t.Helper()
 	a.await("route", func() error { return a.routes(anycastVIPs, to...) })
 }
@@ -231,7 +231,7 @@ type detour struct {
 }
 
 // steer replaces the detours. The first that matches counts; other packets follow BGP.
-func (a *anycastLab) steer(detours ...detour) {
+func (a *lab) steer(detours ...detour) {
 	a.t.Helper()
 	rules := "add table inet steer; delete table inet steer; table inet steer { chain in { type filter hook prerouting priority mangle;\n"
 	for _, d := range detours {
@@ -253,7 +253,7 @@ func (a *anycastLab) steer(detours ...detour) {
 }
 
 // sever makes the router drop the packets that match any of the nft expressions, instead of those of the last call.
-func (a *anycastLab) sever(matches ...string) {
+func (a *lab) sever(matches ...string) {
 	a.t.Helper()
 	rules := "add table inet sever; delete table inet sever; table inet sever { chain through { type filter hook forward priority 0;\n"
 	for _, m := range matches {

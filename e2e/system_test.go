@@ -53,6 +53,9 @@ func (l *lab) start() {
 // startWith does the same with another table, and returns the leader.
 func (l *lab) startWith(table string) *node {
 	l.t.Helper()
+	if l.routing != nil {
+		l.startRouting()
+	}
 	l.startAll()
 	l.mustTake(table + l.groupKeys)
 	l.awaitWhole()
@@ -171,6 +174,8 @@ func (l *lab) awaitWhole() {
 	switch {
 	case l.keepalived != nil:
 		l.keepalived.awaitWhole()
+	case l.routing != nil:
+		l.awaitAnycast(l.directors...)
 	case l.groupKeys != "":
 		l.awaitOwners(groupNames...)
 	case l.programs != nil:
