@@ -37,46 +37,33 @@ verify)
 esac
 `
 
-// A cloud has no layer 2 network. Each host has one /32 address and its own link to a router, which is also the
-// client. The router never asks for a VIP by ARP, and answers only for its own address.
-type cloud struct {
-	*lab
-	router string
-}
-
-// newCloud starts no agent. attach has more keys of vip.attach, each after a comma. Two directors are a pair.
-func newCloud(t *testing.T, attach string, names ...string) *cloud {
-	t.Helper()
-	l := newLab(t, withoutServices)
-	c := &cloud{lab: l, router: l.prefix + "r"}
-	l.namespace(c.router)
-	l.sysctl(c.router, "net.ipv4.ip_forward=1")
+// addCloud builds a network without a layer 2. Each host has one /32 address and its own link to a router, which is also
+// the client. The router never asks for a VIP by ARP, and answers only for its own address.
+func (l *lab) addCloud(attach string) {
+	l.t.Helper()
+	l.router, l.inCloud = l.prefix+"r", true
+	l.namespace(l.router)
+	l.sysctl(l.router, "net.ipv4.ip_forward=1")
 	script := l.write("provider", provider)
-	for i, name := range names {
+	for i, name := range l.names {
 		n := l.newNode(name, fmt.Sprintf("10.9.0.%d", 11+i), l.prefix+name)
 		l.nodes = append(l.nodes, n)
 		l.namespace(n.ns)
-		l.runIn(c.router, "ip", "link", "add", name, "up", "type", "veth", "peer", "name", "eth0", "netns", n.ns)
-		l.address(c.router, name, cloudGateway+"/32")
+		l.runIn(l.router, "ip", "link", "add", name, "up", "type", "veth", "peer", "name", "eth0", "netns", n.ns)
+		l.address(l.router, name, cloudGateway+"/32")
 		l.runIn(n.ns, "ip", "link", "set", "eth0", "up")
 		l.address(n.ns, "eth0", n.address+"/32")
-		l.runIn(c.router, "ip", "route", "add", n.address, "dev", name)
+		l.runIn(l.router, "ip", "route", "add", n.address, "dev", name)
 		l.runIn(n.ns, "ip", "route", "add", cloudGateway, "dev", "eth0")
 		l.defaultRoutes(n.ns, cloudGateway)
-		l.serve(n.ns)
-		if len(names) == 2 {
-			n.makeHalf()
-		}
-		command := fmt.Sprintf("/bin/sh, %s, %s, %s, %s", script, l.dir, c.router, n.address)
-		n.cluster += unhurried
-		n.config = fmt.Sprintf("checks: {socket: %s.checker}\nvip: {interface: eth0, allow: [192.0.2.0/24], attach: {run: [%s, attach], verify: [%[2]s, verify]%s}}\n",
-			n.dir, command, attach)
+		command := fmt.Sprintf("/bin/sh, %s, %s, %s, %s", script, l.dir, l.router, n.address)
+		n.keys["checks.socket"] = n.dir + ".checker"
+		n.keys["vip.attach"] = fmt.Sprintf("{run: [%s, attach], verify: [%[1]s, verify]%[2]s}", command, attach)
 	}
-	return c
 }
 
 // startInCloud returns the director that serves cloudVIP, and the standbys.
-func (c *cloud) startInCloud() (owner *node, standbys []*node) {
+func (c *lab) startInCloud() (owner *node, standbys []*node) {
 	c.t.Helper()
 	c.startAll()
 	for _, n := range c.nodes {
@@ -93,7 +80,7 @@ func (c *cloud) startInCloud() (owner *node, standbys []*node) {
 }
 
 // awaitAttached waits until a director other than not is active, has the address from the provider, and answers on it.
-func (c *cloud) awaitAttached(not *node) (owner *node) {
+func (c *lab) awaitAttached(not *node) (owner *node) {
 	c.t.Helper()
 	c.await("active director with the address", func() error {
 		if owner = c.attachedTo(); owner == nil || owner == not {
@@ -108,7 +95,7 @@ func (c *cloud) awaitAttached(not *node) (owner *node) {
 	return owner
 }
 
-func (c *cloud) attachedTo() *node {
+func (c *lab) attachedTo() *node {
 	route := c.runIn(c.router, "ip", "route", "show", cloudVIP)
 	for _, n := range c.nodes {
 		if strings.Contains(route, "via "+n.address+" ") {
@@ -119,12 +106,12 @@ func (c *cloud) attachedTo() *node {
 }
 
 // complete carries out a request of n that the provider has accepted earlier.
-func (c *cloud) complete(n *node) {
+func (c *lab) complete(n *node) {
 	c.runIn(c.router, "ip", "route", "replace", cloudVIP, "via", n.address)
 }
 
 // trouble creates one of the provider's files.
-func (c *cloud) trouble(name string) (mend func()) {
+func (c *lab) trouble(name string) (mend func()) {
 	path := c.write(name, "")
 	return func() {
 		if err := os.Remove(path); err != nil {
@@ -134,7 +121,7 @@ func (c *cloud) trouble(name string) (mend func()) {
 }
 
 // record returns what the provider has written to one of its files.
-func (c *cloud) record(name string) string {
+func (c *lab) record(name string) string {
 	text, _ := os.ReadFile(filepath.Join(c.dir, name)) // missing before the first line
 	return string(text)
 }
@@ -154,7 +141,7 @@ func (n *node) active() int {
 }
 
 // checkSlowTransfer moves the VIP while the provider takes its time.
-func (c *cloud) checkSlowTransfer(from, to *node) {
+func (c *lab) checkSlowTransfer(from, to *node) {
 	c.t.Helper()
 	mend := c.trouble("queued")
 	before := strings.Count(c.record("requests"), to.name)
@@ -192,7 +179,7 @@ func (c *cloud) checkSlowTransfer(from, to *node) {
 func TestCloudMoves(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	c := newCloud(t, "", "d1", "d2", "d3")
+	c := newLab(t, threeNodes, inCloud(""))
 	former, standbys := c.startInCloud()
 	former.awaitNoFault()
 	owner := standbys[0]
@@ -217,7 +204,7 @@ func TestCloudRefuses(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	const timeout = 4 * time.Second
-	c := newCloud(t, ", timeout: "+timeout.String(), "d1", "d2", "d3")
+	c := newLab(t, threeNodes, inCloud(", timeout: "+timeout.String()))
 	first, standbys := c.startInCloud()
 	denied := standbys[0]
 	c.trouble("denied-" + denied.name)
@@ -250,7 +237,7 @@ func TestCloudRefuses(t *testing.T) {
 func TestCloudFailsEverywhere(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	c := newCloud(t, ", timeout: 2s", "d1", "d2", "d3")
+	c := newLab(t, threeNodes, inCloud(", timeout: 2s"))
 	c.startInCloud()
 	var mends []func()
 	for _, n := range c.nodes {
@@ -280,7 +267,7 @@ func TestCloudFailsEverywhere(t *testing.T) {
 func TestCloudPair(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	c := newCloud(t, "", "d1", "d2")
+	c := newLab(t, barePair, inCloud(""))
 	a, standbys := c.startInCloud()
 	b := standbys[0]
 	for _, n := range c.nodes {

@@ -13,7 +13,7 @@ import (
 func TestCloudFailbackTriesOnce(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
 	t.Parallel()
-	c := newCloud(t, ", timeout: 2s", "d1", "d2")
+	c := newLab(t, barePair, inCloud(", timeout: 2s"))
 	for _, n := range c.nodes {
 		n.cluster += ", failback: 1s"
 	}

@@ -74,6 +74,7 @@ type lab struct {
 	checkedHosts
 	overloadState
 	anycastNetwork
+	inCloud bool
 }
 
 var labs atomic.Int32

@@ -202,3 +202,10 @@ func anycast(servers int) option {
 
 // ownerByRoute lets the directors of anycast announce ownedVIPs too.
 var ownerByRoute = feature{name: "ownerByRoute", stage: adapting, needs: theRouter, claims: []string{"vip.interface", "vip.allow"}, build: (*lab).allowOneOwner}
+
+// inCloud puts the nodes behind a fake provider that attaches cloudVIP. attach has more keys of vip.attach, each after a comma.
+func inCloud(attach string) option {
+	return allOf{withVIPs, withoutServices, echoing, slowly, withKey("vip.allow", "[192.0.2.0/24]"), feature{
+		name: "inCloud" + attach, stage: wiring, claims: []string{theNetwork, theTable}, build: func(l *lab) { l.addCloud(attach) },
+	}}
+}

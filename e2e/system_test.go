@@ -44,6 +44,10 @@ func (l *lab) start() {
 		l.keepalived.start()
 		return
 	}
+	if l.inCloud {
+		l.startInCloud()
+		return
+	}
 	if l.vips != nil {
 		l.table = tableOfVIPs(l.vips...)
 	}
