@@ -18,7 +18,7 @@ import (
 func TestAnsible(t *testing.T) {
 	files := testenv.Given(t, "IPVS_HA_ANSIBLE", "make ansible-test")
 	t.Run("pair", func(t *testing.T) {
-		a := newAnsibleLab(t, files, "lb1", "lb2")
+		a := newPlaybook(t, files, "lb1", "lb2")
 		a.playTwice()
 
 		agents := a.agents()
@@ -49,7 +49,7 @@ func TestAnsible(t *testing.T) {
 		a.mustStop([]string{"- reconcile:", "ipvs_ha_force=true"}, "-e", reloadable)
 	})
 	t.Run("three", func(t *testing.T) {
-		a := newAnsibleLab(t, files, "lb1", "lb2", "lb3")
+		a := newPlaybook(t, files, "lb1", "lb2", "lb3")
 		a.run("sed", "-i", "s/# lb3/lb3/; /ipvs_ha_pair: /d", filepath.Join(a.example, "inventory.yaml"))
 		a.playTwice()
 		if out := a.nodes[0].sh("ipvs-ha members"); !regexp.MustCompile(`(?m)^lb3 .* witness +yes`).MatchString(out) {
@@ -83,23 +83,23 @@ func TestAnsible(t *testing.T) {
 // ansibleMetrics sets a key that needs a restart, and for which setup has no flag.
 const ansibleMetrics = `{"ipvs_ha_config": {"api": {"metrics": "127.0.0.1:7403"}}}`
 
-func (a ansibleLab) mustServeMetrics() {
+func (a playbook) mustServeMetrics() {
 	a.t.Helper()
 	a.onEach(func(n *node) { n.sh(`bash -c ': </dev/tcp/127.0.0.1/7403'`) })
 }
 
 // outputs runs a command on each node.
-func (a ansibleLab) outputs(command string) (all []string) {
+func (a playbook) outputs(command string) (all []string) {
 	for _, n := range a.nodes {
 		all = append(all, n.sh(command))
 	}
 	return all
 }
 
-func (a ansibleLab) agents() []string { return a.outputs("systemctl show -P InvocationID ipvs-ha") }
+func (a playbook) agents() []string { return a.outputs("systemctl show -P InvocationID ipvs-ha") }
 
 // mustStop fails the test unless the play fails, says all of these texts, and leaves the nodes' files as they were.
-func (a ansibleLab) mustStop(texts []string, args ...string) {
+func (a playbook) mustStop(texts []string, args ...string) {
 	a.t.Helper()
 	const files = "sha256sum /etc/ipvs-ha/*"
 	before := a.outputs(files)
@@ -113,15 +113,15 @@ func (a ansibleLab) mustStop(texts []string, args ...string) {
 	}
 }
 
-// ansibleLab has a control node with a copy of the example.
-type ansibleLab struct {
+// A playbook has a control node with a copy of the example.
+type playbook struct {
 	*lab
 	example, secret string
 }
 
-func newAnsibleLab(t *testing.T, files string, names ...string) ansibleLab {
+func newPlaybook(t *testing.T, files string, names ...string) playbook {
 	l := newLab(t)
-	a := ansibleLab{lab: l, example: filepath.Join(l.dir, "example")}
+	a := playbook{lab: l, example: filepath.Join(l.dir, "example")}
 	l.host(l.prefix+"ctl", "10.9.0.2")
 	l.run("cp", "-r", "../packaging/ansible", a.example)
 	l.run("cp", filepath.Join(files, "ipvs-ha_1_amd64.deb"), filepath.Join(a.example, "ipvs-ha.deb"))
@@ -149,7 +149,7 @@ func newAnsibleLab(t *testing.T, files string, names ...string) ansibleLab {
 }
 
 // play runs the playbook with the most verbose log, which must not have the secret.
-func (a ansibleLab) play(args ...string) (string, error) {
+func (a playbook) play(args ...string) (string, error) {
 	a.t.Helper()
 	cmd := exec.Command("ansible-playbook", append([]string{"-vvv", "--diff", "-i", "inventory.yaml", "playbook.yaml"}, args...)...)
 	cmd.Dir = a.example
@@ -169,7 +169,7 @@ func (a ansibleLab) play(args ...string) (string, error) {
 }
 
 // mustPlay fails the test unless the number of changed tasks on each host matches changed.
-func (a ansibleLab) mustPlay(changed string, args ...string) {
+func (a playbook) mustPlay(changed string, args ...string) {
 	a.t.Helper()
 	out, err := a.play(args...)
 	_, recap, _ := strings.Cut(out, "PLAY RECAP")
@@ -179,7 +179,7 @@ func (a ansibleLab) mustPlay(changed string, args ...string) {
 	a.t.Log(strings.TrimLeft(recap, " *"))
 }
 
-func (a ansibleLab) playTwice() {
+func (a playbook) playTwice() {
 	a.t.Helper()
 	a.mustPlay("[1-9]")
 	a.newProbe("10.9.0.100").awaitOwner(a.lab, "")

@@ -14,9 +14,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// swapLab has two directors without agents, and a real server that echoes. The client's packets for
+// A swap has two directors without agents, and a real server that echoes. The client's packets for
 // the VIP go to one of the directors.
-type swapLab struct {
+type swap struct {
 	*lab
 	client    string
 	directors [2]*swapHost
@@ -45,8 +45,8 @@ const (
 	swapLife = 8 * time.Second // settings of a connection
 )
 
-func newSwapLab(t testing.TB) *swapLab {
-	l := &swapLab{lab: newLab(t)}
+func newSwap(t testing.TB) *swap {
+	l := &swap{lab: newLab(t)}
 	for i := range l.directors {
 		h := &swapHost{ns: fmt.Sprintf("%sd%d", l.prefix, i+1)}
 		l.host(h.ns, fmt.Sprintf("10.9.0.%d", 11+i))
@@ -72,7 +72,7 @@ func newSwapLab(t testing.TB) *swapLab {
 }
 
 // echo serves connections until the test ends.
-func (l *swapLab) echo(address string) error {
+func (l *swap) echo(address string) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
@@ -102,12 +102,12 @@ func (l *swapLab) echo(address string) error {
 }
 
 // point sends the client's packets for the VIP to a MAC address.
-func (l *swapLab) point(mac string) {
+func (l *swap) point(mac string) {
 	l.run("ip", "-n", l.client, "neigh", "replace", swapVIP, "dev", "eth0", "lladdr", mac, "nud", "permanent")
 }
 
 // generate opens connections until ctx ends, and sends data on each of them.
-func (l *swapLab) generate(ctx context.Context) {
+func (l *swap) generate(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	dialer := net.Dialer{Timeout: swapLife}
@@ -208,7 +208,7 @@ func BenchmarkOrderOfDaemons(b *testing.B) {
 		{"master, backup stopped, packets; former master stopped at once", both(start(ipvs.Master), stop(ipvs.Backup)), none, none, both(stop(ipvs.Master), start(ipvs.Backup)), none, none},
 	} {
 		b.Run(order.name, func(b *testing.B) {
-			l := newSwapLab(b)
+			l := newSwap(b)
 			l.directors[0].daemon(b, ipvs.Master, true)
 			l.directors[1].daemon(b, ipvs.Backup, true)
 			l.point(l.directors[0].mac)

@@ -93,7 +93,7 @@ func BenchmarkPackets(b *testing.B) {
 		b.Run(v.name, func(b *testing.B) {
 			for _, count := range v.vips {
 				b.Run(fmt.Sprint(count), func(b *testing.B) {
-					l := newPacketLab(b)
+					l := loneForwarder(b)
 					fence := v.start(b, l, packetVIPs(count))
 					s := l.newSender(l.nodes[0])
 					row := packetRow{v.title, cmp.Or(fence, "–"), count, map[packetCase]float64{}}
@@ -129,7 +129,7 @@ func checkSNATCost(b *testing.B, variant string, row packetRow, rows []packetRow
 // sendersShare returns the instructions for a frame that the receiver drops because of its hardware address.
 // No agent may run yet: a filter at the ingress sees such frames too, and its cost would be subtracted.
 func sendersShare(b *testing.B) float64 {
-	l := newPacketLab(b)
+	l := loneForwarder(b)
 	// The guest's own hook makes every received packet pay. A guest with one processor does not need it.
 	l.run("nft", "delete", "table", "netdev", "guest")
 	s := l.newSender(l.nodes[0])
@@ -137,13 +137,13 @@ func sendersShare(b *testing.B) float64 {
 	return s.cheapest(b, packetCases[0])
 }
 
-// newPacketLab returns a director and two witnesses. Standbys would switch on code in the kernel that they share
+// loneForwarder returns a director and two witnesses. Standbys would switch on code in the kernel that they share
 // with the active director.
-func newPacketLab(b *testing.B) *lab {
+func loneForwarder(b *testing.B) *lab {
 	// The kernel removes the namespaces of the last lab, and their hooks, in the background, and does not tell when
 	// it is done. The guest skips the idle part of this time.
 	time.Sleep(2 * time.Second)
-	l := newLab(b, named("d1", "w1", "w2"))
+	l := newLab(b, named("d1", "w1", "w2"), withProfile("wan")) // no lease may end during a measurement
 	ns := l.nodes[0].ns
 	l.runIn(ns, "ip", "link", "add", "out", "type", "dummy")
 	l.sysctl(ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.out.disable_ipv6=1") // only forwarded packets leave by it
@@ -243,9 +243,6 @@ func startWith(binary, fence string, share packetShare, feature packetFeature) f
 		if share == someGroups {
 			d.config += "track: [{file: /nonexistent, primary: true, groups: [other]}]\n"
 			owned--
-		}
-		for _, n := range l.nodes {
-			n.cluster = ", profile: wan" // no lease may end during a measurement
 		}
 		slacken(b)
 		l.startAll()
