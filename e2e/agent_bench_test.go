@@ -89,10 +89,7 @@ func sizedTable(services, each int) *ipvs.Document {
 // newAgents starts three directors without services. config is added to their configuration.
 func newAgents(t testing.TB, config string) *lab {
 	t.Helper()
-	c := newLab(t, threeNodes, owning("services: []\n"))
-	for _, n := range c.nodes {
-		n.config += config
-	}
+	c := newLab(t, threeNodes, owning("services: []\n"), withConfig(config))
 	c.startAll()
 	c.awaitVoters(c.awaitLeader(), "d1", "d2", "d3")
 	return c

@@ -57,7 +57,6 @@ func (l *lab) addCloud(attach string) {
 		l.runIn(n.ns, "ip", "route", "add", cloudGateway, "dev", "eth0")
 		l.defaultRoutes(n.ns, cloudGateway)
 		command := fmt.Sprintf("/bin/sh, %s, %s, %s, %s", script, l.dir, l.router, n.address)
-		n.keys["checks.socket"] = n.dir + ".checker"
 		n.keys["vip.attach"] = fmt.Sprintf("{run: [%s, attach], verify: [%[1]s, verify]%[2]s}", command, attach)
 	}
 }

@@ -13,10 +13,7 @@ import (
 func TestCloudFailbackTriesOnce(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
 	t.Parallel()
-	c := newLab(t, barePair, inCloud(", timeout: 2s"))
-	for _, n := range c.nodes {
-		n.cluster += ", failback: 1s"
-	}
+	c := newLab(t, barePair, inCloud(", timeout: 2s"), withKey("cluster.failback", "1s"))
 	owner, standbys := c.startInCloud()
 	denied := standbys[0]
 	mend := c.trouble("denied-" + denied.name)

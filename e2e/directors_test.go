@@ -71,9 +71,25 @@ func (l *lab) startWith(table string) *node {
 func (l *lab) startEarly(table string) {
 	l.t.Helper()
 	l.part(l.others(l.node("d2"))...).startAll()
-	l.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := l.node("d1").haInput(table+l.groupKeys, "apply", "-f", "-"); code != 0 {
-			return errors.New(out)
+	l.applyOn(l.node("d1"), table+l.groupKeys)
+}
+
+// mustTake applies a table, and waits until all nodes have it.
+func (l *lab) mustTake(table string) {
+	l.t.Helper()
+	l.applyOn(nil, table, "--wait", "all")
+}
+
+// applyOn applies a table on n, or on the leader if n is nil. A new cluster may change its leader at first.
+func (l *lab) applyOn(n *node, table string, flags ...string) {
+	l.t.Helper()
+	l.await("table", func() error {
+		asked := n
+		if asked == nil {
+			asked = l.awaitLeader()
+		}
+		if out, code := asked.haInput(table, append([]string{"apply", "-f", "-"}, flags...)...); code != 0 {
+			return fmt.Errorf("exit status %d: %s", code, out)
 		}
 		return nil
 	})

@@ -288,11 +288,7 @@ func TestDoctorAndUnprivilegedAgent(t *testing.T) {
 func TestDoctorInACluster(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	c := newLab(t, threeNodes, onlyVIPs("10.9.0.100"), withProfile("wan"))
-	secret := c.shareSecret("secret", doctorSecret)
-	for _, n := range c.nodes {
-		n.cluster += secret
-	}
+	c := newLab(t, threeNodes, onlyVIPs("10.9.0.100"), withProfile("wan"), withSecret)
 	c.start()
 	c.awaitHealthy(c.nodes...)
 

@@ -128,10 +128,7 @@ func TestOtherSoftware(t *testing.T) {
 func TestFirewallOfAStandby(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, named("d1", "d2"))
-	for _, n := range l.nodes {
-		n.expect, n.cluster, n.config = 2, ", allow_two_voters: true"+unhurried, "vip: {interface: eth0}\n"
-	}
+	l := newLab(t, named("d1", "d2"), twoVoters, slowly, withVIPs)
 	l.startAll()
 	leader := l.awaitLeader()
 	standby := l.others(leader)[0]

@@ -23,7 +23,7 @@ func (n *node) addVIPLink() {
 // startFit starts three directors with vipLink. obstacle is the only reason that may make them ineligible.
 func startFit(t *testing.T, config, obstacle string) (*lab, *probe) {
 	t.Helper()
-	l := newLab(t, threeNodes, vipLink, slowly, eachNode(func(n *node) { n.config = config })) // this test checks the owner, not the speed
+	l := newLab(t, threeNodes, vipLink, slowly, withConfig(config)) // this test checks the owner, not the speed
 	l.startAll()
 	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	p := l.newProbeAt("10.9.0.100", "eth1")

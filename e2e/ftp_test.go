@@ -76,11 +76,10 @@ const ftpRules = `table ip ftp {
 // TestFTP moves the VIPs under sessions with vsftpd.
 func TestFTP(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
-	l := newLab(t, barePair, slowly, withKey("vip.networks", "{inside: eth1}"))
+	l := newLab(t, barePair, slowly, withoutSyncKey, withKey("vip.networks", "{inside: eth1}"))
 	vsftpd := l.unpacked("vsftpd/usr/sbin/vsftpd")
 	l.addBridge(l.bridge + "i")
 	for i, n := range l.nodes {
-		n.noSync = true
 		l.link(l.bridge+"i", n.ns, "eth1", fmt.Sprintf("10.1.0.%d/24", 11+i))
 		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
 		l.runIn(n.ns, "nft", ftpRules)

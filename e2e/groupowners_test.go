@@ -37,17 +37,6 @@ func (l *lab) addGroups() {
 // owners names the owner of each group.
 type owners map[string]*node
 
-// mustTake applies a table. A new cluster may change its leader at first.
-func (l *lab) mustTake(table string) {
-	l.t.Helper()
-	l.await("table", func() error {
-		if out, code := l.awaitLeader().haInput(table, "apply", "-f", "-", "--wait", "all"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
-}
-
 // watchGroups starts a probe for each group.
 func (g *lab) watchGroups(every time.Duration) {
 	g.t.Helper()

@@ -14,12 +14,7 @@ import (
 func TestPairHoldsItsVIPs(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, named("d1", "d2"))
-	for _, n := range l.nodes {
-		n.expect = 2
-		n.cluster = ", allow_two_voters: true, on_quorum_loss: hold"
-		n.config = "vip: {interface: eth0}\n"
-	}
+	l := newLab(t, named("d1", "d2"), twoVoters, withVIPs, withKey("cluster.on_quorum_loss", "hold"))
 	l.startAll()
 	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	p := l.newProbe("10.9.0.100")

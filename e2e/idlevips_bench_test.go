@@ -32,10 +32,7 @@ func BenchmarkIdleVIPs(b *testing.B) {
 		for n := range c.count {
 			fmt.Fprintf(&table, "  - {address: \""+c.format+"\"}\n", 1+n/250, 1+n%250)
 		}
-		c.lab, c.before = newLab(b, threeNodes, owning(table.String())), map[*node]time.Duration{}
-		for _, n := range c.nodes {
-			n.config = manyConfig
-		}
+		c.lab, c.before = newLab(b, threeNodes, owning(table.String()), manyNetworks), map[*node]time.Duration{}
 		c.start()
 	}
 	time.Sleep(settle)

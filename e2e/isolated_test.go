@@ -51,7 +51,7 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	const vip = "10.8.0.100"
-	l := newLab(t, threeNodes, withoutServices, slowly)
+	l := newLab(t, threeNodes, withoutServices, slowly, withKey("vip.interface", "eth1"))
 	front, client := l.bridge+"f", l.prefix+"c"
 	l.addBridge(front)
 	l.namespace(client)
@@ -59,7 +59,6 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 	for i, n := range l.nodes {
 		l.link(front, n.ns, "eth1", fmt.Sprintf("10.8.0.%d/24", 11+i))
 		l.serve(n.ns)
-		n.config = "vip: {interface: eth1}\n"
 	}
 	l.startAll()
 	l.awaitLeader().mustApply(tableOfVIPs(vip), "apply", "-f", "-")

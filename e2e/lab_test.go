@@ -64,17 +64,17 @@ type lab struct {
 	keepalived *keepalived // nil = the directors run ipvs-ha
 	router     string      // of the options anycast and inCloud
 	client     string      // the host that comes with the real servers of an option
+	inCloud    bool
+	opened     int // connections of openNext so far; they use the services in turn
 
 	// The state of the options. It is zero in a lab without the option.
 	gatewayHosts
 	groupState
 	natHosts
-	opened int // connections of openNext so far; they use the services in turn
 	warmState
 	checkedHosts
 	overloadState
 	anycastNetwork
-	inCloud bool
 }
 
 var labs atomic.Int32
@@ -88,8 +88,7 @@ func newLab(t testing.TB, options ...option) *lab {
 		t.Fatal(err)
 	}
 	number := labs.Add(1)
-	l := &lab{t: t, dir: t.TempDir(), bridge: fmt.Sprintf("br%d", number), prefix: fmt.Sprintf("l%d", number), vipOnly: native}
-	l.table = "services: []\n"
+	l := &lab{t: t, dir: t.TempDir(), bridge: fmt.Sprintf("br%d", number), prefix: fmt.Sprintf("l%d", number), vipOnly: native, table: "services: []\n"}
 	for dir := l.dir; dir != os.TempDir(); dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o777); err != nil { // agents may run without root
 			t.Fatal(err)

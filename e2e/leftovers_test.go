@@ -19,10 +19,7 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	testenv.Program(t, "nft")
 	alongside(t)
-	l := newLab(t, threeNodes, withoutServices)
-	for _, n := range l.nodes {
-		n.cluster, n.config = unhurried, "vip: {interface: eth0, allow: [10.9.0.0/24, 192.0.2.0/24]}\n"
-	}
+	l := newLab(t, threeNodes, withoutServices, slowly, allowing("10.9.0.0/24, 192.0.2.0/24"))
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply(vipsOnly+"groups: {edge: {vips: [192.0.2.6], everywhere: true}}\n", "apply", "-f", "-")
@@ -70,10 +67,7 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 // TestCopyLeavesTheGroups lets a copy of a director announce a group while the original is cut off.
 func TestCopyLeavesTheGroups(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign, testenv.Long)
-	l := newLab(t, threeNodes, withoutServices)
-	for _, n := range l.nodes {
-		n.cluster, n.config = unhurried, "vip: {allow: [192.0.2.0/24]}\n"
-	}
+	l := newLab(t, threeNodes, withoutServices, slowly, withKey("vip.allow", "[192.0.2.0/24]"))
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply("groups: {edge: {vips: [192.0.2.6], everywhere: true}}\nservices: []\n", "apply", "-f", "-")
@@ -91,7 +85,7 @@ func TestCopyLeavesTheGroups(t *testing.T) {
 	await("the group on the original", func() bool { return announces(original) })
 	l.cable(original.ns, "down")
 	l.run("cp", "-aT", original.dir, clone.dir)
-	clone.name, clone.cluster, clone.config = original.name, original.cluster, original.config
+	clone.name, clone.keys = original.name, original.keys
 	clone.start()
 	await("the group on the copy", func() bool { return announces(clone) })
 	l.cable(original.ns, "up")

@@ -30,13 +30,7 @@ func BenchmarkManyVIPs(b *testing.B) {
 		make        func(testing.TB) *lab
 	}{
 		{"ipvs-ha", "1", one, func(b testing.TB) *lab { return newLab(b, threeNodes, owning(vipTable)) }},
-		{"ipvs-ha", "300", many, func(b testing.TB) *lab {
-			c := newLab(b, threeNodes, owning(table))
-			for _, n := range c.nodes {
-				n.config = manyConfig
-			}
-			return c
-		}},
+		{"ipvs-ha", "300", many, func(b testing.TB) *lab { return newLab(b, threeNodes, owning(table), manyNetworks) }},
 		{"keepalived", "1", one, func(b testing.TB) *lab { return newLab(b, keepalivedPair, separateDisks) }},
 		{"keepalived", "301", many, func(b testing.TB) *lab {
 			k := newLab(b, keepalivedPair, separateDisks).keepalived

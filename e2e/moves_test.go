@@ -28,16 +28,13 @@ func manyTable() (table string, first4, last4, last6 string) {
 	return b.String(), "10.9.1.1", "10.9.1.250", "2001:db8::1:32"
 }
 
-const manyConfig = "vip: {interface: eth0, allow: [10.9.0.0/16, \"2001:db8::/32\"]}\n"
+var manyNetworks = allowing(`10.9.0.0/16, "2001:db8::/32"`)
 
 // TestManyVIPs checks that 300 addresses move together, in every way. make bench-vips compares them
 // with one address.
 func TestManyVIPs(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, threeNodes, dualStack)
-	for _, n := range l.nodes {
-		n.config = manyConfig
-	}
+	l := newLab(t, threeNodes, dualStack, manyNetworks)
 	l.startAll()
 	table, first4, last4, last6 := manyTable()
 	l.awaitLeader().mustApply(table, "apply", "-f", "-")

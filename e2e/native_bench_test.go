@@ -109,13 +109,12 @@ type arena struct {
 func newArena(b *testing.B, rivals []rival) *arena {
 	a := &arena{b: b, rivals: rivals}
 	for _, r := range rivals {
-		s := r.create(b)
-		l := s
+		l := r.create(b)
 		for _, n := range l.nodes {
 			l.serve(n.ns)
 		}
 		l.host(l.prefix+"c2", "10.9.0.51")
-		a.systems = append(a.systems, s)
+		a.systems = append(a.systems, l)
 	}
 	return a
 }

@@ -18,8 +18,7 @@ func TestNewVIPWaits(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const old, v4, v6, free = "10.9.0.100", "10.9.0.101", "2001:db8::101", "10.9.0.102"
-	l := newLab(t, named("d1", "d2", "w3"), withoutServices, dualStack, slowly)
-	l.nodes[0].config, l.nodes[1].config = "vip: {interface: eth0}\n", "vip: {interface: eth0}\n"
+	l := newLab(t, named("d1", "d2", "w3"), withoutServices, dualStack, slowly, withVIPs)
 	witness := l.nodes[2]
 	l.startAll()
 	l.awaitLeader().mustApply(vipsOnly, "apply", "-f", "-")
@@ -105,9 +104,8 @@ func TestNewVIPWaits(t *testing.T) {
 func TestVIPsOfSeveralGroupsWait(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l := newLab(t, named("d1", "d2", "w3"), withoutServices, slowly)
+	l := newLab(t, named("d1", "d2", "w3"), withoutServices, slowly, withVIPs)
 	d1, d2, witness := l.nodes[0], l.nodes[1], l.nodes[2]
-	d1.config, d2.config = "vip: {interface: eth0}\n", "vip: {interface: eth0}\n"
 	l.address(d1.ns, "eth0", "10.9.0.101/32")
 	l.address(d2.ns, "eth0", "10.9.0.102/32")
 	l.address(d2.ns, "eth0", "10.9.0.103/32")

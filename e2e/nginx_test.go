@@ -19,10 +19,9 @@ import (
 // with default settings. Downloads from behind a router then survive the loss of the active director.
 func TestNginx(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
-	l := newLab(t, aPair)
+	l := newLab(t, aPair, withoutSyncKey)
 	nginx := l.unpacked("nginx/usr/sbin/nginx")
 	for _, n := range l.nodes {
-		n.noSync = true
 		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
 	}
 	content := make([]byte, 4<<20)

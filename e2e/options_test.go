@@ -42,9 +42,7 @@ func (f formation) features() []feature {
 		}
 		return halves.features()
 	case lateDirector:
-		return allOf{nodes("d1", "w1", "d2"), urgent, feature{name: string(f), stage: forming, build: onNodes(func(n *node) {
-			n.expect, n.keys["cluster.profile"], n.keys["cluster.allow_two_voters"] = 2, "wan", "true"
-		})}}.features()
+		return allOf{nodes("d1", "w1", "d2"), urgent, twoVoters, feature{name: string(f), stage: forming, build: func(l *lab) { l.set("cluster.profile", "wan") }}}.features()
 	case keepalivedPair:
 		return allOf{nodes("k1", "k2"), feature{name: string(f), stage: adapting, shares: []string{theNetwork}, build: func(l *lab) { l.addKeepalived("1") }}}.features()
 	}
@@ -83,6 +81,22 @@ var withVIPs = feature{name: "withVIPs", stage: equipping, build: func(l *lab) {
 // urgent gives the agents priority over the rest of the lab, unless withNice says otherwise.
 var urgent = feature{name: "urgent", stage: equipping, build: onNodes(func(n *node) { n.nice = -15 })}
 
+// allowing is withVIPs with these networks in vip.allow.
+func allowing(networks string) option { return allOf{withVIPs, withKey("vip.allow", "["+networks+"]")} }
+
+// twoVoters lets two nodes form a cluster.
+var twoVoters = feature{name: "twoVoters", stage: forming, build: onNodes(func(n *node) {
+	n.expect, n.keys["cluster.allow_two_voters"] = 2, "true"
+})}
+
+// withChecker gives each node a socket for a checker of its own.
+var withChecker = feature{name: "withChecker", stage: equipping, build: onNodes(func(n *node) { n.keys["checks.socket"] = n.dir + ".checker" })}
+
+// withHooks makes each node append its changes of role to a file, whose name ends in .hook.
+var withHooks = allOf{withChecker, feature{name: "withHooks", stage: equipping, build: onNodes(func(n *node) {
+	n.keys["hooks"] = fmt.Sprintf("{active: %s, standby: %[1]s}", "[/bin/sh, -c, 'echo $IPVS_HA_STATE >>"+n.dir+".hook']")
+})}}
+
 // withKey sets a key of the configuration, such as vip.fence, to a value in YAML. An empty value sets nothing.
 func withKey(key, value string) option {
 	if value == "" {
@@ -112,6 +126,9 @@ var withSecret = feature{name: "withSecret", stage: tuning, claims: []string{"cl
 func withNice(nice int) option {
 	return feature{name: fmt.Sprint("withNice ", nice), stage: tuning, claims: []string{"the priority"}, build: onNodes(func(n *node) { n.nice = nice })}
 }
+
+// withConfig adds lines to the configuration of each node.
+func withConfig(lines string) option { return eachNode(func(n *node) { n.config += lines }) }
 
 // eachNode changes what no other option does.
 func eachNode(change func(*node)) option { return feature{stage: tuning, build: onNodes(change)} }
@@ -205,7 +222,7 @@ var ownerByRoute = feature{name: "ownerByRoute", stage: adapting, needs: theRout
 
 // inCloud puts the nodes behind a fake provider that attaches cloudVIP. attach has more keys of vip.attach, each after a comma.
 func inCloud(attach string) option {
-	return allOf{withVIPs, withoutServices, echoing, slowly, withKey("vip.allow", "[192.0.2.0/24]"), feature{
+	return allOf{allowing("192.0.2.0/24"), withoutServices, echoing, slowly, withChecker, feature{
 		name: "inCloud" + attach, stage: wiring, claims: []string{theNetwork, theTable}, build: func(l *lab) { l.addCloud(attach) },
 	}}
 }

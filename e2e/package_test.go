@@ -185,7 +185,7 @@ func (n *node) boot(files string) {
 	})
 }
 
-// try runs a shell command in the node's *lab.
+// try runs a shell command in the node's system.
 func (n *node) try(command string) (string, error) {
 	enter := exec.Command("nsenter", "-t", fmt.Sprint(n.cmd.Process.Pid), "-m", "-u", "-i", "-n", "-p", "-r", "-w", "sh", "-c", command)
 	enter.Env = []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive"}
@@ -193,7 +193,7 @@ func (n *node) try(command string) (string, error) {
 	return string(out), err
 }
 
-// sh runs a shell command in the node's *lab, and fails the test unless it succeeds.
+// sh runs a shell command in the node's system, and fails the test unless it succeeds.
 func (n *node) sh(command string) string {
 	n.lab.t.Helper()
 	out, err := n.try(command)

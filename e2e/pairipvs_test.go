@@ -64,11 +64,7 @@ func TestTakeoverByAPair(t *testing.T) {
 // puts it back, and runs its hooks once for each change of its role.
 func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	p := newLab(t, aPair, owning(checkedTable), checkedServers(pairVIP), slowly) // this test counts the changes of a role
-	for _, n := range p.nodes {
-		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
-		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
-	}
+	p := newLab(t, aPair, owning(checkedTable), checkedServers(pairVIP), slowly, withHooks) // this test counts the changes of a role
 	p.begin()
 	a := p.owner()
 	b := p.others(a)[0]

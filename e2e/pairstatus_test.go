@@ -52,11 +52,7 @@ func (n *node) says(code int, words string, args ...string) {
 func TestPairStatusOfALoneDirector(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newLab(t, aPair, echoedVIPs, slowly)
-	for _, n := range p.nodes {
-		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
-		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
-	}
+	p := newLab(t, aPair, echoedVIPs, slowly, withHooks)
 	a, b := p.startWatched()
 	a.checker()
 	b.checker()
@@ -136,14 +132,11 @@ func TestPairStatusWithOneKey(t *testing.T) {
 func TestPairStatusOfADeadVIPLink(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	p := newLab(t, aPair, echoedVIPs)
+	p := newLab(t, aPair, echoedVIPs, slowly)
 	p.addBridge(p.bridge + "c")
 	for i, n := range p.nodes {
 		n.address, n.join = fmt.Sprintf("10.7.0.%d", 11+i), "10.7.0.11, 10.7.0.12"
 		p.link(p.bridge+"c", n.ns, "eth1", n.address+"/24")
-	}
-	for _, n := range p.nodes {
-		n.cluster += unhurried
 	}
 	p.start()
 	a := p.owner()

@@ -55,10 +55,9 @@ const masqueraded = `table ip masqueraded {
 // services whose only real servers are the two directors.
 func TestDirectorsAreRealServers(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	l := newLab(t, named("d1", "d2", "w1"), slowly)
+	l := newLab(t, named("d1", "d2", "w1"), slowly, withVIPs)
 	directors := l.nodes[:2]
 	for i, n := range directors {
-		n.config = "vip: {interface: eth0}\n"
 		l.address(n.ns, "eth0", fmt.Sprintf("fd09::%d/64", 11+i))
 		for _, tunnel := range []string{"tunl0", "ip6tnl0"} {
 			l.run("ip", "-n", n.ns, "link", "set", tunnel, "up")

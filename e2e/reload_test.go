@@ -18,20 +18,14 @@ func TestReload(t *testing.T) {
 	alongside(t)
 	t.Run("three", func(t *testing.T) {
 		t.Parallel()
-		c := newLab(t, threeNodes, owning(vipsOnly), slowly)
-		for _, n := range c.nodes {
-			n.config += "checks: {socket: " + n.dir + ".checker}\n"
-		}
+		c := newLab(t, threeNodes, owning(vipsOnly), slowly, withChecker)
 		c.start()
 		p := c.newProbe("10.9.0.100")
 		reloadUnderTraffic(c, p, c.node(p.awaitOwner(c, "nobody")))
 	})
 	t.Run("pair", func(t *testing.T) {
 		t.Parallel()
-		p := newLab(t, aPair, echoedVIPs, slowly)
-		for _, n := range p.nodes {
-			n.config += "checks: {socket: " + n.dir + ".checker}\n"
-		}
+		p := newLab(t, aPair, echoedVIPs, slowly, withChecker)
 		active, _ := p.startWatched()
 		reloadUnderTraffic(p, p.probe, active)
 	})

@@ -22,7 +22,7 @@ const (
 )
 
 // forTwoGroups are three directors that may announce twoGroups, without a router.
-var forTwoGroups = allOf{threeNodes, withoutServices, slowly, withVIPs, withKey("vip.allow", `[10.9.0.0/24, 192.0.2.0/24, 198.51.100.0/24, "2001:db8::/64"]`)}
+var forTwoGroups = allOf{threeNodes, withoutServices, slowly, allowing(`10.9.0.0/24, 192.0.2.0/24, 198.51.100.0/24, "2001:db8::/64"`)}
 
 // has reports whether the host of n has the address on the device.
 func (n *node) has(device, address string) (found bool) {
@@ -55,12 +55,7 @@ func (l *lab) awaitAnnouncing(address string, count int) (first *node) {
 // mustHave applies the table. A new cluster may change its leader at first.
 func (l *lab) mustHave(table string) {
 	l.t.Helper()
-	l.await("table", func() error {
-		if out, code := l.awaitLeader().haInput(table, "apply", "-f", "-", "--force", "--wait", "none"); code != 0 {
-			return fmt.Errorf("exit status %d: %s", code, out)
-		}
-		return nil
-	})
+	l.applyOn(nil, table, "--force", "--wait", "none")
 }
 
 // TestFaultsConcernOnlyTheirAddresses: all directors share a fault of an ordinary VIP, and the active one may not announce

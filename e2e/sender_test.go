@@ -21,7 +21,7 @@ const (
 )
 
 // sender puts frames on the far end of a director's veth. The kernel then receives and forwards each one within
-// the sender's *lab call, so with PACE=0 the nanoseconds of that call are the instructions of the whole path.
+// the sender's system call, so with PACE=0 the nanoseconds of that call are the instructions of the whole path.
 type sender struct {
 	director *node
 	socket   int

@@ -67,12 +67,7 @@ func (k takeover) install(n *node, part int, size string) {
 // learn applies the table without VIPs, and waits until the directors know the connections.
 func (k takeover) learn(directors ...*node) {
 	k.t.Helper()
-	k.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := directors[0].haInput(k.table, "apply", "--yes", "--no-vips", "-f", "-"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
+	k.applyOn(directors[0], k.table, "--yes", "--no-vips")
 	for _, n := range directors {
 		k.await("backup daemon on "+n.name, func() error {
 			if daemons := n.ipvsadm("-l", "--daemon"); !strings.Contains(daemons, "backup") {

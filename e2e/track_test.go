@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -83,12 +82,11 @@ func (p *probe) first(director string) (sent time.Time) {
 func TestTrackedProcess(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	c := newLab(t, threeNodes, owning(vipsOnly), slowly)
+	c := newLab(t, threeNodes, owning(vipsOnly), slowly, withHooks)
 	kill := map[string]func(){}
 	for _, n := range c.nodes {
 		kill[n.name] = n.daemon("proxy-" + n.name)
-		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
-		n.config += fmt.Sprintf("track: [{process: proxy-%s}]\nhooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", n.name, hook, hook, n.dir)
+		n.config += "track: [{process: proxy-" + n.name + "}]\n"
 	}
 	c.start()
 	p := c.newProbe("10.9.0.100")

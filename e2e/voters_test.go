@@ -75,9 +75,8 @@ func TestSixteenDirectors(t *testing.T) {
 	for i := range 16 {
 		names = append(names, fmt.Sprintf("d%d", i+1))
 	}
-	l := newLab(t, named(names...))
+	l := newLab(t, named(names...), slowly, allowing("10.9.0.0/24, 192.0.2.0/24"))
 	for i, n := range l.nodes {
-		n.config, n.cluster = "vip: {interface: eth0, allow: [10.9.0.0/24, 192.0.2.0/24]}\n", unhurried
 		if i >= 3 {
 			n.expect = 0
 		}

@@ -21,7 +21,7 @@ func TestVRFs(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	for name, members := range map[string]string{"cluster": "eth0", "VIPs": "eth1", "both": "eth0 eth1"} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, barePair, withKey("vip.interface", "eth1"), withKey("vip.networks", "{front: eth1}"))
+			l := newLab(t, barePair, withoutSyncKey, withKey("vip.interface", "eth1"), withKey("vip.networks", "{front: eth1}"))
 			front, client, server := l.bridge+"v", l.prefix+"c", l.prefix+"r"
 			l.addBridge(front)
 			l.namespace(client)
@@ -33,7 +33,6 @@ func TestVRFs(t *testing.T) {
 			l.address(server, "lo", "10.8.0.100/32")
 			l.serveOn(server, "81")
 			for i, n := range l.nodes {
-				n.noSync = true
 				l.link(front, n.ns, "eth1")
 				l.runIn(n.ns, "sh", "-ec", "ip link add blue up type vrf table 7; for i in "+members+"; do ip link set $i master blue; done")
 				l.address(n.ns, "eth1", fmt.Sprintf("10.8.0.%d/24", 11+i), fmt.Sprintf("2001:db8:8::%d/64", 11+i))

@@ -37,12 +37,8 @@ services:
 func TestWhy(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, named("d1", "w1"))
-	for _, n := range l.nodes {
-		n.expect, n.cluster = 2, ", allow_two_voters: true"+unhurried
-	}
+	l := newLab(t, named("d1", "w1"), twoVoters, slowly, withVIPs)
 	director, witness := l.nodes[0], l.nodes[1]
-	director.config = "vip: {interface: eth0}\n"
 	l.sysctl(director.ns, "net.ipv4.ip_forward=1")
 	l.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.102")
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
