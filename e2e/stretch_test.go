@@ -12,15 +12,12 @@ import (
 )
 
 // inEachFormation runs a test with three nodes and with a pair, which have these additional keys of "cluster".
-func inEachFormation(t *testing.T, keys string, test func(t *testing.T, o *lab)) {
+func inEachFormation(t *testing.T, timing option, test func(t *testing.T, o *lab)) {
 	alongside(t)
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)
-			o := newLab(t, asDeployed(f))
-			for _, n := range o.nodes {
-				n.cluster += keys
-			}
+			o := newLab(t, asDeployed(f), timing)
 			o.startProbed()
 			test(t, o)
 		})
@@ -85,7 +82,7 @@ func (o *lab) checkHarmless(name string, load func(*lab)) {
 // TestStretchOutlastsStalls has the default timings. Each stall is longer than the short lease and raft's timeouts.
 func TestStretchOutlastsStalls(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, "", func(_ *testing.T, o *lab) {
+	inEachFormation(t, allOf{}, func(_ *testing.T, o *lab) {
 		for name, who := range map[string]victims{"the active node": theActive, "the standbys": theStandbys, "all nodes": allNodes} {
 			o.stretchLease(1500 * time.Millisecond)
 			o.checkHarmless("a stall of "+name, func(o *lab) {
@@ -100,7 +97,7 @@ func TestStretchOutlastsStalls(t *testing.T) {
 // far longer than a busy machine needs for a move.
 func TestStretchDelaysNoHandover(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, ", timing: {stretch: 10s}", func(t *testing.T, o *lab) {
+	inEachFormation(t, withKey("cluster.timing.stretch", "10s"), func(t *testing.T, o *lab) {
 		for _, what := range []event{transfer, sigterm, kill9} {
 			o.stretchLease(6 * time.Second)
 			former := o.active
@@ -129,7 +126,7 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 // far longer than the lease. A lease of one's own does not stretch, and so hides nothing.
 func TestFullLink(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, unhurried, func(_ *testing.T, o *lab) {
+	inEachFormation(t, slowly, func(_ *testing.T, o *lab) {
 		for _, n := range o.nodes {
 			o.runIn(n.ns, "ip", "link", "set", "eth0", "txqueuelen", "3000")
 		}

@@ -48,15 +48,7 @@ func TestWhy(t *testing.T) {
 	l.run("ip", "-n", client, "route", "add", "blackhole", "10.9.0.105")
 	l.startAll()
 
-	apply := func(table string) {
-		t.Helper()
-		l.await("table", func() error { // a busy machine may change the leader
-			if out, code := l.awaitLeader().haInput(table, "apply", "-f", "-"); code != 0 {
-				return errors.New(out)
-			}
-			return nil
-		})
-	}
+	apply := func(table string) { l.applyOn(nil, table) }
 	connection := func(ns, vip string) *os.File { // stays open until the test ends
 		t.Helper()
 		conn, err := connect(ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
