@@ -15,6 +15,7 @@ package e2e_test
 //	.100 and up VIPs
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -36,7 +37,11 @@ func (f formation) features() []feature {
 	}
 	switch f {
 	case aPair, barePair:
-		halves := allOf{nodes("d1", "d2"), feature{name: string(f), stage: forming, build: onNodes((*node).makeHalf)}}
+		halves := allOf{nodes("d1", "d2"), feature{name: string(f), stage: forming, build: onNodes(func(n *node) {
+			join := n.join // of another network
+			n.makeHalf()
+			n.join = cmp.Or(join, n.join)
+		})}}
 		if f == aPair {
 			halves = append(halves, routed)
 		}

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,7 +39,7 @@ func startPair(t testing.TB) (p *lab, a, b *node) {
 
 // makeHalf configures the node as one half of a pair.
 func (n *node) makeHalf() {
-	n.join, n.expect, n.nice = cmp.Or(n.join, "10.9.0.11, 10.9.0.12"), 2, -15
+	n.join, n.expect, n.nice = "10.9.0.11, 10.9.0.12", 2, -15
 	n.keys["cluster.pair"], n.keys["vip.interface"] = "true", "eth0"
 }
 
