@@ -99,14 +99,14 @@ func (n *node) client() *api.Client { return api.NewClient("unix://" + n.socket)
 
 // replace replaces the table with doc, which has services. It returns how long the commit took, and
 // how long it took until all kernels had the table.
-func (c *lab) replace(doc *ipvs.Document) (committed, everywhere time.Duration) {
-	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), loading)
+func (l *lab) replace(doc *ipvs.Document) (committed, everywhere time.Duration) {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.t.Context(), loading)
 	defer cancel()
-	client := c.others(c.awaitLeader())[0].client()
+	client := l.others(l.awaitLeader())[0].client()
 	began := time.Now()
 	if _, err := client.Write(ctx, api.Write{Replace: doc, Wait: api.WaitNone}); err != nil {
-		c.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	committed = time.Since(began)
 	next, err := client.Write(ctx, weightChange(0, api.WaitAll)) // a kernel that has this service has the whole table
@@ -114,8 +114,8 @@ func (c *lab) replace(doc *ipvs.Document) (committed, everywhere time.Duration) 
 		err = whole(next)
 	}
 	if err != nil {
-		c.logs()
-		c.t.Fatal(err)
+		l.logs()
+		l.t.Fatal(err)
 	}
 	return committed, time.Since(began)
 }
@@ -140,8 +140,8 @@ func weightChange(i int, wait api.Wait) api.Write {
 // changes starts several writers. Each changes the weights of its own services, the given number of
 // times, and waits for all kernels after each change. The writers use different nodes. A write that
 // a change of leader leaves unanswered is retried with the same id, and counted.
-func (c *lab) changes(writers, times, services int, nodes ...*node) (took []time.Duration, again int) {
-	c.t.Helper()
+func (l *lab) changes(writers, times, services int, nodes ...*node) (took []time.Duration, again int) {
+	l.t.Helper()
 	var mu sync.Mutex
 	var errs []error
 	var wg sync.WaitGroup
@@ -150,7 +150,7 @@ func (c *lab) changes(writers, times, services int, nodes ...*node) (took []time
 		wg.Go(func() {
 			for i := range times {
 				began := time.Now()
-				repeats, err := everywhere(c.t.Context(), client, weightChange((w+i*writers)%services, api.WaitAll))
+				repeats, err := everywhere(l.t.Context(), client, weightChange((w+i*writers)%services, api.WaitAll))
 				mu.Lock()
 				took, again = append(took, time.Since(began)), again+repeats
 				if err != nil {
@@ -162,8 +162,8 @@ func (c *lab) changes(writers, times, services int, nodes ...*node) (took []time
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
-		c.logs()
-		c.t.Fatal(err)
+		l.logs()
+		l.t.Fatal(err)
 	}
 	return took, again
 }
@@ -227,9 +227,9 @@ func (n *node) memory() float64 {
 }
 
 // memories formats the memory of all nodes.
-func (c *lab) memories() string {
+func (l *lab) memories() string {
 	var words []string
-	for _, mib := range c.allMemory() {
+	for _, mib := range l.allMemory() {
 		words = append(words, fmt.Sprintf("%.0f", mib))
 	}
 	return strings.Join(words, ", ") + " MiB"

@@ -37,52 +37,52 @@ func BenchmarkAnycast(b *testing.B) {
 }
 
 // measureLoss opens connections, changes the servers, opens more, and disconnects a director when the last is safeAge old.
-func (a *lab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) []session {
+func (l *lab) measureLoss(add func(what, format string, args ...any), name, settings, scheduler string) []session {
 	const old, young = 270, 30
-	a.apply(settings + echoes("", scheduler, 1, 1, 1, 1))
-	a.awaitAnycast(a.directors...)
-	sessions := a.openMany(old)
-	a.apply(settings + echoes("", scheduler, 0, 1, 1, 1, 1))
-	lost := a.awaitLeader()
-	flows := a.flowsDuring(12*len(a.directors), 20*time.Millisecond, func() {
+	l.apply(settings + echoes("", scheduler, 1, 1, 1, 1))
+	l.awaitAnycast(l.directors...)
+	sessions := l.openMany(old)
+	l.apply(settings + echoes("", scheduler, 0, 1, 1, 1, 1))
+	lost := l.awaitLeader()
+	flows := l.flowsDuring(12*len(l.directors), 20*time.Millisecond, func() {
 		for range young / 2 {
 			time.Sleep(20 * time.Millisecond)
-			sessions = append(sessions, a.openMany(2)...)
+			sessions = append(sessions, l.openMany(2)...)
 		}
-		a.mature(sessions)
-		a.unplug(lost)
-		a.awaitRoute(a.but(lost)...)
+		l.mature(sessions)
+		l.unplug(lost)
+		l.awaitRoute(l.but(lost)...)
 	})
 	broken, why := dead(sessions)
 	add("broken by a host loss, "+name, "%d of %d", len(broken), len(sessions))
 	if settings == "" {
 		add("longest silence of a flow", "%s", milliseconds(flows.silence))
 		if why != nil || flows.lost == 0 {
-			a.logs()
-			a.t.Errorf("flows: %+v, want some loss; connections: %v", flows, why)
+			l.logs()
+			l.t.Errorf("flows: %+v, want some loss; connections: %v", flows, why)
 		}
 		if flows.silence > silenceLimit {
-			missed(a.t, "a flow was silent for %v, more than %v", flows.silence, silenceLimit)
+			missed(l.t, "a flow was silent for %v, more than %v", flows.silence, silenceLimit)
 		}
 	}
-	a.cable(lost.ns, "up")
-	a.awaitState(api.GroupServing, a.directors...)
+	l.cable(lost.ns, "up")
+	l.awaitState(api.GroupServing, l.directors...)
 	return sessions
 }
 
 // measureSyncCPU sends new UDP flows, which make one sync record each, with and without sync. The
 // time with sync is long, because a short one measures how many comparisons of the tables happen to fall into it.
-func (a *lab) measureSyncCPU(b *testing.B, add func(what, format string, args ...any)) {
+func (l *lab) measureSyncCPU(b *testing.B, add func(what, format string, args ...any)) {
 	const every, discardPort = 10 * time.Millisecond, 9
 	const ports, timeouts = 60_000, "timeouts: {udp: 30s}\n" // a flow has expired before its port is used again
 	rate := 1000
-	if len(a.directors) > 4 {
+	if len(l.directors) > 4 {
 		rate = 100 // more would fill the one processor that all share
 	}
 	to := netip.AddrPortFrom(anycastVIPs[0], discardPort)
 	flows := 0
 	churn := func(lasts time.Duration) {
-		err := inNamespace(a.client, func() error {
+		err := inNamespace(l.client, func() error {
 			for began, at := time.Now(), time.Duration(0); at < lasts; at += every {
 				time.Sleep(time.Until(began.Add(at)))
 				for range rate / int(time.Second/every) {
@@ -102,15 +102,15 @@ func (a *lab) measureSyncCPU(b *testing.B, add func(what, format string, args ..
 		}
 	}
 	measure := func(settings string, lasts time.Duration) (all float64, agents []float64) {
-		a.apply(settings + timeouts + edge("") + tunnelled("udp", discardPort, byFlow, 1, 1, 1, 1))
-		a.awaitAnycast(a.directors...)
+		l.apply(settings + timeouts + edge("") + tunnelled("udp", discardPort, byFlow, 1, 1, 1, 1))
+		l.awaitAnycast(l.directors...)
 		time.Sleep(3 * time.Second)
 		var before []time.Duration
-		for _, n := range a.directors {
+		for _, n := range l.directors {
 			before = append(before, n.processorTime())
 		}
 		all = busyShare(b, func() { churn(lasts) })
-		for i, n := range a.directors {
+		for i, n := range l.directors {
 			agents = append(agents, float64(n.processorTime()-before[i])/float64(lasts))
 		}
 		return all, agents
@@ -119,12 +119,12 @@ func (a *lab) measureSyncCPU(b *testing.B, add func(what, format string, args ..
 	with, agents := measure("", 2*time.Minute)
 	time.Sleep(3 * time.Second) // for the kernel's counters
 	var shares []string
-	for i, n := range a.directors {
+	for i, n := range l.directors {
 		agents[i] -= agentsWithout[i]
 		shares = append(shares, fmt.Sprintf("%.1f", 100*float64(n.scheduled(ipvs.UDP, to))/float64(flows)))
 	}
 	add("each director's share of the flows", "%s %% of %d", strings.Join(shares, ", "), flows)
-	add("CPU for sync, mean of a director with its kernel", "%.1f %% at %d flows/s", 100*(with-without)/float64(len(a.directors)), rate)
+	add("CPU for sync, mean of a director with its kernel", "%.1f %% at %d flows/s", 100*(with-without)/float64(len(l.directors)), rate)
 	add("CPU for sync in each agent", "%.1f to %.1f %%", 100*slices.Min(agents), 100*slices.Max(agents))
 	if b.Logf("the processor was %.0f %% busy", 100*with); with > 0.9 {
 		missed(b, "the processor was over 90 %% busy, so the figures for the cost of sync are void")

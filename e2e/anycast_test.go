@@ -109,18 +109,18 @@ func TestAnycastWithoutServices(t *testing.T) {
 }
 
 // awaitOnlyLeader waits until the router uses only the leader, and returns it.
-func (a *lab) awaitOnlyLeader() (leader *node) {
-	a.t.Helper()
-	a.await("route to the leader alone", func() error {
-		leader = a.awaitLeader()
-		return a.routes(anycastVIPs, leader)
+func (l *lab) awaitOnlyLeader() (leader *node) {
+	l.t.Helper()
+	l.await("route to the leader alone", func() error {
+		leader = l.awaitLeader()
+		return l.routes(anycastVIPs, leader)
 	})
 	return leader
 }
 
 // checkAnswers fails the test unless exactly these directors answer the clients of each address.
-func (a *lab) checkAnswers(directors ...*node) {
-	a.t.Helper()
+func (l *lab) checkAnswers(directors ...*node) {
+	l.t.Helper()
 	var want []string
 	for _, n := range directors {
 		want = append(want, n.name)
@@ -128,10 +128,10 @@ func (a *lab) checkAnswers(directors ...*node) {
 	for _, vip := range anycastVIPs {
 		names := map[string]bool{}
 		for client := 1; client <= 60; client++ { // one of three is left out once in 10^10 runs
-			names[a.nameOf(client, vip)] = true
+			names[l.nameOf(client, vip)] = true
 		}
 		if got := slices.Sorted(maps.Keys(names)); !slices.Equal(got, want) {
-			a.t.Errorf("%s: %v answer, want %v", vip, got, want)
+			l.t.Errorf("%s: %v answer, want %v", vip, got, want)
 		}
 	}
 }

@@ -28,118 +28,118 @@ func TestAnycastMoves(t *testing.T) {
 }
 
 // openPinned opens connections that survive only on directors that know them: their server gets no new ones.
-func (a *lab) openPinned(groupKeys string) []session {
-	a.t.Helper()
-	a.apply(echoes(groupKeys, byLoad, 1, 0))
-	sessions := a.openMany(40)
-	a.apply(echoes(groupKeys, byLoad, 0, 1))
-	a.mature(sessions, a.directors...)
+func (l *lab) openPinned(groupKeys string) []session {
+	l.t.Helper()
+	l.apply(echoes(groupKeys, byLoad, 1, 0))
+	sessions := l.openMany(40)
+	l.apply(echoes(groupKeys, byLoad, 0, 1))
+	l.mature(sessions, l.directors...)
 	return sessions
 }
 
-func (a *lab) checkRollingRestart() {
-	sessions := a.openPinned("")
-	a.checkNoLoss("a rolling restart", func() {
-		for _, n := range a.directors {
+func (l *lab) checkRollingRestart() {
+	sessions := l.openPinned("")
+	l.checkNoLoss("a rolling restart", func() {
+		for _, n := range l.directors {
 			n.kill(syscall.SIGTERM)
-			a.awaitRoute(a.but(n)...)
+			l.awaitRoute(l.but(n)...)
 			n.start()
-			a.awaitAnycast(a.directors...)
+			l.awaitAnycast(l.directors...)
 		}
 	})
-	a.checkAlive("rolling restart", sessions)
+	l.checkAlive("rolling restart", sessions)
 }
 
-func (a *lab) checkHostLoss() {
-	a.loseLeader(a.openPinned(""))
-	a.awaitAnycast(a.directors...)
+func (l *lab) checkHostLoss() {
+	l.loseLeader(l.openPinned(""))
+	l.awaitAnycast(l.directors...)
 }
 
 // loseLeader disconnects the leader until the router has noticed, and checks what that costs the clients.
-func (a *lab) loseLeader(sessions []session) {
-	a.t.Helper()
-	lost := a.awaitLeader()
-	flows := a.flowsDuring(48, 20*time.Millisecond, func() { // none of 48 passes a given director once in 10^8 runs
-		a.unplug(lost)
-		a.await("route around "+lost.name, func() error { return a.avoids(lost) })
+func (l *lab) loseLeader(sessions []session) {
+	l.t.Helper()
+	lost := l.awaitLeader()
+	flows := l.flowsDuring(48, 20*time.Millisecond, func() { // none of 48 passes a given director once in 10^8 runs
+		l.unplug(lost)
+		l.await("route around "+lost.name, func() error { return l.avoids(lost) })
 	})
-	defer a.cable(lost.ns, "up")
-	a.t.Logf("longest silence of a flow: %v", flows.silence)
+	defer l.cable(lost.ns, "up")
+	l.t.Logf("longest silence of a flow: %v", flows.silence)
 	if flows.lost == 0 || paced() && flows.silence > silenceLimit {
-		a.t.Errorf("%+v, want some loss and at most %v of silence", flows, silenceLimit)
+		l.t.Errorf("%+v, want some loss and at most %v of silence", flows, silenceLimit)
 	}
-	a.checkAlive("host loss", sessions)
+	l.checkAlive("host loss", sessions)
 }
 
 // checkOrdinaryVIPs moves services with one owner, beside those of the group.
-func (a *lab) checkOrdinaryVIPs() {
+func (l *lab) checkOrdinaryVIPs() {
 	owned := strings.NewReplacer(anycastVIPs[0].String(), ownedVIPs[0].String(), anycastVIPs[1].String(), ownedVIPs[1].String())
 	table := func(weights ...int) string {
 		return echoes("", byLoad, weights...) + owned.Replace(tunnelled("tcp", echoPort, byLoad, weights...))
 	}
-	a.apply(table(1, 0))
-	first := a.awaitLeader()
-	a.await("route to the owner", func() error { return a.routes(ownedVIPs, first) })
-	sessions := a.openMany(40)
+	l.apply(table(1, 0))
+	first := l.awaitLeader()
+	l.await("route to the owner", func() error { return l.routes(ownedVIPs, first) })
+	sessions := l.openMany(40)
 	for i := range 10 {
 		to := netip.AddrPortFrom(ownedVIPs[i%2], echoPort)
-		sessions = append(sessions, session{to, time.Now(), a.open(a.client, to.String())})
+		sessions = append(sessions, session{to, time.Now(), l.open(l.client, to.String())})
 	}
-	a.apply(table(0, 1))
-	next := a.but(first)[0]
-	a.checkNoLoss("a transfer", func() {
+	l.apply(table(0, 1))
+	next := l.but(first)[0]
+	l.checkNoLoss("a transfer", func() {
 		first.mustHA("transfer", next.name, "--timeout", "1m")
-		a.await("route to the next owner", func() error { return a.routes(ownedVIPs, next) })
+		l.await("route to the next owner", func() error { return l.routes(ownedVIPs, next) })
 	})
-	a.checkAlive("transfer", sessions)
-	a.loseLeader(sessions)
-	a.awaitAnycast(a.directors...)
+	l.checkAlive("transfer", sessions)
+	l.loseLeader(sessions)
+	l.awaitAnycast(l.directors...)
 }
 
 // checkFallback lets the only server of the services fail.
-func (a *lab) checkFallback() {
+func (l *lab) checkFallback() {
 	const checked = byLoad + ", checks: [tcp]"
-	a.apply(edge(", fallback: none") + tunnelled("tcp", echoPort, checked, 1))
-	a.awaitAnycast(a.directors...)
-	a.awaitAnycastChecked(echoPort, 1)
-	a.backends[0].kill()
-	defer a.backends[0].start()
-	a.awaitState(api.GroupWithdrawn, a.directors...)
-	a.awaitRoute()
-	a.apply(edge("") + tunnelled("tcp", echoPort, checked, 1))
-	a.awaitAnycast(a.directors...)
+	l.apply(edge(", fallback: none") + tunnelled("tcp", echoPort, checked, 1))
+	l.awaitAnycast(l.directors...)
+	l.awaitAnycastChecked(echoPort, 1)
+	l.backends[0].kill()
+	defer l.backends[0].start()
+	l.awaitState(api.GroupWithdrawn, l.directors...)
+	l.awaitRoute()
+	l.apply(edge("") + tunnelled("tcp", echoPort, checked, 1))
+	l.awaitAnycast(l.directors...)
 }
 
-func (a *lab) checkServeOne() {
-	sessions := a.openPinned(", serve: one")
-	first := a.awaitOnlyLeader()
-	next := a.but(first)[0]
-	a.checkNoLoss("a transfer", func() {
+func (l *lab) checkServeOne() {
+	sessions := l.openPinned(", serve: one")
+	first := l.awaitOnlyLeader()
+	next := l.but(first)[0]
+	l.checkNoLoss("a transfer", func() {
 		first.mustHA("transfer", next.name, "--timeout", "1m")
-		a.awaitRoute(next)
+		l.awaitRoute(next)
 	})
-	a.checkAlive("transfer", sessions)
-	a.loseLeader(sessions)
-	a.awaitOnlyLeader()
+	l.checkAlive("transfer", sessions)
+	l.loseLeader(sessions)
+	l.awaitOnlyLeader()
 }
 
 // checkServeOneLeaves drains the only director that serves, and stops its successor.
-func (a *lab) checkServeOneLeaves() {
-	sessions := a.openPinned(", serve: one")
-	first := a.awaitOnlyLeader()
-	a.checkNoLoss("a drain", func() {
+func (l *lab) checkServeOneLeaves() {
+	sessions := l.openPinned(", serve: one")
+	first := l.awaitOnlyLeader()
+	l.checkNoLoss("a drain", func() {
 		first.mustHA("drain", first.name, "--timeout", "1m")
-		a.awaitOnlyLeader()
+		l.awaitOnlyLeader()
 	})
 	first.mustHA("undrain", first.name)
-	a.awaitEligible(first, "")
-	next := a.awaitOnlyLeader()
-	a.checkNoLoss("a stop", func() {
+	l.awaitEligible(first, "")
+	next := l.awaitOnlyLeader()
+	l.checkNoLoss("a stop", func() {
 		next.kill(syscall.SIGTERM)
 		next.start()
-		a.awaitOnlyLeader()
+		l.awaitOnlyLeader()
 	})
-	a.checkAlive("drain and stop", sessions)
-	a.apply(echoes("", byLoad, 1, 1))
-	a.awaitAnycast(a.directors...)
+	l.checkAlive("drain and stop", sessions)
+	l.apply(echoes("", byLoad, 1, 1))
+	l.awaitAnycast(l.directors...)
 }

@@ -46,94 +46,94 @@ type anycastNetwork struct {
 	oneOwner  bool // the directors can announce ownedVIPs
 }
 
-func (a *lab) addAnycastNetwork(servers int) {
-	a.t.Helper()
-	a.router, a.client, a.behind, a.routing = a.prefix+"rt", a.prefix+"c", map[int]*node{}, map[*node][]*node{}
-	a.namespace(a.router)
-	a.sysctl(a.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
+func (l *lab) addAnycastNetwork(servers int) {
+	l.t.Helper()
+	l.router, l.client, l.behind, l.routing = l.prefix+"rt", l.prefix+"c", map[int]*node{}, map[*node][]*node{}
+	l.namespace(l.router)
+	l.sysctl(l.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
 		"net.ipv4.fib_multipath_hash_policy=3", "net.ipv6.fib_multipath_hash_policy=3", // 1 would take the hash of the client's socket
 		"net.ipv4.fib_multipath_hash_fields=0x37", "net.ipv6.fib_multipath_hash_fields=0x37")
-	for i, name := range a.names {
+	for i, name := range l.names {
 		i++ // networks count from 1
 		// With a bridge in between, the router keeps its carrier when the host is lost, and only BFD tells it.
-		bridge, device := fmt.Sprintf("%sn%d", a.bridge, i), fmt.Sprint("eth", i)
+		bridge, device := fmt.Sprintf("%sn%d", l.bridge, i), fmt.Sprint("eth", i)
 		v4, v6 := fmt.Sprintf("10.1.%d.", i), fmt.Sprintf("2001:db8:%d::", i)
-		a.addBridge(bridge)
-		a.link(bridge, a.router, device, v4+"1/24", v6+"1/64")
-		n := a.newNode(name, v4+"2", a.prefix+name)
+		l.addBridge(bridge)
+		l.link(bridge, l.router, device, v4+"1/24", v6+"1/64")
+		n := l.newNode(name, v4+"2", l.prefix+name)
 		n.join, n.noSync, n.nice = "10.1.1.2, 10.1.2.2, 10.1.3.2", true, -15
-		a.attach(bridge, n.ns, v4, v6, "2")
-		a.configure(a.router, device, func(link netlink.Link) error { a.behind[link.Attrs().Index] = n; return nil })
-		a.nodes = append(a.nodes, n)
+		l.attach(bridge, n.ns, v4, v6, "2")
+		l.configure(l.router, device, func(link netlink.Link) error { l.behind[link.Attrs().Index] = n; return nil })
+		l.nodes = append(l.nodes, n)
 		if !n.isWitness() {
 			n.keys["vip.allow"] = `[192.0.2.0/24, "2001:db8:f::/64"]`
-			a.directors = append(a.directors, n)
+			l.directors = append(l.directors, n)
 		}
 	}
-	a.addBridge(a.bridge + "c")
-	a.link(a.bridge+"c", a.router, "ethc", "10.7.0.1/24", "2001:db8:77::1/64")
-	a.attach(a.bridge+"c", a.client, "10.7.0.", "2001:db8:77::", "2", "route add local 10.6.0.0/24 dev lo", "route add local 2001:db8:66::/64 dev lo")
-	a.sysctl(a.client, "net.ipv6.ip_nonlocal_bind=1")
-	a.ip(a.router, "route add 10.6.0.0/24 via 10.7.0.2", "route add 2001:db8:66::/64 via 2001:db8:77::2")
-	a.link(a.bridge, a.router, "eths", "10.8.0.1/24", "2001:db8:88::1/64")
+	l.addBridge(l.bridge + "c")
+	l.link(l.bridge+"c", l.router, "ethc", "10.7.0.1/24", "2001:db8:77::1/64")
+	l.attach(l.bridge+"c", l.client, "10.7.0.", "2001:db8:77::", "2", "route add local 10.6.0.0/24 dev lo", "route add local 2001:db8:66::/64 dev lo")
+	l.sysctl(l.client, "net.ipv6.ip_nonlocal_bind=1")
+	l.ip(l.router, "route add 10.6.0.0/24 via 10.7.0.2", "route add 2001:db8:66::/64 via 2001:db8:77::2")
+	l.link(l.bridge, l.router, "eths", "10.8.0.1/24", "2001:db8:88::1/64")
 	for i := 1; i <= servers; i++ {
-		a.addServer(i)
+		l.addServer(i)
 	}
 }
 
 // allowOneOwner prepares the directors as "One owner, announced by route" in docs/anycast.md says.
-func (a *lab) allowOneOwner() {
-	a.t.Helper()
+func (l *lab) allowOneOwner() {
+	l.t.Helper()
 	kind := "dummy"
 	if native {
 		kind = "ifb" // it does the same here, and this kernel may lack the other
 	}
-	a.oneOwner = true
-	for _, n := range a.directors {
-		a.ip(n.ns, "link add vip0 up type "+kind)
+	l.oneOwner = true
+	for _, n := range l.directors {
+		l.ip(n.ns, "link add vip0 up type "+kind)
 		delete(n.keys, "vip.allow")
 		delete(n.keys, "vip.interface")
-		n.keys["vip"] = strings.TrimPrefix(a.manual("yaml")[1], "vip:")
+		n.keys["vip"] = strings.TrimPrefix(l.manual("yaml")[1], "vip:")
 	}
 }
 
 // attach adds a host whose router has the address 1 in both networks, and runs further commands of ip there.
-func (a *lab) attach(bridge, ns, v4, v6, last string, commands ...string) {
-	a.t.Helper()
-	a.namespace(ns)
-	a.link(bridge, ns, "eth0", v4+last+"/24", v6+last+"/64")
-	a.ip(ns, append(commands, "route add default via "+v4+"1", "route add ::/0 via "+v6+"1")...)
+func (l *lab) attach(bridge, ns, v4, v6, last string, commands ...string) {
+	l.t.Helper()
+	l.namespace(ns)
+	l.link(bridge, ns, "eth0", v4+last+"/24", v6+last+"/64")
+	l.ip(ns, append(commands, "route add default via "+v4+"1", "route add ::/0 via "+v6+"1")...)
 }
 
-func (a *lab) ip(ns string, commands ...string) {
-	a.t.Helper()
-	a.runIn(ns, "ip", "-batch", a.write("ip.batch", strings.Join(commands, "\n")+"\n"))
+func (l *lab) ip(ns string, commands ...string) {
+	l.t.Helper()
+	l.runIn(ns, "ip", "-batch", l.write("ip.batch", strings.Join(commands, "\n")+"\n"))
 }
 
-func (a *lab) addServer(number int) {
-	a.t.Helper()
+func (l *lab) addServer(number int) {
+	l.t.Helper()
 	name := fmt.Sprint("r", number)
-	ns := a.prefix + name
+	ns := l.prefix + name
 	if number == 1 {
-		a.run("modprobe", "-a", "ipip", "ip6_tunnel")
+		l.run("modprobe", "-a", "ipip", "ip6_tunnel")
 	}
-	a.attach(a.bridge, ns, "10.8.0.", "2001:db8:88::", fmt.Sprint(20+number), "link set tunl0 up", "link set ip6tnl0 up")
+	l.attach(l.bridge, ns, "10.8.0.", "2001:db8:88::", fmt.Sprint(20+number), "link set tunl0 up", "link set ip6tnl0 up")
 	for _, vip := range slices.Concat(anycastVIPs, ownedVIPs) {
-		a.address(ns, "lo", netip.PrefixFrom(vip, vip.BitLen()).String())
+		l.address(ns, "lo", netip.PrefixFrom(vip, vip.BitLen()).String())
 	}
-	a.sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
-	a.backends = append(a.backends, a.serve(ns))
-	a.announce(ns, namePort, name)
-	a.announce(ns, bulkPort, strings.Repeat("x", bulkSize))
+	l.sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+	l.backends = append(l.backends, l.serve(ns))
+	l.announce(ns, namePort, name)
+	l.announce(ns, bulkPort, strings.Repeat("x", bulkSize))
 	for _, vip := range anycastVIPs {
 		var conn *net.UDPConn
 		if err := inNamespace(ns, func() (err error) {
 			conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip, echoPort)))
 			return err
 		}); err != nil {
-			a.t.Fatal(err)
+			l.t.Fatal(err)
 		}
-		a.t.Cleanup(func() { _ = conn.Close() })
+		l.t.Cleanup(func() { _ = conn.Close() })
 		go func() {
 			for packet := make([]byte, 64); ; {
 				size, from, err := conn.ReadFromUDPAddrPort(packet)
@@ -170,14 +170,14 @@ func (l *lab) announce(ns string, port int, text string) (stop func()) {
 }
 
 // fetch returns what a port of the VIP sends to the client address with this number, from 1 to 254.
-func (a *lab) fetch(client int, vip netip.Addr, port uint16, within time.Duration) (string, error) {
+func (l *lab) fetch(client int, vip netip.Addr, port uint16, within time.Duration) (string, error) {
 	from := fmt.Sprint("2001:db8:66::", client)
 	if vip.Is4() {
 		from = fmt.Sprint("10.6.0.", client)
 	}
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Deadline: time.Now().Add(within), KeepAlive: -1}
 	var conn net.Conn
-	if err := inNamespace(a.client, func() (err error) {
+	if err := inNamespace(l.client, func() (err error) {
 		conn, err = dialer.Dial("tcp", netip.AddrPortFrom(vip, port).String())
 		return err
 	}); err != nil {
@@ -190,12 +190,12 @@ func (a *lab) fetch(client int, vip netip.Addr, port uint16, within time.Duratio
 }
 
 // nameOf returns the host that answers a new connection of a client.
-func (a *lab) nameOf(client int, vip netip.Addr) string {
-	a.t.Helper()
-	name, err := a.fetch(client, vip, namePort, patience)
+func (l *lab) nameOf(client int, vip netip.Addr) string {
+	l.t.Helper()
+	name, err := l.fetch(client, vip, namePort, patience)
 	if err != nil {
-		a.logs()
-		a.t.Fatal(err)
+		l.logs()
+		l.t.Fatal(err)
 	}
 	return name
 }
@@ -231,16 +231,16 @@ const (
 	withoutSync = "sync: {enabled: false}\n"
 )
 
-func (a *lab) apply(table string) {
-	a.t.Helper()
-	a.awaitLeader().mustApply(table, "apply", "-f", "-", "--wait", "all", "--allow-deletes", "6")
+func (l *lab) apply(table string) {
+	l.t.Helper()
+	l.awaitLeader().mustApply(table, "apply", "-f", "-", "--wait", "all", "--allow-deletes", "6")
 }
 
 // awaitState waits until each of the directors reports this state of the group.
-func (a *lab) awaitState(state string, directors ...*node) {
-	a.t.Helper()
+func (l *lab) awaitState(state string, directors ...*node) {
+	l.t.Helper()
 	for _, n := range directors {
-		a.await("state "+state+" of "+n.name, func() error {
+		l.await("state "+state+" of "+n.name, func() error {
 			own, err := n.sees(n)
 			if err == nil && (len(own.Groups) != 1 || own.Groups[0].State != state) {
 				err = fmt.Errorf("%+v", own)
@@ -251,61 +251,61 @@ func (a *lab) awaitState(state string, directors ...*node) {
 }
 
 // awaitAnycast waits until these directors serve, and the router uses exactly them.
-func (a *lab) awaitAnycast(directors ...*node) {
-	a.t.Helper()
-	a.awaitState(api.GroupServing, directors...)
-	a.awaitRoute(directors...)
+func (l *lab) awaitAnycast(directors ...*node) {
+	l.t.Helper()
+	l.awaitState(api.GroupServing, directors...)
+	l.awaitRoute(directors...)
 }
 
 // awaitAnycastChecked waits until the leader has seen that many servers pass, for a TCP port of both anycast addresses.
-func (a *lab) awaitAnycastChecked(port uint16, servers int) {
-	a.t.Helper()
+func (l *lab) awaitAnycastChecked(port uint16, servers int) {
+	l.t.Helper()
 	for _, vip := range anycastVIPs {
-		a.awaitPassed(a.awaitLeader(), netip.AddrPortFrom(vip, port), servers)
+		l.awaitPassed(l.awaitLeader(), netip.AddrPortFrom(vip, port), servers)
 	}
 }
 
 // but returns the directors except these.
-func (a *lab) but(these ...*node) []*node {
-	return slices.DeleteFunc(slices.Clone(a.directors), func(n *node) bool { return slices.Contains(these, n) })
+func (l *lab) but(these ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(l.directors), func(n *node) bool { return slices.Contains(these, n) })
 }
 
 // openMany opens connections to both anycast addresses in turn. They stay open until the test ends.
-func (a *lab) openMany(count int) (sessions []session) {
-	a.t.Helper()
+func (l *lab) openMany(count int) (sessions []session) {
+	l.t.Helper()
 	for i := range count {
 		to := netip.AddrPortFrom(anycastVIPs[i%2], echoPort)
-		sessions = append(sessions, session{to, time.Now(), a.open(a.client, to.String())})
+		sessions = append(sessions, session{to, time.Now(), l.open(l.client, to.String())})
 	}
 	return sessions
 }
 
 // checkAlive ends the test unless all sessions answer.
-func (a *lab) checkAlive(after string, sessions []session) {
-	a.t.Helper()
+func (l *lab) checkAlive(after string, sessions []session) {
+	l.t.Helper()
 	lost, why := dead(sessions)
 	if why != nil {
-		a.logs()
-		a.t.Fatalf("%s: %d of %d connections broke:\n%v", after, len(lost), len(sessions), why)
+		l.logs()
+		l.t.Fatalf("%s: %d of %d connections broke:\n%v", after, len(lost), len(sessions), why)
 	}
-	a.t.Logf("%s: all %d connections survived", after, len(sessions))
+	l.t.Logf("%s: all %d connections survived", after, len(sessions))
 }
 
 // mature waits until the directors must know the sessions. On a real clock, no age guarantees that.
-func (a *lab) mature(sessions []session, directors ...*node) {
-	a.t.Helper()
+func (l *lab) mature(sessions []session, directors ...*node) {
+	l.t.Helper()
 	if paced() {
 		time.Sleep(time.Until(sessions[len(sessions)-1].opened.Add(safeAge)))
 		return
 	}
-	a.awaitKnown(sessions, directors...)
+	l.awaitKnown(sessions, directors...)
 }
 
 // awaitKnown waits until the kernels of the directors have the sessions.
-func (a *lab) awaitKnown(sessions []session, directors ...*node) {
-	a.t.Helper()
+func (l *lab) awaitKnown(sessions []session, directors ...*node) {
+	l.t.Helper()
 	for _, n := range directors {
-		a.awaitWithin(comparing, "all connections on "+n.name, func() error {
+		l.awaitWithin(comparing, "all connections on "+n.name, func() error {
 			has := n.connections()
 			for _, s := range sessions {
 				if from := localAddress(s.conn); has[from].state != "ESTABLISHED" {
@@ -318,9 +318,9 @@ func (a *lab) awaitKnown(sessions []session, directors ...*node) {
 }
 
 // awaitScheduled waits until each of the directors has chosen servers for a TCP port of both anycast addresses.
-func (a *lab) awaitScheduled(port uint16, directors ...*node) {
-	a.t.Helper()
-	a.await("scheduled connections", func() error {
+func (l *lab) awaitScheduled(port uint16, directors ...*node) {
+	l.t.Helper()
+	l.await("scheduled connections", func() error {
 		for _, n := range directors {
 			for _, vip := range anycastVIPs {
 				if n.scheduled(ipvs.TCP, netip.AddrPortFrom(vip, port)) == 0 {
@@ -344,13 +344,13 @@ func (n *node) scheduled(protocol ipvs.Protocol, service netip.AddrPort) int {
 }
 
 // unplug disconnects a host at once; cable first starts two programs.
-func (a *lab) unplug(n *node) {
-	a.t.Helper()
+func (l *lab) unplug(n *node) {
+	l.t.Helper()
 	cable, err := netlink.LinkByName(n.ns)
 	if err == nil {
 		err = netlink.LinkSetDown(cable)
 	}
 	if err != nil {
-		a.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 }

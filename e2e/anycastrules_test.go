@@ -50,142 +50,142 @@ func TestAnycastRules(t *testing.T) {
 }
 
 // checkOnlyAdds gives each director connections that no other one knows. Comparisons must spread them, and end none.
-func (a *lab) checkOnlyAdds() {
-	for _, n := range a.directors {
+func (l *lab) checkOnlyAdds() {
+	for _, n := range l.directors {
 		n.kill(syscall.SIGKILL)
 	}
-	sessions := a.openMany(60)
-	if has := a.directors[0].connections(); !slices.ContainsFunc(sessions, func(s session) bool { return has[localAddress(s.conn)].state == "" }) {
-		a.t.Fatal("d1 knows all connections without an agent, so this proves nothing")
+	sessions := l.openMany(60)
+	if has := l.directors[0].connections(); !slices.ContainsFunc(sessions, func(s session) bool { return has[localAddress(s.conn)].state == "" }) {
+		l.t.Fatal("d1 knows all connections without an agent, so this proves nothing")
 	}
-	a.startAll()
-	a.awaitAnycast(a.directors...)
-	a.awaitKnown(sessions, a.directors...)
-	a.apply(edge("") + tunnelled("tcp", echoPort, byLoad, 0, 1, 1))
+	l.startAll()
+	l.awaitAnycast(l.directors...)
+	l.awaitKnown(sessions, l.directors...)
+	l.apply(edge("") + tunnelled("tcp", echoPort, byLoad, 0, 1, 1))
 	time.Sleep(20 * time.Second) // further rounds
-	for _, n := range a.directors {
-		a.steer(detour{"", n})
-		a.checkAlive("through "+n.name, sessions)
+	for _, n := range l.directors {
+		l.steer(detour{"", n})
+		l.checkAlive("through "+n.name, sessions)
 	}
 }
 
-func (a *lab) checkMasq() {
-	leader := a.awaitLeader()
+func (l *lab) checkMasq() {
+	leader := l.awaitLeader()
 	before := leader.ipvsadm("-Sn")
 	table := edge("") + strings.ReplaceAll(tunnelled("tcp", echoPort, byFlow, 1), "tunnel", "masq")
 	if out, code := leader.haInput(table, "apply", "-f", "-"); code == 0 || !strings.Contains(out, "masq") {
-		a.t.Errorf("apply: exit %d: %s", code, out)
+		l.t.Errorf("apply: exit %d: %s", code, out)
 	}
 	if after := leader.ipvsadm("-Sn"); after != before {
-		a.t.Errorf("the kernel has changed:\n%s", after)
+		l.t.Errorf("the kernel has changed:\n%s", after)
 	}
 }
 
 // checkSameChoices fails the test unless each client reaches one server through all directors. It returns those servers.
-func (a *lab) checkSameChoices() (servers []string) {
-	a.t.Helper()
-	for i, n := range a.directors {
-		a.steer(detour{"", n})
+func (l *lab) checkSameChoices() (servers []string) {
+	l.t.Helper()
+	for i, n := range l.directors {
+		l.steer(detour{"", n})
 		for client := range 40 {
-			name := a.nameOf(1+client, anycastVIPs[client%2])
+			name := l.nameOf(1+client, anycastVIPs[client%2])
 			if i == 0 {
 				servers = append(servers, name)
 			} else if name != servers[client] {
-				a.t.Errorf("client %d reaches %s through d1, and %s through %s", 1+client, servers[client], name, n.name)
+				l.t.Errorf("client %d reaches %s through d1, and %s through %s", 1+client, servers[client], name, n.name)
 			}
 		}
 	}
-	a.steer()
+	l.steer()
 	if slices.Min(servers) == slices.Max(servers) {
-		a.t.Errorf("all clients reach %s", servers[0])
+		l.t.Errorf("all clients reach %s", servers[0])
 	}
 	return servers
 }
 
 // checkPersistence switches sync off, because a client's parallel connections are quicker than any sync.
-func (a *lab) checkPersistence() {
+func (l *lab) checkPersistence() {
 	const persistent = ", persistence: {timeout: 5m}"
-	if out := a.awaitLeader().mustApply(edge("")+tunnelled("tcp", namePort, byLoad+persistent, 1, 1, 1), "plan", "-f", "-"); !strings.Contains(out, "mh") {
-		a.t.Errorf("plan does not recommend mh:\n%s", out)
+	if out := l.awaitLeader().mustApply(edge("")+tunnelled("tcp", namePort, byLoad+persistent, 1, 1, 1), "plan", "-f", "-"); !strings.Contains(out, "mh") {
+		l.t.Errorf("plan does not recommend mh:\n%s", out)
 	}
-	a.apply(withoutSync + edge("") + tunnelled("tcp", namePort, byAddress+persistent, 1, 1, 1))
-	a.checkSameChoices()
+	l.apply(withoutSync + edge("") + tunnelled("tcp", namePort, byAddress+persistent, 1, 1, 1))
+	l.checkSameChoices()
 }
 
 // checkTooBig sends the router's ICMP errors to a director that has never seen the connection.
-func (a *lab) checkTooBig() {
-	a.apply(withoutSync + edge("") + tunnelled("tcp", bulkPort, byFlow, 1, 1, 1))
-	a.steer(detour{"", a.directors[0]})
-	a.ip(a.router, "link set ethc mtu 1280", "rule add iif lo to 192.0.2.6 table 2")
-	a.runIn(a.router, "ip", "-6", "rule", "add", "iif", "lo", "to", anycastVIPs[1].String(), "table", "2")
-	defer a.ip(a.router, "link set ethc mtu 1500")
+func (l *lab) checkTooBig() {
+	l.apply(withoutSync + edge("") + tunnelled("tcp", bulkPort, byFlow, 1, 1, 1))
+	l.steer(detour{"", l.directors[0]})
+	l.ip(l.router, "link set ethc mtu 1280", "rule add iif lo to 192.0.2.6 table 2")
+	l.runIn(l.router, "ip", "-6", "rule", "add", "iif", "lo", "to", anycastVIPs[1].String(), "table", "2")
+	defer l.ip(l.router, "link set ethc mtu 1500")
 	for client := 101; client <= 110; client++ { // a server remembers the size for each address
-		if text, err := a.fetch(client, anycastVIPs[client%2], bulkPort, deadAfter); err != nil || len(text) != bulkSize {
-			a.t.Fatalf("client %d has got %d bytes: %v", client, len(text), err)
+		if text, err := l.fetch(client, anycastVIPs[client%2], bulkPort, deadAfter); err != nil || len(text) != bulkSize {
+			l.t.Fatalf("client %d has got %d bytes: %v", client, len(text), err)
 		}
 	}
-	a.awaitScheduled(bulkPort, a.directors[1]) // it has got the errors
+	l.awaitScheduled(bulkPort, l.directors[1]) // it has got the errors
 }
 
 const synOnly = "tcp flags & (syn | ack) == syn"
 
-func (a *lab) checkMovedHandshake() {
-	a.apply(edge("") + tunnelled("tcp", echoPort, byFlow, 1, 1, 1))
-	a.awaitAnycast(a.directors...)
-	a.steer(detour{synOnly, a.directors[0]}, detour{"", a.directors[1]})
-	a.checkAlive("SYN through d1, the rest through d2", a.openMany(30))
+func (l *lab) checkMovedHandshake() {
+	l.apply(edge("") + tunnelled("tcp", echoPort, byFlow, 1, 1, 1))
+	l.awaitAnycast(l.directors...)
+	l.steer(detour{synOnly, l.directors[0]}, detour{"", l.directors[1]})
+	l.checkAlive("SYN through d1, the rest through d2", l.openMany(30))
 }
 
 // checkUnknownPackets: without mh, a packet that overtakes its sync record is sent again, and one that has none is reset.
-func (a *lab) checkUnknownPackets() {
-	a.apply(edge("") + tunnelled("tcp", echoPort, byLoad, 1, 1, 1))
-	a.awaitAnycast(a.directors...)
-	a.steer(detour{"tcp flags & psh == psh", a.directors[1]}, detour{"", a.directors[0]})
-	a.checkAlive("handshake through d1, data through d2", a.openMany(20))
+func (l *lab) checkUnknownPackets() {
+	l.apply(edge("") + tunnelled("tcp", echoPort, byLoad, 1, 1, 1))
+	l.awaitAnycast(l.directors...)
+	l.steer(detour{"tcp flags & psh == psh", l.directors[1]}, detour{"", l.directors[0]})
+	l.checkAlive("handshake through d1, data through d2", l.openMany(20))
 
-	a.steer(detour{synOnly, a.directors[0]}, detour{"", a.directors[1]})
+	l.steer(detour{synOnly, l.directors[0]}, detour{"", l.directors[1]})
 	for _, vip := range anycastVIPs {
 		began := time.Now()
-		conn, err := connect(a.client, netip.AddrPortFrom(vip, echoPort))
+		conn, err := connect(l.client, netip.AddrPortFrom(vip, echoPort))
 		if err != nil {
-			a.t.Fatal(err)
+			l.t.Fatal(err)
 		}
 		err = ping(conn, 1, deadAfter)
 		_ = conn.Close()
-		a.t.Logf("unknown flow to %s: %v after %v", vip, err, time.Since(began))
+		l.t.Logf("unknown flow to %s: %v after %v", vip, err, time.Since(began))
 		if !errors.Is(err, syscall.ECONNRESET) {
-			a.t.Error("want a reset")
+			l.t.Error("want a reset")
 		}
 	}
 }
 
 // checkOneVerdict hides a server from more and more directors, and restarts one with an empty kernel while the server is down.
-func (a *lab) checkOneVerdict() {
-	a.apply(edge("") + tunnelled("tcp", namePort, byAddress+", checks: [tcp]", 1, 1, 1))
-	a.awaitAnycastChecked(namePort, 3)
+func (l *lab) checkOneVerdict() {
+	l.apply(edge("") + tunnelled("tcp", namePort, byAddress+", checks: [tcp]", 1, 1, 1))
+	l.awaitAnycastChecked(namePort, 3)
 	hidden := func(directors ...*node) (matches []string) {
 		for _, n := range directors {
-			from := fmt.Sprintf("iifname eth%d ", slices.Index(a.directors, n)+1)
+			from := fmt.Sprintf("iifname eth%d ", slices.Index(l.directors, n)+1)
 			matches = append(matches, from+"ip daddr 10.8.0.21", from+"ip6 daddr 2001:db8:88::21")
 		}
 		return matches
 	}
-	standbys := a.but(a.awaitLeader())
-	a.sever(hidden(standbys[0])...)
-	a.awaitState(api.GroupReserve, standbys[0])
-	a.awaitAnycast(a.but(standbys[0])...)
+	standbys := l.but(l.awaitLeader())
+	l.sever(hidden(standbys[0])...)
+	l.awaitState(api.GroupReserve, standbys[0])
+	l.awaitAnycast(l.but(standbys[0])...)
 
-	a.sever(hidden(standbys...)...)
+	l.sever(hidden(standbys...)...)
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if hops, err := a.nextHops(anycastVIPs[0]); err != nil || len(hops) < 2 {
-			a.logs()
-			a.t.Fatalf("more than half have left: the router uses %v, %v", hops, err)
+		if hops, err := l.nextHops(anycastVIPs[0]); err != nil || len(hops) < 2 {
+			l.logs()
+			l.t.Fatalf("more than half have left: the router uses %v, %v", hops, err)
 		}
 	}
 
-	a.sever(hidden(a.directors...)...)
-	a.await("r1 down on all directors", func() error {
-		for _, n := range a.directors {
+	l.sever(hidden(l.directors...)...)
+	l.await("r1 down on all directors", func() error {
+		for _, n := range l.directors {
 			for line := range strings.Lines(n.ipvsadm("-Sn")) {
 				if (strings.Contains(line, ".21:") || strings.Contains(line, ":21]")) && !strings.Contains(line, "-w 0") {
 					return fmt.Errorf("%s: %s", n.name, line)
@@ -197,6 +197,6 @@ func (a *lab) checkOneVerdict() {
 	standbys[0].kill(syscall.SIGTERM)
 	standbys[0].ipvsadm("-C")
 	standbys[0].start()
-	a.awaitAnycast(a.directors...)
-	a.checkSameChoices()
+	l.awaitAnycast(l.directors...)
+	l.checkSameChoices()
 }

@@ -48,10 +48,10 @@ func (l *lab) begin() *lab {
 }
 
 // connect starts the client.
-func (c *lab) connect() {
-	c.t.Helper()
-	c.come = c.newcomersWithin(comeLimit, c.client, comeEvery, netip.AddrPortFrom(c.vip, 80))
-	c.come.awaitServed(c, time.Now())
+func (l *lab) connect() {
+	l.t.Helper()
+	l.come = l.newcomersWithin(comeLimit, l.client, comeEvery, netip.AddrPortFrom(l.vip, 80))
+	l.come.awaitServed(l, time.Now())
 }
 
 // failure is a way in which a real server fails.
@@ -81,11 +81,11 @@ func (n *node) weights(vip netip.Addr) string {
 
 // awaitWeights waits until the kernels of the given directors have these weights. It returns the
 // time when the last one was seen.
-func (c *lab) awaitWeights(want string, directors ...*node) time.Time {
-	c.t.Helper()
+func (l *lab) awaitWeights(want string, directors ...*node) time.Time {
+	l.t.Helper()
 	for _, n := range directors {
-		c.await("weights "+want+" in the kernel of "+n.name, func() error {
-			if got := n.weights(c.vip); got != want {
+		l.await("weights "+want+" in the kernel of "+n.name, func() error {
+			if got := n.weights(l.vip); got != want {
 				return fmt.Errorf("%s", got)
 			}
 			return nil
@@ -95,9 +95,9 @@ func (c *lab) awaitWeights(want string, directors ...*node) time.Time {
 }
 
 // without returns the weights that the kernels must have while one server is out.
-func (c *lab) without(dead *checkedServer) string {
-	weights := slices.Repeat([]string{"1"}, len(c.servers))
-	if i := slices.Index(c.servers, dead); i >= 0 {
+func (l *lab) without(dead *checkedServer) string {
+	weights := slices.Repeat([]string{"1"}, len(l.servers))
+	if i := slices.Index(l.servers, dead); i >= 0 {
 		weights[i] = "0"
 	}
 	return strings.Join(weights, " ")
@@ -109,33 +109,33 @@ const most = 8
 
 // checkSpread checks the new connections since from. None went to the dead server, which may be
 // nil, and each of the others got its share.
-func (c *lab) checkSpread(when string, from time.Time, dead *checkedServer) {
-	c.t.Helper()
+func (l *lab) checkSpread(when string, from time.Time, dead *checkedServer) {
+	l.t.Helper()
 	to := time.Now()
-	for _, s := range c.servers {
+	for _, s := range l.servers {
 		var others []*arrivals
-		for _, o := range c.servers {
+		for _, o := range l.servers {
 			if o != s {
 				others = append(others, o.arrivals)
 			}
 		}
 		if s == dead {
-			if came := s.between(c.vip, from, to); len(came) > 0 {
-				c.t.Errorf("%s: %d new connections went to the dead server, the last one %v after it was out", when, len(came), came[len(came)-1].Sub(from))
+			if came := s.between(l.vip, from, to); len(came) > 0 {
+				l.t.Errorf("%s: %d new connections went to the dead server, the last one %v after it was out", when, len(came), came[len(came)-1].Sub(from))
 			}
-		} else if missed := neglect(s.arrivals, others, c.vip, from, to); missed > most {
-			c.t.Errorf("%s: the healthy server %s was out while the others got %d connections", when, s.address, missed)
+		} else if missed := neglect(s.arrivals, others, l.vip, from, to); missed > most {
+			l.t.Errorf("%s: the healthy server %s was out while the others got %d connections", when, s.address, missed)
 		}
 	}
 }
 
 // checkServed checks that every connection in the next second is served.
-func (c *lab) checkServed(when string) {
-	c.t.Helper()
+func (l *lab) checkServed(when string) {
+	l.t.Helper()
 	from := time.Now()
 	time.Sleep(time.Second + comeLimit) // the length of the measurement
-	if lost, all := c.come.lost(from, time.Now().Add(-comeLimit)); lost > 0 || all == 0 {
-		c.t.Errorf("%s: %d of %d new connections were not served", when, lost, all)
+	if lost, all := l.come.lost(from, time.Now().Add(-comeLimit)); lost > 0 || all == 0 {
+		l.t.Errorf("%s: %d of %d new connections were not served", when, lost, all)
 	}
 }
 

@@ -62,27 +62,27 @@ func (l *lab) addCloud(attach string) {
 }
 
 // startInCloud returns the director that serves cloudVIP, and the standbys.
-func (c *lab) startInCloud() (owner *node, standbys []*node) {
-	c.t.Helper()
-	c.startAll()
-	for _, n := range c.nodes {
+func (l *lab) startInCloud() (owner *node, standbys []*node) {
+	l.t.Helper()
+	l.startAll()
+	for _, n := range l.nodes {
 		n.checker()
 	}
-	for _, n := range c.nodes {
-		c.awaitEligible(n, "")
+	for _, n := range l.nodes {
+		l.awaitEligible(n, "")
 	}
-	if out := c.awaitLeader().mustApply(tableOfVIPs(cloudVIP), "apply", "-f", "-"); strings.Contains(out, "warning") {
-		c.t.Errorf("a cloud's address looks like a mistake:\n%s", out)
+	if out := l.awaitLeader().mustApply(tableOfVIPs(cloudVIP), "apply", "-f", "-"); strings.Contains(out, "warning") {
+		l.t.Errorf("a cloud's address looks like a mistake:\n%s", out)
 	}
-	owner = c.awaitAttached(nil)
-	return owner, c.others(owner)
+	owner = l.awaitAttached(nil)
+	return owner, l.others(owner)
 }
 
 // awaitAttached waits until a director other than not is active, has the address from the provider, and answers on it.
-func (c *lab) awaitAttached(not *node) (owner *node) {
-	c.t.Helper()
-	c.await("active director with the address", func() error {
-		if owner = c.attachedTo(); owner == nil || owner == not {
+func (l *lab) awaitAttached(not *node) (owner *node) {
+	l.t.Helper()
+	l.await("active director with the address", func() error {
+		if owner = l.attachedTo(); owner == nil || owner == not {
 			return errors.New("the provider has not moved it")
 		}
 		if code := owner.active(); code != http.StatusOK {
@@ -90,13 +90,13 @@ func (c *lab) awaitAttached(not *node) (owner *node) {
 		}
 		return nil
 	})
-	c.awaitEcho(c.router, cloudVIP)
+	l.awaitEcho(l.router, cloudVIP)
 	return owner
 }
 
-func (c *lab) attachedTo() *node {
-	route := c.runIn(c.router, "ip", "route", "show", cloudVIP)
-	for _, n := range c.nodes {
+func (l *lab) attachedTo() *node {
+	route := l.runIn(l.router, "ip", "route", "show", cloudVIP)
+	for _, n := range l.nodes {
 		if strings.Contains(route, "via "+n.address+" ") {
 			return n
 		}
@@ -105,23 +105,23 @@ func (c *lab) attachedTo() *node {
 }
 
 // complete carries out a request of n that the provider has accepted earlier.
-func (c *lab) complete(n *node) {
-	c.runIn(c.router, "ip", "route", "replace", cloudVIP, "via", n.address)
+func (l *lab) complete(n *node) {
+	l.runIn(l.router, "ip", "route", "replace", cloudVIP, "via", n.address)
 }
 
 // trouble creates one of the provider's files.
-func (c *lab) trouble(name string) (mend func()) {
-	path := c.write(name, "")
+func (l *lab) trouble(name string) (mend func()) {
+	path := l.write(name, "")
 	return func() {
 		if err := os.Remove(path); err != nil {
-			c.t.Fatal(err)
+			l.t.Fatal(err)
 		}
 	}
 }
 
 // record returns what the provider has written to one of its files.
-func (c *lab) record(name string) string {
-	text, _ := os.ReadFile(filepath.Join(c.dir, name)) // missing before the first line
+func (l *lab) record(name string) string {
+	text, _ := os.ReadFile(filepath.Join(l.dir, name)) // missing before the first line
 	return string(text)
 }
 
@@ -140,38 +140,38 @@ func (n *node) active() int {
 }
 
 // checkSlowTransfer moves the VIP while the provider takes its time.
-func (c *lab) checkSlowTransfer(from, to *node) {
-	c.t.Helper()
-	mend := c.trouble("queued")
-	before := strings.Count(c.record("requests"), to.name)
+func (l *lab) checkSlowTransfer(from, to *node) {
+	l.t.Helper()
+	mend := l.trouble("queued")
+	before := strings.Count(l.record("requests"), to.name)
 	var out strings.Builder
-	transfer := exec.CommandContext(c.t.Context(), os.Getenv("IPVS_HA_BIN"), "transfer", to.name, "--timeout", "2m", "--api", "unix://"+from.socket)
+	transfer := exec.CommandContext(l.t.Context(), os.Getenv("IPVS_HA_BIN"), "transfer", to.name, "--timeout", "2m", "--api", "unix://"+from.socket)
 	transfer.Stdout, transfer.Stderr = &out, &out
 	ended := make(chan error, 1)
 	go func() { ended <- transfer.Run() }()
 	from.awaitStatus("on " + to.name + ", vip " + cloudVIP + ": attaching")
-	c.await("a repeated request", func() error { // 5 s after the first, which is longer than transfer waits on other networks
-		for _, n := range c.nodes {
+	l.await("a repeated request", func() error { // 5 s after the first, which is longer than transfer waits on other networks
+		for _, n := range l.nodes {
 			if code := n.active(); code != http.StatusServiceUnavailable {
-				c.t.Fatalf("/active on %s answers %d before the address has arrived", n.name, code)
+				l.t.Fatalf("/active on %s answers %d before the address has arrived", n.name, code)
 			}
 		}
-		if requests := c.record("requests"); strings.Count(requests, to.name) < before+2 {
+		if requests := l.record("requests"); strings.Count(requests, to.name) < before+2 {
 			return errors.New(requests)
 		}
 		return nil
 	})
 	select {
 	case err := <-ended:
-		c.t.Fatalf("transfer has not waited for the provider: %v: %s", err, &out)
+		l.t.Fatalf("transfer has not waited for the provider: %v: %s", err, &out)
 	default:
 	}
 	mend()
-	c.complete(to)
+	l.complete(to)
 	if err := <-ended; err != nil || !strings.Contains(out.String(), to.name+" serves, after") || to.active() != http.StatusOK {
-		c.t.Fatalf("transfer: %v: %s; /active answers %d", err, &out, to.active())
+		l.t.Fatalf("transfer: %v: %s; /active answers %d", err, &out, to.active())
 	}
-	c.awaitEcho(c.router, cloudVIP)
+	l.awaitEcho(l.router, cloudVIP)
 }
 
 // TestCloudMoves uses the default timeout: a slow transfer, a late request, and the loss of the owner.

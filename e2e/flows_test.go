@@ -16,16 +16,16 @@ type flowReport struct {
 }
 
 // flowsDuring sends a datagram at every interval on each of count flows to the anycast addresses, while do runs.
-func (a *lab) flowsDuring(count int, interval time.Duration, do func()) (r flowReport) {
-	a.t.Helper()
+func (l *lab) flowsDuring(count int, interval time.Duration, do func()) (r flowReport) {
+	l.t.Helper()
 	const straggling = 2 * time.Second // an echo that takes longer is lost
 	conns := make([]*net.UDPConn, count)
 	for i := range conns {
-		if err := inNamespace(a.client, func() (err error) {
+		if err := inNamespace(l.client, func() (err error) {
 			conns[i], err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(anycastVIPs[i%2], echoPort)))
 			return err
 		}); err != nil {
-			a.t.Fatal(err)
+			l.t.Fatal(err)
 		}
 		defer conns[i].Close()
 	}
@@ -79,9 +79,9 @@ func (a *lab) flowsDuring(count int, interval time.Duration, do func()) (r flowR
 }
 
 // checkNoLoss fails the test if a flow loses a datagram while do runs.
-func (a *lab) checkNoLoss(what string, do func()) {
-	a.t.Helper()
-	if flows := a.flowsDuring(24, 20*time.Millisecond, do); flows.lost != 0 {
-		a.t.Errorf("%s has lost %d of %d datagrams", what, flows.lost, flows.sent)
+func (l *lab) checkNoLoss(what string, do func()) {
+	l.t.Helper()
+	if flows := l.flowsDuring(24, 20*time.Millisecond, do); flows.lost != 0 {
+		l.t.Errorf("%s has lost %d of %d datagrams", what, flows.lost, flows.sent)
 	}
 }

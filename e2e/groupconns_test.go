@@ -43,43 +43,43 @@ func TestGroupConnections(t *testing.T) {
 }
 
 // moveGroup moves the two groups in turn, while clients connect to both. It adds connections to held just before.
-func (s *lab) moveGroup(move int, held []session) []session {
-	s.t.Helper()
+func (l *lab) moveGroup(move int, held []session) []session {
+	l.t.Helper()
 	group := groupNames[1+move%2]
-	before := s.awaitCalmGroups()
-	others := s.others(before[group])
+	before := l.awaitCalmGroups()
+	others := l.others(before[group])
 	heir := others[move/4%len(others)]
-	s.awaitEcho(s.client, pairVIP)
-	s.awaitEcho(s.client, pairVIP6)
-	began, repeated := time.Now(), s.repeatedHandshakes(s.client)
-	clients := s.newcomersWithin(patience, s.client, 10*time.Millisecond, youngServices[:]...)
-	clients.awaitServed(s, began)
-	held = append(held, s.openNext(), s.openNext())
+	l.awaitEcho(l.client, pairVIP)
+	l.awaitEcho(l.client, pairVIP6)
+	began, repeated := time.Now(), l.repeatedHandshakes(l.client)
+	clients := l.newcomersWithin(patience, l.client, 10*time.Millisecond, youngServices[:]...)
+	clients.awaitServed(l, began)
+	held = append(held, l.openNext(), l.openNext())
 	func() {
 		clients.stay.Lock() // no sync records of ending connections then push the youngest ones out of the kernel
 		defer clients.stay.Unlock()
 		heir.mustHA("transfer", heir.name, "--group", group)
 	}()
-	end := clients.awaitServed(s, time.Now().Add(500*time.Millisecond)) // until after the relay
+	end := clients.awaitServed(l, time.Now().Add(500*time.Millisecond)) // until after the relay
 	clients.close()
 	before[group] = heir
-	for name, owner := range s.awaitCalmGroups() {
+	for name, owner := range l.awaitCalmGroups() {
 		if owner != before[name] {
-			s.t.Errorf("%s owns group %s, want %s", owner.name, name, before[name].name)
+			l.t.Errorf("%s owns group %s, want %s", owner.name, name, before[name].name)
 		}
 	}
 	if failures := clients.unserved(began, end); len(failures) > 0 {
-		s.t.Errorf("%d clients were not served, the first one at %v", len(failures), failures[0])
+		l.t.Errorf("%d clients were not served, the first one at %v", len(failures), failures[0])
 	}
-	if n := s.repeatedHandshakes(s.client) - repeated; n > 0 {
-		s.t.Errorf("clients retransmitted %d SYNs: %v", n, clients.slow)
+	if n := l.repeatedHandshakes(l.client) - repeated; n > 0 {
+		l.t.Errorf("clients retransmitted %d SYNs: %v", n, clients.slow)
 	}
 	if _, why := dead(held); why != nil {
-		s.t.Errorf("held connections died:\n%v", why)
+		l.t.Errorf("held connections died:\n%v", why)
 	}
-	if s.t.Failed() {
-		s.logs()
-		s.t.Fatalf("that was move %d, of group %s to %s", move+1, group, heir.name)
+	if l.t.Failed() {
+		l.logs()
+		l.t.Fatalf("that was move %d, of group %s to %s", move+1, group, heir.name)
 	}
 	return held
 }

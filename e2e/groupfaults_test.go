@@ -95,13 +95,13 @@ func (f groupFault) start(t *testing.T, options ...option) *lab {
 }
 
 // campaign injects the fault n times, and reports the gaps of group a, and of the default group if it shares that owner.
-func (g *lab) campaign(t *testing.T, name string, f groupFault, leads bool, n int) {
+func (l *lab) campaign(t *testing.T, name string, f groupFault, leads bool, n int) {
 	sums := map[string]*tally{api.DefaultGroup: {}, "a": {}, "b": {}}
 	for run := 0; run < n && !t.Failed(); run++ {
-		g.endureInGroups(f, leads, sums)
+		l.endureInGroups(f, leads, sums)
 	}
 	if t.Failed() {
-		g.logs()
+		l.logs()
 	}
 	for _, group := range groupNames {
 		if sum := sums[group]; group == "a" || len(sum.gaps) > 0 {
@@ -115,27 +115,27 @@ func (g *lab) campaign(t *testing.T, name string, f groupFault, leads bool, n in
 }
 
 // endureInGroups injects the fault and ends it, and adds the results of the probes to sums.
-func (g *lab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
-	g.t.Helper()
-	before := g.arrange("a", "b", leads)
+func (l *lab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
+	l.t.Helper()
+	before := l.arrange("a", "b", leads)
 	victim := before["a"]
 	time.Sleep(rand.N(defaultLease / 3)) // any phase of the renewals
 	struck := time.Now()
-	mend := sync.OnceFunc(f.inject(g, victim, before["b"]))
+	mend := sync.OnceFunc(f.inject(l, victim, before["b"]))
 	defer mend()
 	time.Sleep(f.lasts)
-	for group, p := range g.watched {
+	for group, p := range l.watched {
 		if f.moves && before[group] == victim {
-			p.awaitOwner(g, victim.name)
+			p.awaitOwner(l, victim.name)
 		}
 		if f.bothServe {
-			p.awaitTwoOwners(g, struck)
+			p.awaitTwoOwners(l, struck)
 		}
 	}
 	checkSpared := func() {
-		for group, p := range g.watched {
+		for group, p := range l.watched {
 			if f.stays || !f.hitsAll && !f.bothServe && before[group] != victim {
-				p.checkNoGap(g, before[group], struck)
+				p.checkNoGap(l, before[group], struck)
 			}
 		}
 	}
@@ -145,14 +145,14 @@ func (g *lab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
 	mending := time.Now()
 	mend()
 	guaranteed := time.Now().Add(4 * defaultLease)
-	g.awaitCalmGroups()
+	l.awaitCalmGroups()
 	if f.split {
 		guaranteed = guaranteed.Add(min(max(time.Since(guaranteed), 0), healGrace))
 		time.Sleep(time.Until(guaranteed) + 2*defaultLease)
 	} else {
 		checkSpared()
 	}
-	for group, p := range g.watched {
+	for group, p := range l.watched {
 		since, until := time.Time{}, time.Now() // the transfers before the fault count too
 		if f.split {
 			_, early := movesOf(p.between(since, struck))
@@ -161,7 +161,7 @@ func (g *lab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
 		}
 		_, overlap := movesOf(p.between(since, time.Now()))
 		if sums[group].overlap += overlap; sums[group].overlap > 0 {
-			g.t.Errorf("group %s had two owners; the fault began at %s:\n%s", group, struck.Format(time.StampMicro), aroundMoves(p.between(time.Time{}, time.Now())))
+			l.t.Errorf("group %s had two owners; the fault began at %s:\n%s", group, struck.Format(time.StampMicro), aroundMoves(p.between(time.Time{}, time.Now())))
 		}
 		if gaps, _ := movesOf(p.between(struck.Add(-stay), until)); len(gaps) > 0 && !f.bothServe {
 			sums[group].gaps = append(sums[group].gaps, slices.Max(gaps))

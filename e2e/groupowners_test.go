@@ -38,13 +38,13 @@ func (l *lab) addGroups() {
 type owners map[string]*node
 
 // watchGroups starts a probe for each group.
-func (g *lab) watchGroups(every time.Duration) {
-	g.t.Helper()
-	g.watched = map[string]*probe{}
+func (l *lab) watchGroups(every time.Duration) {
+	l.t.Helper()
+	l.watched = map[string]*probe{}
 	for i, group := range groupNames {
-		g.watched[group] = g.newProbeEvery(every, 1+i, groupVIPs[group], "eth0")
+		l.watched[group] = l.newProbeEvery(every, 1+i, groupVIPs[group], "eth0")
 	}
-	g.probe = g.watched["a"] // some faults look at it
+	l.probe = l.watched["a"] // some faults look at it
 }
 
 // awaitOwners waits until each of the groups has an owner, and every other director could take it over.
@@ -80,11 +80,11 @@ func (l *lab) awaitOwners(groups ...string) (found owners) {
 }
 
 // awaitCalmGroups waits for awaitOwners, and until the probes agree.
-func (g *lab) awaitCalmGroups() (found owners) {
-	g.t.Helper()
-	g.await("probes that agree with the status", func() error {
-		found = g.awaitOwners(groupNames...)
-		for group, p := range g.watched {
+func (l *lab) awaitCalmGroups() (found owners) {
+	l.t.Helper()
+	l.await("probes that agree with the status", func() error {
+		found = l.awaitOwners(groupNames...)
+		for group, p := range l.watched {
 			if p.owner() != found[group].name || p.stayed() < stay {
 				return fmt.Errorf("%s owns %s, but %q has had it for %v", found[group].name, group, p.owner(), p.stayed())
 			}
@@ -95,13 +95,13 @@ func (g *lab) awaitCalmGroups() (found owners) {
 }
 
 // arrange leaves the group hit where it is, and gives the other one to another director. The owner of hit leads or not.
-func (g *lab) arrange(hit, other string, leads bool) (found owners) {
-	g.t.Helper()
-	g.await("groups on different directors", func() error {
-		found = g.awaitCalmGroups()
+func (l *lab) arrange(hit, other string, leads bool) (found owners) {
+	l.t.Helper()
+	l.await("groups on different directors", func() error {
+		found = l.awaitCalmGroups()
 		want := owners{other: found[other]}
 		if found[other] == found[hit] {
-			want[other] = g.others(found[hit])[0]
+			want[other] = l.others(found[hit])[0]
 		}
 		if want[api.DefaultGroup] = want[other]; leads {
 			want[api.DefaultGroup] = found[hit]

@@ -164,14 +164,14 @@ func each(all []time.Duration) string {
 
 // patientClients opens a dozen connections over the next few moments. The function that it returns waits for
 // them, and returns how long each one took to be served, 0 for those that gave up.
-func (c *lab) patientClients() (wait func() []time.Duration) {
+func (l *lab) patientClients() (wait func() []time.Duration) {
 	var clients sync.WaitGroup
 	waits := make([]time.Duration, 12)
 	for i := range waits {
 		clients.Go(func() {
 			time.Sleep(time.Duration(i) * 50 * time.Millisecond)
 			began := time.Now()
-			conn, err := connect(c.client, netip.AddrPortFrom(c.vip, 80))
+			conn, err := connect(l.client, netip.AddrPortFrom(l.vip, 80))
 			if err != nil {
 				return
 			}
@@ -184,8 +184,8 @@ func (c *lab) patientClients() (wait func() []time.Duration) {
 	return func() []time.Duration { clients.Wait(); return waits }
 }
 
-func (c *lab) addresses() (list []string) {
-	for _, s := range c.servers {
+func (l *lab) addresses() (list []string) {
+	for _, s := range l.servers {
 		list = append(list, s.address)
 	}
 	return list
@@ -252,7 +252,7 @@ func measureReturn(c *lab, b *testing.B, f *figureTable, system string) {
 }
 
 // gives reports whether a director's kernel gives new connections to a server.
-func (c *lab) gives(director *node, server *checkedServer, vip netip.Addr) bool {
+func (l *lab) gives(director *node, server *checkedServer, vip netip.Addr) bool {
 	for line := range strings.Lines(director.ipvsadm("-Sn")) {
 		if strings.Contains(line, " "+vip.String()+":80 -r "+server.address+":80 ") {
 			return !strings.HasSuffix(strings.TrimSpace(line), " -w 0")
@@ -261,10 +261,10 @@ func (c *lab) gives(director *node, server *checkedServer, vip netip.Addr) bool 
 	return false
 }
 
-func (c *lab) awaitOut(server *checkedServer, vip netip.Addr) {
-	c.t.Helper()
-	c.await(server.address+" to be out", func() error {
-		if c.gives(c.owner(), server, vip) {
+func (l *lab) awaitOut(server *checkedServer, vip netip.Addr) {
+	l.t.Helper()
+	l.await(server.address+" to be out", func() error {
+		if l.gives(l.owner(), server, vip) {
 			return fmt.Errorf("it has a weight")
 		}
 		return nil
@@ -272,16 +272,16 @@ func (c *lab) awaitOut(server *checkedServer, vip netip.Addr) {
 }
 
 // keep opens connections and holds them until the end of the benchmark.
-func (c *lab) keep(count int, vip netip.Addr) {
-	c.t.Helper()
+func (l *lab) keep(count int, vip netip.Addr) {
+	l.t.Helper()
 	for range count {
-		conn, err := connect(c.client, netip.AddrPortFrom(vip, 80))
+		conn, err := connect(l.client, netip.AddrPortFrom(vip, 80))
 		if err == nil {
-			c.t.Cleanup(func() { _ = conn.Close() })
+			l.t.Cleanup(func() { _ = conn.Close() })
 			err = ping(conn, 0, patience)
 		}
 		if err != nil {
-			c.t.Fatalf("a connection to hold: %v", err)
+			l.t.Fatalf("a connection to hold: %v", err)
 		}
 	}
 }

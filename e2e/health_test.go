@@ -40,9 +40,9 @@ func startChecked(t *testing.T) *lab {
 }
 
 // awaitChecked waits until the director has seen each server pass. Only then does a failure count.
-func (c *lab) awaitChecked(n *node) {
-	c.t.Helper()
-	c.awaitPassed(n, netip.AddrPortFrom(c.vip, 80), len(c.servers))
+func (l *lab) awaitChecked(n *node) {
+	l.t.Helper()
+	l.awaitPassed(n, netip.AddrPortFrom(l.vip, 80), len(l.servers))
 }
 
 // awaitPassed is awaitChecked for any TCP service with that many servers.
@@ -115,8 +115,8 @@ func TestHealthChecks(t *testing.T) {
 
 // flap repeatedly kills and restarts a server. While the active director's kernel has it out, it
 // gets no connection.
-func (c *lab) flap(server *checkedServer, owner *node) {
-	c.t.Helper()
+func (l *lab) flap(server *checkedServer, owner *node) {
+	l.t.Helper()
 	const times, phase = 2, 2 * time.Second
 	began := time.Now()
 	var out time.Time // when the kernel was first seen without the server; zero = it has it
@@ -131,7 +131,7 @@ func (c *lab) flap(server *checkedServer, owner *node) {
 		}
 		for end := time.Now().Add(phase); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 			looked := time.Now()
-			if owner.weights(c.vip) != c.without(server) {
+			if owner.weights(l.vip) != l.without(server) {
 				out = time.Time{}
 				continue
 			}
@@ -139,67 +139,67 @@ func (c *lab) flap(server *checkedServer, owner *node) {
 				out = time.Now()
 				falls++
 			}
-			if came := server.between(c.vip, out, looked); len(came) > 0 {
-				c.t.Errorf("a server that comes and goes got %d connections while it was out", len(came))
+			if came := server.between(l.vip, out, looked); len(came) > 0 {
+				l.t.Errorf("a server that comes and goes got %d connections while it was out", len(came))
 			}
 		}
 	}
 	list := owner.mustHA("health")
 	if !strings.Contains(list, server.address+":80  down") && time.Since(started) < phase+time.Second { // otherwise the machine is busy
-		c.t.Errorf("a server that has failed %d times is back at once:\n%s", times, list)
+		l.t.Errorf("a server that has failed %d times is back at once:\n%s", times, list)
 	}
-	for _, other := range c.servers {
-		if got := len(other.between(c.vip, began, time.Now())); other != server && got < int(time.Since(began)/comeEvery)/4 {
-			c.t.Errorf("%s got only %d connections while another server came and went", other.address, got)
+	for _, other := range l.servers {
+		if got := len(other.between(l.vip, began, time.Now())); other != server && got < int(time.Since(began)/comeEvery)/4 {
+			l.t.Errorf("%s got only %d connections while another server came and went", other.address, got)
 		}
 	}
-	c.t.Logf("a server was killed and started %d times, each time for %v: it was taken out %d times", times, phase, falls)
+	l.t.Logf("a server was killed and started %d times, each time for %v: it was taken out %d times", times, phase, falls)
 }
 
 // drain drains a server for as long as a client holds connections. The command waits for them to end.
-func (c *lab) drain(server *checkedServer, owner *node) {
-	c.t.Helper()
+func (l *lab) drain(server *checkedServer, owner *node) {
+	l.t.Helper()
 	const held = 24 // some of them are on the server
 	var list []*os.File
 	for range held {
-		conn, err := connect(c.client, netip.AddrPortFrom(c.vip, 80))
+		conn, err := connect(l.client, netip.AddrPortFrom(l.vip, 80))
 		if err == nil {
 			defer conn.Close()
 			err = ping(conn, 0, comeLimit)
 		}
 		if err != nil {
-			c.t.Fatal(err)
+			l.t.Fatal(err)
 		}
 		list = append(list, conn)
 	}
-	c.awaitTraffic(c.others(owner)[0], held)
+	l.awaitTraffic(l.others(owner)[0], held)
 	ended := make(chan string, 1)
 	go func() {
 		out, code := owner.ha("destination", "drain", server.address, "--wait", "--timeout", "60s")
 		ended <- fmt.Sprintf("%sexit %d", out, code)
 	}()
-	out := c.awaitWeights(c.without(server), c.nodes...)
-	c.checkServed("while a server is drained")
-	c.checkSpread("while a server is drained", out, server)
+	out := l.awaitWeights(l.without(server), l.nodes...)
+	l.checkServed("while a server is drained")
+	l.checkSpread("while a server is drained", out, server)
 	select {
 	case early := <-ended:
-		c.t.Errorf("drain --wait has returned while the server has connections:\n%s", early)
+		l.t.Errorf("drain --wait has returned while the server has connections:\n%s", early)
 	default:
 		for _, conn := range list {
 			_ = conn.Close()
 		}
 		if got := <-ended; !strings.HasSuffix(got, "open connections: 0\nexit 0") {
-			c.t.Errorf("drain --wait:\n%s", got)
+			l.t.Errorf("drain --wait:\n%s", got)
 		}
 	}
 	owner.mustHA("destination", "undrain", server.address)
-	c.awaitWeights(c.without(nil), c.nodes...)
+	l.awaitWeights(l.without(nil), l.nodes...)
 }
 
 // awaitTraffic waits until a node knows of that many open connections, and of new ones.
-func (c *lab) awaitTraffic(through *node, open uint64) {
-	c.t.Helper()
-	c.await("the traffic in service show", func() error {
+func (l *lab) awaitTraffic(through *node, open uint64) {
+	l.t.Helper()
+	l.await("the traffic in service show", func() error {
 		var report api.ServicesReport
 		out, code := through.ha("service", "show", "tcp://10.9.0.100:80", "-o", "json")
 		if code != 0 {
@@ -208,7 +208,7 @@ func (c *lab) awaitTraffic(through *node, open uint64) {
 		if err := json.Unmarshal([]byte(out), &report); err != nil {
 			return err
 		}
-		if s := report.Services[0]; s.Open < open || s.ConnectionsPerSecond == 0 || s.IncomingBytesPerSecond == 0 || s.Up != len(c.servers) {
+		if s := report.Services[0]; s.Open < open || s.ConnectionsPerSecond == 0 || s.IncomingBytesPerSecond == 0 || s.Up != len(l.servers) {
 			return fmt.Errorf("%s", out)
 		}
 		return nil

@@ -50,39 +50,39 @@ var heldServices = []netip.AddrPort{
 }
 
 // addHeldServers adds the real servers of heldTable, their networks, and a client, c2.
-func (c *lab) addHeldServers() {
-	c.t.Helper()
-	inside := c.bridge + "i"
-	c.addBridge(inside)
-	for _, n := range c.nodes {
+func (l *lab) addHeldServers() {
+	l.t.Helper()
+	inside := l.bridge + "i"
+	l.addBridge(inside)
+	for _, n := range l.nodes {
 		if n.isWitness() {
 			continue
 		}
 		last := strings.TrimPrefix(n.address, "10.9.0.")
-		c.address(n.ns, "eth0", "fd09::"+last+"/64")
-		c.link(inside, n.ns, "eth1", "10.1.0."+last+"/24", "fd01::"+last+"/64")
-		c.sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1") // return path for NAT
+		l.address(n.ns, "eth0", "fd09::"+last+"/64")
+		l.link(inside, n.ns, "eth1", "10.1.0."+last+"/24", "fd01::"+last+"/64")
+		l.sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1") // return path for NAT
 	}
 	for _, last := range []string{"21", "22"} {
-		c.realServer("r"+last, "10.9.0."+last, "10.9.0.100", "10.9.0.102")
-		r := c.prefix + "r" + last
-		c.address(r, "eth0", "fd09::"+last+"/64")
-		c.address(r, "lo", "fd09::100/128", "fd09::102/128")
+		l.realServer("r"+last, "10.9.0."+last, "10.9.0.100", "10.9.0.102")
+		r := l.prefix + "r" + last
+		l.address(r, "eth0", "fd09::"+last+"/64")
+		l.address(r, "lo", "fd09::100/128", "fd09::102/128")
 		for _, tunnel := range []string{"tunl0", "ip6tnl0"} {
-			c.run("ip", "-n", r, "link", "set", tunnel, "up")
+			l.run("ip", "-n", r, "link", "set", tunnel, "up")
 		}
-		c.sysctl(r, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+		l.sysctl(r, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
 
-		behind := c.prefix + "n" + last
-		c.namespace(behind)
-		c.link(inside, behind, "eth0", "10.1.0."+last+"/24", "fd01::"+last+"/64")
-		c.run("ip", "-n", behind, "route", "add", "default", "via", "10.1.0.1")
-		c.run("ip", "-n", behind, "-6", "route", "add", "default", "via", "fd01::1")
-		c.serve(behind)
+		behind := l.prefix + "n" + last
+		l.namespace(behind)
+		l.link(inside, behind, "eth0", "10.1.0."+last+"/24", "fd01::"+last+"/64")
+		l.run("ip", "-n", behind, "route", "add", "default", "via", "10.1.0.1")
+		l.run("ip", "-n", behind, "-6", "route", "add", "default", "via", "fd01::1")
+		l.serve(behind)
 	}
-	c.client = c.prefix + "c2"
-	c.host(c.client, "10.9.0.51")
-	c.address(c.client, "eth0", "fd09::51/64")
+	l.client = l.prefix + "c2"
+	l.host(l.client, "10.9.0.51")
+	l.address(l.client, "eth0", "fd09::51/64")
 }
 
 // realServer adds a host that accepts packets for the VIPs, but does not answer ARP requests for

@@ -80,8 +80,8 @@ func (n *node) emptyHost() {
 
 // changesWhile changes weights, one after the other, until work returns. It waits only for the
 // leader's kernel, because the other directors may be stopped or busy.
-func (c *lab) changesWhile(writer *node, work func()) (took []time.Duration, failed int) {
-	c.t.Helper()
+func (l *lab) changesWhile(writer *node, work func()) (took []time.Duration, failed int) {
+	l.t.Helper()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -94,12 +94,12 @@ func (c *lab) changesWhile(writer *node, work func()) (took []time.Duration, fai
 			return took, failed
 		default:
 		}
-		ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+		ctx, cancel := context.WithTimeout(l.t.Context(), patience)
 		began := time.Now()
 		_, err := client.Write(ctx, weightChange(i%largeServices, api.WaitLeader))
 		cancel()
 		if err != nil {
-			c.t.Logf("a change: %v", err)
+			l.t.Logf("a change: %v", err)
 			failed++
 			continue
 		}
@@ -109,29 +109,29 @@ func (c *lab) changesWhile(writer *node, work func()) (took []time.Duration, fai
 
 // restart restarts an agent. It returns the time from the start until the kernel has the table and
 // the daemon runs.
-func (c *lab) restart(n *node) time.Duration {
+func (l *lab) restart(n *node) time.Duration {
 	n.kill(syscall.SIGTERM)
 	began := time.Now()
 	n.start()
-	ctx, cancel := context.WithTimeout(c.t.Context(), loading)
+	ctx, cancel := context.WithTimeout(l.t.Context(), loading)
 	defer cancel()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		err := c.restarted(n)
+		err := l.restarted(n)
 		if err == nil {
 			return time.Since(began)
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			c.t.Errorf("%s after its restart: %v", n.name, err)
+			l.t.Errorf("%s after its restart: %v", n.name, err)
 			return 0
 		}
 	}
 }
 
-func (c *lab) restarted(n *node) error {
+func (l *lab) restarted(n *node) error {
 	s, err := n.status()
 	if err != nil {
 		return err

@@ -101,36 +101,36 @@ func (b bottleneck) narrow(o *lab) {
 
 // fillLink offers the narrow link of the serving director twice its rate, until the returned function is called. That
 // fails the test unless frames have had to wait.
-func (o *lab) fillLink() (end func()) {
+func (l *lab) fillLink() (end func()) {
 	const rate = 1800 // frames a second
-	ctx, cancel := context.WithCancel(o.t.Context())
+	ctx, cancel := context.WithCancel(l.t.Context())
 	var sender sync.WaitGroup
-	o.t.Cleanup(sender.Wait)
-	last := o.serving()
+	l.t.Cleanup(sender.Wait)
+	last := l.serving()
 	sender.Go(func() {
 		atRate(ctx, rate, func(int) {
-			if n := o.node(o.probe.owner()); n != nil {
+			if n := l.node(l.probe.owner()); n != nil {
 				last = n
-			} else if !o.links.inward {
+			} else if !l.links.inward {
 				return // a shut fence forwards nothing
 			}
-			o.links.send[last]()
+			l.links.send[last]()
 		})
 	})
 	return func() {
-		o.t.Helper()
+		l.t.Helper()
 		cancel()
 		sender.Wait()
 		waits := 0
-		for _, n := range o.nodes {
+		for _, n := range l.nodes {
 			var queues []struct{ Overlimits int }
-			if err := json.Unmarshal([]byte(o.links.tc[n]("-s -j qdisc show DEV root")), &queues); err != nil {
-				o.t.Fatal(err)
+			if err := json.Unmarshal([]byte(l.links.tc[n]("-s -j qdisc show DEV root")), &queues); err != nil {
+				l.t.Fatal(err)
 			}
 			waits += queues[0].Overlimits
 		}
 		if waits == 0 {
-			o.t.Error("no link was full")
+			l.t.Error("no link was full")
 		}
 	}
 }
@@ -143,12 +143,12 @@ func fullLink(d time.Duration) func(*lab) {
 }
 
 // framesFrom and framesTo match all frames of a director but those of the probe, for lab.drop.
-func (o *lab) framesFrom(n *node) string {
-	return fmt.Sprintf("iifname %s oifname != %sc1", n.ns, o.prefix)
+func (l *lab) framesFrom(n *node) string {
+	return fmt.Sprintf("iifname %s oifname != %sc1", n.ns, l.prefix)
 }
 
-func (o *lab) framesTo(n *node) string {
-	return fmt.Sprintf("oifname %s iifname != %sc1", n.ns, o.prefix)
+func (l *lab) framesTo(n *node) string {
+	return fmt.Sprintf("oifname %s iifname != %sc1", n.ns, l.prefix)
 }
 
 // loseFrames drops 40 % of the frames to and from the active director, for 40 s.
@@ -172,11 +172,11 @@ func theStandbys(o *lab) []*node { return o.others(o.serving()) }
 func allNodes(o *lab) []*node    { return o.nodes }
 
 // stall stops the programs of some directors, but not their kernels.
-func (o *lab) stall(who victims, d time.Duration) {
-	nodes := who(o)
-	o.signal(syscall.SIGSTOP, nodes...)
+func (l *lab) stall(who victims, d time.Duration) {
+	nodes := who(l)
+	l.signal(syscall.SIGSTOP, nodes...)
 	time.Sleep(d)
-	o.signal(syscall.SIGCONT, nodes...)
+	l.signal(syscall.SIGCONT, nodes...)
 }
 
 // stalling stalls some directors for a second, and then lets 4 s pass, so many times.

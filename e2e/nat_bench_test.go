@@ -70,27 +70,27 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 }
 
 // measureNATLoss cuts the link of the active director when flows have had enough packets and time for any sync daemon.
-func (s *lab) measureNATLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
-	held := s.openFlows(natHeld)
+func (l *lab) measureNATLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
+	held := l.openFlows(natHeld)
 	for range 4 {
-		if lost := s.programs.lost(held); len(lost) > 0 {
+		if lost := l.programs.lost(held); len(lost) > 0 {
 			b.Fatalf("before the loss: %v", lost)
 		}
 	}
 	time.Sleep(2 * mature)
-	s.cable(active.ns, "down")
-	s.awaitTranslated()
-	lost = s.programs.lost(held)
+	l.cable(active.ns, "down")
+	l.awaitTranslated()
+	lost = l.programs.lost(held)
 	streams := 0
 	for _, err := range lost {
 		if strings.HasPrefix(err.Error(), "tcp") {
 			streams++
 		}
 	}
-	s.programs.mu.Lock()
-	defer s.programs.mu.Unlock()
+	l.programs.mu.Lock()
+	defer l.programs.mu.Unlock()
 	f.add(b, "host loss", name, "%d of %[3]d TCP connections and %[2]d of %[3]d UDP flows survive; %[4]d messages reach another client",
-		natHeld/2-streams, natHeld/2-len(lost)+streams, natHeld/2, len(s.programs.strays))
+		natHeld/2-streams, natHeld/2-len(lost)+streams, natHeld/2, len(l.programs.strays))
 	return lost
 }
 

@@ -94,19 +94,19 @@ func (l *lab) addNATHosts() {
 }
 
 // targets returns the addresses and ports of the services.
-func (s *lab) targets() (all []netip.AddrPort) {
-	for _, port := range s.ports {
+func (l *lab) targets() (all []netip.AddrPort) {
+	for _, port := range l.ports {
 		all = append(all, netip.AddrPortFrom(natAddress(0, 100), port), netip.AddrPortFrom(natAddress(1, 100), port))
 	}
 	return all
 }
 
 // awaitTranslated waits until each service answers a new connection.
-func (s *lab) awaitTranslated() {
-	s.t.Helper()
-	for _, to := range s.targets() {
-		s.await("echo from "+to.String(), func() error {
-			conn, err := connect(s.client, to)
+func (l *lab) awaitTranslated() {
+	l.t.Helper()
+	for _, to := range l.targets() {
+		l.await("echo from "+to.String(), func() error {
+			conn, err := connect(l.client, to)
 			if err != nil {
 				return err
 			}
@@ -117,128 +117,128 @@ func (s *lab) awaitTranslated() {
 }
 
 // draw returns the next flow. Sixteen in a row have the same ports: one for each client, family and protocol.
-func (s *lab) draw() *natFlow {
-	i := s.drawn
-	s.drawn++
+func (l *lab) draw() *natFlow {
+	i := l.drawn
+	l.drawn++
 	family, row := i/natClients%2, i/16
 	return &natFlow{
 		network:     []string{"tcp", "udp"}[i/8%2],
 		from:        netip.AddrPortFrom(natAddress(family, 61+i%natClients), uint16(20_000+row)),
-		to:          netip.AddrPortFrom(natAddress(family, 100), s.ports[row%len(s.ports)]),
+		to:          netip.AddrPortFrom(natAddress(family, 100), l.ports[row%len(l.ports)]),
 		serverFirst: (row+i/2)%2 == 0,
 	}
 }
 
-func (s *lab) mustOpen(f *natFlow) *natFlow {
-	s.t.Helper()
-	if err := s.programs.open(f, deadAfter); err != nil {
-		s.fail("%v", err)
+func (l *lab) mustOpen(f *natFlow) *natFlow {
+	l.t.Helper()
+	if err := l.programs.open(f, deadAfter); err != nil {
+		l.fail("%v", err)
 	}
 	return f
 }
 
-func (s *lab) openFlows(count int) (flows []*natFlow) {
-	s.t.Helper()
+func (l *lab) openFlows(count int) (flows []*natFlow) {
+	l.t.Helper()
 	for range count {
-		flows = append(flows, s.mustOpen(s.draw()))
+		flows = append(flows, l.mustOpen(l.draw()))
 	}
 	return flows
 }
 
 // fail ends the test, and shows the directors' logs and rules.
-func (s *lab) fail(format string, args ...any) {
-	s.t.Helper()
-	s.logs()
-	for _, n := range s.nodes {
-		s.t.Logf("%s has %d conntrack entries, and the rules\n%s", n.name, n.tracked(), n.ruleset())
+func (l *lab) fail(format string, args ...any) {
+	l.t.Helper()
+	l.logs()
+	for _, n := range l.nodes {
+		l.t.Logf("%s has %d conntrack entries, and the rules\n%s", n.name, n.tracked(), n.ruleset())
 	}
-	s.t.Fatalf(format, args...)
+	l.t.Fatalf(format, args...)
 }
 
 // mustWork ends the test unless all flows work, and all messages so far had the right source and reached the right client.
-func (s *lab) mustWork(when string, flows []*natFlow) {
-	s.t.Helper()
-	lost := s.programs.lost(flows)
-	s.checkMessages()
-	if len(lost) > 0 || s.t.Failed() {
-		s.fail("%s: %d of %d flows are lost:\n%v", when, len(lost), len(flows), errors.Join(lost[:min(len(lost), 20)]...))
+func (l *lab) mustWork(when string, flows []*natFlow) {
+	l.t.Helper()
+	lost := l.programs.lost(flows)
+	l.checkMessages()
+	if len(lost) > 0 || l.t.Failed() {
+		l.fail("%s: %d of %d flows are lost:\n%v", when, len(lost), len(flows), errors.Join(lost[:min(len(lost), 20)]...))
 	}
-	s.t.Logf("%s: all %d flows work", when, len(flows))
+	l.t.Logf("%s: all %d flows work", when, len(flows))
 }
 
-func (s *lab) checkMessages() {
-	s.t.Helper()
-	x := s.programs
+func (l *lab) checkMessages() {
+	l.t.Helper()
+	x := l.programs
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if len(x.strays) > 0 {
-		s.t.Errorf("%d messages have reached another client; the first: %s", len(x.strays), x.strays[0])
+		l.t.Errorf("%d messages have reached another client; the first: %s", len(x.strays), x.strays[0])
 	}
 	for seen := range x.sources {
 		last := 101
 		if seen.port == 80 {
 			last = 100
 		}
-		if slices.Contains(s.natServers, seen.server) && seen.from != natAddress(0, last) && seen.from != natAddress(1, last) {
-			s.t.Errorf("port %d of %s has got a message from %s", seen.port, seen.server, seen.from)
+		if slices.Contains(l.natServers, seen.server) && seen.from != natAddress(0, last) && seen.from != natAddress(1, last) {
+			l.t.Errorf("port %d of %s has got a message from %s", seen.port, seen.server, seen.from)
 		}
 	}
 }
 
 // transfer moves a group while clients connect. None may fail, and at most three may retransmit. The held flows
 // must survive, and so must those that begin during the move.
-func (s *lab) transfer(group string, heir *node, held []*natFlow) {
-	s.t.Helper()
-	s.awaitOwners(s.groups...)
-	began, repeated := time.Now(), s.repeatedHandshakes(s.client)
-	brief := s.newcomersWithin(deadAfter, s.client, 20*time.Millisecond, s.targets()[:2]...)
-	stop := s.keepDrawing(20 * time.Millisecond)
-	brief.awaitServed(s, began)
+func (l *lab) transfer(group string, heir *node, held []*natFlow) {
+	l.t.Helper()
+	l.awaitOwners(l.groups...)
+	began, repeated := time.Now(), l.repeatedHandshakes(l.client)
+	brief := l.newcomersWithin(deadAfter, l.client, 20*time.Millisecond, l.targets()[:2]...)
+	stop := l.keepDrawing(20 * time.Millisecond)
+	brief.awaitServed(l, began)
 	args := []string{"transfer", heir.name}
 	if group != api.DefaultGroup {
 		args = append(args, "--group", group)
 	}
 	heir.mustHA(args...)
-	end := brief.awaitServed(s, time.Now().Add(time.Second)) // until after the relay
+	end := brief.awaitServed(l, time.Now().Add(time.Second)) // until after the relay
 	brief.close()
 	young, err := stop()
 	what := fmt.Sprintf("transfer of %s to %s", group, heir.name)
 	if failures := brief.unserved(began, end); len(failures) > 0 || err != nil {
-		s.fail("%s: new connections have failed: %v\n%v", what, failures, err)
+		l.fail("%s: new connections have failed: %v\n%v", what, failures, err)
 	}
-	repeated = s.repeatedHandshakes(s.client) - repeated
+	repeated = l.repeatedHandshakes(l.client) - repeated
 	for _, f := range young {
 		if f.repeated {
 			repeated++
 		}
 	}
-	count := len(young) + len(brief.all[s.targets()[0]]) + len(brief.all[s.targets()[1]])
-	if s.t.Logf("%s: %d retransmissions in %d new connections", what, repeated, count); repeated > 3 {
-		s.fail("%s: %d retransmissions, want at most 3; slow: %v", what, repeated, brief.slow)
+	count := len(young) + len(brief.all[l.targets()[0]]) + len(brief.all[l.targets()[1]])
+	if l.t.Logf("%s: %d retransmissions in %d new connections", what, repeated, count); repeated > 3 {
+		l.fail("%s: %d retransmissions, want at most 3; slow: %v", what, repeated, brief.slow)
 	}
-	s.mustWork(what, slices.Concat(held, young))
+	l.mustWork(what, slices.Concat(held, young))
 	closeFlows(young)
-	if owner := s.awaitOwners(s.groups...)[group]; owner != heir {
-		s.fail("%s: the owner is %s", what, owner.name)
+	if owner := l.awaitOwners(l.groups...)[group]; owner != heir {
+		l.fail("%s: the owner is %s", what, owner.name)
 	}
 }
 
 // keepDrawing opens a flow at every interval, whether or not the last one has had its answer.
-func (s *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error)) {
+func (l *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error)) {
 	var (
 		mu      sync.Mutex
 		flows   []*natFlow
 		errs    []error
 		opening sync.WaitGroup
 	)
-	ctx, cancel := context.WithCancel(s.t.Context())
-	s.t.Cleanup(opening.Wait)
+	ctx, cancel := context.WithCancel(l.t.Context())
+	l.t.Cleanup(opening.Wait)
 	opening.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(every) {
-			f := s.draw()
+			f := l.draw()
 			flows = append(flows, f)
 			opening.Go(func() {
-				err := s.programs.open(f, deadAfter)
+				err := l.programs.open(f, deadAfter)
 				mu.Lock()
 				defer mu.Unlock()
 				errs = append(errs, err)
@@ -254,23 +254,23 @@ func (s *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error))
 
 // cutPower cuts the power of a director when the youngest of some new flows has just reached safeAge. These and the held
 // flows must survive. It returns a function that starts the director again, whose kernel then has stale entries.
-func (s *lab) cutPower(former *node, held []*natFlow) (boot func()) {
-	s.t.Helper()
+func (l *lab) cutPower(former *node, held []*natFlow) (boot func()) {
+	l.t.Helper()
 	cable, err := netlink.LinkByName(former.ns)
 	if err != nil {
-		s.t.Fatal(err)
+		l.t.Fatal(err)
 	}
-	young := s.openFlows(16 * len(s.ports))
+	young := l.openFlows(16 * len(l.ports))
 	time.Sleep(time.Until(young[len(young)-1].opened.Add(safeAge)))
 	if err := netlink.LinkSetDown(cable); err != nil {
-		s.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	former.kill(syscall.SIGKILL)
-	s.awaitTranslated()
-	s.mustWork("loss of "+former.name, slices.Concat(held, young))
+	l.awaitTranslated()
+	l.mustWork("loss of "+former.name, slices.Concat(held, young))
 	closeFlows(young)
 	return func() {
-		s.cable(former.ns, "up")
+		l.cable(former.ns, "up")
 		former.start()
 	}
 }

@@ -23,47 +23,47 @@ func asDeployed(f formation) option {
 
 // startProbed returns when one director serves, and the others can take over. Its probe passes all queues and
 // filters of a load, so an unanswered request means that the director refused it.
-func (o *lab) startProbed() {
-	o.t.Helper()
-	o.start()
-	o.probe = o.newProbeEvery(10*time.Millisecond, 1, pairVIP, "eth0")
-	for _, n := range o.nodes { // a load may drop ARP
-		o.runIn(n.ns, "ip", "neighbour", "replace", o.probe.from.String(), "lladdr", o.probe.mac.String(), "dev", "eth0", "nud", "permanent")
+func (l *lab) startProbed() {
+	l.t.Helper()
+	l.start()
+	l.probe = l.newProbeEvery(10*time.Millisecond, 1, pairVIP, "eth0")
+	for _, n := range l.nodes { // a load may drop ARP
+		l.runIn(n.ns, "ip", "neighbour", "replace", l.probe.from.String(), "lladdr", l.probe.mac.String(), "dev", "eth0", "nud", "permanent")
 	}
-	o.awaitActive()
+	l.awaitActive()
 }
 
 // awaitActive waits until the formation is whole, and notes which director serves.
-func (o *lab) awaitActive() {
-	o.t.Helper()
-	o.awaitReady()
-	o.active = o.node(o.probe.awaitOwner(o, "nobody"))
+func (l *lab) awaitActive() {
+	l.t.Helper()
+	l.awaitReady()
+	l.active = l.node(l.probe.awaitOwner(l, "nobody"))
 }
 
 // activate waits until the formation is whole, and moves the VIP to n.
-func (o *lab) activate(n *node) {
-	o.t.Helper()
-	o.await(n.name+" as the active director", func() error {
-		if o.awaitActive(); o.active == n {
+func (l *lab) activate(n *node) {
+	l.t.Helper()
+	l.await(n.name+" as the active director", func() error {
+		if l.awaitActive(); l.active == n {
 			return nil
 		}
-		out, _ := o.active.ha("transfer", n.name)
-		return fmt.Errorf("%s is active: %s", o.active.name, out)
+		out, _ := l.active.ha("transfer", n.name)
+		return fmt.Errorf("%s is active: %s", l.active.name, out)
 	})
 }
 
 // serving returns the director that accepts packets now, or else the one that did last.
-func (o *lab) serving() *node {
-	if n := o.node(o.probe.owner()); n != nil {
-		o.active = n
+func (l *lab) serving() *node {
+	if n := l.node(l.probe.owner()); n != nil {
+		l.active = n
 	}
-	return o.active
+	return l.active
 }
 
 // signal sends a signal to all processes of the directors.
-func (o *lab) signal(signal syscall.Signal, nodes ...*node) {
+func (l *lab) signal(signal syscall.Signal, nodes ...*node) {
 	for _, n := range nodes {
-		if k := o.keepalived; k != nil {
+		if k := l.keepalived; k != nil {
 			k.signal(n, signal)
 		} else {
 			_ = n.cmd.Process.Signal(signal)
@@ -91,27 +91,27 @@ func (h harm) String() string {
 }
 
 // measure returns the harm that is done until load returns and a director serves.
-func (o *lab) measure(load func(*lab)) harm {
-	o.t.Helper()
+func (l *lab) measure(load func(*lab)) harm {
+	l.t.Helper()
 	from := time.Now()
-	o.awaitAccepted() // otherwise a load that stops the owner at once would hide the move
-	load(o)
-	o.awaitAccepted()
+	l.awaitAccepted() // otherwise a load that stops the owner at once would hide the move
+	load(l)
+	l.awaitAccepted()
 	to := time.Now()
-	o.awaitAccepted() // the answers to earlier requests have then arrived
-	rounds := slices.SortedFunc(maps.Keys(o.probe.sentTo(o.probe.names[0], from, to)), time.Time.Compare)
+	l.awaitAccepted() // the answers to earlier requests have then arrived
+	rounds := slices.SortedFunc(maps.Keys(l.probe.sentTo(l.probe.names[0], from, to)), time.Time.Compare)
 	if len(rounds) < 2 {
-		o.t.Fatal("the probe has sent nothing")
+		l.t.Fatal("the probe has sent nothing")
 	}
-	return harmOf(rounds, o.probe.between(rounds[0], to))
+	return harmOf(rounds, l.probe.between(rounds[0], to))
 }
 
 // awaitAccepted waits until a director accepts a new request.
-func (o *lab) awaitAccepted() {
-	o.t.Helper()
+func (l *lab) awaitAccepted() {
+	l.t.Helper()
 	now := time.Now()
-	o.await("director that serves", func() error {
-		if !o.probe.takenBy("", now) {
+	l.await("director that serves", func() error {
+		if !l.probe.takenBy("", now) {
 			return fmt.Errorf("none since %s", now.Format(time.StampMilli))
 		}
 		return nil

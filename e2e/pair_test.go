@@ -59,63 +59,63 @@ func TestPairInEachProfile(t *testing.T) {
 
 // endure injects a fault and ends it. It checks who serves during the fault and afterwards, that the clients are
 // served, and that there are two owners only where and while the guarantee allows them.
-func (p *lab) endure(f pairFault, lease time.Duration) {
-	p.t.Helper()
+func (l *lab) endure(f pairFault, lease time.Duration) {
+	l.t.Helper()
 	// A busy machine stalls for longer than a short lease, and the VIPs may then move at any time.
 	steady := lease >= defaultLease
-	a, b := p.awaitCalm()
+	a, b := l.awaitCalm()
 	struck := time.Now()
-	mend := sync.OnceFunc(f.strike(p, a, b))
+	mend := sync.OnceFunc(f.strike(l, a, b))
 	defer mend()
 
 	server, since, lasts := a, struck, 10*lease // longer than the wait of a standby in doubt
 	switch f.serves {
 	case standbyTakesOver:
 		if steady {
-			p.awaitServing(b)
+			l.awaitServing(b)
 		}
 		server, since, lasts = b, time.Now(), 4*lease
 	case bothServe:
-		p.awaitTwoOwners(struck)
+		l.awaitTwoOwners(struck)
 		steady, lasts = false, 4*lease
 	}
 	time.Sleep(lasts)
-	p.awaitClients(p.near)
+	l.awaitClients(l.near)
 	if !f.noGateway {
-		p.awaitClients(p.far)
+		l.awaitClients(l.far)
 	}
 	if steady && f.split {
-		p.checkNoGap(server, since)
+		l.checkNoGap(server, since)
 	}
 
 	mend()
 	guaranteed := time.Now().Add(4 * lease)
-	p.awaitCalm()
+	l.awaitCalm()
 	if !f.split {
 		guaranteed = struck
 	} else if late := time.Since(guaranteed); late > 0 {
 		guaranteed = guaranteed.Add(min(late, healGrace))
 	}
 	time.Sleep(max(0, time.Until(guaranteed)) + 3*lease) // leadership may follow the owner after two leases
-	owner, _ := p.awaitCalm()
-	p.checkOneOwner(guaranteed, time.Now())
+	owner, _ := l.awaitCalm()
+	l.checkOneOwner(guaranteed, time.Now())
 	switch {
 	case !steady:
 	case owner != server:
-		p.logs()
-		p.t.Errorf("%s: %s serves after the repair, but %s did before", f.name, owner.name, server.name)
+		l.logs()
+		l.t.Errorf("%s: %s serves after the repair, but %s did before", f.name, owner.name, server.name)
 	case !f.split:
-		p.checkNoGap(server, since) // not even when the peer returns
+		l.checkNoGap(server, since) // not even when the peer returns
 	}
-	for _, probe := range p.probes() {
+	for _, probe := range l.probes() {
 		probe.forget()
 	}
 }
 
-func (p *lab) awaitTwoOwners(since time.Time) {
-	p.t.Helper()
-	for _, probe := range p.probes() {
-		probe.awaitTwoOwners(p, since)
+func (l *lab) awaitTwoOwners(since time.Time) {
+	l.t.Helper()
+	for _, probe := range l.probes() {
+		probe.awaitTwoOwners(l, since)
 	}
 }
 

@@ -50,13 +50,13 @@ func TestPairWithAClone(t *testing.T) {
 }
 
 // addThird adds a host for a replacement, which the old halves' configurations do not name.
-func (p *lab) addThird() *node {
-	p.t.Helper()
-	n := p.addNode("d3", "10.9.0.13")
+func (l *lab) addThird() *node {
+	l.t.Helper()
+	n := l.addNode("d3", "10.9.0.13")
 	n.makeHalf()
-	p.serve(n.ns)
-	p.address(n.ns, "eth0", "2001:db8::13/64")
-	p.defaultRoutes(n.ns, "10.9.0.1", "2001:db8::1")
+	l.serve(n.ns)
+	l.address(n.ns, "eth0", "2001:db8::13/64")
+	l.defaultRoutes(n.ns, "10.9.0.1", "2001:db8::1")
 	return n
 }
 

@@ -87,23 +87,23 @@ func (l *lab) neverAskAgain(ns, device string) {
 }
 
 // startWatched starts the pair, and a probe for each family of its VIPs. It returns the owner and the standby.
-func (p *lab) startWatched() (a, b *node) {
-	p.t.Helper()
-	p.start()
-	p.probe = p.newProbe(p.vips[0])
-	if slices.Contains(p.vips[1:], pairVIP6) {
-		p.probe6 = p.newProbeEvery(5*probeInterval, 2, pairVIP6, "eth0")
+func (l *lab) startWatched() (a, b *node) {
+	l.t.Helper()
+	l.start()
+	l.probe = l.newProbe(l.vips[0])
+	if slices.Contains(l.vips[1:], pairVIP6) {
+		l.probe6 = l.newProbeEvery(5*probeInterval, 2, pairVIP6, "eth0")
 	}
-	return p.awaitCalm()
+	return l.awaitCalm()
 }
 
 // awaitPaired waits until each half could take over alone.
-func (p *lab) awaitPaired() {
-	p.t.Helper()
-	for _, n := range p.nodes {
-		p.awaitEligible(n, "")
+func (l *lab) awaitPaired() {
+	l.t.Helper()
+	for _, n := range l.nodes {
+		l.awaitEligible(n, "")
 		if n.isHalf() {
-			p.await("rules of a pair on "+n.name, n.paired)
+			l.await("rules of a pair on "+n.name, n.paired)
 		}
 	}
 }
@@ -125,25 +125,25 @@ func (n *node) paired() error {
 }
 
 // awaitCalm waits until the pair is whole, and the leader serves both clients. It returns that director and the standby.
-func (p *lab) awaitCalm() (a, b *node) {
-	p.t.Helper()
-	p.awaitWhole()
-	a = p.settle()
-	p.awaitServing(a)
-	p.awaitClients(p.near, p.far)
-	return a, p.others(a)[0]
+func (l *lab) awaitCalm() (a, b *node) {
+	l.t.Helper()
+	l.awaitWhole()
+	a = l.settle()
+	l.awaitServing(a)
+	l.awaitClients(l.near, l.far)
+	return a, l.others(a)[0]
 }
 
-func (p *lab) probes() []*probe {
-	return slices.DeleteFunc([]*probe{p.probe, p.probe6}, func(p *probe) bool { return p == nil })
+func (l *lab) probes() []*probe {
+	return slices.DeleteFunc([]*probe{l.probe, l.probe6}, func(p *probe) bool { return p == nil })
 }
 
 // awaitServing waits until the probes see only n accept packets. It asks no agent.
-func (p *lab) awaitServing(n *node) {
-	p.t.Helper()
+func (l *lab) awaitServing(n *node) {
+	l.t.Helper()
 	since := time.Now()
-	for _, probe := range p.probes() {
-		p.await(fmt.Sprintf("%s on %s alone", probe.vip, n.name), func() error {
+	for _, probe := range l.probes() {
+		l.await(fmt.Sprintf("%s on %s alone", probe.vip, n.name), func() error {
 			if owner := probe.owner(); owner != n.name || probe.stayed() < stay || probe.last(n.name).Before(since) {
 				return fmt.Errorf("%q has had it for %v", owner, probe.stayed())
 			}
@@ -153,11 +153,11 @@ func (p *lab) awaitServing(n *node) {
 }
 
 // awaitClients waits until each client gets an echo from each VIP, on a new connection.
-func (p *lab) awaitClients(clients ...string) {
-	p.t.Helper()
+func (l *lab) awaitClients(clients ...string) {
+	l.t.Helper()
 	for _, client := range clients {
-		for _, vip := range p.vips {
-			p.awaitEcho(client, vip)
+		for _, vip := range l.vips {
+			l.awaitEcho(client, vip)
 		}
 	}
 }
@@ -182,23 +182,23 @@ func (p *probe) between(from, to time.Time) []acceptance {
 }
 
 // checkOneOwner fails the test if both directors accepted packets at once in this time. The zero time is the start.
-func (p *lab) checkOneOwner(from, to time.Time) {
-	p.t.Helper()
-	for _, probe := range p.probes() {
+func (l *lab) checkOneOwner(from, to time.Time) {
+	l.t.Helper()
+	for _, probe := range l.probes() {
 		if _, overlap := movesOf(probe.between(from, to)); overlap > 0 {
-			p.logs()
-			p.t.Errorf("%s: %d packets were taken while the other director took them too", probe.vip, overlap)
+			l.logs()
+			l.t.Errorf("%s: %d packets were taken while the other director took them too", probe.vip, overlap)
 		}
 	}
 }
 
 // checkNoGap fails the test unless n, and only n, has accepted every request since from. It counts
 // requests, so a slow machine makes no gap. n must still serve.
-func (p *lab) checkNoGap(n *node, from time.Time) {
-	p.t.Helper()
-	p.awaitServing(n)
-	for _, probe := range p.probes() {
-		probe.checkNoGap(p, n, from)
+func (l *lab) checkNoGap(n *node, from time.Time) {
+	l.t.Helper()
+	l.awaitServing(n)
+	for _, probe := range l.probes() {
+		probe.checkNoGap(l, n, from)
 	}
 }
 
@@ -267,28 +267,28 @@ func bySwitch(_ *lab, from, to *node) []string {
 }
 
 // oneWay returns the frames of the paths in one direction: mend := p.drop(p.oneWay(a, b, byPort, byLink)...)
-func (p *lab) oneWay(from, to *node, paths ...beaconPath) (frames []string) {
+func (l *lab) oneWay(from, to *node, paths ...beaconPath) (frames []string) {
 	for _, path := range paths {
-		frames = append(frames, path(p, from, to)...)
+		frames = append(frames, path(l, from, to)...)
 	}
 	return frames
 }
 
 // bothWays returns the frames of the paths in both directions.
-func (p *lab) bothWays(paths ...beaconPath) []string {
-	return append(p.oneWay(p.nodes[0], p.nodes[1], paths...), p.oneWay(p.nodes[1], p.nodes[0], paths...)...)
+func (l *lab) bothWays(paths ...beaconPath) []string {
+	return append(l.oneWay(l.nodes[0], l.nodes[1], paths...), l.oneWay(l.nodes[1], l.nodes[0], paths...)...)
 }
 
 // firewall makes both hosts drop what arrives for the cluster port, and VRRP.
-func (p *lab) firewall() (mend func()) {
-	p.t.Helper()
-	for _, n := range p.nodes {
-		p.runIn(n.ns, "nft", "table inet wall { chain input { type filter hook input priority 0; "+
+func (l *lab) firewall() (mend func()) {
+	l.t.Helper()
+	for _, n := range l.nodes {
+		l.runIn(n.ns, "nft", "table inet wall { chain input { type filter hook input priority 0; "+
 			"meta l4proto { tcp, udp } th dport "+pairPort+" drop; meta l4proto 112 drop; }; }")
 	}
 	return func() {
-		for _, n := range p.nodes {
-			p.runIn(n.ns, "nft", "delete table inet wall")
+		for _, n := range l.nodes {
+			l.runIn(n.ns, "nft", "delete table inet wall")
 		}
 	}
 }

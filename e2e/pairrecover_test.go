@@ -36,10 +36,10 @@ func (n *node) awaitWords(command, words string) {
 }
 
 // loseForGood kills a director, and waits until the other one serves without a leader.
-func (p *lab) loseForGood(lost, survivor *node) {
-	p.t.Helper()
+func (l *lab) loseForGood(lost, survivor *node) {
+	l.t.Helper()
 	lost.kill(syscall.SIGKILL)
-	p.awaitServing(survivor)
+	l.awaitServing(survivor)
 	survivor.awaitWords("recover --dead "+lost.name, "Nothing was changed")
 }
 
@@ -53,18 +53,18 @@ func (n *node) recoverStopped(dead *node) {
 }
 
 // addVIP changes the table through n.
-func (p *lab) addVIP(n *node, vip string) {
-	p.t.Helper()
-	p.vips = append(p.vips, vip)
-	n.mustApply(tableOfVIPs(p.vips...), "apply", "-f", "-")
+func (l *lab) addVIP(n *node, vip string) {
+	l.t.Helper()
+	l.vips = append(l.vips, vip)
+	n.mustApply(tableOfVIPs(l.vips...), "apply", "-f", "-")
 }
 
 // awaitPeerOf waits until the two are a pair again: both have recorded the other's present id.
-func (p *lab) awaitPeerOf(survivor *node) {
-	p.t.Helper()
-	p.awaitVoters(survivor, "d1", "d2")
-	p.awaitWhole()
-	survivor.awaitWords("recover --dead "+p.others(survivor)[0].name, "answers, so the pair needs no recovery")
+func (l *lab) awaitPeerOf(survivor *node) {
+	l.t.Helper()
+	l.awaitVoters(survivor, "d1", "d2")
+	l.awaitWhole()
+	survivor.awaitWords("recover --dead "+l.others(survivor)[0].name, "answers, so the pair needs no recovery")
 }
 
 func TestPairRecoversWhileServing(t *testing.T) {
@@ -196,24 +196,24 @@ func TestPairRecoveredOnBothSides(t *testing.T) {
 }
 
 // restartWith restarts a director with or without the key, and waits until the cluster is whole.
-func (p *lab) restartWith(n *node, key bool, voters ...string) {
-	p.t.Helper()
+func (l *lab) restartWith(n *node, key bool, voters ...string) {
+	l.t.Helper()
 	n.kill(syscall.SIGTERM)
 	if n.makeHalf(); !key {
 		n.expect = 3
 		n.leavePair("")
 	}
 	n.start()
-	p.awaitVoters(n, voters...)
-	p.await("a leader that serves", func() error { // a director that is still alone cannot hand over
+	l.awaitVoters(n, voters...)
+	l.await("a leader that serves", func() error { // a director that is still alone cannot hand over
 		s, err := n.status()
 		if err == nil && (s.Serving == nil || s.Serving.Node != s.Leader) {
 			err = fmt.Errorf("%q leads; %+v", s.Leader, s.Serving)
 		}
 		return err
 	})
-	p.awaitEligible(n, "")
-	p.awaitEligible(p.others(n)[0], "")
+	l.awaitEligible(n, "")
+	l.awaitEligible(l.others(n)[0], "")
 }
 
 func TestPairGrowsAndShrinks(t *testing.T) {

@@ -127,62 +127,62 @@ func (l *lab) startFRR(ns, config string) (processes []*node) {
 }
 
 // startRouting starts the router's BIRD, and the directors' daemons.
-func (a *lab) startRouting() {
-	a.t.Helper()
-	config := fmt.Sprintf("log %q { trace };", a.write("routes.log", "")) + routerConfig
-	if a.slowBFD { // the slower side counts
+func (l *lab) startRouting() {
+	l.t.Helper()
+	config := fmt.Sprintf("log %q { trace };", l.write("routes.log", "")) + routerConfig
+	if l.slowBFD { // the slower side counts
 		config = strings.Replace(config, "100 ms", "10 s", 1)
 	}
-	for i := range a.directors {
+	for i := range l.directors {
 		config += fmt.Sprintf("protocol bgp from director { neighbor 10.1.%d.2 as 65001; ipv4 { import all; export none; }; }\n", i+1)
 		config += fmt.Sprintf("protocol bgp from director { neighbor 2001:db8:%d::2 as 65001; ipv6 { import all; export none; }; }\n", i+1)
 	}
-	a.runBIRD([]string{a.unpacked("bird2/usr/sbin/bird")}, a.router, config) // with BIRD 3 here, some changes took a minute
-	for _, n := range a.directors {
-		a.restartRouting(n)
+	l.runBIRD([]string{l.unpacked("bird2/usr/sbin/bird")}, l.router, config) // with BIRD 3 here, some changes took a minute
+	for _, n := range l.directors {
+		l.restartRouting(n)
 	}
 }
 
 // restartRouting starts the daemon that IPVS_HA_ROUTING names on a director, instead of any that runs there. The first
 // director has the configuration of a release, and the others that of the manual.
-func (a *lab) restartRouting(n *node) {
-	a.t.Helper()
-	language, start := "bird", a.startBIRD
+func (l *lab) restartRouting(n *node) {
+	l.t.Helper()
+	language, start := "bird", l.startBIRD
 	switch chosen := os.Getenv("IPVS_HA_ROUTING"); chosen {
 	case "", "bird":
 	case "frr":
-		language, start = chosen, a.startFRR
+		language, start = chosen, l.startFRR
 	default:
-		a.t.Fatalf("IPVS_HA_ROUTING=%s: must be bird or frr", chosen)
+		l.t.Fatalf("IPVS_HA_ROUTING=%s: must be bird or frr", chosen)
 	}
-	number, blocks := slices.Index(a.directors, n)+1, a.manual(language)
+	number, blocks := slices.Index(l.directors, n)+1, l.manual(language)
 	if number == 1 {
-		blocks = a.blocks("testdata/routing-be7b6915.txt", language)
+		blocks = l.blocks("testdata/routing-be7b6915.txt", language)
 	}
 	config := blocks[0]
 	switch {
-	case a.oneOwner && language == "bird":
+	case l.oneOwner && language == "bird":
 		config = strings.Replace(config, strings.Replace(blocks[1], `, "vip0"`, "", 1), blocks[1], 1)
-	case a.oneOwner:
+	case l.oneOwner:
 		config += blocks[1]
 	}
-	for _, process := range a.routing[n] {
+	for _, process := range l.routing[n] {
 		process.cleanup()
 	}
-	a.routing[n] = start(n.ns, strings.NewReplacer("10.1.1.", fmt.Sprintf("10.1.%d.", number), "2001:db8:1::", fmt.Sprintf("2001:db8:%d::", number)).Replace(config))
+	l.routing[n] = start(n.ns, strings.NewReplacer("10.1.1.", fmt.Sprintf("10.1.%d.", number), "2001:db8:1::", fmt.Sprintf("2001:db8:%d::", number)).Replace(config))
 }
 
 // nextHops returns the names of the directors to which the router sends an address, sorted.
-func (a *lab) nextHops(vip netip.Addr) (names []string, err error) {
+func (l *lab) nextHops(vip netip.Addr) (names []string, err error) {
 	family := unix.AF_INET6
 	if vip.Is4() {
 		family = unix.AF_INET
 	}
-	err = inNamespace(a.router, func() error {
+	err = inNamespace(l.router, func() error {
 		routes, err := netlink.RouteListFiltered(family, &netlink.Route{Dst: netlink.NewIPNet(vip.AsSlice())}, netlink.RT_FILTER_DST)
 		for _, r := range routes {
 			for _, hop := range append(r.MultiPath, &netlink.NexthopInfo{LinkIndex: r.LinkIndex}) {
-				if n := a.behind[hop.LinkIndex]; n != nil {
+				if n := l.behind[hop.LinkIndex]; n != nil {
 					names = append(names, n.name)
 				}
 			}
@@ -194,14 +194,14 @@ func (a *lab) nextHops(vip netip.Addr) (names []string, err error) {
 }
 
 // routes returns an error unless the router sends each of the addresses to exactly these directors.
-func (a *lab) routes(vips []netip.Addr, to ...*node) error {
+func (l *lab) routes(vips []netip.Addr, to ...*node) error {
 	var want []string
 	for _, n := range to {
 		want = append(want, n.name)
 	}
 	slices.Sort(want)
 	for _, vip := range vips {
-		if got, err := a.nextHops(vip); err != nil || !slices.Equal(got, want) {
+		if got, err := l.nextHops(vip); err != nil || !slices.Equal(got, want) {
 			return errors.Join(fmt.Errorf("the router sends %s to %v, want %v", vip, got, want), err)
 		}
 	}
@@ -209,9 +209,9 @@ func (a *lab) routes(vips []netip.Addr, to ...*node) error {
 }
 
 // avoids returns an error unless the router sends both anycast addresses to other directors than n.
-func (a *lab) avoids(n *node) error {
+func (l *lab) avoids(n *node) error {
 	for _, vip := range anycastVIPs {
-		if got, err := a.nextHops(vip); err != nil || len(got) == 0 || slices.Contains(got, n.name) {
+		if got, err := l.nextHops(vip); err != nil || len(got) == 0 || slices.Contains(got, n.name) {
 			return errors.Join(fmt.Errorf("the router sends %s to %v", vip, got), err)
 		}
 	}
@@ -219,9 +219,9 @@ func (a *lab) avoids(n *node) error {
 }
 
 // awaitRoute waits until the router sends both anycast addresses to exactly these directors.
-func (a *lab) awaitRoute(to ...*node) {
-	a.t.Helper()
-	a.await("route", func() error { return a.routes(anycastVIPs, to...) })
+func (l *lab) awaitRoute(to ...*node) {
+	l.t.Helper()
+	l.await("route", func() error { return l.routes(anycastVIPs, to...) })
 }
 
 // A detour makes the router send the packets for the anycast addresses that match an nft expression to one director.
@@ -231,33 +231,33 @@ type detour struct {
 }
 
 // steer replaces the detours. The first that matches counts; other packets follow BGP.
-func (a *lab) steer(detours ...detour) {
-	a.t.Helper()
+func (l *lab) steer(detours ...detour) {
+	l.t.Helper()
 	rules := "add table inet steer; delete table inet steer; table inet steer { chain in { type filter hook prerouting priority mangle;\n"
 	for _, d := range detours {
 		for _, vip := range []string{"ip daddr " + anycastVIPs[0].String(), "ip6 daddr " + anycastVIPs[1].String()} {
-			rules += fmt.Sprintf("%s %s meta mark set %d accept\n", vip, d.match, slices.Index(a.directors, d.to)+1)
+			rules += fmt.Sprintf("%s %s meta mark set %d accept\n", vip, d.match, slices.Index(l.directors, d.to)+1)
 		}
 	}
-	a.runIn(a.router, "nft", rules+"}; }")
-	if a.steered {
+	l.runIn(l.router, "nft", rules+"}; }")
+	if l.steered {
 		return
 	}
-	a.steered = true
-	for i := range a.directors {
-		a.runIn(a.router, "ip", "-6", "rule", "add", "fwmark", fmt.Sprint(i+1), "table", fmt.Sprint(i+1))
-		a.ip(a.router, strings.ReplaceAll(`rule add fwmark N table N
+	l.steered = true
+	for i := range l.directors {
+		l.runIn(l.router, "ip", "-6", "rule", "add", "fwmark", fmt.Sprint(i+1), "table", fmt.Sprint(i+1))
+		l.ip(l.router, strings.ReplaceAll(`rule add fwmark N table N
 			route add default via 10.1.N.2 table N
 			route add ::/0 via 2001:db8:N::2 table N`, "N", fmt.Sprint(i+1)))
 	}
 }
 
 // sever makes the router drop the packets that match any of the nft expressions, instead of those of the last call.
-func (a *lab) sever(matches ...string) {
-	a.t.Helper()
+func (l *lab) sever(matches ...string) {
+	l.t.Helper()
 	rules := "add table inet sever; delete table inet sever; table inet sever { chain through { type filter hook forward priority 0;\n"
 	for _, m := range matches {
 		rules += m + " drop\n"
 	}
-	a.runIn(a.router, "nft", rules+"}; }")
+	l.runIn(l.router, "nft", rules+"}; }")
 }

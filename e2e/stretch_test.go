@@ -48,16 +48,16 @@ func (l *lab) awaitShortLease() {
 
 // stretchLease stalls all directors, which may move the VIP. It returns when the active one reports a stretched
 // lease, and its kernel has a permit for at least so long.
-func (o *lab) stretchLease(least time.Duration) {
-	o.t.Helper()
-	o.stall(allNodes, 500*time.Millisecond)
-	o.await("stretched lease", func() error {
-		o.awaitActive()
-		if stretch, err := o.active.stretch(); err != nil || stretch == nil {
-			return errors.Join(err, fmt.Errorf("%s reports none", o.active.name))
+func (l *lab) stretchLease(least time.Duration) {
+	l.t.Helper()
+	l.stall(allNodes, 500*time.Millisecond)
+	l.await("stretched lease", func() error {
+		l.awaitActive()
+		if stretch, err := l.active.stretch(); err != nil || stretch == nil {
+			return errors.Join(err, fmt.Errorf("%s reports none", l.active.name))
 		}
-		if left := o.active.permit(); left < least {
-			return fmt.Errorf("the permit of %s lasts for %v", o.active.name, left)
+		if left := l.active.permit(); left < least {
+			return fmt.Errorf("the permit of %s lasts for %v", l.active.name, left)
 		}
 		return nil
 	})
@@ -71,11 +71,11 @@ func (n *node) permit() time.Duration {
 }
 
 // checkHarmless fails the test unless the active director accepts every packet during the load.
-func (o *lab) checkHarmless(name string, load func(*lab)) {
-	o.t.Helper()
-	if h := o.measure(load); h != (harm{}) {
-		o.logs()
-		o.t.Fatalf("%s: %+v seconds without service (moves), want none", name, h)
+func (l *lab) checkHarmless(name string, load func(*lab)) {
+	l.t.Helper()
+	if h := l.measure(load); h != (harm{}) {
+		l.logs()
+		l.t.Fatalf("%s: %+v seconds without service (moves), want none", name, h)
 	}
 }
 

@@ -99,7 +99,7 @@ func TestConnectionSync(t *testing.T) {
 
 // checkSlow fails the test if a standby forgets one of six connections in a minute. Each gets a
 // packet every 4 s. checkSlow returns the connections.
-func (c *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
+func (l *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
 	const (
 		rest    = 4 * time.Second
 		lasts   = time.Minute
@@ -107,7 +107,7 @@ func (c *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
 	)
 	slow := make([]*os.File, 6)
 	for i := range slow {
-		slow[i] = c.open(client, "10.9.0.100:80")
+		slow[i] = l.open(client, "10.9.0.100:80")
 	}
 	for began, round := time.Now(), uint64(1); time.Since(began) < lasts; round++ {
 		for _, conn := range slow {
@@ -119,7 +119,7 @@ func (c *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
 			if time.Since(began) < settled {
 				continue
 			}
-			for _, standby := range c.others(owner) {
+			for _, standby := range l.others(owner) {
 				known := standby.connections()
 				unknown := slices.DeleteFunc(slices.Clone(slow), func(conn *os.File) bool { return known[localAddress(conn)].state == "ESTABLISHED" })
 				if len(unknown) > 0 {

@@ -49,10 +49,10 @@ func (l *lab) addYoungHosts() {
 }
 
 // closeFirewalls makes the directors drop all input but that of docs/firewall.md, without the port for multicast.
-func (s *lab) closeFirewalls() {
-	s.t.Helper()
-	for _, n := range s.nodes {
-		s.runIn(n.ns, "nft", `table inet wall { chain input { type filter hook input priority 0; policy drop
+func (l *lab) closeFirewalls() {
+	l.t.Helper()
+	for _, n := range l.nodes {
+		l.runIn(n.ns, "nft", `table inet wall { chain input { type filter hook input priority 0; policy drop
 			ip daddr `+pairVIP+` tcp dport 80 accept
 			ip6 daddr `+pairVIP6+` tcp dport 80 accept
 			ct state established accept
@@ -62,32 +62,32 @@ func (s *lab) closeFirewalls() {
 	}
 }
 
-func (s *lab) dropMulticast() (mend func()) { return s.drop("ip daddr 224.0.0.81") }
+func (l *lab) dropMulticast() (mend func()) { return l.drop("ip daddr 224.0.0.81") }
 
 // awaitSynced waits until every standby could take over, and the client is served. It returns the active director.
-func (s *lab) awaitSynced() *node {
-	s.t.Helper()
-	s.awaitWhole()
-	if s.keepalived == nil {
-		for _, n := range s.others(s.owner()) {
-			s.awaitWarm(n)
-			if len(s.nodes) == 2 {
-				s.await("rules of a pair on "+n.name, n.paired)
+func (l *lab) awaitSynced() *node {
+	l.t.Helper()
+	l.awaitWhole()
+	if l.keepalived == nil {
+		for _, n := range l.others(l.owner()) {
+			l.awaitWarm(n)
+			if len(l.nodes) == 2 {
+				l.await("rules of a pair on "+n.name, n.paired)
 			}
 		}
 	}
-	s.awaitEcho(s.client, pairVIP)
-	s.awaitEcho(s.client, pairVIP6)
-	return s.owner()
+	l.awaitEcho(l.client, pairVIP)
+	l.awaitEcho(l.client, pairVIP6)
+	return l.owner()
 }
 
 // awaitPaths waits until the active director reports a working path with this transport to every standby.
-func (s *lab) awaitPaths(active *node, transport string) {
-	s.t.Helper()
-	s.await("sync by "+transport, func() error {
+func (l *lab) awaitPaths(active *node, transport string) {
+	l.t.Helper()
+	l.await("sync by "+transport, func() error {
 		own, err := active.sees(active)
 		paths := own.SyncPaths
-		if err == nil && (len(paths) != len(s.nodes)-1 || slices.ContainsFunc(paths, func(p api.SyncPath) bool { return p.Broken || p.Transport != transport })) {
+		if err == nil && (len(paths) != len(l.nodes)-1 || slices.ContainsFunc(paths, func(p api.SyncPath) bool { return p.Broken || p.Transport != transport })) {
 			err = fmt.Errorf("%+v", paths)
 		}
 		return err
@@ -95,11 +95,11 @@ func (s *lab) awaitPaths(active *node, transport string) {
 }
 
 // openNext opens an idle connection, which stays open until the test ends.
-func (s *lab) openNext() session {
-	s.t.Helper()
-	to := youngServices[s.opened%2]
-	s.opened++
-	return session{to, time.Now(), s.open(s.client, to.String())}
+func (l *lab) openNext() session {
+	l.t.Helper()
+	to := youngServices[l.opened%2]
+	l.opened++
+	return session{to, time.Now(), l.open(l.client, to.String())}
 }
 
 // A share counts the connections that have survived, for IPv4 and IPv6.
@@ -111,18 +111,18 @@ func (s share) String() string {
 
 // loseActive opens rate connections a second for 1.8 s, and then disconnects the active director until another one serves.
 // It adds the connections that had reached safeAge to sum. The youngest of them has only just reached it.
-func (s *lab) loseActive(rate int, sum *share) (why error) {
-	s.t.Helper()
-	return s.loseHost(s.awaitSynced(), rate, sum)
+func (l *lab) loseActive(rate int, sum *share) (why error) {
+	l.t.Helper()
+	return l.loseHost(l.awaitSynced(), rate, sum)
 }
 
 // loseHost does the same to any director.
-func (s *lab) loseHost(former *node, rate int, sum *share) (why error) {
-	s.t.Helper()
+func (l *lab) loseHost(former *node, rate int, sum *share) (why error) {
+	l.t.Helper()
 	const span = 1500 * time.Millisecond
 	cable, err := netlink.LinkByName(former.ns)
 	if err != nil {
-		s.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	time.Sleep(rand.N(time.Second)) // any phase of the directors' timers
 	var sessions []session
@@ -130,15 +130,15 @@ func (s *lab) loseHost(former *node, rate int, sum *share) (why error) {
 	counted := 1 + int(span/every)
 	for at := time.Duration(0); at < span+safeAge; at += every {
 		time.Sleep(time.Until(began.Add(at)))
-		sessions = append(sessions, s.openNext())
+		sessions = append(sessions, l.openNext())
 	}
 	sessions = sessions[:counted]
 	time.Sleep(time.Until(sessions[counted-1].opened.Add(safeAge)))
 	if err := netlink.LinkSetDown(cable); err != nil {
-		s.t.Fatal(err)
+		l.t.Fatal(err)
 	}
-	s.awaitEcho(s.client, pairVIP)
-	s.awaitEcho(s.client, pairVIP6)
+	l.awaitEcho(l.client, pairVIP)
+	l.awaitEcho(l.client, pairVIP6)
 	lost, why := dead(sessions)
 	for _, one := range sessions {
 		family := slices.Index(youngServices[:], one.to)
@@ -148,7 +148,7 @@ func (s *lab) loseHost(former *node, rate int, sum *share) (why error) {
 		}
 	}
 	if err := netlink.LinkSetUp(cable); err != nil {
-		s.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	return why
 }
@@ -180,8 +180,8 @@ func (n *node) kernel() (k *kernel.Client) {
 // delays opens count connections at random intervals, rate a second. For each of them and each standby, it returns
 // the time from the SYN until the standby's kernel counts the connection. It asks no agent. No connection may
 // end meanwhile, and the standbys must know all earlier ones.
-func (s *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
-	s.t.Helper()
+func (l *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
+	l.t.Helper()
 	var polling sync.WaitGroup
 	defer polling.Wait()
 	every := time.Second / time.Duration(rate)
@@ -189,10 +189,10 @@ func (s *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
 	arrivals := make([][]time.Time, len(standbys))
 	for i, n := range standbys {
 		k := n.kernel()
-		before := established(s.t, k, youngServices[:]...)
+		before := established(l.t, k, youngServices[:]...)
 		polling.Go(func() {
 			for ; len(arrivals[i]) < count && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-				for has := established(s.t, k, youngServices[:]...) - before; len(arrivals[i]) < has; {
+				for has := established(l.t, k, youngServices[:]...) - before; len(arrivals[i]) < has; {
 					arrivals[i] = append(arrivals[i], time.Now()) // records keep their order
 				}
 			}
@@ -201,17 +201,17 @@ func (s *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
 	opened := make([]time.Time, count)
 	for i := range opened {
 		time.Sleep(every/2 + rand.N(every))
-		opened[i] = s.openNext().opened
+		opened[i] = l.openNext().opened
 	}
 	polling.Wait()
 	for i, times := range arrivals {
 		if len(times) != count {
-			s.logs()
-			s.t.Fatalf("%s has learned %d connections, want %d", standbys[i].name, len(times), count)
+			l.logs()
+			l.t.Fatalf("%s has learned %d connections, want %d", standbys[i].name, len(times), count)
 		}
 		for j, at := range times {
 			if at.Before(opened[j]) {
-				s.t.Fatalf("%s counts connection %d before it was opened", standbys[i].name, j)
+				l.t.Fatalf("%s counts connection %d before it was opened", standbys[i].name, j)
 			}
 			all = append(all, at.Sub(opened[j]))
 		}
@@ -220,20 +220,20 @@ func (s *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
 }
 
 // awaitSame waits until the kernels of all directors have the same number of established connections.
-func (s *lab) awaitSame() {
-	s.t.Helper()
-	last := localAddress(s.open(s.client, youngServices[0].String())) // no earlier record is under way when this one has arrived
+func (l *lab) awaitSame() {
+	l.t.Helper()
+	last := localAddress(l.open(l.client, youngServices[0].String())) // no earlier record is under way when this one has arrived
 	var kernels []*kernel.Client
-	for _, n := range s.nodes {
+	for _, n := range l.nodes {
 		kernels = append(kernels, n.kernel())
 	}
-	s.awaitWithin(comparing, "the same connections in all kernels", func() error {
+	l.awaitWithin(comparing, "the same connections in all kernels", func() error {
 		var counts []int
 		for i, k := range kernels {
-			if s.nodes[i].connections()[last].state != "ESTABLISHED" {
-				return fmt.Errorf("%s lacks the one from %s", s.nodes[i].name, last)
+			if l.nodes[i].connections()[last].state != "ESTABLISHED" {
+				return fmt.Errorf("%s lacks the one from %s", l.nodes[i].name, last)
 			}
-			counts = append(counts, established(s.t, k, youngServices[:]...))
+			counts = append(counts, established(l.t, k, youngServices[:]...))
 		}
 		if slices.Min(counts) != slices.Max(counts) {
 			return fmt.Errorf("%v", counts)

@@ -99,32 +99,32 @@ func (l *lab) backlogDrops() (drops uint64) {
 // moveUnnoticed moves the active role in all planned ways while clients on the host c2 connect. Every
 // client must be served without retransmitting its SYN, until the former director is a standby again.
 // awaitReady waits until another director can take over.
-func (c *lab) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
+func (l *lab) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
 	t.Helper()
-	ways, client := []event{transfer, drain, sigterm, upgrade}, c.prefix+"c2"
+	ways, client := []event{transfer, drain, sigterm, upgrade}, l.prefix+"c2"
 	n := runs(t)
 	moves, served := max(n, len(ways)), 0
 	var lasted time.Duration
-	dropped := c.backlogDrops()
+	dropped := l.backlogDrops()
 	awaitReady()
 	for move := range moves {
 		what, began := ways[move%len(ways)], time.Now()
-		clients := c.newcomersWithin(patience, client, every, to...)
-		clients.awaitServed(c, began)
-		former, repeated := c.owner(), c.repeatedHandshakes(client)
+		clients := l.newcomersWithin(patience, client, every, to...)
+		clients.awaitServed(l, began)
+		former, repeated := l.owner(), l.repeatedHandshakes(client)
 		func() {
 			if what == transfer { // no sync records of ending connections then push the youngest ones out of the kernel
 				clients.stay.Lock()
 				defer clients.stay.Unlock()
 			}
-			c.strike(what, former)
-			c.awaitOther(former)
+			l.strike(what, former)
+			l.awaitOther(former)
 		}()
-		c.heal(what, former)
+		l.heal(what, former)
 		awaitReady()
-		end := clients.awaitServed(c, time.Now())
+		end := clients.awaitServed(l, time.Now())
 		clients.close()
-		if n := c.repeatedHandshakes(client) - repeated; n > 0 {
+		if n := l.repeatedHandshakes(client) - repeated; n > 0 {
 			t.Errorf("move %d, %s of %s: clients retransmitted %d SYNs", move+1, what, former.name, n)
 			for service, times := range clients.slow {
 				t.Logf("%s: %d slow clients, one of them at %s", service, len(times), times[0].Format(time.StampMicro))
@@ -134,8 +134,8 @@ func (c *lab) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration
 			t.Errorf("move %d, %s of %s: %d clients were not served, the first one at %v", move+1, what, former.name, len(failures), failures[0])
 		}
 		if t.Failed() {
-			t.Logf("the machine has dropped %d packets between the hosts: net.core.netdev_max_backlog", c.backlogDrops()-dropped)
-			c.logs()
+			t.Logf("the machine has dropped %d packets between the hosts: net.core.netdev_max_backlog", l.backlogDrops()-dropped)
+			l.logs()
 			t.FailNow()
 		}
 		lasted += end.Sub(began)

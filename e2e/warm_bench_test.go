@@ -52,16 +52,16 @@ func BenchmarkJoin(b *testing.B) {
 
 // tellAnother returns how long a new host's kernel needs to learn that many connections from sync
 // messages.
-func (w *lab) tellAnother(count int) time.Duration {
-	w.t.Helper()
-	n := w.newNode("other", "10.9.0.19", w.prefix+"other")
-	w.host(n.ns, n.address)
+func (l *lab) tellAnother(count int) time.Duration {
+	l.t.Helper()
+	n := l.newNode("other", "10.9.0.19", l.prefix+"other")
+	l.host(n.ns, n.address)
 	defer func() {
-		w.run("ip", "link", "del", n.ns)
-		w.run("ip", "netns", "del", n.ns)
+		l.run("ip", "link", "del", n.ns)
+		l.run("ip", "netns", "del", n.ns)
 	}()
-	w.run("sh", "-c", fmt.Sprintf("ip netns exec %s ipvsadm -Sn | ip netns exec %s ipvsadm -R", w.d1.ns, n.ns))
-	w.awaitIdle()
+	l.run("sh", "-c", fmt.Sprintf("ip netns exec %s ipvsadm -Sn | ip netns exec %s ipvsadm -R", l.d1.ns, n.ns))
+	l.awaitIdle()
 	return n.fill(count)
 }
 
@@ -87,13 +87,13 @@ func (l *lab) awaitIdle() {
 
 // timeJoin starts d2, whose kernel is empty. It returns the time from the start of d2's backup daemon
 // until its kernel knows that many connections.
-func (w *lab) timeJoin(count int) time.Duration {
-	w.t.Helper()
-	w.awaitIdle()
-	w.d2.start()
-	kernel := w.d2.watchKernel()
+func (l *lab) timeJoin(count int) time.Duration {
+	l.t.Helper()
+	l.awaitIdle()
+	l.d2.start()
+	kernel := l.d2.watchKernel()
 	defer kernel.close()
-	w.await("backup daemon", func() error {
+	l.await("backup daemon", func() error {
 		if !kernel.daemons()[ipvs.Backup] {
 			return errors.New("none")
 		}
@@ -102,8 +102,8 @@ func (w *lab) timeJoin(count int) time.Duration {
 	began := time.Now()
 	for kernel.filled() < count {
 		if time.Since(began) > loading {
-			w.logs()
-			w.t.Fatalf("d2 knows %d of %d connections", kernel.filled(), count)
+			l.logs()
+			l.t.Fatalf("d2 knows %d of %d connections", kernel.filled(), count)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -116,18 +116,18 @@ type load struct {
 	trips []time.Duration // round trips through its kernel
 }
 
-func (w *lab) load() (l load) {
-	w.t.Helper()
-	conn := w.open(w.client, "10.9.0.100:80")
-	began, before := time.Now(), w.d1.processorTime()
+func (l *lab) load() (sum load) {
+	l.t.Helper()
+	conn := l.open(l.client, "10.9.0.100:80")
+	began, before := time.Now(), l.d1.processorTime()
 	for time.Since(began) < time.Minute {
 		sent := time.Now()
 		if err := ping(conn, 1, patience); err != nil {
-			w.t.Fatal(err)
+			l.t.Fatal(err)
 		}
-		l.trips = append(l.trips, time.Since(sent))
+		sum.trips = append(sum.trips, time.Since(sent))
 		time.Sleep(5 * time.Millisecond)
 	}
-	l.cpu = (w.d1.processorTime() - before).Seconds() / time.Since(began).Seconds()
-	return l
+	sum.cpu = (l.d1.processorTime() - before).Seconds() / time.Since(began).Seconds()
+	return sum
 }

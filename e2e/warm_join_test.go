@@ -59,47 +59,47 @@ func TestColdJoin(t *testing.T) {
 
 // join starts d2, whose kernel knows no connection, and kills the active director as soon as d2 is
 // eligible. The idle sessions must survive among many other connections.
-func (w *lab) join(t *testing.T, others int) {
+func (l *lab) join(t *testing.T, others int) {
 	t.Helper()
 	// A client of a persistent service keeps its server, although new clients get the other one.
 	const persistent = 20
 	for range persistent {
-		w.idle = append(w.idle, session{netip.MustParseAddrPort(persistentService), time.Now(), w.open(w.client, persistentService)})
+		l.idle = append(l.idle, session{netip.MustParseAddrPort(persistentService), time.Now(), l.open(l.client, persistentService)})
 	}
 	kept, other := persistentService+" 10.1.0.21:81", persistentService+" 10.1.0.22:81"
-	if w.d1.assigned()[kept] == 0 {
+	if l.d1.assigned()[kept] == 0 {
 		kept, other = other, kept
 	}
 	_, server, _ := strings.Cut(other, " ")
-	w.d1.mustHA("destination", "set", "tcp://"+persistentService, server, "--weight", "1000")
+	l.d1.mustHA("destination", "set", "tcp://"+persistentService, server, "--weight", "1000")
 
-	took := w.d1.fill(others)
-	meanwhile := w.keepOpening(t.Context())
+	took := l.d1.fill(others)
+	meanwhile := l.keepOpening(t.Context())
 	began := time.Now()
-	w.d2.start()
-	w.awaitVoters(w.d1, "d1", "d2", "w1")
-	w.awaitWarm(w.d2)
+	l.d2.start()
+	l.awaitVoters(l.d1, "d1", "d2", "w1")
+	l.awaitWarm(l.d2)
 	t.Logf("d1 learned %d connections in %v; d2 knows them %v after its start", others, took.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 	opened := slices.DeleteFunc(slices.Clone(meanwhile.stop(1)), func(s session) bool { return time.Since(s.opened) < mature })
-	w.d1.kill(syscall.SIGKILL)
-	w.awaitVIP(w.d2)
+	l.d1.kill(syscall.SIGKILL)
+	l.awaitVIP(l.d2)
 	if lost, why := dead(opened); len(lost) > 0 {
 		t.Errorf("%d of %d sessions that began while d2 joined did not survive:\n%v", len(lost), len(opened), why)
 	}
-	if lost, why := dead(w.idle); len(lost) > 0 {
-		t.Errorf("%d of %d idle sessions did not survive:\n%v", len(lost), len(w.idle), why)
+	if lost, why := dead(l.idle); len(lost) > 0 {
+		t.Errorf("%d of %d idle sessions did not survive:\n%v", len(lost), len(l.idle), why)
 	}
-	w.open(w.client, persistentService)
-	if now := w.d2.assigned(); now[kept] != persistent+1 || now[other] != 0 {
+	l.open(l.client, persistentService)
+	if now := l.d2.assigned(); now[kept] != persistent+1 || now[other] != 0 {
 		t.Errorf("the client of the persistent service lost its server: %d connections to %s, %d to %s", now[kept], kept, now[other], other)
 	}
 }
 
 // checkFilled fails the test unless both directors have all connections of fill, with the same servers.
-func (w *lab) checkFilled(count int) {
-	w.t.Helper()
-	if first, second := w.d1.filledServers(), w.d2.filledServers(); len(second) != count || !maps.Equal(first, second) {
-		w.t.Errorf("the directors differ: d1 has %d of %d connections, d2 has %d", len(first), count, len(second))
+func (l *lab) checkFilled(count int) {
+	l.t.Helper()
+	if first, second := l.d1.filledServers(), l.d2.filledServers(); len(second) != count || !maps.Equal(first, second) {
+		l.t.Errorf("the directors differ: d1 has %d of %d connections, d2 has %d", len(first), count, len(second))
 	}
 }
 

@@ -82,11 +82,11 @@ func (l *lab) awaitWarm(n *node) {
 }
 
 // openIdle adds idle sessions of each service.
-func (w *lab) openIdle(each int) {
-	w.t.Helper()
+func (l *lab) openIdle(each int) {
+	l.t.Helper()
 	for range each {
 		for _, to := range heldServices {
-			w.idle = append(w.idle, session{to, time.Now(), w.open(w.client, to.String())})
+			l.idle = append(l.idle, session{to, time.Now(), l.open(l.client, to.String())})
 		}
 	}
 }
@@ -127,18 +127,18 @@ func TestWarmStandby(t *testing.T) {
 
 // comeBackStale starts the former active director, d1, whose kernel has entries that are now stale. It
 // then has the same connections as the active director, d2.
-func (w *lab) comeBackStale(t *testing.T) {
+func (l *lab) comeBackStale(t *testing.T) {
 	t.Helper()
 	const added = "10.9.0.101:82" // unknown to d1's kernel
-	w.serveOn(w.prefix+"n21", "82")
-	w.d2.mustHA("service", "add", "tcp://"+added, "--scheduler", "rr")
-	w.d2.mustHA("destination", "add", "tcp://"+added, "10.1.0.21:82", "--forward", "masq")
-	unassigned := w.open(w.client, added)
-	second := w.prefix + "r21" // another client of the persistent service
-	w.open(second, persistentService)
+	l.serveOn(l.prefix+"n21", "82")
+	l.d2.mustHA("service", "add", "tcp://"+added, "--scheduler", "rr")
+	l.d2.mustHA("destination", "add", "tcp://"+added, "10.1.0.21:82", "--forward", "masq")
+	unassigned := l.open(l.client, added)
+	second := l.prefix + "r21" // another client of the persistent service
+	l.open(second, persistentService)
 
-	now := w.d2.entries()
-	service := w.idle[0].to.String()
+	now := l.d2.entries()
+	service := l.idle[0].to.String()
 	swapped := func(client, service string) (server netip.AddrPort) {
 		is := now["TCP "+client+" "+service]
 		if strings.Contains(is, ".21:") {
@@ -147,15 +147,15 @@ func (w *lab) comeBackStale(t *testing.T) {
 		return netip.MustParseAddrPort(strings.Replace(is, ".22:", ".21:", 1))
 	}
 	at := netip.MustParseAddrPort
-	established := localAddress(w.idle[0].conn)
+	established := localAddress(l.idle[0].conn)
 	wrong := []record{
 		{at(established), at(service), swapped(established, service), toldRoute, 900},
 		{at("10.9.0.21:0"), at(persistentService), swapped("10.9.0.21:0", persistentService), toldTemplate | toldMasq, 300},
 		{at("10.8.255.1:1"), at(service), at("10.9.0.21:80"), toldRoute, 900}, // d2 does not have it
 		{at(localAddress(unassigned)), at(added), at("10.1.0.21:82"), toldMasq, 900},
 	}
-	w.d1.tell(wrong, func() error {
-		has := w.d1.entries()
+	l.d1.tell(wrong, func() error {
+		has := l.d1.entries()
 		for _, r := range wrong {
 			if key := fmt.Sprintf("TCP %s %s", r.client, r.virtual); has[key] != r.server.String() {
 				return fmt.Errorf("%s: %q, want %s", key, has[key], r.server)
@@ -164,12 +164,12 @@ func (w *lab) comeBackStale(t *testing.T) {
 		return nil
 	})
 
-	w.d1.start()
-	w.awaitWithin(comparing, "the same connections on both directors", func() error {
-		if own, active := w.d1.entries(), w.d2.entries(); !maps.Equal(own, active) {
+	l.d1.start()
+	l.awaitWithin(comparing, "the same connections on both directors", func() error {
+		if own, active := l.d1.entries(), l.d2.entries(); !maps.Equal(own, active) {
 			return differences(own, active)
 		}
-		if w.d1.assigned()[added+" 10.1.0.21:82"] != 1 {
+		if l.d1.assigned()[added+" 10.1.0.21:82"] != 1 {
 			return fmt.Errorf("the connection to %s is not assigned to its destination", added)
 		}
 		return nil
@@ -210,30 +210,30 @@ func TestWarmPlannedMoves(t *testing.T) {
 // movePlanned moves the active role between the directors in a series of transfers and drains, while a
 // client opens connections. A quarter of the connections stays idle until the last move. No connection
 // may be lost, however young it is.
-func (w *lab) movePlanned(t *testing.T, moves, each int) {
+func (l *lab) movePlanned(t *testing.T, moves, each int) {
 	t.Helper()
-	from, to := w.d1, w.d2
-	if w.awaitLeader() == w.d2 {
-		from, to = w.d2, w.d1
+	from, to := l.d1, l.d2
+	if l.awaitLeader() == l.d2 {
+		from, to = l.d2, l.d1
 	}
-	resting := w.idle
+	resting := l.idle
 	var busy []session
 	for move := range moves {
-		w.awaitWarm(to)
-		young := w.keepOpening(t.Context())
+		l.awaitWarm(to)
+		young := l.keepOpening(t.Context())
 		young.await(each / 2)
 		what := transfer
 		if move%2 == 1 {
 			what = drain
 		}
-		w.await(string(what), func() (err error) { // the leader may not know yet that the other director is eligible
+		l.await(string(what), func() (err error) { // the leader may not know yet that the other director is eligible
 			args := map[event][]string{transfer: {"transfer", to.name}, drain: {"drain", from.name}}[what]
 			if out, code := to.ha(args...); code != 0 {
 				err = errors.New(out)
 			}
 			return err
 		})
-		w.awaitVIP(to)
+		l.awaitVIP(to)
 		opened := young.stop(each)
 		if what == drain {
 			to.mustHA("undrain", from.name)
@@ -265,20 +265,20 @@ type opener struct {
 	sessions []session
 }
 
-func (w *lab) keepOpening(ctx context.Context) *opener {
-	o := &opener{lab: w}
+func (l *lab) keepOpening(ctx context.Context) *opener {
+	o := &opener{lab: l}
 	ctx, o.cancel = context.WithCancel(ctx)
-	w.t.Cleanup(o.done.Wait)
+	l.t.Cleanup(o.done.Wait)
 	o.done.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			time.Sleep(openEvery)
 			s := session{to: heldServices[i%len(heldServices)], opened: time.Now()}
 			var err error
-			if s.conn, err = connect(w.client, s.to); err != nil {
+			if s.conn, err = connect(l.client, s.to); err != nil {
 				continue
 			}
 			if err := ping(s.conn, 0, patience); err != nil {
-				w.t.Errorf("new connection to %s: %v", s.to, err)
+				l.t.Errorf("new connection to %s: %v", s.to, err)
 				_ = s.conn.Close()
 				continue
 			}

@@ -12,11 +12,11 @@ const udpService = "10.9.0.100:53"
 
 // sendUDP sends packets of several clients to udpService, and returns the entries of the active director's
 // kernel for them.
-func (w *lab) sendUDP() map[string]string {
-	w.t.Helper()
+func (l *lab) sendUDP() map[string]string {
+	l.t.Helper()
 	const clients = 8
 	for range clients {
-		if err := inNamespace(w.client, func() error {
+		if err := inNamespace(l.client, func() error {
 			conn, err := net.Dial("udp", udpService)
 			if err != nil {
 				return err
@@ -25,12 +25,12 @@ func (w *lab) sendUDP() map[string]string {
 			_ = conn.Close() // no server answers
 			return err
 		}); err != nil {
-			w.t.Fatal(err)
+			l.t.Fatal(err)
 		}
 	}
 	var flows map[string]string
-	w.await("UDP packets on "+w.d1.name, func() error {
-		flows = w.d1.entries()
+	l.await("UDP packets on "+l.d1.name, func() error {
+		flows = l.d1.entries()
 		maps.DeleteFunc(flows, func(flow, _ string) bool { return !strings.HasPrefix(flow, "UDP ") })
 		if len(flows) != clients {
 			return fmt.Errorf("%d flows, want %d", len(flows), clients)

@@ -29,19 +29,19 @@ type sustained struct {
 
 // sustain makes changes at a steady rate through all nodes, for the duration d. If the cluster is
 // too slow, changes wait and the actual rate is lower.
-func (c *lab) sustain(rate int, d time.Duration) (o sustained) {
-	c.t.Helper()
-	leader, terms := c.awaitLeader(), c.terms()
+func (l *lab) sustain(rate int, d time.Duration) (o sustained) {
+	l.t.Helper()
+	leader, terms := l.awaitLeader(), l.terms()
 	due := make(chan struct{}, sustainedClients)
 	var mu sync.Mutex
 	var clients sync.WaitGroup
 	for w := range sustainedClients {
-		client := c.nodes[w%len(c.nodes)].client()
+		client := l.nodes[w%len(l.nodes)].client()
 		clients.Go(func() {
 			i := w
 			for range due {
 				began := time.Now()
-				_, err := client.Write(c.t.Context(), weightChange(i%1000, api.WaitNone))
+				_, err := client.Write(l.t.Context(), weightChange(i%1000, api.WaitNone))
 				took := time.Since(began)
 				i += sustainedClients
 				mu.Lock()
@@ -64,17 +64,17 @@ func (c *lab) sustain(rate int, d time.Duration) (o sustained) {
 			<-tick.C
 		}
 		if o.middle == nil && time.Since(began) > d/2 {
-			o.middle = c.allMemory()
+			o.middle = l.allMemory()
 		}
 	}
 	tick.Stop()
-	o.last = c.allMemory()
+	o.last = l.allMemory()
 	close(due)
 	clients.Wait()
 	o.lasted = time.Since(began)
-	if now := c.awaitLeader(); now != leader {
+	if now := l.awaitLeader(); now != leader {
 		o.moved = fmt.Errorf("%s leads, %s did", now.name, leader.name)
-	} else if after := c.terms(); !maps.Equal(after, terms) {
+	} else if after := l.terms(); !maps.Equal(after, terms) {
 		o.moved = fmt.Errorf("the terms were %v and are %v", terms, after)
 	}
 	return o
@@ -82,8 +82,8 @@ func (c *lab) sustain(rate int, d time.Duration) (o sustained) {
 
 func (o sustained) rate() float64 { return float64(len(o.took)) / o.lasted.Seconds() }
 
-func (c *lab) allMemory() (all []float64) {
-	for _, n := range c.nodes {
+func (l *lab) allMemory() (all []float64) {
+	for _, n := range l.nodes {
 		all = append(all, n.memory())
 	}
 	return all

@@ -73,67 +73,67 @@ func timed(t testing.TB) {
 	testenv.Need(t, testenv.Paced)
 }
 
-func (s *lab) checkLoss(rate int) {
-	s.t.Helper()
-	timed(s.t)
+func (l *lab) checkLoss(rate int) {
+	l.t.Helper()
+	timed(l.t)
 	var sum share
-	if why := s.loseActive(rate, &sum); why != nil {
-		s.logs()
-		s.t.Fatalf("host loss at %d connections a second: %v survived:\n%v", rate, sum, why)
+	if why := l.loseActive(rate, &sum); why != nil {
+		l.logs()
+		l.t.Fatalf("host loss at %d connections a second: %v survived:\n%v", rate, sum, why)
 	}
-	s.t.Logf("host loss at %d connections a second: %v survived", rate, sum)
+	l.t.Logf("host loss at %d connections a second: %v survived", rate, sum)
 }
 
 // checkFrozenStandby stops the agent of one standby for longer than any timeout of a stream or a lease.
-func (s *lab) checkFrozenStandby(active *node) {
-	s.t.Helper()
-	timed(s.t)
-	s.awaitSame()
-	frozen, other := s.others(active)[0], s.others(active)[1]
+func (l *lab) checkFrozenStandby(active *node) {
+	l.t.Helper()
+	timed(l.t)
+	l.awaitSame()
+	frozen, other := l.others(active)[0], l.others(active)[1]
 	since := time.Now()
 	_ = frozen.cmd.Process.Signal(syscall.SIGSTOP)
-	if worst := slices.Max(s.delays(10, 30, other)); worst > safeAge {
-		s.t.Errorf("while %s is frozen, %s learns a connection after %v", frozen.name, other.name, worst)
+	if worst := slices.Max(l.delays(10, 30, other)); worst > safeAge {
+		l.t.Errorf("while %s is frozen, %s learns a connection after %v", frozen.name, other.name, worst)
 	}
 	_ = frozen.cmd.Process.Signal(syscall.SIGCONT)
-	s.awaitSame()
-	s.checkStayedActive(active, since)
+	l.awaitSame()
+	l.checkStayedActive(active, since)
 }
 
-func (s *lab) checkStayedActive(active *node, since time.Time) {
-	s.t.Helper()
+func (l *lab) checkStayedActive(active *node, since time.Time) {
+	l.t.Helper()
 	events, err := active.events()
 	if err != nil {
-		s.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	for _, e := range events.Events {
 		if e.Time.After(since) && (e.Kind == "active" || e.Kind == "standby") {
-			s.t.Errorf("a role has changed: %+v", e)
+			l.t.Errorf("a role has changed: %+v", e)
 		}
 	}
 }
 
 // checkNudgesHidden fails the test if ipvs-ha shows the internal service that the kernels have.
-func (s *lab) checkNudgesHidden(active *node) {
-	s.t.Helper()
+func (l *lab) checkNudgesHidden(active *node) {
+	l.t.Helper()
 	shown := map[string]string{}
 	for _, command := range []string{"get -o ipvsadm", "service list -o json", "top", "status -o json", "events -o json", "reconcile"} {
 		shown[command] = active.mustHA(strings.Fields(command)...)
 	}
-	shown["ipvsadm"] = s.runIn(active.ns, "env", "IPVS_HA_API=unix://"+active.socket, os.Getenv("IPVS_HA_BIN"), "ipvsadm", "-Ln")
+	shown["ipvsadm"] = l.runIn(active.ns, "env", "IPVS_HA_API=unix://"+active.socket, os.Getenv("IPVS_HA_BIN"), "ipvsadm", "-Ln")
 	shown["plan"] = active.mustApply(youngTable, "plan", "--exit-code", "-f", "-")
-	for _, n := range []*node{active, s.others(active)[0]} {
-		if table := s.runIn(n.ns, "ipvsadm", "-Sn"); !nudgeLines.MatchString(table) {
-			s.t.Errorf("the kernel of %s lacks the internal service:\n%s", n.name, table)
+	for _, n := range []*node{active, l.others(active)[0]} {
+		if table := l.runIn(n.ns, "ipvsadm", "-Sn"); !nudgeLines.MatchString(table) {
+			l.t.Errorf("the kernel of %s lacks the internal service:\n%s", n.name, table)
 		}
 		if own, err := n.sees(n); err != nil || own.Foreign != 0 {
-			s.t.Errorf("%s counts %d foreign services: %v", n.name, own.Foreign, err)
+			l.t.Errorf("%s counts %d foreign services: %v", n.name, own.Foreign, err)
 		}
 		shown["metrics of "+n.name] = n.metrics()
 	}
 	for what, text := range shown {
 		if strings.Contains(text, "127.255.255.255") || strings.Contains(text, "192.0.0.8") {
-			s.t.Errorf("%s shows the internal service:\n%s", what, text)
+			l.t.Errorf("%s shows the internal service:\n%s", what, text)
 		}
 	}
 }
@@ -158,15 +158,15 @@ func (n *node) metrics() string {
 
 // clientsSeen opens connections, and returns how many of the client's two addresses are in what the active
 // director sends to a standby until that knows the connections.
-func (s *lab) clientsSeen(active *node) (seen int) {
-	s.t.Helper()
-	s.awaitSame()
-	standby := s.others(active)[0]
+func (l *lab) clientsSeen(active *node) (seen int) {
+	l.t.Helper()
+	l.awaitSame()
+	standby := l.others(active)[0]
 	stop := standby.capture(active)
-	s.delays(50, 10, standby)
+	l.delays(50, 10, standby)
 	sent := bytes.Join(stop(), nil)
 	if len(sent) == 0 {
-		s.t.Fatal("the capture is empty")
+		l.t.Fatal("the capture is empty")
 	}
 	for _, client := range []string{"10.9.0.60", "2001:db8::60"} {
 		if bytes.Contains(sent, netip.MustParseAddr(client).AsSlice()) || bytes.Contains(sent, []byte(client)) {
@@ -217,39 +217,39 @@ func (n *node) capture(from *node) (stop func() [][]byte) {
 
 // checkForeignRecords sends a standby a record with the cluster's sync id, from the client's host and from the active
 // director's. Only a real server that runs a plain backup daemon, the control, may learn it.
-func (s *lab) checkForeignRecords(active *node) {
-	s.t.Helper()
-	standby := s.others(active)[0]
-	daemons, err := standby.kernel().Daemons(s.t.Context())
+func (l *lab) checkForeignRecords(active *node) {
+	l.t.Helper()
+	standby := l.others(active)[0]
+	daemons, err := standby.kernel().Daemons(l.t.Context())
 	if err != nil || len(daemons) != 1 {
-		s.t.Fatalf("daemons of %s: %v, %v", standby.name, daemons, err)
+		l.t.Fatalf("daemons of %s: %v, %v", standby.name, daemons, err)
 	}
-	d, control := daemons[0], s.prefix+"r21"
-	s.runIn(control, "ipvsadm", "--start-daemon", "backup", "--mcast-interface", "eth0", "--syncid", strconv.Itoa(int(d.SyncID)),
+	d, control := daemons[0], l.prefix+"r21"
+	l.runIn(control, "ipvsadm", "--start-daemon", "backup", "--mcast-interface", "eth0", "--syncid", strconv.Itoa(int(d.SyncID)),
 		"--mcast-group", d.Group.String(), "--mcast-port", strconv.Itoa(int(d.Port)))
-	defer s.runIn(control, "ipvsadm", "--stop-daemon", "backup")
+	defer l.runIn(control, "ipvsadm", "--stop-daemon", "backup")
 
-	for i, ns := range []string{s.client, active.ns} {
+	for i, ns := range []string{l.client, active.ns} {
 		client := netip.AddrPortFrom(netip.MustParseAddr("10.8.255.1"), uint16(1000+i))
 		message := messages([]record{{client, youngServices[0], netip.MustParseAddrPort("10.9.0.21:80"), toldRoute, 900}})[0]
 		message[1] = byte(d.SyncID)
-		s.await("record in the control's kernel", func() error {
+		l.await("record in the control's kernel", func() error {
 			for _, to := range []netip.Addr{netip.MustParseAddr(standby.address), d.Group} {
 				if err := inNamespace(ns, func() error { return sendOnEth0(message, netip.AddrPortFrom(to, d.Port)) }); err != nil {
 					return err
 				}
 			}
-			if known := s.runIn(control, "ipvsadm", "-Lnc"); !strings.Contains(known, client.String()) {
+			if known := l.runIn(control, "ipvsadm", "-Lnc"); !strings.Contains(known, client.String()) {
 				return errors.New(known)
 			}
 			return nil
 		})
 		if known := standby.ipvsadm("-Lnc"); strings.Contains(known, client.String()) {
-			s.t.Errorf("%s has learned a record from %s:\n%s", standby.name, ns, known)
+			l.t.Errorf("%s has learned a record from %s:\n%s", standby.name, ns, known)
 		}
 	}
 	if own, err := standby.sees(standby); err != nil || own.Connections.Repaired.Stale > 0 {
-		s.t.Errorf("a comparison has removed an entry from %s: %+v, %v", standby.name, own.Connections, err)
+		l.t.Errorf("a comparison has removed an entry from %s: %+v, %v", standby.name, own.Connections, err)
 	}
 }
 
