@@ -16,8 +16,8 @@ import (
 // scheduler is wlc, and the servers have changed.
 func TestAnycast(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	a := newAnycastLab(t, 3, 3)
-	a.start(echoes("", byLoad, 1, 1))
+	a := newLab(t, threeNodes, anycast(3))
+	a.startWith(echoes("", byLoad, 1, 1))
 	sessions := a.openMany(200)
 	a.apply(echoes("", byLoad, 0, 1, 1))
 	a.awaitScheduled(echoPort, a.directors...)
@@ -29,12 +29,12 @@ func TestAnycast(t *testing.T) {
 	a.awaitRoute(a.but(lost)...)
 	a.checkAlive("loss of the leader's host", sessions)
 
-	a.awaitServing(a.but(lost)...)
+	a.awaitAnycast(a.but(lost)...)
 	sessions = append(sessions, a.openMany(20)...) // it must learn these before it serves
 	a.cable(lost.ns, "up")
 	a.awaitRoute(a.directors...)
 	a.checkAlive("its return", sessions)
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 
 	drained := a.awaitLeader()
 	a.checkNoLoss("a drain", func() {
@@ -43,7 +43,7 @@ func TestAnycast(t *testing.T) {
 	})
 	a.checkAlive("drain", sessions)
 	drained.mustHA("undrain", drained.name)
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 
 	killed, began := a.but(a.awaitLeader())[0], time.Now()
 	killed.kill(syscall.SIGKILL)
@@ -66,20 +66,19 @@ func TestAnycast(t *testing.T) {
 func TestAnycastWithoutServices(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	a := newAnycastLab(t, 3, 0)
+	a := newLab(t, threeNodes, anycast(0), slowly)
 	stop := map[*node]func(){}
 	for _, n := range a.directors {
 		n.config += fmt.Sprintf("track: [{tcp: \"127.0.0.1:%d\"}]\n", namePort)
-		n.cluster = unhurried
 		stop[n] = a.announce(n.ns, namePort, n.name)
 	}
-	a.start(edge("") + "  []\n")
+	a.startWith(edge("") + "  []\n")
 	a.checkAnswers(a.directors...)
 
 	broken := a.but(a.awaitLeader())[0]
 	stop[broken]()
 	a.awaitState(api.GroupReserve, broken)
-	a.awaitServing(a.but(broken)...)
+	a.awaitAnycast(a.but(broken)...)
 	a.checkAnswers(a.but(broken)...)
 	for _, n := range a.but(broken) {
 		stop[n]()
@@ -93,13 +92,13 @@ func TestAnycastWithoutServices(t *testing.T) {
 	for _, n := range a.directors {
 		a.announce(n.ns, namePort, n.name)
 	}
-	a.awaitServing(a.directors...)
+	a.awaitAnycast(a.directors...)
 
 	a.apply(edge(", serve: one") + "  []\n")
 	former := a.awaitOnlyLeader()
 	a.checkAnswers(former)
 	a.unplug(former)
-	a.lab = a.part(a.but(former)...)
+	a.nodes = a.but(former)
 	a.await("another leader", func() error {
 		if s, err := a.nodes[0].status(); err != nil || s.Leader == former.name {
 			return fmt.Errorf("%s leads: %v", s.Leader, err)
@@ -110,18 +109,18 @@ func TestAnycastWithoutServices(t *testing.T) {
 }
 
 // awaitOnlyLeader waits until the router uses only the leader, and returns it.
-func (a *anycastLab) awaitOnlyLeader() (leader *node) {
-	a.t.Helper()
-	a.await("route to the leader alone", func() error {
-		leader = a.awaitLeader()
-		return a.routes(anycastVIPs, leader)
+func (l *lab) awaitOnlyLeader() (leader *node) {
+	l.t.Helper()
+	l.await("route to the leader alone", func() error {
+		leader = l.awaitLeader()
+		return l.routes(anycastVIPs, leader)
 	})
 	return leader
 }
 
 // checkAnswers fails the test unless exactly these directors answer the clients of each address.
-func (a *anycastLab) checkAnswers(directors ...*node) {
-	a.t.Helper()
+func (l *lab) checkAnswers(directors ...*node) {
+	l.t.Helper()
 	var want []string
 	for _, n := range directors {
 		want = append(want, n.name)
@@ -129,10 +128,10 @@ func (a *anycastLab) checkAnswers(directors ...*node) {
 	for _, vip := range anycastVIPs {
 		names := map[string]bool{}
 		for client := 1; client <= 60; client++ { // one of three is left out once in 10^10 runs
-			names[a.nameOf(client, vip)] = true
+			names[l.nameOf(client, vip)] = true
 		}
 		if got := slices.Sorted(maps.Keys(names)); !slices.Equal(got, want) {
-			a.t.Errorf("%s: %v answer, want %v", vip, got, want)
+			l.t.Errorf("%s: %v answer, want %v", vip, got, want)
 		}
 	}
 }
@@ -141,13 +140,11 @@ func (a *anycastLab) checkAnswers(directors ...*node) {
 func TestAnycastBesideOneOwner(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	a := newAnycastLab(t, 3, 0)
-	a.allowOneOwner()
+	a := newLab(t, threeNodes, anycast(0), ownerByRoute, slowly)
 	for _, n := range a.directors {
-		n.cluster = unhurried
 		a.announce(n.ns, namePort, n.name)
 	}
-	a.start(fmt.Sprintf("vips: [{address: %q}, {address: %q}]\n", ownedVIPs[0], ownedVIPs[1]) + edge("") + "  []\n")
+	a.startWith(fmt.Sprintf("vips: [{address: %q}, {address: %q}]\n", ownedVIPs[0], ownedVIPs[1]) + edge("") + "  []\n")
 	owns := func(n *node) {
 		t.Helper()
 		a.await("route to the owner", func() error { return a.routes(ownedVIPs, n) })
@@ -156,7 +153,7 @@ func TestAnycastBesideOneOwner(t *testing.T) {
 				t.Errorf("%s answers at %s, want %s", got, vip, n.name)
 			}
 		}
-		a.awaitServing(a.directors...)
+		a.awaitAnycast(a.directors...)
 	}
 	first := a.awaitLeader()
 	owns(first)

@@ -8,10 +8,8 @@ import (
 	"time"
 )
 
-// checkedLab is a system that checks three real servers, with a client that connects continuously.
-type checkedLab struct {
-	system
-	*lab
+// checkedHosts are those of the option checkedServers.
+type checkedHosts struct {
 	servers []*checkedServer
 	vip     netip.Addr // of the round-robin service
 	come    *newcomers // to this service
@@ -30,44 +28,31 @@ const (
 	comeLimit = 900 * time.Millisecond
 )
 
-// newCheckedLab adds real servers to a system, and starts the system and a client.
-func newCheckedLab(s system, vips ...string) checkedLab {
-	s.net().t.Helper()
-	c := addCheckedServers(s, vips...)
-	c.begin()
-	return c
-}
-
-// addCheckedServers adds the real servers 10.9.0.21 to .23 to a system. The scheduler of port 80 of
-// the first VIP must be rr.
-func addCheckedServers(s system, vips ...string) checkedLab {
-	l := s.net()
+func (l *lab) addCheckedServers(vips ...string) {
 	l.t.Helper()
-	c := checkedLab{system: s, lab: l, vip: netip.MustParseAddr(vips[0])}
+	l.vip, l.client = netip.MustParseAddr(vips[0]), l.prefix+"c"
 	for _, last := range []string{"21", "22", "23"} {
 		address := "10.9.0." + last
 		b := l.realServer("r"+last, address, vips...)
-		c.servers = append(c.servers, &checkedServer{b, l.watchArrivals(b.ns, address), address})
+		l.servers = append(l.servers, &checkedServer{b, l.watchArrivals(b.ns, address), address})
 	}
-	return c
+	l.host(l.client, "10.9.0.51")
 }
 
-// begin starts the system and the client.
-func (c *checkedLab) begin() {
-	c.t.Helper()
-	c.host(c.client(), "10.9.0.51")
-	c.start()
-	c.connect()
+// begin starts the directors, and a client that connects continuously.
+func (l *lab) begin() *lab {
+	l.t.Helper()
+	l.start()
+	l.connect()
+	return l
 }
 
 // connect starts the client.
-func (c *checkedLab) connect() {
-	c.t.Helper()
-	c.come = c.newcomersWithin(comeLimit, c.client(), comeEvery, netip.AddrPortFrom(c.vip, 80))
-	c.come.awaitServed(c.lab, time.Now())
+func (l *lab) connect() {
+	l.t.Helper()
+	l.come = l.newcomersWithin(comeLimit, l.client, comeEvery, netip.AddrPortFrom(l.vip, 80))
+	l.come.awaitServed(l, time.Now())
 }
-
-func (c checkedLab) client() string { return c.prefix + "c" }
 
 // failure is a way in which a real server fails.
 type failure struct {
@@ -96,11 +81,11 @@ func (n *node) weights(vip netip.Addr) string {
 
 // awaitWeights waits until the kernels of the given directors have these weights. It returns the
 // time when the last one was seen.
-func (c checkedLab) awaitWeights(want string, directors ...*node) time.Time {
-	c.t.Helper()
+func (l *lab) awaitWeights(want string, directors ...*node) time.Time {
+	l.t.Helper()
 	for _, n := range directors {
-		c.await("weights "+want+" in the kernel of "+n.name, func() error {
-			if got := n.weights(c.vip); got != want {
+		l.await("weights "+want+" in the kernel of "+n.name, func() error {
+			if got := n.weights(l.vip); got != want {
 				return fmt.Errorf("%s", got)
 			}
 			return nil
@@ -110,9 +95,9 @@ func (c checkedLab) awaitWeights(want string, directors ...*node) time.Time {
 }
 
 // without returns the weights that the kernels must have while one server is out.
-func (c checkedLab) without(dead *checkedServer) string {
-	weights := slices.Repeat([]string{"1"}, len(c.servers))
-	if i := slices.Index(c.servers, dead); i >= 0 {
+func (l *lab) without(dead *checkedServer) string {
+	weights := slices.Repeat([]string{"1"}, len(l.servers))
+	if i := slices.Index(l.servers, dead); i >= 0 {
 		weights[i] = "0"
 	}
 	return strings.Join(weights, " ")
@@ -124,33 +109,33 @@ const most = 8
 
 // checkSpread checks the new connections since from. None went to the dead server, which may be
 // nil, and each of the others got its share.
-func (c checkedLab) checkSpread(when string, from time.Time, dead *checkedServer) {
-	c.t.Helper()
+func (l *lab) checkSpread(when string, from time.Time, dead *checkedServer) {
+	l.t.Helper()
 	to := time.Now()
-	for _, s := range c.servers {
+	for _, s := range l.servers {
 		var others []*arrivals
-		for _, o := range c.servers {
+		for _, o := range l.servers {
 			if o != s {
 				others = append(others, o.arrivals)
 			}
 		}
 		if s == dead {
-			if came := s.between(c.vip, from, to); len(came) > 0 {
-				c.t.Errorf("%s: %d new connections went to the dead server, the last one %v after it was out", when, len(came), came[len(came)-1].Sub(from))
+			if came := s.between(l.vip, from, to); len(came) > 0 {
+				l.t.Errorf("%s: %d new connections went to the dead server, the last one %v after it was out", when, len(came), came[len(came)-1].Sub(from))
 			}
-		} else if missed := neglect(s.arrivals, others, c.vip, from, to); missed > most {
-			c.t.Errorf("%s: the healthy server %s was out while the others got %d connections", when, s.address, missed)
+		} else if missed := neglect(s.arrivals, others, l.vip, from, to); missed > most {
+			l.t.Errorf("%s: the healthy server %s was out while the others got %d connections", when, s.address, missed)
 		}
 	}
 }
 
 // checkServed checks that every connection in the next second is served.
-func (c checkedLab) checkServed(when string) {
-	c.t.Helper()
+func (l *lab) checkServed(when string) {
+	l.t.Helper()
 	from := time.Now()
 	time.Sleep(time.Second + comeLimit) // the length of the measurement
-	if lost, all := c.come.lost(from, time.Now().Add(-comeLimit)); lost > 0 || all == 0 {
-		c.t.Errorf("%s: %d of %d new connections were not served", when, lost, all)
+	if lost, all := l.come.lost(from, time.Now().Add(-comeLimit)); lost > 0 || all == 0 {
+		l.t.Errorf("%s: %d of %d new connections were not served", when, lost, all)
 	}
 }
 

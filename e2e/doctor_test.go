@@ -142,14 +142,13 @@ func (n *node) block(rule string) (mend func()) {
 func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l := newLab(t, "d1", "d2")
-	l.vipOnly = true
+	l := newLab(t, named("d1", "d2"), withoutServices)
 	d1, d2 := l.nodes[0], l.nodes[1]
 	secret := l.shareSecret("secret", doctorSecret)
 	reset := func() {
 		for _, n := range l.nodes {
 			n.makeHalf()
-			n.cluster += secret
+			n.cluster, n.config = secret, ""
 			n.configure()
 		}
 	}
@@ -176,13 +175,13 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 		[]string{"from d1*7400/udp are dropped", "!to d1", "firewall*udp://10.9.0.12:7400*table inet wall*nft insert rule"})
 	mend()
 
-	d2.cluster = secret + ", allow_two_voters: true, profile: wan"
+	d2.leavePair(secret + ", allow_two_voters: true, profile: wan")
 	d2.config += "sync: {interface: eth0}\ntrack: [{process: haproxy}]\n"
 	d2.configure()
 	both(1, []string{"pair-key*false there", "timings*d2", "sync.interface is set there", "track-differs: d1*haproxy"}, []string{"pair-key*true there"})
 
 	reset()
-	d2.cluster = ", pair: true" + l.shareSecret("other", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY=")
+	d2.cluster = l.shareSecret("other", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY=")
 	d2.configure()
 	differs := []string{"rejected-peer*different cluster secret", "!port-blocked"}
 	both(1, differs, differs)
@@ -212,7 +211,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 func TestDoctorAndRealServers(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l := newLab(t, "d1")
+	l := newLab(t, named("d1"))
 	d1 := l.nodes[0]
 	d1.join, d1.expect = "10.9.0.11", 1
 	d1.configure()
@@ -267,8 +266,7 @@ func TestDoctorAndRealServers(t *testing.T) {
 func TestDoctorAndUnprivilegedAgent(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	l := newLab(t, "d1")
-	l.vipOnly = true
+	l := newLab(t, named("d1"), withoutServices)
 	d1, hook := l.nodes[0], l.write("hook", "#!/bin/sh\n")
 	l.run("chmod", "700", hook)
 	d1.join, d1.expect, d1.uid = "10.9.0.11", 1, 65534
@@ -290,11 +288,7 @@ func TestDoctorAndUnprivilegedAgent(t *testing.T) {
 func TestDoctorInACluster(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	c := newVIPCluster(t, "wan", "10.9.0.100")
-	secret := c.shareSecret("secret", doctorSecret)
-	for _, n := range c.nodes {
-		n.cluster += secret
-	}
+	c := newLab(t, threeNodes, onlyVIPs("10.9.0.100"), withProfile("wan"), withSecret)
 	c.start()
 	c.awaitHealthy(c.nodes...)
 
@@ -312,10 +306,7 @@ func TestDoctorInACluster(t *testing.T) {
 func TestDoctorInAPair(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	p := newPairLab(t)
-	for _, n := range p.nodes {
-		n.cluster += unhurried
-	}
+	p := newLab(t, aPair, echoedVIPs, slowly)
 	p.start()
 	p.awaitHealthy(p.nodes...)
 	p.drop(p.bothWays(byLink)...)
@@ -330,23 +321,20 @@ func TestDoctorWithAnycast(t *testing.T) {
 	if !native {
 		servers, table = 2, echoes("", byLoad, 1, 1)
 	}
-	a := newAnycastLab(t, 2, servers) // and a witness
-	for _, n := range a.nodes {
-		n.cluster = unhurried
-	}
-	a.start(table)
+	a := newLab(t, withDirectors(2), anycast(servers), slowly) // and a witness
+	a.startWith(table)
 	a.awaitHealthy(a.nodes...)
 	if !native {
-		a.ip(a.servers[1].ns, "link set tunl0 down")
+		a.ip(a.backends[1].ns, "link set tunl0 down")
 		a.directors[0].awaitDiagnosis("server-setup: 10.8.0.22:80*tunnel interface", "!10.8.0.21", "!2001:db8:88::22")
 	}
 }
 
 func TestDoctorWithServices(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	c := newCluster(t, `services:
+	c := newLab(t, threeNodes, owning(`services:
   - {service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]}
-`, "wan")
+`), withProfile("wan"))
 	c.realServer("r1", "10.9.0.21", "10.9.0.100")
 	r2 := c.realServer("r2", "10.9.0.22", "10.9.0.100")
 	c.start()

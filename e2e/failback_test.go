@@ -16,11 +16,8 @@ func TestFailback(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const after = 3 * time.Second
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs, slowly)
 	preferred, other := p.nodes[0], p.nodes[1]
-	for _, n := range p.nodes {
-		n.cluster += unhurried
-	}
 	preferred.cluster += ", failback: " + after.String()
 	if owner, _ := p.startWatched(); owner == preferred {
 		other.mustHA("transfer", other.name)
@@ -67,11 +64,8 @@ func TestFailback(t *testing.T) {
 // sync daemon sends it.
 func TestFailbackKeepsConnections(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	w := newWarmLab(t, func(n *node) {
-		if n.name == "d2" {
-			n.cluster += ", failback: 1s"
-		}
-	})
+	w := startWarm(t)
+	w.d2.cluster = ", failback: 1s"
 	w.openIdle(3)
 	w.d1.mustHA("prefer", "d1", "10")
 	w.d2.start()

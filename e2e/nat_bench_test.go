@@ -21,9 +21,9 @@ func BenchmarkNAT(b *testing.B) {
 	b.Run("loss", func(b *testing.B) {
 		b.Run("ipvs-ha", func(b *testing.B) {
 			slacken(b)
-			s := newNATLab(b, aPair, "")
+			s := newLab(b, aPair, sourceNAT, slowly)
 			s.ports = s.ports[:1]
-			if lost := s.measureLoss(b, &f, "ipvs-ha, a pair", s.start(natPortTable)); len(lost) > 0 {
+			if lost := s.measureNATLoss(b, &f, "ipvs-ha, a pair", s.startWith(natPortTable)); len(lost) > 0 {
 				b.Error(lost)
 			}
 			s.checkMessages()
@@ -48,8 +48,8 @@ func BenchmarkNAT(b *testing.B) {
 
 // benchKeepalivedNAT gives keepalived the services of natPortTable, and its hosts these statements of nftables.
 func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
-	k := newLab(b, "k1", "k2").keepalived("1")
-	k.addIPv6()
+	s := newLab(b, keepalivedPair, sourceNAT)
+	k := s.keepalived
 	k.more, k.services = pairVIP6+"/128\n", ""
 	for family := range 2 {
 		for _, protocol := range []string{"TCP", "UDP"} {
@@ -57,7 +57,6 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 				natAddress(family, 100), protocol, natAddress(family, 21), natAddress(family, 22))
 		}
 	}
-	s := k.addNATHosts()
 	s.ports = s.ports[:1]
 	for _, n := range k.nodes {
 		k.sysctl(n.ns, "net.ipv4.vs.conntrack=1")
@@ -66,32 +65,32 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 			ct original ip6 daddr %s %s; }; }`, pairVIP, rule, pairVIP6, rule6))
 	}
 	k.start()
-	s.awaitServed()
-	s.measureLoss(b, f, "keepalived, `"+rule+"`", k.owner())
+	s.awaitTranslated()
+	s.measureNATLoss(b, f, "keepalived, `"+rule+"`", k.owner())
 }
 
-// measureLoss cuts the link of the active director when flows have had enough packets and time for any sync daemon.
-func (s *natLab) measureLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
-	held := s.openFlows(natHeld)
+// measureNATLoss cuts the link of the active director when flows have had enough packets and time for any sync daemon.
+func (l *lab) measureNATLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
+	held := l.openFlows(natHeld)
 	for range 4 {
-		if lost := s.programs.lost(held); len(lost) > 0 {
+		if lost := l.programs.lost(held); len(lost) > 0 {
 			b.Fatalf("before the loss: %v", lost)
 		}
 	}
 	time.Sleep(2 * mature)
-	s.cable(active.ns, "down")
-	s.awaitServed()
-	lost = s.programs.lost(held)
+	l.cable(active.ns, "down")
+	l.awaitTranslated()
+	lost = l.programs.lost(held)
 	streams := 0
 	for _, err := range lost {
 		if strings.HasPrefix(err.Error(), "tcp") {
 			streams++
 		}
 	}
-	s.programs.mu.Lock()
-	defer s.programs.mu.Unlock()
+	l.programs.mu.Lock()
+	defer l.programs.mu.Unlock()
 	f.add(b, "host loss", name, "%d of %[3]d TCP connections and %[2]d of %[3]d UDP flows survive; %[4]d messages reach another client",
-		natHeld/2-streams, natHeld/2-len(lost)+streams, natHeld/2, len(s.programs.strays))
+		natHeld/2-streams, natHeld/2-len(lost)+streams, natHeld/2, len(l.programs.strays))
 	return lost
 }
 
@@ -100,10 +99,10 @@ func (s *natLab) measureLoss(b *testing.B, f *figureTable, name string, active *
 func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
 	const firstPort, ports = 1024, 64_512
 	slacken(b)
-	s := newNATLab(b, aPair, "")
+	s := newLab(b, aPair, sourceNAT, slowly)
 	s.ports = nil
 	s.limitConntrack(1 << 18) // only the ports shall run out
-	active := s.start("services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}]")
+	active := s.startWith("services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}]")
 	s.awaitEcho(s.client, pairVIP)
 
 	type attempt struct {

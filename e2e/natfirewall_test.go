@@ -20,15 +20,15 @@ table ip nat { chain POSTROUTING { type nat hook postrouting priority srcnat
 // TestNATBesideFirewalls moves flows between directors that have the recorded rules of firewalld, and rules like Docker's.
 func TestNATBesideFirewalls(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
-	s := newNATLab(t, threeNodes, "")
+	s := newLab(t, threeNodes, sourceNAT, slowly)
 	for _, n := range s.nodes {
 		s.runIn(n.ns, "nft", "-f", "../agent/internal/diagnose/firewall/testdata/firewalld-1.nft")
 		s.runIn(n.ns, "nft", openedFirewalls)
 	}
-	first := s.start(natTable)
+	first := s.startWith(natTable)
 	held := s.openFlows(natHeld)
 	s.transfer(api.DefaultGroup, s.others(first)[0], held)
 	s.transfer(api.DefaultGroup, first, held)
 	first.awaitCheck()
-	s.lose(first, held)
+	s.cutPower(first, held)
 }

@@ -19,12 +19,9 @@ import (
 // with default settings. Downloads from behind a router then survive the loss of the active director.
 func TestNginx(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
-	l := newLab(t, "d1", "d2")
+	l := newLab(t, aPair, withoutSyncKey)
 	nginx := l.unpacked("nginx/usr/sbin/nginx")
-	p := l.routed()
 	for _, n := range l.nodes {
-		n.makeHalf()
-		n.noSync = true
 		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
 	}
 	content := make([]byte, 4<<20)
@@ -54,7 +51,7 @@ func TestNginx(t *testing.T) {
 	for i := range 4 {
 		file := filepath.Join(l.dir, fmt.Sprint("download", i))
 		downloads[file] = exec.CommandContext(t.Context(), "busybox", "timeout", "90", "busybox", "wget", "-q", "-O", file, "http://10.9.0.100/file")
-		if err := inNamespace(p.far, downloads[file].Start); err != nil {
+		if err := inNamespace(l.far, downloads[file].Start); err != nil {
 			t.Fatal(err)
 		}
 		l.await("download under way", func() error {

@@ -43,10 +43,7 @@ func TestPairInEachProfile(t *testing.T) {
 			for _, f := range pairFaults {
 				t.Run(f.name, func(t *testing.T) {
 					alongside(t)
-					p := newPairLab(t)
-					for _, n := range p.nodes {
-						n.cluster += ", profile: " + profile
-					}
+					p := newLab(t, aPair, echoedVIPs, withProfile(profile))
 					if err := p.nodes[0].accepts(); err != nil {
 						t.Fatal(err)
 					}
@@ -62,63 +59,63 @@ func TestPairInEachProfile(t *testing.T) {
 
 // endure injects a fault and ends it. It checks who serves during the fault and afterwards, that the clients are
 // served, and that there are two owners only where and while the guarantee allows them.
-func (p *pairLab) endure(f pairFault, lease time.Duration) {
-	p.t.Helper()
+func (l *lab) endure(f pairFault, lease time.Duration) {
+	l.t.Helper()
 	// A busy machine stalls for longer than a short lease, and the VIPs may then move at any time.
 	steady := lease >= defaultLease
-	a, b := p.awaitCalm()
+	a, b := l.awaitCalm()
 	struck := time.Now()
-	mend := sync.OnceFunc(f.strike(p, a, b))
+	mend := sync.OnceFunc(f.strike(l, a, b))
 	defer mend()
 
 	server, since, lasts := a, struck, 10*lease // longer than the wait of a standby in doubt
 	switch f.serves {
 	case standbyTakesOver:
 		if steady {
-			p.awaitServing(b)
+			l.awaitServing(b)
 		}
 		server, since, lasts = b, time.Now(), 4*lease
 	case bothServe:
-		p.awaitTwoOwners(struck)
+		l.awaitTwoOwners(struck)
 		steady, lasts = false, 4*lease
 	}
 	time.Sleep(lasts)
-	p.awaitClients(p.near)
+	l.awaitClients(l.near)
 	if !f.noGateway {
-		p.awaitClients(p.far)
+		l.awaitClients(l.far)
 	}
 	if steady && f.split {
-		p.checkNoGap(server, since)
+		l.checkNoGap(server, since)
 	}
 
 	mend()
 	guaranteed := time.Now().Add(4 * lease)
-	p.awaitCalm()
+	l.awaitCalm()
 	if !f.split {
 		guaranteed = struck
 	} else if late := time.Since(guaranteed); late > 0 {
 		guaranteed = guaranteed.Add(min(late, healGrace))
 	}
 	time.Sleep(max(0, time.Until(guaranteed)) + 3*lease) // leadership may follow the owner after two leases
-	owner, _ := p.awaitCalm()
-	p.checkOneOwner(guaranteed, time.Now())
+	owner, _ := l.awaitCalm()
+	l.checkOneOwner(guaranteed, time.Now())
 	switch {
 	case !steady:
 	case owner != server:
-		p.logs()
-		p.t.Errorf("%s: %s serves after the repair, but %s did before", f.name, owner.name, server.name)
+		l.logs()
+		l.t.Errorf("%s: %s serves after the repair, but %s did before", f.name, owner.name, server.name)
 	case !f.split:
-		p.checkNoGap(server, since) // not even when the peer returns
+		l.checkNoGap(server, since) // not even when the peer returns
 	}
-	for _, probe := range p.probes() {
+	for _, probe := range l.probes() {
 		probe.forget()
 	}
 }
 
-func (p *pairLab) awaitTwoOwners(since time.Time) {
-	p.t.Helper()
-	for _, probe := range p.probes() {
-		probe.awaitTwoOwners(p.lab, since)
+func (l *lab) awaitTwoOwners(since time.Time) {
+	l.t.Helper()
+	for _, probe := range l.probes() {
+		probe.awaitTwoOwners(l, since)
 	}
 }
 
@@ -136,8 +133,7 @@ func (p *probe) awaitTwoOwners(l *lab, since time.Time) {
 func TestPairWithIPv6Only(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	p := newPairLab(t)
-	p.vips = []string{pairVIP6}
+	p := newLab(t, aPair, onlyVIPs(pairVIP6), echoing)
 	for _, n := range p.nodes {
 		p.runIn(n.ns, "ip", "-4", "address", "flush", "dev", "eth0")
 		n.address = strings.Replace(n.address, "10.9.0.", "2001:db8::", 1)
@@ -152,11 +148,7 @@ func TestPairWithIPv6Only(t *testing.T) {
 func TestPairWithASecret(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	p := newPairLab(t)
-	secret := p.shareSecret("secret", "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
-	for _, n := range p.nodes {
-		n.cluster += secret
-	}
+	p := newLab(t, aPair, echoedVIPs, withSecret)
 	p.startWatched()
 	for _, f := range []pairFault{walled, separated, ownerLost} {
 		p.endure(f, defaultLease)
@@ -168,7 +160,7 @@ func TestPairWithTwoInterfaces(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	const vip = "10.1.0.100"
-	p := newPairLab(t)
+	p := newLab(t, aPair, echoedVIPs)
 	inside, client := p.bridge+"i", p.prefix+"i"
 	p.addBridge(inside)
 	p.namespace(client)
@@ -183,7 +175,7 @@ func TestPairWithTwoInterfaces(t *testing.T) {
 	p.awaitEcho(client, vip)
 
 	p.endure(pairFault{name: "only eth1 connects them", strike: separate(byPort, byLink, byGateway)}, defaultLease)
-	p.endure(pairFault{name: ownerLost.name, serves: standbyTakesOver, strike: func(p *pairLab, a, b *node) func() {
+	p.endure(pairFault{name: ownerLost.name, serves: standbyTakesOver, strike: func(p *lab, a, b *node) func() {
 		mend := ownerLost.strike(p, a, b)
 		p.awaitEcho(client, vip)
 		return mend

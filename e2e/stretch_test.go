@@ -12,16 +12,13 @@ import (
 )
 
 // inEachFormation runs a test with three nodes and with a pair, which have these additional keys of "cluster".
-func inEachFormation(t *testing.T, keys string, test func(t *testing.T, o *overloadLab)) {
+func inEachFormation(t *testing.T, timing option, test func(t *testing.T, o *lab)) {
 	alongside(t)
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)
-			o := newOverloadLab(t, f)
-			for _, n := range o.nodes {
-				n.cluster += keys
-			}
-			o.start()
+			o := newLab(t, asDeployed(f), timing)
+			o.startProbed()
 			test(t, o)
 		})
 	}
@@ -34,10 +31,9 @@ func (n *node) stretch() (*api.Stretch, error) {
 }
 
 // awaitShortLease waits until no director reports a stretched lease, so that a failover is that of a calm cluster.
-func (l *lab) awaitShortLease(s system) {
+func (l *lab) awaitShortLease() {
 	l.t.Helper()
-	switch s.(type) {
-	case keepalived, *keepalived:
+	if l.keepalived != nil {
 		return
 	}
 	l.awaitWithin(10*patience, "short lease", func() error { // each stall of this machine stretches it again
@@ -52,16 +48,16 @@ func (l *lab) awaitShortLease(s system) {
 
 // stretchLease stalls all directors, which may move the VIP. It returns when the active one reports a stretched
 // lease, and its kernel has a permit for at least so long.
-func (o *overloadLab) stretchLease(least time.Duration) {
-	o.t.Helper()
-	o.stall(allNodes, 500*time.Millisecond)
-	o.await("stretched lease", func() error {
-		o.awaitActive()
-		if stretch, err := o.active.stretch(); err != nil || stretch == nil {
-			return errors.Join(err, fmt.Errorf("%s reports none", o.active.name))
+func (l *lab) stretchLease(least time.Duration) {
+	l.t.Helper()
+	l.stall(allNodes, 500*time.Millisecond)
+	l.await("stretched lease", func() error {
+		l.awaitActive()
+		if stretch, err := l.active.stretch(); err != nil || stretch == nil {
+			return errors.Join(err, fmt.Errorf("%s reports none", l.active.name))
 		}
-		if left := o.active.permit(); left < least {
-			return fmt.Errorf("the permit of %s lasts for %v", o.active.name, left)
+		if left := l.active.permit(); left < least {
+			return fmt.Errorf("the permit of %s lasts for %v", l.active.name, left)
 		}
 		return nil
 	})
@@ -75,21 +71,21 @@ func (n *node) permit() time.Duration {
 }
 
 // checkHarmless fails the test unless the active director accepts every packet during the load.
-func (o *overloadLab) checkHarmless(name string, load func(*overloadLab)) {
-	o.t.Helper()
-	if h := o.measure(load); h != (harm{}) {
-		o.logs()
-		o.t.Fatalf("%s: %+v seconds without service (moves), want none", name, h)
+func (l *lab) checkHarmless(name string, load func(*lab)) {
+	l.t.Helper()
+	if h := l.measure(load); h != (harm{}) {
+		l.logs()
+		l.t.Fatalf("%s: %+v seconds without service (moves), want none", name, h)
 	}
 }
 
 // TestStretchOutlastsStalls has the default timings. Each stall is longer than the short lease and raft's timeouts.
 func TestStretchOutlastsStalls(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, "", func(_ *testing.T, o *overloadLab) {
+	inEachFormation(t, allOf{}, func(_ *testing.T, o *lab) {
 		for name, who := range map[string]victims{"the active node": theActive, "the standbys": theStandbys, "all nodes": allNodes} {
 			o.stretchLease(1500 * time.Millisecond)
-			o.checkHarmless("a stall of "+name, func(o *overloadLab) {
+			o.checkHarmless("a stall of "+name, func(o *lab) {
 				o.stall(who, 800*time.Millisecond)
 				time.Sleep(2500 * time.Millisecond) // the lease from before the stall has ended
 			})
@@ -101,17 +97,17 @@ func TestStretchOutlastsStalls(t *testing.T) {
 // far longer than a busy machine needs for a move.
 func TestStretchDelaysNoHandover(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, ", timing: {stretch: 10s}", func(t *testing.T, o *overloadLab) {
+	inEachFormation(t, withKey("cluster.timing.stretch", "10s"), func(t *testing.T, o *lab) {
 		for _, what := range []event{transfer, sigterm, kill9} {
 			o.stretchLease(6 * time.Second)
 			former := o.active
 			began := time.Now()
 			ends := began.Add(former.permit())
-			o.system.strike(what, former)
+			o.strike(what, former)
 			if what == kill9 { // as the systemd unit does
 				o.runIn(former.ns, former.binary(), "release", "--config", former.dir+".yaml")
 			}
-			next := o.probe.awaitOwner(o.lab, former.name)
+			next := o.probe.awaitOwner(o, former.name)
 			if _, overlap := o.probe.moves(); overlap > 0 {
 				o.logs()
 				t.Fatalf("%s: %d packets were taken while another director took them too:\n%s", what, overlap, aroundMoves(o.probe.between(began, time.Now())))
@@ -120,7 +116,7 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 				o.logs()
 				t.Fatalf("%s: %s has waited for the end of the lease, %v later", what, next, ends.Sub(began))
 			}
-			o.system.heal(what, former)
+			o.heal(what, former)
 			o.awaitActive()
 		}
 	})
@@ -130,7 +126,7 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 // far longer than the lease. A lease of one's own does not stretch, and so hides nothing.
 func TestFullLink(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	inEachFormation(t, unhurried, func(_ *testing.T, o *overloadLab) {
+	inEachFormation(t, slowly, func(_ *testing.T, o *lab) {
 		for _, n := range o.nodes {
 			o.runIn(n.ns, "ip", "link", "set", "eth0", "txqueuelen", "3000")
 		}

@@ -16,7 +16,7 @@ import (
 // A takeover replaces a running keepalived pair, whose client holds 200 connections, following the steps in
 // docs/migration.md.
 type takeover struct {
-	keepalived
+	*keepalived
 	table string   // from keepalived.conf
 	parts []string // from keepalived.conf: the configurations of two directors and a witness
 	held  *held
@@ -30,7 +30,7 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
 	client := l.prefix + "c2"
 	l.host(client, "10.9.0.51")
-	k := takeover{keepalived: l.part(k1, k2).keepalived("1")}
+	k := takeover{keepalived: l.part(k1, k2).addKeepalived("1")}
 	k.start()
 	k.come = l.newcomers(client, 25*time.Millisecond, benchService) // the clients are much of the emulator's work
 	k.held = k.hold(client, 200, benchService)
@@ -67,12 +67,7 @@ func (k takeover) install(n *node, part int, size string) {
 // learn applies the table without VIPs, and waits until the directors know the connections.
 func (k takeover) learn(directors ...*node) {
 	k.t.Helper()
-	k.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := directors[0].haInput(k.table, "apply", "--yes", "--no-vips", "-f", "-"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
+	k.applyOn(directors[0], k.table, "--yes", "--no-vips")
 	for _, n := range directors {
 		k.await("backup daemon on "+n.name, func() error {
 			if daemons := n.ipvsadm("-l", "--daemon"); !strings.Contains(daemons, "backup") {
@@ -130,8 +125,8 @@ func (k takeover) switchOver(director *node) time.Duration {
 // TestTakeoverByNewHosts compares the takeover with a failover of keepalived itself.
 func TestTakeoverByNewHosts(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, "d1", "d2", "d3", "k1", "k2")
-	c, k1, k2 := cluster{l.part(l.nodes[:3]...)}, l.node("k1"), l.node("k2")
+	l := newLab(t, named("d1", "d2", "d3", "k1", "k2"))
+	c, k1, k2 := l.part(l.nodes[:3]...), l.node("k1"), l.node("k2")
 	k := l.takeover(k1, k2)
 
 	struck := time.Now()
@@ -159,7 +154,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 func TestTakeoverOnTheSameHosts(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	t.Parallel()
-	l := newLab(t, "k1", "k2", "w3")
+	l := newLab(t, named("k1", "k2", "w3"))
 	k1, k2, w3 := l.nodes[0], l.nodes[1], l.nodes[2]
 	k := l.takeover(k1, k2)
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)

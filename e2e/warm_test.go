@@ -34,11 +34,9 @@ const persistentService = "10.9.0.101:81"
 // machine, the pauses between its comparisons are long.
 const comparing = 3 * time.Minute
 
-// A warmLab has two directors and a witness. The agent of d2 is not running at first.
-type warmLab struct {
-	cluster
+// warmState is that of startWarm.
+type warmState struct {
 	d1, d2 *node
-	client string
 	idle   []session
 }
 
@@ -49,27 +47,14 @@ type session struct {
 	conn   *os.File
 }
 
-// newWarmLab starts d1 and the witness. The options change the configuration of each node.
-func newWarmLab(t testing.TB, options ...func(*node)) *warmLab {
+// startWarm starts d1 and the witness of a lateDirector lab with warmTable.
+func startWarm(t testing.TB, options ...option) *lab {
 	t.Helper()
-	l := newLab(t, "d1", "w1", "d2")
-	w := &warmLab{cluster: cluster{l}, d1: l.node("d1"), d2: l.node("d2"), client: l.prefix + "c2"}
-	for _, n := range l.nodes {
-		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15
-		for _, option := range options {
-			option(n)
-		}
-	}
-	w.addHeldServers(w.d1, w.d2)
-	w.serveOn(l.prefix+"n21", "81")
-	w.serveOn(l.prefix+"n22", "81")
-	l.part(w.d1, l.node("w1")).startAll()
-	l.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := w.d1.haInput(warmTable, "apply", "-f", "-"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
+	w := newLab(t, lateDirector, heldServers, allOf(options))
+	w.d1, w.d2 = w.node("d1"), w.node("d2")
+	w.serveOn(w.prefix+"n21", "81")
+	w.serveOn(w.prefix+"n22", "81")
+	w.startEarly(warmTable)
 	w.awaitVIP(w.d1)
 	return w
 }
@@ -97,11 +82,11 @@ func (l *lab) awaitWarm(n *node) {
 }
 
 // openIdle adds idle sessions of each service.
-func (w *warmLab) openIdle(each int) {
-	w.t.Helper()
+func (l *lab) openIdle(each int) {
+	l.t.Helper()
 	for range each {
 		for _, to := range heldServices {
-			w.idle = append(w.idle, session{to, time.Now(), w.open(w.client, to.String())})
+			l.idle = append(l.idle, session{to, time.Now(), l.open(l.client, to.String())})
 		}
 	}
 }
@@ -127,7 +112,7 @@ func dead(sessions []session) (dead []session, why error) {
 // and after it has come back with a table of its own. Planned moves then lose no connection.
 func TestWarmStandby(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	w := newWarmLab(t)
+	w := startWarm(t)
 	w.openIdle(5)
 	flows := w.sendUDP()
 	w.join(t, 1_000)
@@ -135,25 +120,25 @@ func TestWarmStandby(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	w.comeBack(t)
+	w.comeBackStale(t)
 	w.movePlanned(t, 3, 25)
 	w.d1.keepUDP(t, flows)
 }
 
-// comeBack starts the former active director, d1, whose kernel has entries that are now stale. It
+// comeBackStale starts the former active director, d1, whose kernel has entries that are now stale. It
 // then has the same connections as the active director, d2.
-func (w *warmLab) comeBack(t *testing.T) {
+func (l *lab) comeBackStale(t *testing.T) {
 	t.Helper()
 	const added = "10.9.0.101:82" // unknown to d1's kernel
-	w.serveOn(w.prefix+"n21", "82")
-	w.d2.mustHA("service", "add", "tcp://"+added, "--scheduler", "rr")
-	w.d2.mustHA("destination", "add", "tcp://"+added, "10.1.0.21:82", "--forward", "masq")
-	unassigned := w.open(w.client, added)
-	second := w.prefix + "r21" // another client of the persistent service
-	w.open(second, persistentService)
+	l.serveOn(l.prefix+"n21", "82")
+	l.d2.mustHA("service", "add", "tcp://"+added, "--scheduler", "rr")
+	l.d2.mustHA("destination", "add", "tcp://"+added, "10.1.0.21:82", "--forward", "masq")
+	unassigned := l.open(l.client, added)
+	second := l.prefix + "r21" // another client of the persistent service
+	l.open(second, persistentService)
 
-	now := w.d2.entries()
-	service := w.idle[0].to.String()
+	now := l.d2.entries()
+	service := l.idle[0].to.String()
 	swapped := func(client, service string) (server netip.AddrPort) {
 		is := now["TCP "+client+" "+service]
 		if strings.Contains(is, ".21:") {
@@ -162,15 +147,15 @@ func (w *warmLab) comeBack(t *testing.T) {
 		return netip.MustParseAddrPort(strings.Replace(is, ".22:", ".21:", 1))
 	}
 	at := netip.MustParseAddrPort
-	established := localAddress(w.idle[0].conn)
+	established := localAddress(l.idle[0].conn)
 	wrong := []record{
 		{at(established), at(service), swapped(established, service), toldRoute, 900},
 		{at("10.9.0.21:0"), at(persistentService), swapped("10.9.0.21:0", persistentService), toldTemplate | toldMasq, 300},
 		{at("10.8.255.1:1"), at(service), at("10.9.0.21:80"), toldRoute, 900}, // d2 does not have it
 		{at(localAddress(unassigned)), at(added), at("10.1.0.21:82"), toldMasq, 900},
 	}
-	w.d1.tell(wrong, func() error {
-		has := w.d1.entries()
+	l.d1.tell(wrong, func() error {
+		has := l.d1.entries()
 		for _, r := range wrong {
 			if key := fmt.Sprintf("TCP %s %s", r.client, r.virtual); has[key] != r.server.String() {
 				return fmt.Errorf("%s: %q, want %s", key, has[key], r.server)
@@ -179,12 +164,12 @@ func (w *warmLab) comeBack(t *testing.T) {
 		return nil
 	})
 
-	w.d1.start()
-	w.awaitWithin(comparing, "the same connections on both directors", func() error {
-		if own, active := w.d1.entries(), w.d2.entries(); !maps.Equal(own, active) {
+	l.d1.start()
+	l.awaitWithin(comparing, "the same connections on both directors", func() error {
+		if own, active := l.d1.entries(), l.d2.entries(); !maps.Equal(own, active) {
 			return differences(own, active)
 		}
-		if w.d1.assigned()[added+" 10.1.0.21:82"] != 1 {
+		if l.d1.assigned()[added+" 10.1.0.21:82"] != 1 {
 			return fmt.Errorf("the connection to %s is not assigned to its destination", added)
 		}
 		return nil
@@ -213,7 +198,7 @@ func TestWarmPlannedMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
 	connections, moves := 100*min(runs(t), 10), max(runs(t), 4)
-	w := newWarmLab(t)
+	w := startWarm(t)
 	// Connections soon reuse the ports of earlier ones, so a stale entry does harm.
 	w.sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
 	w.d2.start()
@@ -225,30 +210,30 @@ func TestWarmPlannedMoves(t *testing.T) {
 // movePlanned moves the active role between the directors in a series of transfers and drains, while a
 // client opens connections. A quarter of the connections stays idle until the last move. No connection
 // may be lost, however young it is.
-func (w *warmLab) movePlanned(t *testing.T, moves, each int) {
+func (l *lab) movePlanned(t *testing.T, moves, each int) {
 	t.Helper()
-	from, to := w.d1, w.d2
-	if w.awaitLeader() == w.d2 {
-		from, to = w.d2, w.d1
+	from, to := l.d1, l.d2
+	if l.awaitLeader() == l.d2 {
+		from, to = l.d2, l.d1
 	}
-	resting := w.idle
+	resting := l.idle
 	var busy []session
 	for move := range moves {
-		w.awaitWarm(to)
-		young := w.keepOpening(t.Context())
+		l.awaitWarm(to)
+		young := l.keepOpening(t.Context())
 		young.await(each / 2)
 		what := transfer
 		if move%2 == 1 {
 			what = drain
 		}
-		w.await(string(what), func() (err error) { // the leader may not know yet that the other director is eligible
+		l.await(string(what), func() (err error) { // the leader may not know yet that the other director is eligible
 			args := map[event][]string{transfer: {"transfer", to.name}, drain: {"drain", from.name}}[what]
 			if out, code := to.ha(args...); code != 0 {
 				err = errors.New(out)
 			}
 			return err
 		})
-		w.awaitVIP(to)
+		l.awaitVIP(to)
 		opened := young.stop(each)
 		if what == drain {
 			to.mustHA("undrain", from.name)
@@ -280,20 +265,20 @@ type opener struct {
 	sessions []session
 }
 
-func (w *warmLab) keepOpening(ctx context.Context) *opener {
-	o := &opener{lab: w.lab}
+func (l *lab) keepOpening(ctx context.Context) *opener {
+	o := &opener{lab: l}
 	ctx, o.cancel = context.WithCancel(ctx)
-	w.t.Cleanup(o.done.Wait)
+	l.t.Cleanup(o.done.Wait)
 	o.done.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			time.Sleep(openEvery)
 			s := session{to: heldServices[i%len(heldServices)], opened: time.Now()}
 			var err error
-			if s.conn, err = connect(w.client, s.to); err != nil {
+			if s.conn, err = connect(l.client, s.to); err != nil {
 				continue
 			}
 			if err := ping(s.conn, 0, patience); err != nil {
-				w.t.Errorf("new connection to %s: %v", s.to, err)
+				l.t.Errorf("new connection to %s: %v", s.to, err)
 				_ = s.conn.Close()
 				continue
 			}
@@ -337,7 +322,7 @@ func (o *opener) stop(count int) []session {
 func TestWarmWithoutMulticast(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	t.Parallel()
-	c := newCluster(t, syncTable+"sync: {transport: multicast}\n", "wan")
+	c := newLab(t, threeNodes, owning(syncTable+"sync: {transport: multicast}\n"), withProfile("wan"))
 	for _, last := range []string{"21", "22"} {
 		c.realServer("r"+last, "10.9.0."+last, "10.9.0.100", "10.9.0.101")
 	}

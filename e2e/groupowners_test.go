@@ -3,15 +3,13 @@ package e2e_test
 import (
 	"errors"
 	"fmt"
-	"strings"
-	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
 // ownedGroups are the keys of a table with two groups that have one owner, and with a VIP in the default group.
-const ownedGroups = `
+const groupsTable = `
 vips: [{address: 10.9.0.103}]
 groups:
   a: {vips: [10.9.0.100], prefer: [d1]}
@@ -23,45 +21,30 @@ var (
 	groupVIPs  = map[string]string{api.DefaultGroup: "10.9.0.103", "a": pairVIP, "b": pairVIP6}
 )
 
-// A groupLab has directors for ownedGroups.
-type groupLab struct {
-	*lab
-	pair    *pairLab          // nil: three directors, or a syncLab
-	watched map[string]*probe // by group
+// groupState is that of the option ownedGroups.
+type groupState struct {
+	groupKeys string            // that startWith adds to a table
+	watched   map[string]*probe // by group
+}
+
+func (l *lab) addGroups() {
+	l.groupKeys = groupsTable
+	if l.programs != nil {
+		l.groupKeys, l.groups = natGroups, []string{"a", "b"}
+	}
 }
 
 // owners names the owner of each group.
 type owners map[string]*node
 
-// newGroupLab returns directors without services, which have not started.
-func newGroupLab(t testing.TB, f formation) *groupLab {
-	t.Helper()
-	if f == aPair {
-		p := newPairLab(t)
-		return &groupLab{lab: p.lab, pair: p}
-	}
-	return &groupLab{lab: newVIPCluster(t, "lan").lab}
-}
-
-// mustTake applies a table. A new cluster may change its leader at first.
-func (l *lab) mustTake(table string) {
+// watchGroups starts a probe for each group.
+func (l *lab) watchGroups(every time.Duration) {
 	l.t.Helper()
-	l.await("table", func() error {
-		if out, code := l.awaitLeader().haInput(table, "apply", "-f", "-", "--wait", "all"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
-}
-
-// watch starts a probe for each group.
-func (g *groupLab) watch(every time.Duration) {
-	g.t.Helper()
-	g.watched = map[string]*probe{}
+	l.watched = map[string]*probe{}
 	for i, group := range groupNames {
-		g.watched[group] = g.newProbeEvery(every, 1+i, groupVIPs[group], "eth0")
+		l.watched[group] = l.newProbeEvery(every, 1+i, groupVIPs[group], "eth0")
 	}
-	g.probe = g.watched["a"] // some faults look at it
+	l.probe = l.watched["a"] // some faults look at it
 }
 
 // awaitOwners waits until each of the groups has an owner, and every other director could take it over.
@@ -70,7 +53,7 @@ func (l *lab) awaitOwners(groups ...string) (found owners) {
 	l.await("owner and standbys of each group", func() error {
 		for _, n := range l.nodes {
 			n.revive()
-			if strings.Contains(n.cluster, "pair: true") && n.paired() != nil {
+			if n.isHalf() && n.paired() != nil {
 				return fmt.Errorf("%s: %w", n.name, n.paired())
 			}
 		}
@@ -96,12 +79,12 @@ func (l *lab) awaitOwners(groups ...string) (found owners) {
 	return found
 }
 
-// awaitCalm waits for awaitOwners, and until the probes agree.
-func (g *groupLab) awaitCalm() (found owners) {
-	g.t.Helper()
-	g.await("probes that agree with the status", func() error {
-		found = g.awaitOwners(groupNames...)
-		for group, p := range g.watched {
+// awaitCalmGroups waits for awaitOwners, and until the probes agree.
+func (l *lab) awaitCalmGroups() (found owners) {
+	l.t.Helper()
+	l.await("probes that agree with the status", func() error {
+		found = l.awaitOwners(groupNames...)
+		for group, p := range l.watched {
 			if p.owner() != found[group].name || p.stayed() < stay {
 				return fmt.Errorf("%s owns %s, but %q has had it for %v", found[group].name, group, p.owner(), p.stayed())
 			}
@@ -112,13 +95,13 @@ func (g *groupLab) awaitCalm() (found owners) {
 }
 
 // arrange leaves the group hit where it is, and gives the other one to another director. The owner of hit leads or not.
-func (g *groupLab) arrange(hit, other string, leads bool) (found owners) {
-	g.t.Helper()
-	g.await("groups on different directors", func() error {
-		found = g.awaitCalm()
+func (l *lab) arrange(hit, other string, leads bool) (found owners) {
+	l.t.Helper()
+	l.await("groups on different directors", func() error {
+		found = l.awaitCalmGroups()
 		want := owners{other: found[other]}
 		if found[other] == found[hit] {
-			want[other] = g.others(found[hit])[0]
+			want[other] = l.others(found[hit])[0]
 		}
 		if want[api.DefaultGroup] = want[other]; leads {
 			want[api.DefaultGroup] = found[hit]
