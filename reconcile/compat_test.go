@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"regexp"
 	"slices"
 	"testing"
 
@@ -18,7 +19,12 @@ func TestCompatRecordedOwnership(t *testing.T) {
 			owned = append(owned, key.String())
 		}
 		slices.Sort(owned)
-		if want := []string{"fwmark://7", "tcp://192.0.2.100:80", "udp://[2001:db8::100]:53"}; !slices.Equal(owned, want) {
+		want := []string{"fwmark://7", "tcp://192.0.2.100:80", "udp://[2001:db8::100]:53"}
+		if !regexp.MustCompile(`/(9b261cd|0d464c9|be7b6915)/`).MatchString(t.Name()) { // later releases have a port list and source NAT
+			want = append(want, "fwmark://1769013249", "tcp://192.0.2.101:81")
+			slices.Sort(want)
+		}
+		if !slices.Equal(owned, want) {
 			t.Errorf("owns %v, want %v", owned, want)
 		}
 		if len(r.starts) == 0 {

@@ -13,12 +13,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/compat"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // contents is what a release said about a data directory just before it was killed.
 type contents struct {
 	Answers map[string]any `json:"answers"`         // by request; only the fields that outlast a restart
 	Token   string         `json:"token,omitempty"` // valid only for this directory
+	Mark    uint32         `json:"mark,omitempty"`  // of the port list; no response shows it
 }
 
 // listen makes the node accept tokens.
@@ -52,6 +54,12 @@ func TestCompatDataDirs(t *testing.T) {
 			if err := covers(got, answer, ""); err != nil {
 				t.Errorf("%s: %v", request, err)
 			}
+		}
+		if want.Mark != 0 {
+			await(t, "the port list's mark in the kernel", func() error {
+				_, err := n.kernel.Destinations(t.Context(), ipvs.ServiceMarked(ipvs.IPv4, want.Mark))
+				return err
+			})
 		}
 		if want.Token != "" {
 			credential, err := access.ParseCredential(want.Token)

@@ -85,16 +85,17 @@ func await(t *testing.T, what string, check func() error) {
 
 // A node is a directory and a loopback address for an agent.
 type node struct {
-	t   *testing.T
-	dir string
-	cfg configs.Config
+	t      *testing.T
+	dir    string
+	cfg    configs.Config
+	kernel *memkernel.Kernel
 }
 
 func newNode(t *testing.T) *node {
 	t.Helper()
 	dir, err := os.MkdirTemp(scratch, "")
 	must(t, err)
-	return &node{t, dir, configs.Dev(dir)}
+	return &node{t, dir, configs.Dev(dir), memkernel.New(memkernel.WithoutScheduler(missingScheduler))}
 }
 
 // file writes a file for the node, and returns its path.
@@ -112,7 +113,7 @@ func (n *node) start() {
 	go func() {
 		defer close(ended)
 		log := slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-		if err := agent.Run(n.t.Context(), n.cfg, agent.Options{Logger: log, Kernel: memkernel.New(memkernel.WithoutScheduler(missingScheduler))}); err != nil {
+		if err := agent.Run(n.t.Context(), n.cfg, agent.Options{Logger: log, Kernel: n.kernel}); err != nil {
 			n.t.Error(err)
 		}
 	}()

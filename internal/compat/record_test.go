@@ -18,6 +18,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/compat"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // TestRecordDataDirs lets the binary of a release write two data directories: one with the table in its log, and one with
@@ -65,7 +66,7 @@ func has(command string) bool {
 	return bytes.Contains(out, []byte("\n  "+command+" "))
 }
 
-// hasSNAT reports whether the release has source NAT and port lists.
+// hasSNAT reports whether the release has source NAT and port lists, and so also groups with one owner.
 func hasSNAT() bool {
 	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "service", "add", "--help").Output()
 	return bytes.Contains(out, []byte("--snat"))
@@ -116,12 +117,32 @@ func (r *recorder) extend() {
 
 // translate uses what needs level 6. It deletes the first port list, so that the other's mark is not the first one.
 func (r *recorder) translate() {
+	r.Mark = ipvs.FirstListMark + 1
+	r.ok(`POST /v1/changes {"changes": [{"op": "add-service", "key": "tcp://192.0.2.102:80,443", "service": {"service": "tcp://192.0.2.102:80,443"}}]}`)
 	r.ok(`POST /v1/changes {"changes": [
-		{"op": "add-service", "key": "tcp://192.0.2.102:80,443", "service": {"service": "tcp://192.0.2.102:80,443"}},
 		{"op": "add-service", "key": "tcp://192.0.2.101:81", "service": {"service": "tcp://192.0.2.101:81", "snat": "auto"}},
 		{"op": "add-service", "key": "tcp+udp://192.0.2.101:53,7000-7009", "service": {"service": "tcp+udp://192.0.2.101:53,7000-7009", "snat": ["192.0.2.101"]}},
 		{"op": "add-destination", "key": "tcp+udp://192.0.2.101:53,7000-7009", "destination": {"address": "192.0.2.23:0", "forward": "masq"}}]}`)
 	r.ok(`POST /v1/changes {"changes": [{"op": "delete-service", "key": "tcp://192.0.2.102:80,443"}]}`)
+
+	// A verdict, a drain and a token can name a list too.
+	r.ok(`POST /v1/changes {"changes": [
+		{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1},
+			"rpc": {"grpc": {"host": "example.org"}, "source": "inside"}, "port": {"tcp": {}, "port": 9, "interval": "200ms", "fall": 1}}},
+		{"op": "add-destination", "key": "tcp+udp://192.0.2.101:53,7000-7009", "destination": {"address": "127.77.0.3:0", "forward": "masq", "checks": ["port"]}}]}`)
+	r.await("GET /v1/events", "127.77.0.3")
+	r.ok(`POST /v1/drains {"address": "192.0.2.23", "service": "tcp+udp://192.0.2.101:53,7000-7009"}`)
+	r.ok(`POST /v1/tokens {"name": "list", "role": "operator", "addresses": ["127.0.0.1:7402"], "only": ["tcp+udp://192.0.2.101:53,7000-7009"]}`)
+}
+
+// group uses what needs level 5. It deletes the first group, so that the other's slot is not the first one.
+func (r *recorder) group() {
+	const (
+		edge = `"edge": {"vips": ["198.51.100.6"], "everywhere": true, "serve": "one", "fallback": "none"}`
+		mail = `"mail": {"vips": ["192.0.2.111", {"address": "192.0.2.112/24", "label": "eth0:mail"}], "prefer": ["dev", "192.0.2.12"], "failback": "30s"}`
+	)
+	r.ok(`POST /v1/changes {"changes": [{"op": "set-groups", "groups": {"db": {"vips": ["192.0.2.110"]}, ` + edge + `, ` + mail + `}}]}`)
+	r.ok(`POST /v1/changes {"changes": [{"op": "set-groups", "groups": {` + edge + `, ` + mail + `}}]}`)
 }
 
 func (r *recorder) fill(snapshot bool) {
@@ -143,6 +164,7 @@ func (r *recorder) fill(snapshot bool) {
 	}
 	if hasSNAT() {
 		r.translate()
+		r.group() // last, because raising the level makes a snapshot, and the log must have both kinds of entries
 	}
 	if snapshot {
 		for i := range 1024 { // raft's threshold
