@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -26,10 +25,22 @@ func TestKernelAddresses(t *testing.T) {
 	all := addresses(vip4, vip6)
 	b.keep(Config{Fence: true})
 	b.standby(all...)
+	// lives checks that a has had from least to 13 s left at some time since then. The kernel shows whole seconds.
+	lives := func(a Address, least time.Duration, since time.Time) (line string) {
+		t.Helper()
+		line = b.in(b.director, "ip -o addr show to "+a.Prefix.String())
+		least -= time.Since(since) + 10*time.Millisecond // a tick of the kernel
+		_, text, _ := strings.Cut(line, "valid_lft ")
+		text, _, _ = strings.Cut(text, "ec ")
+		if left, err := time.ParseDuration(text); err != nil || left < least || left > 13*time.Second {
+			t.Errorf("want a lifetime from %s to 13s: %s", least, line)
+		}
+		return line
+	}
+	began := time.Now()
 	b.own(time.Minute, all...)
 	for _, a := range all {
-		line := b.in(b.director, "ip -o addr show to "+a.Prefix.String())
-		if !regexp.MustCompile(`valid_lft (9|1[0-3])sec`).MatchString(line) || !strings.Contains(line, "noprefixroute") || strings.Contains(line, "tentative") {
+		if line := lives(a, 13*time.Second, began); !strings.Contains(line, "noprefixroute") || strings.Contains(line, "tentative") {
 			t.Errorf("%s", line)
 		}
 	}
@@ -51,10 +62,10 @@ func TestKernelAddresses(t *testing.T) {
 	b.awaitAccepted(all[0].Addr())
 	// Renewals keep the addresses alive for the longest lease.
 	time.Sleep(addressLifetime + 2*time.Second)
+	began = time.Now()
+	b.awaitScan() // so a renewal that a busy machine has delayed is over
 	for _, a := range all {
-		if line := b.in(b.director, "ip -o addr show to "+a.Prefix.String()); !regexp.MustCompile(`valid_lft (9|1\d)sec`).MatchString(line) {
-			t.Errorf("not renewed: %s", line)
-		}
+		lives(a, 11500*time.Millisecond, began)
 	}
 	if s := b.k.Status(); s.HeldCount != 2 || s.AddressesRepaired > 4 {
 		t.Errorf("after %s: %+v", addressLifetime, s)
