@@ -49,7 +49,7 @@ hooks:
   groups:
     web: {active: [DIR/fails, <hooks.groups.NAME.active>], standby: [DIR/fails, <hooks.groups.NAME.standby>], fault: [DIR/fails, <hooks.groups.NAME.fault>]}
   servers: [{up: [DIR/fails, <hooks.servers.up>], down: [DIR/fails, <hooks.servers.down>], assume: nothing}]
-  services: [{up: [DIR/fails, <hooks.services.up>], down: [DIR/passes, <hooks.services.down>], assume: nothing}]
+  services: [{up: [DIR/fails, <hooks.services.up>], down: [DIR/fails, <hooks.services.down>], assume: nothing}]
   fifos: [{path: DIR/fifo, reader: [DIR/fails, <hooks.fifos.reader>], servers: true}]
 notify:
   - "http://u:<notify>@WEB/json/<notify>?key=<notify>"
@@ -205,10 +205,14 @@ func TestNoSecretInAnyOutput(t *testing.T) {
 		})
 	}
 	write("fails", "#!/bin/sh\necho \"bad option $*, value ${1#*=}\"; exit 1\n")
-	write("passes", "#!/bin/sh\n") // hooks of servers and services share a runner, which shows only its newest failure
 	write("journalctl", "#!/bin/sh\ncat "+dir+"/journal\n")
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	file := write("config.yaml", plant(secretConfig))
+	// The hooks of servers and of services share a runner, which shows only one failure. So they take turns.
+	first := plant(secretConfig)
+	without := func(hooks string) string {
+		return regexp.MustCompile(`(?m)^  `+hooks+`: .*\n`).ReplaceAllString(first, "")
+	}
+	file := write("config.yaml", without("services"))
 	cfg, err := configs.Load(file)
 	if err != nil {
 		t.Fatal(err)
@@ -269,6 +273,10 @@ func TestNoSecretInAnyOutput(t *testing.T) {
 	for _, name := range []string{"webhook json", "webhook slack", "webhook api"} {
 		await(name, "/alive fails")
 	}
+	write("config.yaml", without("servers"))
+	ha("api.sock", "", "reload")
+	await("log", "hooks.services[0].down")
+	await("a local user", "hooks.services[0].down")
 
 	// Other secrets, and mistakes in the lines that have them. The last file is valid.
 	for _, edit := range [][2]string{
