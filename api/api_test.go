@@ -26,7 +26,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	if socket := os.Getenv("RELAY_TO"); socket != "" {
+		relayAndExit(socket)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 const tableJSON = `{"sync":{"enabled":true,"id":7},"timeouts":{"tcp":"15m"},"vips":[{"address":"10.1.0.1/24","network":"inside"}],"services":[{"service":"tcp://10.9.0.1:80","vip":false,"scheduler":"wrr","persistence":{"timeout":"5m","netmask":"255.255.255.0"},"destinations":[{"address":"10.9.0.21:80","forward":"tunnel","weight":2,"tunnel":{"type":"gue","port":6080,"checksum":"csum"}}]},{"service":"udp://10.9.0.1:53","scheduler":"rr","flags":["one-packet"]}]}`
 
@@ -733,15 +738,18 @@ func TestClientWithoutAnyAnswer(t *testing.T) {
 	}
 }
 
+// soon is a context whose deadline is always 100 ms ahead, so that it cannot pass before a request is sent.
+type soon struct{ context.Context }
+
+func (soon) Deadline() (time.Time, bool) { return time.Now().Add(100 * time.Millisecond), true }
+
 // TestWriteThatTakesTooLong: the agent is told the deadline and reports the timeout itself.
 func TestWriteThatTakesTooLong(t *testing.T) {
 	agent := newFake(t)
 	agent.hold = make(chan struct{})
 	client, _ := serve(t, agent)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
 	doc := agent.view.Table.Document()
-	_, err := client.Write(ctx, Write{Replace: &doc})
+	_, err := client.Write(soon{t.Context()}, Write{Replace: &doc})
 	if KindOf(err) != Unknown || !strings.Contains(err.Error(), context.DeadlineExceeded.Error()) {
 		t.Errorf("got %v, want the agent's word that the outcome is unknown", err)
 	}

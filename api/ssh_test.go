@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestSSH runs a program in place of ssh, which checks its arguments and relays to the socket of a fake agent.
@@ -27,7 +25,7 @@ case "$*" in
 *) echo "unexpected: $*" >&2; exit 1;;
 esac
 echo "Welcome to d2"
-RELAY_TO='` + socket + `' exec '` + self + `' -test.run='^TestRelayProcess$'
+RELAY_TO='` + socket + `' exec '` + self + `'
 `
 	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte(script), 0o755); err != nil {
 		t.Fatal(err)
@@ -47,10 +45,9 @@ RELAY_TO='` + socket + `' exec '` + self + `' -test.run='^TestRelayProcess$'
 	}
 }
 
-// TestRelayProcess is the other end of TestSSH.
-func TestRelayProcess(t *testing.T) {
-	socket := testenv.Given(t, "RELAY_TO", "TestSSH")
-	if err := Relay(t.Context(), socket, os.Stdin, os.Stdout); err != nil {
+// relayAndExit is the other end of TestSSH.
+func relayAndExit(socket string) {
+	if err := Relay(context.Background(), socket, os.Stdin, os.Stdout); err != nil {
 		os.Exit(1)
 	}
 	os.Exit(0)
