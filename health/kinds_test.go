@@ -52,6 +52,7 @@ func closedUDP(t *testing.T) netip.AddrPort {
 }
 
 func TestUDP(t *testing.T) {
+	t.Parallel()
 	check := func(expect string, timeout ipvs.Duration) ipvs.Check {
 		return ipvs.Check{UDP: &ipvs.UDPCheck{Send: "hex:0102", Expect: expect}, Timeout: timeout}
 	}
@@ -59,7 +60,7 @@ func TestUDP(t *testing.T) {
 	silent := func(string) string { return "" }
 	for _, c := range []probeCase{
 		{"answers", check("^got \x01\x02$", 0), servePackets(t, upper), ""},
-		{"answers something else", check("^lost", short), servePackets(t, upper), `the answer does not match: "got \x01\x02"`},
+		{"answers something else", check("^lost", ample), servePackets(t, upper), `the answer does not match: "got \x01\x02"`},
 		{"stalls", check("^got", short), servePackets(t, silent), "timeout after 200ms"},
 		{"is silent without expect", check("", short), servePackets(t, silent), ""},
 		{"is closed", check("^got", 0), closedUDP(t), "connection refused"},

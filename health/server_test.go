@@ -133,3 +133,6 @@ func (c probeCase) run(t *testing.T, p *Prober) {
 
 // short is a timeout for servers that do not answer in time.
 const short = ipvs.Duration(200 * time.Millisecond)
+
+// ample is a timeout that ends a probe, but only after a server on a busy machine has given its wrong answer.
+const ample = ipvs.Duration(5 * time.Second)

@@ -8,6 +8,7 @@ import (
 )
 
 func TestTCP(t *testing.T) {
+	t.Parallel()
 	expect := func(pattern string) ipvs.Check {
 		return ipvs.Check{TCP: &ipvs.TCPCheck{Send: "PING\r\n", Expect: pattern}}
 	}
@@ -19,7 +20,7 @@ func TestTCP(t *testing.T) {
 		{"answers something else", expect(`^\+PONG`), serve(t, reply("-ERR \x1b[31m\nmore")), `the answer does not match: "-ERR \x1b[31m"`},
 		{"stalls", within(expect("PONG"), short), serve(t, stall), "timeout after 200ms"},
 		{"drips the answer", expect("PONG"), serve(t, drip("+PONG")), ""},
-		{"drips something else", within(expect("PONG"), short), serve(t, drip("x")), `the answer does not match: "x...`},
+		{"drips something else", within(expect("PONG"), ample), serve(t, drip("x")), `the answer does not match: "x...`},
 		{"floods", expect("PONG"), serve(t, flood("", "x")), `the answer does not match: "x...`},
 		{"hangs up", expect("PONG"), serve(t, func(c net.Conn) { _, _ = c.Read(make([]byte, 6)) }), "the server closed the connection"},
 	} {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -123,6 +124,27 @@ func fifo(t *testing.T) string {
 	return path
 }
 
+// expiring is a context that times out when its parent is canceled.
+type expiring struct{ context.Context }
+
+func (c expiring) Err() error {
+	if c.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// answered is a transport for one request. It closes done when the client knows that the command has started.
+type answered struct {
+	http.RoundTripper
+	done chan struct{}
+}
+
+func (a answered) RoundTrip(r *http.Request) (*http.Response, error) {
+	defer close(a.done)
+	return a.RoundTripper.RoundTrip(r)
+}
+
 // TestWholeGroupIsKilled ends a command in each way while a child and a grandchild are running.
 func TestWholeGroupIsKilled(t *testing.T) {
 	const family = "(sleep 1000 & exec sleep 1000) & echo ready; "
@@ -131,7 +153,7 @@ func TestWholeGroupIsKilled(t *testing.T) {
 		end          func(cancel, stop func())
 		check        func(error) bool
 	}{
-		{"timeout", family + "sleep 1000", nil, func(err error) bool { return errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errNoResult) }},
+		{"timeout", family + "sleep 1000", func(cancel, _ func()) { cancel() }, func(err error) bool { return errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errNoResult) }},
 		{"canceled", family + "sleep 1000", func(cancel, _ func()) { cancel() }, func(err error) bool { return errors.Is(err, context.Canceled) }},
 		{"checker stopped", family + "sleep 1000", func(_, stop func()) { stop() }, func(err error) bool { return errors.Is(err, errNoResult) }},
 		{"left behind", family, func(_, _ func()) {}, func(err error) bool { return err == nil }},
@@ -139,12 +161,13 @@ func TestWholeGroupIsKilled(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c, stop := newClient(t)
 			path := fifo(t)
-			limit := time.Minute
-			if tt.end == nil {
-				limit = 500 * time.Millisecond
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			started := make(chan struct{})
+			c.http.Transport = answered{c.http.Transport, started}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
+			if tt.name == "timeout" {
+				ctx = expiring{ctx}
+			}
 			done := make(chan error, 1)
 			go func() {
 				_, err := c.Run(ctx, "sh", []string{"exec 3>" + path + " >&3; " + tt.script}, server)
@@ -159,9 +182,8 @@ func TestWholeGroupIsKilled(t *testing.T) {
 			if line, err := family.ReadString('\n'); err != nil {
 				t.Fatal(line, err)
 			}
-			if tt.end != nil {
-				tt.end(cancel, stop)
-			}
+			<-started
+			tt.end(cancel, stop)
 			if err := <-done; !tt.check(err) {
 				t.Errorf("Run returned %v", err)
 			}
