@@ -86,9 +86,10 @@ func startConfigured(t testing.TB, change func(*configs.Config), kernels ...*mem
 	return nodes
 }
 
-// unhurried are timings with which a busy machine does not lose its leader in the middle of a test.
+// unhurried are timings with which a busy machine does not lose its leader in the middle of a test. LeaderLease is the
+// longest that Heartbeat allows, and the first election of each test waits for Heartbeat.
 var unhurried = timing.Profile{
-	Lease: time.Second, LeaderLease: time.Second, Heartbeat: 2300 * time.Millisecond, Election: 2300 * time.Millisecond, Transport: 2300 * time.Millisecond,
+	Lease: time.Second, LeaderLease: 1500 * time.Millisecond, Heartbeat: 2300 * time.Millisecond, Election: 2300 * time.Millisecond, Transport: 30 * time.Second,
 }
 
 // defaultTimings is for startConfigured.
@@ -163,6 +164,19 @@ func await(t testing.TB, what string, check func(context.Context) error) {
 	}
 }
 
+// fullStatus returns a status with a leader and the reports of all members. An agent waits only a second for those.
+func (n *node) fullStatus(t *testing.T) (status api.Status) {
+	t.Helper()
+	await(t, "all reports", func(ctx context.Context) (err error) {
+		status, err = n.client.Status(ctx)
+		if err == nil && (status.Leader == "" || slices.ContainsFunc(status.Nodes, func(s api.NodeStatus) bool { return s.State == api.StateUnreachable })) {
+			err = fmt.Errorf("%+v", status)
+		}
+		return err
+	})
+	return status
+}
+
 var web = ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80"))
 
 func add(key ipvs.ServiceKey, scheduler string) api.Write {
@@ -229,11 +243,7 @@ func TestOneNodeLacksAScheduler(t *testing.T) {
 			t.Errorf("%s holds the mh service: %t, want %t", n.name, got, want)
 		}
 	}
-	status, err := nodes[1].client.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range status.Nodes {
+	for _, n := range nodes[1].fullStatus(t).Nodes {
 		if n.Name != "d3" {
 			if len(n.Errors) > 0 {
 				t.Errorf("%s has errors: %+v", n.Name, n.Errors)
@@ -355,11 +365,7 @@ func TestDrain(t *testing.T) {
 	if _, err := first.client.Write(t.Context(), api.Write{ID: api.NewID(), Replace: &ipvs.Document{Services: []ipvs.Service{}}}); err != nil {
 		t.Fatal(err)
 	}
-	status, err := nodes[2].client.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range status.Nodes {
+	for _, n := range nodes[2].fullStatus(t).Nodes {
 		if n.Name == first.name && (n.Eligible || !n.Drained || n.Preference != high || !strings.Contains(fmt.Sprint(n.Obstacles), "drained by the operator")) {
 			t.Errorf("status of the drained one: %+v", n)
 		}

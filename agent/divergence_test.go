@@ -45,6 +45,7 @@ func skipEntries(t *testing.T, dir string) {
 
 // TestDivergedPair has no majority, so the difference lasts until an operator repairs it.
 func TestDivergedPair(t *testing.T) {
+	t.Parallel()
 	var cfg configs.Config // of d2
 	nodes := startConfigured(t, func(c *configs.Config) { cfg = *c }, memkernel.New(), memkernel.New())
 	right, wrong := nodes[0], nodes[1]

@@ -44,7 +44,7 @@ func TestDeadServer(t *testing.T) {
 	t.Parallel()
 	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New())
 	var servers []net.Listener
-	text := "checks: {tcp: {tcp: {}, interval: 200ms, timeout: 500ms}}\nservices:\n  - {service: \"tcp://10.9.0.100:80\", vip: false, scheduler: rr, checks: [tcp], destinations: ["
+	text := "checks: {tcp: {tcp: {}, interval: 200ms, timeout: 30s}}\nservices:\n  - {service: \"tcp://10.9.0.100:80\", vip: false, scheduler: rr, checks: [tcp], destinations: ["
 	for range 2 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

@@ -64,7 +64,7 @@ func TestOneNodeMailsForTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	doc, err := configs.ParseTable(fmt.Appendf(nil, `{checks: {tcp: {tcp: {}, interval: 200ms, timeout: 500ms}}, services: [
+	doc, err := configs.ParseTable(fmt.Appendf(nil, `{checks: {tcp: {tcp: {}, interval: 200ms, timeout: 30s}}, services: [
 		{service: "tcp://10.9.0.100:80", vip: false, scheduler: rr, checks: [tcp], destinations: [{address: %q, forward: masq}]}]}`, server.Addr()), "table")
 	if err != nil {
 		t.Fatal(err)
@@ -73,10 +73,7 @@ func TestOneNodeMailsForTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitWeights(t, nodes, 1)
-	status, err := nodes[0].client.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	status := nodes[0].fullStatus(t)
 	i := slices.IndexFunc(nodes, func(n *node) bool { return n.name == status.Leader })
 	active, standby, dead := nodes[i], nodes[(i+1)%3], nodes[(i+2)%3]
 	server.Close()

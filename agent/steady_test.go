@@ -1,6 +1,8 @@
 package agent_test
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -38,7 +40,9 @@ func TestSteadyWrites(t *testing.T) {
 		}
 	}, memkernel.New(), memkernel.New(), memkernel.New())
 	doc := largeDocument(10_000, 1)
-	if _, err := nodes[0].client.Write(t.Context(), api.Write{Replace: doc}); err != nil {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a busy machine needs more than api.DefaultTimeout
+	defer cancel()
+	if _, err := nodes[0].client.Write(ctx, api.Write{Replace: doc}); err != nil {
 		t.Fatal(err)
 	}
 	before := rises(t, nodes[0])
@@ -95,11 +99,15 @@ func TestSteadyWrites(t *testing.T) {
 // rises returns how many times any director has become active.
 func rises(t testing.TB, n *node) (count int) {
 	t.Helper()
-	events, err := n.client.Events(t.Context(), api.EventQuery{Limit: api.MaxEvents})
-	if err != nil || len(events.Silent) > 0 {
-		t.Fatal(events.Silent, err)
-	}
-	for _, e := range events.Events {
+	var all []api.Event
+	await(t, "the events of all members", func(ctx context.Context) error { // an agent waits only a second for them
+		events, err := n.client.Events(ctx, api.EventQuery{Limit: api.MaxEvents})
+		if all = events.Events; len(events.Silent) > 0 {
+			return fmt.Errorf("silent: %v", events.Silent)
+		}
+		return err
+	})
+	for _, e := range all {
 		if e.Kind == "active" {
 			count++
 		}

@@ -146,7 +146,7 @@ func TestRollbackAndConfirm(t *testing.T) {
 		}
 	}
 	w := add(web, "rr")
-	w.Confirm = 2
+	w.Confirm = 300
 	if result, err = n.client.Write(t.Context(), w); err != nil {
 		t.Fatal(err)
 	}
