@@ -3,6 +3,7 @@ package web_test
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -292,12 +294,13 @@ func (p *tab) resize(width, height int) {
 	p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
 }
 
-// picture writes the whole page to a file.
-func (p *tab) picture(file string) {
+// picture writes the whole page to a file. To keep it, name a directory in IPVS_HA_SCREENSHOTS.
+func (p *tab) picture(name string) {
 	p.t.Helper()
 	var picture struct{ Data []byte }
 	p.call("Page.captureScreenshot", map[string]any{"captureBeyondViewport": true}, &picture)
-	if err := os.WriteFile(file, picture.Data, 0o644); err != nil {
+	dir := cmp.Or(os.Getenv("IPVS_HA_SCREENSHOTS"), p.t.TempDir())
+	if err := os.WriteFile(filepath.Join(dir, name+".png"), picture.Data, 0o644); err != nil {
 		p.t.Fatal(err)
 	}
 }

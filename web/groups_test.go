@@ -2,8 +2,6 @@ package web_test
 
 import (
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -48,9 +46,7 @@ func testGroups(t *testing.T, browser *chromium) {
 	p.click("d1")
 	p.shows("#nodes .more", "within 0.6 s")
 	p.shows("#history", "group edge added")
-	if dir := os.Getenv("IPVS_HA_SCREENSHOTS"); dir != "" {
-		p.picture(filepath.Join(dir, "groups.png"))
-	}
+	p.picture("groups")
 	p.click("Drain d2")
 	p.shows("dialog[open]", "d2 stops serving its groups (edge)")
 	p.click("Cancel")

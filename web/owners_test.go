@@ -3,8 +3,6 @@ package web_test
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -65,9 +63,7 @@ func testOwners(t *testing.T, browser *chromium) {
 	labels := `[...document.querySelectorAll("#lanes svg[aria-label='periods of group %s'] text")].map((e) => e.textContent).sort().join()`
 	p.await(fmt.Sprintf(labels, "writer"), "d1,d2")
 	p.await(fmt.Sprintf(labels, "reader"), "d2")
-	if dir := os.Getenv("IPVS_HA_SCREENSHOTS"); dir != "" {
-		p.picture(filepath.Join(dir, "owners.png"))
-	}
+	p.picture("owners")
 	p.click("Drain d2")
 	p.shows("dialog[open]", "d2 hands over the groups that it owns (reader, writer)")
 	p.click("Cancel")

@@ -2,7 +2,7 @@ package web_test
 
 import (
 	"net/netip"
-	"path/filepath"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +11,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -257,9 +256,8 @@ func testManyServices(t *testing.T, browser *chromium) {
 	p.shows("#services .more", "10.1.3.21:25")
 }
 
-// TestScreenshots writes screenshots of the page to the directory IPVS_HA_SCREENSHOTS, for manual review.
+// TestScreenshots draws the page in both colour schemes and on a phone.
 func TestScreenshots(t *testing.T) {
-	dir := testenv.Given(t, "IPVS_HA_SCREENSHOTS", "IPVS_HA_SCREENSHOTS=DIRECTORY go test ./web")
 	browser := startChromium(t)
 	c := newCluster(7)
 	c.history = []api.Revision{
@@ -284,13 +282,17 @@ func TestScreenshots(t *testing.T) {
 		p.shows("#services .more", "10.1.4.21:443")
 		shots[i].tab = p
 	}
-	shots[0].tab.await("document.querySelector('svg path').getAttribute('d').split('L').length > 25", "true")
+	points := "1"
+	if os.Getenv("IPVS_HA_SCREENSHOTS") != "" { // whoever looks at the pictures wants a longer curve
+		points = "25"
+	}
+	shots[0].tab.await("document.querySelector('svg path')?.getAttribute('d').split('L').length > "+points, "true")
 	for _, s := range shots {
-		s.tab.picture(filepath.Join(dir, s.name+".png"))
+		s.tab.picture(s.name)
 	}
 	shots[0].tab.click("Drain 10.1.4.22:443")
-	shots[0].tab.picture(filepath.Join(dir, "question.png"))
+	shots[0].tab.picture("question")
 	c.fail()
 	shots[1].tab.shows("#serving.outage", "Nobody serves")
-	shots[1].tab.picture(filepath.Join(dir, "outage.png"))
+	shots[1].tab.picture("outage")
 }

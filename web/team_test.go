@@ -56,7 +56,7 @@ func startTeam(t *testing.T) *team {
 		cfg.Node, cfg.Cluster.Name, cfg.Cluster.SecretFile = fmt.Sprintf("d%d", i+1), "lb", secret
 		cfg.Cluster.Join, cfg.Cluster.Expect, cfg.Cluster.Port, cfg.Cluster.GossipPort = join, len(join), 17400, 17401
 		cfg.Cluster.Timing = timing.Profile{ // a busy machine must not lose its leader
-			Lease: time.Second, LeaderLease: time.Second, Heartbeat: 2300 * time.Millisecond, Election: 2300 * time.Millisecond, Transport: 2300 * time.Millisecond,
+			Lease: 2 * time.Second, LeaderLease: 3 * time.Second, Heartbeat: 5 * time.Second, Election: 5 * time.Second, Transport: 30 * time.Second,
 		}
 		cfg.API.Listen = netip.AddrPortFrom(cfg.Cluster.Address, 17402)
 		if i == 0 { // it has the fewest parts, and must show the same page
