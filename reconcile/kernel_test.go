@@ -106,7 +106,7 @@ func TestRealKernel(t *testing.T) {
 	}
 }
 
-func shell(t *testing.T, command string) string {
+func shell(t testing.TB, command string) string {
 	t.Helper()
 	out, err := exec.Command("sh", "-c", command).CombinedOutput()
 	if err != nil {

@@ -26,7 +26,7 @@ import (
 var _ Kernel = (*kernel.Client)(nil)
 
 // runLoop runs a loop until the test ends or stop is called.
-func runLoop(t *testing.T, c Config) (l *Loop, stop func()) {
+func runLoop(t testing.TB, c Config) (l *Loop, stop func()) {
 	t.Helper()
 	l, err := New(c)
 	if err != nil {

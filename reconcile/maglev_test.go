@@ -31,7 +31,7 @@ func serverOf(n byte) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 8, 0, n}), 80)
 }
 
-func (f farm) desired(t *testing.T, vip string) Desired {
+func (f farm) desired(t testing.TB, vip string) Desired {
 	t.Helper()
 	s := parseService(t, "tcp://"+vip+":80,mh")
 	s.Flags, s.Checks = ipvs.MHPort|ipvs.MHFallback, ipvs.CheckNamesOf("tcp")
@@ -128,10 +128,32 @@ const mhClients = 2000
 
 // mhLab lets directors with different histories choose servers, one after the other, each on an address of its own.
 type mhLab struct {
-	t      *testing.T
+	t      testing.TB
 	kernel *kernel.Client
 	vip    netip.Addr
 }
+
+func newMHLab(t testing.TB) *mhLab {
+	shell(t, "ip link add mh0 type dummy && ip addr add 10.8.0.250/24 dev mh0 && ip link set mh0 up && ip route add 192.0.2.0/24 dev mh0")
+	t.Cleanup(func() { shell(t, "ipvsadm -C; ip link del mh0") })
+	k, err := kernel.Dial()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { k.Close() })
+	return &mhLab{t, k, netip.MustParseAddr("192.0.2.0")}
+}
+
+// weighted returns the weights of the servers from first to last.
+func weighted(first, last byte, weight func(n byte) int32) map[byte]int32 {
+	weights := map[byte]int32{}
+	for n := first; n <= last; n++ {
+		weights[n] = weight(n)
+	}
+	return weights
+}
+
+func oneToThree(n byte) int32 { return 1 + int32(n%3) }
 
 // choices returns the server of each client, by its port, on a director that has seen these tables.
 func (lab *mhLab) choices(history ...farm) map[string]string {
@@ -187,27 +209,11 @@ func (lab *mhLab) differences(history ...farm) (n int) {
 	return n
 }
 
-// TestKernelSameChoices compares a director that has seen all changes with one that has rebooted after them. With
-// IPVS_HA_MEASURE it also prints what the order of the servers still changes.
+// TestKernelSameChoices compares a director that has seen all changes with one that has rebooted after them.
 func TestKernelSameChoices(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
-	shell(t, "ip link add mh0 type dummy && ip addr add 10.8.0.250/24 dev mh0 && ip link set mh0 up && ip route add 192.0.2.0/24 dev mh0")
-	defer shell(t, "ipvsadm -C; ip link del mh0")
-	k, err := kernel.Dial()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
-	lab := &mhLab{t, k, netip.MustParseAddr("192.0.2.0")}
-	servers := func(first, last byte, weight func(n byte) int32) map[byte]int32 {
-		weights := map[byte]int32{}
-		for n := first; n <= last; n++ {
-			weights[n] = weight(n)
-		}
-		return weights
-	}
-	small := func(n byte) int32 { return 1 + int32(n%3) }
-	ten, edited, down := servers(1, 10, small), servers(1, 10, small), map[byte]uint8{4: 0}
+	lab := newMHLab(t)
+	ten, edited, down := weighted(1, 10, oneToThree), weighted(1, 10, oneToThree), map[byte]uint8{4: 0}
 	edited[4], edited[7] = 3, 0
 	if lab.differences(farm{weights: ten, ordinary: true}, farm{weights: ten, shares: down, ordinary: true}) == 0 {
 		t.Error("history does not count without a group either: the test shows nothing")
@@ -221,15 +227,22 @@ func TestKernelSameChoices(t *testing.T) {
 			t.Errorf("%s: %d of %d clients get another server", name, n, mhClients)
 		}
 	}
-	if os.Getenv("IPVS_HA_MEASURE") == "" {
-		return
-	}
+}
+
+// BenchmarkOrderOfServers counts the clients that get another server after a reboot, if the lowest address was added last.
+func BenchmarkOrderOfServers(b *testing.B) {
+	testenv.Need(b, testenv.IPVS)
 	for name, weight := range map[string]func(byte) int32{
-		"equal": func(byte) int32 { return 1 }, "1 to 3": small, "99 and 100": func(n byte) int32 { return 99 + int32(n%2) },
+		"equal": func(byte) int32 { return 1 }, "1 to 3": oneToThree, "99 and 100": func(n byte) int32 { return 99 + int32(n%2) },
 	} {
 		for _, n := range []byte{10, 100} {
-			all := farm{weights: servers(1, n, weight)}
-			t.Logf("%d servers, weights %s, the lowest address added last: %d of %d differ", n, name, lab.differences(farm{weights: servers(2, n, weight)}, all), mhClients)
+			b.Run(fmt.Sprintf("servers=%d/weights=%s", n, name), func(b *testing.B) {
+				lab := newMHLab(b)
+				for b.Loop() {
+					differ := lab.differences(farm{weights: weighted(2, n, weight)}, farm{weights: weighted(1, n, weight)})
+					b.ReportMetric(100*float64(differ)/mhClients, "%-of-clients")
+				}
+			})
 		}
 	}
 }

@@ -274,7 +274,7 @@ func (h *fakeHost) desired(words []string) Desired {
 
 // parseService parses KEY[,scheduler][,ADDRESS[*WEIGHT]...][,name:TEXT][,no-vip]. An IPv6
 // destination of an IPv4 service uses tunnel, all others masq.
-func parseService(t *testing.T, text string) ipvs.Service {
+func parseService(t testing.TB, text string) ipvs.Service {
 	t.Helper()
 	parts := strings.Split(text, ",")
 	key, err := ipvs.ParseServiceKey(parts[0])

@@ -16,7 +16,7 @@ import (
 )
 
 // withGroup returns a table whose group has the address, with direct routing to all destinations.
-func withGroup(t *testing.T, address string, services ...ipvs.Service) ipvs.Table {
+func withGroup(t testing.TB, address string, services ...ipvs.Service) ipvs.Table {
 	t.Helper()
 	doc := ipvs.Document{Services: services}
 	if address != "" {
