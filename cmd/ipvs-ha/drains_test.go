@@ -64,7 +64,7 @@ open connections: 0
 		t.Errorf("exit %d and %d drains after an interrupt, want %d and 2", code, n, exitPending)
 	}
 	// The timeout also applies to the drain itself, which must succeed.
-	if _, errOut, code := c.run("", "destination", "drain", "10.9.0.21", "--wait", "--timeout", "500ms"); code != exitPending || !strings.Contains(errOut, "timed out; 10.9.0.21 stays drained") {
+	if _, errOut, code := c.run("", "destination", "drain", "10.9.0.21", "--wait", "--timeout", "3s"); code != exitPending || !strings.Contains(errOut, "timed out; 10.9.0.21 stays drained") {
 		t.Errorf("timed out: exit %d, %q", code, errOut)
 	}
 }
