@@ -78,7 +78,7 @@ releases: $(releases)
 $(CURDIR)/bin/_release/%/ipvs-ha:
 	rm -rf $(@D) && mkdir -p $(@D)/source
 	git archive $* | tar -x -C $(@D)/source
-	$(MAKE) -C $(@D)/source build VERSION=$*
+	$(MAKE) -C $(@D)/source build $$([ -d $(@D)/source/internal/release ] || echo VERSION=$*)
 	mv $(@D)/source/bin/ipvs-ha $@ && rm -rf $(@D)/source
 
 ARCH = amd64 arm64
