@@ -186,7 +186,7 @@ kernel: guest ## the conformance suite, the converge loop and the VIPs on a real
 
 # Fills the build cache, so that make test does not compile at a high priority while other tests run.
 precompile:
-	go list -export -test $(call needing,Netns|IPVS|Guest) ./e2e >/dev/null
+	go list -export -test $(call needing,Netns|IPVS|Guest) ./e2e ./agent >/dev/null
 
 # The same for make unit.
 precompile-race:
