@@ -193,7 +193,7 @@ precompile-race:
 	CGO_ENABLED=1 go list -export -race -test $(raced) >/dev/null
 
 e2e: build guest releases ## whole clusters with IPVS, in the guest
-	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call only,ipvs guest paced) $(call report,testname) \
+	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call only,ipvs guest paced calm) $(call report,testname) \
 		e2e/guest/test --guest --timeout 2730 $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(releases)) -- \
 		./e2e -test.timeout=3h $(select-in-test)
 

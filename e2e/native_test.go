@@ -36,13 +36,22 @@ func startWatchedVIPs(t *testing.T, profile, fence string) *lab {
 	return c
 }
 
+// needProfile skips a test where it cannot have the profile. An agent refuses a short lease if its timers are late.
+func needProfile(t *testing.T, profile string) {
+	place := testenv.Netns
+	if profile == "rack" || profile == "fast" {
+		place = testenv.Calm
+	}
+	testenv.Need(t, place, testenv.NativeCampaign, testenv.Long)
+}
+
 // TestOneOwnerInEachProfile injects the faults of TestOneOwner with each profile, on directors that
 // have VIPs but no services. On a shared machine, it leaves out the faults that affect
 // the whole machine.
 func TestOneOwnerInEachProfile(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
 	for _, profile := range profiles {
 		t.Run(profile, func(t *testing.T) {
+			needProfile(t, profile)
 			for _, fence := range fences {
 				t.Run(fence, func(t *testing.T) {
 					chosen := faultsOf(fence, func(f fault) bool { return !native || !f.shared })
@@ -56,7 +65,7 @@ func TestOneOwnerInEachProfile(t *testing.T) {
 // TestNoNeedlessMoveWithVIPs watches directors without services on a busy machine, for 12 s
 // in each run. It logs which profiles fit that machine.
 func TestNoNeedlessMoveWithVIPs(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
+	testenv.Need(t, testenv.Calm, testenv.NativeCampaign, testenv.Long)
 	n := runs(t)
 	t.Run("lan", func(t *testing.T) {
 		l := startWatchedVIPs(t, "lan", "auto")

@@ -26,15 +26,14 @@ func TestReturningStandbyMovesNothing(t *testing.T) {
 	withEachTiming(t, returningStandby)
 }
 
-// withEachTiming runs a test with long timings, and with the default ones. A machine that stalls may move the VIPs with
-// those, so they need a clock that counts instructions.
+// withEachTiming runs a test with long timings, and with the default ones. A machine that stalls may move the VIPs with those.
 func withEachTiming(t *testing.T, test func(t *testing.T, timing option, election time.Duration)) {
 	t.Run("long timings", func(t *testing.T) {
 		testenv.Need(t, testenv.Netns, testenv.Campaign)
 		test(t, slowly, 2100*time.Millisecond)
 	})
 	t.Run("default timings", func(t *testing.T) {
-		testenv.Need(t, testenv.Paced, testenv.Campaign, testenv.Long)
+		testenv.Need(t, testenv.Calm, testenv.Campaign, testenv.Long)
 		test(t, allOf{}, 700*time.Millisecond)
 	})
 }

@@ -29,6 +29,8 @@ const (
 	Guest Requirement = "guest"
 	// Paced is a Guest whose clock counts instructions, so that a busy machine causes no missed deadline.
 	Paced Requirement = "paced"
+	// Calm is Netns with timers that nothing else delays: a Paced guest, or the idle machine that a campaign requires.
+	Calm Requirement = "calm"
 	// Slow is more than a second or two. go test -short does not offer that.
 	Slow Requirement = "slow"
 	// Long is time that make test does not offer. make test-all and the target of a single stage do.
@@ -63,6 +65,8 @@ func Offered(r Requirement) bool {
 		return Offered(IPVS) && set("IPVS_HA_GUEST")
 	case Paced:
 		return Offered(Guest) && set("IPVS_HA_PACE")
+	case Calm:
+		return Offered(Paced) || Offered(Netns) && set("IPVS_HA_RUNS")
 	case Slow:
 		return !testing.Short()
 	case Long:

@@ -29,7 +29,7 @@ func try(t *testing.T, name string, test func(testing.TB)) *recorder {
 
 func stage(t *testing.T, variables string) {
 	t.Cleanup(selected.Clear)
-	for name := range strings.FieldsSeq("REAL_KERNEL NATIVE GUEST PACE ONLY PROGRAMS NOT_LONG") {
+	for name := range strings.FieldsSeq("REAL_KERNEL NATIVE GUEST PACE ONLY PROGRAMS NOT_LONG RUNS") {
 		t.Setenv("IPVS_HA_"+name, "")
 	}
 	for variable := range strings.FieldsSeq(variables) {
@@ -39,14 +39,15 @@ func stage(t *testing.T, variables string) {
 }
 
 func TestEachStageRunsItsTests(t *testing.T) {
-	tests := [][]Requirement{{Netns}, {Netns, EachKernel}, {IPVS}, {IPVS, EachKernel}, {Guest}, {Paced}}
+	tests := [][]Requirement{{Netns}, {Netns, EachKernel}, {IPVS}, {IPVS, EachKernel}, {Guest}, {Paced}, {Calm}}
 	for variables, want := range map[string]string{
-		"":                       "skip skip skip skip skip skip",
-		"REAL_KERNEL=y NATIVE=y": "pass pass skip skip skip skip",
-		"REAL_KERNEL=y PACE=1":   "pass pass pass pass skip skip",
-		"REAL_KERNEL=y GUEST=y":  "pass pass pass pass pass skip",
-		"REAL_KERNEL=y GUEST=y PACE=0 ONLY=ipvs,guest,paced": "skip skip pass pass pass pass",
-		"REAL_KERNEL=y GUEST=y PACE=1 ONLY=each-kernel":      "skip pass skip pass skip skip",
+		"":                              "skip skip skip skip skip skip skip",
+		"REAL_KERNEL=y NATIVE=y":        "pass pass skip skip skip skip skip",
+		"REAL_KERNEL=y NATIVE=y RUNS=5": "pass pass skip skip skip skip pass",
+		"REAL_KERNEL=y PACE=1":          "pass pass pass pass skip skip skip",
+		"REAL_KERNEL=y GUEST=y":         "pass pass pass pass pass skip skip",
+		"REAL_KERNEL=y GUEST=y PACE=0 ONLY=ipvs,guest,paced,calm": "skip skip pass pass pass pass pass",
+		"REAL_KERNEL=y GUEST=y PACE=1 ONLY=each-kernel":           "skip pass skip pass skip skip skip",
 	} {
 		stage(t, variables)
 		var got []string
