@@ -60,7 +60,7 @@ type auditor struct {
 	stream func(ctx context.Context, id, method string) (io.ReadCloser, error)
 	found  atomic.Pointer[Divergence]
 
-	mu        sync.Mutex // held for a round or a repair
+	turn      chan struct{} // full during a round or a repair; a wait for a mutex would stop the fake clock of tests
 	relations relations
 	tried     time.Time // the last automatic repair
 	failure   string    // of that repair
@@ -75,8 +75,8 @@ func (a *auditor) run(ctx context.Context) error {
 }
 
 func (a *auditor) round(ctx context.Context) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	a.turn <- struct{}{}
+	defer func() { <-a.turn }()
 	d := a.compare(ctx)
 	if d == nil || d.Source == "" || time.Since(a.tried) < repairPause {
 		return
@@ -169,8 +169,8 @@ func (a *auditor) answerRepair(ctx context.Context, from string) error {
 	if a.cfg.Replica == nil {
 		return errNoReplica
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	a.turn <- struct{}{}
+	defer func() { <-a.turn }()
 	return a.repair(ctx, from)
 }
 

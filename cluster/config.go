@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
@@ -134,6 +135,9 @@ type Config struct {
 
 	writeLimit time.Duration // 0: the constant writeLimit
 	lostAfter  time.Duration // 0: the constant lostAfter, or four elections if they take longer
+
+	newAlarm func() (quiet.Alarm, error) // nil: quiet.NewAlarm
+	adapt    func(*Node)                 // lets tests replace the sockets of each node that New returns; nil otherwise
 }
 
 // withDefaults validates c and returns it with defaults filled in.
@@ -228,6 +232,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Now == nil {
 		c.Now = boottime.Now
+	}
+	if c.newAlarm == nil {
+		c.newAlarm = quiet.NewAlarm
 	}
 	if c.writeLimit == 0 {
 		c.writeLimit = datadir.WriteLimit

@@ -80,7 +80,7 @@ func (w *networkWatch) run(ctx context.Context) error {
 		return nil
 	}
 	defer wire.Close()
-	timer, err := quiet.NewTimer()
+	timer, err := quiet.TimerOf(w.cfg.newAlarm)
 	if err != nil {
 		return err
 	}

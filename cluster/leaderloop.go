@@ -29,7 +29,7 @@ type task func(ctx context.Context)
 // not on events. A leadership change wakes it. If a wake-up is lost, it acts when the interval has
 // passed.
 func (n *Node) runLeader(ctx context.Context) error {
-	timer, err := quiet.NewTimer()
+	timer, err := quiet.TimerOf(n.cfg.newAlarm)
 	if err != nil {
 		return err
 	}

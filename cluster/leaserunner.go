@@ -31,7 +31,7 @@ type leaseRunner struct {
 	mu       sync.Mutex
 	machine  *lease.Machine
 	entered  time.Duration  // when the current call of apply began; 0: none
-	alarm    *quiet.Alarm   // wakes run; nil until that begins
+	alarm    quiet.Alarm    // wakes run; nil until that begins
 	seen     leaseView      // after the last call to Advance
 	binding  lease.Binding  // the newest one
 	planned  time.Duration  // the next call to Advance, since boot
@@ -132,7 +132,7 @@ func (l *leaseRunner) run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	alarm, err := quiet.NewAlarm()
+	alarm, err := l.cfg.newAlarm()
 	if err != nil {
 		return fmt.Errorf("lease: %w", err)
 	}

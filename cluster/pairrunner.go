@@ -14,7 +14,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -54,7 +53,7 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 		defer stop()
 		r := pairRunner{pairHalf: h, paths: paths, number: paths.FirstNumber(), vips: vips}
 		defer r.setPeer(entry{})
-		alarm, err := quiet.NewAlarm()
+		alarm, err := h.cfg.newAlarm()
 		if err != nil {
 			return fmt.Errorf("beacons of the pair: %w", err)
 		}

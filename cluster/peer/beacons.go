@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 const (
@@ -24,6 +22,8 @@ const (
 // An inbox lets two goroutines read one socket. A beacon is read and handed on under one lock, so
 // whoever holds the lock and finds the socket empty knows that no beacon is under way.
 type inbox struct {
+	receive func(fd int, b []byte) (int, error)
+
 	mu       sync.Mutex
 	onBeacon func([]byte) // nil: beacons are dropped
 	waiting  [][]byte     // other datagrams that drain has read
@@ -65,7 +65,7 @@ func (d *Datagrams) SendBeacon(to netip.AddrPort, datagram []byte) error {
 	var s session
 	s.setAddress(netip.AddrPortFrom(to.Addr().WithZone(""), to.Port())) // a link-local socket has its zone; a lookup may wait
 	var err error
-	closed := raw.Control(func(fd uintptr) { err = quiet.Send(int(fd), datagram, s.socket) })
+	closed := raw.Control(func(fd uintptr) { err = d.sendTo(int(fd), datagram, s.socket) })
 	return cmp.Or(closed, err)
 }
 
@@ -102,7 +102,7 @@ func (in *inbox) drain(fd uintptr) bool {
 }
 
 func (in *inbox) read(fd uintptr, b []byte) (int, error) {
-	n, err := quiet.Receive(int(fd), b)
+	n, err := in.receive(int(fd), b)
 	if err != nil {
 		return 0, err
 	}

@@ -45,8 +45,12 @@ type Datagrams struct {
 	transmit func(to *session, datagram []byte) error // sends one datagram; tests replace it
 	inbox    inbox
 
+	// The tests of package cluster set these, and inbox.receive, to a network in memory.
+	bind   func(netip.AddrPort) (net.Conn, error)
+	sendTo func(fd int, b []byte, to unix.Sockaddr) error
+
 	mu       sync.Mutex
-	conn     *net.UDPConn    // nil: not listening
+	conn     net.Conn        // nil: not listening
 	raw      syscall.RawConn // of conn
 	closed   bool
 	cluster  uint64              // the cluster's id
@@ -69,6 +73,8 @@ func NewDatagrams(address netip.AddrPort, id string, keys [][]byte) (*Datagrams,
 	d := &Datagrams{
 		address: address, self: self, run: randomNumber(), sessions: map[uint64]*session{},
 		packet: make([]byte, maxPacket+1), plain: make([]byte, 0, maxPacket), sealed: make([]byte, 0, maxPacket),
+		bind:   func(a netip.AddrPort) (net.Conn, error) { return net.ListenUDP("udp", net.UDPAddrFromAddrPort(a)) },
+		sendTo: quiet.Send, inbox: inbox{receive: quiet.Receive},
 	}
 	for _, key := range keys {
 		aead, err := newAEAD(key)
@@ -143,12 +149,12 @@ func (d *Datagrams) Silent(peer string) time.Duration {
 
 // listen binds the address.
 func (d *Datagrams) listen() error {
-	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(d.address))
+	conn, err := d.bind(d.address)
 	if err != nil {
 		return err
 	}
 	setClass(conn, rawip.Control)
-	raw, err := conn.SyscallConn()
+	raw, err := socketOf(conn)
 	if err != nil {
 		conn.Close()
 		return err
@@ -216,7 +222,7 @@ func (d *Datagrams) write(to *session, datagram []byte) error {
 	}
 	var err error
 	sent := d.raw.Write(func(fd uintptr) bool {
-		err = quiet.Send(int(fd), datagram, to.socket)
+		err = d.sendTo(int(fd), datagram, to.socket)
 		return true
 	})
 	return cmp.Or(sent, err)

@@ -25,7 +25,11 @@ func (p *Port) Dial(ctx context.Context, stream, id, address string) (_ net.Conn
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: p.Address.Addr().AsSlice(), Zone: p.Address.Addr().Zone()}, Control: opensAs(classOf(stream))}
-	raw, err := dialer.DialContext(ctx, "tcp", address)
+	dial := dialer.DialContext
+	if p.dial != nil {
+		dial = p.dial
+	}
+	raw, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -54,6 +54,10 @@ type Port struct {
 	// Datagrams has the same address. The port listens, receives and closes on its behalf. Nil: none.
 	Datagrams *Datagrams
 
+	// The tests of package cluster set these to a network in memory. Nil: the kernel's.
+	listen func(ctx context.Context, network, address string) (net.Listener, error)
+	dial   func(ctx context.Context, network, address string) (net.Conn, error)
+
 	mu       sync.Mutex
 	closed   bool
 	listener net.Listener
@@ -69,7 +73,11 @@ type Port struct {
 func (p *Port) Listen() error {
 	config := net.ListenConfig{Control: opensAs(rawip.Control)}
 	config.SetMultipathTCP(false) // no peer dials with it, and such a socket refuses the class in IPv6
-	l, err := config.Listen(context.Background(), "tcp", p.Address.String())
+	listen := config.Listen
+	if p.listen != nil {
+		listen = p.listen
+	}
+	l, err := listen(context.Background(), "tcp", p.Address.String())
 	if err != nil {
 		return fmt.Errorf("cluster port: %w", host.Explain(err, p.Address.Addr()))
 	}

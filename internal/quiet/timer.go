@@ -12,18 +12,27 @@ import (
 
 // An Alarm is a timer of the kernel, for which one goroutine waits in the network poller. Any goroutine may call
 // Reset and Stop. It is cheaper than a [Timer], because no second goroutine takes part.
-type Alarm struct {
+type Alarm interface {
+	// Wait returns true when the alarm is due, once for each Reset at most. After Stop it returns false.
+	Wait() bool
+	// Reset makes the alarm due after d, instead of at its former time. After Stop it does nothing.
+	Reset(d time.Duration)
+	// Stop ends the alarm for good.
+	Stop()
+}
+
+type timerFile struct {
 	file *os.File
 	raw  syscall.RawConn
 }
 
 // NewAlarm returns an Alarm that is due at once. The caller must call Stop.
-func NewAlarm() (*Alarm, error) {
+func NewAlarm() (Alarm, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("create a timer: %w", err)
 	}
-	a := &Alarm{file: os.NewFile(uintptr(fd), "timer")}
+	a := &timerFile{file: os.NewFile(uintptr(fd), "timer")}
 	// A file without deadlines is one that the poller has refused.
 	if err = a.file.SetDeadline(time.Time{}); err == nil {
 		a.raw, err = a.file.SyscallConn()
@@ -36,8 +45,7 @@ func NewAlarm() (*Alarm, error) {
 	return a, nil
 }
 
-// Wait returns true when the alarm is due, once for each Reset at most. After Stop it returns false.
-func (a *Alarm) Wait() bool { return a.raw.Read(expired) == nil }
+func (a *timerFile) Wait() bool { return a.raw.Read(expired) == nil }
 
 func expired(fd uintptr) bool {
 	var count uint64
@@ -45,28 +53,29 @@ func expired(fd uintptr) bool {
 	return errno == 0
 }
 
-// Reset makes the alarm due after d, instead of at its former time. After Stop it does nothing.
-func (a *Alarm) Reset(d time.Duration) {
+func (a *timerFile) Reset(d time.Duration) {
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))} // 0 would disarm it
 	_ = a.raw.Control(func(fd uintptr) {
 		_, _, _ = unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, fd, 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0) // the arguments are valid
 	})
 }
 
-// Stop ends the alarm for good.
-func (a *Alarm) Stop() { _ = a.file.Close() }
+func (a *timerFile) Stop() { _ = a.file.Close() }
 
 // A Timer is an [Alarm] for a select statement. It may fire once for its former time just after Reset.
 type Timer struct {
 	C <-chan struct{}
 
-	alarm *Alarm
+	alarm Alarm
 	ended chan struct{}
 }
 
 // NewTimer returns a Timer that fires at once. Its goroutine runs until Stop.
-func NewTimer() (*Timer, error) {
-	alarm, err := NewAlarm()
+func NewTimer() (*Timer, error) { return TimerOf(NewAlarm) }
+
+// TimerOf is NewTimer with another source of alarms.
+func TimerOf(newAlarm func() (Alarm, error)) (*Timer, error) {
+	alarm, err := newAlarm()
 	if err != nil {
 		return nil, err
 	}

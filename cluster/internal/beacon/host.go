@@ -51,11 +51,12 @@ type scanner struct {
 	own     netip.Addr // of the cluster port
 	kernel  host.Reader
 	changes host.Subscription
+	await   func(ctx context.Context, limit time.Duration)
 
 	lacksOwn bool // by the last complete list
 }
 
-func openScanner(names []string, own netip.Addr) (*scanner, error) {
+func openScanner(names []string, own netip.Addr, await func(context.Context, time.Duration)) (*scanner, error) {
 	changes, err := host.Subscribe(host.Interest{Groups: host.LinkChanges | host.AddressChanges | host.RouteChanges, Filter: relevantChanges})
 	if err != nil {
 		return nil, err
@@ -65,7 +66,10 @@ func openScanner(names []string, own netip.Addr) (*scanner, error) {
 		changes.Close()
 		return nil, err
 	}
-	return &scanner{names: names, own: own, kernel: kernel, changes: changes}, nil
+	if await == nil {
+		await = changes.Await
+	}
+	return &scanner{names: names, own: own, kernel: kernel, changes: changes, await: await}, nil
 }
 
 // relevantChanges drops the notifications about VIPs, and about routes other than default routes.
@@ -99,7 +103,7 @@ func (h *scanner) follow(ctx context.Context, log *slog.Logger, scan func() erro
 			}
 		}
 		if notify.Sleep(ctx, minScanInterval) {
-			h.changes.Await(ctx, limit)
+			h.await(ctx, limit)
 		}
 	}
 }

@@ -12,7 +12,7 @@ func TestKernelLacksOwnAddress(t *testing.T) {
 	for address, want := range map[string]bool{"10.9.0.11": false, "192.0.2.11": false, "10.9.0.13": true, "198.51.100.11": true} {
 		var h *scanner
 		b.inside("a", func() (err error) {
-			h, err = openScanner(nil, netip.MustParseAddr(address))
+			h, err = openScanner(nil, netip.MustParseAddr(address), nil)
 			return err
 		})
 		h.lacksOwn = !want

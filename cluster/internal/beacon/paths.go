@@ -52,6 +52,7 @@ type Config struct {
 	Interfaces []string // of the VIPs
 	Port       Port
 	Logger     *slog.Logger
+	Await      func(ctx context.Context, limit time.Duration) // lets tests with a fake clock replace the wait for a changed interface
 }
 
 // Paths sends and receives beacons. One goroutine calls Drain, Send, AskGateway and SetPeer, none of which
@@ -86,7 +87,7 @@ func Open(cfg Config) (*Paths, error) {
 		return nil, errors.New("open the paths for beacons: a node id, a port and a data directory are required")
 	}
 	cfg.Logger, cfg.Address = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), plain(cfg.Address)
-	h, err := openScanner(slices.Clone(cfg.Interfaces), cfg.Address.Addr().WithZone(""))
+	h, err := openScanner(slices.Clone(cfg.Interfaces), cfg.Address.Addr().WithZone(""), cfg.Await)
 	if err != nil {
 		return nil, fmt.Errorf("follow the interfaces for beacons: %w", err)
 	}

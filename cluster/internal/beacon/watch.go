@@ -59,7 +59,7 @@ func OpenWatch(cfg Config) (*Watch, error) {
 		return w, nil
 	}
 	var err error
-	if w.host, err = openScanner(slices.Clone(cfg.Interfaces), plain(cfg.Address).Addr().WithZone("")); err != nil {
+	if w.host, err = openScanner(slices.Clone(cfg.Interfaces), plain(cfg.Address).Addr().WithZone(""), cfg.Await); err != nil {
 		w.Close()
 		return nil, fmt.Errorf("follow the interfaces: %w", err)
 	}

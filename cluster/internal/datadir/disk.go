@@ -41,6 +41,7 @@ type Disk struct {
 	Dir   string
 	Limit time.Duration
 	Wrote func(took time.Duration) // called after each write
+	Stall func()                   // called within each of raft's writes, so that tests can make it hang
 	// Dispensable reports whether the node may stop for a write that has lasted so long.
 	Dispensable func(ctx context.Context, lasted time.Duration) bool
 
@@ -68,7 +69,7 @@ type write struct {
 func NewDisk(dir string, limit time.Duration) *Disk {
 	return &Disk{
 		Dir: dir, Limit: limit, Wrote: func(time.Duration) {}, Dispensable: func(context.Context, time.Duration) bool { return true },
-		Failed: make(chan struct{}), writes: map[*write]bool{}, begun: notify.NewPing(),
+		Stall: func() {}, Failed: make(chan struct{}), writes: map[*write]bool{}, begun: notify.NewPing(),
 	}
 }
 

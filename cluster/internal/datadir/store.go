@@ -58,7 +58,7 @@ func safely(do func() error) (err error) {
 
 // persist calls do, which writes about size bytes. If do fails, persist does not return.
 func (s *Store) persist(what string, size int, do func() error) error {
-	if err := s.disk.watch(what, size, func() error { return safely(do) }); err != nil {
+	if err := s.disk.watch(what, size, func() error { s.disk.Stall(); return safely(do) }); err != nil {
 		s.disk.fail(what, err)
 		runtime.Goexit()
 	}
