@@ -131,120 +131,126 @@ func audited(t *testing.T, size int) (b *bed, nodes []*running) {
 }
 
 func TestMajorityRepairsTheLeader(t *testing.T) {
-	t.Parallel()
-	_, nodes := audited(t, 3)
-	leader, _ := leaderOf(nodes...)
-	spoil(leader)
-	for _, r := range nodes {
-		eventually(t, "the right state", func() bool { return r.fsm.has("x") && r.Divergence() == nil }, r)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := audited(t, 3)
+		leader, _ := leaderOf(nodes...)
+		spoil(leader)
+		for _, r := range nodes {
+			eventually(t, "the right state", func() bool { return r.fsm.has("x") && r.Divergence() == nil }, r)
+		}
+	})
 }
 
 // TestRepairSurvivesRestart repairs one node of a pair, which has started from a wrong snapshot.
 func TestRepairSurvivesRestart(t *testing.T) {
-	t.Parallel()
-	b, nodes := audited(t, 2)
-	right, wrong := nodes[0], nodes[1]
-	spoil(wrong)
-	takeSnapshot(t, wrong)
-	wrong.stop()
-	wrong = b.run(wrong.cfg, withReplica)
-	for _, r := range []*running{right, wrong} {
-		eventually(t, "a dispute", func() bool { return r.Divergence() != nil }, r)
-		if d := r.Divergence(); d.Wrong || d.Source != "" {
-			t.Fatalf("%s decides without a majority: %+v", r.cfg.Node, d)
+	onFakeClock(t, func(t *testing.T) {
+		b, nodes := audited(t, 2)
+		right, wrong := nodes[0], nodes[1]
+		spoil(wrong)
+		takeSnapshot(t, wrong)
+		wrong.stop()
+		wrong = b.run(wrong.cfg, withReplica)
+		for _, r := range []*running{right, wrong} {
+			eventually(t, "a dispute", func() bool { return r.Divergence() != nil }, r)
+			if d := r.Divergence(); d.Wrong || d.Source != "" {
+				t.Fatalf("%s decides without a majority: %+v", r.cfg.Node, d)
+			}
 		}
-	}
-	for from, want := range map[string]error{"d2": ErrRefused, "d9": ErrNotFound, "d1": nil} {
-		if err := right.Repair(t.Context(), "d2", from); !errors.Is(err, want) {
-			t.Fatalf("from %s: %v, want %v", from, err, want)
+		for from, want := range map[string]error{"d2": ErrRefused, "d9": ErrNotFound, "d1": nil} {
+			if err := right.Repair(t.Context(), "d2", from); !errors.Is(err, want) {
+				t.Fatalf("from %s: %v, want %v", from, err, want)
+			}
 		}
-	}
-	eventually(t, "the end of the dispute", func() bool { return right.Divergence() == nil }, right)
-	wrong.kill()
-	wrong = b.run(wrong.cfg)
-	formed(t, right, wrong)
-	if !wrong.fsm.has("x") {
-		t.Errorf("state after a restart: %q", wrong.fsm.get())
-	}
+		eventually(t, "the end of the dispute", func() bool { return right.Divergence() == nil }, right)
+		wrong.kill()
+		wrong = b.run(wrong.cfg)
+		formed(t, right, wrong)
+		if !wrong.fsm.has("x") {
+			t.Errorf("state after a restart: %q", wrong.fsm.get())
+		}
+	})
 }
 
 func TestNewLevelLeavesOneSnapshot(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	var level atomic.Int64
-	cfg := b.config(1, 1)
-	cfg.Level, cfg.MinLevel = 1, func() int { return int(level.Load()) }
-	r := b.run(cfg, withReplica)
-	formed(t, r)
-	propose(t, r, "x")
-	takeSnapshot(t, r)
-	raised := propose(t, r, "raise")
-	level.Store(1)
-	r.stop()
-	if list, err := r.saver.snaps.List(); err != nil || len(list) != 1 || list[0].Index < raised {
-		t.Errorf("snapshots %+v, %v; want one from index %d", list, err, raised)
-	}
-	cfg = r.cfg
-	cfg.Level = 0
-	if _, err := New(cfg); !errors.Is(err, ErrTooOld) {
-		t.Errorf("an older release: %v", err)
-	}
-}
-
-func TestWrongLeaderTakesNoWrite(t *testing.T) {
-	t.Parallel()
-	_, nodes := three(t, nil)
-	for _, r := range nodes { // whichever leads
-		r.auditor.publish(&Divergence{Wrong: true})
-	}
-	for _, r := range nodes {
-		eventually(t, "a refusal with the reason", func() bool {
-			_, _, err := r.Propose(t.Context(), []byte("refused"))
-			if err == nil {
-				t.Fatalf("%s acknowledges a write", r.cfg.Node)
-			}
-			return errors.Is(err, ErrNoLeader) && strings.Contains(err.Error(), "its table is wrong")
-		}, nodes...)
-	}
-}
-
-func TestCompleteLogReplacesDamagedSnapshot(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	cfg.Level, cfg.MinLevel = 1, func() int { return 1 }
-	for range 3 { // each run leaves one snapshot, and the next finds it damaged
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		var level atomic.Int64
+		cfg := b.config(1, 1)
+		cfg.Level, cfg.MinLevel = 1, func() int { return int(level.Load()) }
 		r := b.run(cfg, withReplica)
 		formed(t, r)
 		propose(t, r, "x")
+		takeSnapshot(t, r)
+		raised := propose(t, r, "raise")
+		level.Store(1)
 		r.stop()
-		list, err := r.saver.snaps.List()
-		if err != nil || len(list) == 0 || datadir.Intact(r.saver.snaps, list[0]) != nil {
-			t.Fatalf("snapshots %+v, %v; want an intact one", list, err)
+		if list, err := r.saver.snaps.List(); err != nil || len(list) != 1 || list[0].Index < raised {
+			t.Errorf("snapshots %+v, %v; want one from index %d", list, err, raised)
 		}
-		if err := os.Truncate(filepath.Join(cfg.DataDir, datadir.SnapshotsName, list[0].ID, "state.bin"), 1); err != nil {
-			t.Fatal(err)
+		cfg = r.cfg
+		cfg.Level = 0
+		if _, err := New(cfg); !errors.Is(err, ErrTooOld) {
+			t.Errorf("an older release: %v", err)
 		}
-	}
-	r := b.run(cfg, withReplica)
-	eventually(t, "the commands of all runs", func() bool { return len(r.fsm.get()) >= 3 }, r)
+	})
+}
+
+func TestWrongLeaderTakesNoWrite(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, nil)
+		for _, r := range nodes { // whichever leads
+			r.auditor.publish(&Divergence{Wrong: true})
+		}
+		for _, r := range nodes {
+			eventually(t, "a refusal with the reason", func() bool {
+				_, _, err := r.Propose(t.Context(), []byte("refused"))
+				if err == nil {
+					t.Fatalf("%s acknowledges a write", r.cfg.Node)
+				}
+				return errors.Is(err, ErrNoLeader) && strings.Contains(err.Error(), "its table is wrong")
+			}, nodes...)
+		}
+	})
+}
+
+func TestCompleteLogReplacesDamagedSnapshot(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		cfg.Level, cfg.MinLevel = 1, func() int { return 1 }
+		for range 3 { // each run leaves one snapshot, and the next finds it damaged
+			r := b.run(cfg, withReplica)
+			formed(t, r)
+			propose(t, r, "x")
+			r.stop()
+			list, err := r.saver.snaps.List()
+			if err != nil || len(list) == 0 || datadir.Intact(r.saver.snaps, list[0]) != nil {
+				t.Fatalf("snapshots %+v, %v; want an intact one", list, err)
+			}
+			if err := os.Truncate(filepath.Join(cfg.DataDir, datadir.SnapshotsName, list[0].ID, "state.bin"), 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r := b.run(cfg, withReplica)
+		eventually(t, "the commands of all runs", func() bool { return len(r.fsm.get()) >= 3 }, r)
+	})
 }
 
 func TestRewound(t *testing.T) {
-	t.Parallel()
-	b, nodes := audited(t, 2)
-	takeSnapshot(t, nodes[0])
-	propose(t, nodes[0], "y")
-	nodes[0].kill()
-	nodes[1].kill()
-	r := b.run(nodes[0].cfg, withReplica)
-	eventually(t, "raft", func() bool { return r.State().Joined }, r)
-	if !r.Rewound() {
-		t.Error("the snapshot counts as the current state")
-	}
-	b.run(nodes[1].cfg, withReplica)
-	eventually(t, "the current state", func() bool { return !r.Rewound() }, r)
+	onFakeClock(t, func(t *testing.T) {
+		b, nodes := audited(t, 2)
+		takeSnapshot(t, nodes[0])
+		propose(t, nodes[0], "y")
+		nodes[0].kill()
+		nodes[1].kill()
+		r := b.run(nodes[0].cfg, withReplica)
+		eventually(t, "raft", func() bool { return r.State().Joined }, r)
+		if !r.Rewound() {
+			t.Error("the snapshot counts as the current state")
+		}
+		b.run(nodes[1].cfg, withReplica)
+		eventually(t, "the current state", func() bool { return !r.Rewound() }, r)
+	})
 }
 
 func awaitEnd(t *testing.T, r *running, want error) {
@@ -263,26 +269,28 @@ func awaitEnd(t *testing.T, r *running, want error) {
 }
 
 func TestLaterEntryStopsTheNode(t *testing.T) {
-	t.Parallel()
-	b, nodes := three(t, nil)
-	nodes[2].stop()
-	propose(t, nodes[0], "later")
-	awaitEnd(t, b.run(nodes[2].cfg, withReplica), ErrTooOld) // it receives the entry
-	nodes[0].kill()
-	nodes[1].kill()
-	awaitEnd(t, b.run(nodes[0].cfg, withReplica), ErrTooOld) // its log has the entry
+	onFakeClock(t, func(t *testing.T) {
+		b, nodes := three(t, nil)
+		nodes[2].stop()
+		propose(t, nodes[0], "later")
+		awaitEnd(t, b.run(nodes[2].cfg, withReplica), ErrTooOld) // it receives the entry
+		nodes[0].kill()
+		nodes[1].kill()
+		awaitEnd(t, b.run(nodes[0].cfg, withReplica), ErrTooOld) // its log has the entry
+	})
 }
 
 func TestLaterLevelStopsTheNode(t *testing.T) {
-	t.Parallel()
-	var level atomic.Int64
-	_, nodes := three(t, func(c *Config) {
-		if c.Node != "d3" {
-			c.Level, c.MinLevel = 1, func() int { return int(level.Load()) }
-		}
+	onFakeClock(t, func(t *testing.T) {
+		var level atomic.Int64
+		_, nodes := three(t, func(c *Config) {
+			if c.Node != "d3" {
+				c.Level, c.MinLevel = 1, func() int { return int(level.Load()) }
+			}
+		})
+		level.Store(1)
+		awaitEnd(t, nodes[2], ErrTooOld)
 	})
-	level.Store(1)
-	awaitEnd(t, nodes[2], ErrTooOld)
 }
 
 // An earlierFSM rejects snapshots that end with the command "later".
@@ -297,14 +305,15 @@ func (earlierFSM) Restore(r io.ReadCloser) error {
 }
 
 func TestNoFallbackToOlderSnapshot(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	r := b.run(b.config(1, 1))
-	formed(t, r)
-	for _, command := range []string{"x", "later"} {
-		propose(t, r, command)
-		takeSnapshot(t, r)
-	}
-	r.stop()
-	awaitEnd(t, b.run(r.cfg, func(n *Node) { n.cfg.FSM = earlierFSM{&list{}} }), errors.ErrUnsupported)
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		r := b.run(b.config(1, 1))
+		formed(t, r)
+		for _, command := range []string{"x", "later"} {
+			propose(t, r, command)
+			takeSnapshot(t, r)
+		}
+		r.stop()
+		awaitEnd(t, b.run(r.cfg, func(n *Node) { n.cfg.FSM = earlierFSM{&list{}} }), errors.ErrUnsupported)
+	})
 }

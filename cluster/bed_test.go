@@ -22,6 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -121,19 +122,32 @@ func (snapshot) Release() {}
 
 // A bed is a set of nodes at 127.0.0.1, 127.0.0.2, ... on one port.
 type bed struct {
-	t    *testing.T
-	port int
-	join []string
+	t       *testing.T
+	network *memNet // nil: the kernel's sockets, and the real clock
+	port    int
+	join    []string
+}
+
+// newBed returns a bed whose nodes run only in a test on the fake clock.
+func newBed(t *testing.T, hosts int) *bed {
+	b := &bed{t: t, network: &memNet{}, port: 7400}
+	for i := range hosts {
+		b.join = append(b.join, fmt.Sprintf("127.0.0.%d", i+1))
+	}
+	return b
 }
 
 // nextPort counts through ports below the kernel's range for outgoing connections, because nodes
 // also bind their outgoing connections.
 var nextPort atomic.Int32
 
-func newBed(t *testing.T, hosts int) *bed {
+// newRealBed returns a bed with real sockets and the real clock. The machine may be busy, so its test may only wait for
+// conditions.
+func newRealBed(t *testing.T, hosts int) *bed {
 	testenv.Need(t, testenv.Slow)
 	t.Helper()
-	b := &bed{t: t}
+	b := newBed(t, hosts)
+	b.network, b.port = nil, 0
 	for b.port == 0 {
 		port := 20_000 + int(nextPort.Add(2)+int32(os.Getpid()))%12_000
 		l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
@@ -143,21 +157,29 @@ func newBed(t *testing.T, hosts int) *bed {
 		l.Close()
 		b.port = port
 	}
-	for i := range hosts {
-		b.join = append(b.join, fmt.Sprintf("127.0.0.%d", i+1))
-	}
 	return b
 }
 
 const maxCommand = 256 << 10 // bytes
 
 func (b *bed) config(host, expect int) Config {
-	return Config{
+	cfg := Config{
 		Cluster: "lb", Node: fmt.Sprintf("d%d", host), DataDir: filepath.Join(b.t.TempDir(), "data"),
 		Address: netip.MustParseAddr(fmt.Sprintf("127.0.0.%d", host)), Port: b.port,
 		Join: b.join, Expect: expect, MaxCommand: maxCommand, Profile: testProfile, Logger: testLogger(b.t),
-		writeLimit: patience, // the machine may be busy
+		writeLimit: patience,
 	}
+	if b.network != nil {
+		cfg.Now, cfg.newAlarm, cfg.adapt = sinceBoot, newFakeAlarm, b.adapt
+	}
+	return cfg
+}
+
+// adapt keeps a node from waiting for the kernel.
+func (b *bed) adapt(n *Node) {
+	b.network.attach(n.port)
+	n.half.beacons.Await = func(ctx context.Context, limit time.Duration) { notify.Sleep(ctx, limit) }
+	n.networks.sockets.Await = n.half.beacons.Await
 }
 
 // testLogger logs to the test if CLUSTER_TEST_LOG is set.
@@ -172,6 +194,7 @@ func testLogger(t *testing.T) *slog.Logger {
 type running struct {
 	*Node
 	t      *testing.T
+	bed    *bed
 	fsm    *list
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -180,6 +203,8 @@ type running struct {
 	isCut    atomic.Bool
 	silent   atomic.Pointer[string] // new connections to this node never answer
 	noRaftTo atomic.Pointer[string] // raft cannot open connections to this node
+	stalled  pause                  // holds up raft's writes to the disk
+	deaf     pause                  // holds up the datagrams and requests that arrive
 	mu       sync.Mutex
 	dialed   []net.Conn
 	accepted map[net.Conn]bool // being served
@@ -188,14 +213,17 @@ type running struct {
 // run starts a node. It calls tweaks before Run.
 func (b *bed) run(cfg Config, tweaks ...func(*Node)) *running {
 	b.t.Helper()
+	if b.network != nil && !isClockFake() {
+		b.t.Fatal("a test that runs nodes needs onFakeClock or newRealBed")
+	}
 	fsm := &list{}
 	cfg.FSM, cfg.Applied = fsm, fsm.applied
 	n, err := New(cfg)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	r := &running{Node: n, t: b.t, fsm: fsm, done: make(chan struct{}), accepted: map[net.Conn]bool{}}
-	n.dial = r.cuttable(n.dial)
+	r := &running{Node: n, t: b.t, bed: b, fsm: fsm, done: make(chan struct{}), accepted: map[net.Conn]bool{}}
+	n.dial, n.disk.Stall = r.cuttable(n.dial), r.stalled.wait
 	refuse, serve := n.port.Refuse, n.port.Serve
 	n.port.Refuse = func(from peer.Preface) string {
 		if r.isCut.Load() {
@@ -209,7 +237,7 @@ func (b *bed) run(cfg Config, tweaks ...func(*Node)) *running {
 		return r.isCut.Load() || silent != nil && *silent == to || send(to, message) // a lost datagram counts as sent
 	}
 	n.port.Datagrams.Receive = func(from string, message []byte) {
-		if !r.isCut.Load() {
+		if r.deaf.wait(); !r.isCut.Load() {
 			receive(from, message)
 		}
 	}
@@ -217,8 +245,12 @@ func (b *bed) run(cfg Config, tweaks ...func(*Node)) *running {
 		r.mu.Lock()
 		r.accepted[conn] = true
 		r.mu.Unlock()
+		served := conn
+		if from.Stream == peer.StreamRequest {
+			served = pausedConn{conn, &r.deaf}
+		}
 		if !r.isCut.Load() { // may have changed since Refuse
-			serve(ctx, conn, from)
+			serve(ctx, served, from)
 		}
 		r.mu.Lock()
 		delete(r.accepted, conn)
@@ -235,6 +267,47 @@ func (b *bed) run(cfg Config, tweaks ...func(*Node)) *running {
 	}()
 	b.t.Cleanup(func() { r.cancel(); <-r.done })
 	return r
+}
+
+// A pause holds up the goroutines that call wait. Unlike a mutex, it lets the fake clock advance meanwhile.
+type pause struct{ over atomic.Pointer[chan struct{}] }
+
+func (p *pause) begin() (resume func()) {
+	over := make(chan struct{})
+	p.over.Store(&over)
+	return sync.OnceFunc(func() { close(over) })
+}
+
+func (p *pause) wait() {
+	if over := p.over.Load(); over != nil {
+		<-*over
+	}
+}
+
+// A pausedConn passes nothing on to its reader during a pause.
+type pausedConn struct {
+	net.Conn
+	pause *pause
+}
+
+func (c pausedConn) NetConn() net.Conn { return c.Conn }
+
+func (c pausedConn) Read(b []byte) (int, error) {
+	defer c.pause.wait()
+	return c.Conn.Read(b)
+}
+
+// listens reports whether the node's cluster port accepts connections.
+func (r *running) listens() bool {
+	if m := r.bed.network; m != nil {
+		_, ok := m.listeners.Load(r.port.Address)
+		return ok
+	}
+	conn, err := net.Dial("tcp", r.cfg.advertised())
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
 }
 
 type dialFunc = func(ctx context.Context, stream, id, address string) (net.Conn, error)

@@ -159,38 +159,40 @@ func bootstrapped(t *testing.T, nodes []*running) {
 func TestBootstrapsOneCluster(t *testing.T) {
 	for lane := range 5 {
 		t.Run(fmt.Sprint(lane), func(t *testing.T) {
-			t.Parallel()
-			for round := range 8 {
-				hosts := 3 + round%2 // as many as expected, or one more
-				b := newBed(t, hosts)
-				var nodes []*running
-				for i := range hosts {
-					nodes = append(nodes, b.run(b.config(i+1, 3)))
+			onFakeClock(t, func(t *testing.T) {
+				for round := range 8 {
+					hosts := 3 + round%2 // as many as expected, or one more
+					b := newBed(t, hosts)
+					var nodes []*running
+					for i := range hosts {
+						nodes = append(nodes, b.run(b.config(i+1, 3)))
+					}
+					bootstrapped(t, nodes)
+					for _, r := range nodes {
+						r.kill()
+					}
 				}
-				bootstrapped(t, nodes)
-				for _, r := range nodes {
-					r.kill()
-				}
-			}
+			})
 		})
 	}
 }
 
 func TestBootstrapsAlone(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	first := b.run(cfg)
-	formed(t, first)
-	propose(t, first, "alone")
-	first.stop()
-	// The data directory contains the cluster's id.
-	second := b.run(cfg)
-	formed(t, second)
-	eventually(t, "the log", func() bool { return second.fsm.has("alone") })
-	if first.State().ClusterID != second.State().ClusterID {
-		t.Error("a restart created another cluster")
-	}
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		first := b.run(cfg)
+		formed(t, first)
+		propose(t, first, "alone")
+		first.stop()
+		// The data directory contains the cluster's id.
+		second := b.run(cfg)
+		formed(t, second)
+		eventually(t, "the log", func() bool { return second.fsm.has("alone") })
+		if first.State().ClusterID != second.State().ClusterID {
+			t.Error("a restart created another cluster")
+		}
+	})
 }
 
 // TestBootstrapCrash stops every node once at a step of bootstrap and starts it
@@ -200,43 +202,44 @@ func TestBootstrapCrash(t *testing.T) {
 	for _, step := range []string{"coordinating", "voted", "created", "bootstrapped"} {
 		for _, extra := range []int{0, 1} {
 			t.Run(fmt.Sprintf("%s with %d nodes", step, 3+extra), func(t *testing.T) {
-				t.Parallel()
-				b := newBed(t, 3+extra)
-				crashed := errors.New("crash")
-				var nodes []*running
-				for i := range 3 + extra {
-					once := false
-					nodes = append(nodes, b.run(b.config(i+1, 3), func(n *Node) {
-						n.crashAt = func(at string) error {
-							if at != step || once {
-								return nil
+				onFakeClock(t, func(t *testing.T) {
+					b := newBed(t, 3+extra)
+					crashed := errors.New("crash")
+					var nodes []*running
+					for i := range 3 + extra {
+						once := false
+						nodes = append(nodes, b.run(b.config(i+1, 3), func(n *Node) {
+							n.crashAt = func(at string) error {
+								if at != step || once {
+									return nil
+								}
+								once = true
+								return crashed
 							}
-							once = true
-							return crashed
-						}
-					}))
-				}
-				restarts := 0
-				eventually(t, "one cluster of all", func() bool {
-					for i, r := range nodes {
-						select {
-						case <-r.done:
-							if !errors.Is(r.err, crashed) {
-								t.Fatalf("%s: %v", r.cfg.Node, r.err)
+						}))
+					}
+					restarts := 0
+					eventually(t, "one cluster of all", func() bool {
+						for i, r := range nodes {
+							select {
+							case <-r.done:
+								if !errors.Is(r.err, crashed) {
+									t.Fatalf("%s: %v", r.cfg.Node, r.err)
+								}
+								restarts++
+								nodes[i] = b.run(r.cfg)
+							default:
 							}
-							restarts++
-							nodes[i] = b.run(r.cfg)
-						default:
 						}
+						if got := clusters(nodes); len(got) > 1 {
+							t.Fatalf("several clusters: %v", got)
+						}
+						return isFormed(nodes)
+					}, nodes...)
+					if restarts == 0 && step != "voted" {
+						t.Errorf("no node reached the step %q", step)
 					}
-					if got := clusters(nodes); len(got) > 1 {
-						t.Fatalf("several clusters: %v", got)
-					}
-					return isFormed(nodes)
-				}, nodes...)
-				if restarts == 0 && step != "voted" {
-					t.Errorf("no node reached the step %q", step)
-				}
+				})
 			})
 		}
 	}
@@ -245,131 +248,137 @@ func TestBootstrapCrash(t *testing.T) {
 // TestCoordinatorStoppedWhileWriting: the node crashes between raft's two writes of the first
 // configuration. Its log has a term, but no entry.
 func TestCoordinatorStoppedWhileWriting(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	stop := errors.New("stop")
-	first := b.run(cfg, func(n *Node) {
-		n.crashAt = func(step string) error {
-			if step != "created" {
-				return nil
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		stop := errors.New("stop")
+		first := b.run(cfg, func(n *Node) {
+			n.crashAt = func(step string) error {
+				if step != "created" {
+					return nil
+				}
+				return errors.Join(stop, n.raft.store.SetUint64([]byte("CurrentTerm"), 1))
 			}
-			return errors.Join(stop, n.raft.store.SetUint64([]byte("CurrentTerm"), 1))
+		})
+		<-first.done
+		if !errors.Is(first.err, stop) {
+			t.Fatal(first.err)
 		}
+		second := b.run(cfg)
+		formed(t, second)
 	})
-	<-first.done
-	if !errors.Is(first.err, stop) {
-		t.Fatal(first.err)
-	}
-	second := b.run(cfg)
-	formed(t, second)
 }
 
 func TestNoVoteAfterBootstrap(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 2)
-	nodes := []*running{b.run(b.config(1, 2)), b.run(b.config(2, 2))}
-	formed(t, nodes...)
-	for _, r := range nodes {
-		if err := r.bootstrap.answerVote([]byte(`{"founder":"0","address":"x","cluster_id":"other","expect":2}`)); !errors.Is(err, ErrRefused) {
-			t.Errorf("%s: got %v, want ErrRefused", r.cfg.Node, err)
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 2)
+		nodes := []*running{b.run(b.config(1, 2)), b.run(b.config(2, 2))}
+		formed(t, nodes...)
+		for _, r := range nodes {
+			if err := r.bootstrap.answerVote([]byte(`{"founder":"0","address":"x","cluster_id":"other","expect":2}`)); !errors.Is(err, ErrRefused) {
+				t.Errorf("%s: got %v, want ErrRefused", r.cfg.Node, err)
+			}
 		}
-	}
+	})
 }
 
 // TestVoterWaitsForItsCoordinator: a coordinator that is gone may have created the
 // cluster, so the votes for it stay valid until it comes back.
 func TestVoterWaitsForItsCoordinator(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 3)
-	// The node with the lowest id coordinates. It stops right before it creates the cluster.
-	stop := errors.New("stop")
-	crash := func(n *Node) {
-		n.crashAt = func(step string) error {
-			if step == "created" {
-				return stop
-			}
-			return nil
-		}
-	}
-	nodes := []*running{b.run(b.config(1, 3), crash), b.run(b.config(2, 3), crash), b.run(b.config(3, 3), crash)}
-	var coordinator *running
-	var rest []*running
-	eventually(t, "the coordinator is gone", func() bool {
-		for i, r := range nodes {
-			select {
-			case <-r.done:
-				coordinator, rest = r, append(append(rest, nodes[:i]...), nodes[i+1:]...)
-				return true
-			default:
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 3)
+		// The node with the lowest id coordinates. It stops right before it creates the cluster.
+		stop := errors.New("stop")
+		crash := func(n *Node) {
+			n.crashAt = func(step string) error {
+				if step == "created" {
+					return stop
+				}
+				return nil
 			}
 		}
-		return false
+		nodes := []*running{b.run(b.config(1, 3), crash), b.run(b.config(2, 3), crash), b.run(b.config(3, 3), crash)}
+		var coordinator *running
+		var rest []*running
+		eventually(t, "the coordinator is gone", func() bool {
+			for i, r := range nodes {
+				select {
+				case <-r.done:
+					coordinator, rest = r, append(append(rest, nodes[:i]...), nodes[i+1:]...)
+					return true
+				default:
+				}
+			}
+			return false
+		})
+		fourth := b.run(b.config(4, 3)) // three of the four nodes are running again
+		for _, r := range rest {
+			eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, "does not answer") }, r)
+		}
+		if got := clusters(append(rest, fourth)); len(got) > 0 {
+			t.Fatalf("clusters %v without the coordinator", got)
+		}
+		bootstrapped(t, append(rest, fourth, b.run(coordinator.cfg)))
 	})
-	fourth := b.run(b.config(4, 3)) // three of the four nodes are running again
-	for _, r := range rest {
-		eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, "does not answer") }, r)
-	}
-	if got := clusters(append(rest, fourth)); len(got) > 0 {
-		t.Fatalf("clusters %v without the coordinator", got)
-	}
-	bootstrapped(t, append(rest, fourth, b.run(coordinator.cfg)))
 }
 
 func TestWipedMajorityDoesNotBootstrap(t *testing.T) {
-	t.Parallel()
-	b, nodes := three(t, nil)
-	propose(t, nodes[2], "precious")
-	id := nodes[2].State().ClusterID
-	for _, r := range nodes[:2] {
-		r.kill()
-		if err := os.RemoveAll(r.cfg.DataDir); err != nil {
-			t.Fatal(err)
+	onFakeClock(t, func(t *testing.T) {
+		b, nodes := three(t, nil)
+		propose(t, nodes[2], "precious")
+		id := nodes[2].State().ClusterID
+		for _, r := range nodes[:2] {
+			r.kill()
+			if err := os.RemoveAll(r.cfg.DataDir); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	var wiped []*running
-	for _, r := range nodes[:2] {
-		wiped = append(wiped, b.run(r.cfg))
-	}
-	for _, r := range wiped {
-		eventually(t, "the reason for waiting names the leader", func() bool { return strings.Contains(r.State().Waiting, "knows a leader") }, r)
-	}
-	// The emptied nodes and a new one could bootstrap, but the survivor has a cluster.
-	fourth := b.config(4, 3)
-	wiped = append(wiped, b.run(fourth))
-	eventually(t, "the reason for waiting names the leader", func() bool { return strings.Contains(wiped[2].State().Waiting, "knows a leader") }, wiped...)
-	for _, r := range wiped {
-		if rec := r.identity.Get(); rec.ClusterID != "" && rec.ClusterID != id {
-			t.Errorf("%s is in cluster %s", r.cfg.Node, rec.ClusterID)
+		var wiped []*running
+		for _, r := range nodes[:2] {
+			wiped = append(wiped, b.run(r.cfg))
 		}
-	}
+		for _, r := range wiped {
+			eventually(t, "the reason for waiting names the leader", func() bool { return strings.Contains(r.State().Waiting, "knows a leader") }, r)
+		}
+		// The emptied nodes and a new one could bootstrap, but the survivor has a cluster.
+		fourth := b.config(4, 3)
+		wiped = append(wiped, b.run(fourth))
+		eventually(t, "the reason for waiting names the leader", func() bool { return strings.Contains(wiped[2].State().Waiting, "knows a leader") }, wiped...)
+		for _, r := range wiped {
+			if rec := r.identity.Get(); rec.ClusterID != "" && rec.ClusterID != id {
+				t.Errorf("%s is in cluster %s", r.cfg.Node, rec.ClusterID)
+			}
+		}
+	})
 }
 
 func TestExpectMustAgree(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 2)
-	first := b.run(b.config(1, 2))
-	second := b.run(b.config(2, 3))
-	for _, r := range []*running{first, second} {
-		eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, "make them equal") }, r)
-	}
-	if got := clusters([]*running{first, second}); len(got) > 0 {
-		t.Errorf("clusters %v", got)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 2)
+		first := b.run(b.config(1, 2))
+		second := b.run(b.config(2, 3))
+		for _, r := range []*running{first, second} {
+			eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, "make them equal") }, r)
+		}
+		if got := clusters([]*running{first, second}); len(got) > 0 {
+			t.Errorf("clusters %v", got)
+		}
+	})
 }
 
 // TestSlowNameFoundsNoSecondCluster starts a node that would create a cluster alone, if it did not wait for its lookup.
 func TestSlowNameFoundsNoSecondCluster(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	first := b.run(b.config(1, 1))
-	formed(t, first)
-	cfg := b.config(2, 1)
-	cfg.Join = []string{"d1"}
-	formed(t, first, b.run(cfg, func(n *Node) {
-		n.joinList.Lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) {
-			notify.Sleep(ctx, 500*time.Millisecond)
-			return []netip.Addr{first.cfg.Address}, nil
-		}
-	}))
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		first := b.run(b.config(1, 1))
+		formed(t, first)
+		cfg := b.config(2, 1)
+		cfg.Join = []string{"d1"}
+		formed(t, first, b.run(cfg, func(n *Node) {
+			n.joinList.Lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) {
+				notify.Sleep(ctx, 500*time.Millisecond)
+				return []netip.Addr{first.cfg.Address}, nil
+			}
+		}))
+	})
 }

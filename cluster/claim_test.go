@@ -64,32 +64,33 @@ func TestFailbackToAnOlderRelease(t *testing.T) {
 
 // TestNoLeaderFailsBackToAHandicap changes the leader while the preferred director has a handicap.
 func TestNoLeaderFailsBackToAHandicap(t *testing.T) {
-	t.Parallel()
-	var (
-		preferred atomic.Value // its name
-		mended    atomic.Bool
-	)
-	_, w, nodes := examined(t, func(cfg *Config) {
-		name := cfg.Node
-		cfg.Failback, cfg.Claim = leaderInterval, func() Claim {
-			if preferred.Load() != name {
-				return Claim{}
-			} else if mended.Load() {
-				return Claim{Preference: 70}
+	onFakeClock(t, func(t *testing.T) {
+		var (
+			preferred atomic.Value // its name
+			mended    atomic.Bool
+		)
+		_, w, nodes := examined(t, func(cfg *Config) {
+			name := cfg.Node
+			cfg.Failback, cfg.Claim = leaderInterval, func() Claim {
+				if preferred.Load() != name {
+					return Claim{}
+				} else if mended.Load() {
+					return Claim{Preference: 70}
+				}
+				return Claim{70, []Handicap{{Why: "its last attempt failed", Remedy: "transfer"}}}
 			}
-			return Claim{70, []Handicap{{Why: "its last attempt failed", Remedy: "transfer"}}}
+		})
+		preferred.Store(nodes[2].cfg.Node)
+		for _, leader := range nodes[:2] {
+			eventually(t, "a failback that waits", func() bool {
+				if !leader.raft.isLeader() {
+					_ = leader.Transfer(t.Context(), leader.cfg.Node) // repeated until it leads
+				}
+				f := leader.State().Failback
+				return f.ID == nodes[2].ID() && f.Due.IsZero() && strings.Contains(f.Obstacle, "failed") && f.Remedy == "transfer"
+			}, nodes...)
 		}
+		mended.Store(true)
+		eventually(t, "the failback", func() bool { holder, _ := w.held(); return holder == nodes[2].cfg.Node }, nodes...)
 	})
-	preferred.Store(nodes[2].cfg.Node)
-	for _, leader := range nodes[:2] {
-		eventually(t, "a failback that waits", func() bool {
-			if !leader.raft.isLeader() {
-				_ = leader.Transfer(t.Context(), leader.cfg.Node) // repeated until it leads
-			}
-			f := leader.State().Failback
-			return f.ID == nodes[2].ID() && f.Due.IsZero() && strings.Contains(f.Obstacle, "failed") && f.Remedy == "transfer"
-		}, nodes...)
-	}
-	mended.Store(true)
-	eventually(t, "the failback", func() bool { holder, _ := w.held(); return holder == nodes[2].cfg.Node }, nodes...)
 }

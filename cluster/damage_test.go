@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // open opens the data directory of a stopped node like Run, and returns the log, the term and
@@ -66,24 +67,27 @@ func copied(t *testing.T, cfg Config) Config {
 // TestDamagedDirectory damages each file that a voter needs, in every way that a file can be
 // damaged.
 func TestDamagedDirectory(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	few := func(n *Node) { n.raftCfg.TrailingLogs = 5 }
-	first := b.run(cfg, few)
-	formed(t, first)
-	insist(t, first, "old")
-	first.stop()
-	old := copied(t, cfg).DataDir
-	second := b.run(cfg, few)
-	formed(t, second)
-	for i := range 20 {
-		if i == 15 {
-			takeSnapshot(t, second)
+	cfg, old := newBed(t, 1).config(1, 1), t.TempDir()
+	bubble(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		few := func(n *Node) { n.raftCfg.TrailingLogs = 5 }
+		first := b.run(cfg, few)
+		formed(t, first)
+		insist(t, first, "old")
+		first.stop()
+		succeed(t, os.CopyFS(old, os.DirFS(cfg.DataDir)))
+		second := b.run(cfg, few)
+		formed(t, second)
+		for i := range 20 {
+			if i == 15 {
+				takeSnapshot(t, second)
+			}
+			insist(t, second, fmt.Sprint(i))
 		}
-		insist(t, second, fmt.Sprint(i))
-	}
-	second.stop()
+		second.stop()
+	})
 	if _, err := open(copied(t, cfg)); err != nil {
 		t.Fatalf("undamaged: %v", err)
 	}
@@ -212,177 +216,183 @@ func TestDamagedDirectory(t *testing.T) {
 // TestDamagedSector overwrites each sector of raft.db. Either the file is refused, or no entry
 // is lost.
 func TestDamagedSector(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	r := b.run(cfg)
-	formed(t, r)
-	for i := range 10 {
-		insist(t, r, strings.Repeat(fmt.Sprint(i), 700))
-	}
-	r.stop()
-	want, err := open(copied(t, cfg))
-	if err != nil {
-		t.Fatal(err)
-	}
-	good, err := os.ReadFile(filepath.Join(cfg.DataDir, datadir.LogName))
-	if err != nil {
-		t.Fatal(err)
-	}
-	const sector = 512
-	refused := 0
-	for at := 0; at < len(good); at += sector {
-		c := copied(t, cfg)
-		bad := bytes.Clone(good)
-		for i := range sector {
-			bad[at+i] ^= 0x5a
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		r := b.run(cfg)
+		formed(t, r)
+		for i := range 10 {
+			insist(t, r, strings.Repeat(fmt.Sprint(i), 700))
 		}
-		if err := os.WriteFile(filepath.Join(c.DataDir, datadir.LogName), bad, 0o600); err != nil {
+		r.stop()
+		want, err := open(copied(t, cfg))
+		if err != nil {
 			t.Fatal(err)
 		}
-		switch got, err := open(c); {
-		case errors.Is(err, ErrDamaged):
-			refused++
-		case err != nil:
-			t.Errorf("byte %d: %v, want ErrDamaged", at, err)
-		case got != want:
-			t.Errorf("byte %d: damaged, and not refused", at)
+		good, err := os.ReadFile(filepath.Join(cfg.DataDir, datadir.LogName))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	t.Logf("%d of %d sectors are in use", refused, len(good)/sector)
-	if refused == 0 {
-		t.Error("nothing was refused")
-	}
+		const sector = 512
+		refused := 0
+		for at := 0; at < len(good); at += sector {
+			c := copied(t, cfg)
+			bad := bytes.Clone(good)
+			for i := range sector {
+				bad[at+i] ^= 0x5a
+			}
+			if err := os.WriteFile(filepath.Join(c.DataDir, datadir.LogName), bad, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			switch got, err := open(c); {
+			case errors.Is(err, ErrDamaged):
+				refused++
+			case err != nil:
+				t.Errorf("byte %d: %v, want ErrDamaged", at, err)
+			case got != want:
+				t.Errorf("byte %d: damaged, and not refused", at)
+			}
+		}
+		t.Logf("%d of %d sectors are in use", refused, len(good)/sector)
+		if refused == 0 {
+			t.Error("nothing was refused")
+		}
+	})
 }
 
 // TestMemberWithoutItsLog: a member has lost five acknowledged changes. It must not vote for
 // another member that was offline and lacks them too.
 func TestMemberWithoutItsLog(t *testing.T) {
-	t.Parallel()
-	b, nodes := three(t, nil)
-	leader, followers := leaderOf(nodes...)
-	away, forgets := followers[0], followers[1]
-	away.kill()
-	var changes []string
-	for i := range 5 {
-		changes = append(changes, fmt.Sprint("change ", i))
-		insist(t, leader, changes[i])
-	}
-	forgets.kill()
-	leader.kill()
-	if err := os.Truncate(filepath.Join(forgets.cfg.DataDir, datadir.LogName), 0); err != nil {
-		t.Fatal(err)
-	}
-	back := b.run(away.cfg)
-	refused := b.run(forgets.cfg)
-	select {
-	case <-refused.done:
-	case <-time.After(patience):
-		t.Fatal("a member without its log takes part")
-	}
-	if !errors.Is(refused.err, ErrDamaged) {
-		t.Errorf("Run: %v, want ErrDamaged", refused.err)
-	}
-	// The emptied node has a new id and does not inherit the old node's vote.
-	if err := os.RemoveAll(forgets.cfg.DataDir); err != nil {
-		t.Fatal(err)
-	}
-	again := b.run(forgets.cfg)
-	eventually(t, "the reason for waiting names the leader", func() bool { return strings.Contains(again.State().Waiting, "knows a leader") }, back, again)
-	nodes = []*running{b.run(leader.cfg), back, again}
-	formed(t, nodes...)
-	for _, r := range nodes {
-		for _, change := range changes {
-			eventually(t, change, func() bool { return r.fsm.has(change) }, r)
+	onFakeClock(t, func(t *testing.T) {
+		b, nodes := three(t, nil)
+		leader, followers := leaderOf(nodes...)
+		away, forgets := followers[0], followers[1]
+		away.kill()
+		var changes []string
+		for i := range 5 {
+			changes = append(changes, fmt.Sprint("change ", i))
+			insist(t, leader, changes[i])
 		}
-	}
+		forgets.kill()
+		leader.kill()
+		if err := os.Truncate(filepath.Join(forgets.cfg.DataDir, datadir.LogName), 0); err != nil {
+			t.Fatal(err)
+		}
+		back := b.run(away.cfg)
+		refused := b.run(forgets.cfg)
+		select {
+		case <-refused.done:
+		case <-time.After(patience):
+			t.Fatal("a member without its log takes part")
+		}
+		if !errors.Is(refused.err, ErrDamaged) {
+			t.Errorf("Run: %v, want ErrDamaged", refused.err)
+		}
+		// The emptied node has a new id and does not inherit the old node's vote.
+		if err := os.RemoveAll(forgets.cfg.DataDir); err != nil {
+			t.Fatal(err)
+		}
+		again := b.run(forgets.cfg)
+		eventually(t, "the reason for waiting names the leader", func() bool { return strings.Contains(again.State().Waiting, "knows a leader") }, back, again)
+		nodes = []*running{b.run(leader.cfg), back, again}
+		formed(t, nodes...)
+		for _, r := range nodes {
+			for _, change := range changes {
+				eventually(t, change, func() bool { return r.fsm.has(change) }, r)
+			}
+		}
+	})
 }
 
 // TestOlderDirectory: the files of an older copy are consistent, but the other members know the
 // node's later commit index.
 func TestOlderDirectory(t *testing.T) {
-	t.Parallel()
-	b, nodes := three(t, nil)
-	leader, followers := leaderOf(nodes...)
-	r := followers[0]
-	eventually(t, "the leader's address", func() bool {
-		data, err := os.ReadFile(r.book.path)
-		return err == nil && strings.Contains(string(data), leader.ID())
+	onFakeClock(t, func(t *testing.T) {
+		b, nodes := three(t, nil)
+		leader, followers := leaderOf(nodes...)
+		r := followers[0]
+		eventually(t, "the leader's address", func() bool {
+			data, err := os.ReadFile(r.book.path)
+			return err == nil && strings.Contains(string(data), leader.ID())
+		})
+		r.kill()
+		backup := copied(t, r.cfg)
+		r = b.run(r.cfg)
+		formed(t, leader, followers[1], r)
+		insist(t, leader, "new")
+		eventually(t, "the change, and its commit index at the leader", func() bool {
+			return r.fsm.has("new") && leader.book.listCommitted()[r.ID()] >= r.fsm.applied()
+		}, leader, r)
+		r.kill()
+		restored := b.run(backup)
+		select {
+		case <-restored.done:
+		case <-time.After(patience):
+			t.Fatal("a node with an older copy of its directory takes part")
+		}
+		if !errors.Is(restored.err, ErrDamaged) || !strings.Contains(restored.err.Error(), "older copy") {
+			t.Errorf("Run: %v, want ErrDamaged about an older copy", restored.err)
+		}
 	})
-	r.kill()
-	backup := copied(t, r.cfg)
-	r = b.run(r.cfg)
-	formed(t, leader, followers[1], r)
-	insist(t, leader, "new")
-	eventually(t, "the change, and its commit index at the leader", func() bool {
-		return r.fsm.has("new") && leader.book.listCommitted()[r.ID()] >= r.fsm.applied()
-	}, leader, r)
-	r.kill()
-	restored := b.run(backup)
-	select {
-	case <-restored.done:
-	case <-time.After(patience):
-		t.Fatal("a node with an older copy of its directory takes part")
-	}
-	if !errors.Is(restored.err, ErrDamaged) || !strings.Contains(restored.err.Error(), "older copy") {
-		t.Errorf("Run: %v, want ErrDamaged about an older copy", restored.err)
-	}
 }
 
 // TestLogTruncatedWhileOn: bbolt then reads pages that do not exist.
 func TestLogTruncatedWhileOn(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	r := b.run(b.config(1, 1))
-	formed(t, r)
-	if err := os.Truncate(filepath.Join(r.cfg.DataDir, datadir.LogName), 4096); err != nil {
-		t.Fatal(err)
-	}
-	r.write()
-	r.ended()
-	if _, err := open(copied(t, r.cfg)); !errors.Is(err, ErrDamaged) {
-		t.Errorf("the next start: %v, want ErrDamaged", err)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		r := b.run(b.config(1, 1))
+		formed(t, r)
+		if err := os.Truncate(filepath.Join(r.cfg.DataDir, datadir.LogName), 4096); err != nil {
+			t.Fatal(err)
+		}
+		r.write()
+		r.ended()
+		if _, err := open(copied(t, r.cfg)); !errors.Is(err, ErrDamaged) {
+			t.Errorf("the next start: %v, want ErrDamaged", err)
+		}
+	})
 }
 
 // TestDamagedAddressBook: the cluster works without the address book.
 func TestDamagedAddressBook(t *testing.T) {
-	t.Parallel()
-	b, nodes := three(t, nil)
-	leader, followers := leaderOf(nodes...)
-	for _, text := range []string{"", "[{", "null", `[{"id":"?"}]`} {
-		followers[0].kill()
-		if err := os.WriteFile(followers[0].book.path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
+	onFakeClock(t, func(t *testing.T) {
+		b, nodes := three(t, nil)
+		leader, followers := leaderOf(nodes...)
+		for _, text := range []string{"", "[{", "null", `[{"id":"?"}]`} {
+			followers[0].kill()
+			if err := os.WriteFile(followers[0].book.path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			followers[0] = b.run(followers[0].cfg)
+			formed(t, leader, followers[0], followers[1])
+			eventually(t, "the leader's name on disk", func() bool {
+				data, err := os.ReadFile(followers[0].book.path)
+				return err == nil && strings.Contains(string(data), leader.cfg.Node)
+			}, followers[0])
 		}
-		followers[0] = b.run(followers[0].cfg)
-		formed(t, leader, followers[0], followers[1])
-		eventually(t, "the leader's name on disk", func() bool {
-			data, err := os.ReadFile(followers[0].book.path)
-			return err == nil && strings.Contains(string(data), leader.cfg.Node)
-		}, followers[0])
-	}
+	})
 }
 
 // TestForeignSnapshot: the error contains the reason why a snapshot is rejected. Raft only logs
 // it.
 func TestForeignSnapshot(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	r := b.run(cfg)
-	formed(t, r)
-	insist(t, r, "x")
-	takeSnapshot(t, r)
-	r.stop()
-	cfg.FSM, cfg.Applied = newerFSM{&list{}}, func() uint64 { return 0 }
-	n, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "upgrade it") {
-		t.Errorf("Run: %v, want the reason of the FSM", err)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		r := b.run(cfg)
+		formed(t, r)
+		insist(t, r, "x")
+		takeSnapshot(t, r)
+		r.stop()
+		cfg.FSM, cfg.Applied = newerFSM{&list{}}, func() uint64 { return 0 }
+		n, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "upgrade it") {
+			t.Errorf("Run: %v, want the reason of the FSM", err)
+		}
+	})
 }
 
 // A newerFSM rejects every snapshot.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
-	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
 // ended waits until Run on a node with a faulty disk has returned, and checks its error.
@@ -26,8 +24,7 @@ func (r *running) ended() {
 	if !errors.Is(r.err, ErrDiskStalled) || !strings.Contains(r.err.Error(), r.cfg.DataDir) {
 		r.t.Errorf("%s: Run: %v, want ErrDiskStalled and the directory", r.cfg.Node, r.err)
 	}
-	if conn, err := net.Dial("tcp", r.cfg.advertised()); err == nil {
-		conn.Close()
+	if r.listens() {
 		r.t.Errorf("%s: the cluster port still accepts connections", r.cfg.Node)
 	}
 }
@@ -59,74 +56,77 @@ func (r *running) write() {
 }
 
 func TestLeaderWhoseDiskHangs(t *testing.T) {
-	t.Parallel()
-	_, w, nodes := leased(t, func(c *Config) {
-		c.writeLimit = datadir.WriteLimit
-		c.Handler = func(ctx context.Context, _, _ string, _ []byte) ([]byte, error) { <-ctx.Done(); return nil, nil }
+	onFakeClock(t, func(t *testing.T) {
+		_, w, nodes := leased(t, func(c *Config) {
+			c.writeLimit = datadir.WriteLimit
+			c.Handler = func(ctx context.Context, _, _ string, _ []byte) ([]byte, error) { <-ctx.Done(); return nil, nil }
+		})
+		leader := nodes[0]
+		called := make(chan struct{})
+		go func() {
+			defer close(called)
+			_, _ = leader.Call(context.Background(), nodes[1].ID(), "hang", nil)
+		}()
+		resume := leader.stalled.begin()
+		defer resume()
+		began := sinceBoot()
+		leader.write()
+		leader.ended()
+		took := sinceBoot() - began
+		t.Logf("Run returned %v after the write", took)
+		if most := datadir.WriteLimit + datadir.LeaveTime + 2*time.Second; took > most {
+			t.Errorf("Run returned %v after the write, want at most %v", took, most)
+		}
+		w.mu.Lock()
+		if until := w.told[leader.cfg.Node]; until > began+took {
+			t.Errorf("its lease goes on for %v", until-began-took)
+		}
+		w.mu.Unlock()
+		leader.isSilent(nodes[2])
+		select {
+		case <-called:
+		case <-time.After(time.Second):
+			t.Error("a request under way has kept its connection")
+		}
+		awaitHolder(t, w, leader.cfg.Node, nodes[1:])
+		propose(t, nodes[1], "goes on")
 	})
-	leader := nodes[0]
-	called := make(chan struct{})
-	go func() {
-		defer close(called)
-		_, _ = leader.Call(context.Background(), nodes[1].ID(), "hang", nil)
-	}()
-	resume := stall(t, leader.Node)
-	defer resume()
-	began := boottime.Now()
-	leader.write()
-	leader.ended()
-	took := boottime.Now() - began
-	t.Logf("Run returned %v after the write", took)
-	if most := datadir.WriteLimit + datadir.LeaveTime + 2*time.Second; took > most {
-		t.Errorf("Run returned %v after the write, want at most %v", took, most)
-	}
-	w.mu.Lock()
-	if until := w.told[leader.cfg.Node]; until > began+took {
-		t.Errorf("its lease goes on for %v", until-began-took)
-	}
-	w.mu.Unlock()
-	leader.isSilent(nodes[2])
-	select {
-	case <-called:
-	case <-time.After(time.Second):
-		t.Error("a request under way has kept its connection")
-	}
-	awaitHolder(t, w, leader.cfg.Node, nodes[1:])
-	propose(t, nodes[1], "goes on")
 }
 
 func TestFollowerWhoseDiskHangs(t *testing.T) {
-	t.Parallel()
-	_, nodes := three(t, func(c *Config) { c.writeLimit = datadir.WriteLimit })
-	leader, followers := leaderOf(nodes...)
-	resume := stall(t, followers[0].Node)
-	defer resume()
-	propose(t, leader, "goes on")
-	followers[0].ended()
-	followers[0].isSilent(leader, followers[1])
-	propose(t, leader, "and on")
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, func(c *Config) { c.writeLimit = datadir.WriteLimit })
+		leader, followers := leaderOf(nodes...)
+		resume := followers[0].stalled.begin()
+		defer resume()
+		propose(t, leader, "goes on")
+		followers[0].ended()
+		followers[0].isSilent(leader, followers[1])
+		propose(t, leader, "and on")
+	})
 }
 
 // TestFailingDiskIsNoPanic makes two of raft's writes fail: a leader's new entry and a
 // follower's new term.
 func TestFailingDiskIsNoPanic(t *testing.T) {
-	t.Parallel()
-	_, nodes := three(t, nil)
-	leader, followers := leaderOf(nodes...)
-	if err := followers[0].raft.store.BoltStore.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := leader.raft.store.BoltStore.Close(); err != nil {
-		t.Fatal(err)
-	}
-	leader.write()
-	leader.ended()
-	followers[0].ended()
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, nil)
+		leader, followers := leaderOf(nodes...)
+		if err := followers[0].raft.store.BoltStore.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err := leader.raft.store.BoltStore.Close(); err != nil {
+			t.Fatal(err)
+		}
+		leader.write()
+		leader.ended()
+		followers[0].ended()
+	})
 }
 
 func TestNodeWaitsForItsDisk(t *testing.T) {
 	t.Parallel()
-	b := newBed(t, 1)
+	b := newRealBed(t, 1) // on the fake clock a disk takes no time
 	cfg := b.config(1, 1)
 	var log lockedBuffer
 	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
@@ -138,8 +138,7 @@ func TestNodeWaitsForItsDisk(t *testing.T) {
 	}
 	r := b.run(cfg)
 	eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, cfg.DataDir) }, r)
-	if conn, err := net.Dial("tcp", cfg.advertised()); err == nil {
-		conn.Close()
+	if r.listens() {
 		t.Error("the cluster port is open before the disk works")
 	}
 	if err := os.Remove(inTheWay); err != nil {
@@ -154,13 +153,14 @@ func TestNodeWaitsForItsDisk(t *testing.T) {
 }
 
 func TestNodeWithoutADiskStops(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	if err := os.MkdirAll(filepath.Join(cfg.DataDir, "probe"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	r := b.run(cfg)
-	eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, cfg.DataDir) }, r)
-	r.stop()
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		if err := os.MkdirAll(filepath.Join(cfg.DataDir, "probe"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		r := b.run(cfg)
+		eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, cfg.DataDir) }, r)
+		r.stop()
+	})
 }

@@ -28,37 +28,41 @@ func (r *running) isDispensable(want bool, when string) {
 func TestWhoMayStopForItsDisk(t *testing.T) {
 	t.Parallel()
 	t.Run("three", func(t *testing.T) {
-		t.Parallel()
-		_, nodes := three(t, nil)
-		nodes[0].isDispensable(true, "both others write")
-		_, err := nodes[0].requests.Do(t.Context(), nodes[1].ID(), nodes[1].cfg.advertised(), peer.Request{Method: "of a later release"})
-		if writes(err, false) || !writes(err, true) {
-			t.Errorf("an older release, which answers %q, must count only after a while", err)
-		}
-		nodes[1].spoil()
-		nodes[0].isDispensable(false, "one other writes")
-		nodes[0].leaving.Store(true)
-		nodes[0].isDispensable(true, "it was told to stop")
+		onFakeClock(t, func(t *testing.T) {
+			_, nodes := three(t, nil)
+			nodes[0].isDispensable(true, "both others write")
+			_, err := nodes[0].requests.Do(t.Context(), nodes[1].ID(), nodes[1].cfg.advertised(), peer.Request{Method: "of a later release"})
+			if writes(err, false) || !writes(err, true) {
+				t.Errorf("an older release, which answers %q, must count only after a while", err)
+			}
+			nodes[1].spoil()
+			nodes[0].isDispensable(false, "one other writes")
+			nodes[0].leaving.Store(true)
+			nodes[0].isDispensable(true, "it was told to stop")
+		})
 	})
 	t.Run("witnesses", func(t *testing.T) {
-		t.Parallel()
-		made := 0
-		_, nodes := three(t, func(c *Config) { made++; c.Witness = made > 1 })
-		nodes[0].isDispensable(false, "the only director")
-		nodes[1].isDispensable(true, "a witness")
+		onFakeClock(t, func(t *testing.T) {
+			made := 0
+			_, nodes := three(t, func(c *Config) { made++; c.Witness = made > 1 })
+			nodes[0].isDispensable(false, "the only director")
+			nodes[1].isDispensable(true, "a witness")
+		})
 	})
 	t.Run("pair", func(t *testing.T) {
-		t.Parallel()
-		_, _, _, d1, d2 := newHalves(t)
-		d1.isDispensable(true, "its peer writes")
-		d2.spoil()
-		d1.isDispensable(false, "its peer cannot write")
+		onFakeClock(t, func(t *testing.T) {
+			_, _, _, d1, d2 := newHalves(t)
+			d1.isDispensable(true, "its peer writes")
+			d2.spoil()
+			d1.isDispensable(false, "its peer cannot write")
+		})
 	})
 	t.Run("single", func(t *testing.T) {
-		t.Parallel()
-		b := newBed(t, 1)
-		r := b.run(b.config(1, 1))
-		formed(t, r)
-		r.isDispensable(false, "alone")
+		onFakeClock(t, func(t *testing.T) {
+			b := newBed(t, 1)
+			r := b.run(b.config(1, 1))
+			formed(t, r)
+			r.isDispensable(false, "alone")
+		})
 	})
 }

@@ -109,59 +109,61 @@ func (c *clinic) prefer(r *running, preference int) {
 
 // TestFailbackWaitsForTheConnections: all nodes have failback, and the VIPs move once.
 func TestFailbackWaitsForTheConnections(t *testing.T) {
-	t.Parallel()
-	const after = 2 * leaderInterval
-	var warm atomic.Bool
-	c, w, nodes := examined(t, func(cfg *Config) { cfg.Failback, cfg.Warm = after, warm.Load })
-	leader, preferred := nodes[0], nodes[2]
-	c.prefer(preferred, 70)
-	learned(t, leader, nodes[1:]...)
-	eventually(t, "a pending failback", func() bool { return leader.State().Failback.ID == preferred.ID() }, nodes...)
-	time.Sleep(settledInterval + 2*after)
-	if f := leader.State().Failback; !f.Due.IsZero() || len(w.holders()) != 1 {
-		t.Fatalf("a cold director: %+v, and the lease went to %v", f, w.holders())
-	}
-	warm.Store(true)
-	awaitHolder(t, w, leader.cfg.Node, nodes)
-	time.Sleep(settledInterval + 2*after)
-	if got, want := w.holders(), []string{leader.cfg.Node, preferred.cfg.Node}; !slices.Equal(got, want) {
-		t.Errorf("the lease went to %v, want %v", got, want)
-	}
-	for _, r := range nodes {
-		if f := r.State().Failback; f != (Failback{}) {
-			t.Errorf("%s still has the failback %+v", r.cfg.Node, f)
+	onFakeClock(t, func(t *testing.T) {
+		const after = 2 * leaderInterval
+		var warm atomic.Bool
+		c, w, nodes := examined(t, func(cfg *Config) { cfg.Failback, cfg.Warm = after, warm.Load })
+		leader, preferred := nodes[0], nodes[2]
+		c.prefer(preferred, 70)
+		learned(t, leader, nodes[1:]...)
+		eventually(t, "a pending failback", func() bool { return leader.State().Failback.ID == preferred.ID() }, nodes...)
+		time.Sleep(settledInterval + 2*after)
+		if f := leader.State().Failback; !f.Due.IsZero() || len(w.holders()) != 1 {
+			t.Fatalf("a cold director: %+v, and the lease went to %v", f, w.holders())
 		}
-	}
+		warm.Store(true)
+		awaitHolder(t, w, leader.cfg.Node, nodes)
+		time.Sleep(settledInterval + 2*after)
+		if got, want := w.holders(), []string{leader.cfg.Node, preferred.cfg.Node}; !slices.Equal(got, want) {
+			t.Errorf("the lease went to %v, want %v", got, want)
+		}
+		for _, r := range nodes {
+			if f := r.State().Failback; f != (Failback{}) {
+				t.Errorf("%s still has the failback %+v", r.cfg.Node, f)
+			}
+		}
+	})
 }
 
 // TestFailbackToANonVoter: a voter without failback is first in line, so only the failback moves a vote.
 func TestFailbackToANonVoter(t *testing.T) {
-	t.Parallel()
-	w, c := &watch{t: t, until: map[string]time.Duration{}}, &clinic{fitness: map[string]Fitness{}}
-	b := newBed(t, 3)
-	var (
-		nodes []*running
-		why   atomic.Value
-	)
-	for i, expect := range []int{3, 3, 3, 0, 0, 0} {
-		cfg := b.config(i+1, expect)
-		cfg.Profile = leaseProfile
-		cfg.OnSwap = func(_, _, reason string) { why.Store(reason) }
-		if i == WantedVoters {
-			awaitSeats(t, nodes, WantedVoters, WantedVoters)
-			cfg.Failback = leaderInterval
+	onFakeClock(t, func(t *testing.T) {
+		w, c := &watch{t: t, until: map[string]time.Duration{}}, &clinic{fitness: map[string]Fitness{}}
+		b := newBed(t, 3)
+		var (
+			nodes []*running
+			why   atomic.Value
+		)
+		for i, expect := range []int{3, 3, 3, 0, 0, 0} {
+			cfg := b.config(i+1, expect)
+			cfg.Profile = leaseProfile
+			cfg.OnSwap = func(_, _, reason string) { why.Store(reason) }
+			if i == WantedVoters {
+				awaitSeats(t, nodes, WantedVoters, WantedVoters)
+				cfg.Failback = leaderInterval
+			}
+			ownerOf(&cfg).fitness = c.of(cfg.Node)
+			w.see(&cfg)
+			nodes = append(nodes, b.run(cfg))
 		}
-		ownerOf(&cfg).fitness = c.of(cfg.Node)
-		w.see(&cfg)
-		nodes = append(nodes, b.run(cfg))
-	}
-	voters, others := awaitSeats(t, nodes, WantedVoters, len(nodes))
-	_, followers := leaderOf(voters...)
-	c.prefer(followers[0], 90)
-	c.prefer(others[0], 70)
-	eventually(t, "the failback", func() bool { holder, _ := w.held(); return holder == nodes[WantedVoters].cfg.Node }, nodes...)
-	awaitSeats(t, nodes, WantedVoters, len(nodes))
-	if reason, _ := why.Load().(string); !strings.HasPrefix(reason, "failback: ") {
-		t.Errorf("the vote moved because %q", reason)
-	}
+		voters, others := awaitSeats(t, nodes, WantedVoters, len(nodes))
+		_, followers := leaderOf(voters...)
+		c.prefer(followers[0], 90)
+		c.prefer(others[0], 70)
+		eventually(t, "the failback", func() bool { holder, _ := w.held(); return holder == nodes[WantedVoters].cfg.Node }, nodes...)
+		awaitSeats(t, nodes, WantedVoters, len(nodes))
+		if reason, _ := why.Load().(string); !strings.HasPrefix(reason, "failback: ") {
+			t.Errorf("the vote moved because %q", reason)
+		}
+	})
 }

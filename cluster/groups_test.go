@@ -109,105 +109,109 @@ func (e *estate) refuses(by *running, group, to string, kind error, text string)
 }
 
 func TestGroupsMoveByThemselves(t *testing.T) {
-	t.Parallel()
-	e := newEstate(t)
-	b, nodes := three(t, e.give)
-	d1, d2, d3 := nodes[0], nodes[1], nodes[2]
-	e.move("a", d3, d1)
-	e.move("b", d3, d2)
+	onFakeClock(t, func(t *testing.T) {
+		e := newEstate(t)
+		b, nodes := three(t, e.give)
+		d1, d2, d3 := nodes[0], nodes[1], nodes[2]
+		e.move("a", d3, d1)
+		e.move("b", d3, d2)
 
-	d1.kill()
-	e.owner("a", d2, d3)
-	d1 = b.run(d1.cfg)
-	e.change("a", func(g *Group) { g.Failback = 100 * time.Millisecond }, d1, d2, d3)
-	e.owner("a", d1)
+		d1.kill()
+		e.owner("a", d2, d3)
+		d1 = b.run(d1.cfg)
+		e.change("a", func(g *Group) { g.Failback = 100 * time.Millisecond }, d1, d2, d3)
+		e.owner("a", d1)
 
-	e.change("b", func(g *Group) { g.Fitness = Fitness{Class: 1, Reasons: []string{"ill"}} }, d1, d2)
-	e.owner("b", d3)
+		e.change("b", func(g *Group) { g.Fitness = Fitness{Class: 1, Reasons: []string{"ill"}} }, d1, d2)
+		e.owner("b", d3)
 
-	e.change("b", func(g *Group) { g.Usable = false }, d1, d2, d3)
-	eventually(t, "no owner", func() bool { name, _ := e.watches["b"].held(); return name == "" })
-	e.refuses(d1, "b", "d2", ErrRefused, "no address that can be served")
+		e.change("b", func(g *Group) { g.Usable = false }, d1, d2, d3)
+		eventually(t, "no owner", func() bool { name, _ := e.watches["b"].held(); return name == "" })
+		e.refuses(d1, "b", "d2", ErrRefused, "no address that can be served")
 
-	d1.Leave() // it goes on running, so its lease would not expire
-	e.owner("a", d2, d3)
+		d1.Leave() // it goes on running, so its lease would not expire
+		e.owner("a", d2, d3)
+	})
 }
 
 func TestTransfersOfAGroup(t *testing.T) {
-	t.Parallel()
-	e := newEstate(t)
-	_, nodes := three(t, func(c *Config) { c.Witness = c.Node == "d3"; e.give(c) })
-	d1, d2, witness := nodes[0], nodes[1], nodes[2]
-	e.move("a", witness, d2)
-	e.move("a", d2, d1)
-	e.refuses(d2, "typo", "d2", ErrNotFound, `"typo"; the table has a, b`)
-	e.refuses(d2, "a", "d9", ErrNotFound, "d9")
-	e.refuses(d2, "a", "d3", ErrRefused, "d3 is a witness")
+	onFakeClock(t, func(t *testing.T) {
+		e := newEstate(t)
+		_, nodes := three(t, func(c *Config) { c.Witness = c.Node == "d3"; e.give(c) })
+		d1, d2, witness := nodes[0], nodes[1], nodes[2]
+		e.move("a", witness, d2)
+		e.move("a", d2, d1)
+		e.refuses(d2, "typo", "d2", ErrNotFound, `"typo"; the table has a, b`)
+		e.refuses(d2, "a", "d9", ErrNotFound, "d9")
+		e.refuses(d2, "a", "d3", ErrRefused, "d3 is a witness")
 
-	e.change("a", func(g *Group) { g.Fitness = Fitness{Barred: true, Reasons: []string{"a replica"}} }, d2)
-	e.owner("a", d1)
-	e.refuses(witness, "a", "d2", ErrRefused, "d2 must not be the group's owner: a replica")
-	e.move("b", d1, d2)
+		e.change("a", func(g *Group) { g.Fitness = Fitness{Barred: true, Reasons: []string{"a replica"}} }, d2)
+		e.owner("a", d1)
+		e.refuses(witness, "a", "d2", ErrRefused, "d2 must not be the group's owner: a replica")
+		e.move("b", d1, d2)
 
-	d2.kill()
-	e.refuses(d1, "a", "d2", ErrRefused, "d2 does not answer")
-	e.refuses(d1, "a", "", ErrRefused, "no other director")
-	e.owner("b", d1)
+		d2.kill()
+		e.refuses(d1, "a", "d2", ErrRefused, "d2 does not answer")
+		e.refuses(d1, "a", "", ErrRefused, "no other director")
+		e.owner("b", d1)
+	})
 }
 
 // TestGroupsThroughChangesOfMembers gives a group to a non-voter, and removes an owner.
 func TestGroupsThroughChangesOfMembers(t *testing.T) {
-	t.Parallel()
-	e, b := newEstate(t), newBed(t, 3)
-	var nodes []*running
-	for i, expect := range []int{3, 3, 3, 0, 0, 0} {
-		cfg := b.config(i+1, expect)
-		e.give(&cfg)
-		nodes = append(nodes, b.run(cfg))
-	}
-	voters, others := awaitSeats(t, nodes, 5, 6)
-	heir := others[0]
-	e.move("a", heir, heir)
-	eventually(t, "five voters, with the owner", func() bool {
-		voters, _ = awaitSeats(t, nodes, 5, 6)
-		return slices.Contains(voters, heir)
-	}, nodes...)
+	onFakeClock(t, func(t *testing.T) {
+		e, b := newEstate(t), newBed(t, 3)
+		var nodes []*running
+		for i, expect := range []int{3, 3, 3, 0, 0, 0} {
+			cfg := b.config(i+1, expect)
+			e.give(&cfg)
+			nodes = append(nodes, b.run(cfg))
+		}
+		voters, others := awaitSeats(t, nodes, 5, 6)
+		heir := others[0]
+		e.move("a", heir, heir)
+		eventually(t, "five voters, with the owner", func() bool {
+			voters, _ = awaitSeats(t, nodes, 5, 6)
+			return slices.Contains(voters, heir)
+		}, nodes...)
 
-	gone := e.owner("a", nodes...)
-	rest := slices.DeleteFunc(slices.Clone(nodes), func(r *running) bool { return r == gone })
-	eventually(t, "the removal", func() bool {
-		err := rest[0].RemoveMember(t.Context(), gone.cfg.Node)
-		return err == nil || errors.Is(err, ErrNotFound)
-	}, nodes...)
-	e.owner("a", rest...)
-	e.owner("b", rest...)
+		gone := e.owner("a", nodes...)
+		rest := slices.DeleteFunc(slices.Clone(nodes), func(r *running) bool { return r == gone })
+		eventually(t, "the removal", func() bool {
+			err := rest[0].RemoveMember(t.Context(), gone.cfg.Node)
+			return err == nil || errors.Is(err, ErrNotFound)
+		}, nodes...)
+		e.owner("a", rest...)
+		e.owner("b", rest...)
+	})
 }
 
 func TestGroupsOfAPair(t *testing.T) {
-	t.Parallel()
-	e, h := newEstate(t), newWatchedBed(t)
-	c1, c2 := h.config(1, 2), h.config(2, 2)
-	e.give(&c1)
-	e.give(&c2)
-	d1, d2 := h.half(c1), h.half(c2)
-	awaitPaired(t, d1, d2)
-	e.move("a", d2, d1)
-	e.move("b", d1, d2)
+	onFakeClock(t, func(t *testing.T) {
+		e, h := newEstate(t), newWatchedBed(t)
+		c1, c2 := h.config(1, 2), h.config(2, 2)
+		e.give(&c1)
+		e.give(&c2)
+		d1, d2 := h.half(c1), h.half(c2)
+		awaitPaired(t, d1, d2)
+		e.move("a", d2, d1)
+		e.move("b", d1, d2)
 
-	lose(t, d2, d1)
-	e.owner("b", d1)
-	eventually(t, "both groups without a majority", func() bool { return d1.mover.state("a").Alone && d1.mover.state("b").Alone }, d1)
-	e.refuses(d1, "b", "d2", ErrNoLeader, "d1 serves alone")
+		lose(t, d2, d1)
+		e.owner("b", d1)
+		eventually(t, "both groups without a majority", func() bool { return d1.mover.state("a").Alone && d1.mover.state("b").Alone }, d1)
+		e.refuses(d1, "b", "d2", ErrNoLeader, "d1 serves alone")
 
-	mustRecover(t, d1, "d2")
-	if err := d1.Alone(); err != nil {
-		t.Errorf("after the recovery: %v", err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := d1.TransferGroup(ctx, "b", "d1"); err != nil {
-		t.Error(err)
-	}
+		mustRecover(t, d1, "d2")
+		if err := d1.Alone(); err != nil {
+			t.Errorf("after the recovery: %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		if err := d1.TransferGroup(ctx, "b", "d1"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestAHandicapHoldsUpOnlyItsGroups(t *testing.T) {

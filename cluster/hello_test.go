@@ -11,13 +11,6 @@ import (
 
 func TestWhichCallersAreRefused(t *testing.T) {
 	t.Parallel()
-	b := newBed(t, 1)
-	node := b.run(b.config(1, 1))
-	formed(t, node)
-	good := peer.Preface{
-		Cluster: "lb", ClusterID: node.identity.Get().ClusterID, ID: "0123456789abcdef", Address: "127.0.0.9:1",
-		To: node.ID(), Stream: peer.StreamRequest,
-	}
 	tests := []struct {
 		name   string
 		change func(*peer.Preface)
@@ -33,34 +26,43 @@ func TestWhichCallersAreRefused(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			from := good
-			tt.change(&from)
-			if got := node.port.Refuse(from); tt.want == "" && got != "" || !strings.Contains(got, tt.want) {
-				t.Errorf("refused because %q, want %q", got, tt.want)
-			}
+			onFakeClock(t, func(t *testing.T) {
+				b := newBed(t, 1)
+				node := b.run(b.config(1, 1))
+				formed(t, node)
+				from := peer.Preface{
+					Cluster: "lb", ClusterID: node.identity.Get().ClusterID, ID: "0123456789abcdef", Address: "127.0.0.9:1",
+					To: node.ID(), Stream: peer.StreamRequest,
+				}
+				tt.change(&from)
+				if got := node.port.Refuse(from); tt.want == "" && got != "" || !strings.Contains(got, tt.want) {
+					t.Errorf("refused because %q, want %q", got, tt.want)
+				}
+				if !node.port.Known(node.cfg.Address) || node.port.Known(netip.MustParseAddr("127.0.0.9")) {
+					t.Error("the port does not know the members' addresses, or knows others")
+				}
+			})
 		})
-	}
-	if !node.port.Known(node.cfg.Address) || node.port.Known(netip.MustParseAddr("127.0.0.9")) {
-		t.Error("the port does not know the members' addresses, or knows others")
 	}
 }
 
 // TestOnlyMembersMayAsk: a node that is not a member is refused, even if it knows the cluster's
 // name and id.
 func TestOnlyMembersMayAsk(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	node := b.run(b.config(1, 1))
-	formed(t, node)
-	for _, clusterID := range []string{"", node.identity.Get().ClusterID} {
-		from := peer.Preface{ClusterID: clusterID, ID: "0123456789abcdef"}
-		for _, method := range []string{methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace, methodCall} {
-			if _, err := node.answer(t.Context(), from, peer.Request{Method: method}); !errors.Is(err, ErrRefused) {
-				t.Errorf("%s: %v, want ErrRefused", method, err)
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		node := b.run(b.config(1, 1))
+		formed(t, node)
+		for _, clusterID := range []string{"", node.identity.Get().ClusterID} {
+			from := peer.Preface{ClusterID: clusterID, ID: "0123456789abcdef"}
+			for _, method := range []string{methodPropose, methodReadIndex, methodTransfer, methodRemove, methodReplace, methodCall} {
+				if _, err := node.answer(t.Context(), from, peer.Request{Method: method}); !errors.Is(err, ErrRefused) {
+					t.Errorf("%s: %v, want ErrRefused", method, err)
+				}
+			}
+			if _, err := node.answer(t.Context(), from, peer.Request{Method: methodConfirmJoin, Body: []byte("x")}); !errors.Is(err, ErrRefused) {
+				t.Errorf("a confirmation without a request: %v, want ErrRefused", err)
 			}
 		}
-		if _, err := node.answer(t.Context(), from, peer.Request{Method: methodConfirmJoin, Body: []byte("x")}); !errors.Is(err, ErrRefused) {
-			t.Errorf("a confirmation without a request: %v, want ErrRefused", err)
-		}
-	}
+	})
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
 // leaseProfile has short timings that still allow for two busy cores.
@@ -46,7 +45,7 @@ func (w *watch) see(c *Config) {
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.until[node] = min(w.until[node], boottime.Now())
+		w.until[node] = min(w.until[node], sinceBoot())
 		return nil
 	}
 }
@@ -55,7 +54,7 @@ func (w *watch) onLease(node string) func(time.Duration) {
 	return func(until time.Duration) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		now := boottime.Now()
+		now := sinceBoot()
 		if w.told == nil {
 			w.told = map[string]time.Duration{}
 		}
@@ -81,7 +80,7 @@ func (w *watch) onLease(node string) func(time.Duration) {
 func (w *watch) held() (node string, since time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.until[w.holder] <= boottime.Now() {
+	if w.until[w.holder] <= sinceBoot() {
 		return "", 0
 	}
 	return w.holder, w.since
@@ -132,7 +131,7 @@ func awaitSuccessor(t *testing.T, w *watch, nodes []*running) time.Duration {
 		node, _ := w.held()
 		return node == leader.cfg.Node
 	}, nodes...)
-	began := boottime.Now()
+	began := sinceBoot()
 	leader.cut()
 	took := awaitHolder(t, w, leader.cfg.Node, others) - began
 	t.Logf("%v after the leader was cut off", took)
@@ -146,329 +145,342 @@ const tries = 5
 
 // TestLeaseMovesAtItsEnd: the successor does not wait for raft's timers.
 func TestLeaseMovesAtItsEnd(t *testing.T) {
-	t.Parallel()
-	var stood atomic.Int32
-	_, w, nodes := leased(t, func(c *Config) { ownerOf(c).prepare = func() { stood.Add(1) } })
-	stood.Store(0)
-	for range tries {
-		took := awaitSuccessor(t, w, nodes)
-		if stood.Load() == 0 {
-			t.Error("Prepare was not called")
+	onFakeClock(t, func(t *testing.T) {
+		var stood atomic.Int32
+		_, w, nodes := leased(t, func(c *Config) { ownerOf(c).prepare = func() { stood.Add(1) } })
+		stood.Store(0)
+		for range tries {
+			took := awaitSuccessor(t, w, nodes)
+			if stood.Load() == 0 {
+				t.Error("Prepare was not called")
+			}
+			if took < leaseProfile.Lease/2 {
+				t.Errorf("the next lease began after %v, before the former could have ended", took)
+			}
+			if took < leaseProfile.Heartbeat {
+				return
+			}
 		}
-		if took < leaseProfile.Lease/2 {
-			t.Errorf("the next lease began after %v, before the former could have ended", took)
-		}
-		if took < leaseProfile.Heartbeat {
-			return
-		}
-	}
-	t.Errorf("raft's own timers take %v at least", leaseProfile.Heartbeat)
+		t.Errorf("raft's own timers take %v at least", leaseProfile.Heartbeat)
+	})
 }
 
 // TestWithoutSuccession: raft's timers also find a successor, but later.
 func TestWithoutSuccession(t *testing.T) {
-	t.Parallel()
-	_, w, nodes := leased(t, func(c *Config) { c.NoSuccession = true })
-	began := boottime.Now()
-	nodes[0].cut()
-	took := awaitHolder(t, w, nodes[0].cfg.Node, nodes[1:]) - began
-	t.Logf("%v after the leader was cut off", took)
-	if took < 3*leaseProfile.Lease/2 {
-		t.Errorf("the next lease began after %v, soon after the former ended", took)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		_, w, nodes := leased(t, func(c *Config) { c.NoSuccession = true })
+		began := sinceBoot()
+		nodes[0].cut()
+		took := awaitHolder(t, w, nodes[0].cfg.Node, nodes[1:]) - began
+		t.Logf("%v after the leader was cut off", took)
+		if took < 3*leaseProfile.Lease/2 {
+			t.Errorf("the next lease began after %v, soon after the former ended", took)
+		}
+	})
 }
 
 // TestSuccessionBesideOneWithout: the node that comes first in the order of succession has
 // NoSuccession. It does not delay the next one.
 func TestSuccessionBesideOneWithout(t *testing.T) {
-	t.Parallel()
-	const without = "d1"
-	_, w, nodes := leased(t, func(c *Config) {
-		if c.Node == without {
-			c.NoSuccession = true
-			ownerOf(c).fitness = func() Fitness { return Fitness{Preference: lease.MaxPreference} }
-		}
-	})
-	for range tries {
-		if leader, others := leaderOf(nodes...); leader.cfg.Node == without {
-			if err := leader.Transfer(t.Context(), others[0].cfg.Node); err != nil {
-				t.Fatal(err)
+	onFakeClock(t, func(t *testing.T) {
+		const without = "d1"
+		_, w, nodes := leased(t, func(c *Config) {
+			if c.Node == without {
+				c.NoSuccession = true
+				ownerOf(c).fitness = func() Fitness { return Fitness{Preference: lease.MaxPreference} }
 			}
-			awaitHolder(t, w, without, nodes)
+		})
+		for range tries {
+			if leader, others := leaderOf(nodes...); leader.cfg.Node == without {
+				if err := leader.Transfer(t.Context(), others[0].cfg.Node); err != nil {
+					t.Fatal(err)
+				}
+				awaitHolder(t, w, without, nodes)
+			}
+			if awaitSuccessor(t, w, nodes) < leaseProfile.Heartbeat {
+				return
+			}
 		}
-		if awaitSuccessor(t, w, nodes) < leaseProfile.Heartbeat {
-			return
-		}
-	}
-	t.Errorf("raft's own timers take %v at least", leaseProfile.Heartbeat)
+		t.Errorf("raft's own timers take %v at least", leaseProfile.Heartbeat)
+	})
 }
 
 func TestTransferReleasesTheLease(t *testing.T) {
-	t.Parallel()
-	var mu sync.Mutex
-	shut := 0
-	_, w, nodes := leased(t, func(c *Config) {
-		ownerOf(c).release = func(context.Context) error { mu.Lock(); defer mu.Unlock(); shut++; return nil }
-	})
-	began := boottime.Now()
-	if err := nodes[1].Transfer(t.Context(), nodes[2].cfg.Node); err != nil {
-		t.Fatal(err)
-	}
-	took := awaitHolder(t, w, nodes[0].cfg.Node, nodes) - began
-	t.Logf("%v for a transfer", took)
-	mu.Lock()
-	defer mu.Unlock()
-	if shut != 1 {
-		t.Errorf("Release was called %d times", shut)
-	}
-	// The same happens when the leader stops.
-	former, _ := w.held()
-	for _, r := range nodes {
-		if r.cfg.Node == former {
-			mu.Unlock()
-			r.stop()
-			mu.Lock()
+	onFakeClock(t, func(t *testing.T) {
+		var mu sync.Mutex
+		shut := 0
+		_, w, nodes := leased(t, func(c *Config) {
+			ownerOf(c).release = func(context.Context) error { mu.Lock(); defer mu.Unlock(); shut++; return nil }
+		})
+		began := sinceBoot()
+		if err := nodes[1].Transfer(t.Context(), nodes[2].cfg.Node); err != nil {
+			t.Fatal(err)
 		}
-	}
-	awaitHolder(t, w, former, nil)
+		took := awaitHolder(t, w, nodes[0].cfg.Node, nodes) - began
+		t.Logf("%v for a transfer", took)
+		mu.Lock()
+		defer mu.Unlock()
+		if shut != 1 {
+			t.Errorf("Release was called %d times", shut)
+		}
+		// The same happens when the leader stops.
+		former, _ := w.held()
+		for _, r := range nodes {
+			if r.cfg.Node == former {
+				mu.Unlock()
+				r.stop()
+				mu.Lock()
+			}
+		}
+		awaitHolder(t, w, former, nil)
+	})
 }
 
 // TestOneTransferAtStop: a leader that stops is also unfit. It still transfers leadership only
 // once.
 func TestOneTransferAtStop(t *testing.T) {
-	t.Parallel()
-	var releases atomic.Int32
-	_, w, nodes := leased(t, func(c *Config) {
-		ownerOf(c).release = func(context.Context) error {
-			releases.Add(1)
-			time.Sleep(leaseProfile.Lease) // a slow fence; the lease is renewed in the meantime
-			return nil
+	onFakeClock(t, func(t *testing.T) {
+		var releases atomic.Int32
+		_, w, nodes := leased(t, func(c *Config) {
+			ownerOf(c).release = func(context.Context) error {
+				releases.Add(1)
+				time.Sleep(leaseProfile.Lease) // a slow fence; the lease is renewed in the meantime
+				return nil
+			}
+		})
+		nodes[0].stop()
+		awaitHolder(t, w, nodes[0].cfg.Node, nodes[1:])
+		if n := releases.Load(); n != 1 {
+			t.Errorf("the lease was released %d times", n)
 		}
 	})
-	nodes[0].stop()
-	awaitHolder(t, w, nodes[0].cfg.Node, nodes[1:])
-	if n := releases.Load(); n != 1 {
-		t.Errorf("the lease was released %d times", n)
-	}
 }
 
 // TestTheFormerLeaderServesMeanwhile: the transfer target is elected and prepares slowly. The
 // former leader has the lease until the target is ready.
 func TestTheFormerLeaderServesMeanwhile(t *testing.T) {
-	t.Parallel()
-	var mu sync.Mutex
-	var prepared, released time.Duration
-	var w *watch
-	var former, target string
-	_, w, nodes := leased(t, func(c *Config) {
-		ownerOf(c).ready = func(ctx context.Context) {
-			<-ctx.Done()
-			mu.Lock()
-			defer mu.Unlock()
-			prepared = boottime.Now()
-			if holder, _ := w.held(); c.Node == target && holder != former {
-				t.Errorf("%q has the lease while the target prepares", holder)
+	onFakeClock(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var prepared, released time.Duration
+		var w *watch
+		var former, target string
+		_, w, nodes := leased(t, func(c *Config) {
+			ownerOf(c).ready = func(ctx context.Context) {
+				<-ctx.Done()
+				mu.Lock()
+				defer mu.Unlock()
+				prepared = sinceBoot()
+				if holder, _ := w.held(); c.Node == target && holder != former {
+					t.Errorf("%q has the lease while the target prepares", holder)
+				}
 			}
+			ownerOf(c).release = func(context.Context) error {
+				mu.Lock()
+				defer mu.Unlock()
+				released = sinceBoot()
+				return nil
+			}
+		})
+		mu.Lock()
+		former, target = nodes[0].cfg.Node, nodes[1].cfg.Node
+		mu.Unlock()
+		if err := nodes[0].Transfer(t.Context(), nodes[1].cfg.Node); err != nil {
+			t.Fatal(err)
 		}
-		ownerOf(c).release = func(context.Context) error {
-			mu.Lock()
-			defer mu.Unlock()
-			released = boottime.Now()
-			return nil
+		since := awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+		mu.Lock()
+		defer mu.Unlock()
+		if prepared == 0 || released < prepared {
+			t.Errorf("the target is prepared at %v, the lease was released at %v", prepared, released)
+		}
+		t.Logf("no lease for %v", since-released)
+		if since-released > leaseProfile.Lease/4 {
+			t.Errorf("no lease for %v", since-released)
 		}
 	})
-	mu.Lock()
-	former, target = nodes[0].cfg.Node, nodes[1].cfg.Node
-	mu.Unlock()
-	if err := nodes[0].Transfer(t.Context(), nodes[1].cfg.Node); err != nil {
-		t.Fatal(err)
-	}
-	since := awaitHolder(t, w, nodes[0].cfg.Node, nodes)
-	mu.Lock()
-	defer mu.Unlock()
-	if prepared == 0 || released < prepared {
-		t.Errorf("the target is prepared at %v, the lease was released at %v", prepared, released)
-	}
-	t.Logf("no lease for %v", since-released)
-	if since-released > leaseProfile.Lease/4 {
-		t.Errorf("no lease for %v", since-released)
-	}
 }
 
 // TestLostTransferTarget: the target is lost after its election. The other nodes wait until the
 // former leader's lease ends, and no longer.
 func TestLostTransferTarget(t *testing.T) {
-	t.Parallel()
-	var target atomic.Pointer[running]
-	_, w, nodes := leased(t, func(c *Config) {
-		ownerOf(c).ready = func(context.Context) {
-			if r := target.Load(); r != nil && r.cfg.Node == c.Node {
-				r.cut()
+	onFakeClock(t, func(t *testing.T) {
+		var target atomic.Pointer[running]
+		_, w, nodes := leased(t, func(c *Config) {
+			ownerOf(c).ready = func(context.Context) {
+				if r := target.Load(); r != nil && r.cfg.Node == c.Node {
+					r.cut()
+				}
 			}
-		}
+		})
+		target.Store(nodes[1])
+		transferring := make(chan struct{})
+		go func() { // waits for the target
+			defer close(transferring)
+			_ = nodes[0].Transfer(t.Context(), nodes[1].cfg.Node)
+		}()
+		t.Cleanup(func() { <-transferring })
+		eventually(t, "the target is cut off", nodes[1].isCut.Load, nodes...)
+		began := sinceBoot()
+		eventually(t, "a lease of the two others", func() bool {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.holder != nodes[1].cfg.Node && w.until[w.holder] > began+2*leaseProfile.Lease
+		}, nodes...)
 	})
-	target.Store(nodes[1])
-	transferring := make(chan struct{})
-	go func() { // waits for the target
-		defer close(transferring)
-		_ = nodes[0].Transfer(t.Context(), nodes[1].cfg.Node)
-	}()
-	t.Cleanup(func() { <-transferring })
-	eventually(t, "the target is cut off", nodes[1].isCut.Load, nodes...)
-	began := boottime.Now()
-	eventually(t, "a lease of the two others", func() bool {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.holder != nodes[1].cfg.Node && w.until[w.holder] > began+2*leaseProfile.Lease
-	}, nodes...)
 }
 
 // TestTransferWithASilentVoter: one voter does not answer. The release is sent to that voter
 // too, but the transfer does not wait for the answer.
 func TestTransferWithASilentVoter(t *testing.T) {
-	t.Parallel()
-	var mu sync.Mutex
-	var released time.Duration
-	_, w, nodes := leased(t, func(c *Config) {
-		ownerOf(c).release = func(context.Context) error {
-			mu.Lock()
-			defer mu.Unlock()
-			released = boottime.Now()
-			return nil
+	onFakeClock(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var released time.Duration
+		_, w, nodes := leased(t, func(c *Config) {
+			ownerOf(c).release = func(context.Context) error {
+				mu.Lock()
+				defer mu.Unlock()
+				released = sinceBoot()
+				return nil
+			}
+		})
+		leader, next, silent := nodes[0], nodes[1], nodes[2]
+		leader.silent.Store(&silent.id)
+		leader.requests.CloseIdle()
+		if err := leader.Transfer(t.Context(), next.cfg.Node); err != nil {
+			t.Fatal(err)
+		}
+		since := awaitHolder(t, w, leader.cfg.Node, nodes)
+		mu.Lock()
+		defer mu.Unlock()
+		t.Logf("no lease for %v", since-released)
+		if since-released >= askTimeout {
+			t.Errorf("no lease for %v: the transfer has waited for the silent voter", since-released)
 		}
 	})
-	leader, next, silent := nodes[0], nodes[1], nodes[2]
-	leader.silent.Store(&silent.id)
-	leader.requests.CloseIdle()
-	if err := leader.Transfer(t.Context(), next.cfg.Node); err != nil {
-		t.Fatal(err)
-	}
-	since := awaitHolder(t, w, leader.cfg.Node, nodes)
-	mu.Lock()
-	defer mu.Unlock()
-	t.Logf("no lease for %v", since-released)
-	if since-released >= askTimeout {
-		t.Errorf("no lease for %v: the transfer has waited for the silent voter", since-released)
-	}
 }
 
 // TestAFollowerThatWasAwayMovesNothing: only this follower has missed the leader's messages.
 func TestAFollowerThatWasAwayMovesNothing(t *testing.T) {
-	t.Parallel()
-	_, w, nodes := leased(t, nil)
-	term := nodes[0].State().Term
-	for range 3 {
-		nodes[1].cut()
-		eventually(t, "the follower has no leader", func() bool { return nodes[1].State().Leader == "" }, nodes[1])
-		nodes[1].isCut.Store(false)
-		eventually(t, "the follower has a leader again", func() bool { return nodes[1].State().Leader == nodes[0].ID() }, nodes...)
-	}
-	if got := nodes[0].State().Term; got != term || w.count() != 1 {
-		t.Errorf("term %d, was %d; %d holders", got, term, w.count())
-	}
+	onFakeClock(t, func(t *testing.T) {
+		_, w, nodes := leased(t, nil)
+		term := nodes[0].State().Term
+		for range 3 {
+			nodes[1].cut()
+			eventually(t, "the follower has no leader", func() bool { return nodes[1].State().Leader == "" }, nodes[1])
+			nodes[1].isCut.Store(false)
+			eventually(t, "the follower has a leader again", func() bool { return nodes[1].State().Leader == nodes[0].ID() }, nodes...)
+		}
+		if got := nodes[0].State().Term; got != term || w.count() != 1 {
+			t.Errorf("term %d, was %d; %d holders", got, term, w.count())
+		}
+	})
 }
 
 // TestVotersPassTheReasonOn: a voter knows why the former leader has released its lease, and
 // tells the next leader. The next leader may have the lease before the former leader's answer
 // arrives.
 func TestVotersPassTheReasonOn(t *testing.T) {
-	t.Parallel()
-	_, _, nodes := leased(t, func(c *Config) { c.NoSuccession = true })
-	former, target, voter := nodes[0], nodes[1], nodes[2]
-	term := former.State().Term
-	former.cut()
-	ask := func(from string, term uint64) (said lease.Report) {
-		t.Helper()
-		request, _ := json.Marshal(lease.Request{Term: term, Sent: boottime.Now(), Length: leaseProfile.Lease})
-		answer, err := voter.lease.answerRequest(t.Context(), from, request)
-		if err == nil {
-			err = json.Unmarshal(answer, &said)
+	onFakeClock(t, func(t *testing.T) {
+		_, _, nodes := leased(t, func(c *Config) { c.NoSuccession = true })
+		former, target, voter := nodes[0], nodes[1], nodes[2]
+		term := former.State().Term
+		former.cut()
+		ask := func(from string, term uint64) (said lease.Report) {
+			t.Helper()
+			request, _ := json.Marshal(lease.Request{Term: term, Sent: sinceBoot(), Length: leaseProfile.Lease})
+			answer, err := voter.lease.answerRequest(t.Context(), from, request)
+			if err == nil {
+				err = json.Unmarshal(answer, &said)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return said
 		}
-		if err != nil {
+		word, _ := json.Marshal(lease.Release{Term: term, Sent: sinceBoot(), Why: "maintenance"})
+		if err := voter.lease.answerRelease(former.ID(), word); err != nil {
 			t.Fatal(err)
 		}
-		return said
-	}
-	word, _ := json.Marshal(lease.Release{Term: term, Sent: boottime.Now(), Why: "maintenance"})
-	if err := voter.lease.answerRelease(former.ID(), word); err != nil {
-		t.Fatal(err)
-	}
-	if said := ask(target.ID(), term+1); said.ReleasedByID != former.ID() || said.Why != "maintenance" {
-		t.Errorf("%+v", said)
-	}
-	if said := ask(former.ID(), term+2); said.ReleasedByID != "" {
-		t.Errorf("to the former leader, which leads again: %+v", said)
-	}
-	if said := ask(target.ID(), term+3); said.ReleasedByID != "" {
-		t.Errorf("to the next leader after that: %+v", said)
-	}
+		if said := ask(target.ID(), term+1); said.ReleasedByID != former.ID() || said.Why != "maintenance" {
+			t.Errorf("%+v", said)
+		}
+		if said := ask(former.ID(), term+2); said.ReleasedByID != "" {
+			t.Errorf("to the former leader, which leads again: %+v", said)
+		}
+		if said := ask(target.ID(), term+3); said.ReleasedByID != "" {
+			t.Errorf("to the next leader after that: %+v", said)
+		}
+	})
 }
 
 // TestOtherTimingsAreReported: different timings are reported on both sides. The leader keeps serving, because a
 // majority still grants its lease.
 func TestOtherTimingsAreReported(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	short := leaseProfile
-	short.Lease, short.LeaderLease, short.Heartbeat = 400*time.Millisecond, 590*time.Millisecond, 1300*time.Millisecond
-	_, _, nodes := leased(t, func(c *Config) {
-		if c.Node == "d2" {
-			c.Profile, c.Logger = short, slog.New(slog.NewTextHandler(&log, nil))
-		}
-	})
-	for _, r := range nodes {
-		words := map[string]string{"d2": "lease 400ms, not 600ms, heartbeat 1.3s, not 1.4s, leader_lease 590ms, not 600ms"}
-		if r.cfg.Node == "d2" {
-			other := "lease 600ms, not 400ms, heartbeat 1.4s, not 1.3s, leader_lease 600ms, not 590ms"
-			words = map[string]string{"d1": other, "d3": other}
-		}
-		eventually(t, "the reason for waiting", func() bool {
-			for _, m := range r.State().Members {
-				if m.OtherTimings != words[m.Name] {
-					return false
-				}
+	onFakeClock(t, func(t *testing.T) {
+		var log lockedBuffer
+		short := leaseProfile
+		short.Lease, short.LeaderLease, short.Heartbeat = 400*time.Millisecond, 590*time.Millisecond, 1300*time.Millisecond
+		_, _, nodes := leased(t, func(c *Config) {
+			if c.Node == "d2" {
+				c.Profile, c.Logger = short, slog.New(slog.NewTextHandler(&log, nil))
 			}
-			return true
-		}, nodes...)
-	}
-	eventually(t, "a line in the log", func() bool { return strings.Contains(log.String(), "all nodes need the same profile") })
+		})
+		for _, r := range nodes {
+			words := map[string]string{"d2": "lease 400ms, not 600ms, heartbeat 1.3s, not 1.4s, leader_lease 590ms, not 600ms"}
+			if r.cfg.Node == "d2" {
+				other := "lease 600ms, not 400ms, heartbeat 1.4s, not 1.3s, leader_lease 600ms, not 590ms"
+				words = map[string]string{"d1": other, "d3": other}
+			}
+			eventually(t, "the reason for waiting", func() bool {
+				for _, m := range r.State().Members {
+					if m.OtherTimings != words[m.Name] {
+						return false
+					}
+				}
+				return true
+			}, nodes...)
+		}
+		eventually(t, "a line in the log", func() bool { return strings.Contains(log.String(), "all nodes need the same profile") })
+	})
 }
 
 // TestLeaseOfOne: the only node of a cluster grants the lease to itself.
 func TestLeaseOfOne(t *testing.T) {
-	t.Parallel()
-	w := &watch{t: t, until: map[string]time.Duration{}}
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	cfg.Profile = leaseProfile
-	w.see(&cfg)
-	r := b.run(cfg)
-	awaitHolder(t, w, "", []*running{r})
-	r.kill()
-	eventually(t, "the end of the lease", func() bool { node, _ := w.held(); return node == "" })
+	onFakeClock(t, func(t *testing.T) {
+		w := &watch{t: t, until: map[string]time.Duration{}}
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		cfg.Profile = leaseProfile
+		w.see(&cfg)
+		r := b.run(cfg)
+		awaitHolder(t, w, "", []*running{r})
+		r.kill()
+		eventually(t, "the end of the lease", func() bool { node, _ := w.held(); return node == "" })
+	})
 }
 
 // TestLeasesDoNotOverlap repeatedly disconnects and restarts the lease holder.
 func TestLeasesDoNotOverlap(t *testing.T) {
-	t.Parallel()
-	b, w, nodes := leased(t, nil)
-	for round := range 6 {
-		former, _ := w.held()
-		for i, r := range nodes {
-			if r.cfg.Node != former {
-				continue
+	onFakeClock(t, func(t *testing.T) {
+		b, w, nodes := leased(t, nil)
+		for round := range 6 {
+			former, _ := w.held()
+			for i, r := range nodes {
+				if r.cfg.Node != former {
+					continue
+				}
+				if round%2 == 0 {
+					r.kill()
+					nodes[i] = b.run(r.cfg)
+				} else {
+					r.cut()
+					awaitHolder(t, w, former, nodes)
+					r.isCut.Store(false)
+				}
 			}
-			if round%2 == 0 {
-				r.kill()
-				nodes[i] = b.run(r.cfg)
-			} else {
-				r.cut()
-				awaitHolder(t, w, former, nodes)
-				r.isCut.Store(false)
-			}
+			awaitHolder(t, w, "", nodes)
+			formed(t, nodes...)
 		}
-		awaitHolder(t, w, "", nodes)
-		formed(t, nodes...)
-	}
-	t.Logf("%d holders", w.count())
+		t.Logf("%d holders", w.count())
+	})
 }

@@ -29,22 +29,23 @@ func TestLeaseByDatagrams(t *testing.T) {
 		"without a secret": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var grants atomic.Int64
-			w := &watch{t: t, until: map[string]time.Duration{}}
-			b := newBed(t, 3)
-			var nodes []*running
-			for i := range 3 {
-				cfg := b.config(i+1, 3)
-				cfg.Profile = leaseProfile
-				if tweak != nil {
-					tweak(&cfg)
+			onFakeClock(t, func(t *testing.T) {
+				var grants atomic.Int64
+				w := &watch{t: t, until: map[string]time.Duration{}}
+				b := newBed(t, 3)
+				var nodes []*running
+				for i := range 3 {
+					cfg := b.config(i+1, 3)
+					cfg.Profile = leaseProfile
+					if tweak != nil {
+						tweak(&cfg)
+					}
+					w.see(&cfg)
+					nodes = append(nodes, b.run(cfg, countDatagrams(leaseGrant, &grants)))
 				}
-				w.see(&cfg)
-				nodes = append(nodes, b.run(cfg, countDatagrams(leaseGrant, &grants)))
-			}
-			formed(t, nodes...)
-			eventually(t, "100 grants by datagrams", func() bool { return grants.Load() >= 100 }, nodes...)
+				formed(t, nodes...)
+				eventually(t, "100 grants by datagrams", func() bool { return grants.Load() >= 100 }, nodes...)
+			})
 		})
 	}
 }
@@ -52,68 +53,70 @@ func TestLeaseByDatagrams(t *testing.T) {
 // TestLeaseWithoutDatagrams: a firewall starts dropping all datagrams. The leader keeps its
 // lease.
 func TestLeaseWithoutDatagrams(t *testing.T) {
-	t.Parallel()
-	var blocked atomic.Bool
-	var answers atomic.Int64
-	w := &watch{t: t, until: map[string]time.Duration{}}
-	b := newBed(t, 3)
-	var nodes []*running
-	for i := range 3 {
-		cfg := b.config(i+1, 3)
-		cfg.Profile = leaseProfile
-		cfg.Profile.Lease, cfg.Profile.Heartbeat, cfg.Profile.Election = time.Second, 3*time.Second, 3*time.Second // the machine may be busy
-		cfg.Profile.LeaderLease, cfg.Profile.Transport = 1500*time.Millisecond, 3*time.Second
-		cfg.OnGrant = func(time.Duration) { answers.Add(1) }
-		w.see(&cfg)
-		nodes = append(nodes, b.run(cfg, func(n *Node) {
-			send := n.lease.datagram
-			n.lease.datagram = func(to string, message []byte) bool { return blocked.Load() || send(to, message) }
-		}))
-	}
-	formed(t, nodes...)
-	awaitHolder(t, w, "", nodes)
-	blocked.Store(true)
-	answers.Store(0)
-	moves := w.count()
-	eventually(t, "20 renewals by TCP", func() bool { return answers.Load() >= 20 }, nodes...)
-	if w.count() != moves {
-		t.Errorf("%d leases, were %d", w.count(), moves)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		var blocked atomic.Bool
+		var answers atomic.Int64
+		w := &watch{t: t, until: map[string]time.Duration{}}
+		b := newBed(t, 3)
+		var nodes []*running
+		for i := range 3 {
+			cfg := b.config(i+1, 3)
+			cfg.Profile = leaseProfile
+			cfg.Profile.Lease, cfg.Profile.Heartbeat, cfg.Profile.Election = time.Second, 3*time.Second, 3*time.Second // the machine may be busy
+			cfg.Profile.LeaderLease, cfg.Profile.Transport = 1500*time.Millisecond, 3*time.Second
+			cfg.OnGrant = func(time.Duration) { answers.Add(1) }
+			w.see(&cfg)
+			nodes = append(nodes, b.run(cfg, func(n *Node) {
+				send := n.lease.datagram
+				n.lease.datagram = func(to string, message []byte) bool { return blocked.Load() || send(to, message) }
+			}))
+		}
+		formed(t, nodes...)
+		awaitHolder(t, w, "", nodes)
+		blocked.Store(true)
+		answers.Store(0)
+		moves := w.count()
+		eventually(t, "20 renewals by TCP", func() bool { return answers.Load() >= 20 }, nodes...)
+		if w.count() != moves {
+			t.Errorf("%d leases, were %d", w.count(), moves)
+		}
+	})
 }
 
 // TestOneNodeWithoutDatagrams: an older release is in the cluster. It gets the lease and grants it.
 func TestOneNodeWithoutDatagrams(t *testing.T) {
-	t.Parallel()
-	w := &watch{t: t, until: map[string]time.Duration{}}
-	b := newBed(t, 3)
-	var nodes []*running
-	for i := range 3 {
-		cfg := b.config(i+1, 3)
-		cfg.Profile = leaseProfile
-		w.see(&cfg)
-		nodes = append(nodes, b.run(cfg, func(n *Node) {
-			if i == 0 {
-				n.port.Datagrams = nil
-				n.lease.datagram = func(string, []byte) bool { return false }
-				n.peers.datagrams.Receive = func(string, []byte) { t.Error("it has received a datagram") }
+	onFakeClock(t, func(t *testing.T) {
+		w := &watch{t: t, until: map[string]time.Duration{}}
+		b := newBed(t, 3)
+		var nodes []*running
+		for i := range 3 {
+			cfg := b.config(i+1, 3)
+			cfg.Profile = leaseProfile
+			w.see(&cfg)
+			nodes = append(nodes, b.run(cfg, func(n *Node) {
+				if i == 0 {
+					n.port.Datagrams = nil
+					n.lease.datagram = func(string, []byte) bool { return false }
+					n.peers.datagrams.Receive = func(string, []byte) { t.Error("it has received a datagram") }
+				}
+			}))
+		}
+		formed(t, nodes...)
+		old := nodes[0]
+		for _, target := range []string{"d1", "d2", "d1", "d3"} {
+			former, _ := w.held()
+			if former == target {
+				continue
 			}
-		}))
-	}
-	formed(t, nodes...)
-	old := nodes[0]
-	for _, target := range []string{"d1", "d2", "d1", "d3"} {
-		former, _ := w.held()
-		if former == target {
-			continue
+			if err := nodes[1].Transfer(t.Context(), target); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, "a lease of "+target, func() bool { node, _ := w.held(); return node == target }, nodes...)
 		}
-		if err := nodes[1].Transfer(t.Context(), target); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, "a lease of "+target, func() bool { node, _ := w.held(); return node == target }, nodes...)
-	}
-	eventually(t, "grants of the old node", func() bool {
-		leader, _ := leaderOf(nodes...)
-		status := leader.leaseStatus()
-		return leader != old && status.Phase == lease.Held && status.Granted[old.ID()] != 0
-	}, nodes...)
+		eventually(t, "grants of the old node", func() bool {
+			leader, _ := leaderOf(nodes...)
+			status := leader.leaseStatus()
+			return leader != old && status.Phase == lease.Held && status.Granted[old.ID()] != 0
+		}, nodes...)
+	})
 }

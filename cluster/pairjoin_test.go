@@ -66,71 +66,74 @@ func TestSurvivorOutlastsAJoiner(t *testing.T) {
 		"after its promotion is committed": {step: func(n *Node) bool { return n.raft.committedPair() }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			h := newWatchedBed(t)
-			c1, c2, over := h.config(1, 1), h.config(2, 0), make(chan struct{})
-			if !tc.first {
-				d1, d2 := h.half(c1), h.half(c2)
-				awaitPaired(t, d1, d2)
-				lose(t, d2, d1)
+			onFakeClock(t, func(t *testing.T) {
+				h := newWatchedBed(t)
+				c1, c2, over := h.config(1, 1), h.config(2, 0), make(chan struct{})
+				if !tc.first {
+					d1, d2 := h.half(c1), h.half(c2)
+					awaitPaired(t, d1, d2)
+					lose(t, d2, d1)
+					mustRecover(t, d1, "d2")
+					awaitSuperseded(t, h.half(c2))
+					d1.kill()
+				}
+				d1 := h.half(c1, stopRaftAt(tc.step, over))
+				propose(t, d1, "before")
+				d2 := h.half(c2)
+				eventually(t, "the step", func() bool { return tc.step(d1.Node) }, d1, d2)
+				d2.kill()
+				close(over)
+				if s, _ := d1.raft.server(d2.id); s.Suffrage == raft.Nonvoter {
+					propose(t, d1, "after")
+					awaitPaired(t, d1, h.half(c2))
+					return
+				}
+				if peer := d1.identity.Get().Peer.ID; peer != d2.id {
+					t.Fatalf("%s has a vote, but the peer on record is %q", d2.id, peer)
+				}
+				if tc.restarted {
+					d1.kill()
+					d1 = h.half(bootingAlone(c1))
+				}
+				eventually(t, "a survivor that serves alone", func() bool { s := d1.State(); return s.Pair.Alone && !s.Pair.HearsPeer && !s.IsLeader }, d1)
 				mustRecover(t, d1, "d2")
-				awaitSuperseded(t, h.half(c2))
-				d1.kill()
-			}
-			d1 := h.half(c1, stopRaftAt(tc.step, over))
-			propose(t, d1, "before")
-			d2 := h.half(c2)
-			eventually(t, "the step", func() bool { return tc.step(d1.Node) }, d1, d2)
-			d2.kill()
-			close(over)
-			if s, _ := d1.raft.server(d2.id); s.Suffrage == raft.Nonvoter {
 				propose(t, d1, "after")
-				awaitPaired(t, d1, h.half(c2))
-				return
-			}
-			if peer := d1.identity.Get().Peer.ID; peer != d2.id {
-				t.Fatalf("%s has a vote, but the peer on record is %q", d2.id, peer)
-			}
-			if tc.restarted {
-				d1.kill()
-				d1 = h.half(bootingAlone(c1))
-			}
-			eventually(t, "a survivor that serves alone", func() bool { s := d1.State(); return s.Pair.Alone && !s.Pair.HearsPeer && !s.IsLeader }, d1)
-			mustRecover(t, d1, "d2")
-			propose(t, d1, "after")
-			awaitSuperseded(t, h.half(c2)) // although it may never have followed the rules
-			d2 = h.half(c2)
-			awaitPaired(t, d1, d2)
-			eventually(t, "both commands", func() bool { return d2.fsm.has("before") && d2.fsm.has("after") }, d2)
+				awaitSuperseded(t, h.half(c2)) // although it may never have followed the rules
+				d2 = h.half(c2)
+				awaitPaired(t, d1, d2)
+				eventually(t, "both commands", func() bool { return d2.fsm.has("before") && d2.fsm.has("after") }, d2)
+			})
 		})
 	}
 }
 
 // TestSuccessorSupersedes boots a replaced half while the survivor is down.
 func TestSuccessorSupersedes(t *testing.T) {
-	t.Parallel()
-	h, _, c2, d1, d2 := newHalves(t)
-	lose(t, d2, d1)
-	mustRecover(t, d1, "d2")
-	c3 := h.config(3, 2)
-	d3 := h.half(c3)
-	awaitPaired(t, d1, d3)
-	lose(t, d1, d3)
-	c2.Join = []string{"127.0.0.1", "127.0.0.3"}
-	c2.Profile, c2.Pair.Wanted = leaseProfile, true // without a carrier it never claims, and no frame reaches it
-	awaitSuperseded(t, h.run(c2))
+	onFakeClock(t, func(t *testing.T) {
+		h, _, c2, d1, d2 := newHalves(t)
+		lose(t, d2, d1)
+		mustRecover(t, d1, "d2")
+		c3 := h.config(3, 2)
+		d3 := h.half(c3)
+		awaitPaired(t, d1, d3)
+		lose(t, d1, d3)
+		c2.Join = []string{"127.0.0.1", "127.0.0.3"}
+		c2.Profile, c2.Pair.Wanted = leaseProfile, true // without a carrier it never claims, and no frame reaches it
+		awaitSuperseded(t, h.run(c2))
+	})
 }
 
 // TestJoinerWithoutALogIsSuperseded: a node can get its vote before it has stored any entry.
 func TestJoinerWithoutALogIsSuperseded(t *testing.T) {
-	t.Parallel()
-	h, _, _, d1, d2 := newHalves(t)
-	former := d1.State().ClusterID
-	lose(t, d2, d1)
-	mustRecover(t, d1, "d2")
-	awaitSuperseded(t, h.half(h.config(2, 2), func(n *Node) {
-		if _, err := n.identity.Update(func(r *record) error { r.ClusterID = former; return nil }); err != nil {
-			t.Fatal(err)
-		}
-	}))
+	onFakeClock(t, func(t *testing.T) {
+		h, _, _, d1, d2 := newHalves(t)
+		former := d1.State().ClusterID
+		lose(t, d2, d1)
+		mustRecover(t, d1, "d2")
+		awaitSuperseded(t, h.half(h.config(2, 2), func(n *Node) {
+			if _, err := n.identity.Update(func(r *record) error { r.ClusterID = former; return nil }); err != nil {
+				t.Fatal(err)
+			}
+		}))
+	})
 }

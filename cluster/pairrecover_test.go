@@ -92,107 +92,112 @@ func onlyBeacons(n *Node) {
 }
 
 func TestRecoverWhileServing(t *testing.T) {
-	t.Parallel()
-	h, c1, _, d1, d2 := newHalves(t)
-	refused := func(dead string, is error, says string) {
-		t.Helper()
-		before := d2.State().ClusterID
-		for _, err := range []error{d2.CheckRecovery(t.Context(), dead), d2.Recover(t.Context(), dead)} {
-			if !errors.Is(err, is) || !strings.Contains(err.Error(), says) || d2.State().ClusterID != before {
-				t.Fatalf("recover from %s: %v, want %q", dead, err, says)
+	onFakeClock(t, func(t *testing.T) {
+		h, c1, _, d1, d2 := newHalves(t)
+		refused := func(dead string, is error, says string) {
+			t.Helper()
+			before := d2.State().ClusterID
+			for _, err := range []error{d2.CheckRecovery(t.Context(), dead), d2.Recover(t.Context(), dead)} {
+				if !errors.Is(err, is) || !strings.Contains(err.Error(), says) || d2.State().ClusterID != before {
+					t.Fatalf("recover from %s: %v, want %q", dead, err, says)
+				}
 			}
 		}
-	}
-	refused("d1", ErrRefused, "d1 answers")
-	d1.cut() // beacons still pass
-	refused("d1", ErrRefused, "its beacons arrive")
-	lose(t, d1, d2)
-	refused("d2", ErrRefused, "is this node")
-	refused("d3", ErrNotFound, "the peer of d2 is d1")
-	old := d2.State().ClusterID
-	if err := d2.CheckRecovery(t.Context(), "d1"); err != nil || d2.State().ClusterID != old {
-		t.Fatalf("check: %v, cluster %s, before %s", err, d2.State().ClusterID, old)
-	}
-	moves := h.watch.count()
-	mustRecover(t, d2, "d1")
-	if s := d2.State(); s.ClusterID == old || len(s.Members) != 1 || s.Pair.Peer != d1.id {
-		t.Fatalf("%+v", s)
-	}
-	propose(t, d2, "after")
-	refused("d1", ErrRefused, "nothing to recover")
-
-	kept := filepath.Join(c1.DataDir, "events")
-	if err := os.WriteFile(kept, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	awaitSuperseded(t, h.half(c1, onlyBeacons))
-	back := h.half(c1)
-	awaitPaired(t, back, d2)
-	eventually(t, "both commands", func() bool { return back.fsm.has("before") && back.fsm.has("after") }, back)
-	aside := filepath.Join(c1.DataDir, datadir.SupersededName, d1.id)
-	for _, path := range []string{kept, filepath.Join(aside, datadir.LogName), filepath.Join(aside, datadir.IdentityName)} {
-		if _, err := os.Stat(path); err != nil {
-			t.Error(err)
+		refused("d1", ErrRefused, "d1 answers")
+		d1.cut() // beacons still pass
+		refused("d1", ErrRefused, "its beacons arrive")
+		lose(t, d1, d2)
+		refused("d2", ErrRefused, "is this node")
+		refused("d3", ErrNotFound, "the peer of d2 is d1")
+		old := d2.State().ClusterID
+		if err := d2.CheckRecovery(t.Context(), "d1"); err != nil || d2.State().ClusterID != old {
+			t.Fatalf("check: %v, cluster %s, before %s", err, d2.State().ClusterID, old)
 		}
-	}
-	if back.id == d1.id || h.watch.count() != moves {
-		t.Errorf("id %s, before %s; the lease has moved %d times", back.id, d1.id, h.watch.count()-moves)
-	}
+		moves := h.watch.count()
+		mustRecover(t, d2, "d1")
+		if s := d2.State(); s.ClusterID == old || len(s.Members) != 1 || s.Pair.Peer != d1.id {
+			t.Fatalf("%+v", s)
+		}
+		propose(t, d2, "after")
+		refused("d1", ErrRefused, "nothing to recover")
+
+		kept := filepath.Join(c1.DataDir, "events")
+		if err := os.WriteFile(kept, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		awaitSuperseded(t, h.half(c1, onlyBeacons))
+		back := h.half(c1)
+		awaitPaired(t, back, d2)
+		eventually(t, "both commands", func() bool { return back.fsm.has("before") && back.fsm.has("after") }, back)
+		aside := filepath.Join(c1.DataDir, datadir.SupersededName, d1.id)
+		for _, path := range []string{kept, filepath.Join(aside, datadir.LogName), filepath.Join(aside, datadir.IdentityName)} {
+			if _, err := os.Stat(path); err != nil {
+				t.Error(err)
+			}
+		}
+		if back.id == d1.id || h.watch.count() != moves {
+			t.Errorf("id %s, before %s; the lease has moved %d times", back.id, d1.id, h.watch.count()-moves)
+		}
+	})
 }
 
 func TestRecoverNeedsAPair(t *testing.T) {
-	t.Parallel()
-	_, nodes := three(t, nil)
-	nodes[1].kill()
-	if err := nodes[0].Recover(t.Context(), "d2"); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "--config FILE") {
-		t.Fatal(err)
-	}
-}
-
-func TestRecoveryGoesOnAfterACrash(t *testing.T) {
-	t.Parallel()
-	h, _, c2, d1, d2 := newHalves(t)
-	lose(t, d1, d2)
-	d2.kill()
-	told := make(chan string, 1)
-	c2.Pair.Recovered = func(dead string) { told <- dead }
-	d2 = h.half(c2, func(n *Node) { // as after the first step
-		if _, err := n.identity.Update(func(r *record) error { r.Renew(); r.Recovering = true; return nil }); err != nil {
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, nil)
+		nodes[1].kill()
+		if err := nodes[0].Recover(t.Context(), "d2"); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "--config FILE") {
 			t.Fatal(err)
 		}
 	})
-	eventually(t, "the end of the recovery", func() bool { return len(told) == 1 }, d2)
-	propose(t, d2, "after")
-	if dead := <-told; dead != "d1" || !d2.fsm.has("before") || d2.recovering() {
-		t.Errorf("dead: %s; commands %v; %+v", dead, d2.fsm.get(), d2.identity.Get())
-	}
+}
+
+func TestRecoveryGoesOnAfterACrash(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		h, _, c2, d1, d2 := newHalves(t)
+		lose(t, d1, d2)
+		d2.kill()
+		told := make(chan string, 1)
+		c2.Pair.Recovered = func(dead string) { told <- dead }
+		d2 = h.half(c2, func(n *Node) { // as after the first step
+			if _, err := n.identity.Update(func(r *record) error { r.Renew(); r.Recovering = true; return nil }); err != nil {
+				t.Fatal(err)
+			}
+		})
+		eventually(t, "the end of the recovery", func() bool { return len(told) == 1 }, d2)
+		propose(t, d2, "after")
+		if dead := <-told; dead != "d1" || !d2.fsm.has("before") || d2.recovering() {
+			t.Errorf("dead: %s; commands %v; %+v", dead, d2.fsm.get(), d2.identity.Get())
+		}
+	})
 }
 
 // A replacement waits until the recovery. When it is lost too, the first peer has missed two recoveries.
 func TestPeerReturnsAfterTwoRecoveries(t *testing.T) {
-	t.Parallel()
-	h, c1, _, d1, d2 := newHalves(t)
-	lose(t, d1, d2)
-	replacement := h.half(h.config(1, 2))
-	eventually(t, "a replacement that waits", func() bool { return strings.Contains(replacement.State().Waiting, "run on d2") }, replacement)
-	moves := h.watch.count()
-	mustRecover(t, d2, "d1")
-	awaitPaired(t, replacement, d2)
-	lose(t, replacement, d2)
-	mustRecover(t, d2, "d1")
-	awaitSuperseded(t, h.half(c1, onlyBeacons))
-	awaitPaired(t, h.half(c1), d2)
-	if h.watch.count() != moves {
-		t.Errorf("the lease has moved %d times", h.watch.count()-moves)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		h, c1, _, d1, d2 := newHalves(t)
+		lose(t, d1, d2)
+		replacement := h.half(h.config(1, 2))
+		eventually(t, "a replacement that waits", func() bool { return strings.Contains(replacement.State().Waiting, "run on d2") }, replacement)
+		moves := h.watch.count()
+		mustRecover(t, d2, "d1")
+		awaitPaired(t, replacement, d2)
+		lose(t, replacement, d2)
+		mustRecover(t, d2, "d1")
+		awaitSuperseded(t, h.half(c1, onlyBeacons))
+		awaitPaired(t, h.half(c1), d2)
+		if h.watch.count() != moves {
+			t.Errorf("the lease has moved %d times", h.watch.count()-moves)
+		}
+	})
 }
 
 func TestRefusalSupersedes(t *testing.T) {
-	t.Parallel()
-	h, c1, _, d1, d2 := newHalves(t)
-	lose(t, d1, d2)
-	mustRecover(t, d2, "d1")
-	awaitSuperseded(t, h.half(c1, func(n *Node) { n.half.beacons.Cluster = "deaf" }))
+	onFakeClock(t, func(t *testing.T) {
+		h, c1, _, d1, d2 := newHalves(t)
+		lose(t, d1, d2)
+		mustRecover(t, d2, "d1")
+		awaitSuperseded(t, h.half(c1, func(n *Node) { n.half.beacons.Cluster = "deaf" }))
+	})
 }
 
 func TestSetAsideCanBeRepeated(t *testing.T) {

@@ -61,29 +61,31 @@ func TestRaftDocument(t *testing.T) {
 
 // TestRaftStats checks log-term and configuration-index of raft.md.
 func TestRaftStats(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1)
-	r := b.run(b.config(1, 1))
-	formed(t, r)
-	insist(t, r, "x")
-	if got, want := (leaseRaft{r.raft}).LastTerm(), r.raft.Load().CurrentTerm(); got != want || got == 0 {
-		t.Errorf("the last entry has term %d, want %d", got, want)
-	}
-	eventually(t, "a snapshot", func() bool { return r.raft.Load().Snapshot().Error() == nil }) // once all entries are applied
-	if got := r.raft.Load().Stats()["last_snapshot_term"]; got == "" || got == "0" {
-		t.Errorf("the snapshot has term %q", got)
-	}
-	if index := r.raft.Load().GetConfiguration().Index(); index != 0 {
-		t.Errorf("raft tells the configuration's index, %d: leaseRaft.Pair need not read the log", index)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		r := b.run(b.config(1, 1))
+		formed(t, r)
+		insist(t, r, "x")
+		if got, want := (leaseRaft{r.raft}).LastTerm(), r.raft.Load().CurrentTerm(); got != want || got == 0 {
+			t.Errorf("the last entry has term %d, want %d", got, want)
+		}
+		eventually(t, "a snapshot", func() bool { return r.raft.Load().Snapshot().Error() == nil }) // once all entries are applied
+		if got := r.raft.Load().Stats()["last_snapshot_term"]; got == "" || got == "0" {
+			t.Errorf("the snapshot has term %q", got)
+		}
+		if index := r.raft.Load().GetConfiguration().Index(); index != 0 {
+			t.Errorf("raft tells the configuration's index, %d: leaseRaft.Pair need not read the log", index)
+		}
+	})
 }
 
 func TestLastTermFollowsTheLog(t *testing.T) {
-	t.Parallel()
-	_, nodes := three(t, func(*Config) {})
-	log := leaseRaft{nodes[0].raft}
-	var before uint64
-	eventually(t, "an entry of the current term", func() bool { before = log.LastTerm(); return before == log.Load().CurrentTerm() }, nodes...)
-	eventually(t, "a transfer", func() bool { return nodes[0].Transfer(t.Context(), "") == nil }, nodes...)
-	eventually(t, "an entry of a later term", func() bool { return log.LastTerm() > before }, nodes...)
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, func(*Config) {})
+		log := leaseRaft{nodes[0].raft}
+		var before uint64
+		eventually(t, "an entry of the current term", func() bool { before = log.LastTerm(); return before == log.Load().CurrentTerm() }, nodes...)
+		eventually(t, "a transfer", func() bool { return nodes[0].Transfer(t.Context(), "") == nil }, nodes...)
+		eventually(t, "an entry of a later term", func() bool { return log.LastTerm() > before }, nodes...)
+	})
 }

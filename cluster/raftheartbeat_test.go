@@ -20,51 +20,53 @@ func (r *running) needless(to *running, term uint64) bool {
 // TestHeldHeartbeatsKeepTheLeader: heartbeats wait while all is calm, and those of the remaining follower go on when
 // the other is lost.
 func TestHeldHeartbeatsKeepTheLeader(t *testing.T) {
-	t.Parallel()
-	_, nodes := three(t, func(c *Config) { c.Profile = leaseProfile; c.Profile.Commit = c.Profile.Heartbeat })
-	leader, followers := leaderOf(nodes...)
-	follower := func(id string) (f contact) {
-		leader.lease.mu.Lock()
-		defer leader.lease.mu.Unlock()
-		if known := leader.transport.beats.followers[raft.ServerID(id)]; known != nil {
-			f = *known
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, func(c *Config) { c.Profile = leaseProfile; c.Profile.Commit = c.Profile.Heartbeat })
+		leader, followers := leaderOf(nodes...)
+		follower := func(id string) (f contact) {
+			leader.lease.mu.Lock()
+			defer leader.lease.mu.Unlock()
+			if known := leader.transport.beats.followers[raft.ServerID(id)]; known != nil {
+				f = *known
+			}
+			return f
 		}
-		return f
-	}
-	eventually(t, "a heartbeat that waits", func() bool { return follower(followers[0].id).held != nil }, nodes...)
-	followers[1].kill()
-	since := leader.cfg.Now()
-	eventually(t, "contact without a message", func() bool {
-		f := follower(followers[0].id)
-		return f.noted > since+2*leaseProfile.LeaderLease && f.noted > f.answered && leader.raft.isLeader()
-	}, leader, followers[0])
+		eventually(t, "a heartbeat that waits", func() bool { return follower(followers[0].id).held != nil }, nodes...)
+		followers[1].kill()
+		since := leader.cfg.Now()
+		eventually(t, "contact without a message", func() bool {
+			f := follower(followers[0].id)
+			return f.noted > since+2*leaseProfile.LeaderLease && f.noted > f.answered && leader.raft.isLeader()
+		}, leader, followers[0])
+	})
 }
 
 // TestLeaseReplacesHeartbeats: raft's messages no longer reach a follower, but the lease
 // requests do. The follower must not stand for election. The leader must send its heartbeats to that
 // follower, because raft has to notice the failure, and none to the other one most of the time.
 func TestLeaseReplacesHeartbeats(t *testing.T) {
-	t.Parallel()
-	_, nodes := three(t, func(c *Config) { c.Profile = leaseProfile })
-	leader, followers := leaderOf(nodes...)
-	needless := func(f *running) func() bool {
-		return func() bool {
-			return leader.needless(f, leader.raft.Load().CurrentTerm())
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, func(c *Config) { c.Profile = leaseProfile })
+		leader, followers := leaderOf(nodes...)
+		needless := func(f *running) func() bool {
+			return func() bool {
+				return leader.needless(f, leader.raft.Load().CurrentTerm())
+			}
 		}
-	}
-	cut, other := followers[0], followers[1]
-	eventually(t, "a needless heartbeat", needless(cut), nodes...)
-	if leader.needless(cut, leader.raft.Load().CurrentTerm()-1) {
-		t.Error("a heartbeat of an earlier term is needless")
-	}
-	leader.noRaftTo.Store(&cut.id)
-	leader.closeDialed()
-	began := time.Now()
-	eventually(t, "contact without raft's messages", func() bool {
-		return cut.raft.Load().LastContact().After(began.Add(3 * leaseProfile.Heartbeat))
-	}, nodes...)
-	if needless(cut)() {
-		t.Error("the leader sends no heartbeats to a follower that raft does not reach")
-	}
-	eventually(t, "a needless heartbeat to the other follower", needless(other), nodes...)
+		cut, other := followers[0], followers[1]
+		eventually(t, "a needless heartbeat", needless(cut), nodes...)
+		if leader.needless(cut, leader.raft.Load().CurrentTerm()-1) {
+			t.Error("a heartbeat of an earlier term is needless")
+		}
+		leader.noRaftTo.Store(&cut.id)
+		leader.closeDialed()
+		began := time.Now()
+		eventually(t, "contact without raft's messages", func() bool {
+			return cut.raft.Load().LastContact().After(began.Add(3 * leaseProfile.Heartbeat))
+		}, nodes...)
+		if needless(cut)() {
+			t.Error("the leader sends no heartbeats to a follower that raft does not reach")
+		}
+		eventually(t, "a needless heartbeat to the other follower", needless(other), nodes...)
+	})
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +21,7 @@ const smallDiskSize = 4 << 20
 
 // withMounts reports whether the test may mount. If not, it runs the test in a process with namespaces of its own.
 func withMounts(t *testing.T) bool {
+	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	const inside = "IPVS_HA_TEST_MOUNTS"
 	if os.Getenv(inside) != "" {
@@ -98,29 +98,29 @@ func TestNodeWaitsForRoom(t *testing.T) {
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			disk, b := smallDisk(t), newBed(t, 1)
-			cfg, ballast := b.config(1, 1), filepath.Join(disk, "ballast")
-			cfg.DataDir = filepath.Join(disk, "data")
-			ids := map[string]bool{}
-			for _, start := range []string{"first start", "restart"} {
-				succeed(t, os.Mkdir(ballast, 0o700))
-				tc.spoil(t, ballast)
-				r := b.run(cfg)
-				eventually(t, "the reason for waiting at the "+start, func() bool { return strings.Contains(r.State().Waiting, tc.reason) }, r)
-				if conn, err := net.Dial("tcp", cfg.advertised()); err == nil {
-					conn.Close()
-					t.Errorf("%s: the cluster port is open", start)
+			onFakeClock(t, func(t *testing.T) {
+				disk, b := smallDisk(t), newBed(t, 1)
+				cfg, ballast := b.config(1, 1), filepath.Join(disk, "ballast")
+				cfg.DataDir = filepath.Join(disk, "data")
+				ids := map[string]bool{}
+				for _, start := range []string{"first start", "restart"} {
+					succeed(t, os.Mkdir(ballast, 0o700))
+					tc.spoil(t, ballast)
+					r := b.run(cfg)
+					eventually(t, "the reason for waiting at the "+start, func() bool { return strings.Contains(r.State().Waiting, tc.reason) }, r)
+					if r.listens() {
+						t.Errorf("%s: the cluster port is open", start)
+					}
+					succeed(t, unix.Mount("", disk, "", unix.MS_REMOUNT, ""))
+					succeed(t, os.RemoveAll(ballast))
+					formed(t, r)
+					ids[r.ID()] = true
+					r.stop()
 				}
-				succeed(t, unix.Mount("", disk, "", unix.MS_REMOUNT, ""))
-				succeed(t, os.RemoveAll(ballast))
-				formed(t, r)
-				ids[r.ID()] = true
-				r.stop()
-			}
-			if len(ids) != 1 {
-				t.Errorf("the id has changed: %v", ids)
-			}
+				if len(ids) != 1 {
+					t.Errorf("the id has changed: %v", ids)
+				}
+			})
 		})
 	}
 }
@@ -129,27 +129,29 @@ func TestFailedSnapshotFreesItsRoom(t *testing.T) {
 	if !withMounts(t) {
 		return
 	}
-	b := newBed(t, 1)
-	cfg := b.config(1, 1)
-	cfg.DataDir = smallDisk(t)
-	r := b.run(cfg)
-	formed(t, r)
-	r.stop()
-	create := func() (raft.SnapshotSink, error) { return r.snaps.Create(1, 9, 9, raft.Configuration{}, 1, nil) }
-	sink, err := create()
-	succeed(t, err)
-	if _, err := sink.Write(make([]byte, smallDiskSize)); !errors.Is(err, unix.ENOSPC) {
-		t.Fatalf("the disk is not full: %v", err)
-	}
-	_ = sink.Cancel()
-	succeed(t, datadir.CheckRoom(cfg.DataDir))
+	bubble(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		cfg.DataDir = smallDisk(t)
+		r := b.run(cfg)
+		formed(t, r)
+		r.stop()
+		create := func() (raft.SnapshotSink, error) { return r.snaps.Create(1, 9, 9, raft.Configuration{}, 1, nil) }
+		sink, err := create()
+		succeed(t, err)
+		if _, err := sink.Write(make([]byte, smallDiskSize)); !errors.Is(err, unix.ENOSPC) {
+			t.Fatalf("the disk is not full: %v", err)
+		}
+		_ = sink.Cancel()
+		succeed(t, datadir.CheckRoom(cfg.DataDir))
 
-	crashed := filepath.Join(cfg.DataDir, datadir.SnapshotsName, "1-2-3.tmp")
-	succeed(t, os.Mkdir(crashed, 0o700))
-	fill(t, filepath.Join(crashed, datadir.SnapshotContent), 0)
-	_, err = create()
-	if left, _ := os.ReadDir(filepath.Dir(crashed)); err == nil || len(left) != 1 {
-		t.Errorf("a snapshot on a full disk: %v, and leaves %v", err, left)
-	}
-	formed(t, b.run(cfg))
+		crashed := filepath.Join(cfg.DataDir, datadir.SnapshotsName, "1-2-3.tmp")
+		succeed(t, os.Mkdir(crashed, 0o700))
+		fill(t, filepath.Join(crashed, datadir.SnapshotContent), 0)
+		_, err = create()
+		if left, _ := os.ReadDir(filepath.Dir(crashed)); err == nil || len(left) != 1 {
+			t.Errorf("a snapshot on a full disk: %v, and leaves %v", err, left)
+		}
+		formed(t, b.run(cfg))
+	})
 }

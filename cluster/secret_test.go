@@ -33,7 +33,7 @@ func share(t *testing.T, lines ...string) *secret.Secret {
 
 func TestSecretIsShared(t *testing.T) {
 	t.Parallel()
-	b := newBed(t, 1) // the other nodes are found by gossip
+	b := newRealBed(t, 1) // the other nodes are found by gossip, and memberlist opens its own sockets
 	var nodes []*running
 	for i := range 3 {
 		cfg := b.config(i+1, 3)
@@ -65,7 +65,7 @@ func TestDifferentSecrets(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t, 1)
+			b := newRealBed(t, 1) // memberlist opens its own sockets
 			cfg := b.config(1, 1)
 			cfg.Secret, cfg.GossipPort = tt.ours, b.port+1
 			member := b.run(cfg)
@@ -92,66 +92,68 @@ func TestDifferentSecrets(t *testing.T) {
 
 // TestSecretIsReplaced: the secret is rotated on one node at a time, in three rounds.
 func TestSecretIsReplaced(t *testing.T) {
-	t.Parallel()
-	_, nodes := three(t, func(c *Config) { c.Secret = share(t, ourSecret) })
-	b := &bed{t: t, port: nodes[0].cfg.Port, join: nodes[0].cfg.Join}
-	for _, lines := range [][]string{{ourSecret, otherSecret}, {otherSecret, ourSecret}, {otherSecret}} {
-		for i, r := range nodes {
-			r.stop()
-			cfg := r.cfg
-			cfg.Secret = share(t, lines...)
-			nodes[i] = b.run(cfg)
-			formed(t, nodes...)
+	onFakeClock(t, func(t *testing.T) {
+		b, nodes := three(t, func(c *Config) { c.Secret = share(t, ourSecret) })
+		for _, lines := range [][]string{{ourSecret, otherSecret}, {otherSecret, ourSecret}, {otherSecret}} {
+			for i, r := range nodes {
+				r.stop()
+				cfg := r.cfg
+				cfg.Secret = share(t, lines...)
+				nodes[i] = b.run(cfg)
+				formed(t, nodes...)
+			}
 		}
-	}
-	propose(t, nodes[0], "under the new one")
+		propose(t, nodes[0], "under the new one")
+	})
 }
 
 // TestLeaseNeedsTheSecret: a host that knows all names and ids but not the secret can neither
 // get a lease grant nor end one.
 func TestLeaseNeedsTheSecret(t *testing.T) {
-	t.Parallel()
-	_, _, nodes := leased(t, func(c *Config) { c.Secret = share(t, ourSecret) })
-	leader, voter := nodes[0], nodes[1]
-	body, err := json.Marshal(lease.Request{Term: voter.State().Term + 1, Sent: voter.cfg.Now(), Length: leaseProfile.Lease})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ask := func(config *tls.Config) error { // pretends to be the third node
-		port := &peer.Port{
-			Address: netip.AddrPortFrom(nodes[2].cfg.Address, 0), TLS: config, Self: nodes[2].preface,
-			Logger: slog.New(slog.DiscardHandler),
+	onFakeClock(t, func(t *testing.T) {
+		b, _, nodes := leased(t, func(c *Config) { c.Secret = share(t, ourSecret) })
+		leader, voter := nodes[0], nodes[1]
+		body, err := json.Marshal(lease.Request{Term: voter.State().Term + 1, Sent: voter.cfg.Now(), Length: leaseProfile.Lease})
+		if err != nil {
+			t.Fatal(err)
 		}
-		defer port.Close()
-		client := peer.Client{
-			Dial: func(ctx context.Context, id, address string) (net.Conn, error) {
-				return port.Dial(ctx, peer.StreamRequest, id, address)
-			},
-			ClusterID: func() string { return "" },
+		ask := func(config *tls.Config) error { // pretends to be the third node
+			port := &peer.Port{
+				Address: netip.AddrPortFrom(nodes[2].cfg.Address, 0), TLS: config, Self: nodes[2].preface,
+				Logger: slog.New(slog.DiscardHandler),
+			}
+			b.network.attach(port)
+			defer port.Close()
+			client := peer.Client{
+				Dial: func(ctx context.Context, id, address string) (net.Conn, error) {
+					return port.Dial(ctx, peer.StreamRequest, id, address)
+				},
+				ClusterID: func() string { return "" },
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := client.Do(ctx, voter.ID(), voter.cfg.advertised(), peer.Request{Method: methodLease, Body: body})
+			return err
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := client.Do(ctx, voter.ID(), voter.cfg.advertised(), peer.Request{Method: methodLease, Body: body})
-		return err
-	}
-	forged, err := share(t, otherSecret).TLS()
-	if err != nil {
-		t.Fatal(err)
-	}
-	forged.InsecureSkipVerify = true
-	for name, config := range map[string]*tls.Config{"plain": nil, "forged": forged, "anonymous": {InsecureSkipVerify: true}} {
-		if err := ask(config); !errors.Is(err, peer.ErrNotSent) {
-			t.Errorf("%s: %v, want ErrNotSent", name, err)
+		forged, err := share(t, otherSecret).TLS()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if to := voter.leaseStatus().PromisedTo; to != leader.ID() && to != "" {
-		t.Errorf("promised to %s", to)
-	}
-	// With the secret, the voter accepts the same request, so the attempts above were valid. It
-	// may delay its answer until the leader's lease ends.
-	good, err := share(t, ourSecret).TLS()
-	if err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "an answer to a request with the secret", func() bool { return !errors.Is(ask(good), peer.ErrNotSent) })
+		forged.InsecureSkipVerify = true
+		for name, config := range map[string]*tls.Config{"plain": nil, "forged": forged, "anonymous": {InsecureSkipVerify: true}} {
+			if err := ask(config); !errors.Is(err, peer.ErrNotSent) {
+				t.Errorf("%s: %v, want ErrNotSent", name, err)
+			}
+		}
+		if to := voter.leaseStatus().PromisedTo; to != leader.ID() && to != "" {
+			t.Errorf("promised to %s", to)
+		}
+		// With the secret, the voter accepts the same request, so the attempts above were valid. It
+		// may delay its answer until the leader's lease ends.
+		good, err := share(t, ourSecret).TLS()
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "an answer to a request with the secret", func() bool { return !errors.Is(ask(good), peer.ErrNotSent) })
+	})
 }

@@ -16,67 +16,69 @@ import (
 )
 
 func TestStreamsBetweenMembers(t *testing.T) {
-	t.Parallel()
-	large := strings.Repeat("x", peer.MaxAnswer+1)
-	b := newBed(t, 2)
-	var nodes []*running
-	for i := range 2 {
-		cfg := b.config(i+1, 2)
-		cfg.Stream = func(_ context.Context, from, method string, w io.Writer) error {
-			if method == "fail" {
-				return errors.New("as asked")
-			}
-			_, err := io.WriteString(w, cfg.Node+" "+method+" "+from+large)
-			return err
-		}
-		nodes = append(nodes, b.run(cfg, func(n *Node) {
-			refuse := n.port.Refuse
-			n.port.Refuse = func(from peer.Preface) string {
-				if from.Stream == peer.StreamBytes && from.ID == n.id { // as releases without StreamBytes do
-					return `unknown stream "bytes"; is the peer a newer version?`
+	onFakeClock(t, func(t *testing.T) {
+		large := strings.Repeat("x", peer.MaxAnswer+1)
+		b := newBed(t, 2)
+		var nodes []*running
+		for i := range 2 {
+			cfg := b.config(i+1, 2)
+			cfg.Stream = func(_ context.Context, from, method string, w io.Writer) error {
+				if method == "fail" {
+					return errors.New("as asked")
 				}
-				return refuse(from)
+				_, err := io.WriteString(w, cfg.Node+" "+method+" "+from+large)
+				return err
 			}
-		}))
-	}
-	formed(t, nodes...)
-	from, to := nodes[0], nodes[1]
-	r, err := from.Stream(t.Context(), to.ID(), "table")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	got, err := io.ReadAll(r)
-	if want := "d2 table " + from.ID() + large; err != nil || !bytes.Equal(got, []byte(want)) {
-		t.Errorf("%d bytes, error %v; want %d bytes", len(got), err, len(want))
-	}
-	if _, err := from.Stream(t.Context(), to.ID(), "fail"); err == nil || err.Error() != "call fail of d2: as asked" {
-		t.Errorf("%v, want the error of the other node", err)
-	}
-	if _, err := from.Stream(t.Context(), from.ID(), "table"); err == nil || !strings.HasPrefix(err.Error(), "d1 is an older release") {
-		t.Errorf("%v, want that d1 is an older release", err)
-	}
+			nodes = append(nodes, b.run(cfg, func(n *Node) {
+				refuse := n.port.Refuse
+				n.port.Refuse = func(from peer.Preface) string {
+					if from.Stream == peer.StreamBytes && from.ID == n.id { // as releases without StreamBytes do
+						return `unknown stream "bytes"; is the peer a newer version?`
+					}
+					return refuse(from)
+				}
+			}))
+		}
+		formed(t, nodes...)
+		from, to := nodes[0], nodes[1]
+		r, err := from.Stream(t.Context(), to.ID(), "table")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		got, err := io.ReadAll(r)
+		if want := "d2 table " + from.ID() + large; err != nil || !bytes.Equal(got, []byte(want)) {
+			t.Errorf("%d bytes, error %v; want %d bytes", len(got), err, len(want))
+		}
+		if _, err := from.Stream(t.Context(), to.ID(), "fail"); err == nil || err.Error() != "call fail of d2: as asked" {
+			t.Errorf("%v, want the error of the other node", err)
+		}
+		if _, err := from.Stream(t.Context(), from.ID(), "table"); err == nil || !strings.HasPrefix(err.Error(), "d1 is an older release") {
+			t.Errorf("%v, want that d1 is an older release", err)
+		}
 
-	stranger := &peer.Port{
-		Address: netip.MustParseAddrPort("127.0.0.9:0"), Logger: slog.New(slog.DiscardHandler),
-		Self: func() peer.Preface {
-			p := from.preface()
-			p.ID = "stranger"
-			return p
-		},
-	}
-	defer stranger.Close()
-	conn, err := stranger.Dial(t.Context(), peer.StreamBytes, to.ID(), to.cfg.advertised())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := peer.Receive(t.Context(), conn, "table"); !errors.Is(err, ErrRefused) {
-		t.Errorf("a node that is not a member: %v, want ErrRefused", err)
-	}
-	to.stop()
-	if _, err := from.Stream(t.Context(), to.ID(), "table"); err == nil || err.Error() != "it cannot be reached (connection refused)" {
-		t.Errorf("%v, want a short error", err)
-	}
+		stranger := &peer.Port{
+			Address: netip.MustParseAddrPort("127.0.0.9:0"), Logger: slog.New(slog.DiscardHandler),
+			Self: func() peer.Preface {
+				p := from.preface()
+				p.ID = "stranger"
+				return p
+			},
+		}
+		b.network.attach(stranger)
+		defer stranger.Close()
+		conn, err := stranger.Dial(t.Context(), peer.StreamBytes, to.ID(), to.cfg.advertised())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := peer.Receive(t.Context(), conn, "table"); !errors.Is(err, ErrRefused) {
+			t.Errorf("a node that is not a member: %v, want ErrRefused", err)
+		}
+		to.stop()
+		if _, err := from.Stream(t.Context(), to.ID(), "table"); err == nil || err.Error() != "it cannot be reached (connection refused)" {
+			t.Errorf("%v, want a short error", err)
+		}
+	})
 }
 
 func TestStreamLimits(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -19,14 +18,11 @@ func stretching(c *Config) { c.Profile.Stretch = timing.MaxLease }
 func strain(t *testing.T, leader *running, voters ...*running) {
 	t.Helper()
 	for _, v := range voters {
-		v.lease.mu.Lock()
+		defer v.deaf.begin()()
 	}
-	began := boottime.Now()
-	for boottime.Now()-began < leaseProfile.Lease*4/5 || !readLease(leader.lease, (*lease.Machine).Strained) {
+	began := sinceBoot()
+	for sinceBoot()-began < leaseProfile.Lease*4/5 || !readLease(leader.lease, (*lease.Machine).Strained) {
 		time.Sleep(pollInterval)
-	}
-	for _, v := range voters {
-		v.lease.mu.Unlock()
 	}
 }
 
@@ -40,7 +36,7 @@ func stretched(t *testing.T) (*bed, *watch, []*running) {
 	eventually(t, "a stretched lease that all have recorded", func() bool {
 		leader, followers = leaderOf(nodes...)
 		for _, n := range nodes {
-			if n.identity.Get().Binding.Leader != leader.id || n.leaseStatus().PromisedUntil-boottime.Now() < timing.MaxLease*9/10 {
+			if n.identity.Get().Binding.Leader != leader.id || n.leaseStatus().PromisedUntil-sinceBoot() < timing.MaxLease*9/10 {
 				return false
 			}
 		}
@@ -51,102 +47,107 @@ func stretched(t *testing.T) (*bed, *watch, []*running) {
 
 // TestLeaseOutlivesLeadership: raft deposes a leader that reaches nobody, but its stretched lease goes on.
 func TestLeaseOutlivesLeadership(t *testing.T) {
-	t.Parallel()
-	_, w, nodes := stretched(t)
-	leader, moves := nodes[0], w.count()
-	term := leader.State().Term
-	leader.cut()
-	// A message from a later term deposes it at once, as a stall would after LeaderLease.
-	leader.depose(term + 1)
-	eventually(t, "a lease without leadership", func() bool {
-		s := leader.State()
-		return !s.IsLeader && s.Outlives && s.Active == leader.id
-	}, nodes...)
-	leader.isCut.Store(false)
-	eventually(t, "another election", func() bool { s := leader.State(); return s.IsLeader && s.Term > term }, nodes...)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.moves != moves || w.told[leader.cfg.Node] == 0 {
-		t.Errorf("holders %q; the leader's lease ends at %v", w.all, w.told[leader.cfg.Node])
-	}
+	onFakeClock(t, func(t *testing.T) {
+		_, w, nodes := stretched(t)
+		leader, moves := nodes[0], w.count()
+		term := leader.State().Term
+		leader.cut()
+		// A message from a later term deposes it at once, as a stall would after LeaderLease.
+		leader.depose(term + 1)
+		eventually(t, "a lease without leadership", func() bool {
+			s := leader.State()
+			return !s.IsLeader && s.Outlives && s.Active == leader.id
+		}, nodes...)
+		leader.isCut.Store(false)
+		eventually(t, "another election", func() bool { s := leader.State(); return s.IsLeader && s.Term > term }, nodes...)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.moves != moves || w.told[leader.cfg.Node] == 0 {
+			t.Errorf("holders %q; the leader's lease ends at %v", w.all, w.told[leader.cfg.Node])
+		}
+	})
 }
 
 // TestLeaderAgeDuringALongLease: raft's timers are kept from running out, but that is no contact with the leader.
 func TestLeaderAgeDuringALongLease(t *testing.T) {
-	t.Parallel()
-	_, _, nodes := stretched(t)
-	nodes[1].cut()
-	eventually(t, "an age that grows on a follower", func() bool {
-		s := nodes[1].State()
-		return s.Raft == "follower" && s.Leader == nodes[0].id && s.LeaderAge > 2*leaseProfile.Heartbeat
-	}, nodes...)
+	onFakeClock(t, func(t *testing.T) {
+		_, _, nodes := stretched(t)
+		nodes[1].cut()
+		eventually(t, "an age that grows on a follower", func() bool {
+			s := nodes[1].State()
+			return s.Raft == "follower" && s.Leader == nodes[0].id && s.LeaderAge > 2*leaseProfile.Heartbeat
+		}, nodes...)
+	})
 }
 
 func TestNoStretchBesideAnOlderVoter(t *testing.T) {
-	t.Parallel()
-	older := ""
-	_, _, nodes := leased(t, func(c *Config) {
-		if older == "" {
-			older = c.Node
-		} else {
-			stretching(c)
+	onFakeClock(t, func(t *testing.T) {
+		older := ""
+		_, _, nodes := leased(t, func(c *Config) {
+			if older == "" {
+				older = c.Node
+			} else {
+				stretching(c)
+			}
+		})
+		for _, n := range nodes {
+			if n.cfg.Node == older {
+				continue
+			}
+			eventually(t, "the obstacle", func() bool { return strings.Contains(n.State().StretchObstacle, older) }, nodes...)
+			if longest := n.raft.longestLease(); longest != 0 {
+				t.Errorf("%s would stretch its lease to %v", n.cfg.Node, longest)
+			}
 		}
 	})
-	for _, n := range nodes {
-		if n.cfg.Node == older {
-			continue
-		}
-		eventually(t, "the obstacle", func() bool { return strings.Contains(n.State().StretchObstacle, older) }, nodes...)
-		if longest := n.raft.longestLease(); longest != 0 {
-			t.Errorf("%s would stretch its lease to %v", n.cfg.Node, longest)
-		}
-	}
 }
 
 // TestRestartedVoterKnowsItsLeader: it is bound to other nodes for the long lease, but not to its leader.
 func TestRestartedVoterKnowsItsLeader(t *testing.T) {
-	t.Parallel()
-	b, _, nodes := stretched(t)
-	leader, voter := nodes[0], nodes[1]
-	promised := voter.leaseStatus().PromisedUntil
-	voter.kill()
-	voter = b.run(voter.cfg.unowned())
-	eventually(t, "raft", func() bool { return voter.raft.Load() != nil })
-	bound := func(id string) time.Duration {
-		return readLease(voter.lease, func(m *lease.Machine) time.Duration { return m.Bound(id) })
-	}
-	if bound(nodes[2].id) < promised || bound(leader.id) > boottime.Now()+leaseProfile.Lease {
-		t.Errorf("promised until %v; now it refuses others until %v, and its leader until %v", promised, bound(nodes[2].id), bound(leader.id))
-	}
+	onFakeClock(t, func(t *testing.T) {
+		b, _, nodes := stretched(t)
+		leader, voter := nodes[0], nodes[1]
+		promised := voter.leaseStatus().PromisedUntil
+		voter.kill()
+		voter = b.run(voter.cfg.unowned())
+		eventually(t, "raft", func() bool { return voter.raft.Load() != nil })
+		bound := func(id string) time.Duration {
+			return readLease(voter.lease, func(m *lease.Machine) time.Duration { return m.Bound(id) })
+		}
+		if bound(nodes[2].id) < promised || bound(leader.id) > sinceBoot()+leaseProfile.Lease {
+			t.Errorf("promised until %v; now it refuses others until %v, and its leader until %v", promised, bound(nodes[2].id), bound(leader.id))
+		}
+	})
 }
 
 // TestReleaseLease: the successor of a crashed leader does not wait for its stretched lease.
 func TestReleaseLease(t *testing.T) {
-	t.Parallel()
-	_, w, nodes := stretched(t)
-	leader := nodes[0]
-	if err := ReleaseLease(t.Context(), leader.cfg.unowned()); err == nil {
-		t.Fatal("the lease of a running node was released")
-	}
-	leader.kill()
-	end := min(nodes[1].leaseStatus().PromisedUntil, nodes[2].leaseStatus().PromisedUntil)
+	onFakeClock(t, func(t *testing.T) {
+		_, w, nodes := stretched(t)
+		leader := nodes[0]
+		if err := ReleaseLease(t.Context(), leader.cfg.unowned()); err == nil {
+			t.Fatal("the lease of a running node was released")
+		}
+		leader.kill()
+		end := min(nodes[1].leaseStatus().PromisedUntil, nodes[2].leaseStatus().PromisedUntil)
 
-	copied := leader.cfg.unowned()
-	copied.Port++
-	copied.GossipPort = 0
-	if err := ReleaseLease(t.Context(), copied); err != nil || nodes[1].leaseStatus().PromisedUntil < end {
-		t.Fatalf("a copy at another address has released the lease; error: %v", err)
-	}
+		copied := leader.cfg.unowned()
+		copied.Port++
+		copied.GossipPort = 0
+		if err := ReleaseLease(t.Context(), copied); err != nil || nodes[1].leaseStatus().PromisedUntil < end {
+			t.Fatalf("a copy at another address has released the lease; error: %v", err)
+		}
 
-	w.mu.Lock()
-	w.until[leader.cfg.Node] = 0 // its host has stopped serving
-	w.mu.Unlock()
-	if err := ReleaseLease(t.Context(), leader.cfg.unowned()); err != nil {
-		t.Fatal(err)
-	}
-	if since := awaitHolder(t, w, leader.cfg.Node, nodes[1:]); since >= end-timing.FenceLateness {
-		t.Errorf("the successor has waited for the stretched lease")
-	}
+		w.mu.Lock()
+		w.until[leader.cfg.Node] = 0 // its host has stopped serving
+		w.mu.Unlock()
+		if err := ReleaseLease(t.Context(), leader.cfg.unowned()); err != nil {
+			t.Fatal(err)
+		}
+		if since := awaitHolder(t, w, leader.cfg.Node, nodes[1:]); since >= end-timing.FenceLateness {
+			t.Errorf("the successor has waited for the stretched lease")
+		}
+	})
 }
 
 // unowned returns the configuration of a node that has run, for another run without an Owner.

@@ -55,57 +55,58 @@ func checkOrder(t *testing.T, tenure Tenure) {
 }
 
 func TestTenuresSayHow(t *testing.T) {
-	t.Parallel()
-	l := &tenureLog{told: map[string][]Tenure{}}
-	_, w, nodes := leased(t, func(c *Config) { ownerOf(c).record = l.on(c.Node) })
-	eventually(t, "names", func() bool {
-		for _, r := range nodes {
-			for _, m := range r.State().Members {
-				if e := r.book.get(m.ID); e.Name == "" && !m.Local {
-					return false
+	onFakeClock(t, func(t *testing.T) {
+		l := &tenureLog{told: map[string][]Tenure{}}
+		_, w, nodes := leased(t, func(c *Config) { ownerOf(c).record = l.on(c.Node) })
+		eventually(t, "names", func() bool {
+			for _, r := range nodes {
+				for _, m := range r.State().Members {
+					if e := r.book.get(m.ID); e.Name == "" && !m.Local {
+						return false
+					}
 				}
 			}
+			return true
+		})
+		first := nodes[0].cfg.Node
+		began := l.await(t, first, func(x Tenure) bool { return x.Ended == 0 })
+		if began.Rise != lease.Timers || began.Term == 0 || began.Elected > began.Leased {
+			t.Errorf("the first tenure: %+v", began)
 		}
-		return true
+
+		nodes[0].cut()
+		awaitHolder(t, w, first, nodes[1:])
+		second, _ := w.held()
+		got := l.await(t, second, func(x Tenure) bool { return x.Ended == 0 })
+		if got.Rise != lease.Succession || got.Former != first || got.Term <= began.Term {
+			t.Errorf("after %s was cut off: %+v", first, got)
+		}
+		checkOrder(t, got)
+		lost := l.await(t, first, func(x Tenure) bool { return x.Fall == lease.Unheard })
+		if len(lost.Silent) != 2 || lost.Term != began.Term || lost.Since == 0 || lost.Since > lost.Ended {
+			t.Errorf("the end of %s: %+v, want both others silent", first, lost)
+		}
+		nodes[0].isCut.Store(false)
+		formed(t, nodes...)
+
+		var former, target string
+		eventually(t, "a transfer", func() bool { // on a busy machine the lease may end first, or raft may elect a leader by its own timers
+			leader, others := leaderOf(nodes...)
+			former, target = leader.cfg.Node, others[0].cfg.Node
+			term := leader.State().Term
+			if leader.Transfer(t.Context(), target) != nil {
+				return false
+			}
+			got = l.await(t, target, func(x Tenure) bool { return x.Ended == 0 && x.Term > term })
+			lost = l.await(t, former, func(x Tenure) bool { return x.Ended != 0 && x.Term == term })
+			return got.Rise == lease.Handover && lost.Fall == lease.Given
+		}, nodes...)
+		if got.Former != former || got.Reason != "an operator asked for it" {
+			t.Errorf("after a transfer: %+v", got)
+		}
+		checkOrder(t, got)
+		if lost.Heir != target || lost.Why != "an operator asked for it" {
+			t.Errorf("the end of %s: %+v", former, lost)
+		}
 	})
-	first := nodes[0].cfg.Node
-	began := l.await(t, first, func(x Tenure) bool { return x.Ended == 0 })
-	if began.Rise != lease.Timers || began.Term == 0 || began.Elected > began.Leased {
-		t.Errorf("the first tenure: %+v", began)
-	}
-
-	nodes[0].cut()
-	awaitHolder(t, w, first, nodes[1:])
-	second, _ := w.held()
-	got := l.await(t, second, func(x Tenure) bool { return x.Ended == 0 })
-	if got.Rise != lease.Succession || got.Former != first || got.Term <= began.Term {
-		t.Errorf("after %s was cut off: %+v", first, got)
-	}
-	checkOrder(t, got)
-	lost := l.await(t, first, func(x Tenure) bool { return x.Fall == lease.Unheard })
-	if len(lost.Silent) != 2 || lost.Term != began.Term || lost.Since == 0 || lost.Since > lost.Ended {
-		t.Errorf("the end of %s: %+v, want both others silent", first, lost)
-	}
-	nodes[0].isCut.Store(false)
-	formed(t, nodes...)
-
-	var former, target string
-	eventually(t, "a transfer", func() bool { // on a busy machine the lease may end first, or raft may elect a leader by its own timers
-		leader, others := leaderOf(nodes...)
-		former, target = leader.cfg.Node, others[0].cfg.Node
-		term := leader.State().Term
-		if leader.Transfer(t.Context(), target) != nil {
-			return false
-		}
-		got = l.await(t, target, func(x Tenure) bool { return x.Ended == 0 && x.Term > term })
-		lost = l.await(t, former, func(x Tenure) bool { return x.Ended != 0 && x.Term == term })
-		return got.Rise == lease.Handover && lost.Fall == lease.Given
-	}, nodes...)
-	if got.Former != former || got.Reason != "an operator asked for it" {
-		t.Errorf("after a transfer: %+v", got)
-	}
-	checkOrder(t, got)
-	if lost.Heir != target || lost.Why != "an operator asked for it" {
-		t.Errorf("the end of %s: %+v", former, lost)
-	}
 }
