@@ -113,14 +113,45 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
+// A holdingListener delays the deadlines of callers from 127.0.0.100 upwards until held ends. On a busy machine, the first
+// of them would otherwise be disconnected before the last has come.
+type holdingListener struct {
+	net.Listener
+	held context.Context
+}
+
+func (l holdingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil && remoteIP(conn).As4()[3] >= 100 {
+		conn = heldConn{conn, l.held}
+	}
+	return conn, err
+}
+
+type heldConn struct {
+	net.Conn
+	held context.Context
+}
+
+func (c heldConn) SetDeadline(t time.Time) error {
+	<-c.held.Done()
+	return c.Conn.SetDeadline(t)
+}
+
 // TestConnectionLimits opens more silent connections than the port accepts. Known nodes still
 // get in, and silent callers are disconnected after a while.
 func TestConnectionLimits(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
 	t.Parallel()
 	const known, unknown = "127.0.0.2", "127.0.0.3"
+	held, release := context.WithCancel(t.Context())
+	defer release()
 	n := run(t, "127.0.0.1", nil, func(p *Port) {
 		p.Known = func(ip netip.Addr) bool { return ip.String() == known }
+		p.listen = func(_ context.Context, network, address string) (net.Listener, error) {
+			l, err := net.Listen(network, address)
+			return holdingListener{l, held}, err
+		}
 	})
 	for host := 100; host < 100+maxConns/maxConnsPerIP+1; host++ {
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(host))}}
@@ -150,6 +181,7 @@ func TestConnectionLimits(t *testing.T) {
 	if err := run(t, unknown, nil).ask(t, n); !errors.Is(err, ErrNotSent) {
 		t.Errorf("request from an unknown address: %v, want ErrNotSent", err)
 	}
+	release()
 	eventually(t, "silent callers are disconnected", func() bool { total, _ := open(); return total == 0 })
 }
 
@@ -174,6 +206,7 @@ func TestRefusal(t *testing.T) {
 		}
 	}
 	for _, log := range []*lockedBuffer{n.log, caller.log} {
+		eventually(t, "a log line", func() bool { return strings.Contains(log.String(), "wrong preface") }) // the called node answers first
 		if got := strings.Count(log.String(), "wrong preface"); got != 1 {
 			t.Errorf("%d log lines about one reason, want 1:\n%s", got, log)
 		}
