@@ -39,13 +39,13 @@ func TestMain(m *testing.M) {
 	)
 }
 
-// testProfile has the shortest timings that work on two busy cores.
+// testProfile has short timings without leases.
 var testProfile = Profile{
 	Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond,
 	LeaderLease: 150 * time.Millisecond, Commit: 20 * time.Millisecond, Transport: 500 * time.Millisecond,
 }
 
-const patience = time.Minute // the machine may be busy
+const patience = time.Minute
 
 // A list is a state machine that stores all commands in order.
 type list struct {
@@ -425,8 +425,7 @@ func isFormed(nodes []*running) bool {
 	return true
 }
 
-// leaderOf waits until one of the nodes leads: on a busy machine a leader may lose its role for a
-// moment.
+// leaderOf waits until one of the nodes leads.
 func leaderOf(nodes ...*running) (leader *running, followers []*running) {
 	nodes[0].t.Helper()
 	eventually(nodes[0].t, "a leader", func() bool {
@@ -494,8 +493,7 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// insist retries a proposal until it is answered: on a busy machine the leader may lose its
-// role, and a command its answer.
+// insist retries a proposal until it is answered: the leader may lose its role, and a command its answer.
 func insist(t *testing.T, n *running, command string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -106,8 +106,7 @@ func TestCatchesUpWhileOthersWrite(t *testing.T) {
 		var all []*running
 		for i := range 3 {
 			cfg := b.config(i+1, 3)
-			// With these timings a write is late only if it waits for the snapshot, not because the
-			// machine is busy.
+			// With these timings a write is late only if it waits for the snapshot.
 			cfg.Profile = Profile{
 				Lease: time.Second, Heartbeat: 2500 * time.Millisecond, Election: 2500 * time.Millisecond, LeaderLease: time.Second,
 				Stagger: 100 * time.Millisecond, Commit: 5 * time.Millisecond, Transport: 2500 * time.Millisecond,

@@ -40,11 +40,7 @@ func TestWritesAndReadsOnAnyNode(t *testing.T) {
 
 func TestCommandSize(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
-		_, nodes := three(t, func(c *Config) {
-			// The race detector needs a second or two for a command of this size.
-			c.Profile.Heartbeat, c.Profile.Election, c.Profile.LeaderLease = 3*time.Second, 3*time.Second, 3*time.Second
-			c.Profile.Transport = 5 * time.Second
-		})
+		_, nodes := three(t, nil)
 		_, followers := leaderOf(nodes...)
 		big := strings.Repeat("x", maxCommand)
 		if _, _, err := followers[0].Propose(t.Context(), []byte(big)); err != nil {

@@ -62,7 +62,7 @@ func TestLargeCommandsOverASlowLink(t *testing.T) {
 		var nodes []*running
 		for i := range 3 {
 			cfg := b.config(i+1, 3)
-			// The timers allow for a busy machine. The batch takes two seconds.
+			// The batch takes two seconds.
 			cfg.Profile.Heartbeat, cfg.Profile.Election, cfg.Profile.LeaderLease = 600*time.Millisecond, 600*time.Millisecond, 500*time.Millisecond
 			nodes = append(nodes, b.run(cfg, overRaft(func(conn net.Conn, _ string) net.Conn { return &slowConn{conn, peer.MinRate} })))
 		}

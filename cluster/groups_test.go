@@ -80,7 +80,7 @@ func (e *estate) owner(group string, nodes ...*running) (owner *running) {
 	return owner
 }
 
-// move transfers a group, again if a busy machine has made that fail.
+// move transfers a group, again while the cluster is not ready for that.
 func (e *estate) move(group string, by, to *running) {
 	e.t.Helper()
 	var err error

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
-// leaseProfile has short timings that still allow for two busy cores.
+// leaseProfile has short timings with leases.
 var leaseProfile = Profile{
 	Heartbeat: 1400 * time.Millisecond, Election: 1400 * time.Millisecond, LeaderLease: 600 * time.Millisecond,
 	Lease: 600 * time.Millisecond, Stagger: 100 * time.Millisecond, Commit: 20 * time.Millisecond, Transport: 1400 * time.Millisecond,
@@ -126,10 +127,12 @@ func awaitSuccessor(t *testing.T, w *watch, nodes []*running) time.Duration {
 	t.Helper()
 	var leader *running
 	var others []*running
-	eventually(t, "a leader with the lease", func() bool {
+	eventually(t, "a leader with the lease, whose log the others have", func() bool {
 		leader, others = leaderOf(nodes...)
 		node, _ := w.held()
-		return node == leader.cfg.Node
+		// A lease can begin before the first entry of its term has arrived. A follower without it may not be elected.
+		lacks := func(r *running) bool { return leaseRaft{r.raft}.LastTerm() != leader.State().Term }
+		return node == leader.cfg.Node && !slices.ContainsFunc(others, lacks)
 	}, nodes...)
 	began := sinceBoot()
 	leader.cut()
@@ -140,28 +143,22 @@ func awaitSuccessor(t *testing.T, w *watch, nodes []*running) time.Duration {
 	return took
 }
 
-// tries is how many times a test tries a step that a busy machine may delay.
-const tries = 5
-
 // TestLeaseMovesAtItsEnd: the successor does not wait for raft's timers.
 func TestLeaseMovesAtItsEnd(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		var stood atomic.Int32
 		_, w, nodes := leased(t, func(c *Config) { ownerOf(c).prepare = func() { stood.Add(1) } })
 		stood.Store(0)
-		for range tries {
-			took := awaitSuccessor(t, w, nodes)
-			if stood.Load() == 0 {
-				t.Error("Prepare was not called")
-			}
-			if took < leaseProfile.Lease/2 {
-				t.Errorf("the next lease began after %v, before the former could have ended", took)
-			}
-			if took < leaseProfile.Heartbeat {
-				return
-			}
+		took := awaitSuccessor(t, w, nodes)
+		if stood.Load() == 0 {
+			t.Error("Prepare was not called")
 		}
-		t.Errorf("raft's own timers take %v at least", leaseProfile.Heartbeat)
+		if took < leaseProfile.Lease/2 {
+			t.Errorf("the next lease began after %v, before the former could have ended", took)
+		}
+		if took >= leaseProfile.Heartbeat {
+			t.Errorf("raft's own timers take %v at least", leaseProfile.Heartbeat)
+		}
 	})
 }
 
@@ -190,27 +187,23 @@ func TestSuccessionBesideOneWithout(t *testing.T) {
 				ownerOf(c).fitness = func() Fitness { return Fitness{Preference: lease.MaxPreference} }
 			}
 		})
-		for range tries {
-			if leader, others := leaderOf(nodes...); leader.cfg.Node == without {
-				if err := leader.Transfer(t.Context(), others[0].cfg.Node); err != nil {
-					t.Fatal(err)
-				}
-				awaitHolder(t, w, without, nodes)
+		if leader, others := leaderOf(nodes...); leader.cfg.Node == without {
+			if err := leader.Transfer(t.Context(), others[0].cfg.Node); err != nil {
+				t.Fatal(err)
 			}
-			if awaitSuccessor(t, w, nodes) < leaseProfile.Heartbeat {
-				return
-			}
+			awaitHolder(t, w, without, nodes)
 		}
-		t.Errorf("raft's own timers take %v at least", leaseProfile.Heartbeat)
+		if awaitSuccessor(t, w, nodes) >= leaseProfile.Heartbeat {
+			t.Errorf("raft's own timers take %v at least", leaseProfile.Heartbeat)
+		}
 	})
 }
 
 func TestTransferReleasesTheLease(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
-		var mu sync.Mutex
-		shut := 0
+		var shut atomic.Int32
 		_, w, nodes := leased(t, func(c *Config) {
-			ownerOf(c).release = func(context.Context) error { mu.Lock(); defer mu.Unlock(); shut++; return nil }
+			ownerOf(c).release = func(context.Context) error { shut.Add(1); return nil }
 		})
 		began := sinceBoot()
 		if err := nodes[1].Transfer(t.Context(), nodes[2].cfg.Node); err != nil {
@@ -218,18 +211,14 @@ func TestTransferReleasesTheLease(t *testing.T) {
 		}
 		took := awaitHolder(t, w, nodes[0].cfg.Node, nodes) - began
 		t.Logf("%v for a transfer", took)
-		mu.Lock()
-		defer mu.Unlock()
-		if shut != 1 {
-			t.Errorf("Release was called %d times", shut)
+		if n := shut.Load(); n != 1 {
+			t.Errorf("Release was called %d times", n)
 		}
 		// The same happens when the leader stops.
 		former, _ := w.held()
 		for _, r := range nodes {
 			if r.cfg.Node == former {
-				mu.Unlock()
 				r.stop()
-				mu.Lock()
 			}
 		}
 		awaitHolder(t, w, former, nil)

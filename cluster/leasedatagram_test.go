@@ -62,7 +62,7 @@ func TestLeaseWithoutDatagrams(t *testing.T) {
 		for i := range 3 {
 			cfg := b.config(i+1, 3)
 			cfg.Profile = leaseProfile
-			cfg.Profile.Lease, cfg.Profile.Heartbeat, cfg.Profile.Election = time.Second, 3*time.Second, 3*time.Second // the machine may be busy
+			cfg.Profile.Lease, cfg.Profile.Heartbeat, cfg.Profile.Election = time.Second, 3*time.Second, 3*time.Second
 			cfg.Profile.LeaderLease, cfg.Profile.Transport = 1500*time.Millisecond, 3*time.Second
 			cfg.OnGrant = func(time.Duration) { answers.Add(1) }
 			w.see(&cfg)

@@ -44,27 +44,16 @@ func awaitPair(t *testing.T, nodes []*running) (leader, other *running) {
 }
 
 // cutPair cuts the link between the nodes of a pair. It returns the leader, which keeps the lease
-// alone, and the other node. On a busy machine the other node may have called an election just before
-// the cut, and then no node may keep the lease. cutPair restores the link in this case and tries
-// again. It calls before, unless nil, ahead of each cut.
+// alone, and the other node. It calls before, unless nil, ahead of the cut.
 func cutPair(t *testing.T, nodes []*running, before func(leader, other *running)) (holder, other *running) {
 	t.Helper()
-	eventually(t, "a leader that keeps the lease alone", func() bool {
-		for _, r := range nodes {
-			r.isCut.Store(false)
-		}
-		holder, other = awaitPair(t, nodes)
-		if before != nil {
-			before(holder, other)
-		}
-		holder.cut()
-		other.cut()
-		began := sinceBoot()
-		eventually(t, "the end of an attempt", func() bool {
-			return holder.State().Holds || sinceBoot() > began+10*leaseProfile.Lease
-		}, nodes...)
-		return holder.State().Holds
-	}, nodes...)
+	holder, other = awaitPair(t, nodes)
+	if before != nil {
+		before(holder, other)
+	}
+	holder.cut()
+	other.cut()
+	eventually(t, "a leader that keeps the lease alone", func() bool { return holder.State().Holds }, nodes...)
 	return holder, other
 }
 

@@ -42,9 +42,7 @@ func TestSecretIsShared(t *testing.T) {
 	}
 	formed(t, nodes...)
 	propose(t, nodes[1], "in secret")
-	if got := nodes[0].gossip.Addresses(); len(got) != 3 {
-		t.Errorf("%d gossip", len(got))
-	}
+	eventually(t, "three nodes that gossip", func() bool { return len(nodes[0].gossip.Addresses()) == 3 }, nodes...)
 	if rejected := nodes[0].State().Rejected; len(rejected) > 0 {
 		t.Errorf("rejected: %q", rejected)
 	}
@@ -70,6 +68,7 @@ func TestDifferentSecrets(t *testing.T) {
 			cfg.Secret, cfg.GossipPort = tt.ours, b.port+1
 			member := b.run(cfg)
 			formed(t, member)
+			eventually(t, "gossip", func() bool { return len(member.gossip.Addresses()) > 0 }, member)
 			cfg = b.config(2, 0)
 			cfg.Secret, cfg.GossipPort = tt.theirs, b.port+1
 			other := b.run(cfg)

@@ -89,23 +89,16 @@ func TestTenuresSayHow(t *testing.T) {
 		nodes[0].isCut.Store(false)
 		formed(t, nodes...)
 
-		var former, target string
-		eventually(t, "a transfer", func() bool { // on a busy machine the lease may end first, or raft may elect a leader by its own timers
-			leader, others := leaderOf(nodes...)
-			former, target = leader.cfg.Node, others[0].cfg.Node
-			term := leader.State().Term
-			if leader.Transfer(t.Context(), target) != nil {
-				return false
-			}
-			got = l.await(t, target, func(x Tenure) bool { return x.Ended == 0 && x.Term > term })
-			lost = l.await(t, former, func(x Tenure) bool { return x.Ended != 0 && x.Term == term })
-			return got.Rise == lease.Handover && lost.Fall == lease.Given
-		}, nodes...)
-		if got.Former != former || got.Reason != "an operator asked for it" {
+		leader, others := leaderOf(nodes...)
+		former, target, term := leader.cfg.Node, others[0].cfg.Node, leader.State().Term
+		succeed(t, leader.Transfer(t.Context(), target))
+		got = l.await(t, target, func(x Tenure) bool { return x.Ended == 0 && x.Term > term })
+		lost = l.await(t, former, func(x Tenure) bool { return x.Ended != 0 && x.Term == term })
+		if got.Rise != lease.Handover || got.Former != former || got.Reason != "an operator asked for it" {
 			t.Errorf("after a transfer: %+v", got)
 		}
 		checkOrder(t, got)
-		if lost.Heir != target || lost.Why != "an operator asked for it" {
+		if lost.Fall != lease.Given || lost.Heir != target || lost.Why != "an operator asked for it" {
 			t.Errorf("the end of %s: %+v", former, lost)
 		}
 	})

@@ -76,22 +76,19 @@ func holders(t *testing.T) (*watch, []*running, map[string]*requestFault) {
 func TestNoHoldBeforeTheRemovalIsCommitted(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		w, nodes, _ := holders(t)
-		eventually(t, "a removal that has begun", func() bool { // a busy machine may depose the leader first
-			formed(t, nodes...)
-			former, followers := leaderOf(nodes...)
-			former.cut()
-			removal := former.raft.Load().RemoveServer(raft.ServerID(followers[1].ID()), 0, 0)
-			awaitHolder(t, w, former.cfg.Node, nodes) // w fails when two hold a lease
-			if err := removal.Error(); err == nil {
-				t.Fatal("the removal is committed")
-			}
-			if former.State().Holds {
-				t.Fatal("the former leader holds a lease")
-			}
-			begun := len(leaseRaft{former.raft}.Voters()) == 2
-			former.isCut.Store(false)
-			return begun
-		}, nodes...)
+		former, followers := nodes[0], nodes[1:]
+		former.cut()
+		removal := former.raft.Load().RemoveServer(raft.ServerID(followers[1].ID()), 0, 0)
+		awaitHolder(t, w, former.cfg.Node, nodes) // w fails when two hold a lease
+		if err := removal.Error(); err == nil {
+			t.Fatal("the removal is committed")
+		}
+		if former.State().Holds {
+			t.Fatal("the former leader holds a lease")
+		}
+		if len(leaseRaft{former.raft}.Voters()) != 2 {
+			t.Error("the removal has not begun")
+		}
 	})
 }
 
