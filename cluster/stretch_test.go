@@ -31,12 +31,17 @@ func stretched(t *testing.T) (*bed, *watch, []*running) {
 	t.Helper()
 	b, w, nodes := leased(t, stretching)
 	strain(t, nodes[0], nodes[1:]...)
+	// The voters answer the delayed requests in any order, and act on the last one, which may be for a short lease.
+	answered := sinceBoot() + pollInterval
 	var leader *running
 	var followers []*running
 	eventually(t, "a stretched lease that all have recorded", func() bool {
 		leader, followers = leaderOf(nodes...)
 		for _, n := range nodes {
 			if n.identity.Get().Binding.Leader != leader.id || n.leaseStatus().PromisedUntil-sinceBoot() < timing.MaxLease*9/10 {
+				return false
+			}
+			if leader.leaseStatus().Granted[n.id] < answered {
 				return false
 			}
 		}
